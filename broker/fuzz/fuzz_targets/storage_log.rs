@@ -40,6 +40,7 @@ fuzz_target!(|data: &[u8]| {
         trust_written: flags & 4 != 0,
         clean: flags & 12 == 12,
         has_segments: flags & 16 != 0,
+        min_end_offset: 0,
     };
     let Some(mut log) = open(&disk, recovery) else { return };
     ask(&mut log);

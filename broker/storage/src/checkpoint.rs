@@ -47,10 +47,11 @@ pub fn replace_file(
     written.during("write", path)
 }
 
-/// Reads a small text file; `None` if it is not there.
+/// Reads a small text file; `None` if it is not there. Invalid UTF-8 is damaged content and not a failing disk, so it
+/// is left for the file's parser to reject.
 pub(crate) fn read_text(disk: &dyn Disk, path: &Path) -> Result<Option<String>, DiskError> {
     match disk.read_all(path) {
-        Ok(bytes) => String::from_utf8(bytes).map(Some).map_err(io::Error::other).during("read", path),
+        Ok(bytes) => Ok(Some(String::from_utf8_lossy(&bytes).into_owned())),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(error).during("read", path),
     }

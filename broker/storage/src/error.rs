@@ -31,8 +31,14 @@ impl DiskError {
 
     /// True if it is not the disk's fault: too many files are open. Nothing was changed; it may work in a moment.
     #[must_use]
-    pub fn is_passing(&self) -> bool {
+    pub fn is_out_of_descriptors(&self) -> bool {
         matches!(self.source.raw_os_error(), Some(libc::EMFILE | libc::ENFILE))
+    }
+
+    /// True if the same call may succeed later: space or file descriptors ran out.
+    #[must_use]
+    pub fn is_transient(&self) -> bool {
+        self.is_full() || self.is_out_of_descriptors()
     }
 
     /// Kafka's error code.
@@ -73,6 +79,16 @@ pub enum OpenError {
         position: u64,
         /// What is wrong with it.
         reason: String,
+    },
+    /// The log ends before an offset that it is known to have reached. It must not serve.
+    #[error("{}: records are missing: the log ends at offset {found} but had reached offset {expected}", path.display())]
+    Truncated {
+        /// The directory of the log.
+        path: PathBuf,
+        /// The end of the readable records.
+        found: Offset,
+        /// The lowest end that the log must have.
+        expected: Offset,
     },
     /// Its data directory is offline.
     #[error("log directory {} is offline: {reason}", dir.display())]
@@ -234,10 +250,10 @@ pub enum LogError {
 }
 
 impl LogError {
-    /// True if it is for want of room alone, so that the same may be tried again when there is some.
+    /// True if the same call may succeed later; see [`DiskError::is_transient`].
     #[must_use]
-    pub fn is_full(&self) -> bool {
-        matches!(self, Self::Disk(error) | Self::Read(ReadError::Disk(error)) if error.is_full())
+    pub fn is_transient(&self) -> bool {
+        matches!(self, Self::Disk(error) | Self::Read(ReadError::Disk(error)) if error.is_transient())
     }
 
     /// Kafka's error code.

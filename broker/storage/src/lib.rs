@@ -33,6 +33,6 @@ pub use epoch_cache::LeaderEpochCache;
 pub use error::{AppendError, DiskError, LogError, OpenError, ReadError};
 pub use log::{
     AbortedTransaction, Appended, FlushPlan, Log, LogSlice, Recovery, RecoveryReport, TimestampOffset,
-    sync_through,
+    sync_through, sync_together,
 };
 pub use metadata_log::{Entry as MetadataEntry, MetadataLog, MetadataLogError, Recovered};

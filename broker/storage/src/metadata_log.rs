@@ -24,6 +24,7 @@ use std::sync::Arc;
 /// An entry: raft index, raft term, data.
 pub type Entry = (u64, u64, Bytes);
 
+const QUORUM_STATE: &str = "quorum-state";
 const SEGMENT_BYTES: u64 = 64 << 20;
 const READ_BYTES: u64 = 4 << 20;
 /// An entry that decompresses to more is damaged; entries are written uncompressed.
@@ -69,13 +70,13 @@ pub enum MetadataLogError {
 }
 
 impl MetadataLogError {
-    /// True if it is for want of room alone, so that the same may be tried again when there is some.
+    /// True if the same call may succeed later; see [`DiskError::is_transient`].
     #[must_use]
-    pub fn is_full(&self) -> bool {
+    pub fn is_transient(&self) -> bool {
         match self {
             Self::Append(AppendError::DiskFull { .. }) => true,
-            Self::Disk(error) | Self::Append(AppendError::Disk(error)) => error.is_full(),
-            Self::Log(error) => error.is_full(),
+            Self::Disk(error) | Self::Append(AppendError::Disk(error)) => error.is_transient(),
+            Self::Log(error) => error.is_transient(),
             _ => false,
         }
     }
@@ -97,6 +98,9 @@ pub struct Recovered {
 pub struct MetadataLog {
     log: Log,
     hard_state: HardStateFile,
+    /// Holds `applied_index`, see [`names::METADATA_APPLIED`].
+    applied: HardStateFile,
+    applied_index: u64,
     /// Indexes and terms of the snapshots there are, rising.
     snapshots: Vec<(u64, u64)>,
 }
@@ -113,7 +117,14 @@ impl MetadataLog {
     ) -> Result<(Self, Recovered), MetadataLogError> {
         let disk = Arc::clone(log_dir.disk());
         let dir = log_dir.path().join(names::METADATA_DIR);
+        let (applied, saved) =
+            HardStateFile::open(Arc::clone(&disk), log_dir.path().to_owned(), names::METADATA_APPLIED)?;
+        let applied_index = saved.and_then(|bytes| bytes[..].try_into().ok()).map_or(0, u64::from_be_bytes);
         if !disk.exists(&dir) {
+            if applied_index > 0 {
+                let reason = format!("the directory is missing, but offset {applied_index} was committed");
+                return Err(MetadataLogError::Damaged { path: dir, reason });
+            }
             disk.create_dir(&dir).during("create", &dir)?;
             disk.sync_dir(log_dir.path()).during("sync", log_dir.path())?;
         }
@@ -126,12 +137,23 @@ impl MetadataLog {
             ..LogConfig::default()
         };
         let partition = TopicPartition::new("__cluster_metadata", 0);
-        let recovery = Recovery { trust_written, ..Recovery::default() };
+        let (snapshots, snapshot) = snapshot::load_newest(&*disk, &dir)?;
+        let snapshot_index = snapshot.as_ref().map_or(0, |(index, ..)| *index);
+        let min_end_offset =
+            if applied_index > snapshot_index { offset_of(applied_index, 0)? + 1 } else { 0 };
+        let recovery = Recovery { trust_written, min_end_offset, ..Recovery::default() };
         let (mut log, _) = Log::open_in(log_dir, dir.clone(), partition, Arc::new(config), recovery, now)?;
         log.use_reserve();
-        let (hard_state, saved) = HardStateFile::open(Arc::clone(&disk), dir.clone())?;
-        let (snapshots, snapshot) = snapshot::load_newest(&*disk, &dir)?;
-        let mut metadata_log = Self { log, hard_state, snapshots };
+        if min_end_offset > 0 && log.log_start_offset().unsigned_abs() > snapshot_index + 1 {
+            let reason = format!("no snapshot covers the offsets below {}", log.log_start_offset());
+            return Err(MetadataLogError::Damaged { path: dir, reason });
+        }
+        if log.size_bytes() > 0 {
+            // The quorum takes recovered entries as durable, and the last process may have died before its sync.
+            log.sync()?;
+        }
+        let (hard_state, saved) = HardStateFile::open(Arc::clone(&disk), dir.clone(), QUORUM_STATE)?;
+        let mut metadata_log = Self { log, hard_state, applied, applied_index, snapshots };
         if let Some((index, term, _)) = &snapshot {
             // A crash between the snapshot and what it replaces.
             metadata_log.drop_conflicting(*index, *term, now)?;
@@ -177,7 +199,27 @@ impl MetadataLog {
     /// # Errors
     /// The disk's.
     pub fn save_hard_state(&mut self, state: &[u8], must_sync: bool) -> Result<(), MetadataLogError> {
-        Ok(self.hard_state.save(state, must_sync)?)
+        let saved = self.hard_state.save(state, must_sync);
+        Ok(saved.inspect_err(|error| self.log.log_dir().note(error))?)
+    }
+
+    /// Records that the broker acts on the durable entries up to `index`. [`Self::open`] refuses a log that lacks them.
+    /// The record is not synced: a power loss can only lower it.
+    ///
+    /// # Errors
+    /// The disk's; the previous record stays valid.
+    pub fn record_applied(&mut self, index: u64) -> Result<(), MetadataLogError> {
+        if index > self.applied_index {
+            self.applied.save(&index.to_be_bytes(), false)?;
+            self.applied_index = index;
+        }
+        Ok(())
+    }
+
+    /// The last index given to [`Self::record_applied`], also by an earlier process; 0 if there is none.
+    #[must_use]
+    pub fn applied_index(&self) -> u64 {
+        self.applied_index
     }
 
     /// Saves a snapshot of everything up to `index`, durably. Entries up to there stay until [`Self::compact_to`],

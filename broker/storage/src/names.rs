@@ -48,6 +48,8 @@ pub const BOOT_ID: &str = ".ottla_boot";
 pub const RESERVE: &str = ".ottla_reserve";
 /// The replicas that were ever made in the directories of this broker.
 pub const MADE: &str = ".ottla_replicas";
+/// The last metadata offset that the broker applied. It is kept outside of [`METADATA_DIR`] to outlive its loss.
+pub const METADATA_APPLIED: &str = ".ottla_metadata_offset";
 /// The metadata log's directory.
 pub const METADATA_DIR: &str = "__cluster_metadata-0";
 

@@ -76,15 +76,22 @@ impl SimDisk {
         state.restart();
     }
 
-    /// From now on every sync fails (or works again).
+    /// Makes every call that needs a file descriptor fail with `EMFILE`, or work again; returns the previous state.
+    pub fn exhaust_descriptors(&self, exhausted: bool) -> bool {
+        std::mem::replace(&mut self.state.lock().is_out_of_descriptors, exhausted)
+    }
+
+    /// From now on every sync fails (or works again). As on Linux, the pages of a failed sync stay readable and count
+    /// as clean: a later sync succeeds without writing them.
     pub fn fail_syncs(&self, fail: bool) {
         self.state.lock().fail_syncs = fail;
     }
 
-    /// True while syncs fail.
+    /// True while syncs fail or file descriptors are exhausted.
     #[must_use]
     pub fn fails(&self) -> bool {
-        self.state.lock().fail_syncs
+        let state = self.state.lock();
+        state.fail_syncs || state.is_out_of_descriptors
     }
 
     /// From now on everything below `path` fails with an IO error.
@@ -116,6 +123,7 @@ impl Disk for SimDisk {
     fn open(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
         let state = self.state.lock();
         state.check_readable(path)?;
+        state.check_descriptors()?;
         match state.live.get(path) {
             Some(Node::File(id)) => Ok(SimFile::open(&self.state, &state, path, *id)),
             Some(Node::Dir) => Err(io::ErrorKind::IsADirectory.into()),
@@ -127,6 +135,7 @@ impl Disk for SimDisk {
         let mut state = self.state.lock();
         state.change(path)?;
         state.check_parent(path)?;
+        state.check_descriptors()?;
         let id = match state.live.get(path) {
             Some(Node::Dir) => return Err(io::ErrorKind::IsADirectory.into()),
             Some(Node::File(id)) => {
@@ -234,9 +243,19 @@ impl Disk for SimDisk {
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
         let mut state = self.state.lock();
         state.change(path)?;
+        state.check_descriptors()?;
         state.check_sync()?;
         state.sync_dir(path);
         Ok(())
+    }
+
+    fn sync_volume(&self, dir: &Path) -> io::Result<bool> {
+        let mut state = self.state.lock();
+        state.check_descriptors()?;
+        state.change(dir)?;
+        state.check_sync()?;
+        state.sync_volume(dir);
+        Ok(true)
     }
 
     fn space_bytes(&self, path: &Path) -> io::Result<(u64, u64)> {

@@ -152,7 +152,7 @@ fn a_truncation_without_room_is_done_or_not_and_leaves_no_producer_behind() {
         disk.set_capacity(100 * MEGABYTE);
         dirs.maintain(NOW);
         if let Err(error) = first {
-            assert!(error.is_full(), "{error}");
+            assert!(error.is_transient(), "{error}");
             assert_eq!(log.lock().log_end_offset(), 20, "with {left_bytes} bytes left");
             log.lock().truncate_to(7, NOW).unwrap();
         }

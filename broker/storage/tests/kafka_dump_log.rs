@@ -63,7 +63,7 @@ fn write_log(dir: &Path, timestamp_type: TimestampType) {
 }
 
 #[test]
-#[ignore = "needs Kafka's dump-log tool in KAFKA_DUMP_LOG"]
+#[ignore = "needs Kafka's dump-log tool in KAFKA_DUMP_LOG; `tests/run segments` runs it"]
 fn kafkas_dump_log_finds_nothing_wrong() {
     let tool = std::env::var("KAFKA_DUMP_LOG").unwrap();
     for timestamp_type in [TimestampType::CreateTime, TimestampType::LogAppendTime] {

@@ -14,6 +14,7 @@ const TRUSTED: Recovery = Recovery {
     trust_written: true,
     clean: false,
     has_segments: false,
+    min_end_offset: 0,
 };
 const UNTRUSTED: Recovery = Recovery {
     recovery_point: 0,
@@ -21,6 +22,7 @@ const UNTRUSTED: Recovery = Recovery {
     trust_written: false,
     clean: false,
     has_segments: false,
+    min_end_offset: 0,
 };
 
 fn batch(records: usize, value_bytes: usize, timestamp: i64) -> RecordBatch {

@@ -308,7 +308,7 @@ fn a_log_that_lost_its_segments_or_what_was_flushed_of_it_stays_out_until_it_is_
     type Damage = fn(&Path);
     let damages: [(&str, Damage); 2] = [
         ("its segments are missing", |path| std::fs::remove_file(path).unwrap()),
-        ("more was on disk", |path| {
+        ("records are missing", |path| {
             std::fs::File::options().write(true).open(path).unwrap().set_len(0).unwrap()
         }),
     ];

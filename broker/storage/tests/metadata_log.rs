@@ -91,7 +91,7 @@ fn what_there_was_no_room_for_is_not_there_and_can_be_tried_again() {
     disk.set_capacity(disk.used_bytes());
     for _ in 0..3 {
         let error = log.append(&entries(5..9, 1), 1_000).unwrap_err();
-        assert!(error.is_full(), "{error}");
+        assert!(error.is_transient(), "{error}");
         assert_eq!(log.end_index(), 5);
     }
     disk.set_capacity(disk.used_bytes() + (1 << 20));

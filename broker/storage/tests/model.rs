@@ -10,20 +10,41 @@ use proptest::prelude::*;
 use std::path::Path;
 use std::sync::Arc;
 
-const NOW: i64 = 1_000;
+const FLUSH_MS: u64 = 500;
 
 #[derive(Debug, Clone)]
 enum Step {
-    Append { batches: Vec<(u8, u8)> },
-    Truncate { back: u16 },
+    Append {
+        batches: Vec<(u8, u8)>,
+    },
+    Truncate {
+        back: u16,
+    },
     Roll,
     Cool,
-    Reopen { close: bool, trust: bool },
-    DeleteRecords { ahead: u16 },
-    Retain,
-    StartAt { ahead: u16 },
+    Reopen {
+        close: bool,
+        trust: bool,
+    },
+    DeleteRecords {
+        ahead: u16,
+    },
+    Retain {
+        uncommitted: u16,
+    },
+    /// The wall clock jumps, in either direction.
+    SetClock {
+        now: i64,
+    },
+    StartAt {
+        ahead: u16,
+    },
     Flush,
-    ReadFrom { at: u16, max_bytes: u16, bound: u16 },
+    ReadFrom {
+        at: u16,
+        max_bytes: u16,
+        bound: u16,
+    },
 }
 
 fn step() -> impl Strategy<Value = Step> {
@@ -35,7 +56,8 @@ fn step() -> impl Strategy<Value = Step> {
         1 => Just(Step::Cool),
         2 => (any::<bool>(), any::<bool>()).prop_map(|(close, trust)| Step::Reopen { close, trust }),
         1 => (0..20u16).prop_map(|ahead| Step::DeleteRecords { ahead }),
-        1 => Just(Step::Retain),
+        2 => (0..60u16).prop_map(|uncommitted| Step::Retain { uncommitted }),
+        2 => (0..20_000i64).prop_map(|now| Step::SetClock { now }),
         1 => (0..3u16).prop_map(|ahead| Step::StartAt { ahead }),
         1 => Just(Step::Flush),
         8 => (any::<u16>(), any::<u16>(), any::<u16>())
@@ -59,6 +81,8 @@ struct Pair {
     end: Offset,
     epoch: i32,
     clock: i64,
+    /// The broker's wall clock; `clock` is that of the producer.
+    now: i64,
 }
 
 fn config() -> Arc<LogConfig> {
@@ -67,6 +91,9 @@ fn config() -> Arc<LogConfig> {
         index_interval_bytes: 100,
         segment_index_bytes: 400,
         file_delete_delay_ms: 0,
+        retention_ms: 3_000,
+        retention_bytes: 6_000,
+        flush_ms: FLUSH_MS,
         ..LogConfig::default()
     })
 }
@@ -84,7 +111,8 @@ impl Pair {
     fn new() -> Self {
         let disk = SimDisk::new(1);
         disk.create_dir_all(Path::new("/d/t-0")).unwrap();
-        let mut pair = Self { disk, log: None, batches: Vec::new(), start: 0, end: 0, epoch: 0, clock: 0 };
+        let mut pair =
+            Self { disk, log: None, batches: Vec::new(), start: 0, end: 0, epoch: 0, clock: 0, now: 1_000 };
         pair.open(false);
         pair
     }
@@ -92,7 +120,7 @@ impl Pair {
     fn open(&mut self, trust_written: bool) {
         let recovery = Recovery { log_start_offset: self.start, trust_written, ..Recovery::default() };
         let disk = Arc::new(self.disk.clone());
-        let (log, report) = Log::open(disk, Path::new("/d/t-0"), config(), recovery, NOW).unwrap();
+        let (log, report) = Log::open(disk, Path::new("/d/t-0"), config(), recovery, self.now).unwrap();
         assert_eq!(report.truncated_bytes, 0);
         self.log = Some(log);
     }
@@ -102,10 +130,11 @@ impl Pair {
     }
 
     fn apply(&mut self, step: &Step) {
+        let now = self.now;
         match step {
             Step::Append { batches } => self.append(batches),
             Step::Truncate { back } => self.truncate((self.end - i64::from(*back)).max(self.start)),
-            Step::Roll => self.log().roll(NOW).unwrap(),
+            Step::Roll => self.log().roll(now).unwrap(),
             Step::Cool => self.log().cool().unwrap(),
             Step::Flush => self.log().sync().unwrap(),
             Step::Reopen { close, trust } => {
@@ -122,13 +151,28 @@ impl Pair {
                 let start = self.start;
                 assert_eq!(self.log().delete_records_before(start).unwrap(), start);
             }
-            Step::Retain => {
-                let end = self.end;
-                self.log().apply_retention(end, NOW).unwrap();
+            Step::Retain { uncommitted } => {
+                let high_watermark = (self.end - i64::from(*uncommitted)).max(self.start);
+                self.log().apply_retention(high_watermark, now).unwrap();
+                let start = self.log().log_start_offset();
+                assert!(
+                    (self.start..=high_watermark).contains(&start),
+                    "retention deleted uncommitted records"
+                );
+                self.start = start;
+            }
+            Step::SetClock { now } => {
+                self.now = *now;
+                let log = self.log();
+                let waited_ms = log
+                    .unflushed_since()
+                    .filter(|_| log.flushed_offset() < log.log_end_offset())
+                    .map(|since| now.abs_diff(since));
+                assert_eq!(log.is_flush_due(*now), waited_ms >= Some(FLUSH_MS));
             }
             Step::StartAt { ahead } => {
                 let offset = self.end + i64::from(*ahead);
-                self.log().truncate_fully_and_start_at(offset, NOW).unwrap();
+                self.log().truncate_fully_and_start_at(offset, now).unwrap();
                 (self.start, self.end) = (offset, offset);
                 self.batches.clear();
             }
@@ -138,6 +182,7 @@ impl Pair {
     }
 
     fn append(&mut self, batches: &[(u8, u8)]) {
+        let now = self.now;
         let mut built = Vec::new();
         for &(records, value_bytes) in batches {
             self.clock += i64::from(value_bytes) - 60;
@@ -150,15 +195,16 @@ impl Pair {
         let epoch = LeaderEpoch(self.epoch);
         if bytes > 1_500 {
             for batch in built {
-                self.log().append_as_leader(&[batch], epoch, NOW).unwrap();
+                self.log().append_as_leader(&[batch], epoch, now).unwrap();
             }
         } else {
-            self.log().append_as_leader(&built, epoch, NOW).unwrap();
+            self.log().append_as_leader(&built, epoch, now).unwrap();
         }
     }
 
     fn truncate(&mut self, offset: Offset) {
-        self.log().truncate_to(offset, NOW).unwrap();
+        let now = self.now;
+        self.log().truncate_to(offset, now).unwrap();
         if offset >= self.end {
             return;
         }

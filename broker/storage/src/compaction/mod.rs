@@ -90,11 +90,11 @@ impl CleanError {
 
     /// True if the next pass may well succeed.
     #[must_use]
-    pub fn is_passing(&self) -> bool {
+    pub fn is_out_of_descriptors(&self) -> bool {
         match self {
             Self::Stopped | Self::Changed | Self::NoRoom { .. } => true,
             Self::Corrupt { .. } | Self::Log(_) => false,
-            Self::Disk(error) => error.is_full() || error.is_passing(),
+            Self::Disk(error) => error.is_full() || error.is_out_of_descriptors(),
         }
     }
 }

@@ -84,17 +84,33 @@ impl LogDirs {
         offsets
     }
 
-    /// Gives files and memory of idle logs back, forgets silent producers, removes deleted partitions and looks whether
+    /// Gives files and memory of idle logs back, removes deleted partitions and looks whether
     /// a full volume has room again. To be called every few seconds.
     pub fn maintain(&self, now: TimestampMs) {
-        for handle in self.handles() {
-            let mut log = handle.lock();
-            log.expire_producers(now);
-            let _ = log.cool();
-        }
         self.remove_deleted(now);
-        for dir in &self.dirs {
+        let logs: Vec<HostedLog> = self.hosted.read().values().cloned().collect();
+        for (index, dir) in self.dirs.iter().enumerate() {
+            let lacks_descriptors = dir.log_dir.take_lack_of_descriptors();
+            let mut unflushed_bytes = 0;
+            for hosted in logs.iter().filter(|hosted| hosted.dir == index) {
+                let mut log = hosted.log.lock();
+                let _ = log.cool();
+                if lacks_descriptors {
+                    log.release_files();
+                }
+                if log.unflushed_since().is_some() && log.config().flush_messages != 1 {
+                    unflushed_bytes += log.dirty_bytes();
+                }
+            }
+            dir.log_dir.set_unflushed_bytes(unflushed_bytes);
             dir.log_dir.look_for_room();
+        }
+    }
+
+    /// Calls [`Log::expire_producers`] for every log.
+    pub fn expire_producers(&self, now: TimestampMs) {
+        for handle in self.handles() {
+            handle.lock().expire_producers(now);
         }
     }
 
@@ -198,7 +214,9 @@ impl Dir {
     pub(super) fn forget_high_watermark(&self, partition: &TopicPartition) -> Result<(), DiskError> {
         let mut saved = self.high_watermarks.lock();
         match saved.remove(partition) {
-            Some(_) => self.write_high_watermarks(&saved, Durability::Synced),
+            Some(offset) => self
+                .write_high_watermarks(&saved, Durability::Synced)
+                .inspect_err(|_| _ = saved.insert(partition.clone(), offset)),
             None => Ok(()),
         }
     }

@@ -93,7 +93,9 @@ impl LogDirs {
             return Err(CreateError::Lost { partition: partition.clone() });
         }
         let mut counts = vec![0usize; self.dirs.len()];
-        hosted.values().for_each(|log| counts[log.dir] += 1);
+        if directory.is_none() && self.dirs.len() > 1 {
+            hosted.values().for_each(|log| counts[log.dir] += 1);
+        }
         let usable = |index: &usize| {
             let dir = &self.dirs[*index];
             dir.log_dir.offline_reason().is_none() && directory.is_none_or(|wanted| wanted == dir.id)
@@ -131,7 +133,7 @@ impl LogDirs {
             return Ok(());
         }
         let stray = root.join(unique_dir_name(partition, names::STRAY_DIR));
-        tracing::warn!(path = %path.display(), to = %stray.display(), "an unknown directory is in the way");
+        tracing::warn!(path = %path.display(), to = %stray.display(), "renaming a stray log; it is kept until an administrator removes it");
         self.disk.rename(&path, &stray).during("rename", &path)
     }
 

@@ -5,14 +5,13 @@ use super::made::Key;
 use super::{Dir, HostedLog, LogDirs};
 use crate::config::LogConfig;
 use crate::error::{IoContext, OpenError};
-use crate::log::{Log, Recovery, RecoveryReport};
+use crate::log::{Log, Recovery, RecoveryReport, for_each_in_parallel};
 use crate::names;
 use ottla_types::{ErrorCode, TimestampMs, TopicId, TopicPartition};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// A log that could not be opened. It stays out; the others serve.
 #[derive(Debug, Clone)]
@@ -59,18 +58,9 @@ impl LogDirs {
     ) -> LoadReport {
         let candidates = self.candidates(now);
         self.read_made();
-        let next = AtomicUsize::new(0);
         let report = Mutex::new(LoadReport::default());
-        let work = || {
-            while let Some(candidate) = candidates.get(next.fetch_add(1, Ordering::Relaxed)) {
-                self.load_one(candidate, now, config_of, &report);
-            }
-        };
-        std::thread::scope(|scope| {
-            for _ in 1..threads.clamp(1, candidates.len().max(1)) {
-                scope.spawn(work);
-            }
-            work();
+        for_each_in_parallel(&candidates, threads, |candidate| {
+            self.load_one(candidate, now, config_of, &report)
         });
         for (index, dir) in self.dirs.iter().enumerate() {
             // A log that stays out was not found to be whole: the next start must look again.
@@ -85,6 +75,20 @@ impl LogDirs {
         }
         self.write_made();
         report.into_inner()
+    }
+
+    /// The path of some partition directory, if there is one. May be called before [`Self::load`].
+    #[must_use]
+    pub fn any_partition_dir(&self) -> Option<PathBuf> {
+        self.online().find_map(|dir| {
+            let mut entries = self.disk.list(dir.log_dir.path()).ok()?.into_iter();
+            let found = entries.find(|entry| {
+                entry.is_dir
+                    && entry.name != names::METADATA_DIR
+                    && names::parse_partition_dir(&entry.name).is_some()
+            })?;
+            Some(dir.log_dir.path().join(found.name))
+        })
     }
 
     fn read_made(&self) {
@@ -136,6 +140,8 @@ impl LogDirs {
                 let path = path.join(&entry.name);
                 if entry.name.ends_with(names::DELETE_DIR) {
                     self.removals.lock().push((path, now));
+                } else if entry.name.ends_with(names::STRAY_DIR) {
+                    tracing::warn!(path = %path.display(), "a stray log takes up space; remove it if it is not needed");
                 } else if let Some(partition) = partition_of(&entry.name) {
                     self.interrupted.lock().push((partition, dir.log_dir.path().to_owned()));
                     self.removals.lock().push((path, now));
@@ -186,9 +192,7 @@ impl LogDirs {
             }
             Err(error) => {
                 tracing::error!(%partition, %error, "the log stays out");
-                if let OpenError::Disk(error) = &error {
-                    self.dirs[*dir].log_dir.note(error);
-                }
+                self.dirs[*dir].handle_open_error(candidate, &error);
                 let (code, reason) = (error.code(), error.to_string());
                 report.lock().failed.push((partition.clone(), reason.clone()));
                 self.failed
@@ -209,10 +213,25 @@ impl LoadReport {
 }
 
 impl Dir {
+    fn handle_open_error(&self, log: &Candidate, error: &OpenError) {
+        match error {
+            OpenError::Disk(error) if !self.log_dir.is_confined_to(&log.path, error) => {
+                self.log_dir.note(error)
+            }
+            OpenError::Truncated { expected, .. } => {
+                if let Err(error) = self.log_dir.set_recovery_point(&log.partition, *expected) {
+                    self.log_dir.note(&error);
+                }
+            }
+            _ => {}
+        }
+    }
+
     fn recovery_of(&self, partition: &TopicPartition, was_made: bool) -> Recovery {
         Recovery {
             recovery_point: self.log_dir.recovery_point(partition).unwrap_or(0),
             log_start_offset: self.log_dir.log_start(partition).unwrap_or(0),
+            min_end_offset: 0,
             trust_written: self.trust_written,
             clean: self.clean,
             has_segments: was_made && self.trust_written,

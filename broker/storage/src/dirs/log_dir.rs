@@ -6,8 +6,9 @@ use crate::error::DiskError;
 use crate::names;
 use ottla_types::{Offset, TopicPartition};
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 /// Room set aside in each data directory for what must be written when it is full.
@@ -21,6 +22,10 @@ pub struct LogDir {
     /// Set once, by the error that took the directory offline.
     offline: OnceLock<String>,
     full: AtomicBool,
+    had_io_error: bool,
+    unflushed_bytes: AtomicU64,
+    /// Set when a call failed for lack of file descriptors, until the next maintenance reports it.
+    lacks_descriptors: AtomicBool,
     recovery_points: Noted,
     log_starts: Noted,
     cleaned: Noted,
@@ -35,6 +40,8 @@ pub struct Checkpoints {
     pub log_starts: BTreeMap<TopicPartition, Offset>,
     /// Up to where they were compacted.
     pub cleaned: BTreeMap<TopicPartition, Offset>,
+    /// The previous process took the directory offline, so the page cache may hold data that the disk lacks.
+    pub had_io_error: bool,
 }
 
 impl LogDir {
@@ -52,7 +59,8 @@ impl LogDir {
 
     fn new(disk: Arc<dyn Disk>, path: PathBuf, checkpoints: Option<Checkpoints>) -> Arc<Self> {
         let has_checkpoints = checkpoints.is_some();
-        let Checkpoints { recovery_points, log_starts, cleaned } = checkpoints.unwrap_or_default();
+        let Checkpoints { recovery_points, log_starts, cleaned, had_io_error } =
+            checkpoints.unwrap_or_default();
         let file = |name| has_checkpoints.then(|| path.join(name));
         Arc::new(Self {
             disk,
@@ -61,6 +69,9 @@ impl LogDir {
             cleaned: Noted::new(file(names::CLEANER_CHECKPOINT), cleaned),
             offline: OnceLock::new(),
             full: AtomicBool::new(false),
+            had_io_error,
+            unflushed_bytes: AtomicU64::new(0),
+            lacks_descriptors: AtomicBool::new(false),
             path,
         })
     }
@@ -109,13 +120,45 @@ impl LogDir {
     pub fn fail(&self, reason: &str) {
         if self.offline.set(reason.to_owned()).is_ok() {
             tracing::error!(dir = %self.path.display(), reason, "log directory is offline");
+            // Without its boot id the next start distrusts the page cache. A removal needs no space and no sync, and
+            // it is visible for as long as that page cache exists.
+            let _ = self.disk.remove_file(&self.path.join(names::BOOT_ID));
         }
+    }
+
+    /// True if the previous process took the directory offline.
+    pub(crate) fn had_io_error(&self) -> bool {
+        self.had_io_error
+    }
+
+    /// An estimate of the bytes that its logs have left to the page cache, a few seconds old.
+    pub(crate) fn unflushed_bytes(&self) -> u64 {
+        self.unflushed_bytes.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn set_unflushed_bytes(&self, bytes: u64) {
+        self.unflushed_bytes.store(bytes, Ordering::Relaxed);
+    }
+
+    /// True if file descriptors ran out since the last call.
+    pub(super) fn take_lack_of_descriptors(&self) -> bool {
+        self.lacks_descriptors.swap(false, Ordering::Relaxed)
+    }
+
+    /// True if `error` is about a missing or misplaced file of the log in `log` while the directory itself works.
+    pub(crate) fn is_confined_to(&self, log: &Path, error: &DiskError) -> bool {
+        use ErrorKind::{IsADirectory, NotADirectory, NotFound, PermissionDenied};
+        matches!(error.source.kind(), NotFound | IsADirectory | NotADirectory | PermissionDenied)
+            && error.path.starts_with(log)
+            && self.disk.exists(&self.path.join(names::META_PROPERTIES))
     }
 
     /// Notes a failed call: no room makes the directory full, anything but too many open files takes it offline.
     pub(crate) fn note(&self, error: &DiskError) {
-        if error.is_passing() {
-            tracing::warn!(%error, "too many files are open");
+        if error.is_out_of_descriptors() {
+            if !self.lacks_descriptors.swap(true, Ordering::Relaxed) {
+                tracing::warn!(%error, "out of file descriptors; the operation will be retried (see ulimit -n)");
+            }
             return;
         }
         if !error.is_full() {
@@ -137,6 +180,15 @@ impl LogDir {
     /// The durable start of a partition's log.
     pub(crate) fn log_start(&self, partition: &TopicPartition) -> Option<Offset> {
         self.log_starts.get(partition)
+    }
+
+    /// Durably records the end that a damaged log should have, so that every later start finds it damaged too.
+    pub(super) fn set_recovery_point(
+        &self,
+        partition: &TopicPartition,
+        offset: Offset,
+    ) -> Result<(), DiskError> {
+        self.recovery_points.set(&*self.disk, partition, offset)
     }
 
     /// Durably lowers a recovery point, before the log behind it is changed.

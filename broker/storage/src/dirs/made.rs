@@ -73,7 +73,8 @@ impl Made {
     /// Notes that a replica was made.
     pub fn add(&mut self, disk: &dyn Disk, key: Key, topic: &str) -> Result<(), DiskError> {
         match self.keys.insert(key, topic.to_owned()) {
-            None => self.append(disk, '+', key, topic),
+            // A failed creation is retried, and must not look like a lost log then.
+            None => self.append(disk, '+', key, topic).inspect_err(|_| _ = self.keys.remove(&key)),
             Some(_) => Ok(()),
         }
     }
@@ -110,6 +111,7 @@ impl Made {
         for ((topic_id, partition), topic) in &self.keys {
             let _ = writeln!(text, "+ {topic_id} {topic} {partition}");
         }
+        self.file = None;
         replace_file(disk, &self.path, text.as_bytes(), Durability::Cached)?;
         self.file = Some(disk.open(&self.path).during("open", &self.path)?);
         self.end_bytes = text.len() as u64;

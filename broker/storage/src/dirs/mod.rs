@@ -129,6 +129,26 @@ impl LogDirs {
         self.hosted.read().iter().map(|(partition, hosted)| (partition.clone(), hosted.clone())).collect()
     }
 
+    /// Every partition that has or had a log here, opened or not, with the id of its topic if that is known.
+    #[must_use]
+    pub fn inventory(&self) -> BTreeMap<TopicPartition, Option<TopicId>> {
+        let journaled = |((id, index), topic): (_, &str)| (TopicPartition::new(topic, index), Some(id));
+        let mut all: BTreeMap<_, _> = self.made.lock().iter().map(journaled).collect();
+        let (hosted, failed) = (self.hosted.read(), self.failed.read());
+        let opened = hosted.iter().map(|(partition, log)| (partition, log.topic_id));
+        for (partition, id) in opened.chain(failed.iter().map(|(partition, log)| (partition, log.topic_id))) {
+            let known = all.entry(partition.clone()).or_default();
+            *known = id.or(*known);
+        }
+        all
+    }
+
+    /// True if all that the previous process wrote is still there: the machine has not restarted and no I/O failed.
+    #[must_use]
+    pub fn has_all_writes(&self) -> bool {
+        self.online().all(|dir| dir.trust_written)
+    }
+
     /// All logs, without their names.
     fn handles(&self) -> Vec<LogHandle> {
         self.hosted.read().values().map(|hosted| Arc::clone(&hosted.log)).collect()

@@ -42,10 +42,10 @@ impl Noted {
     ) -> Result<(), DiskError> {
         let mut state = self.state.lock();
         state.changed += 1;
-        if state.offsets.insert(partition.clone(), offset) == Some(offset) {
+        if state.offsets.get(partition) == Some(&offset) {
             return Ok(());
         }
-        self.write(disk, &state.offsets)
+        self.replace(disk, &mut state, partition, Some(offset))
     }
 
     /// Durably lowers a partition's offset, before the log goes back. With 0 nothing is known of it any more.
@@ -60,12 +60,25 @@ impl Noted {
         if state.offsets.get(partition).is_none_or(|&noted| noted <= offset) {
             return Ok(());
         }
-        if offset > 0 {
-            state.offsets.insert(partition.clone(), offset);
-        } else {
-            state.offsets.remove(partition);
-        }
-        self.write(disk, &state.offsets)
+        self.replace(disk, &mut state, partition, (offset > 0).then_some(offset))
+    }
+
+    /// Memory changes only after the file has, so that a retry after a failed write is not skipped.
+    fn replace(
+        &self,
+        disk: &dyn Disk,
+        state: &mut State,
+        partition: &TopicPartition,
+        offset: Option<Offset>,
+    ) -> Result<(), DiskError> {
+        let mut offsets = state.offsets.clone();
+        match offset {
+            Some(offset) => offsets.insert(partition.clone(), offset),
+            None => offsets.remove(partition),
+        };
+        self.write(disk, &offsets)?;
+        state.offsets = offsets;
+        Ok(())
     }
 
     /// Durably replaces everything by what `collect` finds, if that is something else.

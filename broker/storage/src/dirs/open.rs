@@ -153,6 +153,10 @@ fn take(disk: &dyn Disk, path: &Path) -> Result<Result<Taken, DiskError>, DirsEr
         Err(error) => return Ok(Err(error)),
     };
     match MetaProperties::read(disk, path) {
+        Ok(None) if disk.exists(&path.join(names::METADATA_DIR)) => Err(DirsError::Meta {
+            path: path.join(names::META_PROPERTIES),
+            reason: "the file is missing although the directory holds a metadata log; restore it".to_owned(),
+        }),
         Ok(None) => Ok(Ok(Taken { path: path.to_owned(), lock, meta: None })),
         Ok(Some(Ok(meta))) => Ok(Ok(Taken { path: path.to_owned(), lock, meta: Some(meta) })),
         Ok(Some(Err(reason))) => Err(DirsError::Meta { path: path.join(names::META_PROPERTIES), reason }),
@@ -190,6 +194,8 @@ fn format_and_read(
         None => {
             // What an earlier life of the directory left behind says nothing about this one.
             let _ = disk.remove_file(&path.join(names::MADE));
+            let _ = disk.remove_file(&path.join(names::METADATA_APPLIED));
+            let _ = disk.remove_file(&path.join(names::BOOT_ID));
             let meta = MetaProperties {
                 cluster_id: cluster_id.to_owned(),
                 node_id: options.node_id,
@@ -210,6 +216,7 @@ fn format_and_read(
         recovery_points: read_checkpoint(&**disk, &path.join(names::RECOVERY_POINT_CHECKPOINT))?,
         log_starts: read_checkpoint(&**disk, &path.join(names::LOG_START_CHECKPOINT))?,
         cleaned: read_checkpoint(&**disk, &path.join(names::CLEANER_CHECKPOINT))?,
+        had_io_error: boot_id.is_none() && !options.boot_id.is_empty(),
     };
     let high_watermarks = read_checkpoint(&**disk, &path.join(names::HIGH_WATERMARK_CHECKPOINT))?;
     let log_dir = LogDir::with_checkpoints(Arc::clone(disk), path.clone(), checkpoints);

@@ -13,6 +13,9 @@ use std::sync::Arc;
 /// The most slices one `pwritev` takes (Linux `IOV_MAX`).
 const MAX_SLICES: usize = 1_024;
 
+/// The `statfs` magic numbers of ext4, XFS, Btrfs and tmpfs.
+const SYNCFS_FILE_SYSTEMS: [u32; 4] = [0xEF53, 0x5846_5342, 0x9123_683E, 0x0102_1994];
+
 /// The file system of the machine.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct FsDisk;
@@ -81,6 +84,18 @@ impl Disk for FsDisk {
 
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
         File::open(path)?.sync_all()
+    }
+
+    fn sync_volume(&self, dir: &Path) -> io::Result<bool> {
+        let dir = File::open(dir)?;
+        // Network and FUSE file systems may implement `syncfs` as less than an `fsync` of every file.
+        if !SYNCFS_FILE_SYSTEMS.contains(&(rustix::fs::fstatfs(&dir)?.f_type as u32)) {
+            return Ok(false);
+        }
+        rustix::fs::syncfs(&dir)?;
+        // Without a journal, ext4 writes inodes after its cache flush; this sync flushes the device's cache again.
+        dir.sync_all()?;
+        Ok(true)
     }
 
     fn space_bytes(&self, path: &Path) -> io::Result<(u64, u64)> {
@@ -155,6 +170,16 @@ impl DiskFile for FsFile {
 
     fn sync_data(&self) -> io::Result<()> {
         self.0.sync_data()
+    }
+
+    fn check_writeback(&self) -> io::Result<()> {
+        // `syncfs` reports an error once for the whole file system, and not at all before Linux 5.8. This call
+        // reports the file's own error and starts no I/O.
+        // SAFETY: the descriptor is open for as long as `self` lives.
+        match unsafe { libc::sync_file_range(self.0.as_raw_fd(), 0, 0, libc::SYNC_FILE_RANGE_WAIT_BEFORE) } {
+            0 => Ok(()),
+            _ => Err(io::Error::last_os_error()),
+        }
     }
 
     fn set_len(&self, len_bytes: u64) -> io::Result<()> {

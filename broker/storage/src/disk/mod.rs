@@ -60,6 +60,11 @@ pub trait Disk: Send + Sync + Debug {
     /// Takes an exclusive lock on a file (made if missing); `WouldBlock` if somebody holds it.
     fn lock(&self, path: &Path) -> io::Result<Box<dyn DiskLock>>;
 
+    /// Syncs the whole file system that holds `dir`, which is much cheaper than syncing many small files one by one.
+    /// Returns false, having done nothing, where that does not guarantee durability. A file counts as synced only if
+    /// [`DiskFile::check_writeback`] succeeds afterwards.
+    fn sync_volume(&self, dir: &Path) -> io::Result<bool>;
+
     /// Reads a whole small file.
     fn read_all(&self, path: &Path) -> io::Result<Vec<u8>> {
         let file = self.open(path)?;
@@ -78,6 +83,11 @@ pub trait DiskFile: Send + Sync + Debug {
     fn write_all_at(&self, slices: &[IoSlice<'_>], position: u64) -> io::Result<()>;
     /// Makes everything written survive a crash.
     fn sync_data(&self) -> io::Result<()>;
+    /// Fails if writing this file back to the device has failed since its last sync.
+    fn check_writeback(&self) -> io::Result<()> {
+        Ok(())
+    }
+
     /// Cuts or (with zeros) extends.
     fn set_len(&self, len_bytes: u64) -> io::Result<()>;
     /// Extends to `len_bytes`, with room for all of it set aside.

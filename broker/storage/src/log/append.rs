@@ -48,7 +48,7 @@ impl Log {
         match &appended {
             Ok(_) if self.refused.is_empty() => {}
             Ok(_) => batches.iter().for_each(|batch| self.refused.taken(&batch.summary())),
-            Err(error @ AppendError::DiskFull { .. }) => {
+            Err(error @ (AppendError::DiskFull { .. } | AppendError::Disk(_))) => {
                 batches.iter().for_each(|batch| self.note_refused(&batch.header, error.code(), now));
             }
             Err(_) => {}
@@ -235,7 +235,7 @@ impl Log {
             let gap = last.last_offset() - self.log_end_offset > i64::from(i32::MAX);
             let base_offset = if gap { first.base_offset } else { self.log_end_offset };
             let rolled = self.roll_to(base_offset, now);
-            rolled.map_err(|error| self.append_error(error))?;
+            self.noted(rolled).map_err(|error| self.append_error(error))?;
         }
         let mut written = self.write_active(&write, now);
         if self.uses_reserve && written.as_ref().is_err_and(DiskError::is_full) {

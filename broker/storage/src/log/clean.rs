@@ -181,7 +181,7 @@ impl Log {
         self.dir_changes += 1;
         if let Err(error) = self.finish_replacing(&replaced, (base_offset, &exists), now) {
             // Half done; opening the log does the rest.
-            self.corrupt.get_or_insert_with(|| error.to_string());
+            self.corrupt.get_or_init(|| error.to_string());
             return Err(error.into());
         }
         Ok(())
@@ -235,7 +235,7 @@ impl Log {
             CleanError::Disk(error) if error.source.kind() == io::ErrorKind::NotFound => CleanError::Changed,
             CleanError::Disk(error) => {
                 if !error.is_full() {
-                    self.log_dir.note(&error);
+                    self.handle_disk_error(&error);
                 }
                 CleanError::Disk(error)
             }

@@ -1,7 +1,7 @@
 //! Syncing, planned under the lock and done without it. Many appends share one sync.
 
 use super::Log;
-use crate::disk::Disk;
+use crate::dirs::LogDir;
 use crate::error::{DiskError, IoContext, LogError};
 use crate::names;
 use crate::segment::NamedFile;
@@ -14,7 +14,7 @@ use std::sync::Arc;
 /// What to sync.
 #[derive(Debug)]
 pub struct FlushPlan {
-    disk: Arc<dyn Disk>,
+    pub(super) log_dir: Arc<LogDir>,
     files: Vec<NamedFile>,
     dirs: Vec<PathBuf>,
     /// Everything below will be on disk.
@@ -38,12 +38,16 @@ impl FlushPlan {
 
     /// Adds a file, if there is one.
     fn add(&mut self, path: PathBuf) -> Result<(), DiskError> {
-        match self.disk.open(&path) {
+        match self.log_dir.disk().open(&path) {
             Ok(file) => self.files.push((path, file)),
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error) => return Err(DiskError::new("open", path, error)),
         }
         Ok(())
+    }
+
+    pub(super) fn check_writeback(&self) -> Result<(), DiskError> {
+        self.files.iter().try_for_each(|(path, file)| file.check_writeback().during("sync", path))
     }
 
     /// Syncs. To be called without the log's lock.
@@ -55,7 +59,7 @@ impl FlushPlan {
             file.sync_data().during("sync", path)?;
         }
         for dir in &self.dirs {
-            self.disk.sync_dir(dir).during("sync", dir)?;
+            self.log_dir.disk().sync_dir(dir).during("sync", dir)?;
         }
         Ok(())
     }
@@ -113,7 +117,15 @@ impl Log {
     /// # Errors
     /// The disk's.
     pub fn flush_plan(&mut self, now: TimestampMs) -> Result<Option<FlushPlan>, LogError> {
-        if !self.is_flush_due(now) {
+        if self.is_flush_due(now) { self.sync_plan() } else { Ok(None) }
+    }
+
+    /// What to sync so that every record is on disk, whatever the settings are; `None` if all are.
+    ///
+    /// # Errors
+    /// [`LogError`] if the log is offline or its files cannot be opened.
+    pub fn sync_plan(&mut self) -> Result<Option<FlushPlan>, LogError> {
+        if self.flushed_offset >= self.log_end_offset {
             return Ok(None);
         }
         self.check_online()?;
@@ -180,10 +192,9 @@ impl Log {
         if is_first {
             dirs.push(self.log_dir.path().to_owned());
         }
-        let disk = Arc::clone(self.log_dir.disk());
-        let unflushed_since = self.unflushed_since.take();
+        let unflushed_since = self.unflushed_since;
         let mut plan = FlushPlan {
-            disk,
+            log_dir: Arc::clone(&self.log_dir),
             files,
             dirs,
             upto: self.log_end_offset,
@@ -196,13 +207,15 @@ impl Log {
         if is_first {
             plan.add(self.dir.join(names::PARTITION_METADATA))?;
         }
+        self.unflushed_since = None;
         Ok(plan)
     }
 
     /// Notes that a plan's sync succeeded.
     pub fn flushed(&mut self, plan: &FlushPlan) {
         self.dir_changes_synced = self.dir_changes_synced.max(plan.dir_changes);
-        if plan.truncations != self.truncations {
+        // After another sync has failed, this one may have succeeded without writing anything.
+        if plan.truncations != self.truncations || self.offline_reason().is_some() {
             return;
         }
         let upto = plan.upto.min(self.log_end_offset);
@@ -217,7 +230,13 @@ impl Log {
     /// Notes that a plan's sync failed: the disk may have lost what it was given, so the data directory goes offline.
     pub fn flush_failed(&mut self, plan: &FlushPlan, error: &DiskError) {
         self.unflushed_since = plan.unflushed_since.or(self.unflushed_since);
-        self.log_dir.fail(&error.to_string());
+        // A directory that could not be opened, or was renamed by a deletion, was not synced at all.
+        let was_attempted = !error.is_out_of_descriptors() && error.source.kind() != io::ErrorKind::NotFound;
+        if was_attempted {
+            self.log_dir.fail(&error.to_string());
+        } else {
+            self.handle_disk_error(error);
+        }
     }
 
     /// Syncs everything now, under the lock.

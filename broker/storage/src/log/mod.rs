@@ -12,6 +12,8 @@
 mod append;
 mod clean;
 mod flush;
+mod group_sync;
+mod integrity;
 mod open;
 mod producers;
 mod read;
@@ -23,6 +25,8 @@ mod truncate;
 pub use append::Appended;
 pub(crate) use clean::{CleanPlan, Source};
 pub use flush::{FlushPlan, sync_through};
+pub(crate) use group_sync::for_each_in_parallel;
+pub use group_sync::sync_together;
 pub use open::{Recovery, RecoveryReport};
 pub use producers::AbortedTransaction;
 pub(crate) use producers::marker_of;
@@ -41,7 +45,7 @@ use ottla_types::{LeaderEpoch, Offset, TimestampMs, TopicPartition};
 use parking_lot::Mutex;
 use read::Hints;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 /// A partition's log.
 #[derive(Debug)]
@@ -83,7 +87,7 @@ pub struct Log {
     /// May use the room that is set aside for when the volume is full.
     uses_reserve: bool,
     /// Why it refuses to serve: damage, or because it was closed or deleted.
-    corrupt: Option<String>,
+    corrupt: OnceLock<String>,
 }
 
 impl Log {
@@ -213,13 +217,13 @@ impl Log {
     /// Why the log cannot be used, if so.
     #[must_use]
     pub fn offline_reason(&self) -> Option<&str> {
-        self.corrupt.as_deref().or_else(|| self.log_dir.offline_reason())
+        self.corrupt.get().map(String::as_str).or_else(|| self.log_dir.offline_reason())
     }
 
     /// Why this log alone cannot be used, though its data directory works.
     #[must_use]
     pub fn damage(&self) -> Option<&str> {
-        self.corrupt.as_deref().filter(|_| self.log_dir.offline_reason().is_none())
+        self.corrupt.get().map(String::as_str).filter(|_| self.log_dir.offline_reason().is_none())
     }
 
     /// Gives all files back, until they are needed.
@@ -237,9 +241,17 @@ impl Log {
     /// Hands a disk error on, after the data directory has heard of it.
     fn noted<T>(&self, result: Result<T, DiskError>) -> Result<T, DiskError> {
         if let Err(error) = &result {
-            self.log_dir.note(error);
+            self.handle_disk_error(error);
         }
         result
+    }
+
+    fn handle_disk_error(&self, error: &DiskError) {
+        if self.log_dir.is_confined_to(&self.dir, error) {
+            self.corrupt.get_or_init(|| error.to_string());
+        } else {
+            self.log_dir.note(error);
+        }
     }
 
     fn active(&self) -> &Segment {

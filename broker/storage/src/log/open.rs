@@ -16,13 +16,15 @@ use crate::segment::Segment;
 use ottla_types::{Offset, TimestampMs, TopicId, TopicPartition};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 /// What was durably known about a log.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Recovery {
     /// Everything below was on disk. 0 if nothing is known.
     pub recovery_point: Offset,
+    /// The log is known to have reached this offset durably, perhaps without its indexes. 0 if nothing is known.
+    pub min_end_offset: Offset,
     /// Where the log starts. 0 if nothing is known.
     pub log_start_offset: Offset,
     /// The machine has not restarted since the log was written: what was written is there, synced or not. Only a write
@@ -101,6 +103,7 @@ impl Log {
                 let reason = "its segments are missing".to_owned();
                 return Err(OpenError::Corrupt { path: log.dir, position: 0, reason });
             }
+            log.check_end(recovery.log_start_offset, recovery.min_end_offset)?;
             let segment = Segment::create(log.place(), recovery.log_start_offset, now)?;
             log.segments.push(segment);
         }
@@ -109,15 +112,11 @@ impl Log {
         }
         log.log_start_offset = recovery.log_start_offset.max(log.segments[0].base_offset);
         log.load_epochs()?;
-        let report = log.recover(recovery)?;
+        log.check_closed_segments(recovery)?;
+        let report = log.recover(Recovery { min_end_offset: log.expected_end(recovery), ..recovery })?;
         if log.log_end_offset < log.log_start_offset {
             let start = log.log_start_offset;
             log.truncate_fully_and_start_at(start, now).map_err(open_error)?;
-        }
-        if log.log_end_offset < recovery.recovery_point {
-            // Nobody may take what is left for all that there was.
-            let reason = format!("the log ends at offset {}, and more was on disk", log.log_end_offset);
-            return Err(OpenError::Corrupt { path: log.dir, position: 0, reason });
         }
         let first_dirty = log.segment_index(log.recovery_point).unwrap_or(0);
         if log.recovery_point < log.log_end_offset {
@@ -192,7 +191,7 @@ impl Log {
             hints: Hints::default(),
             deleted_files: Vec::new(),
             uses_reserve: false,
-            corrupt: None,
+            corrupt: OnceLock::new(),
         }
     }
 
@@ -291,7 +290,7 @@ impl Log {
 
     /// Gives its files back and refuses everything from now on.
     pub(crate) fn detach(&mut self, reason: &str) {
-        self.corrupt.get_or_insert_with(|| reason.to_owned());
+        self.corrupt.get_or_init(|| reason.to_owned());
         self.release_files();
     }
 }

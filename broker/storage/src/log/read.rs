@@ -260,10 +260,10 @@ impl Log {
     /// Hands a failed look into the log on: a disk error is the data directory's business, damage the log's.
     pub(super) fn judged<T>(&mut self, result: Result<T, ReadError>) -> Result<T, ReadError> {
         match &result {
-            Err(ReadError::Disk(error)) => self.log_dir.note(error),
-            Err(error @ ReadError::Corrupt { .. }) if self.corrupt.is_none() => {
+            Err(ReadError::Disk(error)) => self.handle_disk_error(error),
+            Err(error @ ReadError::Corrupt { .. }) if self.corrupt.get().is_none() => {
                 tracing::error!(partition = %self.partition, %error, "the log is offline");
-                self.corrupt = Some(error.to_string());
+                self.corrupt.get_or_init(|| error.to_string());
             }
             _ => {}
         }

@@ -10,7 +10,7 @@
 use super::open::{open_error, read_error};
 use super::{Log, Recovery, RecoveryReport};
 use crate::batch_scan::{BatchScan, Step, check_crc};
-use crate::disk::{DiskFile, read_full_at};
+use crate::disk::{DiskFile, read_full_at, write_all_at};
 use crate::epoch_cache::LeaderEpochCache;
 use crate::error::{DiskError, IoContext, OpenError, ReadError};
 use crate::names;
@@ -39,7 +39,11 @@ impl Log {
             self.verify_unsynced(known, &mut report)?;
         }
         self.load_active(known, &mut report)?;
-        self.epochs_dirty |= self.epochs.truncate_from_end(self.log_end_offset.max(1));
+        self.check_end(self.log_end_offset, known.min_end_offset)?;
+        if self.log_end_offset == 0 {
+            self.remove_epochs_file()?;
+        }
+        self.epochs_dirty |= self.epochs.truncate_from_end(self.log_end_offset);
         self.recovery_point =
             known.recovery_point.clamp(self.log_start_offset.min(self.log_end_offset), self.log_end_offset);
         self.flushed_offset = self.recovery_point;
@@ -63,7 +67,7 @@ impl Log {
         let first = self.segment_index(known.recovery_point).unwrap_or(0);
         for index in first..self.segments.len() {
             if let Some(bad) = self.verify_segment(index, known.recovery_point, report)? {
-                self.cut_torn(index, bad, report)?;
+                self.cut_torn(index, bad, known, report)?;
                 break;
             }
         }
@@ -77,6 +81,7 @@ impl Log {
         report: &mut RecoveryReport,
     ) -> Result<Option<Bad>, OpenError> {
         let following = self.segments.get(index + 1).map(|next| next.base_offset);
+        let had_io_error = self.log_dir.had_io_error();
         let (place, segment) = self.segment(index);
         let path = place.file(segment.base_offset, names::LOG);
         let start = if recovery_point <= segment.base_offset {
@@ -96,6 +101,9 @@ impl Log {
             }
         };
         report.verified_bytes += scan.position() - start;
+        if had_io_error {
+            rewrite(&*file, start, scan.position()).during("rewrite", &path)?;
+        }
         match start {
             0 => segment.forget_indexes(place)?,
             _ => segment.cut_indexes(place, start, recovery_point)?,
@@ -135,26 +143,35 @@ impl Log {
             }
             self.log_end_offset = tail.next_offset;
             let Some((position, reason, next_offset)) = bad.take() else { return Ok(()) };
-            self.cut_torn(index, Bad { position, next_offset, reason }, report)?;
+            self.cut_torn(index, Bad { position, next_offset, reason }, known, report)?;
         }
     }
 
     /// Cuts the log off at `bad`, unless that would lose whole batches behind it.
-    fn cut_torn(&mut self, index: usize, bad: Bad, report: &mut RecoveryReport) -> Result<(), OpenError> {
+    fn cut_torn(
+        &mut self,
+        index: usize,
+        bad: Bad,
+        known: Recovery,
+        report: &mut RecoveryReport,
+    ) -> Result<(), OpenError> {
         let interval_bytes = self.config.index_interval_bytes;
         let (place, segment) = self.segment(index);
         let path = place.file(segment.base_offset, names::LOG);
         let file = segment.file(place)?;
         // From the segment's base: the offset of the batch in front may be what was damaged.
         let follows = whole_batch_behind(&*file, bad.position, segment.size_bytes, segment.base_offset);
-        // An offset above zero has a byte that is not zero; the first batch begins with its offset and a small length.
-        let leading_zeros = if bad.next_offset > 0 { 7 } else { 11 };
+        // A batch begins with the zero bytes of its offset; at offset 0 those of a small length follow.
+        let leading_zeros =
+            if bad.next_offset > 0 { u64::from(bad.next_offset.leading_zeros() / 8) } else { 11 };
         if let Some(follows) = follows.during("read", &path)?
             && !has_lost_sector(&*file, bad.position, follows, leading_zeros).during("read", &path)?
         {
             let reason = format!("{}; whole batches follow at byte {follows}", bad.reason);
             return Err(OpenError::Corrupt { path, position: bad.position, reason });
         }
+        self.check_end(bad.next_offset, known.min_end_offset)?;
+        let (place, segment) = self.segment(index);
         let mut cut_bytes = segment.size_bytes - bad.position;
         segment.truncate(place, bad.position, bad.next_offset, interval_bytes)?;
         while self.segments.len() > index + 1 {
@@ -230,6 +247,21 @@ impl Log {
         }
         Ok(())
     }
+}
+
+/// Writes `start..end` of a file again and syncs it. After a failed sync Linux keeps the pages readable but marks them
+/// clean, so a later sync would report them durable without writing them.
+fn rewrite(file: &dyn DiskFile, start: u64, end: u64) -> io::Result<()> {
+    const CHUNK_BYTES: u64 = 1 << 20;
+    if start == end {
+        return Ok(());
+    }
+    let mut chunk = vec![0; CHUNK_BYTES.min(end - start) as usize];
+    for position in (start..end).step_by(chunk.len()) {
+        let read = read_full_at(file, &mut chunk, position)?;
+        write_all_at(file, &chunk[..read], position)?;
+    }
+    file.sync_data()
 }
 
 /// Where behind `bad` the first whole batch with a matching checksum begins.

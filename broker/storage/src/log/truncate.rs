@@ -39,7 +39,7 @@ impl Log {
         let cut = self.cut_segments(offset);
         if let Err(error) = &cut {
             // What is in memory may not be what is on disk.
-            self.corrupt.get_or_insert_with(|| error.to_string());
+            self.corrupt.get_or_init(|| error.to_string());
         }
         cut
     }
@@ -49,6 +49,7 @@ impl Log {
         let interval_bytes = self.config.index_interval_bytes;
         self.forget_hints();
         self.truncations += 1;
+        self.retain_snapshots(|at| at <= offset);
         let removes = self.segments.len() > index + 1;
         while self.segments.len() > index + 1 {
             let Some(segment) = self.segments.pop() else { break };
@@ -64,6 +65,10 @@ impl Log {
             end_offset = cut.header.base_offset.min(offset);
             self.log_dir.lower_cleaned_to(&self.partition, end_offset)?;
             self.log_dir.lower_log_start(&self.partition, end_offset)?;
+            self.lower_recovery_point(end_offset)?;
+            if end_offset == 0 {
+                self.remove_epochs_file()?;
+            }
             let (place, segment) = self.segment(index);
             segment.truncate(place, cut.position, end_offset, interval_bytes)?;
         }
@@ -109,6 +114,7 @@ impl Log {
         self.forget_hints();
         self.truncations += 1;
         self.retain_snapshots(|_| false);
+        self.remove_epochs_file()?;
         // From the end: what a crash leaves is the beginning of the log.
         while self.segments.len() > 1 {
             let Some(segment) = self.segments.pop() else { break };
@@ -118,7 +124,7 @@ impl Log {
             }
         }
         if let Err(error) = self.reuse_last_segment(offset, now) {
-            self.corrupt.get_or_insert_with(|| error.to_string());
+            self.corrupt.get_or_init(|| error.to_string());
             return Err(error);
         }
         self.log_start_offset = offset;
@@ -128,10 +134,7 @@ impl Log {
         self.unflushed_since = None;
         self.dirty_bytes = 0;
         self.producers = Default::default();
-        if !self.epochs.entries().is_empty() {
-            self.epochs.clear();
-            self.save_epochs()?;
-        }
+        self.epochs.clear();
         Ok(())
     }
 

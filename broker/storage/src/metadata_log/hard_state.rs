@@ -1,4 +1,4 @@
-//! `quorum-state`: two slots, so that writing one never endangers the other.
+//! A small value that is replaced in place, such as `quorum-state`: two slots, so that writing one never endangers the other.
 //!
 //! A slot is sequence number u64, length u32, CRC-32C u32 of both and the content, content. The valid slot with the
 //! higher number counts. A save that need not be durable goes over the last such one, never over the last durable one.
@@ -11,7 +11,6 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-const FILE_NAME: &str = "quorum-state";
 const SLOT_BYTES: usize = 4_096;
 const HEAD_BYTES: usize = 16;
 
@@ -28,8 +27,12 @@ pub(super) struct HardStateFile {
 
 impl HardStateFile {
     /// Reads what is there.
-    pub(super) fn open(disk: Arc<dyn Disk>, dir: PathBuf) -> Result<(Self, Option<Bytes>), DiskError> {
-        let path = dir.join(FILE_NAME);
+    pub(super) fn open(
+        disk: Arc<dyn Disk>,
+        dir: PathBuf,
+        name: &str,
+    ) -> Result<(Self, Option<Bytes>), DiskError> {
+        let path = dir.join(name);
         let file = match disk.open(&path) {
             Ok(file) => Some(file),
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,
@@ -49,7 +52,11 @@ impl HardStateFile {
                     newest = Some(state);
                 }
             }
-            // It may be in memory only, and it is about to count as durable.
+            // It may be in memory only, and it is about to count as durable. A failed sync leaves its page clean.
+            if let Some(state) = &newest {
+                let position = (this.durable_slot * SLOT_BYTES) as u64;
+                write_all_at(&*file, &encode(this.sequence, state), position).during("write", &this.path)?;
+            }
             file.sync_data().during("sync", &this.path)?;
         }
         Ok((this, newest))
@@ -60,10 +67,13 @@ impl HardStateFile {
             let error = io::Error::new(io::ErrorKind::InvalidInput, "the hard state is larger than its slot");
             return Err(DiskError::new("write", &self.path, error));
         }
-        let is_new = self.file.is_none();
         let file = match &self.file {
             Some(file) => Arc::clone(file),
-            None => self.disk.create(&self.path).during("create", &self.path)?,
+            None => {
+                let file = self.disk.create(&self.path).during("create", &self.path)?;
+                self.disk.sync_dir(&self.dir).during("sync", &self.dir)?;
+                file
+            }
         };
         self.file = Some(Arc::clone(&file));
         self.sequence += 1;
@@ -73,9 +83,6 @@ impl HardStateFile {
         if must_sync {
             file.sync_data().during("sync", &self.path)?;
             self.durable_slot = slot;
-        }
-        if is_new {
-            self.disk.sync_dir(&self.dir).during("sync", &self.dir)?;
         }
         Ok(())
     }

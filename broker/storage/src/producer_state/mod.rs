@@ -125,7 +125,10 @@ impl ProducerBatch {
 struct Producer {
     epoch: ProducerEpoch,
     coordinator_epoch: i32,
+    /// The timestamp in its last batch, which the client chose. It has no bearing on expiration.
     last_timestamp: TimestampMs,
+    /// The broker's clock at the first expiration check after its last batch; `None` before that check.
+    idle_since: Option<TimestampMs>,
     transaction_start: Option<Offset>,
     /// Oldest first, at most [`BATCHES_KEPT`].
     batches: Vec<ProducerBatch>,
@@ -137,6 +140,7 @@ impl Producer {
             epoch,
             coordinator_epoch: -1,
             last_timestamp: -1,
+            idle_since: None,
             transaction_start: None,
             batches: Vec::new(),
         }
@@ -289,6 +293,7 @@ impl ProducerStates {
             timestamp: batch.max_timestamp,
         });
         producer.last_timestamp = batch.max_timestamp;
+        producer.idle_since = None;
         if batch.is_transactional && producer.transaction_start.is_none() {
             producer.transaction_start = Some(batch.base_offset);
             self.ongoing.insert(batch.base_offset, batch.producer_id);
@@ -307,6 +312,7 @@ impl ProducerStates {
         producer.raise_epoch(batch.producer_epoch);
         producer.coordinator_epoch = coordinator_epoch;
         producer.last_timestamp = batch.max_timestamp;
+        producer.idle_since = None;
         let first_offset = producer.transaction_start.take()?;
         self.ongoing.remove(&first_offset);
         let last_offset = batch.last_offset;
@@ -336,8 +342,8 @@ impl ProducerStates {
     /// Forgets producers that were silent for `expiration_ms` and have no open transaction.
     pub fn expire(&mut self, now: TimestampMs, expiration_ms: i64) {
         self.producers.retain(|_, producer| {
-            producer.transaction_start.is_some()
-                || now.saturating_sub(producer.last_timestamp) < expiration_ms
+            let idle_since = *producer.idle_since.get_or_insert(now);
+            producer.transaction_start.is_some() || now.saturating_sub(idle_since) < expiration_ms
         });
     }
 

@@ -2,7 +2,8 @@
 //!
 //! Kafka's entry holds only the producer's last batch, so that a retry of an earlier one is not known after loading.
 //! Behind the entries, where Kafka does not look, come the others: a mark, then for each entry in order a count u8 and
-//! so many batches, oldest first.
+//! so many batches, oldest first. A second mark follows, then for each entry the broker's time since which the
+//! producer is idle (i64, -1 if unknown).
 
 use super::{BATCHES_KEPT, Producer, ProducerBatch, ProducerStates};
 use bytes::{Buf, BufMut};
@@ -14,6 +15,8 @@ const ENTRIES_AT: usize = 6;
 const ENTRY_BYTES: usize = 46;
 /// "more" of version 1.
 const MORE_MARK: u32 = 0x6D6F_7201;
+/// The ASCII text "idl" and version 1.
+const IDLE_MARK: u32 = 0x6964_6C01;
 const BATCH_BYTES: usize = 24;
 
 /// Why a file is not a snapshot.
@@ -52,6 +55,8 @@ impl ProducerStates {
         if !self.producers.is_empty() {
             out.put_u32(MORE_MARK);
             self.producers.values().for_each(|producer| encode_older(&producer.batches, &mut out));
+            out.put_u32(IDLE_MARK);
+            self.producers.values().for_each(|producer| out.put_i64(producer.idle_since.unwrap_or(-1)));
         }
         let crc = crc32c(&out[ENTRIES_AT..]);
         out[2..ENTRIES_AT].copy_from_slice(&crc.to_be_bytes());
@@ -90,6 +95,11 @@ impl ProducerStates {
                 if let Some(producer) = states.producers.get_mut(&id) {
                     producer.batches.splice(0..0, older);
                 }
+            }
+        }
+        if rest.len() >= 4 + 8 * count && rest.get_u32() == IDLE_MARK {
+            for producer in states.producers.values_mut() {
+                producer.idle_since = Some(rest.get_i64()).filter(|since| *since >= 0);
             }
         }
         Ok(states)

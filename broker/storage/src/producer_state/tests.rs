@@ -118,7 +118,15 @@ fn silent_producers_expire_unless_in_a_transaction() {
     let mut states = states(&[batch(0, 0, 1, 0)]);
     let other = BatchSummary { producer_id: ProducerId(9), ..transactional(batch(0, 0, 1, 1)) };
     states.apply(&other);
-    states.expire(1_000_000, 500);
+    // The batches' own timestamps are long past; only the broker's clock counts, also across a snapshot.
+    states.expire(999_000, 500);
+    states.apply(&batch(0, 1, 1, 2));
+    for now in [1_000_000, 1_000_499, 5] {
+        states.expire(now, 500);
+        states = ProducerStates::decode(&states.encode()).unwrap();
+        assert_eq!(states.len(), 2, "at {now}");
+    }
+    states.expire(1_000_500, 500);
     assert_eq!(states.views().map(|view| view.producer_id).collect::<Vec<_>>(), [ProducerId(9)]);
 }
 

@@ -70,7 +70,7 @@ impl DiskFile for SimFile {
         let mut state = self.state.lock();
         self.check(&state)?;
         state.change(&self.path)?;
-        state.check_sync()?;
+        state.check_sync().inspect_err(|_| state.files[self.id].mark_clean())?;
         state.files[self.id].sync();
         Ok(())
     }

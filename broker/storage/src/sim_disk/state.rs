@@ -105,6 +105,10 @@ impl Content {
         };
     }
 
+    pub(super) fn mark_clean(&mut self) {
+        self.dirty = 0..0;
+    }
+
     pub(super) fn sync(&mut self) {
         resize(&mut self.synced, self.live.len());
         let end = self.dirty.end.min(self.live.len());
@@ -176,6 +180,7 @@ pub(super) struct State {
     pub(super) stop_at: Option<u64>,
     pub(super) stopped: bool,
     pub(super) fail_syncs: bool,
+    pub(super) is_out_of_descriptors: bool,
     pub(super) failing: Option<PathBuf>,
     pub(super) capacity_bytes: u64,
     /// Of the files in directories.
@@ -198,6 +203,7 @@ impl State {
             stop_at: None,
             stopped: false,
             fail_syncs: false,
+            is_out_of_descriptors: false,
             failing: None,
             capacity_bytes: 1 << 40,
             used_bytes: 0,
@@ -234,6 +240,10 @@ impl State {
 
     pub(super) fn check_sync(&self) -> io::Result<()> {
         if self.fail_syncs { Err(io::Error::from_raw_os_error(libc::EIO)) } else { Ok(()) }
+    }
+
+    pub(super) fn check_descriptors(&self) -> io::Result<()> {
+        if self.is_out_of_descriptors { Err(io::Error::from_raw_os_error(libc::EMFILE)) } else { Ok(()) }
     }
 
     pub(super) fn check_parent(&self, path: &Path) -> io::Result<()> {
@@ -323,6 +333,19 @@ impl State {
         let through = journal.iter().rposition(|change| change.touches(dir)).map_or(0, |last| last + 1);
         let durable: Vec<Change> = journal.drain(..through).collect();
         durable.iter().for_each(|change| change.apply(&mut self.synced));
+    }
+
+    pub(super) fn sync_volume(&mut self, dir: &Path) {
+        for change in std::mem::take(self.journal_of(dir)) {
+            change.apply(&mut self.synced);
+        }
+        for (path, node) in &self.live {
+            if let Node::File(id) = node
+                && self.root_of(path) == self.root_of(dir)
+            {
+                self.files[*id].sync();
+            }
+        }
     }
 
     pub(super) fn used_bytes(&self) -> u64 {

@@ -8,7 +8,7 @@ pub mod values;
 use ottla_records::RecordBatch;
 use ottla_records::control::{Marker, MarkerOptions, marker_batch};
 use ottla_storage::sim_disk::SimDisk;
-use ottla_storage::{DirsOptions, Disk, LogConfig, LogDirs};
+use ottla_storage::{DirsOptions, Disk, LoadReport, LogConfig, LogDirs};
 use ottla_types::{BrokerId, TimestampMs, TopicPartition};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -85,10 +85,16 @@ impl Machine {
         }
     }
 
-    /// Opens everything, and every log opens.
-    pub fn start(&self) -> LogDirs {
+    /// Opens the directories and every log that can be opened.
+    pub fn load(&self) -> (LogDirs, LoadReport) {
         let dirs = LogDirs::open(Arc::new(self.disk.clone()), &self.options()).unwrap();
         let report = dirs.load(1, self.now, &|_, _| Arc::clone(&self.config));
+        (dirs, report)
+    }
+
+    /// Opens everything, and every log opens.
+    pub fn start(&self) -> LogDirs {
+        let (dirs, report) = self.load();
         assert!(report.failed.is_empty(), "{report:?}");
         dirs
     }
