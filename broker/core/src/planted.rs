@@ -48,6 +48,12 @@ pub enum Bug {
     ForgetMinInsync,
     /// A batch behind one that was refused for a moment is told that it is out of sequence.
     ForgetRefusedBatches,
+    /// The controller leaves partitions as they are when `min.insync.replicas` or `flush.messages` changes.
+    IgnoreConfigChange,
+    /// Unclean recovery elects the first replica instead of the longest log.
+    RecoverWithoutComparing,
+    /// A reassignment to fewer replicas completes before the remaining ones are in sync.
+    ShrinkReplicasTooEarly,
 }
 
 #[cfg(feature = "planted")]

@@ -2,10 +2,10 @@
 
 use super::draft::Draft;
 use super::error::ApiError;
-use super::{Controller, Outcome, Reply, configs, group_configs, sweep, topics};
+use super::{Controller, Outcome, Reply, configs, group_configs, topics};
 use crate::metadata::record::Config;
 use crate::metadata::{ConfigResource, ConfigResourceKind, Image};
-use ottla_types::{BrokerId, ErrorCode, TopicIdPartition};
+use ottla_types::{BrokerId, ErrorCode};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What to do with a setting (`AlterConfigOp.OpType`).
@@ -112,6 +112,7 @@ impl Controller {
         if resource.kind == ConfigResourceKind::Group {
             group_configs::check(&draft.image, &self.rules.file, &resource.name, after)?;
         }
+        let previous = draft.image.clone();
         let record = |key: &String, value: Option<&String>| Config {
             resource_type: resource.kind.id(),
             resource_name: resource.name.clone(),
@@ -125,28 +126,9 @@ impl Controller {
             draft.push(record(key, Some(value)));
         }
         if *after != before {
-            self.elect_after(draft, resource);
+            self.reconfigure_partitions(draft, &previous, resource);
         }
         Ok(())
-    }
-
-    /// Unclean elections may be allowed now, so those who wait for one are looked at again.
-    fn elect_after(&self, draft: &mut Draft, resource: &ConfigResource) {
-        let topic = draft.image.topic_id(&resource.name);
-        let concerns = |key: &TopicIdPartition| match resource.kind {
-            ConfigResourceKind::Topic => Some(key.topic_id) == topic,
-            ConfigResourceKind::Broker => true,
-            _ => false,
-        };
-        let waiting: Vec<TopicIdPartition> =
-            draft.image.leaderless().iter().copied().filter(concerns).collect();
-        let mut topic_rules = sweep::RulesOfTopic::default();
-        for key in waiting {
-            let Some(partition) = draft.image.partition(key) else { continue };
-            let of_topic = topic_rules.get(&self.rules, &draft.image, key.topic_id);
-            let change = sweep::update(&draft.image, partition, key, of_topic).build();
-            sweep::apply(draft, key, change);
-        }
     }
 }
 

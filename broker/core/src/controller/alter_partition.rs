@@ -2,6 +2,7 @@
 
 use super::draft::Draft;
 use super::{Controller, Outcome, Reply, sweep};
+use crate::metadata::record::PartitionChange;
 use crate::metadata::{Image, PartitionImage};
 use ottla_types::{
     BrokerEpoch, BrokerId, DirectoryId, ErrorCode, LeaderEpoch, PartitionEpoch, TopicId, TopicIdPartition,
@@ -72,7 +73,13 @@ impl Controller {
         let topic = draft.image.topic(topic_id).ok_or(ErrorCode::UnknownTopicId)?;
         let key = TopicIdPartition { topic_id, partition: change.partition };
         let partition = topic.partition(change.partition).ok_or(ErrorCode::UnknownTopicOrPartition)?;
-        check(&draft.image, partition, broker, change)?;
+        if let Err(code) = check(&draft.image, partition, broker, change) {
+            if code == ErrorCode::IneligibleReplica {
+                // The leader takes this refusal as final, so a delayed copy of the request must not succeed later.
+                draft.change_partition(key, PartitionChange::epoch_bump(change.partition));
+            }
+            return Err(code);
+        }
         let of_topic = self.rules.topic_rules(&draft.image, &topic.name);
         let mut update = sweep::update(&draft.image, partition, key, of_topic);
         update.isr = change.isr.iter().map(|(member, _)| *member).collect();

@@ -1,7 +1,7 @@
 //! Settings of topics, brokers, groups and client metrics (Kafka's `ConfigurationControlManager`).
 
 use super::error::ApiError;
-use crate::metadata::ConfigResourceKind;
+use crate::metadata::{ConfigResourceKind, MIN_INSYNC_REPLICAS};
 use ottla_types::ErrorCode;
 use ottla_types::settings::{self, Kind, Setting, UpdateMode};
 
@@ -58,6 +58,9 @@ fn check_broker(name: &str, key: &str, value: &str) -> Result<(), ApiError> {
         settings::broker::lookup(key).ok_or_else(|| invalid(format!("Unknown broker config name: {key}")))?;
     let is_default = name.is_empty();
     let refused = match setting.update {
+        _ if key == MIN_INSYNC_REPLICAS && !is_default => Some(
+            "Cannot update these configs for a single broker; set them for a topic or as the cluster default",
+        ),
         UpdateMode::ReadOnly => Some("Cannot update these configs dynamically"),
         UpdateMode::PerBroker if is_default => Some("Cannot update these configs at default cluster level"),
         _ => None,

@@ -4,6 +4,7 @@ use super::draft::Draft;
 use super::error::ApiError;
 use super::partition::Election;
 use super::sweep::{self, RulesOfTopic};
+use super::unclean_recovery::longest_log;
 use super::{Controller, Outcome, Reply};
 use ottla_types::{BrokerId, ErrorCode, TopicIdPartition, TopicPartition};
 
@@ -73,6 +74,9 @@ impl Controller {
             ElectionType::Preferred => (Election::Preferred, false),
             ElectionType::Unclean => (Election::Unclean, true),
         };
+        if kind == ElectionType::Unclean {
+            update.longest_log = longest_log(partition, &self.log_reports(&draft.image, key, partition));
+        }
         let change = update.build();
         let elected = change.as_ref().and_then(|change| change.leader).map(BrokerId);
         match (kind, elected) {

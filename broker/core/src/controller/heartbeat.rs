@@ -1,12 +1,12 @@
 //! Heartbeats: fencing, unfencing and controlled shutdown (Kafka's `BrokerHeartbeatManager`).
 
 use super::error::ApiError;
-use super::sessions::Shutdown;
+use super::sessions::{Session, Shutdown};
 use super::sweep::{self, Cause};
-use super::{Controller, Draft, Outcome, Reply};
+use super::{Controller, Draft, Outcome, ReplicaLogInfo, Reply};
 use crate::metadata::BrokerImage;
 use crate::metadata::record::{BrokerChange, directory_bytes};
-use ottla_types::{BrokerEpoch, BrokerId, DirectoryId, ErrorCode};
+use ottla_types::{BrokerEpoch, BrokerId, DirectoryId, ErrorCode, TopicIdPartition};
 
 /// A broker says that it is there, and what it wants.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -31,6 +31,12 @@ pub struct BrokerHeartbeat {
     /// Version of its software, for people; empty: as before.
     #[serde(default)]
     pub software_version: String,
+    /// The `min.insync.replicas` of its configuration file; `None` from older versions.
+    #[serde(default)]
+    pub static_min_insync_replicas: Option<usize>,
+    /// The logs of the partitions in [`ReplicaLogInfo::wanted_from`], for unclean recovery.
+    #[serde(default)]
+    pub leaderless_logs: Vec<(TopicIdPartition, ReplicaLogInfo)>,
 }
 
 /// What the controller makes of it.
@@ -67,8 +73,13 @@ impl Controller {
                 session.software_version.clone_from(&request.software_version);
             }
             session.full_directories.clone_from(&request.full_directories);
+            session.static_min_insync_replicas = request.static_min_insync_replicas;
+            session.leaderless_logs = request.leaderless_logs.iter().cloned().collect();
         }
         let mut draft = self.draft();
+        if let Some(reported) = request.static_min_insync_replicas {
+            self.adopt_static_min_insync_replicas(&mut draft, reported);
+        }
         self.change_directories(&mut draft, &broker, &request.offline_directories);
         if let Some(cordoned) = request.cordoned.filter(|&cordoned| cordoned != broker.cordoned) {
             draft.push(BrokerChange { cordoned: Some(cordoned), ..change_of(&broker) });
@@ -77,6 +88,7 @@ impl Controller {
         let next = self.next_state(&draft, &broker, request, is_caught_up);
         self.move_to(&mut draft, &broker, next);
         self.hand_over_full(&mut draft, id);
+        self.recover_partitions(now_ms, &mut draft);
         let is_fenced = draft.image.broker(id).is_none_or(|broker| broker.fenced);
         let should_shutdown = next == State::ShutdownNow;
         self.finish(
@@ -145,7 +157,7 @@ impl Controller {
     }
 
     /// Fences a broker and elects others in its place.
-    pub(super) fn fence(&self, draft: &mut Draft, broker: &BrokerImage) {
+    fn fence(&self, draft: &mut Draft, broker: &BrokerImage) {
         draft.push(BrokerChange { fenced: Some(true), ..change_of(broker) });
         sweep::leave(draft, &self.rules, broker.id, Cause::Gone);
     }
@@ -182,13 +194,24 @@ impl Controller {
 
     /// Fences every broker that was silent for too long.
     pub(super) fn fence_silent(&self, now_ms: u64, draft: &mut Draft) {
-        for (id, session) in self.sessions.iter() {
-            let broker =
-                self.image.broker(id).filter(|broker| !broker.fenced && broker.epoch == session.epoch);
-            if let Some(broker) = broker.filter(|_| now_ms >= session.deadline_ms(&self.rules)) {
-                self.fence(draft, broker);
+        for id in self.mark_fenced(draft, |session| now_ms >= session.deadline_ms(&self.rules)) {
+            sweep::leave(draft, &self.rules, id, Cause::Gone);
+        }
+    }
+
+    /// Fences the brokers whose session matches and returns them; the caller takes them out of their partitions.
+    /// Brokers that are fenced together leave an ISR together, so none is elected in place of another and all stay eligible.
+    pub(super) fn mark_fenced(&self, draft: &mut Draft, matches: impl Fn(&Session) -> bool) -> Vec<BrokerId> {
+        let mut fenced = Vec::new();
+        for (id, session) in self.sessions.iter().filter(|(_, session)| matches(session)) {
+            if let Some(broker) =
+                draft.image.broker(id).filter(|broker| !broker.fenced && broker.epoch == session.epoch)
+            {
+                draft.push(BrokerChange { fenced: Some(true), ..change_of(broker) });
+                fenced.push(id);
             }
         }
+        fenced
     }
 }
 

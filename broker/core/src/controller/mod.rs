@@ -7,7 +7,7 @@
 //!
 //! What is not in the log (when a broker was last heard of) begins anew with each controller: every broker gets a
 //! whole session again. Invariants: what `handle` returns is one atomic batch; all is decided by the image, the
-//! arguments and the seed; a refused item leaves no record.
+//! arguments and the seed; a refused item changes nothing but, at most, a partition epoch.
 
 mod alter_configs;
 mod alter_partition;
@@ -15,6 +15,7 @@ mod configs;
 mod describe;
 mod directories;
 mod draft;
+mod durability;
 mod elect;
 mod error;
 mod features;
@@ -36,6 +37,7 @@ mod sweep;
 #[cfg(test)]
 mod tests;
 mod topics;
+mod unclean_recovery;
 mod voting;
 
 pub use alter_configs::{AlterConfig, AlterOp, ReplaceConfigs};
@@ -52,12 +54,15 @@ pub use registration::RegisterBroker;
 pub use request::{Outcome, Reply, Request};
 pub use rules::Rules;
 pub use topics::{Assignment, CreateTopic, CreatedTopic, Deleted, GrowTopic, TopicRef, is_valid_topic_name};
+pub use unclean_recovery::ReplicaLogInfo;
 
 use crate::metadata::{Image, Membership};
 use crate::permit::Deadlines;
 use draft::Draft;
+use ottla_types::TopicIdPartition;
 use random::Random;
 use sessions::{Sessions, Shutdown};
+use std::collections::BTreeMap;
 
 /// Between two parts of a balance that does not fit one batch.
 const BALANCE_AGAIN_MS: u64 = 1_000;
@@ -73,6 +78,8 @@ pub struct Controller {
     permit_deadlines: Deadlines,
     /// When leaders go back to their preferred replicas, monotonic milliseconds.
     balance_at_ms: Option<u64>,
+    /// Since when each partition in unclean recovery has had enough reports, monotonic milliseconds.
+    recoverable_since_ms: BTreeMap<TopicIdPartition, u64>,
 }
 
 impl Controller {
@@ -86,7 +93,15 @@ impl Controller {
         let random = Random::new(rules.seed);
         let balance_at_ms = rules.balance_interval_ms.map(|interval| now_ms + interval);
         let permit_deadlines = Deadlines::default();
-        let mut controller = Self { image, rules, sessions, random, permit_deadlines, balance_at_ms };
+        let mut controller = Self {
+            image,
+            rules,
+            sessions,
+            random,
+            permit_deadlines,
+            balance_at_ms,
+            recoverable_since_ms: BTreeMap::new(),
+        };
         controller.observe_permits(now_ms);
         controller
     }

@@ -2,7 +2,7 @@
 //!
 //! Kafka's `PartitionChangeBuilder`, with KIP-966 always on: a replica that leaves an ISR below
 //! `min.insync.replicas` has all that was acknowledged and stays eligible (ELR). Invariants: a leader is in the ISR;
-//! an election is clean unless it was asked to be otherwise or nobody but the last leader is left; a replica whose
+//! an election is clean unless it was asked to be otherwise or follows from unclean recovery; a replica whose
 //! disk is not there is in no ISR and is not elected, so that an emptied disk never takes the place of data.
 
 use crate::metadata::record::{PartitionChange, broker_list, brokers, directory_bytes};
@@ -44,6 +44,8 @@ pub(super) struct PartitionUpdate<'a> {
     pub accept_total_loss: bool,
     /// Brokers that lead only if nobody else in sync can.
     pub last_choice: Vec<BrokerId>,
+    /// The result of comparing the replicas' logs; it is elected if no clean election is possible.
+    pub longest_log: Option<BrokerId>,
     leader: BrokerId,
     elr: Vec<BrokerId>,
     last_known_elr: Vec<BrokerId>,
@@ -72,6 +74,7 @@ impl<'a> PartitionUpdate<'a> {
             recovering: partition.recovering,
             accept_total_loss: false,
             last_choice: Vec::new(),
+            longest_log: None,
             leader: partition.leader,
             elr: partition.elr.clone(),
             last_known_elr: partition.last_known_elr.clone(),
@@ -84,10 +87,9 @@ impl<'a> PartitionUpdate<'a> {
         self.complete_reassignment();
         self.update_eligible();
         self.elect();
-        self.note_last_leader();
+        self.expire_eligible();
         let change = self.difference();
-        let nothing = PartitionChange { partition: self.index, ..PartitionChange::default() };
-        (change != nothing).then_some(change)
+        (change != PartitionChange::epoch_bump(self.index)).then_some(change)
     }
 
     /// Who lost data is not in sync, and who is not active cannot be.
@@ -98,7 +100,8 @@ impl<'a> PartitionUpdate<'a> {
         self.isr = isr.into_iter().filter(stays).collect();
     }
 
-    /// A reassignment is through when all that it adds are in sync.
+    /// Completes a reassignment when the added replicas are in sync and, if it lowers the replication factor, all
+    /// remaining ones are (`PartitionReassignmentReplicas.maybeCompleteReassignment`).
     fn complete_reassignment(&mut self) {
         if self.adding.is_empty() && self.removing.is_empty() {
             return;
@@ -108,20 +111,26 @@ impl<'a> PartitionUpdate<'a> {
         if isr.is_empty() || !self.adding.iter().all(|broker| isr.contains(broker)) {
             return;
         }
-        self.replicas = self.replicas.iter().copied().filter(stays).collect();
+        let replicas: Vec<BrokerId> = self.replicas.iter().copied().filter(stays).collect();
+        if self.removing.len() > self.adding.len()
+            && isr.len() < replicas.len()
+            && !planted::is(Bug::ShrinkReplicasTooEarly)
+        {
+            return;
+        }
+        self.replicas = replicas;
         self.isr = isr;
         self.adding.clear();
         self.removing.clear();
     }
 
     fn update_eligible(&mut self) {
-        if self.isr.len() >= self.min_insync_replicas.min(self.replicas.len()) {
-            self.elr.clear();
-            self.last_known_elr.clear();
-            return;
-        }
         let mut eligible: Vec<BrokerId> = self.partition.elr.clone();
         eligible.extend(self.partition.isr.iter().filter(|broker| !self.partition.elr.contains(broker)));
+        let unclean = self
+            .unclean_shutdown
+            .filter(|broker| eligible.contains(broker) && !self.last_known_elr.contains(broker));
+        self.last_known_elr.extend(unclean);
         eligible.retain(|broker| {
             self.replicas.contains(broker)
                 && !self.isr.contains(broker)
@@ -176,7 +185,8 @@ impl<'a> PartitionUpdate<'a> {
                 }
                 self.leader = leader;
                 self.isr = vec![leader];
-                self.elr.retain(|&broker| broker != leader);
+                // The new leader's log is the reference from now on, and the other logs may diverge from it.
+                self.elr.clear();
                 self.recovering = true;
             }
             None => self.leader = BrokerId::NONE,
@@ -184,12 +194,15 @@ impl<'a> PartitionUpdate<'a> {
     }
 
     fn unclean_leader(&self) -> Option<BrokerId> {
-        if let ([last], true) = (&self.last_known_elr[..], self.isr.is_empty() && self.elr.is_empty())
-            && self.is_acceptable(*last)
-        {
-            return Some(*last);
+        let only_copy = match self.replicas[..] {
+            [only] if self.last_known_elr == [only] => Some(only),
+            _ => None,
+        };
+        if let Some(leader) = self.longest_log.or(only_copy).filter(|&broker| self.is_acceptable(broker)) {
+            return Some(leader);
         }
-        if self.election != Election::Unclean {
+        let awaits_recovery = !self.last_known_elr.is_empty() && !self.accept_total_loss;
+        if self.election != Election::Unclean || awaits_recovery {
             return None;
         }
         let has_data = |broker: BrokerId| self.lost != Some(broker) && self.is_acceptable(broker);
@@ -200,16 +213,14 @@ impl<'a> PartitionUpdate<'a> {
         found
     }
 
-    /// When nobody is in sync any more, the last leader has the most.
-    fn note_last_leader(&mut self) {
-        let leader = self.partition.leader;
-        if self.isr.is_empty()
-            && !self.partition.isr.is_empty()
-            && !leader.is_none()
-            && self.lost != Some(leader)
-            && self.replicas.contains(&leader)
-        {
-            self.last_known_elr = vec![leader];
+    /// The ELR is valid only while the high watermark cannot advance. This runs after the election, which may itself
+    /// bring the ISR up to `min.insync.replicas`.
+    fn expire_eligible(&mut self) {
+        if self.isr.len() >= self.min_insync_replicas.min(self.replicas.len()) {
+            self.elr.clear();
+        }
+        if !self.leader.is_none() {
+            self.last_known_elr.clear();
         }
     }
 

@@ -77,7 +77,10 @@ fn cancel(
     update.isr = partition.isr.iter().copied().filter(was_there).collect();
     update.adding.clear();
     update.removing.clear();
-    if update.isr.is_empty() && !partition.isr.is_empty() {
+    let most_complete = [&partition.isr, &partition.elr, &partition.last_known_elr]
+        .into_iter()
+        .find(|replicas| !replicas.is_empty());
+    if most_complete.is_some_and(|replicas| !replicas.iter().any(was_there)) {
         if !unclean_election {
             let message = format!(
                 "Unable to revert partition assignment for {of} because it would require an unclean leader election."

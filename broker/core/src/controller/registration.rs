@@ -60,17 +60,40 @@ impl Controller {
             metadata_directory: uuid_bytes(request.metadata_directory.0),
             cordoned: request.cordoned || known.as_ref().is_some_and(|known| known.cordoned),
         });
-        if let Some(known) = known.as_ref().filter(|_| same_process.is_none()) {
-            lose_unplaced_replicas(&mut draft, self, known);
-            let was_clean = request.previous_epoch == known.epoch;
-            let cause = if was_clean { Cause::Gone } else { Cause::UncleanShutdown };
-            sweep::leave(&mut draft, &self.rules, id, cause);
+        if same_process.is_none() {
+            // A directory that had failed may have lost writes, and so may a broker whose history was unregistered.
+            let was_clean = known.as_ref().is_some_and(|known| {
+                request.previous_epoch == known.epoch
+                    && request.directories.iter().all(|directory| known.is_online(*directory))
+            });
+            self.end_previous_incarnation(&mut draft, id, known.as_deref(), was_clean);
         }
         self.sessions.begin(id, epoch, now_ms);
         if let Some(session) = self.sessions.get_mut(id) {
             session.software_version = request.software_version;
         }
         self.finish(draft, Reply::RegisterBroker(Ok(epoch)))
+    }
+
+    /// Takes a restarted broker out of the ISRs and, after an unclean shutdown, out of the ELRs.
+    fn end_previous_incarnation(
+        &self,
+        draft: &mut Draft,
+        id: BrokerId,
+        previous: Option<&BrokerImage>,
+        was_clean: bool,
+    ) {
+        // A machine that rebooted before any controller noticed points to an outage of the whole cluster. Brokers that
+        // have not contacted this controller must not inherit its partitions; a heartbeat unfences the live ones.
+        let suspects_outage = !was_clean && previous.is_some_and(|previous| !previous.fenced);
+        let absent = self.mark_fenced(draft, |session| suspects_outage && !session.has_heartbeat);
+        if let Some(previous) = previous {
+            lose_unplaced_replicas(draft, self, previous);
+        }
+        sweep::leave(draft, &self.rules, id, if was_clean { Cause::Gone } else { Cause::UncleanShutdown });
+        for other in absent {
+            sweep::leave(draft, &self.rules, other, Cause::Gone);
+        }
     }
 
     fn check_registration(&self, now_ms: u64, request: &RegisterBroker) -> Result<(), ApiError> {

@@ -10,6 +10,8 @@ pub struct Rules {
     pub session_timeout_ms: u64,
     /// A broker whose connection broke is fenced after this long without a heartbeat.
     pub suspect_timeout_ms: u64,
+    /// `ottla.unclean.recovery.timeout.ms`: how long unclean recovery waits for the remaining replicas.
+    pub unclean_recovery_timeout_ms: u64,
     /// `num.partitions`.
     pub default_partitions: i32,
     /// `default.replication.factor`.
@@ -31,6 +33,7 @@ impl Rules {
         Self {
             session_timeout_ms: 9_000,
             suspect_timeout_ms: 300,
+            unclean_recovery_timeout_ms: 5_000,
             default_partitions: 1,
             default_replication_factor: 1,
             balance_interval_ms: Some(300_000),

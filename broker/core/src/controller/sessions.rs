@@ -1,7 +1,8 @@
 //! When each broker was last heard of: state that is not in the log and begins anew with each controller.
 
+use super::ReplicaLogInfo;
 use super::rules::Rules;
-use ottla_types::{BrokerEpoch, BrokerId, DirectoryId};
+use ottla_types::{BrokerEpoch, BrokerId, DirectoryId, TopicIdPartition};
 use std::collections::BTreeMap;
 
 /// When a broker was last heard of, and what it said.
@@ -20,6 +21,12 @@ pub(super) struct Session {
     pub software_version: String,
     /// Its directories without room.
     pub full_directories: Vec<DirectoryId>,
+    /// False until this controller has had a heartbeat: the process may have died before the controller began.
+    pub has_heartbeat: bool,
+    /// The `min.insync.replicas` of its configuration file, once reported.
+    pub static_min_insync_replicas: Option<usize>,
+    /// The logs of its leaderless partitions, as of its last heartbeat.
+    pub leaderless_logs: BTreeMap<TopicIdPartition, ReplicaLogInfo>,
 }
 
 /// How far a controlled shutdown is.
@@ -50,6 +57,9 @@ impl Sessions {
             shutdown: Shutdown::None,
             software_version: String::new(),
             full_directories: Vec::new(),
+            has_heartbeat: false,
+            static_min_insync_replicas: None,
+            leaderless_logs: BTreeMap::new(),
         };
         self.by_broker.insert(id, session);
     }
@@ -90,6 +100,7 @@ impl Session {
 
     pub fn heard(&mut self, now_ms: u64, metadata_offset: u64) {
         self.last_contact_ms = now_ms;
+        self.has_heartbeat = true;
         self.suspect_since_ms = None;
         self.metadata_offset = self.metadata_offset.max(metadata_offset);
     }

@@ -4,7 +4,7 @@ use super::draft::Draft;
 use super::partition::{Election, PartitionUpdate};
 use super::rules::Rules;
 use crate::metadata::record::PartitionChange;
-use crate::metadata::{Image, PartitionImage};
+use crate::metadata::{Image, MIN_INSYNC_REPLICAS, PartitionImage};
 use ottla_types::{BrokerId, TopicId, TopicIdPartition};
 
 /// The settings of a topic that elections depend on.
@@ -14,6 +14,8 @@ pub(super) struct TopicRules {
     pub min_insync_replicas: usize,
     /// `unclean.leader.election.enable`.
     pub unclean_election: bool,
+    /// True if `flush.messages` is 1.
+    pub flushes_every_append: bool,
 }
 
 impl Rules {
@@ -24,11 +26,13 @@ impl Rules {
 
     /// The settings that elections depend on.
     pub(super) fn topic_rules(&self, image: &Image, topic: &str) -> TopicRules {
-        let min_insync = self.topic_value(image, topic, "min.insync.replicas");
+        let min_insync = self.topic_value(image, topic, MIN_INSYNC_REPLICAS);
+        let flush = self.topic_value(image, topic, "flush.messages");
         let unclean = self.topic_value(image, topic, "unclean.leader.election.enable");
         TopicRules {
             min_insync_replicas: min_insync.and_then(|value| value.trim().parse().ok()).unwrap_or(1).max(1),
             unclean_election: unclean.is_some_and(|value| value.trim().eq_ignore_ascii_case("true")),
+            flushes_every_append: flush.is_some_and(|value| value.trim().parse() == Ok(1)),
         }
     }
 }

@@ -7,6 +7,7 @@ use ottla_types::{BrokerEpoch, BrokerId, DirectoryId, ErrorCode, TopicIdPartitio
 
 mod brokers;
 mod configs;
+mod durability;
 mod elections;
 mod full_disks;
 mod isr;
@@ -14,6 +15,7 @@ mod large;
 mod permits;
 mod reassign;
 mod topics;
+mod unclean_recovery;
 mod voting;
 
 const CLUSTER: &str = "MkU3OEVBNTcwNTJENDM2Qk";
@@ -68,6 +70,8 @@ fn heartbeat(controller: &Controller, id: i32) -> BrokerHeartbeat {
         full_directories: Vec::new(),
         cordoned: None,
         software_version: "1.2.3".into(),
+        static_min_insync_replicas: None,
+        leaderless_logs: Vec::new(),
     }
 }
 
@@ -78,6 +82,12 @@ fn start(controller: &mut Controller, now_ms: u64, id: i32) {
     let request = heartbeat(controller, id);
     let outcome = controller.handle(now_ms, Request::BrokerHeartbeat(request));
     assert!(matches!(outcome.reply, Reply::BrokerHeartbeat(Ok(reply)) if !reply.is_fenced), "{outcome:?}");
+}
+
+/// Fences a broker, as the end of its session does.
+fn fence(controller: &mut Controller, id: i32) {
+    let request = BrokerHeartbeat { want_fence: true, ..heartbeat(controller, id) };
+    controller.handle(0, Request::BrokerHeartbeat(request));
 }
 
 /// Creates a topic with these replica sets; returns its partitions.

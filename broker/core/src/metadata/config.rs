@@ -11,6 +11,10 @@ use ottla_types::BrokerId;
 use ottla_types::settings::{self, group, topic};
 use std::collections::BTreeMap;
 
+/// The key of the setting that leaders and the controller must agree on (KIP-966). Its value is always taken from
+/// the metadata, never from a single broker.
+pub const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
+
 /// What kind of thing has settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
 pub enum ConfigResourceKind {
@@ -75,6 +79,13 @@ impl ConfigResource {
     #[must_use]
     pub fn all_brokers() -> Self {
         Self { kind: ConfigResourceKind::Broker, name: String::new() }
+    }
+
+    /// The values from the brokers' configuration files that the controller has recorded for the whole cluster.
+    /// Clients cannot alter this resource, because no broker has its id.
+    #[must_use]
+    pub fn static_defaults() -> Self {
+        Self::broker(BrokerId::NONE)
     }
 
     /// A consumer group.
@@ -194,6 +205,12 @@ impl Image {
         self.broker_setting(key, broker, file).into_iter().next().map(|winner| winner.value)
     }
 
+    /// The `min.insync.replicas` of the brokers' configuration files, once a controller has recorded it.
+    #[must_use]
+    pub fn static_min_insync_replicas(&self) -> Option<usize> {
+        self.config(&ConfigResource::static_defaults())?.get(MIN_INSYNC_REPLICAS)?.parse().ok()
+    }
+
     /// The places in which a broker has a value under one of the keys; `only` stands for all of them.
     fn set_on_broker(
         &self,
@@ -202,12 +219,20 @@ impl Image {
         broker: BrokerId,
         file: &StaticSettings,
     ) -> Vec<ConfigSynonym> {
-        let own = self.config(&ConfigResource::broker(broker)).filter(|_| !broker.is_none());
+        let mut own = self.config(&ConfigResource::broker(broker)).filter(|_| !broker.is_none());
+        let mut file = Some(file);
+        if keys.iter().any(|wanted| only.unwrap_or(wanted.key) == MIN_INSYNC_REPLICAS) {
+            own = None;
+            if let Some(recorded) = self.config(&ConfigResource::static_defaults()) {
+                // A recorded 1 is the built-in default and is reported with that source.
+                file = (self.static_min_insync_replicas() != Some(1)).then_some(recorded);
+            }
+        }
         let all = self.config(&ConfigResource::all_brokers());
         let layers = [
             (own, ConfigSource::DynamicBroker),
             (all, ConfigSource::DynamicDefaultBroker),
-            (Some(file), ConfigSource::StaticBroker),
+            (file, ConfigSource::StaticBroker),
         ];
         let mut found = Vec::new();
         for (settings, source) in layers {

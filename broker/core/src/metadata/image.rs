@@ -26,6 +26,8 @@ pub struct Image {
     pub(super) brokers: OrdMap<BrokerId, Arc<BrokerImage>>,
     pub(super) topics: OrdMap<TopicId, Arc<TopicImage>>,
     pub(super) topic_ids: OrdMap<Arc<str>, TopicId>,
+    /// The most recently deleted topics, oldest first.
+    pub(super) deleted_topics: Vector<TopicId>,
     pub(super) by_broker: OrdMap<BrokerId, OrdSet<TopicIdPartition>>,
     pub(super) leaderless: OrdSet<TopicIdPartition>,
     pub(super) reassigning: OrdSet<TopicIdPartition>,
@@ -126,7 +128,8 @@ pub struct PartitionImage {
     pub removing: Vec<BrokerId>,
     /// Replicas out of the ISR that have all that was acknowledged (KIP-966).
     pub elr: Vec<BrokerId>,
-    /// If ISR and ELR are empty: the last leader; else former ELR members that stopped uncleanly (KIP-966).
+    /// While there is no leader: former members of the ISR or ELR that shut down uncleanly. They had every committed
+    /// record and may have lost those that were not flushed (KIP-966).
     pub last_known_elr: Vec<BrokerId>,
     /// The data directory of each replica, in the order of `replicas`; zero if not known.
     pub directories: Vec<DirectoryId>,

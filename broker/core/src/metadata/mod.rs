@@ -15,13 +15,17 @@ pub mod record;
 mod replay;
 mod since;
 mod snapshot;
+mod stray;
 #[cfg(test)]
 mod tests;
 
 pub use batch::{DecodeError, FORMAT_VERSION, decode, encode};
-pub use config::{ConfigResource, ConfigResourceKind, ConfigSource, ConfigSynonym, StaticSettings};
+pub use config::{
+    ConfigResource, ConfigResourceKind, ConfigSource, ConfigSynonym, MIN_INSYNC_REPLICAS, StaticSettings,
+};
 pub use delta::ImageDelta;
 pub use image::{BrokerImage, Image, LOST_DIRECTORY, PartitionImage, Permit, TopicImage};
 pub use membership::{Membership, NodeId};
 pub use record::MetadataRecord;
 pub use replay::ReplayError;
+pub use stray::{LocalLog, LogDisposition};

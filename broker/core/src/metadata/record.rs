@@ -282,6 +282,14 @@ pub struct PartitionChange {
     pub recovering: Option<bool>,
 }
 
+impl PartitionChange {
+    /// A change that only raises the partition epoch, which invalidates AlterPartition requests in flight.
+    #[must_use]
+    pub fn epoch_bump(partition: i32) -> Self {
+        Self { partition, ..Self::default() }
+    }
+}
+
 /// Partitions of a topic changed.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct PartitionChanges {

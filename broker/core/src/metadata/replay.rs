@@ -286,6 +286,7 @@ impl Image {
         }
         self.partition_count -= topic.partitions.len();
         self.topic_ids.remove(&topic.name);
+        self.record_deletion(id);
         self.configs.remove(&ConfigResource::topic(&*topic.name));
         Ok(())
     }

@@ -9,6 +9,7 @@ use super::record::{
     ProducerIds, RegisterBroker, Topic, VotePreference, broker_list, directory_bytes, topic_id_bytes,
     uuid_bytes,
 };
+use super::replay::topic_id;
 use bytes::Bytes;
 use prost::Message;
 use std::collections::BTreeMap;
@@ -29,6 +30,8 @@ struct Snapshot {
     learners: Vec<u64>,
     #[prost(bytes = "bytes", tag = "6")]
     records: Bytes,
+    #[prost(bytes = "bytes", repeated, tag = "7")]
+    deleted_topics: Vec<Bytes>,
 }
 
 impl Image {
@@ -42,6 +45,7 @@ impl Image {
             voters: self.membership.voters.iter().map(|node| node.0).collect(),
             learners: self.membership.learners.iter().map(|node| node.0).collect(),
             records: batch::encode(&self.to_records()),
+            deleted_topics: self.deleted_topics.iter().copied().map(topic_id_bytes).collect(),
         };
         snapshot.encode_to_vec().into()
     }
@@ -56,6 +60,9 @@ impl Image {
         for (index, record) in batch::decode(snapshot.records)?.iter().enumerate() {
             let invalid = |error| DecodeError::Invalid { index, reason: format!("{error}") };
             image.replay(record).map_err(invalid)?;
+        }
+        for id in &snapshot.deleted_topics {
+            image.record_deletion(topic_id(id).map_err(|error| DecodeError::Corrupt(error.to_string()))?);
         }
         image.offset = snapshot.offset;
         image.last_broker_epoch = snapshot.last_broker_epoch;

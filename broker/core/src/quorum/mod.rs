@@ -84,6 +84,14 @@ impl ProposeError {
 /// Why a message was ignored.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum StepError {
+    /// The local log has lost entries, for example by a restore from an older copy. The node must stop.
+    #[error("the metadata log ends at offset {last}, but this broker has acknowledged offset {acknowledged}")]
+    EntriesLost {
+        /// The index that the leader knows this node to have stored.
+        acknowledged: u64,
+        /// The last index in the local log.
+        last: u64,
+    },
     /// It cannot be read.
     #[error(transparent)]
     Codec(#[from] CodecError),

@@ -170,6 +170,19 @@ impl Quorum {
         if matches!(message.get_msg_type(), eraftpb::MessageType::MsgPropose) {
             return Err(StepError::Refused("proposals are not forwarded".to_owned()));
         }
+        let (last, term) = (self.raft.raft.raft_log.last_index(), self.raft.raft.term);
+        // A leader's heartbeat never commits more than the node has acknowledged; the library panics if it does.
+        if message.get_msg_type() == eraftpb::MessageType::MsgHeartbeat
+            && message.term >= term
+            && message.commit > last
+        {
+            let members = self.membership();
+            return Err(if members.voters.is_empty() || members.contains(NodeId(message.from)) {
+                StepError::EntriesLost { acknowledged: message.commit, last }
+            } else {
+                StepError::Refused("the sender is not a member of the quorum".to_owned())
+            });
+        }
         let result = self.raft.step(message).map_err(|error| StepError::Refused(error.to_string()));
         self.after();
         result
@@ -273,6 +286,11 @@ impl Quorum {
             panic!("nothing of number {number} was to be persisted");
         };
         self.raft.on_persist_ready(done.ready);
+        // An installed snapshot counts as applied. Otherwise the library would look for the entries that it replaced
+        // when this node campaigns.
+        if self.raft.raft.raft_log.applied < self.applied {
+            self.raft.advance_apply_to(self.applied);
+        }
         self.outbox.extend(done.then);
         self.after();
     }

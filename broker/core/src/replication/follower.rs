@@ -59,15 +59,6 @@ pub struct LeaderOffsets {
     pub log_end_offset: Offset,
 }
 
-/// Why records that came could not be appended.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum AppendFailure {
-    /// They are damaged or do not fit: fetch again.
-    Invalid,
-    /// The disk failed: this replica is out until it is followed anew.
-    Storage,
-}
-
 /// What a follower asks its surroundings to do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FollowerEffect {
@@ -103,7 +94,7 @@ enum Stage {
     Flushing,
     /// Until this time.
     Delayed(u64),
-    /// The leader is of a newer epoch, or the log failed: waits to be followed anew.
+    /// The leader has a newer epoch, which the metadata will bring.
     Stopped,
 }
 
@@ -261,11 +252,18 @@ impl Follower {
         self.resume(effects);
     }
 
-    /// Everything below `flushed_offset` is on disk.
-    pub(super) fn handle_flushed(&mut self, flushed_offset: Offset) {
+    /// A sync has ended with everything below `flushed_offset` on disk. Another is requested if that is not enough.
+    pub(super) fn handle_flushed(&mut self, flushed_offset: Offset, effects: &mut Vec<FollowerEffect>) {
         self.log.flushed_offset = self.log.flushed_offset.max(flushed_offset.min(self.log.log_end_offset));
-        if self.stage == Stage::Flushing && !self.must_flush() {
-            self.stage = Stage::Fetching;
+        if self.stage == Stage::Flushing {
+            self.resume(effects);
+        }
+    }
+
+    pub(super) fn set_flush_first(&mut self, flush_first: bool, effects: &mut Vec<FollowerEffect>) {
+        let changed = std::mem::replace(&mut self.flush_first, flush_first) != flush_first;
+        if changed && matches!(self.stage, Stage::Fetching | Stage::Flushing) {
+            self.resume(effects);
         }
     }
 
@@ -311,14 +309,10 @@ impl Follower {
         self.stage == Stage::Flushing
     }
 
-    /// Ends a delay that is over; true if it asks again.
-    pub(super) fn tick(&mut self, now_ms: u64) -> bool {
-        match self.stage {
-            Stage::Delayed(until) if now_ms >= until => {
-                self.stage = Stage::Fetching;
-                true
-            }
-            _ => false,
+    /// Ends a delay that is over.
+    pub(super) fn tick(&mut self, now_ms: u64, effects: &mut Vec<FollowerEffect>) {
+        if self.delayed_until().is_some_and(|until| now_ms >= until) {
+            self.resume(effects);
         }
     }
 

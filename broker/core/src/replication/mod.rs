@@ -14,7 +14,7 @@ mod partition_state;
 
 pub use fetcher::{Fetcher, FetcherConfig};
 pub use follower::{
-    AppendFailure, Fetched, Follow, Follower, FollowerEffect, FollowerLog, LeaderOffsets, truncation_offset,
+    Fetched, Follow, Follower, FollowerEffect, FollowerLog, LeaderOffsets, truncation_offset,
 };
 pub use leader::{
     Ack, AckState, AlterPartition, Altered, AppendRefused, Config, Effect, FetchRefused, FollowerFetch,

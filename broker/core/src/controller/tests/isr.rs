@@ -68,14 +68,16 @@ fn what_a_leader_may_not_ask_is_refused_with_kafkas_codes() {
         (2, good.clone(), ErrorCode::InvalidRequest),
         (1, with(&|it| it.isr.push((BrokerId(3), BrokerEpoch::NONE))), ErrorCode::InvalidRequest),
         (1, with(&|it| it.isr.remove(0).0.0 = 0), ErrorCode::InvalidRequest),
-        (1, with(&|it| it.isr[1].1 = BrokerEpoch(1)), ErrorCode::IneligibleReplica),
         (1, with(&|it| it.recovering = true), ErrorCode::InvalidRequest),
         (1, with(&|it| it.partition = 9), ErrorCode::UnknownTopicOrPartition),
+        (1, with(&|it| it.isr[1].1 = BrokerEpoch(1)), ErrorCode::IneligibleReplica),
+        // After that final refusal a delayed copy of the proposal is stale.
+        (1, good.clone(), ErrorCode::InvalidUpdateVersion),
     ];
     for (leader, wanted, expected) in cases {
         assert_eq!(alter(&mut controller, key, leader, wanted.clone()), Err(expected), "{wanted:?}");
     }
-    assert!(alter(&mut controller, key, 1, good).is_ok());
+    shrink(&mut controller, key, 1, &[1, 2]);
 }
 
 #[test]

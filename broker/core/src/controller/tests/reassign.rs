@@ -83,3 +83,26 @@ fn targets_that_cannot_be_are_refused() {
         assert_eq!(reassign(&mut controller, Some(target), true), ErrorCode::InvalidReplicaAssignment);
     }
 }
+
+#[test]
+fn fewer_replicas_wait_until_those_that_stay_are_in_sync() {
+    let mut controller = cluster(3);
+    let key = create(&mut controller, "t", &[&[1, 2, 3]], &[])[0];
+    isr::shrink(&mut controller, key, 1, &[1, 3]);
+    reassign(&mut controller, Some(&[1, 2]), true);
+    assert_eq!(lists(&controller, key), [vec![1, 2, 3], vec![], vec![3]]);
+    isr::shrink(&mut controller, key, 1, &[1, 2, 3]);
+    assert_eq!(lists(&controller, key), [vec![1, 2], vec![], vec![]]);
+}
+
+#[test]
+fn cancelling_is_refused_while_only_an_offline_new_replica_has_all_records() {
+    let mut controller = cluster(3);
+    let key = create(&mut controller, "t", &[&[1]], &[])[0];
+    reassign(&mut controller, Some(&[2, 3]), true);
+    isr::shrink(&mut controller, key, 1, &[1, 2]);
+    fence(&mut controller, 1);
+    fence(&mut controller, 2);
+    assert_eq!(state(&controller, key), (-1, vec![], vec![2]));
+    assert_eq!(reassign(&mut controller, None, true), ErrorCode::InvalidReplicaAssignment);
+}

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::placement::mix;
+use crate::quorum::codec;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// A node as the network sees it.
@@ -24,6 +25,8 @@ pub struct Network {
     pub cut: BTreeSet<(NodeId, NodeId)>,
     /// One message in this many is lost; 0 for none.
     pub loses_one_in: u64,
+    /// A node is cut off as soon as it has installed a snapshot.
+    pub isolates_after_snapshot: bool,
     seed: u64,
     drawn: u64,
     /// Everything that was applied by anybody, by index.
@@ -60,6 +63,7 @@ impl Network {
             in_flight: VecDeque::new(),
             cut: BTreeSet::new(),
             loses_one_in: 0,
+            isolates_after_snapshot: false,
             seed,
             drawn: 0,
             history: BTreeMap::new(),
@@ -123,6 +127,19 @@ impl Network {
                     quorum.snapshot(peer.image_index, pack(&peer.image));
                     continue;
                 }
+                // A restart at this point must find the same term and the same vote.
+                let stored = peer
+                    .disk
+                    .0
+                    .hard_state
+                    .clone()
+                    .map(|bytes| codec::hard_state_from_bytes(bytes).unwrap().1)
+                    .unwrap_or_default();
+                assert_eq!(
+                    (stored.term, stored.vote),
+                    (quorum.raft.raft.term, quorum.raft.raft.vote),
+                    "{id} has not stored its vote"
+                );
                 return;
             }
             for effect in effects {
@@ -157,6 +174,9 @@ impl Network {
                 assert!(snapshot.index > peer.image_index, "{id} went back");
                 peer.image = unpack(snapshot.data);
                 peer.image_index = snapshot.index;
+                if self.isolates_after_snapshot {
+                    self.cut_off(id);
+                }
             }
             Effect::Leadership(it) => {
                 if it.am_leader {

@@ -132,6 +132,22 @@ fn a_node_that_was_away_for_long_gets_a_snapshot() {
     assert_eq!(network.peers[&away].image_index, network.peers[&leader].image_index);
 }
 
+#[test]
+fn a_node_can_campaign_right_after_it_installed_a_snapshot() {
+    let mut network = three(9);
+    let away = *network.peers.keys().find(|id| Some(**id) != network.leader()).unwrap();
+    network.crash(away);
+    for _ in 0..10 {
+        network.propose(&"x".repeat(1 << 20)).unwrap();
+        network.tick();
+    }
+    network.isolates_after_snapshot = true;
+    network.start(away);
+    network.ticks(200);
+    assert!(!network.cut.is_empty(), "no snapshot was installed");
+    assert_eq!(network.peers[&away].quorum.as_ref().unwrap().raft.raft.state, raft::StateRole::PreCandidate);
+}
+
 /// The victim's broker comes back with a new directory, which takes the old one's place among the voters.
 fn lose_disk(network: &mut Network, victim: NodeId) -> NodeId {
     network.crash(victim);

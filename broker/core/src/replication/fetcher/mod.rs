@@ -9,10 +9,10 @@
 #[cfg(test)]
 mod tests;
 
-use super::follower::{AppendFailure, Fetched, Follow, Follower, FollowerEffect, FollowerLog, LeaderOffsets};
+use super::follower::{Fetched, Follow, Follower, FollowerEffect, FollowerLog, LeaderOffsets};
 use crate::fetch_session::{ClientSession, SessionRequest};
 use ottla_types::{ErrorCode, LeaderEpoch, Offset, TopicIdPartition};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// The first delay after an error; it doubles up to `backoff_ms`.
 const FIRST_BACKOFF_MS: u64 = 20;
@@ -39,7 +39,7 @@ pub struct Fetcher {
     request_out: bool,
     connect_not_before_ms: u64,
     failures: u32,
-    effects: Vec<(TopicIdPartition, FollowerEffect)>,
+    effects: VecDeque<(TopicIdPartition, FollowerEffect)>,
     scratch: Vec<FollowerEffect>,
 }
 
@@ -57,7 +57,7 @@ impl Fetcher {
             request_out: false,
             connect_not_before_ms: 0,
             failures: 0,
-            effects: Vec::new(),
+            effects: VecDeque::new(),
             scratch: Vec::new(),
         }
     }
@@ -71,7 +71,7 @@ impl Fetcher {
         self.unfollow(&partition);
         let follower = Follower::new(follow);
         if follower.is_flushing() {
-            self.effects.push((partition, FollowerEffect::Flush));
+            self.effects.push_back((partition, FollowerEffect::Flush));
         }
         self.followers.insert(partition, follower);
         self.update(partition);
@@ -81,6 +81,7 @@ impl Fetcher {
     pub fn unfollow(&mut self, partition: &TopicIdPartition) -> Option<Follower> {
         self.session.remove(partition);
         let follower = self.followers.remove(partition)?;
+        self.effects.retain(|(of, _)| of != partition);
         if let Some(until) = follower.delayed_until() {
             self.delays.remove(&(until, *partition));
         }
@@ -111,7 +112,7 @@ impl Fetcher {
             return None;
         }
         let delayed = self.delays.first().map(|&(until, _)| until);
-        let ready = (!self.session.is_empty()).then_some(0);
+        let ready = (!self.session.is_empty() || !self.effects.is_empty()).then_some(0);
         delayed.into_iter().chain(ready).min().map(|at| at.max(self.connect_not_before_ms))
     }
 
@@ -163,23 +164,17 @@ impl Fetcher {
         });
     }
 
-    /// The records that came with `fetched` were appended (the log's new end and the epoch of its last record), or
-    /// not.
+    /// The records of `fetched` were appended: the log now ends at `log_end_offset` with a record of `latest_epoch`.
     pub fn handle_appended(
         &mut self,
-        now_ms: u64,
         partition: &TopicIdPartition,
         fetched: &Fetched,
-        outcome: Result<(Offset, LeaderEpoch), AppendFailure>,
+        log_end_offset: Offset,
+        latest_epoch: LeaderEpoch,
     ) {
-        let config = self.config;
-        self.with(partition, |follower, effects| match outcome {
-            Ok((log_end_offset, latest_epoch)) => {
-                follower.handle_appended(log_end_offset, latest_epoch, effects);
-                follower.advance(fetched.high_watermark, fetched.log_start_offset, effects);
-            }
-            Err(AppendFailure::Invalid) => follower.delay(now_ms, |failures| backoff_ms(config, failures)),
-            Err(AppendFailure::Storage) => follower.stop(),
+        self.with(partition, |follower, effects| {
+            follower.handle_appended(log_end_offset, latest_epoch, effects);
+            follower.advance(fetched.high_watermark, fetched.log_start_offset, effects);
         });
     }
 
@@ -188,20 +183,27 @@ impl Fetcher {
         self.with(partition, |follower, effects| follower.handle_log_reset(log, effects));
     }
 
-    /// The log failed.
-    pub fn handle_log_failure(&mut self, partition: &TopicIdPartition) {
-        self.with(partition, |follower, _| follower.stop());
-    }
-
-    /// There was no room to change the log as asked, which is as it was: later again.
-    pub fn handle_log_full(&mut self, now_ms: u64, partition: &TopicIdPartition) {
+    /// An append, a truncation or a sync failed. The follower retries after a backoff whatever the cause, because
+    /// most causes pass and the metadata ends the following of a replica that is lost.
+    pub fn handle_log_failure(&mut self, now_ms: u64, partition: &TopicIdPartition) {
         let config = self.config;
         self.with(partition, |follower, _| follower.delay(now_ms, |failures| backoff_ms(config, failures)));
     }
 
     /// Everything below `flushed_offset` is on disk.
     pub fn handle_flushed(&mut self, partition: &TopicIdPartition, flushed_offset: Offset) {
-        self.with(partition, |follower, _| follower.handle_flushed(flushed_offset));
+        self.with(partition, |follower, effects| follower.handle_flushed(flushed_offset, effects));
+    }
+
+    /// Applies a change of `flush.messages`; see [`Follow::flush_first`].
+    pub fn set_flush_first(&mut self, partition: &TopicIdPartition, flush_first: bool) {
+        self.with(partition, |follower, effects| follower.set_flush_first(flush_first, effects));
+    }
+
+    /// This fetcher, if it still follows `partition` in `leader_epoch`. The outcome of an effect that took time is
+    /// reported through this, so that it cannot reach the follower of a later epoch.
+    pub fn in_epoch(&mut self, partition: &TopicIdPartition, leader_epoch: LeaderEpoch) -> Option<&mut Self> {
+        (self.followers.get(partition)?.leader_epoch() == leader_epoch).then_some(self)
     }
 
     /// The leader's offsets, or why there are none.
@@ -254,11 +256,7 @@ impl Fetcher {
                 return;
             }
             self.delays.remove(&(until, partition));
-            if let Some(follower) = self.followers.get_mut(&partition)
-                && follower.tick(now_ms)
-            {
-                self.update(partition);
-            }
+            self.with(&partition, |follower, effects| follower.tick(now_ms, effects));
         }
     }
 
@@ -294,9 +292,10 @@ impl Fetcher {
         }
     }
 
-    /// Takes what is to be done, in order.
-    pub fn drain_effects(&mut self) -> std::vec::Drain<'_, (TopicIdPartition, FollowerEffect)> {
-        self.effects.drain(..)
+    /// Takes the next thing to do, with the partition and the leader epoch that it belongs to.
+    pub fn next_effect(&mut self) -> Option<(TopicIdPartition, LeaderEpoch, FollowerEffect)> {
+        let (partition, effect) = self.effects.pop_front()?;
+        Some((partition, self.followers.get(&partition)?.leader_epoch(), effect))
     }
 
     /// The state of one partition.

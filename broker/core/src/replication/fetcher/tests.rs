@@ -54,7 +54,7 @@ fn failed(error: ErrorCode) -> Fetched {
 }
 
 fn effects(fetcher: &mut Fetcher) -> Vec<FollowerEffect> {
-    fetcher.drain_effects().map(|(_, effect)| effect).collect()
+    std::iter::from_fn(|| fetcher.next_effect()).map(|(.., effect)| effect).collect()
 }
 
 /// One request and its answer for partition 0.
@@ -83,7 +83,7 @@ fn after_an_append_only_the_partition_that_moved_is_named() {
         exchange(&mut fetcher, 0, &fetched(100)),
         [FollowerEffect::Append, FollowerEffect::HighWatermarkAdvanced(10)]
     );
-    fetcher.handle_appended(0, &partition(0), &fetched(100), Ok((25, EPOCH)));
+    fetcher.handle_appended(&partition(0), &fetched(100), 25, EPOCH);
     assert_eq!(effects(&mut fetcher), [FollowerEffect::HighWatermarkAdvanced(25)]);
     let next = fetcher.request(1).unwrap();
     assert_eq!(next.header, SessionHeader { id: 5, epoch: 1 });
@@ -98,7 +98,7 @@ fn a_replica_that_must_flush_first_is_left_out_until_it_has() {
         fetcher.follow(partition(index), Follow { flush_first: true, ..follow(10) });
     }
     exchange(&mut fetcher, 0, &fetched(100));
-    fetcher.handle_appended(0, &partition(0), &fetched(100), Ok((25, EPOCH)));
+    fetcher.handle_appended(&partition(0), &fetched(100), 25, EPOCH);
     assert!(effects(&mut fetcher).contains(&FollowerEffect::Flush));
     let next = fetcher.request(1).unwrap();
     assert_eq!((named(&next), dropped(&next)), (vec![], vec![0]));
@@ -245,15 +245,55 @@ fn a_lost_session_is_made_anew_at_once() {
 }
 
 #[test]
-fn invalid_records_are_fetched_again_and_a_failed_disk_stops_the_replica() {
-    let mut fetcher = fetcher(1);
-    exchange(&mut fetcher, 0, &fetched(100));
-    fetcher.handle_appended(0, &partition(0), &fetched(100), Err(AppendFailure::Invalid));
-    assert_eq!(fetcher.poll_timeout(), Some(FIRST_BACKOFF_MS));
-    exchange(&mut fetcher, FIRST_BACKOFF_MS, &fetched(100));
-    fetcher.handle_appended(0, &partition(0), &fetched(100), Err(AppendFailure::Storage));
-    assert!(fetcher.follower(&partition(0)).unwrap().is_stopped());
-    assert_eq!(fetcher.poll_timeout(), None);
+fn a_failed_append_or_truncation_is_retried_however_often_it_fails() {
+    let diverging = Some(EpochEnd { epoch: LeaderEpoch(3), end_offset: 8 });
+    for answer in [fetched(100), Fetched { diverging, ..fetched(0) }] {
+        let mut fetcher = fetcher(1);
+        for now in (0..50).map(|round| round * BACKOFF_MS) {
+            exchange(&mut fetcher, now, &answer);
+            fetcher.handle_log_failure(now, &partition(0));
+            assert!(fetcher.poll_timeout().is_some_and(|at| at > now && at <= now + BACKOFF_MS));
+        }
+    }
+}
+
+fn with_unflushed_records(flush_first: bool) -> Fetcher {
+    let mut fetcher = fetcher(0);
+    fetcher.follow(
+        partition(0),
+        Follow { flush_first, log: FollowerLog { flushed_offset: 4, ..log(10) }, ..follow(10) },
+    );
+    fetcher
+}
+
+#[test]
+fn a_failed_or_short_sync_is_repeated_before_the_next_fetch() {
+    let mut fetcher = with_unflushed_records(true);
+    assert_eq!(effects(&mut fetcher), [FollowerEffect::Flush]);
+    fetcher.handle_log_failure(0, &partition(0));
+    assert_eq!(fetcher.request(BACKOFF_MS), None);
+    assert_eq!(fetcher.poll_timeout(), Some(0));
+    assert_eq!(effects(&mut fetcher), [FollowerEffect::Flush]);
+    fetcher.handle_flushed(&partition(0), 9);
+    assert_eq!(effects(&mut fetcher), [FollowerEffect::Flush]);
+}
+
+#[test]
+fn a_change_of_flush_messages_applies_to_the_next_fetch() {
+    let mut fetcher = with_unflushed_records(false);
+    fetcher.set_flush_first(&partition(0), true);
+    assert_eq!((effects(&mut fetcher), fetcher.request(0)), (vec![FollowerEffect::Flush], None));
+    fetcher.set_flush_first(&partition(0), false);
+    assert_eq!(named(&fetcher.request(0).unwrap()), [(0, 10)]);
+}
+
+#[test]
+fn effects_and_outcomes_of_an_earlier_epoch_do_not_reach_the_next_follower() {
+    let mut fetcher = with_unflushed_records(true);
+    fetcher.follow(partition(0), Follow { leader_epoch: EPOCH.next(), ..follow(10) });
+    assert_eq!(effects(&mut fetcher), []);
+    assert!(fetcher.in_epoch(&partition(0), EPOCH).is_none());
+    assert!(fetcher.in_epoch(&partition(0), EPOCH.next()).is_some());
 }
 
 #[test]

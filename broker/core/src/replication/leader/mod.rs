@@ -189,7 +189,8 @@ impl Leader {
             isr: Vec::new(),
             followers: Vec::new(),
             pending: None,
-            next_proposal: 0,
+            // Each leadership has its own range of numbers, so that a late answer matches no later proposal.
+            next_proposal: u64::from(state.leader_epoch.0.unsigned_abs()) << 32,
             propose_not_before_ms: 0,
             too_few_said: false,
             effects: Vec::new(),
@@ -200,6 +201,19 @@ impl Leader {
         }
         leader.advance_high_watermark(now_ms);
         leader
+    }
+
+    /// Applies a partition's registration together with the settings of the same image. Applied one after the other,
+    /// in either order, they could commit records under a `min.insync.replicas` that never held for that ISR.
+    pub fn handle_metadata_change(
+        &mut self,
+        now_ms: u64,
+        config: Config,
+        state: &PartitionState,
+        brokers: &impl Brokers,
+    ) -> PartitionChange {
+        self.config = config;
+        self.handle_partition_change(now_ms, state, brokers)
     }
 
     /// The metadata has a (possibly new) registration of the partition. After [`PartitionChange::NotLeader`] this

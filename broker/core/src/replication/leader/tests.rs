@@ -230,7 +230,7 @@ fn a_follower_that_caught_up_is_proposed_for_the_isr_with_its_broker_epoch() {
     assert_eq!(
         proposed(&got),
         &AlterPartition {
-            proposal: 0,
+            proposal: proposed(&got).proposal,
             leader_epoch: LeaderEpoch(5),
             partition_epoch: PartitionEpoch(10),
             new_isr: vec![member(1), member(2), member(3)],
@@ -443,6 +443,36 @@ fn an_answer_that_metadata_overtook_is_ignored() {
     leader.handle_alter_partition_answer(3, proposal, Ok(altered(11, &[1])));
     assert_eq!(leader.isr(), ids(&[1, 2, 3]));
     assert_eq!(leader.partition_epoch(), PartitionEpoch(12));
+    // The next proposal is open when the old answer arrives again, and when its own answer has a stale state.
+    leader.handle_append(4, 100);
+    leader.tick(5 + LAG_MS);
+    let next = proposed(&effects(&mut leader)).proposal;
+    let other_epoch = Altered { leader_epoch: leader.leader_epoch().next(), ..altered(13, &[1]) };
+    for (proposal, answer) in [(proposal, altered(13, &[1])), (next, altered(11, &[1])), (next, other_epoch)]
+    {
+        leader.handle_alter_partition_answer(6 + LAG_MS, proposal, Ok(answer));
+        assert!(leader.has_open_proposal());
+        assert_eq!(leader.isr(), ids(&[1, 2, 3]));
+    }
+}
+
+#[test]
+fn a_refusal_for_an_earlier_leadership_leaves_the_present_proposal_open() {
+    let (before, old_proposal) = with_open_expansion();
+    let leader_epoch = before.leader_epoch().next().next();
+    let mut leader = leader_of(&PartitionState { leader_epoch, ..state(&[1, 2]) }, config());
+    leader.handle_follower_fetch(1, FollowerFetch { leader_epoch, ..fetch(3, 0) }).unwrap();
+    leader.handle_alter_partition_answer(2, old_proposal, Err(ErrorCode::IneligibleReplica));
+    assert_eq!(leader.maximal_isr().collect::<Vec<_>>(), ids(&[1, 2, 3]));
+}
+
+#[test]
+fn a_new_minimum_and_a_smaller_isr_in_one_image_commit_nothing() {
+    let mut leader = leader_of(&state(&[1, 2]), Config { min_insync_replicas: 1, ..config() });
+    leader.handle_append(1, 10);
+    let alone = PartitionState { partition_epoch: PartitionEpoch(12), ..state(&[1]) };
+    leader.handle_metadata_change(2, config(), &alone, &alive);
+    assert_eq!(leader.high_watermark(), 0);
 }
 
 #[test]

@@ -11,8 +11,16 @@ enum Step {
     Restart(i32),
     Fence(i32, bool),
     Tick(u64),
-    Answer(Option<ErrorCode>),
-    Metadata { new_epoch: bool, drop: Option<i32> },
+    /// The controller decides the last proposal; the answer is on its way.
+    Decide(Option<ErrorCode>),
+    /// The answer to the latest decision arrives, or one that is this many decisions older.
+    Deliver(usize),
+    /// Another broker leads for an epoch, and then this one again.
+    Reelect,
+    Metadata {
+        new_epoch: bool,
+        drop: Option<i32>,
+    },
 }
 
 fn step() -> impl Strategy<Value = Step> {
@@ -30,7 +38,10 @@ fn step() -> impl Strategy<Value = Step> {
             ErrorCode::InvalidUpdateVersion,
             ErrorCode::NotController
         ]))
-        .prop_map(Step::Answer),
+        .prop_map(Step::Decide),
+        Just(Step::Deliver(0)),
+        (0..4usize).prop_map(Step::Deliver),
+        Just(Step::Reelect),
         (any::<bool>(), prop::option::of(broker))
             .prop_map(|(new_epoch, drop)| Step::Metadata { new_epoch, drop }),
     ]
@@ -45,6 +56,7 @@ struct World {
     end: Offset,
     now: u64,
     asked: Option<AlterPartition>,
+    answers: Vec<(u64, Result<Altered, ErrorCode>)>,
 }
 
 impl World {
@@ -59,6 +71,7 @@ impl World {
             end: 0,
             now: 0,
             asked: None,
+            answers: Vec::new(),
         }
     }
 
@@ -91,7 +104,14 @@ impl World {
                 self.now += ms;
                 self.leader.tick(self.now);
             }
-            Step::Answer(error) => self.answer(error),
+            Step::Decide(error) => self.decide(error),
+            Step::Deliver(age) => {
+                if let Some(index) = self.answers.len().checked_sub(age + 1) {
+                    let (proposal, answer) = self.answers.remove(index);
+                    self.leader.handle_alter_partition_answer(self.now, proposal, answer);
+                }
+            }
+            Step::Reelect => self.reelect(),
             Step::Metadata { new_epoch, drop } => self.metadata(new_epoch, drop),
         }
     }
@@ -109,7 +129,26 @@ impl World {
         }
     }
 
-    fn answer(&mut self, error: Option<ErrorCode>) {
+    fn reelect(&mut self) {
+        self.committed.leader_epoch = self.committed.leader_epoch.next().next();
+        self.committed.partition_epoch = self.committed.partition_epoch.next().next();
+        let log = LogPosition {
+            log_start_offset: 0,
+            log_end_offset: self.end,
+            flushed_offset: self.flushed,
+            high_watermark: self.leader.high_watermark(),
+        };
+        self.leader = Leader::new(
+            self.now,
+            (BrokerId(1), EPOCH),
+            self.leader.config,
+            &self.committed,
+            log,
+            &self.status(),
+        );
+    }
+
+    fn decide(&mut self, error: Option<ErrorCode>) {
         let Some(asked) = self.asked.take() else { return };
         let answer = match error {
             Some(code) => Err(code),
@@ -126,7 +165,7 @@ impl World {
                 })
             }
         };
-        self.leader.handle_alter_partition_answer(self.now, asked.proposal, answer);
+        self.answers.push((asked.proposal, answer));
     }
 
     fn metadata(&mut self, new_epoch: bool, drop: Option<i32>) {
@@ -141,7 +180,7 @@ impl World {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 512, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 2_000, ..ProptestConfig::default() })]
 
     #[test]
     fn nothing_is_called_committed_that_the_isr_lacks(
@@ -155,15 +194,11 @@ proptest! {
             world.apply(step.clone());
             let after = world.leader.high_watermark();
             prop_assert!(after >= before, "the high watermark went back");
+            let own = if flush { world.flushed } else { world.end };
+            let followers = world.committed.isr.iter().filter(|member| member.0 != 1);
+            let lowest = followers.map(|member| world.ends[member.0 as usize]).fold(own, Offset::min);
+            prop_assert!(after <= lowest, "{step:?}: {after} is above {lowest}");
             if after > before {
-                let own = if flush { world.flushed } else { world.end };
-                let lowest = world
-                    .leader
-                    .maximal_isr()
-                    .filter(|&member| member != BrokerId(1))
-                    .map(|member| world.ends[usize::try_from(member.0).unwrap()])
-                    .fold(own, Offset::min);
-                prop_assert!(after <= lowest, "{step:?}: {after} is above {lowest}");
                 prop_assert!(world.leader.isr().len() >= 2, "it advanced under min.insync.replicas");
             }
             for effect in world.leader.drain_effects() {
