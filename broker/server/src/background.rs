@@ -3,14 +3,14 @@
 use crate::broker::Broker;
 use crate::cleaner;
 use crate::groups;
-use crate::replicas::{IsrProposal, Now, Outbox, Partition, Placed};
+use crate::replicas::{IsrProposal, Now, Outbox, Partition, Placed, flush};
 use ottla_core::controller::{AlteredPartitions, AssignReplicas, IsrChange, Reply, Request};
 use ottla_core::replication::Altered;
 use ottla_types::{ErrorCode, TopicId, TopicIdPartition, TopicPartition};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
 /// Between two looks at time-driven work of replicas.
@@ -21,6 +21,8 @@ const PROPOSALS: usize = 5_000;
 const PROPOSAL_PATIENCE: Duration = Duration::from_secs(3);
 /// Between two rounds of giving back idle files and looking for room on full disks.
 const MAINTENANCE: Duration = Duration::from_secs(2);
+/// The longest interval between checks for idle producers (Kafka's `producer.id.expiration.check.interval.ms`).
+const PRODUCER_EXPIRATION_CHECK: Duration = Duration::from_secs(600);
 
 /// What partitions hand over.
 #[derive(Debug)]
@@ -28,6 +30,7 @@ pub struct Inbox {
     proposals: mpsc::UnboundedReceiver<IsrProposal>,
     placed: mpsc::UnboundedReceiver<(TopicIdPartition, Placed)>,
     flush: mpsc::UnboundedReceiver<Arc<Partition>>,
+    unconfirmed_placements: watch::Sender<usize>,
 }
 
 /// Both ends.
@@ -35,8 +38,14 @@ pub fn channels() -> (Outbox, Inbox) {
     let (proposals, proposal_receiver) = mpsc::unbounded_channel();
     let (placed, placed_receiver) = mpsc::unbounded_channel();
     let (flush, flush_receiver) = mpsc::unbounded_channel();
-    let inbox = Inbox { proposals: proposal_receiver, placed: placed_receiver, flush: flush_receiver };
-    (Outbox { proposals, placed, flush }, inbox)
+    let unconfirmed_placements = watch::Sender::new(0);
+    let inbox = Inbox {
+        proposals: proposal_receiver,
+        placed: placed_receiver,
+        flush: flush_receiver,
+        unconfirmed_placements: unconfirmed_placements.clone(),
+    };
+    (Outbox { proposals, placed, flush, unconfirmed_placements }, inbox)
 }
 
 /// The running tasks; they end when dropped.
@@ -61,10 +70,12 @@ pub fn start(broker: &Arc<Broker>, inbox: Inbox) -> Tasks {
     let checkpoint =
         setting_ms(broker, "log.flush.offset.checkpoint.interval.ms").min(Duration::from_secs(5));
     let high_watermarks = setting_ms(broker, "replica.high.watermark.checkpoint.interval.ms");
+    let producers =
+        (setting_ms(broker, "producer.id.expiration.ms") / 10).clamp(TICK, PRODUCER_EXPIRATION_CHECK);
     Tasks(vec![
         tokio::spawn(flush_on_demand(broker.clone(), inbox.flush)),
         tokio::spawn(propose(broker.clone(), inbox.proposals)),
-        tokio::spawn(assign(broker.clone(), inbox.placed)),
+        tokio::spawn(assign(broker.clone(), inbox.placed, inbox.unconfirmed_placements)),
         tokio::spawn(groups::follow(broker.clone())),
         tokio::spawn(groups::tick(broker.clone())),
         tokio::spawn(cleaner::run(broker.clone())),
@@ -81,13 +92,11 @@ pub fn start(broker: &Arc<Broker>, inbox: Inbox) -> Tasks {
             }
         }),
         every(broker, checkpoint, |broker| {
-            let now = now(broker);
-            for replica in broker.replicas.partitions() {
-                replica.checkpoint_if_due(now);
-            }
+            flush::checkpoint_due(broker.replicas.partitions(), now(broker));
             broker.dirs.checkpoint();
         }),
         every(broker, high_watermarks, save_high_watermarks),
+        every(broker, producers, |broker| broker.dirs.expire_producers(broker.clock.wall_ms())),
         every(broker, MAINTENANCE, |broker| broker.dirs.maintain(broker.clock.wall_ms())),
     ])
 }
@@ -122,11 +131,8 @@ async fn flush_on_demand(broker: Arc<Broker>, mut wanted: mpsc::UnboundedReceive
             round.insert(next.id, next);
         }
         let now = now(&broker);
-        let synced = tokio::task::spawn_blocking(move || {
-            for replica in round.values() {
-                replica.flush(now);
-            }
-        });
+        let round: Vec<_> = round.into_values().collect();
+        let synced = tokio::task::spawn_blocking(move || flush::flush_all(&round, now));
         if synced.await.is_err() {
             tracing::error!("a sync panicked");
         }
@@ -170,14 +176,14 @@ async fn propose(broker: Arc<Broker>, mut proposals: mpsc::UnboundedReceiver<Isr
 }
 
 /// Tells the controller in which directories replicas are that it did not place, and which are lost.
-async fn assign(broker: Arc<Broker>, mut placed: mpsc::UnboundedReceiver<(TopicIdPartition, Placed)>) {
-    while let Some(first) = placed.recv().await {
-        let mut round = BTreeMap::from([first]);
-        while round.len() < PROPOSALS
-            && let Ok((id, place)) = placed.try_recv()
-        {
-            round.insert(id, place);
-        }
+async fn assign(
+    broker: Arc<Broker>,
+    mut placed: mpsc::UnboundedReceiver<(TopicIdPartition, Placed)>,
+    unconfirmed: watch::Sender<usize>,
+) {
+    let mut received = Vec::new();
+    while let count @ 1.. = placed.recv_many(&mut received, PROPOSALS).await {
+        let round: BTreeMap<_, _> = received.drain(..).collect();
         while broker.cluster.epoch().is_none() {
             tokio::time::sleep(TICK / 10).await;
         }
@@ -197,6 +203,7 @@ async fn assign(broker: Arc<Broker>, mut placed: mpsc::UnboundedReceiver<(TopicI
             }
             tokio::time::sleep(TICK).await;
         }
+        unconfirmed.send_modify(|unconfirmed| *unconfirmed -= count);
     }
 }
 

@@ -23,6 +23,7 @@ impl Health for Broker {
         }
         let is_behind = |id: &TopicIdPartition| {
             image.partition(*id).is_some_and(|partition| !partition.isr.contains(&me))
+                || self.replicas.get(*id).is_some_and(|replica| replica.lock().log.is_err())
         };
         match image.partitions_of(me).find(is_behind) {
             None => Ok(()),

@@ -25,6 +25,7 @@ mod rack;
 mod replicas;
 mod replicator;
 mod rules;
+mod signals;
 mod start;
 mod topic_settings;
 

@@ -7,16 +7,19 @@
 use crate::broker::Broker;
 use crate::config::BrokerConfig;
 use crate::handlers::is_internal;
-use ottla_core::controller::{AskPermit, BrokerHeartbeat, PermitAnswer, RegisterBroker, Reply, Request};
-use ottla_core::metadata::feature;
+use crate::net::LogLimit;
+use crate::replicas::Outbox;
+use ottla_core::controller::{
+    ApiError, AskPermit, BrokerHeartbeat, PermitAnswer, RegisterBroker, ReplicaLogInfo, Reply, Request,
+};
 use ottla_core::metadata::record::Endpoint;
+use ottla_core::metadata::{Image, MIN_INSYNC_REPLICAS, feature};
 use ottla_storage::LogDirs;
-use ottla_types::{BrokerEpoch, DirectoryId, ErrorCode, Uuid};
+use ottla_types::{BrokerEpoch, DirectoryId, ErrorCode, TopicIdPartition, Uuid};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::Instant;
 
 const PLAINTEXT: i32 = 0;
@@ -40,14 +43,22 @@ pub struct Identity {
 }
 
 impl Identity {
-    /// A new incarnation of the broker that `dirs` belong to.
+    /// A new incarnation of the broker that `dirs` belong to. Must be called before their logs are loaded.
     pub fn new(dirs: &LogDirs, metadata_directory: DirectoryId, config: &BrokerConfig) -> Self {
+        if !dirs.has_all_writes()
+            && let Some(path) = registration_path(config)
+        {
+            // The shutdown must also count as unclean if this process ends after recovery but before it registers.
+            let _ = std::fs::remove_file(path);
+        }
         Self {
             cluster_id: dirs.cluster_id().to_owned(),
             incarnation_id: Uuid::new_v4(),
             directories: dirs.directory_ids(),
             metadata_directory,
-            previous_epoch: previous_registration(config).unwrap_or(BrokerEpoch::NONE),
+            previous_epoch: previous_registration(config)
+                .filter(|_| dirs.has_all_writes())
+                .unwrap_or(BrokerEpoch::NONE),
         }
     }
 
@@ -58,25 +69,61 @@ impl Identity {
 }
 
 /// Registers this broker and returns when it may lead. Heartbeats go on in the background.
-pub async fn register(broker: &Arc<Broker>, identity: Identity) {
-    register_once(broker, &identity).await;
+///
+/// # Errors
+/// If the controller refuses the registration for a reason that cannot pass.
+pub async fn register(broker: &Arc<Broker>, identity: Identity, outbox: &Outbox) -> Result<(), ApiError> {
+    register_once(broker, &identity).await?;
+    // The controller must know which logs are lost before it unfences this broker, or it could elect them.
+    let is_registered = |image: &Image| {
+        image.broker(broker.id()).is_some_and(|me| me.incarnation_id == identity.incarnation_id)
+    };
+    let reported = || async {
+        broker.metadata.wait_until(is_registered).await;
+        let _ = outbox.unconfirmed_placements.subscribe().wait_for(|count| *count == 0).await;
+    };
+    while tokio::time::timeout(HEARTBEAT_PATIENCE, reported()).await.is_err() {
+        heartbeat(broker, &identity, BrokerHeartbeat { want_fence: true, ..heartbeat_request(broker) }).await;
+    }
     while !broker.is_active_in(&broker.metadata.image()) {
-        heartbeat(broker, &identity).await;
+        heartbeat(broker, &identity, heartbeat_request(broker)).await;
         let active = broker.metadata.wait_until(|image| broker.is_active_in(image));
         let _ = tokio::time::timeout(RETRY, active).await;
     }
+    let configured = static_min_insync_replicas(broker);
+    if let Some(effective) =
+        broker.metadata.image().static_min_insync_replicas().filter(|effective| *effective != configured)
+    {
+        tracing::warn!(
+            configured,
+            effective,
+            "min.insync.replicas of this broker takes effect when every registered broker has the same value"
+        );
+    }
     tokio::spawn(heartbeats(broker.clone(), identity));
+    Ok(())
 }
 
-async fn register_once(broker: &Broker, identity: &Identity) {
+fn static_min_insync_replicas(broker: &Broker) -> usize {
+    broker.config.settings.count(MIN_INSYNC_REPLICAS) as usize
+}
+
+async fn register_once(broker: &Broker, identity: &Identity) -> Result<(), ApiError> {
+    static LIMIT: LogLimit = LogLimit::new();
     loop {
         match broker.metadata.submit(Request::RegisterBroker(registration(broker, identity))).await {
             Ok(Reply::RegisterBroker(Ok(epoch))) => {
                 note_registration(broker, epoch);
-                return broker.cluster.set_epoch(epoch);
+                broker.cluster.set_epoch(epoch);
+                return Ok(());
+            }
+            Ok(Reply::RegisterBroker(Err(error))) if error.code != ErrorCode::DuplicateBrokerRegistration => {
+                return Err(error);
             }
             Ok(Reply::RegisterBroker(Err(error))) => {
-                tracing::warn!(%error, "registration refused, trying again");
+                if LIMIT.pass().is_some() {
+                    tracing::warn!(%error, "registration refused, trying again");
+                }
             }
             Ok(_) | Err(_) => tracing::info!("no controller answers yet, registering again"),
         }
@@ -128,7 +175,7 @@ async fn heartbeats(broker: Arc<Broker>, identity: Identity) {
                 },
             }
         }
-        heartbeat(&broker, &identity).await;
+        heartbeat(&broker, &identity, heartbeat_request(&broker)).await;
     }
 }
 
@@ -139,8 +186,8 @@ fn somebody_leaves(broker: &Broker) -> bool {
 }
 
 /// Tells the controller that this broker is there; registers again if it has to.
-async fn heartbeat(broker: &Broker, identity: &Identity) {
-    let (request, sent) = (heartbeat_request(broker), Instant::now());
+async fn heartbeat(broker: &Broker, identity: &Identity, request: BrokerHeartbeat) {
+    let sent = Instant::now();
     note_full(broker, identity, &request);
     match broker.metadata.submit_within(Request::BrokerHeartbeat(request), HEARTBEAT_PATIENCE).await {
         Ok(Reply::BrokerHeartbeat(Ok(_))) => broker.cluster.isolation.heard(sent.into_std()),
@@ -148,8 +195,11 @@ async fn heartbeat(broker: &Broker, identity: &Identity) {
             tracing::warn!(%error, "heartbeat refused");
             let is_unknown =
                 matches!(error.code, ErrorCode::StaleBrokerEpoch | ErrorCode::BrokerIdNotRegistered);
-            if is_unknown && !broker.cluster.leaving.load(Ordering::Acquire) {
-                register_once(broker, identity).await;
+            if is_unknown
+                && !broker.cluster.leaving.load(Ordering::Acquire)
+                && let Err(error) = register_once(broker, identity).await
+            {
+                tracing::error!(%error, "the controller refuses to register this broker again");
             }
         }
         Ok(_) => {}
@@ -183,16 +233,28 @@ fn send_producers_away(broker: &Broker) {
     }
 }
 
+fn leaderless_log(broker: &Broker, id: TopicIdPartition) -> Option<(TopicIdPartition, ReplicaLogInfo)> {
+    let replica = broker.replicas.get(id)?;
+    let state = replica.lock();
+    let log = state.log().ok().filter(|log| log.offline_reason().is_none())?;
+    Some((id, ReplicaLogInfo::new(state.leader_epoch(), log.epochs(), log.log_end_offset())))
+}
+
 fn heartbeat_request(broker: &Broker) -> BrokerHeartbeat {
+    let image = broker.metadata.image();
     BrokerHeartbeat {
         broker_id: broker.id(),
         broker_epoch: broker.cluster.epoch(),
-        metadata_offset: broker.metadata.image().offset(),
+        metadata_offset: image.offset(),
         want_fence: false,
         want_shutdown: broker.cluster.leaving.load(Ordering::Acquire),
         offline_directories: broker.dirs.offline_dirs().into_iter().map(|(id, ..)| id).collect(),
         full_directories: broker.dirs.full_dirs(),
         cordoned: None,
+        static_min_insync_replicas: Some(static_min_insync_replicas(broker)),
+        leaderless_logs: ReplicaLogInfo::wanted_from(&image, broker.id())
+            .filter_map(|id| leaderless_log(broker, id))
+            .collect(),
         software_version: env!("CARGO_PKG_VERSION").to_owned(),
     }
 }
@@ -306,18 +368,4 @@ fn previous_registration(config: &BrokerConfig) -> Option<BrokerEpoch> {
     let (epoch, boot) = text.strip_suffix('\n')?.split_once(' ')?;
     let epoch = epoch.parse().ok().map(BrokerEpoch)?;
     (!boot.is_empty() && boot == boot_id()).then_some(epoch)
-}
-
-/// Returns when the process is asked to stop (SIGTERM, SIGINT).
-pub async fn stop_signal() {
-    let (Ok(mut terminate), Ok(mut interrupt)) =
-        (signal(SignalKind::terminate()), signal(SignalKind::interrupt()))
-    else {
-        tracing::error!("signals cannot be watched; the process can only be killed");
-        return std::future::pending().await;
-    };
-    tokio::select! {
-        _ = terminate.recv() => {}
-        _ = interrupt.recv() => {}
-    }
 }

@@ -18,6 +18,7 @@ pub fn of(config: &BrokerConfig) -> Rules {
         balance_interval_ms: balance
             .then(|| settings.count("leader.imbalance.check.interval.seconds").saturating_mul(1000)),
         suspect_timeout_ms: SUSPECT_TIMEOUT_MS,
+        unclean_recovery_timeout_ms: settings.count("ottla.unclean.recovery.timeout.ms"),
         permit_policy: Policy {
             single_replica: match settings.text("ottla.permit.single.replica") {
                 "refuse" => Unsparable::Refuse,

@@ -19,13 +19,14 @@ use crate::http::{HttpServer, HttpState};
 use crate::lifecycle;
 use crate::logging::{self, Banner, Levels, LoggingError};
 use crate::metadata::Metadata;
-use crate::metadata::node::NodeError;
+use crate::metadata::node::DAMAGE_ADVICE;
 use crate::metrics::{Metrics, MetricsOptions};
 use crate::net::{BindError, BoundListener, Server};
 use crate::peers::wire::Hello;
 use crate::peers::{Peers, greet};
 use crate::replicas::Replicas;
 use crate::replicator::Replicator;
+use crate::signals::StopSignals;
 use crate::{background, groups, health, process_memory, rack};
 use ottla_core::fetch_session::{self, Cache};
 use ottla_storage::{DirsError, DirsOptions, FsDisk, LogDirs};
@@ -59,8 +60,17 @@ pub enum StartError {
     /// The metadata log cannot be used.
     #[error("metadata log: {0}")]
     MetadataLog(#[from] ottla_storage::MetadataLogError),
+    /// Committed metadata is damaged or missing.
+    #[error("the metadata log is damaged or incomplete: {0}. {DAMAGE_ADVICE}")]
+    MetadataLost(String),
+    /// The controller will never accept this broker as it is.
+    #[error("the controller refused the registration: {0}")]
+    Registration(#[from] ottla_core::controller::ApiError),
+    /// The log directory that holds the metadata log has failed.
+    #[error("the log directory of the metadata log is offline: {0}")]
+    DirectoryOffline(String),
     /// What the metadata log holds cannot be used.
-    #[error("metadata log: {0}")]
+    #[error("metadata log: {0}. {DAMAGE_ADVICE}")]
     Quorum(#[from] ottla_core::quorum::StartError),
     /// A snapshot of the metadata cannot be read.
     #[error("metadata snapshot: {0}")]
@@ -82,37 +92,52 @@ pub struct Running {
     _http: Option<HttpServer>,
     tasks: background::Tasks,
     threads: Vec<std::thread::JoinHandle<()>>,
-    /// Fires if the metadata node cannot go on.
-    pub failed: tokio::sync::oneshot::Receiver<NodeError>,
+    failure: metadata::Failure,
 }
 
 /// Runs a broker until it is told to stop. Blocks.
 ///
 /// # Errors
 /// If it does not start, or cannot go on.
-pub fn run(config: BrokerConfig) -> Result<(), StartError> {
+pub fn run(mut config: BrokerConfig) -> Result<(), StartError> {
     process_memory::keep_little();
     let levels = logging::init(config.log_format, &config.log_level)?;
-    if let Err(error) = crate::net::raise_descriptor_limit() {
-        tracing::warn!(%error, "the limit of open files could not be raised");
+    match crate::net::raise_descriptor_limit() {
+        Ok(limit) => {
+            config.net.max_connections = config.net.max_connections.min(crate::net::connections_within(limit))
+        }
+        Err(error) => tracing::warn!(%error, "the limit of open files could not be raised"),
     }
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
     if let Some(threads) = config.worker_threads {
         runtime.worker_threads(threads);
     }
     let runtime = runtime.enable_all().thread_name("ottla-worker").build()?;
-    runtime.block_on(async {
-        let mut running = start(config, levels).await?;
-        let stopped = tokio::select! {
-            () = lifecycle::stop_signal() => Ok(()),
-            error = &mut running.failed => Err(StartError::Node(error.map_or_else(|_| "gone".to_owned(), |e| e.to_string()))),
-        };
-        if stopped.is_ok() {
-            lifecycle::leave(running.broker(), lifecycle::stop_signal()).await;
+    let stopped = runtime.block_on(serve(config, levels));
+    // A name lookup or a sync that hangs must not keep the process alive.
+    runtime.shutdown_background();
+    stopped
+}
+
+async fn serve(config: BrokerConfig, levels: Levels) -> Result<(), StartError> {
+    let mut signals = StopSignals::install()?;
+    let mut running = tokio::select! {
+        biased;
+        started = start(config, levels) => started?,
+        () = signals.recv() => {
+            tracing::info!("stopped during startup");
+            return Ok(());
         }
-        running.stop().await;
-        stopped
-    })
+    };
+    let stopped = tokio::select! {
+        () = signals.recv() => Ok(()),
+        error = running.failure.wait() => Err(error),
+    };
+    if stopped.is_ok() {
+        lifecycle::leave(running.broker(), signals.recv()).await;
+    }
+    running.stop().await;
+    stopped
 }
 
 /// Starts a broker on the current runtime; it serves when this returns.
@@ -141,7 +166,8 @@ pub async fn start(config: BrokerConfig, levels: Levels) -> Result<Running, Star
     server.report_to(&metrics);
     let state = HttpState { metrics: metrics.clone(), health: gate.clone(), levels: levels.clone() };
     let http = http.map(|http| HttpServer::start(http, state)).transpose()?;
-    let targets = Targets::of(&config);
+    let targets = config.quorum.clone();
+    tokio::spawn(targets.clone().report_unresolved());
     let beginning = discover::begin(&config, &targets, &peers, &cluster.standing).await?;
     let dirs = Arc::new(open_dirs(&config, &beginning)?);
     rack::remember(&config);
@@ -159,7 +185,7 @@ pub async fn start(config: BrokerConfig, levels: Levels) -> Result<Running, Star
         replicator: &replicator,
         peers: (!targets.is_empty()).then(|| peers.clone()),
     };
-    let node = metadata::start(&parts, &beginning).await?;
+    let mut node = metadata::start(&parts, &beginning).await?;
     cluster.attach(node.metadata.clone());
     cluster.standing.settle();
     tokio::spawn(report_broken(broken, cluster.clone(), node.metadata.clone()));
@@ -190,7 +216,10 @@ pub async fn start(config: BrokerConfig, levels: Levels) -> Result<Running, Star
     let cleaner = broker.cleaner.clone();
     metrics.add_source(move |out| cleaner.write_metrics(out));
     let tasks = background::start(&broker, inbox);
-    lifecycle::register(&broker, node.identity).await;
+    tokio::select! {
+        registered = lifecycle::register(&broker, node.identity, &outbox) => registered?,
+        error = node.failure.wait() => return Err(error),
+    }
     gate.open(broker.clone());
     crate::replicas::move_dirs::resume(&broker);
     let banner = Banner {
@@ -204,8 +233,8 @@ pub async fn start(config: BrokerConfig, levels: Levels) -> Result<Running, Star
         format!("{}\n", logging::banner(&banner)).as_bytes(),
     );
     process_memory::give_code_back();
-    let (threads, failed) = (node.threads, node.failed);
-    Ok(Running { broker, dirs, replicator, server, _http: http, tasks, threads, failed })
+    let (threads, failure) = (node.threads, node.failure);
+    Ok(Running { broker, dirs, replicator, server, _http: http, tasks, threads, failure })
 }
 
 fn bind_all(config: &BrokerConfig) -> Result<Vec<BoundListener>, BindError> {

@@ -26,8 +26,13 @@ pub struct TopicSettings {
 impl TopicSettings {
     /// The settings of `topic` as they stand.
     pub fn resolve(image: &Image, topic: &str, broker: BrokerId, config: &BrokerConfig) -> Self {
-        let get =
-            |key: &str| image.topic_value(topic, key, broker, &config.static_settings).unwrap_or_default();
+        let get = |key: &str| {
+            image
+                .topic_value(topic, key, broker, &config.static_settings)
+                .unwrap_or_default()
+                .trim()
+                .to_owned()
+        };
         let number = |key: &str| get(key).parse::<i64>().unwrap_or_default();
         let positive = |key: &str| u64::try_from(number(key)).unwrap_or(u64::MAX);
         let policies = get("cleanup.policy");

@@ -193,7 +193,7 @@ impl Job {
             return;
         }
         // A log that is offline or gone has been spoken of already.
-        if error.is_passing() || self.candidate.log.lock().offline_reason().is_some() {
+        if error.is_out_of_descriptors() || self.candidate.log.lock().offline_reason().is_some() {
             tracing::warn!(%partition, %error, "cleaning ended early and is tried again");
             let again_ms = broker.clock.now_ms() + settings.backoff.as_millis() as u64;
             self.cleaner.state.lock().resting.insert(partition.id, again_ms);

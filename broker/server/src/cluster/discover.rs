@@ -15,7 +15,7 @@ use ottla_types::{BrokerId, Uuid, base64_uuid};
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// Between two rounds of greetings.
 const ROUND: Duration = Duration::from_millis(25);
@@ -23,6 +23,9 @@ const ROUND: Duration = Duration::from_millis(25);
 const PATIENCE: Duration = Duration::from_millis(500);
 /// How long a member waits for its peers' greetings at its start.
 const MEMBER_PATIENCE: Duration = Duration::from_millis(300);
+
+/// The interval between warnings while too few brokers are reachable.
+const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
 /// How a broker begins.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -156,7 +159,7 @@ pub async fn begin(
     }
     tracing::info!("an empty data directory: looking for a cluster");
     let fresh_id = config.cluster_id.clone();
-    let mut round = Round { me: config.node_id, targets, peers, standing, fresh_id };
+    let mut round = Round { me: config.node_id, targets, peers, standing, fresh_id, warned: Instant::now() };
     loop {
         if let Some(beginning) = round.greet().await? {
             return Ok(beginning);
@@ -188,6 +191,7 @@ struct Round<'a> {
     peers: &'a Peers,
     standing: &'a Standing,
     fresh_id: Option<String>,
+    warned: Instant,
 }
 
 impl Round<'_> {
@@ -203,10 +207,21 @@ impl Round<'_> {
                 return Ok(Some(Beginning::Joins(cluster_id.clone())));
             }
         }
-        let there: BTreeSet<BrokerId> =
-            answers.iter().map(|(_, answer)| answer.node).chain([self.me]).collect();
+        let mut there: BTreeSet<BrokerId> = answers.iter().map(|(_, answer)| answer.node).collect();
         let doubled = answers.len().saturating_sub(there.len());
         let founders = self.targets.founders(addresses.len(), doubled);
+        // A broker that the configuration does not name can only join a cluster.
+        there.extend(self.targets.counts_in(self.me).then_some(self.me));
+        if self.warned.elapsed() >= WARNING_INTERVAL {
+            self.warned = Instant::now();
+            tracing::warn!(
+                ?addresses,
+                reachable = there.len(),
+                required = founders / 2 + 1,
+                "found no cluster to join and too few brokers to form one; check controller.quorum.voters, \
+                 controller.quorum.bootstrap.servers and ottla.founding.brokers"
+            );
+        }
         self.decide(&there, founders, candidate, &answers)
     }
 

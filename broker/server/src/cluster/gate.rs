@@ -52,6 +52,10 @@ impl Handler for Gate {
         if let Some(broker) = self.broker.get() {
             return broker.clone().handle(request);
         }
+        if request.header.api_key == ApiKey::Produce {
+            // A request that waited here could be overtaken by the producer's next one.
+            return Box::pin(std::future::ready(Response::Close));
+        }
         Box::pin(async move {
             match self.wait().await {
                 Some(broker) => broker.clone().handle(request).await,

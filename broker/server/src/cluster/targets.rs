@@ -1,39 +1,28 @@
 //! Where the configuration says that the other brokers are.
 
-use crate::config::BrokerConfig;
 use ottla_types::BrokerId;
 use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// How long a name lookup may take.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
+/// The interval between warnings about a name that does not resolve.
+const WARNING_INTERVAL: Duration = Duration::from_secs(30);
 
 /// What is configured about peers.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Targets {
     /// `controller.quorum.voters`: ids and addresses.
-    voters: Vec<(BrokerId, String)>,
+    pub(crate) voters: Vec<(BrokerId, String)>,
     /// `controller.quorum.bootstrap.servers`: addresses, or one name for all.
-    servers: Vec<String>,
+    pub(crate) servers: Vec<String>,
+    /// A name in `servers` may stand for brokers that are not in the DNS yet.
+    pub(crate) has_shared_name: bool,
     /// `ottla.founding.brokers`: how many brokers found the cluster; 0: as many as are configured.
-    founders: usize,
+    pub(crate) founders: usize,
 }
 
 impl Targets {
-    /// What `config` says.
-    pub fn of(config: &BrokerConfig) -> Self {
-        let voters = config.settings.list("controller.quorum.voters").into_iter().filter_map(|voter| {
-            let parsed =
-                voter.split_once('@').and_then(|(id, at)| Some((id.trim().parse().ok()?, at.trim())));
-            if parsed.is_none() {
-                tracing::warn!(voter, "not of the form id@host:port, left out of controller.quorum.voters");
-            }
-            parsed.map(|(id, at): (i32, &str)| (BrokerId(id), at.to_owned()))
-        });
-        let servers = config.settings.list("controller.quorum.bootstrap.servers");
-        Self {
-            voters: voters.collect(),
-            servers: servers.into_iter().map(str::to_owned).collect(),
-            founders: config.settings.count("ottla.founding.brokers") as usize,
-        }
-    }
-
     /// True if this broker has no peers.
     pub fn is_empty(&self) -> bool {
         self.voters.is_empty() && self.servers.is_empty()
@@ -49,8 +38,8 @@ impl Targets {
         let mut addresses: BTreeSet<String> = self.voters.iter().map(|(_, at)| at.clone()).collect();
         match self.servers.as_slice() {
             // One name may stand for all of them.
-            [name] => match tokio::net::lookup_host(name).await {
-                Ok(found) => addresses.extend(found.map(|address| address.to_string())),
+            [name] => match resolve(name).await {
+                Ok(found) => addresses.extend(found),
                 Err(error) => tracing::debug!(name, %error, "the name has no address yet"),
             },
             several => addresses.extend(several.iter().cloned()),
@@ -62,8 +51,35 @@ impl Targets {
     /// there are now, `doubled` how many of them turned out to be a broker that has another one too.
     pub fn founders(&self, addresses: usize, doubled: usize) -> usize {
         match self.founders {
-            0 => addresses.saturating_sub(doubled).max(1),
+            // Each broker may be the only one that its own lookup of a shared name returns.
+            0 => addresses
+                .saturating_sub(doubled)
+                .max(self.voters.len())
+                .max(1 + usize::from(self.has_shared_name && self.voters.is_empty())),
             founders => founders,
         }
     }
+
+    /// True if `me` counts towards a founding majority without having reached itself at a configured address.
+    pub fn counts_in(&self, me: BrokerId) -> bool {
+        self.founders > 0 || self.voters.iter().any(|(id, _)| *id == me)
+    }
+
+    /// Warns about each configured name until it has resolved once.
+    pub async fn report_unresolved(self) {
+        let mut lookups = tokio::task::JoinSet::new();
+        for address in self.voters.into_iter().map(|(_, address)| address).chain(self.servers) {
+            lookups.spawn(async move {
+while let Err(error) = resolve(&address).await {
+tracing::warn!(address, %error, "cannot resolve the name of a controller quorum member; retrying");
+tokio::time::sleep(WARNING_INTERVAL).await;
+} });
+        }
+        lookups.join_all().await;
+    }
+}
+
+async fn resolve(address: &str) -> std::io::Result<Vec<String>> {
+    let found = tokio::time::timeout(LOOKUP_TIMEOUT, tokio::net::lookup_host(address)).await??;
+    Ok(found.map(|address| address.to_string()).collect())
 }

@@ -11,6 +11,7 @@ use super::error::ConfigError;
 use super::listener::{self, Endpoint};
 use super::memory::{MemoryBudget, memory_limit_bytes};
 use super::settings::{Settings, Sources};
+use crate::cluster::targets::Targets;
 use crate::net::{BoundListener, NetConfig};
 
 const DEFAULT_NODE_ID: i64 = 1;
@@ -42,6 +43,8 @@ pub struct BrokerConfig {
     pub advertised_listeners: Vec<Endpoint>,
     /// The listener over which brokers talk to each other (`inter.broker.listener.name`).
     pub inter_broker_listener: String,
+    /// Where the other brokers are (`controller.quorum.voters`, `controller.quorum.bootstrap.servers`).
+    pub quorum: Targets,
     /// Data directories; never empty, none twice.
     pub log_dirs: Vec<PathBuf>,
     /// Cluster id for directories that have none.
@@ -94,6 +97,7 @@ impl BrokerConfig {
             rack: non_empty(settings.get("broker.rack")),
             rack_file: non_empty(settings.get("ottla.rack.file")).map(PathBuf::from),
             inter_broker_listener: inter_broker_listener(&settings, &advertised_listeners)?,
+            quorum: quorum(&settings, &advertised_listeners)?,
             log_dirs: log_dirs(&settings)?,
             cluster_id: non_empty(settings.get("ottla.cluster.id")),
             http: http(&settings),
@@ -206,6 +210,42 @@ fn inter_broker_listener(settings: &Settings, advertised: &[Endpoint]) -> Result
         Some(name) if advertised.iter().any(|endpoint| endpoint.name == name) => Ok(name),
         Some(_) => Err(settings.problem(KEY, "is not the name of a listener that is advertised")),
     }
+}
+
+/// A malformed entry is refused: leaving it out would shrink the majority that may found a cluster.
+fn quorum(settings: &Settings, advertised: &[Endpoint]) -> Result<Targets, ConfigError> {
+    const VOTERS: &str = "controller.quorum.voters";
+    const SERVERS: &str = "controller.quorum.bootstrap.servers";
+    let host_of = |address: &str| {
+        let endpoint = listener::parse_endpoint(&format!("PEER://{address}")).ok()?;
+        (!endpoint.host.is_empty() && !endpoint.host.contains(['@', ' ']) && endpoint.port != 0)
+            .then_some(endpoint.host)
+    };
+    let mut targets =
+        Targets { founders: settings.count("ottla.founding.brokers") as usize, ..Targets::default() };
+    for entry in settings.list(VOTERS) {
+        let voter =
+            entry.split_once('@').and_then(|(id, at)| Some((BrokerId(id.trim().parse().ok()?), at.trim())));
+        let Some((id, address)) = voter.filter(|(id, at)| id.0 >= 0 && host_of(at).is_some()) else {
+            return Err(settings.problem(VOTERS, format!("{entry:?} is not of the form id@host:port")));
+        };
+        if targets.voters.iter().any(|known| known.0 == id || known.1 == address) {
+            return Err(
+                settings.problem(VOTERS, format!("{entry:?} repeats the id or the address of another voter"))
+            );
+        }
+        targets.voters.push((id, address.to_owned()));
+    }
+    for entry in settings.list(SERVERS) {
+        let host = host_of(entry)
+            .ok_or_else(|| settings.problem(SERVERS, format!("{entry:?} is not of the form host:port")))?;
+        let is_one_host = host.parse::<IpAddr>().is_ok()
+            || host == "localhost"
+            || advertised.iter().any(|own| own.host == host);
+        targets.has_shared_name |= !is_one_host;
+        targets.servers.push(entry.to_owned());
+    }
+    Ok(targets)
 }
 
 fn log_dirs(settings: &Settings) -> Result<Vec<PathBuf>, ConfigError> {

@@ -88,7 +88,7 @@ pub(crate) const OWN: &[OwnSetting] = &[
         "ottla.network.in.flight.max",
         "32",
         Valid::Between(1, 10_000),
-        "Unanswered requests of one connection.",
+        "Unanswered requests of one connection; 32 Produce requests of up to 8 KiB count as one.",
     ),
     own(
         "ottla.network.slow.sender.ms",
@@ -119,6 +119,12 @@ pub(crate) const OWN: &[OwnSetting] = &[
         "10000",
         Valid::Between(0, 3_600_000),
         "How long a stop waits for requests in flight.",
+    ),
+    own(
+        "ottla.unclean.recovery.timeout.ms",
+        "5000",
+        Valid::Between(0, i64::MAX),
+        "After a power outage, how long a majority of a partition's last ISR waits for the other replicas.",
     ),
     own(
         "ottla.worker.threads",

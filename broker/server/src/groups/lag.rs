@@ -89,8 +89,7 @@ pub async fn look(broker: &Arc<Broker>, probes: Vec<Probe>) -> Vec<(Probe, Optio
 fn progress(broker: &Broker, probe: &Probe) -> Option<Progress> {
     let replica = broker.replicas.topic_by_id(probe.topic_id)?.partition(probe.partition)?;
     let state = replica.lock();
-    state.leader().ok()?;
-    let high_watermark = state.high_watermark();
+    let high_watermark = state.leader().ok()?.latest_offset().ok()?;
     let mut time_ms = None;
     if probe.offset < high_watermark {
         // A partition that cannot be read says so elsewhere.

@@ -2,33 +2,49 @@
 
 use super::shard::Shard;
 use crate::broker::Broker;
+use crate::net::LogLimit;
 use bytes::Bytes;
 use ottla_core::group::records::{Decoded, Record};
 use ottla_records::{RecordBatch, split};
 use ottla_types::{Offset, ProducerId, limits};
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Bytes read at a time.
 const READ_BYTES: u64 = 4 << 20;
 
-/// Replays the log and opens the shard for requests. Blocks.
-pub fn load(broker: &Arc<Broker>, shard: &Arc<Shard>) {
-    let started_ms = broker.clock.now_ms();
-    match replay_all(shard) {
-        Ok(records) => {
-            shard.loaded(broker);
-            let ms = broker.clock.now_ms() - started_ms;
-            tracing::debug!(shard = %shard, records, ms, "groups loaded");
+/// The pause before a failed load is tried again.
+const RETRY_BACKOFF: Duration = Duration::from_secs(1);
+
+/// Replays the log and opens the shard for requests. After a failed read the replay continues from there, for as long
+/// as this broker leads the partition; meanwhile its groups get `COORDINATOR_LOAD_IN_PROGRESS`.
+pub async fn load(broker: Arc<Broker>, shard: Arc<Shard>) {
+    let mut offset = 0;
+    while shard.look(|_| ()).is_ok() {
+        let (broker, loading) = (broker.clone(), shard.clone());
+        let attempt = tokio::task::spawn_blocking(move || {
+            let replayed = replay_from(&loading, &mut offset);
+            replayed.inspect(|_| loading.loaded(&broker)).map_err(|error| (error, offset))
+        });
+        match attempt.await {
+            Ok(Ok(records)) => return tracing::debug!(%shard, records, "groups loaded"),
+            Ok(Err((error, reached))) => {
+                static LIMIT: LogLimit = LogLimit::new();
+                if let Some(suppressed) = LIMIT.pass() {
+                    tracing::error!(%shard, error, suppressed, "cannot load groups; retrying");
+                }
+                offset = reached;
+            }
+            Err(_) => return,
         }
-        // The shard stays closed: its groups are told that the coordinator is loading, and nothing is made up.
-        Err(error) => tracing::error!(shard = %shard, error, "groups could not be loaded"),
+        tokio::time::sleep(RETRY_BACKOFF).await;
     }
 }
 
-fn replay_all(shard: &Shard) -> Result<u64, String> {
+fn replay_from(shard: &Shard, position: &mut Offset) -> Result<u64, String> {
     let mut records = 0;
-    let mut offset = shard.replica().lock().log().map_err(|error| error.to_string())?.log_start_offset();
     loop {
+        let mut offset = *position;
         let slice = {
             let state = shard.replica().lock();
             let mut log = state.log().map_err(|error| error.to_string())?;
@@ -40,16 +56,14 @@ fn replay_all(shard: &Shard) -> Result<u64, String> {
             log.read(offset, READ_BYTES, true, end).map_err(|error| error.to_string())?
         };
         let bytes = Bytes::from(slice.read().map_err(|error| error.to_string())?);
-        let mut next = offset;
         for batch in split(bytes) {
             let batch = batch.map_err(|error| error.to_string())?;
-            next = batch.header.next_offset();
             records += replay_batch(shard, &batch, offset)?;
+            *position = batch.header.next_offset();
         }
-        if next == offset {
+        if *position <= offset {
             return Err(format!("nothing can be read at offset {offset}"));
         }
-        offset = next;
     }
 }
 

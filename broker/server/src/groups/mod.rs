@@ -211,8 +211,7 @@ fn open_shard(broker: &Arc<Broker>, index: i32, epoch: LeaderEpoch) {
     let groups = &broker.groups;
     let shard = Arc::new(Shard::new(replica, epoch, groups.settings.load_full(), groups.clock_moved.clone()));
     groups.shards.write().insert(index, shard.clone());
-    let broker = broker.clone();
-    tokio::task::spawn_blocking(move || load::load(&broker, &shard));
+    tokio::spawn(load::load(broker.clone(), shard));
 }
 
 /// Lets shards do what is due by time, for as long as the broker runs.

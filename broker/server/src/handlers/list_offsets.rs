@@ -22,6 +22,7 @@ const EARLIEST_PENDING_UPLOAD: i64 = -6;
 const UNKNOWN: i64 = -1;
 const READ_COMMITTED: i8 = 1;
 const LEADER_EPOCH_FROM: i16 = 4;
+const OFFSET_NOT_AVAILABLE_FROM: i16 = 5;
 
 /// First version in which each special timestamp may be asked for.
 fn is_known(timestamp: i64, version: i16) -> bool {
@@ -101,7 +102,12 @@ fn find(
     let replica = context.replica(topic, asked.partition_index)?;
     let is_consumer = request.replica_id.0 < 0;
     let committed_only = request.isolation_level == READ_COMMITTED;
-    look_up(&replica, asked, is_consumer, committed_only)
+    look_up(&replica, asked, is_consumer, committed_only).map_err(|error| match error {
+        ErrorCode::OffsetNotAvailable if context.version < OFFSET_NOT_AVAILABLE_FROM => {
+            ErrorCode::LeaderNotAvailable
+        }
+        error => error,
+    })
 }
 
 fn look_up(
@@ -115,6 +121,8 @@ fn look_up(
         .map_err(|error| error.code())?;
     let leader_epoch = state.leader()?.leader_epoch();
     let high_watermark = state.high_watermark();
+    // KIP-207: a new leader's high watermark may be below an end offset that consumers have already seen.
+    let end_is_known = if is_consumer { state.leader()?.latest_offset().map(drop) } else { Ok(()) };
     let mut log = state.log()?;
     let end = match (is_consumer, committed_only) {
         (false, _) => log.log_end_offset(),
@@ -127,7 +135,7 @@ fn look_up(
         error.code()
     };
     let found = match asked.timestamp {
-        LATEST => return Ok(at(end, leader_epoch)),
+        LATEST => return end_is_known.map(|()| at(end, leader_epoch)),
         EARLIEST | EARLIEST_LOCAL => {
             let start = log.log_start_offset();
             return Ok(at(start, log.epoch_at(start).unwrap_or(LeaderEpoch::NONE)));
@@ -142,5 +150,5 @@ fn look_up(
         offset: found.offset,
         leader_epoch: log.epoch_at(found.offset).unwrap_or(LeaderEpoch::NONE),
     });
-    Ok(found.unwrap_or(Found::NOTHING))
+    found.map_or(end_is_known.map(|()| Found::NOTHING), Ok)
 }

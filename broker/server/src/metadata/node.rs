@@ -15,7 +15,7 @@ use ottla_core::controller::membership;
 use ottla_core::controller::{Controller, Outcome, Reply, Request, Rules};
 use ottla_core::metadata::{self, Image, ImageDelta, NodeId};
 use ottla_core::quorum::{
-    Committed, Effect, Leadership, MembershipChange, Payload, Persist, Quorum, Snapshot, Status,
+    Committed, Effect, Leadership, MembershipChange, Payload, Persist, Quorum, Snapshot, Status, StepError,
 };
 use ottla_storage::MetadataLog;
 use ottla_types::{BrokerId, ErrorCode};
@@ -98,9 +98,16 @@ pub struct Node {
     pub tick_ms: u64,
 }
 
+/// What an administrator can do about a metadata log that is damaged or incomplete.
+pub const DAMAGE_ADVICE: &str = "No data was deleted. Restore the data directory from a backup or, if other brokers \
+    have replicas of its partitions, move it away and start with an empty one (see docs/recovery.md)";
+
 /// An error after which this node cannot take part any more.
 #[derive(Debug, thiserror::Error)]
 pub enum NodeError {
+    /// The quorum's leader knows that the local log has lost entries.
+    #[error("{0}. {DAMAGE_ADVICE}")]
+    EntriesLost(StepError),
     /// The metadata log cannot be written.
     #[error("the metadata log cannot be written: {0}")]
     Log(#[from] ottla_storage::MetadataLogError),
@@ -153,7 +160,7 @@ pub fn run(node: Node, events: &Receiver<Event>) -> Result<(), NodeError> {
             Err(RecvTimeoutError::Disconnected) => return Ok(()),
         };
         while let Some(event) = next {
-            if !running.handle(event) {
+            if !running.handle(event)? {
                 running.settle()?;
                 return Ok(());
             }
@@ -210,18 +217,18 @@ impl Running {
     }
 
     /// False if the thread must end.
-    fn handle(&mut self, event: Event) -> bool {
+    fn handle(&mut self, event: Event) -> Result<bool, NodeError> {
         match event {
             Event::Submit { request, reply } => self.submit(request, reply),
             Event::Status(reply) => {
                 // Whoever asked may have gone.
                 let _ = reply.send(self.node.quorum.status());
             }
-            Event::Message(bytes) => {
-                if let Err(error) = self.node.quorum.step(&bytes) {
-                    tracing::debug!(%error, "a message of the metadata quorum was ignored");
-                }
-            }
+            Event::Message(bytes) => match self.node.quorum.step(&bytes) {
+                Err(error @ StepError::EntriesLost { .. }) => return Err(NodeError::EntriesLost(error)),
+                Err(error) => tracing::debug!(%error, "a message of the metadata quorum was ignored"),
+                Ok(()) => {}
+            },
             Event::PeerLost(peer) => self.peer_lost(peer),
             Event::ChangeMembership { change, reply } => self.change_membership(change, reply),
             Event::Resign => {
@@ -229,9 +236,9 @@ impl Running {
                     self.node.quorum.transfer_leader(successor);
                 }
             }
-            Event::Stop => return false,
+            Event::Stop => return Ok(false),
         }
-        true
+        Ok(true)
     }
 
     /// A broken connection is the first sign of a dead broker: the quorum looks for another leader, the controller
@@ -365,6 +372,7 @@ impl Running {
                 self.run_effect(effect, &mut delta)?;
             }
         }
+        self.record_applied()?;
         self.take_control();
         self.publish(delta);
         Ok(())

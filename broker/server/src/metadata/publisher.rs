@@ -7,7 +7,11 @@ use super::Metadata;
 use super::node::PendingReply;
 use ottla_core::metadata::{Image, ImageDelta};
 use std::sync::Arc;
-use std::sync::mpsc::{self, Receiver, Sender};
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
+use std::time::{Duration, Instant};
+
+/// The interval between attempts at work that failed for lack of space or file descriptors.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Something to publish.
 #[derive(Debug)]
@@ -24,6 +28,12 @@ pub struct Publication {
 pub trait Apply: Send + 'static {
     /// Makes the broker what `image` says; `delta` is what changed.
     fn apply(&mut self, image: &Image, delta: &ImageDelta);
+
+    /// True if a part of the last image could not be applied for a reason that may pass.
+    fn has_retries(&self) -> bool;
+
+    /// Tries those parts again; `image` is the last one applied.
+    fn retry(&mut self, image: &Image);
 }
 
 /// The sending end.
@@ -56,7 +66,22 @@ impl Publisher {
 
 /// Publishes until the sending end is gone.
 pub fn run(publications: &Receiver<Publication>, metadata: &Arc<Metadata>, mut apply: impl Apply) {
-    while let Ok(first) = publications.recv() {
+    let mut retried = Instant::now();
+    loop {
+        if apply.has_retries() && retried.elapsed() >= RETRY_INTERVAL {
+            let image = metadata.image();
+            apply.retry(&image);
+            // Group coordinators look for new leader replicas when an image is published.
+            metadata.publish(Image::clone(&image));
+            retried = Instant::now();
+        }
+        let first =
+            match publications.recv_timeout(if apply.has_retries() { RETRY_INTERVAL } else { Duration::MAX })
+            {
+                Ok(first) => first,
+                Err(RecvTimeoutError::Timeout) => continue,
+                Err(RecvTimeoutError::Disconnected) => return,
+            };
         let Publication { mut image, mut delta, mut replies } = first;
         while let Ok(next) = publications.try_recv() {
             image = next.image;

@@ -15,6 +15,8 @@ use tokio::time::Instant;
 
 /// How long a controller is looked for.
 const PATIENCE: Duration = Duration::from_secs(10);
+/// A local controller is waited for this many times longer, since asking again could only repeat its work.
+const LOCAL_PATIENCE_FACTOR: u32 = 3;
 /// How long one broker is waited for.
 const ONE_ANSWER: Duration = Duration::from_secs(5);
 /// How long the own metadata may be behind the answer.
@@ -81,7 +83,10 @@ impl Metadata {
         loop {
             let known = *controller.borrow_and_update();
             if known.is_local {
-                let said = self.question_here(&question).await;
+                // A local controller whose disk is full or stalled never answers.
+                let answer =
+                    tokio::time::timeout(patience * LOCAL_PATIENCE_FACTOR, self.question_here(&question));
+                let said = answer.await.unwrap_or(Said::Failed(ErrorCode::RequestTimedOut));
                 if !matches!(said, Said::Failed(ErrorCode::NotController)) || self.peers.is_none() {
                     return fail_or(said, 0);
                 }

@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use ottla_protocol::{HeaderError, RequestHeader};
 use tokio::net::TcpStream;
+use tokio::sync::Semaphore;
 
 use super::NetConfig;
 use super::budget::{Budget, Permit};
@@ -32,12 +33,18 @@ const LINGER: Duration = Duration::from_millis(200);
 /// Bytes read after which other tasks get a turn.
 const TURN_BYTES: u64 = 1024 * 1024;
 
+/// This many small waiting Produce requests count as one request in flight. librdkafka sends a request per
+/// partition, and only requests that were read can share a sync or a round of replication.
+const PIPELINED_PER_SLOT: usize = 32;
+
 /// What all connections of a server share.
 pub(crate) struct Shared {
     pub(crate) config: NetConfig,
     pub(crate) handler: Arc<dyn Handler>,
     pub(crate) observer: Arc<dyn Observer>,
     pub(crate) budget: Budget,
+    /// Bounds the pipelined Produce requests of all connections.
+    pub(crate) pipeline: Arc<Semaphore>,
     pub(crate) pool: Arc<FramePool>,
     pub(crate) registry: Arc<Registry>,
 }
@@ -51,6 +58,8 @@ pub(crate) struct Connection {
     reader: FrameReader,
     charging: Option<BoxFuture<Option<Permit>>>,
     slots: VecDeque<Slot>,
+    /// How many of `slots` are pipelined, see [`PIPELINED_PER_SLOT`].
+    pipelined: usize,
     writer: ResponseWriter,
     draining: bool,
     /// No more requests are read: the handler closes after what is queued.
@@ -105,6 +114,7 @@ impl Connection {
             reader,
             charging: None,
             slots: VecDeque::new(),
+            pipelined: 0,
             writer: ResponseWriter::default(),
             draining: false,
             closing: false,
@@ -200,7 +210,8 @@ impl Connection {
     }
 
     fn has_room(&self) -> bool {
-        self.slots.len() + self.writer.len() < self.shared.config.max_in_flight
+        let slots = self.slots.len() - self.pipelined + self.pipelined.div_ceil(PIPELINED_PER_SLOT);
+        slots + self.writer.len() < self.shared.config.max_in_flight
     }
 
     /// The reader's next step, with the budget already charged for it.
@@ -261,7 +272,10 @@ impl Connection {
         };
         let request = Request { header, body, connection: Arc::clone(&self.info), received_at: received };
         let future = Arc::clone(&self.shared.handler).handle(request);
-        let slot = Slot::start(future, timing, permits, cx);
+        let mut slot = Slot::start(future, timing, permits, cx);
+        if !self.slots.is_empty() {
+            self.pipelined += usize::from(slot.try_pipeline(&self.shared.pipeline));
+        }
         let handled = slot.handled();
         self.slots.push_back(slot);
         Ok(handled)
@@ -270,6 +284,7 @@ impl Connection {
     /// Moves answers whose turn has come to the writer.
     fn queue_ready(&mut self) {
         while !self.closing && self.slots.front().is_some_and(Slot::is_ready) {
+            self.pipelined -= usize::from(self.slots[0].is_pipelined());
             let Some((response, mut timing)) = self.slots.pop_front().and_then(Slot::into_response) else {
                 return;
             };
@@ -283,6 +298,7 @@ impl Connection {
                 Response::None => self.shared.observer.request_done(&timing.done(timing.sending)),
                 Response::Close => {
                     self.closing = true;
+                    self.pipelined = 0;
                     self.slots.clear();
                 }
             }

@@ -2,6 +2,12 @@
 
 use std::io;
 
+/// The connections that a process with `descriptors` may accept. A quarter, and at most 4,096, is kept for logs and
+/// for connections to other brokers, so that idle clients cannot make reads and writes fail.
+pub fn connections_within(descriptors: u64) -> usize {
+    usize::try_from(descriptors - (descriptors / 4).min(4096)).unwrap_or(usize::MAX)
+}
+
 /// Raises the soft limit to the hard one. Connections and log segments each hold a descriptor, and the
 /// usual soft limit of 1,024 is there for programs that use `select`.
 ///

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use socket2::{Domain, Protocol, SockRef, Socket, TcpKeepalive, Type};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 
 use super::NetConfig;
@@ -18,6 +19,7 @@ use super::log_limit::LogLimit;
 use super::observer::{CloseReason, Observer};
 use super::registry::{Registry, Signal, sweep_interval};
 use super::request::{ConnectionInfo, Handler};
+use super::slot::PIPELINED_BYTES;
 
 /// Sweeps between two looks at the frame pool.
 const TRIM_EVERY: u32 = 10;
@@ -143,7 +145,8 @@ impl Server {
         let registry = Arc::new(Registry::new(&config));
         let budget = Budget::new(config.request_memory_bytes);
         let pool = Arc::new(FramePool::default());
-        let shared = Arc::new(Shared { config, handler, observer, budget, pool, registry });
+        let pipeline = Arc::new(Semaphore::new(config.request_memory_bytes / 2 / PIPELINED_BYTES));
+        let shared = Arc::new(Shared { config, handler, observer, budget, pipeline, pool, registry });
         let mut acceptors = Vec::new();
         for listener in listeners {
             let socket = TcpListener::from_std(listener.socket)?;

@@ -29,8 +29,9 @@ mod writer;
 #[cfg(test)]
 mod tests;
 
-pub use descriptors::raise_descriptor_limit;
+pub use descriptors::{connections_within, raise_descriptor_limit};
 pub use listener::{BindError, BoundListener, Server};
+pub(crate) use log_limit::LogLimit;
 pub use observer::{CloseReason, NoObserver, Observer, RequestDone};
 pub use request::{BoxFuture, ConnectionInfo, Handler, Part, Request, Response};
 

@@ -1,17 +1,24 @@
 //! One unanswered request of a connection: its future, what it is charged, and its times.
 
+use ottla_protocol::ApiKey;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Instant;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::observer::RequestDone;
 use super::reader::Permits;
 use super::request::{BoxFuture, Response};
+
+/// The largest Produce request that is pipelined.
+pub(crate) const PIPELINED_BYTES: usize = 8 << 10;
 
 /// A request between its arrival and the moment its answer is queued for sending.
 pub(crate) struct Slot {
     state: State,
     timing: Timing,
     permits: Option<Permits>,
+    pipelined: Option<OwnedSemaphorePermit>,
 }
 
 enum State {
@@ -45,8 +52,12 @@ impl Slot {
         timing.handled = Instant::now();
         timing.ready = timing.handled;
         match polled {
-            Poll::Ready(response) => Self { state: State::Ready(response), timing, permits: None },
-            Poll::Pending => Self { state: State::Waiting(future), timing, permits: Some(permits) },
+            Poll::Ready(response) => {
+                Self { state: State::Ready(response), timing, permits: None, pipelined: None }
+            }
+            Poll::Pending => {
+                Self { state: State::Waiting(future), timing, permits: Some(permits), pipelined: None }
+            }
         }
     }
 
@@ -59,6 +70,21 @@ impl Slot {
             self.permits = None;
             self.timing.ready = Instant::now();
         }
+    }
+
+    /// Takes a place in `pipeline` if this is a small Produce request that waits; true if it did.
+    pub(crate) fn try_pipeline(&mut self, pipeline: &Arc<Semaphore>) -> bool {
+        if !self.is_ready()
+            && self.timing.api_key == ApiKey::Produce.code()
+            && self.timing.request_bytes <= PIPELINED_BYTES as u64
+        {
+            self.pipelined = Arc::clone(pipeline).try_acquire_owned().ok();
+        }
+        self.is_pipelined()
+    }
+
+    pub(crate) fn is_pipelined(&self) -> bool {
+        self.pipelined.is_some()
     }
 
     pub(crate) fn is_ready(&self) -> bool {

@@ -4,6 +4,7 @@
 //! registered without a log and answers with `KAFKA_STORAGE_ERROR`: it never comes back empty in silence.
 
 mod open;
+mod reconcile;
 
 use super::partition::{Partition, Role, State, lock_log};
 use super::quota::UNLIMITED;
@@ -19,7 +20,9 @@ use ottla_core::metadata::{ConfigResourceKind, Image, ImageDelta, PartitionImage
 use ottla_core::replication::{BrokerStatus, Follow, Leader, LogPosition, PartitionChange, PartitionState};
 use ottla_protocol::fetch_response::Replicated;
 use ottla_storage::LogDirs;
-use ottla_types::{BrokerEpoch, BrokerId, ErrorCode, Offset, TopicIdPartition, TopicPartition, Uuid};
+use ottla_types::{
+    BrokerEpoch, BrokerId, ErrorCode, Offset, TopicId, TopicIdPartition, TopicPartition, Uuid,
+};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -38,6 +41,10 @@ pub struct ReplicaApplier {
     replicator: Arc<Replicator>,
     /// As saved before the last stop; a replica takes its own once.
     high_watermarks: BTreeMap<TopicPartition, Offset>,
+    /// True once an image with this run's registration was applied.
+    is_caught_up: bool,
+    /// Replicas whose log could not be created for a reason that may pass.
+    retries: BTreeSet<TopicIdPartition>,
 }
 
 impl ReplicaApplier {
@@ -63,6 +70,8 @@ impl ReplicaApplier {
             outbox,
             replicator,
             high_watermarks,
+            is_caught_up: false,
+            retries: BTreeSet::new(),
         };
         // What the broker's file says, until the metadata say otherwise.
         applier.apply_rates(&Image::default());
@@ -72,28 +81,49 @@ impl ReplicaApplier {
 
 impl Apply for ReplicaApplier {
     fn apply(&mut self, image: &Image, delta: &ImageDelta) {
+        if self.is_caught_up {
+            return self.apply_delta(image, delta);
+        }
+        // Earlier images are history, and the logs on disk are newer than they are: acting on them could delete a
+        // replica that was assigned again later, or lead a partition that has another leader.
+        if image.broker(self.me).is_some_and(|me| me.incarnation_id == self.incarnation_id) {
+            self.is_caught_up = true;
+            self.reconcile_logs(image);
+            self.apply_delta(image, &ImageDelta::everything(image));
+        }
+    }
+
+    fn has_retries(&self) -> bool {
+        !self.retries.is_empty()
+    }
+
+    fn retry(&mut self, image: &Image) {
+        for id in self.retries.clone() {
+            self.apply_partition(image, id);
+        }
+    }
+}
+
+impl ReplicaApplier {
+    fn apply_delta(&mut self, image: &Image, delta: &ImageDelta) {
         for topic in delta.topics_deleted.values() {
             self.delete_topic(topic);
         }
+        // A partition that changed takes its new settings and its new state in one step.
+        let reconfigured = self.resolve_settings(image, delta);
         for &id in &delta.partitions {
-            if let Some(topic) = image.topic(id.topic_id)
-                && let Some(partition) = topic.partition(id.partition)
-            {
-                self.apply_partition(image, topic, id, partition);
-            }
+            self.apply_partition(image, id);
         }
-        if !delta.configs.is_empty() {
-            self.apply_configs(image, delta);
+        for topic in reconfigured {
+            self.apply_settings(&topic);
         }
         if !delta.brokers.is_empty() {
             self.apply_brokers(image);
             self.retry_without_log(image);
         }
     }
-}
 
-impl ReplicaApplier {
-    fn delete_topic(&self, topic: &TopicImage) {
+    fn delete_topic(&mut self, topic: &TopicImage) {
         for index in 0..topic.partitions.len() {
             let partition = i32::try_from(index).unwrap_or(i32::MAX);
             self.remove(TopicIdPartition { topic_id: topic.id, partition });
@@ -101,7 +131,8 @@ impl ReplicaApplier {
         self.metrics.remove_topic(&topic.name);
     }
 
-    fn remove(&self, id: TopicIdPartition) {
+    fn remove(&mut self, id: TopicIdPartition) {
+        self.retries.remove(&id);
         self.replicator.unfollow(&id);
         let Some(replica) = self.replicas.remove(id) else { return };
         {
@@ -114,25 +145,20 @@ impl ReplicaApplier {
             state.log = Err("the replica was removed".to_owned());
             state.fail_waiters(id, ErrorCode::UnknownTopicOrPartition);
         }
-        let name = TopicPartition::new(&*replica.topic, id.partition);
-        let deleted = self.dirs.delete(&name, self.clock.wall_ms());
-        let given_up = deleted.and_then(|was_here| match was_here {
-            true => Ok(()),
-            false => self.dirs.give_up(&name, id.topic_id),
-        });
+        self.delete_log(&TopicPartition::new(&*replica.topic, id.partition), id.topic_id);
+    }
+
+    fn delete_log(&self, name: &TopicPartition, topic_id: TopicId) {
+        let given_up =
+            self.dirs.delete(name, self.clock.wall_ms()).and_then(|_| self.dirs.give_up(name, topic_id));
         match given_up {
             Ok(()) => tracing::debug!(%name, "replica removed"),
             Err(error) => tracing::error!(%error, %name, "a replica's files could not be removed"),
         }
     }
 
-    fn apply_partition(
-        &mut self,
-        image: &Image,
-        topic: &TopicImage,
-        id: TopicIdPartition,
-        partition: &PartitionImage,
-    ) {
+    fn apply_partition(&mut self, image: &Image, id: TopicIdPartition) {
+        let (Some(topic), Some(partition)) = (image.topic(id.topic_id), image.partition(id)) else { return };
         if !partition.replicas.contains(&self.me) {
             self.remove(id);
             return;
@@ -172,7 +198,8 @@ impl ReplicaApplier {
         let now_ms = self.clock.now_ms();
         let mut guard = replica.lock();
         if let Role::Leader(leader) = &mut guard.role {
-            match leader.handle_partition_change(now_ms, &state, &brokers(image)) {
+            let config = topic.settings.load().replication;
+            match leader.handle_metadata_change(now_ms, config, &state, &brokers(image)) {
                 PartitionChange::Stale => return,
                 PartitionChange::Applied => {
                     begin_epoch(&guard, &state, replica);
@@ -235,6 +262,9 @@ impl ReplicaApplier {
         let now_ms = self.clock.now_ms();
         let leader = Leader::new(now_ms, (self.me, epoch), config, partition, position, &brokers(image));
         state.role = Role::Leader(Box::new(leader));
+        if config.count_flushed_only {
+            replica.request_flush();
+        }
         replica.run_effects(state);
         state.data.wake_all();
     }
@@ -247,7 +277,11 @@ impl ReplicaApplier {
         }
     }
 
-    fn apply_configs(&self, image: &Image, delta: &ImageDelta) {
+    /// Stores the new settings of the topics that `delta` reconfigures, and returns those topics.
+    fn resolve_settings(&self, image: &Image, delta: &ImageDelta) -> Vec<Arc<Topic>> {
+        if delta.configs.is_empty() {
+            return Vec::new();
+        }
         self.apply_rates(image);
         let mut topics: BTreeSet<&str> = BTreeSet::new();
         let mut all = false;
@@ -258,11 +292,12 @@ impl ReplicaApplier {
                 ConfigResourceKind::ClientMetrics | ConfigResourceKind::Group => {}
             }
         }
-        for topic in self.replicas.topics() {
-            if all || topics.contains(&*topic.name) {
-                self.apply_settings(image, &topic);
-            }
+        let mut changed = self.replicas.topics();
+        changed.retain(|topic| all || topics.contains(&*topic.name));
+        for topic in &changed {
+            topic.settings.store(Arc::new(TopicSettings::resolve(image, &topic.name, self.me, &self.config)));
         }
+        changed
     }
 
     fn apply_rates(&self, image: &Image) {
@@ -276,9 +311,9 @@ impl ReplicaApplier {
         quotas.between_dirs.set(now_ms, rate("replica.alter.log.dirs.io.max.bytes.per.second"));
     }
 
-    fn apply_settings(&self, image: &Image, topic: &Topic) {
-        let settings = Arc::new(TopicSettings::resolve(image, &topic.name, self.me, &self.config));
-        topic.settings.store(settings.clone());
+    fn apply_settings(&self, topic: &Topic) {
+        let settings = topic.settings.load_full();
+        let flush_first = settings.replication.count_flushed_only;
         let now_ms = self.clock.now_ms();
         for replica in topic.partitions() {
             let mut state = replica.lock();
@@ -287,9 +322,13 @@ impl ReplicaApplier {
             }
             if let Role::Leader(leader) = &mut state.role {
                 leader.handle_config_change(now_ms, settings.replication);
+                if flush_first {
+                    replica.request_flush();
+                }
             }
             replica.run_effects(&mut state);
             drop(state);
+            self.replicator.set_flush_first(&replica.id, flush_first);
             self.replicator
                 .throttle(replica.id, settings.throttled.1.contains(replica.id.partition, self.me));
         }

@@ -5,6 +5,7 @@
 pub mod append;
 pub mod apply;
 pub mod fetch;
+pub mod flush;
 pub mod move_dirs;
 pub mod partition;
 pub mod quota;

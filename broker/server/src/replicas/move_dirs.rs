@@ -94,7 +94,7 @@ impl Partition {
         state.flushed.fail_all(ErrorCode::KafkaStorageError);
         drop(state);
         tracing::info!(%name, "a replica moved to another directory");
-        let _ = self.outbox.placed.send((self.id, Placed { directory, found: false }));
+        self.outbox.report_placement(self.id, Placed { directory, found: false });
         Ok(true)
     }
 }

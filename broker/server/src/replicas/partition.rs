@@ -16,7 +16,7 @@ use ottla_storage::{Log, LogHandle};
 use ottla_types::{BrokerId, DirectoryId, ErrorCode, LeaderEpoch, Offset, TopicIdPartition};
 use parking_lot::{Mutex, MutexGuard};
 use std::sync::Arc;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 
 /// What this broker does with the replica.
 #[derive(Debug)]
@@ -89,6 +89,17 @@ pub struct Outbox {
     pub placed: mpsc::UnboundedSender<(TopicIdPartition, Placed)>,
     /// Partitions whose log must be synced because somebody waits for it.
     pub flush: mpsc::UnboundedSender<Arc<Partition>>,
+    /// How many items of `placed` the controller has not confirmed yet.
+    pub unconfirmed_placements: watch::Sender<usize>,
+}
+
+impl Outbox {
+    /// Queues a replica's directory, or its loss, for the controller.
+    pub fn report_placement(&self, id: TopicIdPartition, place: Placed) {
+        self.unconfirmed_placements.send_modify(|count| *count += 1);
+        // The receiving end lives as long as the broker.
+        let _ = self.placed.send((id, place));
+    }
 }
 
 impl std::fmt::Display for Partition {

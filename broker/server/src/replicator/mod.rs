@@ -3,6 +3,7 @@
 //! What to ask next is decided by [`ottla_core::replication::Fetcher`]; a [`stream::Stream`] carries it out. Lock
 //! order: a replica, then a fetcher; no fetcher is locked while a replica's lock is taken.
 
+mod effects;
 mod exchange;
 pub mod stream;
 
@@ -116,6 +117,16 @@ impl Replicator {
             && let Some(stream) = streams.by_leader.get(leader)
         {
             stream.throttle(partition, is_throttled);
+        }
+    }
+
+    /// Applies a change of `flush.messages` to a partition, if it is followed.
+    pub fn set_flush_first(&self, partition: &TopicIdPartition, flush_first: bool) {
+        let streams = self.streams.lock();
+        if let Some(stream) =
+            streams.leader_of.get(partition).and_then(|leader| streams.by_leader.get(leader))
+        {
+            stream.set_flush_first(partition, flush_first);
         }
     }
 

@@ -18,10 +18,11 @@ use crate::rules;
 use bytes::Bytes;
 use ottla_core::metadata::{Image, ImageDelta, NodeId};
 use ottla_core::quorum::{Config as QuorumConfig, Quorum, SNAPSHOT_AFTER_BYTES};
-use ottla_storage::{LogDirs, MetadataLog};
+use ottla_storage::{LogDir, LogDirs, MetadataLog, MetadataLogError, OpenError};
 use ottla_types::BrokerId;
 use ottla_types::DirectoryId;
 use std::sync::{Arc, mpsc};
+use std::time::Duration;
 use tokio::sync::watch;
 
 /// The handle to it, and what it runs on.
@@ -29,7 +30,31 @@ pub(super) struct MetadataParts {
     pub(super) metadata: Arc<Metadata>,
     pub(super) identity: Identity,
     pub(super) threads: Vec<std::thread::JoinHandle<()>>,
-    pub(super) failed: tokio::sync::oneshot::Receiver<NodeError>,
+    pub(super) failure: Failure,
+}
+
+/// How often the log directory of the metadata log is checked for a failure.
+const DIRECTORY_CHECK: Duration = Duration::from_secs(1);
+
+/// The failures after which the broker cannot work and has to exit.
+pub(super) struct Failure {
+    node: tokio::sync::oneshot::Receiver<NodeError>,
+    log_dir: Arc<LogDir>,
+}
+
+impl Failure {
+    /// Waits for the first of them. Cancel safe.
+    pub(super) async fn wait(&mut self) -> StartError {
+        loop {
+            match (tokio::time::timeout(DIRECTORY_CHECK, &mut self.node).await, self.log_dir.offline_reason())
+            {
+                (_, Some(reason)) => return StartError::DirectoryOffline(reason.to_owned()),
+                (Ok(Ok(error)), _) => return StartError::Node(error.to_string()),
+                (Ok(Err(_)), _) => return StartError::Node("its thread panicked".to_owned()),
+                (Err(_), None) => {}
+            }
+        }
+    }
 }
 
 /// What the metadata node is made with.
@@ -56,8 +81,21 @@ pub(super) async fn start(
         dirs.metadata_dir().ok_or(StartError::Node("no data directory".to_owned()))?;
     let directory = dirs.directory_ids().first().copied().unwrap_or(DirectoryId::ZERO);
     let me = NodeId::new(config.node_id, directory);
-    let (mut log, found) = MetadataLog::open(log_dir, trust_written, clock.wall_ms())?;
+    let identity = Identity::new(dirs, directory, config);
+    let (mut log, found) =
+        MetadataLog::open(log_dir.clone(), trust_written, clock.wall_ms()).map_err(open_error)?;
+    if found.hard_state.is_none() && log.applied_index() > 0 && peers.is_some() {
+        // A voter that has forgotten its vote could help to elect two leaders in one term.
+        return Err(StartError::MetadataLost("quorum-state is missing or unreadable".to_owned()));
+    }
     let founds = matches!(beginning, Beginning::Alone | Beginning::Founds(_));
+    if founds
+        && found.snapshot.is_none()
+        && let Some(partition) = dirs.any_partition_dir()
+    {
+        let (dir, partition) = (log_dir.path().display(), partition.display());
+        return Err(StartError::MetadataLost(format!("{dir} has no metadata, but {partition} exists")));
+    }
     let recovered = founding::recovered(found, me, dirs.cluster_id(), &mut log, (founds, clock))?;
     let image = match recovered.image().map_err(|error| StartError::Snapshot(error.to_string()))? {
         None => Image::default(),
@@ -69,7 +107,11 @@ pub(super) async fn start(
             image
         }
     };
-    load_replicas(config, clock, dirs, &image);
+    // Recovery may take long, and the caller must be able to abandon it for a signal.
+    let loading = (config.clone(), dirs.clone(), image.clone());
+    let loaded =
+        tokio::task::spawn_blocking(move || load_replicas(&loading.0, clock, &loading.1, &loading.2));
+    loaded.await.map_err(std::io::Error::other)?;
     let quorum_config = quorum_config(config, me);
     let tick_ms = quorum_config.tick_ms;
     let quorum = Quorum::start(quorum_config, recovered)?;
@@ -82,7 +124,6 @@ pub(super) async fn start(
         let delta = ImageDelta::everything(&image);
         publisher.publish(Publication { image: image.clone(), delta, replies: Vec::new() });
     }
-    let identity = Identity::new(dirs, directory, config);
     let applier = ReplicaApplier::new(
         (config.clone(), identity.incarnation_id()),
         clock,
@@ -117,7 +158,18 @@ pub(super) async fn start(
         std::thread::Builder::new().name("ottla-metadata".to_owned()).spawn(run_node)?,
         std::thread::Builder::new().name("ottla-publisher".to_owned()).spawn(run_publisher)?,
     ];
-    Ok(MetadataParts { metadata, identity, threads, failed })
+    Ok(MetadataParts { metadata, identity, threads, failure: Failure { node: failed, log_dir } })
+}
+
+fn open_error(error: MetadataLogError) -> StartError {
+    match error {
+        MetadataLogError::Damaged { .. }
+        | MetadataLogError::Batch(_)
+        | MetadataLogError::Open(OpenError::Corrupt { .. } | OpenError::Truncated { .. }) => {
+            StartError::MetadataLost(error.to_string())
+        }
+        error => error.into(),
+    }
 }
 
 /// What the settings say of the metadata quorum. Snapshots: never more than is worth holding in memory. Times: Kafka's

@@ -11,8 +11,8 @@ impl Running {
     pub(super) fn persist(&mut self, persist: Persist) -> Result<(), NodeError> {
         match self.write(&persist) {
             Ok(()) => self.node.quorum.persisted(persist.number),
-            Err(error) if error.is_full() => {
-                tracing::error!(%error, "no room for the metadata log: this broker takes no part until there is");
+            Err(error) if error.is_transient() => {
+                tracing::error!(%error, "cannot write the metadata log; this broker leaves the quorum until a retry succeeds");
                 self.unwritten = Some(persist);
             }
             Err(error) => return Err(error.into()),
@@ -25,10 +25,10 @@ impl Running {
         let Some(persist) = self.unwritten.take() else { return Ok(()) };
         match self.write(&persist) {
             Ok(()) => {
-                tracing::info!("there is room for the metadata log again");
+                tracing::info!("the metadata log is writable again");
                 self.node.quorum.persisted(persist.number);
             }
-            Err(error) if error.is_full() => self.unwritten = Some(persist),
+            Err(error) if error.is_transient() => self.unwritten = Some(persist),
             Err(error) => return Err(error.into()),
         }
         Ok(())
@@ -44,10 +44,20 @@ impl Running {
         let log = &mut self.node.log;
         let saved = log.save_snapshot(snapshot.index, snapshot.term, &snapshot.bytes, now);
         match saved.and_then(|()| log.compact_to(compact_to, now)) {
-            Err(error) if error.is_full() => tracing::warn!(%error, "no room for a snapshot of the metadata"),
+            Err(error) if error.is_transient() => {
+                tracing::warn!(%error, "cannot write a metadata snapshot; the log is kept instead")
+            }
             done => done?,
         }
         Ok(())
+    }
+
+    /// Lets the next start notice if the metadata log loses entries that this process acts on.
+    pub(super) fn record_applied(&mut self) -> Result<(), NodeError> {
+        match self.node.log.record_applied(self.node.image.offset()) {
+            Err(error) if !error.is_transient() => Err(error.into()),
+            _ => Ok(()),
+        }
     }
 
     fn write(&mut self, persist: &Persist) -> Result<(), MetadataLogError> {

@@ -13,50 +13,73 @@ use std::sync::Arc;
 
 impl ReplicaApplier {
     pub(super) fn make_replica(
-        &self,
+        &mut self,
         image: &Image,
         topic: &Topic,
         id: TopicIdPartition,
         partition: &PartitionImage,
     ) -> Arc<Partition> {
-        let name = TopicPartition::new(&*topic.name, id.partition);
-        let log = match self.may_begin_anew(image, partition) {
-            true => self.begin_anew(topic, &name, id, partition),
-            false => {
-                let wanted = Some(partition.directory(self.me)).filter(|directory| !directory.is_zero());
-                self.open_log(topic, &name, (id, partition), wanted)
-            }
-        };
+        let log = self.acquire_log(image, topic, id, partition);
         if let Err(reason) = &log {
-            tracing::error!(%name, reason, "a replica has no log and stays offline");
+            let will_retry = self.retries.contains(&id);
+            tracing::error!(
+                topic = &*topic.name,
+                partition = id.partition,
+                reason,
+                will_retry,
+                "a replica has no log and is offline"
+            );
         }
         Partition::new(id, topic.name.clone(), log, self.outbox.clone())
     }
 
-    /// A replica that had no log may have one now: others hold what it held.
+    /// Gives a log to a replica that has none, if the error has passed or other replicas hold its records.
     pub(super) fn try_again(
-        &self,
+        &mut self,
         image: &Image,
         topic: &Topic,
         replica: &Partition,
         partition: &PartitionImage,
     ) {
-        if replica.lock().log.is_ok() || !self.may_begin_anew(image, partition) {
-            return;
+        if replica.lock().log.is_err()
+            && (self.retries.contains(&replica.id) || self.may_begin_anew(image, partition))
+        {
+            let log = self.acquire_log(image, topic, replica.id, partition);
+            replica.lock().log = log;
         }
-        let name = TopicPartition::new(&*topic.name, replica.id.partition);
-        let log = self.begin_anew(topic, &name, replica.id, partition);
-        replica.lock().log = log;
+    }
+
+    fn acquire_log(
+        &mut self,
+        image: &Image,
+        topic: &Topic,
+        id: TopicIdPartition,
+        partition: &PartitionImage,
+    ) -> Result<LogHandle, String> {
+        let name = TopicPartition::new(&*topic.name, id.partition);
+        let known = partition.directory(self.me);
+        let log = match self.may_begin_anew(image, partition) {
+            true => self.begin_anew(topic, &name, id, partition),
+            false => {
+                self.open_log(topic, &name, (id, partition), Some(known).filter(|known| !known.is_zero()))
+            }
+        };
+        self.retries.remove(&id);
+        match &log {
+            Err(CreateError::Disk(error)) if error.is_transient() => _ = self.retries.insert(id),
+            Err(CreateError::Lost { .. } | CreateError::Offline { .. }) if known != LOST_DIRECTORY => {
+                self.outbox.report_placement(id, Placed::LOST)
+            }
+            _ => {}
+        }
+        log.map_err(|error| error.to_string())
     }
 
     /// This broker is registered now, or is so again: what it may do is decided by what the cluster is now.
     pub(super) fn retry_without_log(&mut self, image: &Image) {
         for replica in self.replicas.partitions() {
-            if replica.lock().log.is_err()
-                && let Some(topic) = image.topic(replica.id.topic_id)
-                && let Some(partition) = topic.partition(replica.id.partition)
-            {
-                self.apply_partition(image, topic, replica.id, partition);
+            if replica.lock().log.is_err() {
+                self.apply_partition(image, replica.id);
             }
         }
     }
@@ -81,13 +104,13 @@ impl ReplicaApplier {
         name: &TopicPartition,
         id: TopicIdPartition,
         partition: &PartitionImage,
-    ) -> Result<LogHandle, String> {
+    ) -> Result<LogHandle, CreateError> {
         if self.dirs.is_whole(name) {
             // It was filled again before, and the controller does not know yet where it is.
             return self.open_log(topic, name, (id, partition), None);
         }
         tracing::warn!(%name, leader = %partition.leader, "a replica whose log is gone begins anew");
-        self.dirs.give_up(name, id.topic_id).map_err(|error| error.to_string())?;
+        self.dirs.give_up(name, id.topic_id)?;
         self.open_log(topic, name, (id, partition), None)
     }
 
@@ -97,35 +120,24 @@ impl ReplicaApplier {
         name: &TopicPartition,
         (id, partition): (TopicIdPartition, &PartitionImage),
         wanted: Option<DirectoryId>,
-    ) -> Result<LogHandle, String> {
+    ) -> Result<LogHandle, CreateError> {
         let known = partition.directory(self.me);
         let was_here = self.dirs.is_whole(name);
         let settings = topic.settings.load();
         let now = self.clock.wall_ms();
         let mut created = self.dirs.create(name, id.topic_id, wanted, settings.log.clone(), now);
         if let Err(CreateError::OtherTopic { found, .. }) = &created {
-            // What a topic of this name left behind that was deleted while this broker was away.
-            tracing::info!(%name, %found, "removing the log of a deleted topic");
-            self.dirs.delete(name, now).map_err(|error| error.to_string())?;
+            // Logs of deleted topics are removed before this point, so this one is unaccounted for and is kept.
+            self.dirs.give_up(name, *found)?;
             created = self.dirs.create(name, id.topic_id, wanted, settings.log.clone(), now);
         }
-        let log = created.map_err(|error| self.report_lost(id, known, &error))?;
+        let log = created?;
         log.lock().set_config(settings.log.clone());
         if let Some(directory) = self.dirs.directory_of(name)
             && directory != known
         {
-            // The receiving end lives as long as the broker.
-            let _ = self.outbox.placed.send((id, Placed { directory, found: was_here }));
+            self.outbox.report_placement(id, Placed { directory, found: was_here });
         }
         Ok(log)
-    }
-
-    /// Tells the controller, so that others lead, and returns why there is no log.
-    fn report_lost(&self, id: TopicIdPartition, known: DirectoryId, error: &CreateError) -> String {
-        if matches!(error, CreateError::Lost { .. } | CreateError::Offline { .. }) && known != LOST_DIRECTORY
-        {
-            let _ = self.outbox.placed.send((id, Placed::LOST));
-        }
-        error.to_string()
     }
 }

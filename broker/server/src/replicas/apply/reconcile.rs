@@ -1,0 +1,37 @@
+//! Removes or sets aside the logs that the metadata no longer assigns to this broker, once after each start.
+
+use super::ReplicaApplier;
+use ottla_core::metadata::{Image, LocalLog, LogDisposition};
+use ottla_types::TopicId;
+
+impl ReplicaApplier {
+    pub(super) fn reconcile_logs(&mut self, image: &Image) {
+        let mut deleted = 0;
+        for (partition, topic_id) in self.dirs.inventory() {
+            let latest_epoch = self.dirs.get(&partition).and_then(|log| log.lock().latest_epoch());
+            let log = LocalLog { partition: &partition, topic_id, latest_epoch };
+            let topic_id = topic_id.unwrap_or(TopicId::ZERO);
+            match image.disposition_of(self.me, log) {
+                LogDisposition::Keep => continue,
+                LogDisposition::Delete => {
+                    deleted += 1;
+                    self.delete_log(&partition, topic_id);
+                }
+                LogDisposition::Stray => {
+                    tracing::warn!(%partition, %topic_id, "found a log that is unknown to the cluster metadata");
+                    if let Err(error) = self.dirs.give_up(&partition, topic_id) {
+                        tracing::error!(%partition, %error, "cannot rename a stray log");
+                    }
+                }
+            }
+            // A new topic of the same name must not inherit the checkpoint.
+            self.high_watermarks.remove(&partition);
+        }
+        if deleted > 0 {
+            tracing::info!(
+                logs = deleted,
+                "deleting logs of partitions that were deleted or reassigned while this broker was down"
+            );
+        }
+    }
+}
