@@ -26,7 +26,10 @@ pub use ottla_core::planted::Bug;
 
 /// The mistakes that can be made on purpose, with the corner to look into (see [`scenario::Scenario::of_seed`]) and the
 /// number of its seeds within which each is found.
-pub const PLANTED: [(Bug, u64, u64); 21] = [
+pub const PLANTED: [(Bug, u64, u64); 24] = [
+    (Bug::IgnoreConfigChange, 10, 20),
+    (Bug::RecoverWithoutComparing, 11, 10),
+    (Bug::ShrinkReplicasTooEarly, 10, 40),
     (Bug::AckBeforeReplication, 3, 3),
     (Bug::CountOnlyTheFastest, 3, 20),
     (Bug::SkipTruncation, 3, 3),

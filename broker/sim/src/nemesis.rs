@@ -17,6 +17,14 @@ pub enum Fault {
     PowerLoss,
     /// The power of all goes.
     PowerLossOfAll,
+    /// All brokers lose power while topics are not flushed, and one of them may return much later.
+    Blackout,
+    /// The kernel of one broker writes its page cache back, so that the disks differ in a blackout.
+    Writeback,
+    /// Requests to the controller and its answers are delayed, past their timeouts and past later ones.
+    LateAnswers,
+    /// A broker cannot open files for a while.
+    NoDescriptors,
     /// A process stands still for a while.
     Pause,
     /// The way from one broker to another is cut, perhaps also back.

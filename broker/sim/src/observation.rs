@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use ottla_core::metadata::Image;
-use ottla_types::{BrokerId, LeaderEpoch, Offset, TopicIdPartition};
+use ottla_types::{BrokerId, LeaderEpoch, Offset, PartitionEpoch, TopicIdPartition};
 
 /// An event for the checkers. None of the machines sees them.
 #[derive(Debug, Clone)]
@@ -26,12 +26,30 @@ pub enum Observation {
         broker: BrokerId,
         /// The leader's epoch.
         epoch: LeaderEpoch,
+        /// The newest partition epoch that the leader knew.
+        partition_epoch: PartitionEpoch,
         /// The first offset.
         from: Offset,
         /// The end (exclusive).
         to: Offset,
         /// The batches that hold them.
         records: Bytes,
+    },
+    /// A leader answered `acks=all` with success.
+    Acknowledged {
+        /// The partition that was written to.
+        partition: TopicIdPartition,
+        /// The newest partition epoch that the leader knew.
+        partition_epoch: PartitionEpoch,
+        /// The offset after the last acknowledged record.
+        end: Offset,
+    },
+    /// A broker has applied one entry of the metadata log.
+    Metadata {
+        /// The broker that applied it.
+        broker: BrokerId,
+        /// Its image after that entry.
+        image: Box<Image>,
     },
     /// A broker was elected to lead the metadata quorum.
     Controls {

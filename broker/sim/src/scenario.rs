@@ -52,7 +52,11 @@ pub struct Scenario {
 }
 
 /// The corners that seeds look into, in turn.
-pub const CORNERS: u64 = 10;
+pub const CORNERS: u64 = 12;
+/// The corner in which durability settings and replication factors of live topics change.
+const RECONFIGURATION: u64 = 10;
+/// The corner in which all brokers lose unflushed records at once.
+const BLACKOUT: u64 = 11;
 
 impl Scenario {
     /// The scenario of a seed.
@@ -94,7 +98,13 @@ impl Scenario {
             safety_us: 30_000_000,
             liveness_us: 40_000_000,
         };
-        scenario.with_order()
+        if corner == BLACKOUT { scenario.for_blackouts(&mut random) } else { scenario.with_order() }
+    }
+
+    /// A blackout may lose committed records, which sequences, consumer positions and groups are not built to survive.
+    fn for_blackouts(mut self, random: &mut Random) -> Self {
+        self.producers.iter_mut().for_each(|producer| producer.idempotent = false);
+        Self { consumers: 0, members: (0, 0), min_insync_replicas: random.within(1..4) as usize, ..self }
     }
 
     fn with_order(mut self) -> Self {
@@ -128,6 +138,7 @@ fn duties_of(corner: u64, random: &mut Random) -> Duties {
             drains: some(200_000),
             retires_to: None,
             misbehaves: some(200_000),
+            reconfigures: false,
         },
         4 => Duties { misbehaves: true, ..Duties::default() },
         5 => Duties { moves: true, ..Duties::default() },
@@ -136,8 +147,9 @@ fn duties_of(corner: u64, random: &mut Random) -> Duties {
             moves: some(500_000),
             drains: true,
             retires_to: some(600_000).then_some(3),
-            misbehaves: false,
+            ..Duties::default()
         },
+        RECONFIGURATION => Duties { reconfigures: true, moves: some(500_000), ..Duties::default() },
         9 => Duties { topics: true, moves: true, ..Duties::default() },
         _ => Duties::default(),
     }
@@ -164,10 +176,12 @@ fn faults_of(corner: u64, flush: bool, random: &mut Random) -> Faults {
             kinds.extend(some(500_000, &[Restart]));
             kinds.extend(some(300_000, &[StepClock]));
             kinds.extend(some(300_000, &[FullDisk]));
+            kinds.extend(some(300_000, &[LateAnswers]));
+            kinds.extend(some(300_000, &[NoDescriptors]));
             (kinds, (200_000, 3_000_000))
         }
         2 => (vec![PowerLoss, PowerLossOfAll, SlowDisk, BreakDisk], often),
-        3 => (vec![Kill, Cut, Isolate, RoughNetwork, Pause], often),
+        3 => (vec![Kill, Cut, Isolate, RoughNetwork, Pause, LateAnswers], often),
         4 => (vec![Kill, Restart, Restart, RoughNetwork], often),
         5 => (vec![Kill, KillLeader, CutFromController, CutFromLeader, Deafen, FullDisk, FullDisk], often),
         6 => (vec![Kill, KillLeader, Pause, Isolate, RoughNetwork], (300_000, 3_000_000)),
@@ -177,7 +191,12 @@ fn faults_of(corner: u64, flush: bool, random: &mut Random) -> Faults {
             kinds.extend([PowerLossAndKill, PowerLossAndKill, StepClock]);
             (kinds, (1_000_000, 5_000_000))
         }
-        _ => (vec![Kill, Deafen, KillController, RoughNetwork], (300_000, 2_000_000)),
+        RECONFIGURATION => (
+            vec![Kill, KillLeader, CutFromLeader, Deafen, SlowDisk, LateAnswers, NoDescriptors],
+            (300_000, 3_000_000),
+        ),
+        BLACKOUT => (vec![Blackout, Writeback, Writeback, Writeback, Writeback], (100_000, 800_000)),
+        _ => (vec![Kill, Deafen, KillController, RoughNetwork, LateAnswers], (300_000, 2_000_000)),
     };
     Faults { kinds, pause_us }
 }

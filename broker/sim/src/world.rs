@@ -1,5 +1,6 @@
 //! The world: one queue of events in simulated time, on one thread, from one seed.
 
+mod blackout;
 mod brokers;
 mod clients;
 mod end;
@@ -7,7 +8,7 @@ mod trouble;
 
 use crate::client::{Client, ClientTimer};
 use crate::invariants::Checkers;
-use crate::message::Body;
+use crate::message::{Answer, Body, Request};
 use crate::nemesis::Fault;
 use crate::network::Network;
 use crate::node::Timer;
@@ -37,6 +38,8 @@ enum Event {
     Nemesis,
     /// The end of some trouble.
     Relief(Relief),
+    /// The last broker is about to return from a blackout; every partition must have a leader by now.
+    ExpectRecovery,
     /// Clients begin.
     Clients,
 }
@@ -49,6 +52,7 @@ enum Relief {
     FastDisk(i32),
     EmptyDisk(i32),
     MendDisk(i32),
+    FreeDescriptors(i32),
 }
 
 /// How a run is to be shown.
@@ -101,6 +105,8 @@ pub struct World {
     missing_topics: BTreeSet<&'static str>,
     /// Brokers that the quorum's messages do not reach.
     deaf: BTreeSet<i32>,
+    /// Until this time, requests of brokers to the controller and its answers may take seconds.
+    late_answers_until_us: u64,
     oracle: Oracle,
     checkers: Checkers,
     trace: Trace,
@@ -135,6 +141,7 @@ impl World {
             clients: BTreeMap::new(),
             missing_topics: BTreeSet::new(),
             deaf: BTreeSet::new(),
+            late_answers_until_us: 0,
             oracle: Oracle::default(),
             checkers: Checkers::default(),
             trace: Trace::new(keep, view.show),
@@ -214,6 +221,7 @@ impl World {
             Event::Nemesis => self.make_trouble(),
             Event::Relief(relief) => self.relieve(relief),
             Event::Clients => self.begin_clients(),
+            Event::ExpectRecovery => self.expect_recovery(),
         }
     }
 
@@ -235,7 +243,18 @@ impl World {
         }
         if !matches!(body, Body::Consensus(_)) {
             if let Some(delay) = self.network.send_in_order(self.now_us, from, to) {
-                self.schedule(delay, Event::Deliver { from, to, body });
+                let may_be_late = self.now_us < self.late_answers_until_us
+                    && matches!((from, to), (Address::Broker(_), Address::Broker(_)))
+                    && matches!(
+                        body,
+                        Body::Request(_, Request::Control(_)) | Body::Answer(_, Answer::Control(_))
+                    );
+                let extra = if may_be_late && self.random.chance_ppm(400_000) {
+                    self.random.below(3_000_000)
+                } else {
+                    0
+                };
+                self.schedule(delay + extra, Event::Deliver { from, to, body });
             }
             return;
         }

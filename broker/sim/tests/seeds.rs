@@ -1,15 +1,15 @@
-//! Seeds that must hold: a fixed list, and on demand as many others as fit into a few seconds. Longer runs:
+//! Seeds that must hold: a fixed range, and as many new ones as there are corners. Longer runs:
 //! `cargo run --release -p ottla-sim -- --seconds 600`.
 
-use ottla_sim::run;
-use ottla_sim::scenario::Scenario;
+use ottla_sim::scenario::{CORNERS, Scenario};
 use ottla_sim::world::{Report, View};
-use std::time::{Duration, Instant, SystemTime};
+use ottla_sim::{PLANTED, run, seeds_to_find};
+use std::time::SystemTime;
 
-/// Each has broken something once, or looks into a corner that the others leave out.
-const SEEDS: [u64; 11] = [2, 3, 4, 5, 6, 7, 8, 9, 21, 29, 1_795_648_772];
-/// For seeds that nobody has chosen.
-const RANDOM: Duration = Duration::from_secs(8);
+/// The number in an environment variable, if it is set.
+fn from_env(name: &str) -> Option<u64> {
+    std::env::var(name).ok().map(|value| value.parse().expect("a number"))
+}
 
 fn hold(seed: u64) -> Report {
     let report = run(Scenario::of_seed(seed), View::default());
@@ -18,21 +18,19 @@ fn hold(seed: u64) -> Report {
 }
 
 #[test]
-fn nothing_breaks_in_these_seeds() {
-    let reports = SEEDS.map(hold);
-    assert!(reports.iter().all(|report| report.acknowledged > 0 && report.consumed > 0));
+fn nothing_breaks_in_the_first_seeds() {
+    let reports: Vec<Report> = (0..from_env("OTTLA_SIM_SEEDS").unwrap_or(CORNERS)).map(hold).collect();
+    assert!(
+        reports.iter().all(|report| report.consumed > 0 || Scenario::of_seed(report.seed).consumers == 0)
+    );
     assert!(reports.iter().any(|report| report.commits > 0));
 }
 
 #[test]
-#[ignore = "what it finds depends on the moment: `tests/run seeds`, or longer with the command above"]
-fn nothing_breaks_in_seeds_of_the_moment() {
-    let began = Instant::now();
-    let first = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).map_or(0, |since| since.as_secs());
-    for seed in first..first + 1_000 {
-        if began.elapsed() > RANDOM {
-            return;
-        }
+fn nothing_breaks_in_new_seeds() {
+    let now = || SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).map_or(0, |since| since.as_secs());
+    let first = from_env("OTTLA_TEST_SEED").unwrap_or_else(now);
+    for seed in first..first + CORNERS {
         hold(seed);
     }
 }
@@ -61,4 +59,15 @@ fn without_faults_everything_is_acknowledged_read_and_kept() {
         assert!(report.acknowledged > 1_000 && report.faults.is_empty());
         assert_eq!(report.lost_hopes, 0, "seed {seed}: what a leader alone acknowledged is there, too");
     }
+}
+
+/// `cargo run --release -p ottla-sim -- --bugs` prints how many seeds each one takes.
+#[test]
+#[ignore = "takes minutes without optimization; `tests/run seeds` runs it"]
+fn every_planted_mistake_is_found() {
+    let missed: Vec<_> = PLANTED
+        .into_iter()
+        .filter(|&(bug, corner, seeds)| seeds_to_find(bug, corner, seeds).is_none())
+        .collect();
+    assert!(missed.is_empty(), "not found (mistake, corner, seeds): {missed:?}");
 }

@@ -8,7 +8,10 @@
 use super::{ClientContext, ClientTimer, Questions, Routes};
 use crate::message::{Answer, Metadata, Request};
 use crate::trace::Address;
-use ottla_core::controller::{self, AskPermit, CreateTopic, ElectionType, GrowTopic, TopicRef};
+use ottla_core::controller::{
+    self, AlterConfig, AlterOp, AskPermit, CreateTopic, ElectionType, GrowTopic, TopicRef,
+};
+use ottla_core::metadata::{ConfigResource, MIN_INSYNC_REPLICAS};
 use ottla_core::placement::{self, Broker};
 use ottla_types::{BrokerEpoch, BrokerId, TopicPartition};
 use std::collections::BTreeSet;
@@ -36,6 +39,8 @@ pub struct Duties {
     pub retires_to: Option<usize>,
     /// It does what it should not.
     pub misbehaves: bool,
+    /// It changes `min.insync.replicas` and `flush.messages`, and moves change the replication factor.
+    pub reconfigures: bool,
 }
 
 impl Duties {
@@ -121,7 +126,7 @@ impl Administrator {
         if cx.faults_over {
             return self.uncordon_all(cx);
         }
-        let Duties { topics, moves, drains, retires_to, misbehaves } = self.duties;
+        let Duties { topics, moves, drains, retires_to, misbehaves, reconfigures } = self.duties;
         let retires = retires_to.is_some_and(|left| cx.brokers.len() > left);
         let allowed = [
             (topics, 0_u8),
@@ -132,6 +137,8 @@ impl Administrator {
             (drains, 4),
             (retires, 5),
             (misbehaves, 6),
+            (reconfigures, 7),
+            (reconfigures, 7),
         ];
         let possible: Vec<u8> =
             allowed.iter().filter(|(allowed, _)| *allowed).map(|(_, duty)| *duty).collect();
@@ -145,7 +152,8 @@ impl Administrator {
             ),
             Some(4) => self.begin_drain(cx, false),
             Some(5) => self.begin_drain(cx, true),
-            Some(_) => self.misbehave(cx),
+            Some(6) => self.misbehave(cx),
+            Some(_) => self.reconfigure(cx),
             None => {}
         }
     }
@@ -177,6 +185,21 @@ impl Administrator {
         self.ask(cx, controller::Request::CreateTopics { topics: vec![topic], validate_only: false });
     }
 
+    fn reconfigure(&mut self, cx: &mut ClientContext<'_>) {
+        let topic = ConfigResource::topic(crate::group_message::TOPIC);
+        let kind = cx.random.below(4);
+        let (resource, key, value) = match kind {
+            0 => (topic, "flush.messages", cx.random.below(2)),
+            1 => (ConfigResource::all_brokers(), MIN_INSYNC_REPLICAS, cx.random.below(4)),
+            _ => (topic, MIN_INSYNC_REPLICAS, cx.random.below(4)),
+        };
+        cx.trace("changes setting {} to {} (0 deletes it)", &[kind as i64, value as i64]);
+        let op = if value == 0 { AlterOp::Delete } else { AlterOp::Set };
+        let resources =
+            vec![(resource, vec![AlterConfig { key: key.to_owned(), op, value: Some(value.to_string()) }])];
+        self.ask(cx, controller::Request::IncrementalAlterConfigs { resources, validate_only: false });
+    }
+
     fn grow_topic(&mut self, cx: &mut ClientContext<'_>) {
         let Some(topic) = self.routes.topic(crate::group_message::TOPIC) else { return };
         if topic.partitions.len() >= MOST_PARTITIONS {
@@ -194,9 +217,12 @@ impl Administrator {
         let index = cx.random.below(topic.partitions.len().max(1) as u64);
         let Some(partition) = topic.partitions.get(usize::try_from(index).unwrap_or(0)) else { return };
         let cancels = partition.is_moving && cx.random.chance_ppm(400_000);
-        let mut brokers = metadata.active.clone();
+        let (mut brokers, replicas) = match self.duties.reconfigures {
+            true => (cx.brokers.to_vec(), cx.random.within(2..4) as usize),
+            false => (metadata.active.clone(), REPLICAS),
+        };
         let mut target = Vec::new();
-        while target.len() < REPLICAS && !brokers.is_empty() {
+        while target.len() < replicas && !brokers.is_empty() {
             let at = cx.random.below(brokers.len() as u64);
             target.push(brokers.swap_remove(usize::try_from(at).unwrap_or(0)));
         }
@@ -206,7 +232,13 @@ impl Administrator {
     }
 
     fn reassign(&mut self, cx: &mut ClientContext<'_>, moves: Vec<controller::Reassignment>) {
-        self.ask(cx, controller::Request::Reassign { moves, allow_replication_factor_change: false });
+        self.ask(
+            cx,
+            controller::Request::Reassign {
+                moves,
+                allow_replication_factor_change: self.duties.reconfigures,
+            },
+        );
     }
 
     fn begin_drain(&mut self, cx: &mut ClientContext<'_>, for_good: bool) {

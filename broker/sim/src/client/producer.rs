@@ -115,7 +115,9 @@ impl Producer {
         let lane = self.lanes.entry(partition).or_default();
         let producer = self.config.idempotent.then_some((i64::from(self.id), 0, lane.next_sequence));
         lane.next_sequence += i32::try_from(count).unwrap_or(0);
-        let bytes = batch(&values, producer, crate::node::wall_ms(cx.now_us / 1_000));
+        // Every second producer replays old events, as a mirror does.
+        let age_ms = i64::from(self.id % 2) * 2 * 24 * 3_600_000;
+        let bytes = batch(&values, producer, crate::node::wall_ms(cx.now_us / 1_000) - age_ms);
         lane.queue.push_back(Batch { values, bytes, sent: None, to: None, passed_by: 0 });
     }
 

@@ -6,7 +6,9 @@ use crate::oracle::Oracle;
 /// Compares what a leader calls committed with what was called so before, and what a new leader has with that.
 pub fn check(oracle: &mut Oracle, observation: &Observation, broken: &mut Vec<String>) {
     match observation {
-        Observation::Committed { partition, broker, epoch, from, to, records } => {
+        Observation::Committed { partition, broker, epoch, partition_epoch, from, to, records } => {
+            let newest = oracle.committed_at.entry(*partition).or_insert(*partition_epoch);
+            *newest = (*newest).max(*partition_epoch);
             if let Err(error) = oracle.note_committed((*partition, *epoch), (*from, *to), records) {
                 broken.push(format!("broker {broker}, {partition:?}: {error}"));
             }

@@ -1,32 +1,35 @@
-//! Whoever is in the ISR and runs has everything that its leader calls committed.
+//! Every running member of the ISR or the ELR has all records that any leader has ever committed.
 
-use crate::node::{Process, Role};
-use ottla_core::metadata::PartitionImage;
+use crate::node::Process;
+use crate::oracle::Oracle;
+use ottla_core::metadata::Image;
 use ottla_types::{BrokerId, TopicIdPartition};
 
-/// Compares the logs of a partition's in-sync replicas, by the newest metadata there are, with the leader's high watermark.
+/// Compares the logs of a partition's electable replicas, by the newest `image`, with the oracle.
 pub fn check<'a>(
+    oracle: &Oracle,
+    image: &Image,
     id: TopicIdPartition,
-    partition: &PartitionImage,
     process: impl Fn(BrokerId) -> Option<&'a Process>,
     broken: &mut Vec<String>,
 ) {
-    let replica = |broker| process(broker).and_then(|process| process.replicas.get(&id));
-    let Some(leader) = replica(partition.leader) else { return };
-    let Role::Leader(leads) = &leader.role else { return };
-    if leads.leader_epoch() != partition.leader_epoch {
+    // A leader may know a newer ISR from a controller that has died since.
+    let Some(partition) = image
+        .partition(id)
+        .filter(|partition| Some(&partition.partition_epoch) >= oracle.committed_at.get(&id))
+    else {
+        return;
+    };
+    if oracle.must_survive.contains_key(&id) {
         return;
     }
-    let high_watermark = leads.high_watermark();
-    for member in &partition.isr {
-        let Some(replica) = replica(*member) else { continue };
-        let follows = matches!(replica.role, Role::Follower { epoch, .. } if epoch == partition.leader_epoch);
+    let committed = oracle.of(id).len() as i64;
+    for &member in partition.isr.iter().chain(&partition.elr) {
+        let Some(replica) = process(member).and_then(|process| process.replicas.get(&id)) else { continue };
         let end = replica.log.log_end_offset();
-        if follows && end < high_watermark {
+        if end < committed {
             broken.push(format!(
-                "broker {member} is in sync for {id:?} in epoch {} with a log that ends at {end}, and {high_watermark} \
-                 is the high watermark",
-                partition.leader_epoch
+                "broker {member} may be elected for {id:?} with {end} of {committed} committed records"
             ));
         }
     }

@@ -1,28 +1,39 @@
-//! When all is quiet every broker has the same metadata, and the quorum has as many voters as it should.
+//! All brokers have the same image at every offset, snapshots reproduce it, and in the end the quorum has as many voters as it should.
 
+use crate::observation::Observation;
 use ottla_core::metadata::Image;
 use ottla_types::BrokerId;
+use std::collections::BTreeMap;
 
-/// Compares the images of the brokers that run.
-pub fn check<'a>(images: impl Iterator<Item = (BrokerId, &'a Image)>, broken: &mut Vec<String>) {
-    let mut first: Option<(BrokerId, u64, Vec<u8>)> = None;
-    for (broker, image) in images {
-        check_voters(broker, image, broken);
-        let content = image.to_snapshot().to_vec();
-        match &first {
-            None => first = Some((broker, image.offset(), content)),
-            // One may have heard of the last entry, another not yet.
-            Some((_, offset, _)) if *offset != image.offset() => {}
-            Some((other, offset, expected)) if *expected != content => {
-                broken
-                    .push(format!("brokers {other} and {broker} have different metadata at offset {offset}"));
+/// The first image that was seen at each offset.
+#[derive(Debug, Default)]
+pub struct Images {
+    by_offset: BTreeMap<u64, Image>,
+}
+
+impl Images {
+    /// Looks at one event.
+    pub fn check(&mut self, observation: &Observation, broken: &mut Vec<String>) {
+        let Observation::Metadata { broker, image } = observation else { return };
+        let (image, offset) = (&**image, image.offset());
+        if let Some(first) = self.by_offset.get(&offset) {
+            if first != image {
+                broken.push(format!("broker {broker} has different metadata at offset {offset}"));
             }
-            Some(_) => {}
+            return;
         }
+        if Image::from_snapshot(image.to_snapshot()).as_ref() != Ok(image) {
+            broken.push(format!("a snapshot at offset {offset} does not reproduce the image"));
+        }
+        if let Some(before) = self.by_offset.get(&(offset - 1)) {
+            super::reassignment_keeps_copies::check(before, image, broken);
+        }
+        self.by_offset.insert(offset, image.clone());
     }
 }
 
-fn check_voters(broker: BrokerId, image: &Image, broken: &mut Vec<String>) {
+/// Checks the quorum's members when the faults are over.
+pub fn check_voters(broker: BrokerId, image: &Image, broken: &mut Vec<String>) {
     let wanted = match image.brokers().len() {
         0..3 => 1,
         3..5 => 3,

@@ -3,6 +3,7 @@
 use super::process::WaitingProduce;
 use super::{Context, Process, Role, Timer};
 use crate::message::{Answer, Body, Metadata, PartitionMetadata, TopicMetadata};
+use crate::observation::Observation;
 use crate::trace::Address;
 use bytes::Bytes;
 use ottla_core::metadata::TopicImage;
@@ -124,6 +125,7 @@ impl Process {
             base_offset,
             flushed_to: if must_flush && acks == 1 { last_offset + 1 } else { 0 },
             all: acks == -1,
+            was_committed: last_offset < leader.high_watermark(),
         });
         cx.after(PRODUCE_TIMEOUT_US, Timer::ProduceDeadline(id, ticket));
         self.answer_produced(cx, id);
@@ -142,6 +144,13 @@ impl Process {
                 AckState::Done => Answer::Produced(waiting.base_offset),
                 AckState::Failed(code) => Answer::Failed(code),
             };
+            if waiting.all && committed == AckState::Done && !waiting.was_committed {
+                cx.observe(Observation::Acknowledged {
+                    partition: id,
+                    partition_epoch: leader.partition_epoch(),
+                    end: waiting.ack.required_offset,
+                });
+            }
             cx.send(waiting.from, Body::Answer(waiting.number, answer));
             false
         });

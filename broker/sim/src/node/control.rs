@@ -3,13 +3,13 @@
 use super::{Context, Process, Purpose, Timer};
 use crate::message::{Answer, Body, Request};
 use crate::trace::Address;
-use ottla_core::controller::membership;
 use ottla_core::controller::{
     self, AskPermit, BrokerHeartbeat, IsrChange, Outcome, PermitAnswer, RegisterBroker, Reply,
 };
+use ottla_core::controller::{ReplicaLogInfo, membership};
 use ottla_core::metadata::{self, ImageDelta, feature};
 use ottla_core::planted::{self, Bug};
-use ottla_types::{BrokerEpoch, BrokerId, DirectoryId, ErrorCode, TopicId};
+use ottla_types::{BrokerEpoch, BrokerId, DirectoryId, ErrorCode, TopicId, TopicIdPartition};
 use std::collections::BTreeMap;
 
 /// From one heartbeat to the next.
@@ -114,6 +114,10 @@ impl Process {
             self.ask_permit(cx, controller);
         }
         self.asked_controller = true;
+        for replica in self.replicas.values_mut() {
+            replica.log.expire_producers(cx.wall_ms());
+            let _ = replica.log.cool();
+        }
         let full_directories = self.note_full(cx);
         if self.epoch.is_none() {
             let request = controller::Request::RegisterBroker(self.registration());
@@ -128,10 +132,19 @@ impl Process {
                 offline_directories: Vec::new(),
                 full_directories,
                 cordoned: None,
+                static_min_insync_replicas: Some(1),
+                leaderless_logs: ReplicaLogInfo::wanted_from(&self.image, self.id)
+                    .filter_map(|id| self.leaderless_log(id))
+                    .collect(),
                 software_version: String::new(),
             });
             self.ask(cx, controller, Request::Control(Box::new(request)), Purpose::Heartbeat);
         }
+    }
+
+    fn leaderless_log(&self, id: TopicIdPartition) -> Option<(TopicIdPartition, ReplicaLogInfo)> {
+        let (log, epoch) = (&self.replicas.get(&id)?.log, self.image.partition(id)?.leader_epoch);
+        Some((id, ReplicaLogInfo::new(epoch, log.epochs(), log.log_end_offset())))
     }
 
     /// The directory if it has no room; then another broker should be the controller, as others lead partitions.

@@ -1,7 +1,7 @@
 //! Syncing logs, many appends at a time.
 
 use super::{Context, Process, Role, Timer};
-use ottla_storage::FlushPlan;
+use ottla_storage::{DiskError, FlushPlan};
 use ottla_types::TopicIdPartition;
 
 /// A sync under way.
@@ -9,6 +9,7 @@ use ottla_types::TopicIdPartition;
 pub struct Syncing {
     number: u64,
     plan: FlushPlan,
+    result: Result<(), DiskError>,
 }
 
 impl Process {
@@ -24,15 +25,16 @@ impl Process {
             let flushed = replica.log.flushed_offset();
             return self.synced_to(cx, partition, flushed);
         }
-        match replica.log.flush_plan(cx.wall_ms()) {
+        match replica.log.sync_plan() {
             Ok(Some(plan)) => {
-                replica.syncing = Some(Syncing { number, plan });
+                // A sync covers what was written when it began, however long it takes.
+                replica.syncing = Some(Syncing { number, result: plan.sync(), plan });
                 let delay = cx.sync_us();
                 cx.after(delay, Timer::Flushed(partition, number));
             }
             Ok(None) => {}
             // No room for the indexes: again with the next tick.
-            Err(error) if error.is_full() => replica.wants_sync = true,
+            Err(error) if error.is_transient() => replica.wants_sync = true,
             Err(_) => cx.disk_failed(partition),
         }
     }
@@ -41,8 +43,15 @@ impl Process {
     pub(super) fn handle_synced(&mut self, cx: &mut Context<'_>, partition: TopicIdPartition, number: u64) {
         let Some(replica) = self.replicas.get_mut(&partition) else { return };
         let Some(done) = replica.syncing.take_if(|syncing| syncing.number == number) else { return };
-        if let Err(error) = done.plan.sync() {
+        if let Err(error) = done.result {
             replica.log.flush_failed(&done.plan, &error);
+            if error.is_out_of_descriptors() {
+                replica.wants_sync = true;
+                return;
+            }
+            if replica.log.offline_reason().is_none() {
+                self.broken(cx, "a log stays in use after a failed sync");
+            }
             return cx.disk_failed(partition);
         }
         replica.log.flushed(&done.plan);

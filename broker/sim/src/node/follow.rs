@@ -4,10 +4,7 @@ use super::replicas::follower_log;
 use super::{Context, Process, Purpose, Replica, Role};
 use crate::message::{Answer, FetchedPartition, Request};
 use ottla_core::fetch_session::{PartitionKey, TopicRef};
-use ottla_core::replication::{
-    AppendFailure, EpochEnd, Fetched, Fetcher, FetcherConfig, FollowerEffect, truncation_offset,
-};
-use ottla_storage::AppendError;
+use ottla_core::replication::{EpochEnd, Fetched, Fetcher, FetcherConfig, FollowerEffect, truncation_offset};
 use ottla_types::{BrokerId, ErrorCode, LeaderEpoch, TopicIdPartition};
 
 /// Records that came, for the partition whose turn it is.
@@ -37,6 +34,7 @@ impl Process {
         if self.epoch.is_none() {
             return;
         }
+        self.run_fetcher_effects(cx, leader, None);
         let epoch = self.epoch;
         let Some(run) = self.fetchers.get_mut(&leader) else { return };
         let Some(request) = run.fetcher.request(cx.now_ms) else { return };
@@ -95,15 +93,10 @@ impl Process {
         leader: BrokerId,
         came: Option<Came<'_>>,
     ) {
-        loop {
-            let Some(run) = self.fetchers.get_mut(&leader) else { return };
-            let effects: Vec<_> = run.fetcher.drain_effects().collect();
-            if effects.is_empty() {
-                return;
-            }
-            for (id, effect) in effects {
-                self.run_follower_effect(cx, leader, id, (effect, came));
-            }
+        while let Some((id, _, effect)) =
+            self.fetchers.get_mut(&leader).and_then(|run| run.fetcher.next_effect())
+        {
+            self.run_follower_effect(cx, leader, id, (effect, came));
         }
     }
 
@@ -136,7 +129,7 @@ impl Process {
                     return;
                 };
                 let request = Request::LeaderOffsets { partition: id, leader_epoch };
-                self.ask(cx, leader, request, Purpose::LeaderOffsets(leader, id));
+                self.ask(cx, leader, request, Purpose::LeaderOffsets(leader, id, leader_epoch));
             }
             FollowerEffect::Flush => {
                 if let Some(replica) = self.replicas.get_mut(&id) {
@@ -168,23 +161,18 @@ impl Process {
     ) {
         let (fetched, partition) = came;
         let Some(replica) = self.replicas.get_mut(&id) else { return };
-        let outcome = match replica.log.append_as_follower(partition.records.clone(), cx.wall_ms()) {
-            Ok(_) => {
-                cx.trace("p{}: copied, ends at {}", &[i64::from(id.partition), replica.log.log_end_offset()]);
-                Ok((replica.log.log_end_offset(), replica.log.latest_epoch().unwrap_or(LeaderEpoch::NONE)))
-            }
-            Err(AppendError::Disk(_) | AppendError::Offline { .. }) => Err(AppendFailure::Storage),
-            Err(_) => Err(AppendFailure::Invalid),
-        };
-        match outcome {
-            Err(AppendFailure::Storage) => cx.disk_failed(id),
-            Err(AppendFailure::Invalid) => {
-                cx.trace("p{}: what was fetched could not be appended", &[i64::from(id.partition)]);
-            }
-            Ok(_) => {}
+        let Some(run) = self.fetchers.get_mut(&leader) else { return };
+        let before = replica.log.log_end_offset();
+        let appended = replica.log.append_as_follower(partition.records.clone(), cx.wall_ms());
+        let log = follower_log(&replica.log);
+        if appended.is_ok() || log.log_end_offset > before {
+            cx.trace("p{}: copied, ends at {}", &[i64::from(id.partition), log.log_end_offset]);
+            return run.fetcher.handle_appended(&id, fetched, log.log_end_offset, log.latest_epoch);
         }
-        if let Some(run) = self.fetchers.get_mut(&leader) {
-            run.fetcher.handle_appended(cx.now_ms, &id, fetched, outcome);
+        cx.trace("p{}: what was fetched could not be appended", &[i64::from(id.partition)]);
+        run.fetcher.handle_log_failure(cx.now_ms, &id);
+        if replica.log.offline_reason().is_some() {
+            cx.disk_failed(id);
         }
     }
 
@@ -214,11 +202,8 @@ impl Process {
         let Some(run) = self.fetchers.get_mut(&leader) else { return };
         match done {
             Ok(()) => run.fetcher.handle_log_reset(&id, log),
-            Err(error) if error.is_full() => run.fetcher.handle_log_full(cx.now_ms, &id),
-            Err(_) => {
-                run.fetcher.handle_log_failure(&id);
-                cx.disk_failed(id);
-            }
+            Err(error) if error.is_transient() => run.fetcher.handle_log_failure(cx.now_ms, &id),
+            Err(_) => cx.disk_failed(id),
         }
     }
 
@@ -227,6 +212,7 @@ impl Process {
         cx: &mut Context<'_>,
         leader: BrokerId,
         id: TopicIdPartition,
+        epoch: LeaderEpoch,
         answer: Option<Answer>,
     ) {
         let offsets = match answer {
@@ -234,10 +220,10 @@ impl Process {
             Some(Answer::Failed(code)) => Err(code),
             _ => Err(ErrorCode::NetworkException),
         };
-        if let Some(run) = self.fetchers.get_mut(&leader) {
-            run.fetcher.handle_leader_offsets(cx.now_ms, &id, offsets);
+        if let Some(fetcher) = self.fetchers.get_mut(&leader).and_then(|run| run.fetcher.in_epoch(&id, epoch))
+        {
+            fetcher.handle_leader_offsets(cx.now_ms, &id, offsets);
         }
-        self.run_fetcher_effects(cx, leader, None);
         self.fetch_more(cx, leader);
     }
 }

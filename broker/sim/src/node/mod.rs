@@ -16,6 +16,7 @@ mod replicas;
 mod settings;
 
 pub use process::{Process, Purpose, Replica, Role};
+pub use replicas::DATA_DIR;
 pub use settings::TopicSettings;
 
 use crate::message::Body;

@@ -28,7 +28,7 @@ pub enum Purpose {
     /// To follow this leader.
     Fetch(BrokerId),
     /// To find the ends of the leader's log.
-    LeaderOffsets(BrokerId, TopicIdPartition),
+    LeaderOffsets(BrokerId, TopicIdPartition, LeaderEpoch),
     /// For these leaders' proposals.
     AlterPartition(Vec<(TopicIdPartition, u64)>),
     /// To become part of the cluster.
@@ -74,6 +74,8 @@ pub(super) struct WaitingProduce {
     pub flushed_to: Offset,
     /// It waits for the high watermark.
     pub all: bool,
+    /// The records were committed before this request, which is a retry.
+    pub was_committed: bool,
 }
 
 /// A replica on this broker.
@@ -311,8 +313,8 @@ impl Process {
     fn handle_answer(&mut self, cx: &mut Context<'_>, question: Question, answer: Option<Answer>) {
         match question.purpose {
             Purpose::Fetch(leader) => self.handle_fetched(cx, leader, answer),
-            Purpose::LeaderOffsets(leader, partition) => {
-                self.handle_offsets_answer(cx, leader, partition, answer);
+            Purpose::LeaderOffsets(leader, partition, epoch) => {
+                self.handle_offsets_answer(cx, leader, partition, epoch, answer);
             }
             Purpose::AlterPartition(proposals) => self.handle_altered(cx, &proposals, answer),
             Purpose::Register => self.handle_registered(cx, answer),

@@ -23,6 +23,8 @@ impl Process {
             self.quorum.snapshot(self.image.offset(), self.image.to_snapshot());
             self.drain_quorum(cx, &mut delta);
         }
+        // A failure leaves the previous record, which is lower.
+        let _ = self.metadata_log.record_applied(self.image.offset());
         self.take_control(cx);
         self.metadata_applied(cx, &delta);
         self.answer_committed(cx);
@@ -58,6 +60,10 @@ impl Process {
             Effect::Apply(entries) => {
                 for entry in entries {
                     self.apply_entry(cx, entry, delta);
+                    cx.observe(Observation::Metadata {
+                        broker: self.id,
+                        image: Box::new(self.image.clone()),
+                    });
                 }
             }
             Effect::ApplySnapshot(snapshot) => self.replace_image(cx, snapshot, delta),
@@ -76,7 +82,7 @@ impl Process {
                 let saved = log
                     .save_snapshot(snapshot.index, snapshot.term, &snapshot.bytes, now)
                     .and_then(|()| log.compact_to(compact_to, now));
-                if saved.as_ref().is_err_and(MetadataLogError::is_full) {
+                if saved.as_ref().is_err_and(MetadataLogError::is_transient) {
                     // The entries stay instead, and the next snapshot takes their place.
                 } else if self.durable.disk.fails() && saved.is_err() {
                     cx.trace("a snapshot could not be saved: the broker stops", &[]);
@@ -93,7 +99,7 @@ impl Process {
         let Some(persist) = self.unwritten.take_if(|persist| persist.number == number) else { return };
         match self.write_metadata(&persist, cx.wall_ms()) {
             Ok(()) => {}
-            Err(error) if error.is_full() => {
+            Err(error) if error.is_transient() => {
                 cx.after(PERSIST_AGAIN_US, Timer::Persisted(number));
                 self.unwritten = Some(persist);
                 return;
@@ -182,7 +188,11 @@ impl Process {
         if self.controller.is_some() || !self.quorum.is_in_control() {
             return;
         }
-        let rules = Rules { session_timeout_ms: 3_000, ..Rules::new(cx.random.next_u64()) };
+        let rules = Rules {
+            session_timeout_ms: 3_000,
+            unclean_recovery_timeout_ms: 4_000,
+            ..Rules::new(cx.random.next_u64())
+        };
         self.controller = Some(Controller::new(self.image.clone(), cx.now_ms, rules));
         cx.trace("is in control in term {}", &[self.term as i64]);
         cx.after(10_000, Timer::ControllerTick);

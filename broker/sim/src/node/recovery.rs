@@ -43,7 +43,9 @@ pub(super) fn recover(
         image.set_membership(membership);
         image.set_offset(index);
     }
-    let config = Config::new(node, cx.random.next_u64());
+    // Small thresholds make snapshots, and nodes that need one, common within a run.
+    let snapshot_after_bytes = [1 << 10, 10 << 10, 4 << 20][cx.random.below(3) as usize];
+    let config = Config { snapshot_after_bytes, ..Config::new(node, cx.random.next_u64()) };
     let quorum =
         Quorum::start(config, recovered).map_err(|error| format!("the quorum does not start: {error}"))?;
     Ok((image, quorum, log, log_dir))

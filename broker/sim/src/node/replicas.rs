@@ -45,7 +45,7 @@ fn state_of(partition: &PartitionImage) -> PartitionState {
     }
 }
 
-fn config_of(settings: &TopicSettings) -> Config {
+pub(super) fn config_of(settings: &TopicSettings) -> Config {
     Config {
         min_insync_replicas: settings.min_insync_replicas,
         replica_lag_time_max_ms: LAG_MS,
@@ -99,6 +99,9 @@ impl Process {
                 self.drop_replica(cx, id);
             }
         }
+        if !delta.configs.is_empty() {
+            self.apply_settings(cx);
+        }
         if !delta.brokers.is_empty() {
             self.apply_brokers(cx);
         }
@@ -135,9 +138,11 @@ impl Process {
         let state = state_of(&partition);
         let brokers = brokers_of(&self.image);
         let Some(replica) = self.replicas.get_mut(&id) else { return };
+        replica.settings = TopicSettings::of(&self.image, &replica.topic);
         if let Role::Leader(leader) = &mut replica.role {
             let before = leader.leader_epoch();
-            let change = leader.handle_partition_change(cx.now_ms, &state, &brokers);
+            let change =
+                leader.handle_metadata_change(cx.now_ms, config_of(&replica.settings), &state, &brokers);
             match change {
                 PartitionChange::NotLeader => {
                     let epoch = leader.leader_epoch();
@@ -197,7 +202,7 @@ impl Process {
                 self.replicas.insert(id, replica);
                 true
             }
-            Err(OpenError::Disk(error)) if error.is_full() => {
+            Err(OpenError::Disk(error)) if error.is_transient() => {
                 cx.disk_failed(id);
                 false
             }
@@ -281,7 +286,6 @@ impl Process {
         self.unfollow(id);
         if !to.is_none() {
             self.fetcher(to).fetcher.follow(id, follow);
-            self.run_fetcher_effects(cx, to, None);
             self.fetch_more(cx, to);
         }
     }
@@ -322,6 +326,9 @@ impl Process {
         let Some(replica) = self.replicas.get_mut(&id) else { return };
         let Role::Leader(leader) = &replica.role else { return };
         let epoch = leader.leader_epoch();
+        let partition_epoch = leader.partition_epoch();
+        // The checkers' read is not part of the simulated broker and must not fail with it.
+        let exhausted = self.durable.disk.exhaust_descriptors(false);
         let mut records = Vec::new();
         let mut next = from.max(replica.log.log_start_offset());
         while next < to {
@@ -332,11 +339,13 @@ impl Process {
             next = slice.next_offset;
             records.extend(slice.read().unwrap_or_default());
         }
+        self.durable.disk.exhaust_descriptors(exhausted);
         self.reported.insert(id, to);
         cx.observe(Observation::Committed {
             partition: id,
             broker: self.id,
             epoch,
+            partition_epoch,
             from,
             to,
             records: records.into(),

@@ -6,7 +6,7 @@ pub use groups::{Groups, Owner};
 
 use crate::records::{Parsed, parse};
 use bytes::Bytes;
-use ottla_types::{BrokerId, LeaderEpoch, Offset, TopicIdPartition};
+use ottla_types::{BrokerId, LeaderEpoch, Offset, PartitionEpoch, TopicIdPartition};
 use std::collections::BTreeMap;
 
 /// A record's identity: who sent it, and as the how manieth.
@@ -54,6 +54,10 @@ pub struct Oracle {
     pub promises: Vec<Promise>,
     /// What was acknowledged by a leader alone (`acks=1`).
     pub hopes: Vec<Promise>,
+    /// The newest partition epoch in which each partition committed records.
+    pub committed_at: BTreeMap<TopicIdPartition, PartitionEpoch>,
+    /// For partitions that wait for their first leader after a blackout: the log end that this leader must have.
+    pub must_survive: BTreeMap<TopicIdPartition, Offset>,
     /// What groups were promised.
     pub groups: Groups,
     /// The partitions' leaders by epoch.

@@ -1,16 +1,16 @@
 //! The brokers' processes: started, stepped, killed.
 
 use super::{Event, World};
-use crate::invariants::in_sync_have_it;
+use crate::invariants::{enough_copies, in_sync_have_it};
 use crate::message::Body;
 use crate::node::{Context, DiskSpeed, Durable, Outbox, Process, Timer, address};
+use crate::observation::Observation;
 use crate::random::Random;
 use crate::trace::Address;
 use ottla_core::planted::{self, Bug};
 use ottla_storage::Disk;
 use ottla_storage::sim_disk::SimDisk;
-use ottla_types::{BrokerEpoch, BrokerId, DirectoryId, TopicIdPartition, Uuid};
-use std::collections::BTreeSet;
+use ottla_types::{BrokerEpoch, BrokerId, DirectoryId, Uuid};
 
 const FAST_DISK: DiskSpeed = DiskSpeed { sync_us: (200, 2_000) };
 /// Plenty of room on a disk, and too little to start.
@@ -82,7 +82,7 @@ impl Slot {
         self.clock_step_ms += ms;
     }
 
-    fn disk(&self) -> Option<SimDisk> {
+    pub fn disk(&self) -> Option<SimDisk> {
         let durable = self.durable.as_ref().or_else(|| self.process().map(Process::durable))?;
         Some(durable.disk.clone())
     }
@@ -139,7 +139,8 @@ impl World {
 
     /// Without room on its disk a broker may not even start; it is tried again.
     fn not_started(&mut self, broker: i32, durable: Durable, error: &str) {
-        let is_full = durable.disk.space_bytes("/".as_ref()).is_ok_and(|(free, _)| free < LITTLE_BYTES);
+        let is_full = durable.disk.fails()
+            || durable.disk.space_bytes("/".as_ref()).is_ok_and(|(free, _)| free < LITTLE_BYTES);
         if let Some(slot) = self.slots.get_mut(&broker) {
             slot.durable = Some(durable);
         }
@@ -176,12 +177,12 @@ impl World {
         for line in out.lines {
             self.trace.add(line);
         }
-        let mut changed = BTreeSet::new();
-        for observation in out.observations {
-            changed.extend(observation.partition());
-            self.checkers.check(&mut self.oracle, &observation, &mut self.broken);
+        for observation in &out.observations {
+            self.checkers.check(&mut self.oracle, observation, &mut self.broken);
         }
-        self.check_in_sync(&changed);
+        if !out.observations.is_empty() {
+            self.check_logs(&out.observations);
+        }
         for (to, body) in out.messages {
             self.send(Address::Broker(broker), to, body);
         }
@@ -195,17 +196,15 @@ impl World {
         }
     }
 
-    /// Looks at the logs of replicas in sync where something was committed or the ISR changed.
-    fn check_in_sync(&mut self, changed: &BTreeSet<TopicIdPartition>) {
+    /// Looks at the replicas' logs where records were committed or acknowledged, or the ISR changed.
+    fn check_logs(&mut self, observations: &[Observation]) {
+        let Some(image) = self.newest_image() else { return };
+        let process = |broker: BrokerId| self.slots.get(&broker.0).and_then(Slot::process);
         let mut found = Vec::new();
-        if let Some(image) = self.newest_image().filter(|_| !changed.is_empty()) {
-            let process = |broker: BrokerId| self.slots.get(&broker.0).and_then(Slot::process);
-            for id in changed {
-                let topic = image.topics().get(&id.topic_id);
-                let index = usize::try_from(id.partition).unwrap_or(usize::MAX);
-                if let Some(partition) = topic.and_then(|topic| topic.partitions.get(index)) {
-                    in_sync_have_it::check(*id, partition, process, &mut found);
-                }
+        for observation in observations {
+            enough_copies::check(image, observation, process, &mut found);
+            if let Some(id) = observation.partition() {
+                in_sync_have_it::check(&self.oracle, image, id, process, &mut found);
             }
         }
         self.broken.extend(found);
@@ -359,6 +358,7 @@ impl World {
             slot.disk_is_broken = false;
             if let Some(disk) = slot.disk() {
                 disk.fail_syncs(false);
+                disk.exhaust_descriptors(false);
                 disk.set_capacity(ROOMY_BYTES);
             }
         }

@@ -25,9 +25,9 @@ impl World {
                 None => broken.push(format!("broker {id} does not run after the faults")),
             }
         }
-        let images =
-            running.filter_map(|(_, slot)| slot.process()).map(|process| (process.id, &process.image));
-        metadata_agrees::check(images, &mut broken);
+        for process in running.filter_map(|(_, slot)| slot.process()) {
+            metadata_agrees::check_voters(process.id, &process.image, &mut broken);
+        }
         if let Some(image) = self.newest_image().cloned() {
             self.check_clients(&image, &mut broken);
             for process in self.slots.values_mut().filter_map(|slot| slot.process_mut()) {

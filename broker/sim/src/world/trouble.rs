@@ -4,9 +4,10 @@ use super::brokers::Slot;
 use super::{Event, Relief, World};
 use crate::nemesis::{self, Action, Fault};
 use crate::network::Weather;
-use crate::node::address;
+use crate::node::{DATA_DIR, address};
 use crate::trace::Address;
 use ottla_core::metadata::{Image, PartitionImage};
+use ottla_storage::Disk;
 use ottla_types::BrokerId;
 use std::sync::Arc;
 
@@ -61,6 +62,17 @@ impl World {
             Fault::PowerLossOfAll => {
                 (!self.misses_a_disk()).then_some(())?;
                 self.lose_all_power(us);
+            }
+            Fault::Blackout => {
+                self.is_healthy().then_some(())?;
+                self.blackout(us, both.then_some(broker))?;
+            }
+            Fault::Writeback => _ = self.slots.get(&id)?.disk()?.sync_volume(DATA_DIR.as_ref()),
+            Fault::LateAnswers => self.late_answers_until_us = self.now_us + us,
+            Fault::NoDescriptors => {
+                self.note(address(broker), "runs out of file descriptors for {} us", &[us as i64]);
+                self.slots.get(&id)?.disk()?.exhaust_descriptors(true);
+                self.schedule(us, Event::Relief(Relief::FreeDescriptors(id)));
             }
             Fault::Pause => self.pause(id, us),
             Fault::Cut => self.cut(broker, other, both, us)?,
@@ -228,6 +240,11 @@ impl World {
 
     pub(super) fn relieve(&mut self, relief: Relief) {
         match relief {
+            Relief::FreeDescriptors(broker) => {
+                if let Some(disk) = self.slots.get(&broker).and_then(Slot::disk) {
+                    disk.exhaust_descriptors(false);
+                }
+            }
             Relief::Heal => self.network.heal(),
             Relief::Calm => self.network.weather = Weather::CALM,
             Relief::Hear(broker) => drop(self.deaf.remove(&broker)),

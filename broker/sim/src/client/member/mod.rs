@@ -306,6 +306,12 @@ impl Member {
     }
 
     fn coordination_failed(&mut self, cx: &mut ClientContext<'_>, code: Option<ErrorCode>) {
+        // One member of each group may die for good while its coordinator is away. Only its session can remove it.
+        if code.is_none() && self.id.is_multiple_of(2) && !cx.faults_over && cx.random.chance_ppm(150_000) {
+            cx.trace("dies and never returns", &[]);
+            self.away_until_us = u64::MAX;
+            return self.give_up_all(cx);
+        }
         let Some(code) = code else { return };
         match code {
             ErrorCode::RebalanceInProgress => {

@@ -90,6 +90,7 @@ impl Process {
     pub(super) fn load_groups(&mut self, cx: &mut Context<'_>, id: TopicIdPartition, epoch: LeaderEpoch) {
         let Some(mut groups) = self.groups.remove(&id) else { return };
         if groups.epoch == epoch {
+            groups.machine = Shard::new(settings().into());
             match self.replay_groups(id, &mut groups.machine) {
                 Ok(records) => {
                     cx.trace("p{}: loads groups from {} records", &[i64::from(id.partition), records]);
@@ -97,6 +98,7 @@ impl Process {
                     let outcome = groups.machine.loaded(call);
                     let _ = self.settle(cx, id, &mut groups, outcome);
                 }
+                Err(_) if self.durable.disk.fails() => cx.after(LOAD_US.1, Timer::LoadGroups(id, epoch)),
                 Err(error) => self.broken(cx, &format!("groups of {id:?} cannot be loaded: {error}")),
             }
         }
