@@ -4,6 +4,7 @@ Started by `run`, in namespaces of its own. Ends with 0 when nothing is wrong.
 """
 
 import argparse
+import contextlib
 import random
 import sys
 import time
@@ -12,6 +13,8 @@ from pathlib import Path
 
 from checker import History, check
 from checker.history import load_events
+from checker.polls import unseen
+from harness.waiting import eventually
 from load.clients import Load
 from nemesis import KINDS, plan
 from nemesis import changes as _changes
@@ -94,8 +97,9 @@ class Run:
             if time.monotonic() >= end:
                 return
             if step.kind in self.not_possible:
-                if set(self.options.kinds) <= set(self.not_possible) and self.options.kinds:
-                    return
+                print(f"SKIPPED chaos-{step.kind}: {self.not_possible[step.kind]}", flush=True)
+                if set(self.options.kinds or FAULTS) <= set(self.not_possible):
+                    raise AssertionError(f"none of the faults is possible here: {self.not_possible}")
                 continue
             self._step(step)
 
@@ -131,12 +135,17 @@ class Run:
         world.look_for_dead()
         self.findings += world.ended_by_themselves
         self.findings += [f"the {name} load ended early" for name in load.dead()]
-        time.sleep(8)
+        self._await_journals(lambda history: not self._stalled_producers(history))
         if late := load.drain(BACK_TIMEOUT):
             self.findings.append(f"producers of {late} cannot deliver")
         self.note("producers are done")
-        # Readers and groups come to the end of what is there.
-        time.sleep(12)
+        log, _, _ = read_all(world.cluster, world.topic, world.partitions)
+        self._await_journals(lambda history: not any(unseen(history)), log)
+
+    def _await_journals(self, condition, log=None):
+        """Waits until the clients' journals satisfy a condition. If they never do, the checker reports why."""
+        with contextlib.suppress(AssertionError):
+            eventually(lambda: condition(History(load_events(self.options.out.glob("*.jsonl")), log or {})), BACK_TIMEOUT, 1)
 
     def _read(self):
         world = self.world
@@ -146,11 +155,14 @@ class Run:
     def _check(self):
         self.history = History(load_events(self.options.out.glob("*.jsonl")), self.log, self.writers)
         self.findings += map(str, check(self.history))
+        self.findings += [f"{client} got nothing through after all faults" for client in self._stalled_producers(self.history)]
+
+    def _stalled_producers(self, history):
+        """The clients without an acknowledgement for any record that they sent after the last fault."""
         healed = self.steps[-1][0]
-        for client in sorted({event["client"] for event in self.history.of("open")}):
-            fresh = {(event["s"], event["n"]) for event in self.history.of("send") if event["client"] == client and event["t"] > healed}
-            if not any((event["s"], event["n"]) in fresh for event in self.history.of("ack")):
-                self.findings.append(f"{client} got nothing through after all faults")
+        senders = {(event["s"], event["n"]): event["client"] for event in history.of("send") if event["t"] > healed}
+        served = {senders.get((event["s"], event["n"])) for event in history.of("ack")}
+        return sorted({event["client"] for event in history.of("open")} - served)
 
 
 def main():

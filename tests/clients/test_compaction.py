@@ -211,7 +211,11 @@ def test_min_compaction_lag_keeps_young_records(compacting):
     with_topic(compacting, {"min.compaction.lag.ms": 3_600_000}).close()
     fill(compacting.bootstrap, 30, 100)
     roll(compacting.bootstrap)
-    time.sleep(2)
+    # A topic without the lag, filled later, shows that the cleaner has had its turn.
+    with with_topic(compacting, topic="witness") as wire:
+        fill(compacting.bootstrap, 5, 10, topic="witness")
+        roll(compacting.bootstrap, "witness")
+        eventually(lambda: len(read_partition(wire, "witness", 0)) <= 12, 60)
     assert len(read_all(compacting.bootstrap)) == 3002
     tools = KafkaTools(compacting.bootstrap)
     entity = ["--entity-type", "topics", "--entity-name", "t", "--alter", "--add-config", "min.compaction.lag.ms=0"]
@@ -221,8 +225,8 @@ def test_min_compaction_lag_keeps_young_records(compacting):
 
 def test_max_compaction_lag_rolls_and_cleans(compacting):
     wire = with_topic(compacting, {"max.compaction.lag.ms": 1500, "min.cleanable.dirty.ratio": "1.0"})
-    fill(compacting.bootstrap, 20, 10, size=100)
-    time.sleep(2)
+    old = [(b"key-%d" % (number % 10), b"old") for number in range(200)]
+    assert code(produce(wire, "t", batches.batch(old, timestamps=[int(time.time() * 1000) - 2000] * 200))) == "NONE"
     # The next record finds that the segment is too old.
     fill(compacting.bootstrap, 1, 10, size=100)
     with wire:

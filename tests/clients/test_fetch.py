@@ -262,7 +262,10 @@ def test_retention_by_time_is_dynamic_and_empties_the_log(wire, make_topic):
     old = int(time.time() * 1000) - 3_600_000
     for _ in range(15):
         produce(wire, topic, batches.batch([b"x" * 100_000], timestamps=[old]))
-    time.sleep(1.2)
+    # Retention visits topics in the order of their names: when the later one is emptied, it has kept the first.
+    witness = make_topic(1, {"retention.ms": 60_000})
+    produce(wire, witness, batches.batch([b"x"], timestamps=[old]))
+    eventually(lambda: list_offset(wire, witness, EARLIEST)["Offset"] == 1)
     assert list_offset(wire, topic, EARLIEST)["Offset"] == 0
     alter_config(wire, 2, topic, {"retention.ms": 60_000})
     eventually(lambda: list_offset(wire, topic, EARLIEST)["Offset"] == 15)
@@ -274,9 +277,8 @@ def test_segments_roll_by_time(broker, wire, make_topic):
     base = int(time.time() * 1000)
     for step in range(4):
         produce(wire, topic, batches.batch([b"x"], timestamps=[base + step * 1000]))
-        time.sleep(0.25)
-    assert len(broker.segments(topic)) >= 2
-    assert len(batches.parse(fetch(wire, topic, 0)["Records"])) == 1 or list_offset(wire, topic, LATEST)["Offset"] == 4
+    assert [int(path.stem) for path in broker.segments(topic)] == [0, 1, 2, 3]
+    assert [batches.parse(fetch(wire, topic, offset)["Records"])[0].base_offset for offset in range(4)] == [0, 1, 2, 3]
 
 
 @pytest.mark.parametrize("version", [4, 7, 11, 12])

@@ -1,5 +1,6 @@
 """Bad input from the network: bounded memory, an error code or a closed connection, and the broker serves on."""
 
+import contextlib
 import gzip
 import os
 import random
@@ -66,10 +67,10 @@ def test_requests_cut_short_or_with_flipped_bytes_do_no_harm(broker, api):
         with broker.wire(timeout=5) as wire:
             wire.send_raw(frame(bytes(data)))
             wire.socket.shutdown(socket.SHUT_WR)
-            try:
-                wire.read_frame()
-            except (Closed, TimeoutError, OSError):
-                pass
+            # The broker answers with the request's correlation id or closes the connection; silence is a failure.
+            with contextlib.suppress(Closed, ConnectionResetError):
+                assert wire.read_frame()[:4] == data[4:8]
+    assert "panicked" not in broker.output(5000)
 
 
 def batches_id():
@@ -97,7 +98,7 @@ def test_a_reader_that_never_reads_is_bounded(broker, wire, make_topic):
     topic = make_topic(1, {"max.message.bytes": 2 * MEBIBYTE})
     for _ in range(20):
         assert produce(wire, topic, batches.batch([os.urandom(MEBIBYTE)]))["ErrorCode"] == 0
-    deaf = broker.wire()
+    deaf, before = broker.wire(), broker.resident_bytes()
     row = {"Partition": 0, "FetchOffset": 0, "PartitionMaxBytes": 50 * MEBIBYTE}
     body = {"MaxWaitMs": 0, "MinBytes": 0, "MaxBytes": 50 * MEBIBYTE, "Topics": [{"Topic": topic, "Partitions": [row]}]}
     deaf.socket.settimeout(2)
@@ -107,6 +108,8 @@ def test_a_reader_that_never_reads_is_bounded(broker, wire, make_topic):
     except (TimeoutError, OSError):
         pass
     assert fetch(wire, topic, 0)["ErrorCode"] == 0
+    assert deaf.socket.recv(1, socket.MSG_PEEK), "the broker has begun to answer"
+    assert broker.resident_bytes() < before + 40 * MEBIBYTE, "two of the 300 answers would take that much"
     deaf.close()
 
 

@@ -1,9 +1,8 @@
 # Installs what the tests need, outside of the checkout. Each function may be called again at any time; what is there is
 # kept. Sourced by tests/run.
 
-CARGO_DENY_VERSION=0.20.2
-CARGO_FUZZ_VERSION=0.13.2
-HELM_VERSION=v3.20.2
+CARGO_DENY_VERSION=0.19.0
+HELM_VERSION=3.19.0
 
 # Runs a command; a first failure (a registry that did not answer) is tried once more.
 retry() {
@@ -77,35 +76,39 @@ install_java_programs() {
   javac -Xlint:all,-classfile,-processing -cp "$OTTLA_KAFKA_LIBS/*" -d "$OTTLA_TEST_JAVA" "$ROOT"/tests/clients/java/*.java
 }
 
-# cargo-deny; sets DENY.
-install_deny() {
-  DENY=$(command -v cargo-deny || true)
-  [ -z "$DENY" ] || return 0
-  DENY=$CACHE/cargo/bin/cargo-deny
-  [ -x "$DENY" ] || CARGO_TARGET_DIR=$CACHE/cargo/target retry \
-    cargo install -q --locked --root "$CACHE/cargo" --version "$CARGO_DENY_VERSION" cargo-deny
+# Builds the workspace's programs in OTTLA_PROFILE; sets PROGRAMS to their folder. With the examples Cargo resolves the
+# same features as for the tests, so that a build for either serves both.
+build_programs() {
+  local profile=${OTTLA_PROFILE:-dev}
+  (cd "$ROOT" && cargo build -q --locked --profile "$profile" --workspace --bins --examples) || return
+  PROGRAMS=${CARGO_TARGET_DIR:-$ROOT/target}/${profile/#dev/debug}
 }
 
-# cargo-fuzz; sets FUZZ.
-install_fuzz() {
-  FUZZ=$(command -v cargo-fuzz || true)
-  [ -z "$FUZZ" ] || return 0
-  FUZZ=$CACHE/cargo/bin/cargo-fuzz
-  [ -x "$FUZZ" ] || CARGO_TARGET_DIR=$CACHE/cargo/target retry \
-    cargo install -q --locked --root "$CACHE/cargo" --version "$CARGO_FUZZ_VERSION" cargo-fuzz
+# Installs a ready-made program from conda-forge into $CACHE/tools/PACKAGE/bin, if micromamba is there.
+install_prebuilt() { # package, version
+  command -v micromamba >/dev/null && micromamba create -q -y -p "$CACHE/tools/$1" -c conda-forge "$1=$2" >/dev/null
+}
+
+# cargo-deny; sets DENY.
+install_deny() {
+  DENY=$(command -v cargo-deny || echo "$CACHE/tools/cargo-deny/bin/cargo-deny")
+  [ -x "$DENY" ] || install_prebuilt cargo-deny "$CARGO_DENY_VERSION" ||
+    CARGO_TARGET_DIR=$CACHE/tools/target CARGO_PROFILE_DEV_DEBUG=false retry \
+      cargo install -q --debug --locked --root "$CACHE/tools/cargo-deny" --version "$CARGO_DENY_VERSION" cargo-deny
 }
 
 # promtool, which Debian has in the package of Prometheus; nothing is started.
 install_promtool() { command -v promtool >/dev/null || install_apt prometheus; }
 
-# Helm: the one that is there, or that came with the test Kubernetes, or else from its Go module; sets and exports HELM.
+# Helm: the one that is there, or that came with the test Kubernetes, or a ready-made one, or else from its Go module;
+# sets and exports HELM.
 install_helm() {
   HELM=$(command -v helm || command -v "${KUBE_DIR:-/tmp/kube}/bin/helm" || true)
   if [ -z "$HELM" ]; then
-    HELM=$CACHE/go/bin/helm
-    if [ ! -x "$HELM" ]; then
+    HELM=$CACHE/tools/kubernetes-helm/bin/helm
+    if [ ! -x "$HELM" ] && ! install_prebuilt kubernetes-helm "$HELM_VERSION"; then
       command -v go >/dev/null || install_apt golang-go || return
-      GOBIN=$CACHE/go/bin retry go install "helm.sh/helm/v3/cmd/helm@$HELM_VERSION" || return
+      GOBIN=${HELM%/*} retry go install "helm.sh/helm/v3/cmd/helm@v$HELM_VERSION" || return
     fi
   fi
   export HELM

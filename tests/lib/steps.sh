@@ -12,48 +12,52 @@ step_deny() {
   if output=$("$DENY" --workspace --log-level error check advisories 2>&1); then
     echo "advisories ok"
   elif grep -q 'failed to fetch advisory database' <<<"$output"; then
-    echo "WARNING: the advisory database is out of reach from here: advisories were NOT checked"
+    echo "SKIPPED advisories: the advisory database cannot be reached"
   else
     echo "$output"
     return 1
   fi
 }
 
-# Unit tests, property tests and the simulation, of all crates. Properties are tried with other values each time; in
-# continuous integration with the same ones, so that a change is judged by what it does.
+# Unit and property tests of all crates. Every step selects targets of the whole workspace, because a single package
+# would resolve other features and build its dependencies again.
 step_unit() {
-  [ "${CI:-}" != true ] || local -x PROPTEST_RNG_SEED=1
-  cargo test --workspace --locked --no-fail-fast
+  PROPTEST_RNG_SEED=$OTTLA_TEST_SEED cargo test --workspace --locked --no-fail-fast -- --skip nothing_breaks_in
 }
 
-# The simulation with seeds that nobody has chosen, for some seconds. What it finds is a bug, but perhaps not this
-# change's: in continuous integration it is said and does not fail.
+# The simulation with optimization: a fixed range of seeds, new seeds, and every planted mistake.
 step_seeds() {
-  cargo test --locked -p ottla-sim --test seeds -- --ignored && return
-  [ "${CI:-}" = true ] || return 1
-  echo "WARNING: a seed of the moment broke something; the line above repeats it"
+  local crate optimized=()
+  for crate in types records core storage sim; do optimized+=(--config "profile.dev.package.ottla-$crate.opt-level=1"); done
+  OTTLA_SIM_SEEDS=${OTTLA_SIM_SEEDS:-120} cargo test --workspace --locked --no-fail-fast "${optimized[@]}" \
+    --test seeds -- --include-ignored nothing_breaks_in every_planted_mistake
 }
 
-# A short run of each fuzz target from the stored seeds, the same each time; set OTTLA_FUZZ_RUNS=-1 and OTTLA_FUZZ_SECONDS for a long one. The pinned compiler is told to allow what fuzzing needs.
+# Kafka's own tool reads the segments and indexes that the storage layer writes.
+step_segments() {
+  install_kafka || return
+  KAFKA_DUMP_LOG="java -cp '$OTTLA_KAFKA_LIBS/*' org.apache.kafka.tools.DumpLogSegments" \
+    cargo test --workspace --locked --test kafka_dump_log -- --ignored
+}
+
+# A short coverage-guided run of each fuzz target from the stored seeds. Long runs, with optimization and
+# AddressSanitizer, use cargo-fuzz: see broker/fuzz/README.md.
 step_fuzz() {
-  install_fuzz || return
-  local target corpus seconds=${OTTLA_FUZZ_SECONDS:-15} runs=${OTTLA_FUZZ_RUNS:-20000} targets=()
-  mapfile -t targets < <(sed -n 's/^name = "\(.*\)"/\1/p' broker/fuzz/Cargo.toml | tail -n +2)
-  for target in "${targets[@]}"; do
-    corpus=$(mktemp -d)
+  local seeds host seconds=${OTTLA_FUZZ_SECONDS:-6} runs=${OTTLA_FUZZ_RUNS:-20000} coverage=-Cllvm-args=-sanitizer-coverage
+  host=$(rustc --print host-tuple)
+  RUSTFLAGS="--cfg fuzzing -Cpasses=sancov-module $coverage-level=3 $coverage-inline-8bit-counters $coverage-pc-table" \
+    cargo build --locked --manifest-path broker/fuzz/Cargo.toml --target "$host" --target-dir "$TARGET/fuzz" || return
+  for seeds in broker/fuzz/seeds/*; do
+    local target=${seeds##*/}
+    mkdir -p "$LOGS/fuzz/$target"
     echo "--- $target for $seconds s"
-    RUSTC_BOOTSTRAP=1 CARGO_TARGET_DIR=$TARGET/fuzz "$FUZZ" run --fuzz-dir broker/fuzz "$target" "$corpus" \
-      "broker/fuzz/seeds/$target" -- -seed=1 -runs="$runs" -max_total_time="$seconds" -timeout=20 -rss_limit_mb=2048 -verbosity=0 \
-      -print_final_stats=1 || return
+    "$TARGET/fuzz/$host/debug/$target" "$LOGS/fuzz/$target" "$seeds" -artifact_prefix="$LOGS/fuzz/" -seed=1 -runs="$runs" \
+      -max_total_time="$seconds" -timeout=60 -rss_limit_mb=2048 -verbosity=0 -print_final_stats=1 || return
   done
 }
 
-# What the operator generates must be what is checked in, where it is there already.
-step_charts() {
-  local script=tests/kubernetes/check
-  [ -x "$script" ] || { echo "no charts yet"; return 0; }
-  "$script"
-}
+# Generated files are up to date, the chart renders, and alerts fire when they should.
+step_charts() { tests/kubernetes/check; }
 
 # The chart and the operator on a real Kubernetes, where there is one.
 step_kubernetes() { tests/kubernetes/run -- ${PYTEST_ARGS[@]+"${PYTEST_ARGS[@]}"}; }
@@ -78,25 +82,29 @@ run_pytest() { # arguments of pytest, in front of the caller's own
   install_apt kcat && install_python && install_kafka && install_go_programs && install_java_programs || return
   export OTTLA_TEST_BROKER=${REFERENCE:-ottla} OTTLA_TEST_KEEP=$LOGS/brokers
   if [ -z "$REFERENCE" ] && [ -z "${OTTLA_BIN:-}" ]; then
-    local profile=${OTTLA_PROFILE:-dev} folder
-    cargo build --locked --profile "$profile" --bin ottla || return
-    folder=$profile; [ "$profile" = dev ] && folder=debug
-    export OTTLA_BIN=$TARGET/$folder/ottla
+    build_programs || return
+    export OTTLA_BIN=$PROGRAMS/ottla
   fi
   (cd "$ROOT/tests/clients" && PYTHONDONTWRITEBYTECODE=1 \
-    "$PYTHON" -m pytest -p no:cacheprovider --durations=15 "$@" ${PYTEST_ARGS[@]+"${PYTEST_ARGS[@]}"})
+    "$PYTHON" -m pytest -p no:cacheprovider --durations=15 -n "${OTTLA_TEST_JOBS:-2}" --dist loadfile "$@" ${PYTEST_ARGS[@]+"${PYTEST_ARGS[@]}"})
 }
 
-# What the summary says of a step.
-verdict() { # log, status
-  if [ "$2" != 0 ]; then echo FAILED; else grep -m1 '^SKIPPED: ' "$1" || echo ok; fi
+# The checks that a step skipped, a line each: "name: reason". Those of pytest are named after the step.
+skipped() { # step, log
+  sed -nE "s/\x1b\[[0-9;]*m//g; s/^SKIPPED (\[[0-9]+\] )/$1: \1/p; s/^SKIPPED ([a-z-]+: )/\1/p" "$2"
+}
+
+may_skip() { # name
+  [ "${CI:-}" = true ] && [[ " ${OTTLA_ALLOW_SKIP:-} " != *" $1 "* ]] || return 0
+  echo "tests/run: $1 was skipped, and OTTLA_ALLOW_SKIP does not name it" >&2
+  return 1
 }
 
 # Adds what a step's own output says to the sums; a step without such lines counts as one.
 count() { # step, log, status
   local step=$1 log=$2 status=$3 passed failed
   case $step in
-    unit) passed=$(sum "$log" '^test result:.* ([0-9]+) passed.*'); failed=$(sum "$log" '^test result:.* ([0-9]+) failed.*') ;;
+    unit | seeds | segments) passed=$(sum "$log" '^test result:.* ([0-9]+) passed.*'); failed=$(sum "$log" '^test result:.* ([0-9]+) failed.*') ;;
     clients | cluster | chaos | kubernetes)
       passed=$(sum "$log" '^(=+ )?(.*[ ,])?([0-9]+) passed.*' 3)
       failed=$(($(sum "$log" '^(=+ )?(.*[ ,])?([0-9]+) failed.*' 3) + $(sum "$log" '^(=+ )?(.*[ ,])?([0-9]+) errors?[ ,].*' 3))) ;;

@@ -31,7 +31,9 @@ def free_ports(count):
     """
     lowest_given = int(Path("/proc/sys/net/ipv4/ip_local_port_range").read_text().split()[0])
     found = []
-    for port in random.sample(range(min(10_000, lowest_given // 2), lowest_given), k=50 * count):
+    # Tests that run in parallel use disjoint ports, because a stopped broker's port looks free.
+    worker, workers = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0")[2:]), int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", 1))
+    for port in random.sample(range(min(10_000, lowest_given // 2) + worker, lowest_given, workers), k=50 * count):
         if port not in _handed_out and _is_free(port):
             found.append(port)
             _handed_out.add(port)

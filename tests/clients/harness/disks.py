@@ -2,6 +2,7 @@
 
 import contextlib
 import shutil
+import resource
 import subprocess
 import tempfile
 from pathlib import Path
@@ -34,3 +35,20 @@ def fill(folder):
         while True:
             file.write(b"\0" * 65536)
     return ballast
+
+
+@contextlib.contextmanager
+def without_descriptors(broker):
+    """The broker keeps its open files and sockets, and cannot open any other."""
+    limits = resource.prlimit(broker.pid, resource.RLIMIT_NOFILE)
+    resource.prlimit(broker.pid, resource.RLIMIT_NOFILE, (0, limits[1]))
+    try:
+        yield
+    finally:
+        resource.prlimit(broker.pid, resource.RLIMIT_NOFILE, limits)
+
+
+def simulate_reboot(broker):
+    """Makes a stopped broker's data look as if it had been written before the machine last booted."""
+    for folder in broker.data_dirs:
+        (folder / ".ottla_boot").write_text("an earlier boot")

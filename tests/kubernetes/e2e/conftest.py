@@ -32,9 +32,10 @@ def pytest_configure(config):
 def pytest_collection_modifyitems(config, items):
     """Leaves out what this run cannot or shall not do."""
     named = config.getoption("--all") or config.getoption("-k") or any("::" in arg for arg in config.args)
+    long = [item for item in items if item.get_closest_marker("long") and not named]
+    config.hook.pytest_deselected(items=long)
+    items[:] = [item for item in items if item not in long]
     for item in items:
-        if item.get_closest_marker("long") and not named:
-            item.add_marker(pytest.mark.skip(reason="takes long: --all"))
         if item.get_closest_marker("nodes") and not Nodes.available():
             item.add_marker(pytest.mark.skip(reason="needs a Kubernetes whose nodes can be stopped"))
 
