@@ -1,7 +1,7 @@
 //! Request headers (versions 1 and 2) and response headers (0 and 1).
 
 use crate::api::ApiKey;
-use crate::wire::{Reader, WireError, put_unsigned_varint};
+use crate::wire::{Reader, WireError, lossy_string, put_unsigned_varint};
 use bytes::{BufMut, Bytes};
 use kafka_protocol::protocol::StrBytes;
 
@@ -50,7 +50,7 @@ impl RequestHeader {
         let Some(api_key) = ApiKey::from_code(code) else {
             return Err(HeaderError::UnknownApi { code, version: api_version, correlation_id });
         };
-        let client_id = reader.nullable_string()?;
+        let client_id = reader.raw_string()?.as_ref().map(lossy_string);
         let mut rest = reader.into_rest();
         if api_key.request_header_version(api_version) >= 2 {
             let mut tagged = Reader::new(rest, true);

@@ -192,7 +192,7 @@ pub fn decode_request(key: ApiKey, version: i16, mut body: Bytes) -> Result<Requ
     let malformed = |reason: String| DecodeError::Malformed { key, version, reason };
     let refused = |error: WireError| malformed(error.to_string());
     if key != ApiKey::Produce {
-        crate::schema::check(key, version, &body).map_err(refused)?;
+        body = crate::schema::check(key, version, &body).map_err(refused)?.repaired.unwrap_or(body);
     }
     match (key, version) {
         (ApiKey::Produce, _) => {
@@ -279,7 +279,7 @@ mod tests {
                 let Some((min, max)) = generated_versions(api.key) else { continue };
                 for version in min.max(api.min)..=max.min(api.max) {
                     let mut body = Bytes::from(bytes.clone());
-                    let Ok(left) = crate::schema::check(api.key, version, &body) else { continue };
+                    let Ok(crate::schema::Checked { trailing_bytes: left, repaired: None, .. }) = crate::schema::check(api.key, version, &body) else { continue };
                     if let Some(Ok(read)) = decode_generated(api.key, version, &mut body) {
                         prop_assert_eq!(left, body.len(), "{:?}", read);
                     }

@@ -182,13 +182,17 @@ impl Reader {
         }
     }
 
-    /// Passes over a string or null, whatever its bytes.
+    /// The bytes of a string or null, which need not be UTF-8. At most 32,767 are accepted, as by Kafka.
     ///
     /// # Errors
     /// If the frame ends before or the length is below -1.
-    pub fn skip_string(&mut self) -> Result<(), WireError> {
-        let length = self.length(true)?.unwrap_or(0);
-        self.skip(length)
+    pub fn raw_string(&mut self) -> Result<Option<Bytes>, WireError> {
+        match self.length(true)? {
+            Some(length) if length > STRING_BYTES => {
+                Err(WireError::TooManyElements { claimed: length, possible: STRING_BYTES })
+            }
+            length => length.map(|length| self.take(length)).transpose(),
+        }
     }
 
     /// Passes over bytes or null.
@@ -259,6 +263,17 @@ pub fn put_unsigned_varint(out: &mut impl BufMut, mut value: u32) {
         value >>= 7;
     }
     out.put_u8(value as u8);
+}
+
+/// The longest string of the protocol, also where its length is a varint.
+const STRING_BYTES: usize = i16::MAX as usize;
+
+/// Decodes a string as Java does, with U+FFFD in place of invalid UTF-8, cut to the longest allowed length.
+pub(crate) fn lossy_string(bytes: &Bytes) -> StrBytes {
+    StrBytes::from_utf8(bytes.clone()).unwrap_or_else(|_| {
+        let text = String::from_utf8_lossy(bytes);
+        StrBytes::from_string(text[..text.floor_char_boundary(STRING_BYTES)].to_owned())
+    })
 }
 
 #[cfg(test)]

@@ -10,8 +10,8 @@ mod log;
 mod security;
 
 use crate::api::ApiKey;
-use crate::wire::{Reader, WireError};
-use bytes::Bytes;
+use crate::wire::{Reader, WireError, lossy_string, put_unsigned_varint};
+use bytes::{BufMut, Bytes, BytesMut};
 use ottla_types::limits;
 
 /// What a field holds.
@@ -144,20 +144,41 @@ fn shape(key: ApiKey) -> &'static [Field] {
     }
 }
 
-/// Walks `body` and says why it cannot be a request of `key` and `version`, if so; else how many bytes are left over.
+/// What a walk over a well-formed body found.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Checked {
+    /// Bytes after the last field.
+    pub(crate) trailing_bytes: usize,
+    /// The elements of all arrays together.
+    pub(crate) elements: usize,
+    /// The body with its invalid UTF-8 replaced, if it has any: the generated codec would refuse it, and Kafka does not.
+    pub(crate) repaired: Option<Bytes>,
+}
+
+/// Walks `body` as a request of `key` and `version`.
 ///
 /// # Errors
 /// For a body that ends early, or claims more elements than it can hold or than are allowed.
-pub(crate) fn check(key: ApiKey, version: i16, body: &Bytes) -> Result<usize, WireError> {
+pub(crate) fn check(key: ApiKey, version: i16, body: &Bytes) -> Result<Checked, WireError> {
     let flexible = key.is_flexible(version);
     let mut walk = Walk {
         reader: Reader::new(body.clone(), flexible),
         version,
         flexible,
         elements_left: limits::REQUEST_ELEMENTS,
+        repaired: BytesMut::new(),
+        uncopied: body.clone(),
     };
     walk.fields(shape(key))?;
-    Ok(walk.reader.remaining())
+    let repaired = (!walk.repaired.is_empty()).then(|| {
+        walk.repaired.put(walk.uncopied);
+        walk.repaired.freeze()
+    });
+    Ok(Checked {
+        trailing_bytes: walk.reader.remaining(),
+        elements: limits::REQUEST_ELEMENTS - walk.elements_left,
+        repaired,
+    })
 }
 
 struct Walk {
@@ -165,6 +186,9 @@ struct Walk {
     version: i16,
     flexible: bool,
     elements_left: usize,
+    /// The body up to the last string that was repaired; `uncopied` is the rest of it.
+    repaired: BytesMut,
+    uncopied: Bytes,
 }
 
 impl Walk {
@@ -203,7 +227,7 @@ impl Walk {
     fn value(&mut self, kind: &'static Kind) -> Result<(), WireError> {
         match kind {
             Kind::Fixed(bytes) => self.reader.skip(*bytes),
-            Kind::Text => self.reader.skip_string(),
+            Kind::Text => self.text(),
             Kind::Blob => self.reader.skip_bytes(),
             Kind::Struct(fields) => self.fields(fields),
             Kind::OptionalStruct(fields) => match self.reader.i8()? {
@@ -219,6 +243,21 @@ impl Walk {
                 (0..count).try_for_each(|_| self.fields(fields))
             }
         }
+    }
+
+    fn text(&mut self) -> Result<(), WireError> {
+        let start = self.uncopied.len() - self.reader.remaining();
+        if let Some(invalid) = self.reader.raw_string()?.filter(|bytes| std::str::from_utf8(bytes).is_err()) {
+            let text = lossy_string(&invalid);
+            self.repaired
+                .put_slice(&self.uncopied.split_to(self.uncopied.len() - self.reader.remaining())[..start]);
+            match self.flexible {
+                true => put_unsigned_varint(&mut self.repaired, text.len() as u32 + 1),
+                false => self.repaired.put_i16(text.len() as i16),
+            }
+            self.repaired.put_slice(text.as_bytes());
+        }
+        Ok(())
     }
 
     fn count(&mut self, element_bytes: usize) -> Result<usize, WireError> {
