@@ -2,6 +2,7 @@
 
 mod auto_create;
 mod background;
+mod blocking;
 mod broker;
 mod cleaner;
 pub mod cli;

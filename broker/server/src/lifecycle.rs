@@ -6,7 +6,6 @@
 
 use crate::broker::Broker;
 use crate::config::BrokerConfig;
-use crate::handlers::is_internal;
 use crate::net::LogLimit;
 use crate::replicas::Outbox;
 use ottla_core::controller::{
@@ -15,7 +14,7 @@ use ottla_core::controller::{
 use ottla_core::metadata::record::Endpoint;
 use ottla_core::metadata::{Image, MIN_INSYNC_REPLICAS, feature};
 use ottla_storage::LogDirs;
-use ottla_types::{BrokerEpoch, DirectoryId, ErrorCode, TopicIdPartition, Uuid};
+use ottla_types::{BrokerEpoch, DirectoryId, ErrorCode, TopicIdPartition, Uuid, is_internal_topic};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -227,7 +226,7 @@ fn note_full(broker: &Broker, identity: &Identity, request: &BrokerHeartbeat) {
 /// told that nothing was stored. Groups keep waiting: they come back to the same coordinator until they hear of another.
 fn send_producers_away(broker: &Broker) {
     for replica in broker.replicas.partitions() {
-        if !is_internal(&replica.topic) && replica.others_may_lead() {
+        if !is_internal_topic(&replica.topic) && replica.others_may_lead() {
             replica.lock().fail_waiters(replica.id, ErrorCode::RequestTimedOut);
         }
     }

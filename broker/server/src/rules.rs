@@ -28,6 +28,7 @@ pub fn of(config: &BrokerConfig) -> Rules {
             ..Policy::default()
         },
         file: config.static_settings.clone(),
+        configured_brokers: config.quorum.founders(config.quorum.servers.len(), 0),
         ..Rules::new(rand::random())
     }
 }

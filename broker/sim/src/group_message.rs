@@ -10,7 +10,7 @@ use std::sync::Arc;
 /// The topic that groups read.
 pub const TOPIC: &str = "t";
 /// The topic that keeps groups and offsets.
-pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
+pub use ottla_types::OFFSETS_TOPIC;
 
 /// Who asks, and what it believes.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -4,6 +4,7 @@
 
 mod error_code;
 mod ids;
+mod internal_topics;
 pub mod limits;
 pub mod settings;
 
@@ -12,6 +13,7 @@ pub use ids::{
     BrokerEpoch, BrokerId, DirectoryId, InvalidUuid, LeaderEpoch, PartitionEpoch, ProducerEpoch, ProducerId,
     TopicId, TopicIdPartition, TopicPartition, base64_uuid,
 };
+pub use internal_topics::{INTERNAL_TOPICS, OFFSETS_TOPIC, is_internal_topic};
 pub use uuid::Uuid;
 
 /// Milliseconds since the Unix epoch: record timestamps and wall-clock time handed to pure code.

@@ -2,6 +2,7 @@
 
 use super::draft::Draft;
 use super::error::ApiError;
+use super::topics::internal::{CLEANUP_POLICY, check_cleanup_policy};
 use super::{Controller, Outcome, Reply, configs, group_configs, topics};
 use crate::metadata::record::Config;
 use crate::metadata::{ConfigResource, ConfigResourceKind, Image};
@@ -111,6 +112,11 @@ impl Controller {
         }
         if resource.kind == ConfigResourceKind::Group {
             group_configs::check(&draft.image, &self.rules.file, &resource.name, after)?;
+        }
+        if resource.kind == ConfigResourceKind::Topic
+            && before.get(CLEANUP_POLICY) != after.get(CLEANUP_POLICY)
+        {
+            check_cleanup_policy(&resource.name, after.get(CLEANUP_POLICY).map(String::as_str))?;
         }
         let previous = draft.image.clone();
         let record = |key: &String, value: Option<&String>| Config {

@@ -89,6 +89,7 @@ impl Controller {
         self.move_to(&mut draft, &broker, next);
         self.hand_over_full(&mut draft, id);
         self.recover_partitions(now_ms, &mut draft);
+        self.replicate_internal_topics(&mut draft);
         let is_fenced = draft.image.broker(id).is_none_or(|broker| broker.fenced);
         let should_shutdown = next == State::ShutdownNow;
         self.finish(

@@ -76,6 +76,8 @@ pub struct Controller {
     sessions: Sessions,
     random: Random,
     permit_deadlines: Deadlines,
+    /// When this controller took over, monotonic milliseconds.
+    since_ms: u64,
     /// When leaders go back to their preferred replicas, monotonic milliseconds.
     balance_at_ms: Option<u64>,
     /// Since when each partition in unclean recovery has had enough reports, monotonic milliseconds.
@@ -100,6 +102,7 @@ impl Controller {
             random,
             permit_deadlines,
             balance_at_ms,
+            since_ms: now_ms,
             recoverable_since_ms: BTreeMap::new(),
         };
         controller.observe_permits(now_ms);
@@ -152,7 +155,9 @@ impl Controller {
                 self.suspect(now_ms, broker, epoch);
                 Outcome::reply(Reply::Done)
             }
-            Request::CreateTopics { topics, validate_only } => self.create_topics(topics, validate_only),
+            Request::CreateTopics { topics, validate_only } => {
+                self.create_topics(now_ms, topics, validate_only)
+            }
             Request::DeleteTopics { topics } => self.delete_topics(topics),
             Request::CreatePartitions { topics, validate_only } => {
                 self.create_partitions(topics, validate_only)

@@ -16,6 +16,8 @@ pub struct Rules {
     pub default_partitions: i32,
     /// `default.replication.factor`.
     pub default_replication_factor: i16,
+    /// How many brokers the quorum settings name; internal topics wait briefly for them to register.
+    pub configured_brokers: usize,
     /// `leader.imbalance.check.interval.seconds`, if `auto.leader.rebalance.enable`.
     pub balance_interval_ms: Option<u64>,
     /// This broker's settings' file, for values that no resource has.
@@ -36,6 +38,7 @@ impl Rules {
             unclean_recovery_timeout_ms: 5_000,
             default_partitions: 1,
             default_replication_factor: 1,
+            configured_brokers: 1,
             balance_interval_ms: Some(300_000),
             file: StaticSettings::new(),
             permit_policy: Policy::default(),

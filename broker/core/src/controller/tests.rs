@@ -10,6 +10,7 @@ mod configs;
 mod durability;
 mod elections;
 mod full_disks;
+mod internal_topics;
 mod isr;
 mod large;
 mod permits;

@@ -45,8 +45,8 @@ impl Topics for FixedTopics {
         self.topics.values().find(|topic| topic.id == id).cloned()
     }
 
-    fn has(&self, name: &str, _: TopicId) -> bool {
-        !self.gone.contains(name)
+    fn has(&self, name: &str, id: TopicId) -> bool {
+        !self.gone.contains(name) && self.topics.get(name).is_none_or(|topic| id.is_zero() || topic.id == id)
     }
 
     fn names(&self) -> Vec<Arc<str>> {
@@ -351,7 +351,8 @@ impl Harness {
         producer: ProducerId,
     ) -> ErrorCode {
         let partition = CommitPartition { partition, offset, leader_epoch: 3, metadata: "m" };
-        let topics = vec![CommitTopic { name: topic, topic_id: TopicId::ZERO, partitions: vec![partition] }];
+        let topic_id = self.topics.by_name(topic).map_or(TopicId::ZERO, |known| known.id);
+        let topics = vec![CommitTopic { name: topic, topic_id, partitions: vec![partition] }];
         let request = CommitRequest { group_id: group, from, retention_ms: None, topics };
         let mut refused = None;
         let reply = self.try_call_as(producer, |shard, call| match shard.commit_offsets(call, &request) {
@@ -372,7 +373,7 @@ impl Harness {
         let topics = Some(vec![FetchTopic { name: "topic", partitions: vec![0] }]);
         let request =
             FetchGroup { group_id: group, member_id: None, member_epoch: -1, topics, require_stable: false };
-        self.shard.fetch_offsets(&request).unwrap()[0].partitions[0].offset
+        self.shard.fetch_offsets(&self.topics, &request).unwrap()[0].partitions[0].offset
     }
 }
 

@@ -15,6 +15,8 @@ pub mod coordinator;
 mod harness;
 mod image;
 pub mod offsets;
+#[cfg(test)]
+mod position_tests;
 pub mod records;
 pub mod settings;
 pub mod timers;

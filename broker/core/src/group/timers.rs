@@ -83,6 +83,19 @@ impl Timers {
         self.by_key.insert(key, Timer { due_ms, queued, purpose });
     }
 
+    /// Delays every timer that would remove a member by `by_ms`, but not beyond `until_ms`.
+    pub fn postpone_evictions(&mut self, by_ms: u64, until_ms: u64) {
+        for (key, timer) in &mut self.by_key {
+            let evicts = !matches!(
+                (key, timer.purpose),
+                (Key::ConsumerAssign(_) | Key::OffsetExpiry, _) | (_, Purpose::InitialRebalance { .. })
+            );
+            if evicts && timer.due_ms < until_ms {
+                timer.due_ms = until_ms.min(timer.due_ms + by_ms);
+            }
+        }
+    }
+
     /// Forgets a timer.
     pub fn cancel(&mut self, key: &Key) {
         if let Some(timer) = self.by_key.remove(key) {

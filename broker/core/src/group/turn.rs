@@ -79,7 +79,7 @@ impl<R> Outcome<R> {
     }
 }
 
-/// A reply to a request that had to wait. Same rule for sending it as for [`Outcome::reply`].
+/// A reply to a request that had to wait. It is sent at once: an assignment is in it only after it was stored.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Effect {
     /// Answer a JoinGroup.
@@ -106,7 +106,8 @@ pub(super) enum Completion {
     /// A static member's new id was stored or not.
     ClassicStaticJoin(Box<classic::StoredReplacement>),
     /// A new group with its first joining member was stored or not.
-    ClassicJoin(std::sync::Arc<str>, Token),
+    /// The last field is the empty consumer group that it replaces.
+    ClassicJoin(std::sync::Arc<str>, Token, Option<super::coordinator::Group>),
     /// What a classic member of a consumer group said as it joined was stored or not; with the timers that it had.
     ConsumerJoin([(Option<(u64, Purpose)>, Key); 2]),
     /// A timer's records were not stored: try again.

@@ -20,7 +20,7 @@ const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 /// as this broker leads the partition; meanwhile its groups get `COORDINATOR_LOAD_IN_PROGRESS`.
 pub async fn load(broker: Arc<Broker>, shard: Arc<Shard>) {
     let mut offset = 0;
-    while shard.look(|_| ()).is_ok() {
+    while shard.is_current() {
         let (broker, loading) = (broker.clone(), shard.clone());
         let attempt = tokio::task::spawn_blocking(move || {
             let replayed = replay_from(&loading, &mut offset);

@@ -14,21 +14,20 @@ pub use observe::show;
 pub use shard::{Begun, Shard};
 
 use crate::broker::Broker;
-use crate::replicas::Role;
+use crate::net::LogLimit;
 use arc_swap::ArcSwap;
 use observe::LastView;
 use ottla_core::controller::{CreateTopic, Reply, Request};
+use ottla_core::group::coordinator::PROGRESS_INTERVAL_MS;
 use ottla_core::group::{Counters, GroupSettings, partition_for};
 use ottla_core::metadata::Image;
-use ottla_types::{BrokerId, ErrorCode, LeaderEpoch, TopicId};
+use ottla_types::{BrokerId, ErrorCode, LeaderEpoch, OFFSETS_TOPIC, TopicId};
 use parking_lot::{Mutex, RwLock};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;
 
-/// The topic that keeps groups and offsets.
-pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
 /// The longest sleep between two looks at the shards' clocks.
 const LONGEST_SLEEP: Duration = Duration::from_secs(60);
 
@@ -94,7 +93,7 @@ pub fn partition_of(image: &Image, group_id: &str) -> Option<i32> {
 pub async fn coordinator_of(broker: &Broker, group_id: &str) -> Result<BrokerId, ErrorCode> {
     let mut image = broker.metadata.image();
     if image.topic_id(OFFSETS_TOPIC).is_none() {
-        create_topic(broker, &image).await?;
+        create_topic(broker).await?;
         image = broker.metadata.image();
     }
     let index = partition_of(&image, group_id).ok_or(ErrorCode::CoordinatorNotAvailable)?;
@@ -103,27 +102,15 @@ pub async fn coordinator_of(broker: &Broker, group_id: &str) -> Result<BrokerId,
     if leader.is_none() { Err(ErrorCode::CoordinatorNotAvailable) } else { Ok(leader) }
 }
 
-async fn create_topic(broker: &Broker, image: &Image) -> Result<(), ErrorCode> {
-    let settings = &broker.config.settings;
-    let wanted = i16::try_from(settings.number("offsets.topic.replication.factor")).unwrap_or(1);
-    let brokers = image.brokers().values().filter(|broker| !broker.fenced).count();
-    // A cluster with fewer brokers than the default wants must still have groups; what is set is meant.
-    let is_set = settings.explicit_value("offsets.topic.replication.factor").is_some();
-    let expected = i16::try_from(brokers).unwrap_or(i16::MAX).max(1);
-    let topic = CreateTopic {
-        partitions: i32::try_from(settings.number("offsets.topic.num.partitions")).unwrap_or(50),
-        replication_factor: if is_set { wanted } else { wanted.min(expected) },
-        configs: vec![
-            ("cleanup.policy".to_owned(), Some("compact".to_owned())),
-            ("compression.type".to_owned(), Some("producer".to_owned())),
-            ("segment.bytes".to_owned(), Some(settings.text("offsets.topic.segment.bytes").to_owned())),
-        ],
-        ..CreateTopic::with_defaults(OFFSETS_TOPIC)
-    };
+async fn create_topic(broker: &Broker) -> Result<(), ErrorCode> {
+    static LIMIT: LogLimit = LogLimit::new();
+    let topic = CreateTopic::with_defaults(OFFSETS_TOPIC);
     match broker.metadata.submit(Request::CreateTopics { topics: vec![topic], validate_only: false }).await {
         Ok(Reply::CreateTopics(results)) => match results.into_iter().next() {
             Some((_, Err(error))) if error.code != ErrorCode::TopicAlreadyExists => {
-                tracing::warn!(%error, "{OFFSETS_TOPIC} cannot be created");
+                if LIMIT.pass().is_some() {
+                    tracing::warn!(%error, "{OFFSETS_TOPIC} cannot be created yet; see offsets.topic.replication.factor");
+                }
                 Err(ErrorCode::CoordinatorNotAvailable)
             }
             _ => Ok(()),
@@ -139,13 +126,12 @@ pub async fn follow(broker: Arc<Broker>) {
     loop {
         let image = broker.metadata.image();
         if !image.has_configs_of(&seen) {
-            apply_settings(&broker, &image);
+            apply_settings(&broker, &image).await;
         }
-        forget_topics(&broker, &seen, &image);
+        forget_topics(&broker, &seen, &image).await;
         seen.clone_from(&image);
-        let led = led_here(&broker, &image);
-        drop_unled(&broker, &led);
-        for (index, epoch) in led {
+        drop_unled(&broker).await;
+        for (index, epoch) in led_here(&broker, &image) {
             open_shard(&broker, index, epoch);
         }
         if published.changed().await.is_err() {
@@ -154,24 +140,24 @@ pub async fn follow(broker: Arc<Broker>) {
     }
 }
 
-fn apply_settings(broker: &Broker, image: &Image) {
+async fn apply_settings(broker: &Broker, image: &Image) {
     let settings = Arc::new(settings::of(&broker.config, image));
     // Whoever makes a shard after this takes the new ones.
     broker.groups.settings.store(settings.clone());
     for shard in broker.groups.shards() {
-        shard.set_settings(settings.clone());
+        shard.set_settings(settings.clone()).await;
     }
 }
 
 /// Deleted topics take what was committed for them along.
-fn forget_topics(broker: &Arc<Broker>, old: &Image, new: &Image) {
+async fn forget_topics(broker: &Arc<Broker>, old: &Image, new: &Image) {
     let gone = new.topics_gone_since(old);
     if gone.is_empty() {
         return;
     }
     let gone: BTreeMap<&str, TopicId> = gone.iter().map(|topic| (&*topic.name, topic.id)).collect();
     for shard in broker.groups.shards() {
-        shard.topics_deleted(broker, &gone);
+        shard.topics_deleted(broker, &gone).await;
     }
 }
 
@@ -181,20 +167,13 @@ fn led_here(broker: &Broker, image: &Image) -> BTreeMap<i32, LeaderEpoch> {
     led.map(|(index, partition)| (i32::try_from(index).unwrap_or(i32::MAX), partition.leader_epoch)).collect()
 }
 
-fn drop_unled(broker: &Arc<Broker>, led: &BTreeMap<i32, LeaderEpoch>) {
-    let gone: Vec<Arc<Shard>> = {
-        let mut shards = broker.groups.shards.write();
-        let is_gone = |index: &i32, shard: &Arc<Shard>| led.get(index) != Some(&shard.leader_epoch());
-        let gone =
-            shards.iter().filter(|(index, shard)| is_gone(index, shard)).map(|(_, s)| s.clone()).collect();
-        shards.retain(|index, shard| !is_gone(index, shard));
-        gone
-    };
-    for shard in gone {
-        if let Ok(stats) = shard.look(ottla_core::group::Shard::stats) {
+async fn drop_unled(broker: &Arc<Broker>) {
+    for shard in broker.groups.shards().into_iter().filter(|shard| !shard.is_current()) {
+        broker.groups.shards.write().remove(&shard.replica().id.partition);
+        if let Ok(stats) = shard.look(ottla_core::group::Shard::stats).await {
             broker.groups.retired.lock().add(&stats.counters);
         }
-        shard.unload(broker);
+        shard.unload(broker).await;
     }
 }
 
@@ -205,9 +184,9 @@ fn open_shard(broker: &Arc<Broker>, index: i32, epoch: LeaderEpoch) {
     let Some(replica) = broker.replicas.topic(OFFSETS_TOPIC).and_then(|topic| topic.partition(index)) else {
         return;
     };
-    if !matches!(&replica.lock().role, Role::Leader(_)) {
-        return;
-    }
+    // The replica may be ahead of the published image, which would then lack topics that the log has offsets for.
+    let since_epoch = replica.lock().leader().ok().map(|leader| leader.since_epoch());
+    let Some(epoch) = since_epoch.filter(|since| *since <= epoch) else { return };
     let groups = &broker.groups;
     let shard = Arc::new(Shard::new(replica, epoch, groups.settings.load_full(), groups.clock_moved.clone()));
     groups.shards.write().insert(index, shard.clone());
@@ -222,8 +201,8 @@ pub async fn tick(broker: Arc<Broker>) {
         let now = broker.clock.now_ms();
         let mut next = now + u64::try_from(LONGEST_SLEEP.as_millis()).unwrap_or(u64::MAX);
         for shard in broker.groups.shards() {
-            if let Some(at) = shard.pass_time(&broker) {
-                next = next.min(at);
+            if let Some(at) = shard.pass_time(&broker).await {
+                next = next.min(at).min(now + PROGRESS_INTERVAL_MS);
             }
         }
         let sleep = Duration::from_millis(next.saturating_sub(broker.clock.now_ms()));

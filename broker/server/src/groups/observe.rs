@@ -10,6 +10,7 @@ use ottla_core::group::Counters;
 use ottla_core::group::coordinator::{GroupType, Observed, Stats};
 use ottla_core::metadata::Image;
 use ottla_types::{Offset, TopicIdPartition};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -41,8 +42,29 @@ struct PartitionView {
     topic: Arc<str>,
     at: TopicIdPartition,
     committed: Offset,
-    /// `None` if the partition's leader did not answer.
+    /// `None` if the partition's leader has not answered since this broker became the coordinator.
     lag: Option<Lag>,
+    /// The leader did not answer this time, and `lag` is derived from its last answer.
+    is_stale: bool,
+}
+
+impl GroupView {
+    /// The lag of every partition; `None` if one is unknown, because a partial sum would look like progress.
+    fn lags(&self) -> Option<Vec<Lag>> {
+        self.partitions.as_ref()?.iter().map(|one| one.lag).collect()
+    }
+}
+
+impl PartitionView {
+    /// The least that the lag can be `elapsed` later, when the group has reached `committed`.
+    fn carried_forward(&self, committed: Offset, elapsed: Duration) -> Option<Lag> {
+        let last = self.lag?;
+        let records = last.records.saturating_add(self.committed).saturating_sub(committed).max(0);
+        Some(Lag {
+            records,
+            age_ms: if records > 0 { last.age_ms.saturating_add(elapsed.as_millis() as i64) } else { 0 },
+        })
+    }
 }
 
 type CounterRow = (&'static str, &'static str, fn(&Counters) -> u64);
@@ -107,17 +129,28 @@ async fn refresh(broker: &Arc<Broker>) {
     if made.is_some_and(|made| made.elapsed() < FRESH) {
         return;
     }
-    let mut view = collect(broker);
+    let mut view = collect(broker).await;
     let all = view.groups.iter().flat_map(|group| group.partitions.iter().flatten());
     let lags = lag::measure(broker, all.map(|one| (one.at, one.committed)).collect()).await;
-    for one in view.groups.iter_mut().flat_map(|group| group.partitions.iter_mut().flatten()) {
-        one.lag = lags.get(&(one.at, one.committed)).copied();
+    let (previous, elapsed) = (last.load_full(), made.map(|made| made.elapsed()).unwrap_or_default());
+    let previous: BTreeMap<_, _> = previous
+        .groups
+        .iter()
+        .flat_map(|group| group.partitions.iter().flatten().map(move |one| ((&*group.id, one.at), one)))
+        .collect();
+    for group in &mut view.groups {
+        for one in group.partitions.iter_mut().flatten() {
+            let measured = lags.get(&(one.at, one.committed)).copied();
+            one.is_stale = measured.is_none();
+            one.lag = measured
+                .or_else(|| previous.get(&(&*group.id, one.at))?.carried_forward(one.committed, elapsed));
+        }
     }
     last.store(Arc::new(view));
     *made = Some(Instant::now());
 }
 
-fn collect(broker: &Broker) -> View {
+async fn collect(broker: &Broker) -> View {
     let settings = &broker.config.settings;
     let groups_max = settings.count("ottla.metrics.groups.max") as usize;
     let mut room = settings.count("ottla.metrics.group.partitions.max") as usize;
@@ -126,18 +159,20 @@ fn collect(broker: &Broker) -> View {
     view.totals.counters = *broker.groups.retired.lock();
     for shard in broker.groups.shards() {
         // One that has just gone is another broker's to show.
-        let _ = shard.look(|machine| {
-            view.totals.add(&machine.stats());
-            for group in machine.observe() {
-                if view.groups.len() < groups_max {
-                    let group = group_view(&image, &group, &mut room);
-                    view.left_out += usize::from(group.partitions.is_none());
-                    view.groups.push(group);
-                } else {
-                    view.left_out += 1;
+        let _ = shard
+            .look(|machine| {
+                view.totals.add(&machine.stats());
+                for group in machine.observe() {
+                    if view.groups.len() < groups_max {
+                        let group = group_view(&image, &group, &mut room);
+                        view.left_out += usize::from(group.partitions.is_none());
+                        view.groups.push(group);
+                    } else {
+                        view.left_out += 1;
+                    }
                 }
-            }
-        });
+            })
+            .await;
     }
     view
 }
@@ -150,11 +185,15 @@ fn group_view(image: &Image, group: &Observed<'_>, room: &mut usize) -> GroupVie
         let of_topic = |topic: &Arc<str>| image.topic_id(topic).map(|id| (topic.clone(), id));
         let known = topics().filter_map(|(topic, partitions)| Some((of_topic(topic)?, partitions)));
         let each = known.flat_map(|((topic, topic_id), partitions)| {
-            partitions.iter().map(move |(&partition, committed)| PartitionView {
+            let current = partitions
+                .iter()
+                .filter(move |(_, known)| known.value.topic_id.is_zero() || known.value.topic_id == topic_id);
+            current.map(move |(&partition, committed)| PartitionView {
                 topic: topic.clone(),
                 at: TopicIdPartition { topic_id, partition },
                 committed: committed.value.offset,
                 lag: None,
+                is_stale: true,
             })
         });
         each.collect()
@@ -212,21 +251,26 @@ fn write_groups(view: &View, out: &mut Exposition) {
     for group in &view.groups {
         out.sample("ottla_group_members", &[("group", &group.id)], group.members);
     }
-    let lags = |group: &GroupView| -> Vec<Lag> {
-        group.partitions.iter().flatten().filter_map(|one| one.lag).collect()
-    };
+    let name = "ottla_group_lag_unknown_partitions";
+    out.family(name, "gauge", "Partitions of the group whose leader did not report its high watermark.");
+    for group in &view.groups {
+        if let Some(partitions) = &group.partitions {
+            out.sample(name, &[("group", &group.id)], partitions.iter().filter(|one| one.is_stale).count());
+        }
+    }
+    let known: Vec<_> = view.groups.iter().filter_map(|group| Some((group, group.lags()?))).collect();
     out.family(
         "ottla_group_lag",
         "gauge",
         "Records the group has not read, over all partitions it commits to.",
     );
-    for group in view.groups.iter().filter(|group| group.partitions.is_some()) {
-        let records: i64 = lags(group).iter().map(|lag| lag.records).sum();
+    for (group, lags) in &known {
+        let records: i64 = lags.iter().map(|lag| lag.records).sum();
         out.sample("ottla_group_lag", &[("group", &group.id)], records);
     }
     out.family("ottla_group_lag_seconds", "gauge", "Age of the oldest record the group has not read.");
-    for group in view.groups.iter().filter(|group| group.partitions.is_some()) {
-        let age_ms = lags(group).iter().map(|lag| lag.age_ms).max().unwrap_or(0);
+    for (group, lags) in &known {
+        let age_ms = lags.iter().map(|lag| lag.age_ms).max().unwrap_or(0);
         out.sample("ottla_group_lag_seconds", &[("group", &group.id)], seconds(age_ms));
     }
 }

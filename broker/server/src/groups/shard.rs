@@ -1,20 +1,20 @@
 //! One shard at work: handle, append, replay, and answer when the high watermark has passed.
 
 use super::batch;
+use crate::blocking;
 use crate::broker::Broker;
 use crate::replicas::{Now, Partition, Wait};
 use ottla_core::group::classic::{JoinReply, SyncReply};
+use ottla_core::group::coordinator::Progress;
 use ottla_core::group::records::Record;
 use ottla_core::group::{self as machine, Call, Effect, GroupSettings, Moment, Outcome, Token, append_error};
-use ottla_core::replication::Ack;
 use ottla_records::validate::Validated;
 use ottla_types::{ErrorCode, LeaderEpoch, Offset, ProducerId, TopicId};
-use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::{Mutex, MutexGuard, Notify, oneshot};
 
 /// A request whose reply comes later.
 #[derive(Debug)]
@@ -33,23 +33,21 @@ struct State {
     looked_at_ms: u64,
 }
 
-/// The groups of one partition of `__consumer_offsets`, while this broker leads it in one epoch.
+/// The groups of one partition of `__consumer_offsets`, while this broker leads it without interruption.
 #[derive(Debug)]
 pub struct Shard {
     replica: Arc<Partition>,
-    leader_epoch: LeaderEpoch,
+    since_epoch: LeaderEpoch,
+    /// The lock is asynchronous, so that requests waiting for a large rebalance occupy no thread.
     state: Mutex<State>,
     clock_moved: Arc<Notify>,
 }
-
-/// What must be true before a reply may leave.
-type Commit = Option<(oneshot::Receiver<Result<(), ErrorCode>>, Ack)>;
 
 /// A request that was handled; its answer is there, or comes with a later turn.
 #[derive(Debug)]
 pub struct Begun<R> {
     reply: Option<R>,
-    commit: Commit,
+    commit: Wait,
     receiver: oneshot::Receiver<R>,
 }
 
@@ -63,7 +61,7 @@ impl Shard {
     /// A shard that must be loaded.
     pub fn new(
         replica: Arc<Partition>,
-        leader_epoch: LeaderEpoch,
+        since_epoch: LeaderEpoch,
         settings: Arc<GroupSettings>,
         clock_moved: Arc<Notify>,
     ) -> Self {
@@ -73,12 +71,17 @@ impl Shard {
             next_token: 0,
             looked_at_ms: u64::MAX,
         };
-        Self { replica, leader_epoch, state: Mutex::new(state), clock_moved }
+        Self { replica, since_epoch, state: Mutex::new(state), clock_moved }
     }
 
-    /// The epoch in which this broker leads the partition.
-    pub fn leader_epoch(&self) -> LeaderEpoch {
-        self.leader_epoch
+    /// False once another broker may have written to the partition. A new epoch of the same leader changes nothing.
+    pub fn is_current(&self) -> bool {
+        self.replica.lock().leader().is_ok_and(|leader| leader.since_epoch() == self.since_epoch)
+    }
+
+    /// Waiters are served in order. Yielding to the scheduler before queueing could reorder a client's commits.
+    async fn lock(&self) -> MutexGuard<'_, State> {
+        tokio::task::unconstrained(self.state.lock()).await
     }
 
     /// The partition.
@@ -90,25 +93,25 @@ impl Shard {
     ///
     /// # Errors
     /// `NotCoordinator` after the shard was unloaded.
-    pub fn look<R>(&self, look: impl FnOnce(&machine::Shard) -> R) -> Result<R, ErrorCode> {
-        self.state.lock().machine.as_ref().map(look).ok_or(ErrorCode::NotCoordinator)
+    pub async fn look<R>(&self, look: impl FnOnce(&machine::Shard) -> R) -> Result<R, ErrorCode> {
+        self.lock().await.machine.as_ref().map(look).ok_or(ErrorCode::NotCoordinator)
     }
 
     /// Replays a record of the log while the shard is loading.
     pub(super) fn replay(&self, record: &Record, offset: Offset, producer: ProducerId) {
-        if let Some(machine) = &mut self.state.lock().machine {
+        if let Some(machine) = &mut self.state.blocking_lock().machine {
             machine.replay(record, offset, producer);
         }
     }
 
     /// Opens the shard for requests.
     pub(super) fn loaded(self: &Arc<Self>, broker: &Arc<Broker>) {
-        self.step(broker, |machine, call| machine.loaded(call));
+        self.step(broker, &mut self.state.blocking_lock(), |machine, call| machine.loaded(call));
     }
 
     /// Ends the shard: whoever waits is sent to the next coordinator.
-    pub(super) fn unload(self: &Arc<Self>, broker: &Broker) {
-        let mut state = self.state.lock();
+    pub(super) async fn unload(self: &Arc<Self>, broker: &Broker) {
+        let mut state = self.lock().await;
         let Some(machine) = state.machine.take() else { return };
         let effects = with_call(broker, |call| machine.unloaded(call));
         deliver(&mut state, effects);
@@ -116,54 +119,77 @@ impl Shard {
     }
 
     /// Other settings from now on.
-    pub(super) fn set_settings(&self, settings: Arc<GroupSettings>) {
-        if let Some(machine) = &mut self.state.lock().machine {
+    pub(super) async fn set_settings(&self, settings: Arc<GroupSettings>) {
+        if let Some(machine) = &mut self.lock().await.machine {
             machine.set_settings(settings);
         }
     }
 
     /// Forgets what was committed for topics that are gone.
-    pub(super) fn topics_deleted(self: &Arc<Self>, broker: &Arc<Broker>, gone: &BTreeMap<&str, TopicId>) {
-        self.step(broker, |machine, call| {
+    pub(super) async fn topics_deleted(
+        self: &Arc<Self>,
+        broker: &Arc<Broker>,
+        gone: &BTreeMap<&str, TopicId>,
+    ) {
+        self.step(broker, &mut *self.lock().await, |machine, call| {
             let Outcome { records, append, atomic, reply: _ } = machine.topics_deleted(call, gone);
             Outcome { records, append, atomic, reply: () }
         });
     }
 
     /// Does what is due; returns when the next is.
-    pub(super) fn pass_time(self: &Arc<Self>, broker: &Arc<Broker>) -> Option<u64> {
+    pub(super) async fn pass_time(self: &Arc<Self>, broker: &Arc<Broker>) -> Option<u64> {
         loop {
-            {
-                let mut state = self.state.lock();
-                let next = state.machine.as_ref()?.poll_timeout();
-                if next.is_none_or(|next| next > broker.clock.now_ms()) {
-                    state.looked_at_ms = next.unwrap_or(u64::MAX);
-                    return next;
-                }
+            let mut state = self.lock().await;
+            let (machine, progress) = (state.machine.as_mut()?, self.progress(broker)?);
+            machine.observe_progress(progress);
+            let next = machine.poll_timeout();
+            if next.is_none_or(|next| next > progress.now_ms) {
+                state.looked_at_ms = next.unwrap_or(u64::MAX);
+                return next;
             }
-            self.step(broker, |machine, call| machine.handle_timeout(call));
+            // A stall after the observation must not count against the members either.
+            let at = Moment { now_ms: progress.now_ms, wall_ms: broker.clock.wall_ms() };
+            blocking::run_if(true, || {
+                self.step(broker, &mut state, |machine, call| machine.handle_timeout(Call { at, ..call }))
+            });
         }
     }
 
-    /// Waits until everything that was decided so far is committed.
+    fn progress(&self, broker: &Broker) -> Option<Progress> {
+        let replica = self.replica.lock();
+        let leader = replica.leader().ok()?;
+        Some(Progress {
+            now_ms: broker.clock.now_ms(),
+            high_watermark: leader.high_watermark(),
+            log_end_offset: leader.log_end_offset(),
+        })
+    }
+
+    /// Reads from the machine, and waits until what was read is committed.
     ///
     /// # Errors
     /// If it will not be, as another broker coordinates these groups, or not within `offsets.commit.timeout.ms`.
-    pub async fn settled(&self, broker: &Broker) -> Result<(), ErrorCode> {
-        self.committed_in_time(broker, self.commit()).await
+    pub async fn read<R>(
+        &self,
+        broker: &Broker,
+        look: impl FnOnce(&machine::Shard) -> R,
+    ) -> Result<R, ErrorCode> {
+        let found = self.look(look).await?;
+        self.committed_in_time(broker, self.commit()).await.map(|()| found)
     }
 
     /// A turn that nobody waits for.
     fn step(
         self: &Arc<Self>,
         broker: &Arc<Broker>,
+        state: &mut State,
         turn: impl FnOnce(&mut machine::Shard, Call<'_>) -> Outcome<()>,
     ) {
-        let mut state = self.state.lock();
         let Some(machine) = &mut state.machine else { return };
         let outcome = with_call(broker, |call| turn(machine, call));
         // What could not be appended is tried again by the machine's own clock.
-        let _ = self.settle(broker, &mut state, outcome);
+        let _ = self.settle(broker, state, outcome);
     }
 
     /// Handles a request and waits until its answer may leave.
@@ -175,13 +201,33 @@ impl Shard {
         broker: &Arc<Broker>,
         turn: impl FnOnce(&mut machine::Shard, Call<'_>) -> Result<Outcome<R>, ErrorCode>,
     ) -> Result<R, ErrorCode> {
-        let (reply, commit) = {
-            let mut state = self.state.lock();
-            let machine = state.machine.as_mut().ok_or(ErrorCode::NotCoordinator)?;
-            let outcome = with_call(broker, |call| turn(machine, call))?;
-            self.settle(broker, &mut state, outcome)
-        };
-        let reply = reply?;
+        self.heartbeat(broker, None, turn, |_| false).await
+    }
+
+    /// As [`Shard::request`], for a request that may compute an assignment for the group that it `rebalances`. A reply that
+    /// `only_confirms` what the member has does not wait for the records of other requests.
+    ///
+    /// # Errors
+    /// The same as for [`Shard::request`].
+    pub async fn heartbeat<R>(
+        self: &Arc<Self>,
+        broker: &Arc<Broker>,
+        rebalances: Option<&str>,
+        turn: impl FnOnce(&mut machine::Shard, Call<'_>) -> Result<Outcome<R>, ErrorCode>,
+        only_confirms: impl FnOnce(&R) -> bool,
+    ) -> Result<R, ErrorCode> {
+        let mut state = self.lock().await;
+        let (reply, commit) =
+            blocking::run_if(rebalances.is_some_and(|group_id| state.is_large(group_id)), move || {
+                let machine = state.machine.as_mut().ok_or(ErrorCode::NotCoordinator)?;
+                let outcome = with_call(broker, |call| turn(machine, call))?;
+                // An isolated broker may have been replaced, and the timeout of the wait sends the member to its successor.
+                let is_immediate = outcome.records.is_empty()
+                    && only_confirms(&outcome.reply)
+                    && !broker.cluster.isolation.is_isolated();
+                let reply = self.settle(broker, &mut state, outcome)?;
+                Ok::<_, ErrorCode>((reply, if is_immediate { Wait::Nothing } else { self.commit() }))
+            })?;
         self.committed_in_time(broker, commit).await?;
         Ok(reply)
     }
@@ -190,34 +236,45 @@ impl Shard {
     ///
     /// # Errors
     /// Why there is no answer of the group's.
-    pub fn join(
+    pub async fn join(
         self: &Arc<Self>,
         broker: &Arc<Broker>,
+        group_id: &str,
         turn: impl FnOnce(&mut machine::Shard, Call<'_>, Token) -> Outcome<Option<JoinReply>>,
     ) -> Result<Begun<JoinReply>, ErrorCode> {
-        self.begin(broker, Waiting::Join, turn)
+        let mut state = self.lock().await;
+        let mut begun = blocking::run_if(state.is_large(group_id), || {
+            self.begin(broker, &mut state, Waiting::Join, turn)
+        })?;
+        if begun.reply.as_ref().is_some_and(|reply| reply.error == ErrorCode::MemberIdRequired) {
+            // A pending member id is in no record.
+            begun.commit = Wait::Nothing;
+        }
+        Ok(begun)
     }
 
     /// Handles a SyncGroup; as [`Shard::join`].
     ///
     /// # Errors
     /// Why there is no answer of the group's.
-    pub fn sync(
+    pub async fn sync(
         self: &Arc<Self>,
         broker: &Arc<Broker>,
+        group_id: &str,
         turn: impl FnOnce(&mut machine::Shard, Call<'_>, Token) -> Outcome<Option<SyncReply>>,
     ) -> Result<Begun<SyncReply>, ErrorCode> {
-        self.begin(broker, Waiting::Sync, turn)
+        let mut state = self.lock().await;
+        blocking::run_if(state.is_large(group_id), || self.begin(broker, &mut state, Waiting::Sync, turn))
     }
 
     fn begin<R>(
         self: &Arc<Self>,
         broker: &Arc<Broker>,
+        state: &mut State,
         waiting: fn(oneshot::Sender<R>) -> Waiting,
         turn: impl FnOnce(&mut machine::Shard, Call<'_>, Token) -> Outcome<Option<R>>,
     ) -> Result<Begun<R>, ErrorCode> {
         let (sender, receiver) = oneshot::channel();
-        let mut state = self.state.lock();
         let token = Token(state.next_token);
         let Some(machine) = &mut state.machine else { return Err(ErrorCode::NotCoordinator) };
         let outcome = with_call(broker, |call| turn(machine, call, token));
@@ -226,9 +283,9 @@ impl Shard {
         if comes_later {
             state.waiting.insert(token, waiting(sender));
         }
-        match self.settle(broker, &mut state, outcome) {
-            (Err(_), _) if comes_later => Ok(Begun { reply: None, commit: None, receiver }),
-            (reply, commit) => Ok(Begun { reply: reply?, commit, receiver }),
+        match self.settle(broker, state, outcome) {
+            _ if comes_later => Ok(Begun { reply: None, commit: Wait::Nothing, receiver }),
+            reply => Ok(Begun { reply: reply?, commit: self.commit(), receiver }),
         }
     }
 
@@ -247,29 +304,25 @@ impl Shard {
         }
     }
 
-    /// Appends and replays what a turn decided, and sends what it answers to others once it is committed.
+    /// Appends and replays what a turn decided, and sends what it answers to others.
     fn settle<R>(
         self: &Arc<Self>,
         broker: &Arc<Broker>,
         state: &mut State,
         outcome: Outcome<R>,
-    ) -> (Result<R, ErrorCode>, Commit) {
+    ) -> Result<R, ErrorCode> {
         let appended = self.append(broker, state, &outcome);
         let next = state.machine.as_ref().and_then(machine::Shard::poll_timeout);
         if let Some(next) = next.filter(|next| *next < state.looked_at_ms) {
             state.looked_at_ms = next;
             self.clock_moved.notify_one();
         }
-        if let Err(error) = appended {
-            if let (Some(append), Some(machine)) = (outcome.append, &mut state.machine) {
-                let next = with_call(broker, |call| machine.stored(call, append, Err(error)));
-                let _ = self.settle(broker, state, next);
-            }
-            self.send_effects(broker, state, None);
-            return (Err(append_error(error)), None);
+        let effects = state.machine.as_mut().map(machine::Shard::drain_effects).unwrap_or_default();
+        deliver(state, effects);
+        if let Some(append) = outcome.append {
+            self.report_stored(broker, state, append, appended.map_or_else(Wait::Failed, |()| self.commit()));
         }
-        self.send_effects(broker, state, outcome.append);
-        (Ok(outcome.reply), self.commit())
+        appended.map(|()| outcome.reply).map_err(append_error)
     }
 
     fn append<R>(&self, broker: &Broker, state: &mut State, outcome: &Outcome<R>) -> Result<(), ErrorCode> {
@@ -277,6 +330,9 @@ impl Shard {
         let mut rest = &outcome.records[..];
         while !rest.is_empty() {
             let (batch, taken) = batch::build(rest, outcome.atomic, now.wall_ms)?;
+            if !self.is_current() {
+                return Err(ErrorCode::NotLeaderOrFollower);
+            }
             let produced =
                 self.replica.produce(&Validated::internal(batch), -1, now).map_err(|e| e.code())?;
             let (done, behind) = rest.split_at(taken);
@@ -291,16 +347,13 @@ impl Shard {
     }
 
     /// What everything replayed so far must wait for.
-    fn commit(&self) -> Commit {
-        match self.replica.wait_committed() {
-            Wait::Committed(receiver, ack) => Some((receiver, ack)),
-            Wait::Nothing | Wait::Failed(_) | Wait::Flushed(_) => None,
-        }
+    fn commit(&self) -> Wait {
+        self.replica.wait_committed(self.since_epoch)
     }
 
     /// Whoever waits is not kept waiting while the replicas are too few: it may ask again.
-    async fn committed_in_time(&self, broker: &Broker, commit: Commit) -> Result<(), ErrorCode> {
-        if commit.is_none() {
+    async fn committed_in_time(&self, broker: &Broker, commit: Wait) -> Result<(), ErrorCode> {
+        if matches!(commit, Wait::Nothing) {
             return Ok(());
         }
         let within = Duration::from_millis(broker.config.settings.count("offsets.commit.timeout.ms"));
@@ -308,58 +361,45 @@ impl Shard {
         committed.unwrap_or(Err(append_error(ErrorCode::RequestTimedOut)))
     }
 
-    async fn committed(&self, commit: Commit) -> Result<(), ErrorCode> {
-        let Some((receiver, ack)) = commit else { return Ok(()) };
+    async fn committed(&self, commit: Wait) -> Result<(), ErrorCode> {
+        let (receiver, ack) = match commit {
+            Wait::Committed(receiver, ack) => (receiver, ack),
+            Wait::Failed(error) => return Err(append_error(error)),
+            Wait::Nothing | Wait::Flushed(_) => return Ok(()),
+        };
         let done = receiver.await.unwrap_or(Err(ErrorCode::NotLeaderOrFollower));
         done.and_then(|()| self.replica.check_ack(ack)).map_err(append_error)
     }
 
-    fn send_effects(
+    /// Reports the fate of `append` to the machine as soon as `commit` has decided it.
+    fn report_stored(
         self: &Arc<Self>,
         broker: &Arc<Broker>,
         state: &mut State,
-        append: Option<machine::AppendId>,
+        append: machine::AppendId,
+        commit: Wait,
     ) {
-        let effects = state.machine.as_mut().map(machine::Shard::drain_effects).unwrap_or_default();
-        if effects.is_empty() && append.is_none() {
-            return;
-        }
-        match self.commit() {
-            None => {
-                deliver(state, effects);
-                if let (Some(append), Some(machine)) = (append, &mut state.machine) {
-                    let next = with_call(broker, |call| machine.stored(call, append, Ok(())));
-                    let _ = self.settle(broker, state, next);
-                }
+        match commit {
+            Wait::Nothing => self.step(broker, state, |machine, call| machine.stored(call, append, Ok(()))),
+            Wait::Failed(error) => {
+                self.step(broker, state, |machine, call| machine.stored(call, append, Err(error)))
             }
-            commit @ Some(_) => {
+            pending => {
                 let (shard, broker) = (self.clone(), broker.clone());
                 tokio::spawn(async move {
-                    let stored = shard.committed(commit).await;
-                    shard.after_commit(&broker, effects, append, stored);
+                    let stored = shard.committed(pending).await;
+                    shard.step(&broker, &mut *shard.lock().await, |machine, call| {
+                        machine.stored(call, append, stored)
+                    });
                 });
             }
         }
     }
+}
 
-    fn after_commit(
-        self: &Arc<Self>,
-        broker: &Arc<Broker>,
-        effects: Vec<Effect>,
-        append: Option<machine::AppendId>,
-        stored: Result<(), ErrorCode>,
-    ) {
-        let mut state = self.state.lock();
-        match stored {
-            Ok(()) => deliver(&mut state, effects),
-            Err(error) => {
-                deliver(&mut state, effects.into_iter().map(|effect| failed(effect, error)).collect())
-            }
-        }
-        if let (Some(append), Some(machine)) = (append, &mut state.machine) {
-            let next = with_call(broker, |call| machine.stored(call, append, stored));
-            let _ = self.settle(broker, &mut state, next);
-        }
+impl State {
+    fn is_large(&self, group_id: &str) -> bool {
+        self.machine.as_ref().is_some_and(|machine| machine.is_large(group_id))
     }
 }
 
@@ -367,15 +407,6 @@ fn with_call<R>(broker: &Broker, turn: impl FnOnce(Call<'_>) -> R) -> R {
     let topics = broker.metadata.image();
     let at = Moment { now_ms: broker.clock.now_ms(), wall_ms: broker.clock.wall_ms() };
     turn(Call { at, topics: &*topics })
-}
-
-fn failed(effect: Effect, error: ErrorCode) -> Effect {
-    match effect {
-        Effect::Join { token, reply } => {
-            Effect::Join { token, reply: JoinReply::refused(error, reply.member_id) }
-        }
-        Effect::Sync { token, .. } => Effect::Sync { token, reply: SyncReply::refused(error) },
-    }
 }
 
 fn deliver(state: &mut State, effects: Vec<Effect>) {

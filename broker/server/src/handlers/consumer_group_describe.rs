@@ -40,8 +40,10 @@ pub async fn handle(
 
 async fn describe(context: &Context, group: &str) -> Result<Described, ErrorCode> {
     let shard = context.broker.groups.consumer_shard_of(&context.image(), group)?;
-    shard.settled(&context.broker).await?;
-    shard.look(|machine| machine.describe_consumer_group(group))?.map_err(|error| error.code())
+    shard
+        .read(&context.broker, |machine| machine.describe_consumer_group(group))
+        .await?
+        .map_err(|error| error.code())
 }
 
 fn text(text: &str) -> StrBytes {

@@ -70,12 +70,17 @@ async fn heartbeat(
         fresh_id: Uuid::new_v4(),
     };
     let mut words = None;
-    let turn = shard.request(&context.broker, |machine, call| {
-        machine.consumer_heartbeat(call, &asked).map_err(|refusal: Refusal| {
-            words = Some(refusal.message().to_owned());
-            refusal.code()
-        })
-    });
+    let turn = shard.heartbeat(
+        &context.broker,
+        Some(asked.group_id),
+        |machine, call| {
+            machine.consumer_heartbeat(call, &asked).map_err(|refusal: Refusal| {
+                words = Some(refusal.message().to_owned());
+                refusal.code()
+            })
+        },
+        |reply| reply.only_confirms(asked.member_epoch),
+    );
     let answer = turn.await;
     answer.map_err(|error| (error, words))
 }

@@ -6,7 +6,7 @@ use kafka_protocol::messages::delete_records_response::{
     DeleteRecordsPartitionResult, DeleteRecordsTopicResult,
 };
 use kafka_protocol::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
-use ottla_types::{ErrorCode, Offset};
+use ottla_types::{ErrorCode, Offset, is_internal_topic};
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -63,7 +63,7 @@ fn delete(
     let state = &mut *guard;
     let Role::Leader(leader) = &mut state.role else { return Err(ErrorCode::NotLeaderOrFollower) };
     let mut log = lock_log(&state.log)?;
-    if !log.config().delete {
+    if !log.config().delete || is_internal_topic(topic) {
         // As Kafka: a compacted log has no records that may go by offset.
         return Err(ErrorCode::PolicyViolation);
     }

@@ -37,8 +37,7 @@ pub async fn handle(context: &Context, request: &DescribeGroupsRequest) -> Descr
 
 async fn describe(context: &Context, group: &str) -> Result<Described, ErrorCode> {
     let shard = context.broker.groups.shard_of(&context.image(), group)?;
-    shard.settled(&context.broker).await?;
-    shard.look(|machine| machine.describe_group(group))?.map_err(|error| error.code())
+    shard.read(&context.broker, |machine| machine.describe_group(group)).await?.map_err(|error| error.code())
 }
 
 fn fill(answer: DescribedGroup, described: Described) -> DescribedGroup {

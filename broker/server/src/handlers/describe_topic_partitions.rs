@@ -2,7 +2,7 @@
 
 use super::Context;
 use super::authorized_operations::of_topic;
-use super::metadata::{is_internal, offline_replicas, wire_ids};
+use super::metadata::{offline_replicas, wire_ids};
 use kafka_protocol::messages::describe_topic_partitions_response::{
     Cursor, DescribeTopicPartitionsResponsePartition, DescribeTopicPartitionsResponseTopic,
 };
@@ -12,7 +12,7 @@ use kafka_protocol::messages::{
 use ottla_core::controller::is_valid_topic_name;
 use ottla_core::metadata::{Image, PartitionImage};
 use ottla_protocol::StrBytes;
-use ottla_types::{ErrorCode, limits};
+use ottla_types::{ErrorCode, is_internal_topic, limits};
 use std::collections::BTreeSet;
 
 /// Answers the request: topics by name, from the cursor on, as many partitions as the limit allows.
@@ -62,7 +62,7 @@ pub fn handle(
             DescribeTopicPartitionsResponseTopic::default()
                 .with_name(Some(TopicName(StrBytes::from_string(name.to_owned()))))
                 .with_topic_id(topic.id.0)
-                .with_is_internal(is_internal(name))
+                .with_is_internal(is_internal_topic(name))
                 .with_partitions(partitions)
                 .with_topic_authorized_operations(of_topic(true)),
         );
@@ -85,7 +85,9 @@ fn unknown(name: &str) -> DescribeTopicPartitionsResponseTopic {
     } else {
         ErrorCode::InvalidTopicException
     };
-    failed(name, error).with_is_internal(is_internal(name)).with_topic_authorized_operations(of_topic(true))
+    failed(name, error)
+        .with_is_internal(is_internal_topic(name))
+        .with_topic_authorized_operations(of_topic(true))
 }
 
 fn failed(name: &str, error: ErrorCode) -> DescribeTopicPartitionsResponseTopic {

@@ -19,5 +19,5 @@ async fn heartbeat(context: &Context, request: &HeartbeatRequest) -> Result<(), 
         group_instance_id: request.group_instance_id.as_deref(),
         generation_id: request.generation_id,
     };
-    shard.request(&context.broker, |machine, call| machine.heartbeat(call, &asked)).await
+    shard.heartbeat(&context.broker, None, |machine, call| machine.heartbeat(call, &asked), |()| true).await
 }

@@ -16,7 +16,7 @@ const SKIPPING_FROM: i16 = 9;
 /// Answers the request when the group is ready for its next generation.
 pub async fn handle(context: &Context, request: JoinGroupRequest) -> JoinGroupResponse {
     let member_id = request.member_id.to_string();
-    let begun = begin(context, &request);
+    let begun = begin(context, &request).await;
     // It may wait for minutes, and a request keeps the buffer it was read into.
     drop(request);
     let reply = match begun {
@@ -26,26 +26,31 @@ pub async fn handle(context: &Context, request: JoinGroupRequest) -> JoinGroupRe
     answer(context.version, reply.unwrap_or_else(|error| JoinReply::refused(error, member_id.as_str())))
 }
 
-fn begin(context: &Context, request: &JoinGroupRequest) -> Result<(Arc<Shard>, Begun<JoinReply>), ErrorCode> {
+async fn begin(
+    context: &Context,
+    request: &JoinGroupRequest,
+) -> Result<(Arc<Shard>, Begun<JoinReply>), ErrorCode> {
     let shard = context.broker.groups.shard_of(&context.image(), &request.group_id)?;
     let host = context.client_host();
-    let begun = shard.join(&context.broker, |machine, call, token| {
-        let asked = JoinRequest {
-            token,
-            group_id: &request.group_id,
-            member_id: &request.member_id,
-            group_instance_id: request.group_instance_id.as_deref(),
-            client: Client { id: &context.client_id, host: &host },
-            protocol_type: &request.protocol_type,
-            protocols: request.protocols.iter().map(|p| (p.name.as_str(), p.metadata.clone())).collect(),
-            session_timeout_ms: request.session_timeout_ms,
-            rebalance_timeout_ms: request.rebalance_timeout_ms,
-            requires_known_member_id: context.version >= KNOWN_IDS_FROM,
-            supports_skipping_assignment: context.version >= SKIPPING_FROM,
-            fresh_id: Uuid::new_v4(),
-        };
-        machine.join(call, &asked)
-    })?;
+    let begun = shard
+        .join(&context.broker, &request.group_id, |machine, call, token| {
+            let asked = JoinRequest {
+                token,
+                group_id: &request.group_id,
+                member_id: &request.member_id,
+                group_instance_id: request.group_instance_id.as_deref(),
+                client: Client { id: &context.client_id, host: &host },
+                protocol_type: &request.protocol_type,
+                protocols: request.protocols.iter().map(|p| (p.name.as_str(), p.metadata.clone())).collect(),
+                session_timeout_ms: request.session_timeout_ms,
+                rebalance_timeout_ms: request.rebalance_timeout_ms,
+                requires_known_member_id: context.version >= KNOWN_IDS_FROM,
+                supports_skipping_assignment: context.version >= SKIPPING_FROM,
+                fresh_id: Uuid::new_v4(),
+            };
+            machine.join(call, &asked)
+        })
+        .await?;
     Ok((shard, begun))
 }
 

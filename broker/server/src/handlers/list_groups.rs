@@ -11,7 +11,7 @@ const STATES_FROM: i16 = 4;
 const TYPES_FROM: i16 = 5;
 
 /// Answers the request.
-pub fn handle(context: &Context, request: &ListGroupsRequest) -> ListGroupsResponse {
+pub async fn handle(context: &Context, request: &ListGroupsRequest) -> ListGroupsResponse {
     let filter = ListFilter {
         states: request.states_filter.iter().map(|state| state.as_str()).collect(),
         types: request.types_filter.iter().map(|kind| kind.as_str()).collect(),
@@ -19,7 +19,7 @@ pub fn handle(context: &Context, request: &ListGroupsRequest) -> ListGroupsRespo
     let text = |text: &str| StrBytes::from_string(text.to_owned());
     let mut response = ListGroupsResponse::default();
     for shard in context.broker.groups.shards() {
-        match shard.look(|machine| machine.list_groups(&filter)) {
+        match shard.look(|machine| machine.list_groups(&filter)).await {
             Ok(Ok(listed)) => response.groups.extend(listed.into_iter().map(|group| {
                 let mut line = ListedGroup::default()
                     .with_group_id(GroupId(text(&group.group_id)))

@@ -11,11 +11,8 @@ use kafka_protocol::messages::{BrokerId as WireBrokerId, MetadataRequest, Metada
 use ottla_core::controller::is_valid_topic_name;
 use ottla_core::metadata::{Image, PartitionImage, TopicImage};
 use ottla_protocol::StrBytes;
-use ottla_types::{BrokerId, ErrorCode, TopicId};
+use ottla_types::{BrokerId, ErrorCode, TopicId, is_internal_topic};
 use std::collections::BTreeMap;
-
-/// Topics that the broker itself keeps things in.
-pub const INTERNAL_TOPICS: [&str; 3] = ["__consumer_offsets", "__transaction_state", "__share_group_state"];
 
 /// Topics may be asked for by id alone.
 const TOPIC_IDS_FROM: i16 = 12;
@@ -115,12 +112,7 @@ fn one(
         .with_error_code(error.code())
         .with_name(wanted.name.clone())
         .with_topic_id(wanted.topic_id)
-        .with_is_internal(wanted.name.as_ref().is_some_and(|name| is_internal(name)))
-}
-
-/// True for a topic that the broker itself keeps things in.
-pub fn is_internal(topic: &str) -> bool {
-    INTERNAL_TOPICS.contains(&topic)
+        .with_is_internal(wanted.name.as_ref().is_some_and(|name| is_internal_topic(name)))
 }
 
 fn describe(image: &Image, topic: &TopicImage) -> MetadataResponseTopic {
@@ -128,7 +120,7 @@ fn describe(image: &Image, topic: &TopicImage) -> MetadataResponseTopic {
     MetadataResponseTopic::default()
         .with_name(Some(TopicName(StrBytes::from_string(topic.name.to_string()))))
         .with_topic_id(topic.id.0)
-        .with_is_internal(is_internal(&topic.name))
+        .with_is_internal(is_internal_topic(&topic.name))
         .with_partitions(
             partitions.map(|(index, partition)| describe_partition(image, index, partition)).collect(),
         )

@@ -54,7 +54,6 @@ mod unregister_broker;
 mod update_features;
 
 pub use context::Context;
-pub use metadata::is_internal;
 
 use crate::broker::Broker;
 use crate::net::{self, BoxFuture, Request, Response};
@@ -109,7 +108,7 @@ async fn answer(context: &Context, body: RequestBody) -> Response {
         RequestBody::DescribeGroups(request) => {
             context.reply(&describe_groups::handle(context, &request).await)
         }
-        RequestBody::ListGroups(request) => context.reply(&list_groups::handle(context, &request)),
+        RequestBody::ListGroups(request) => context.reply(&list_groups::handle(context, &request).await),
         RequestBody::DeleteGroups(request) => context.reply(&delete_groups::handle(context, request).await),
         RequestBody::OffsetDelete(request) => context.reply(&offset_delete::handle(context, request).await),
         RequestBody::ConsumerGroupHeartbeat(request) => {

@@ -16,7 +16,7 @@ use ottla_protocol::produce_request::{PartitionRecords, ProduceRequest, TopicRec
 use ottla_records::Compression;
 use ottla_records::validate::{self, ProduceError};
 use ottla_storage::AppendError;
-use ottla_types::{ErrorCode, TopicId, TopicIdPartition};
+use ottla_types::{ErrorCode, TopicId, TopicIdPartition, is_internal_topic};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -192,6 +192,9 @@ fn validate_and_append(
     now: Now,
     version: i16,
 ) -> Result<(crate::replicas::Produced, u64), ProduceFailed> {
+    if is_internal_topic(&replica.topic) {
+        return Err(ProduceFailed::InternalTopic(replica.topic.to_string()));
+    }
     let batch = validate::sole_batch(&records)?;
     if let Some(code) = refusal {
         return Err(replica.refuse(&batch.header, code, now));
@@ -224,7 +227,7 @@ fn failed(index: i32, code: ErrorCode, error: Option<&ProduceFailed>) -> Partiti
             answer.record_errors = record_errors(invalid);
             answer.error_message = Some(StrBytes::from_string(invalid.to_string()));
         }
-        Some(other @ ProduceFailed::Append(_)) => {
+        Some(other @ (ProduceFailed::Append(_) | ProduceFailed::InternalTopic(_))) => {
             answer.error_message = Some(StrBytes::from_string(other.to_string()));
         }
         Some(ProduceFailed::Refused(_)) | None => {}

@@ -12,7 +12,7 @@ const PROTOCOL_TYPE_FROM: i16 = 5;
 
 /// Answers the request when the leader has assigned.
 pub async fn handle(context: &Context, request: SyncGroupRequest) -> SyncGroupResponse {
-    let begun = begin(context, &request);
+    let begun = begin(context, &request).await;
     // As with JoinGroup: whoever waits keeps nothing.
     drop(request);
     let reply = match begun {
@@ -32,26 +32,31 @@ pub async fn handle(context: &Context, request: SyncGroupRequest) -> SyncGroupRe
     }
 }
 
-fn begin(context: &Context, request: &SyncGroupRequest) -> Result<(Arc<Shard>, Begun<SyncReply>), ErrorCode> {
+async fn begin(
+    context: &Context,
+    request: &SyncGroupRequest,
+) -> Result<(Arc<Shard>, Begun<SyncReply>), ErrorCode> {
     // KIP-559: from version 5 on both must be named.
     let is_unnamed = request.protocol_type.is_none() || request.protocol_name.is_none();
     if context.version >= PROTOCOL_TYPE_FROM && is_unnamed {
         return Err(ErrorCode::InconsistentGroupProtocol);
     }
     let shard = context.broker.groups.shard_of(&context.image(), &request.group_id)?;
-    let begun = shard.sync(&context.broker, |machine, call, token| {
-        let assignments = request.assignments.iter();
-        let asked = SyncRequest {
-            token,
-            group_id: &request.group_id,
-            member_id: &request.member_id,
-            group_instance_id: request.group_instance_id.as_deref(),
-            generation_id: request.generation_id,
-            protocol_type: request.protocol_type.as_deref(),
-            protocol_name: request.protocol_name.as_deref(),
-            assignments: assignments.map(|a| (a.member_id.as_str(), a.assignment.clone())).collect(),
-        };
-        machine.sync(call, &asked)
-    })?;
+    let begun = shard
+        .sync(&context.broker, &request.group_id, |machine, call, token| {
+            let assignments = request.assignments.iter();
+            let asked = SyncRequest {
+                token,
+                group_id: &request.group_id,
+                member_id: &request.member_id,
+                group_instance_id: request.group_instance_id.as_deref(),
+                generation_id: request.generation_id,
+                protocol_type: request.protocol_type.as_deref(),
+                protocol_name: request.protocol_name.as_deref(),
+                assignments: assignments.map(|a| (a.member_id.as_str(), a.assignment.clone())).collect(),
+            };
+            machine.sync(call, &asked)
+        })
+        .await?;
     Ok((shard, begun))
 }

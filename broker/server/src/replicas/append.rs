@@ -39,6 +39,9 @@ pub enum ProduceFailed {
     /// The log refused.
     #[error(transparent)]
     Append(#[from] AppendError),
+    /// A client tried to write to a coordinator's log.
+    #[error("Cannot append to internal topic {0}: only its coordinator writes to it.")]
+    InternalTopic(String),
     /// This replica cannot take appends now.
     #[error("{0}")]
     Refused(ErrorCode),
@@ -50,6 +53,7 @@ impl ProduceFailed {
         match self {
             Self::Invalid(error) => error.code(),
             Self::Append(error) => error.code(),
+            Self::InternalTopic(_) => ErrorCode::InvalidTopicException,
             Self::Refused(code) => *code,
         }
     }

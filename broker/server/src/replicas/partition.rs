@@ -174,10 +174,13 @@ impl Partition {
     }
 
     /// What must happen before everything appended so far is committed.
-    pub fn wait_committed(&self) -> Wait {
+    /// Fails unless this replica has led without interruption since `since_epoch`.
+    pub fn wait_committed(&self, since_epoch: LeaderEpoch) -> Wait {
         let mut guard = self.lock();
         let state = &mut *guard;
-        let Role::Leader(leader) = &state.role else { return Wait::Nothing };
+        let Some(leader) = state.leader().ok().filter(|leader| leader.since_epoch() == since_epoch) else {
+            return Wait::Failed(ErrorCode::NotLeaderOrFollower);
+        };
         let end = leader.log_end_offset();
         if leader.high_watermark() >= end {
             return Wait::Nothing;

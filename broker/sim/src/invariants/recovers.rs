@@ -11,6 +11,11 @@ pub fn check_metadata(image: &Image, broken: &mut Vec<String>) {
             if partition.leader.is_none() {
                 broken.push(format!("{}-{index} has no leader after the faults", topic.name));
             }
+            if ottla_types::is_internal_topic(&topic.name)
+                && partition.replicas.len() < image.brokers().len().min(3)
+            {
+                broken.push(format!("{}-{index} has only the replicas {:?}", topic.name, partition.replicas));
+            }
             if partition.is_reassigning() {
                 broken.push(format!("{}-{index} is still moving after the faults", topic.name));
             }

@@ -240,7 +240,8 @@ impl Process {
     /// Its logs were all opened since the machine started: what was torn then is cut off.
     #[must_use]
     pub fn has_looked_at_logs(&self) -> bool {
-        self.online || self.durable.page_cache_survived
+        let is_open = |id| self.replicas.contains_key(&id);
+        self.durable.page_cache_survived || (self.online && self.image.partitions_of(self.id).all(is_open))
     }
 
     /// The process is gone; this is left.

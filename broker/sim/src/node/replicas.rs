@@ -263,7 +263,8 @@ impl Process {
         cx.trace("p{}: leads in epoch {} from {}, high watermark {}", &numbers);
         let log_end_offset = leader.log_end_offset();
         cx.observe(Observation::Leads { partition: id, broker: self.id, epoch, log_end_offset });
-        self.open_groups(cx, id, epoch);
+        let since_epoch = leader.since_epoch();
+        self.open_groups(cx, id, since_epoch);
     }
 
     fn follow(&mut self, cx: &mut Context<'_>, id: TopicIdPartition, to: BrokerId, to_epoch: LeaderEpoch) {

@@ -36,7 +36,12 @@ impl World {
         }
         let topics = self.missing_topics.iter().map(|&name| CreateTopic {
             partitions: if name == OFFSETS_TOPIC { OFFSETS_PARTITIONS } else { self.scenario.partitions },
-            replication_factor: self.scenario.replication_factor,
+            // Where brokers start one after another, the topic is created on the first ones and has to grow.
+            replication_factor: if name == OFFSETS_TOPIC && self.scenario.duties.retires_to.is_some() {
+                -1
+            } else {
+                self.scenario.replication_factor
+            },
             configs: self.topic_configs(),
             ..CreateTopic::with_defaults(name)
         });

@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 impl Controller {
     pub(in super::super) fn create_topics(
         &mut self,
+        now_ms: u64,
         topics: Vec<CreateTopic>,
         validate_only: bool,
     ) -> Outcome {
@@ -19,11 +20,12 @@ impl Controller {
         let mut left = limits::PARTITIONS_CREATED_PER_REQUEST;
         let mut draft = self.draft();
         let mut results = Vec::with_capacity(topics.len());
-        for topic in topics {
+        for mut topic in topics {
             let result = if repeated.contains(&topic.name) {
                 Err(ApiError::new(ErrorCode::InvalidRequest, "Duplicate topic name."))
             } else {
-                self.create_topic(&mut draft, &topic, &mut left)
+                self.apply_internal_defaults(now_ms, &mut topic)
+                    .and_then(|()| self.create_topic(&mut draft, &topic, &mut left))
             };
             results.push((topic.name, result));
         }

@@ -1,6 +1,7 @@
 //! DeleteTopics, by name or by id.
 
 use super::super::{Controller, Outcome, Reply};
+use super::internal::check_not_internal;
 use super::{ApiError, TopicRef};
 use crate::metadata::Image;
 use crate::metadata::record::{RemoveTopic, topic_id_bytes};
@@ -28,6 +29,7 @@ impl Controller {
                     return Err(ApiError::new(ErrorCode::InvalidRequest, message));
                 }
                 let name = draft.image.topic(id).map_or_else(String::new, |topic| topic.name.to_string());
+                check_not_internal(&name, "delete")?;
                 draft.push(RemoveTopic { topic_id: topic_id_bytes(id) });
                 Ok((id, name))
             });

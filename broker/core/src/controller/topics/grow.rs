@@ -2,6 +2,7 @@
 
 use super::super::draft::Draft;
 use super::super::{Controller, Outcome, Reply};
+use super::internal::check_not_internal;
 use super::{ApiError, Assignment, names, place};
 use crate::metadata::TopicImage;
 use crate::metadata::record::{Partition, topic_id_bytes};
@@ -50,6 +51,7 @@ impl Controller {
     ) -> Result<(), ApiError> {
         let topic = draft.image.topic_by_name(&wanted.name).cloned();
         let topic = topic.ok_or(ErrorCode::UnknownTopicOrPartition)?;
+        check_not_internal(&topic.name, "add partitions to")?;
         let additional = additional(&topic, wanted)?;
         if additional > *left {
             let message = "Excessively large number of partitions per request.";

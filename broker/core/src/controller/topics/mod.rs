@@ -3,6 +3,7 @@
 mod create;
 mod delete;
 mod grow;
+pub(super) mod internal;
 mod names;
 mod place;
 

@@ -69,7 +69,7 @@ impl Group {
     }
 
     fn join_new_dynamic(&mut self, turn: &mut Turn<'_>, request: &JoinRequest<'_>) -> Option<JoinReply> {
-        let member_id: Arc<str> = Arc::from(format!("{}-{}", request.client.id, request.fresh_id));
+        let member_id: Arc<str> = new_member_id(request.client.id, request);
         if !request.requires_known_member_id {
             self.add_joining(turn, request, member_id);
             return None;
@@ -88,7 +88,7 @@ impl Group {
         request: &JoinRequest<'_>,
         instance_id: &str,
     ) -> Option<JoinReply> {
-        let member_id: Arc<str> = Arc::from(format!("{instance_id}-{}", request.fresh_id));
+        let member_id: Arc<str> = new_member_id(instance_id, request);
         match self.static_member_id(instance_id) {
             Some(old_id) => self.join_replacing(turn, request, old_id, member_id),
             None => self.add_joining(turn, request, member_id),
@@ -233,4 +233,9 @@ impl Group {
             }
         }
     }
+}
+
+/// The prefix is shortened because it may already be as long as a string of the protocol can be.
+fn new_member_id(prefix: &str, request: &JoinRequest<'_>) -> Arc<str> {
+    Arc::from(format!("{prefix:.1024}-{}", request.fresh_id))
 }

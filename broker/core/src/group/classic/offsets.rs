@@ -47,17 +47,11 @@ impl Group {
         }
     }
 
-    /// Since when its offsets age (KIP-211): since the group is empty, or, for topics that a live group does not
-    /// consume and for groups that only commit, since the commit.
+    /// Since when the offsets of topics without a subscriber age (KIP-211); `None` while subscriptions are unknown.
     pub(in crate::group) fn expiry_base(&self) -> Option<ExpiryBase> {
-        if self.protocol_type.is_none() {
-            return Some(ExpiryBase::Commit);
-        }
-        match self.state {
-            State::Empty => Some(self.state_timestamp_ms.map_or(ExpiryBase::Commit, ExpiryBase::Since)),
-            State::Stable if self.subscribed_topics.is_some() => Some(ExpiryBase::Commit),
-            _ => None,
-        }
+        let is_settled =
+            self.state == State::Empty || (self.state == State::Stable && self.subscribed_topics.is_some());
+        is_settled.then(|| self.state_timestamp_ms.map_or(ExpiryBase::Commit, ExpiryBase::Since))
     }
 
     /// Empty, and nobody is about to join.

@@ -322,8 +322,11 @@ impl Group {
         }
         let protocol = self.protocol_name.as_deref()?;
         let mut topics = BTreeSet::new();
-        for member in self.members.values() {
-            topics.extend(consumer_protocol::subscribed_topics(&member.metadata(protocol)).ok()?);
+        let mut distinct: Vec<Bytes> =
+            self.members.values().map(|member| member.metadata(protocol)).collect();
+        distinct.dedup();
+        for metadata in distinct {
+            topics.extend(consumer_protocol::subscribed_topics(&metadata).ok()?);
         }
         Some(topics)
     }

@@ -9,6 +9,7 @@ use super::leave::remove_members;
 use super::member::{Member, MemberState};
 use super::request::Partitions;
 use super::state::Group;
+use super::subscribed::sorted;
 use crate::group::classic::{HeartbeatRequest, JoinReply, JoinRequest, Leaver, Left, SyncReply, SyncRequest};
 use crate::group::consumer_protocol::{PROTOCOL_TYPE, Subscription, encode_assignment};
 use crate::group::records::ClassicMetadata;
@@ -110,9 +111,7 @@ fn describe(
     about.client_id = Arc::from(request.client.id);
     about.client_host = Arc::from(request.client.host);
     about.subscribed_regex = None;
-    about.subscribed_topics = subscription.topics.clone();
-    about.subscribed_topics.sort_unstable();
-    about.subscribed_topics.dedup();
+    about.subscribed_topics = sorted(subscription.topics.clone());
     about
 }
 

@@ -5,6 +5,7 @@ use super::member::{Member, MemberState};
 use super::reconcile::Reconciliation;
 use super::request::{HeartbeatReply, HeartbeatRequest, JOIN_EPOCH, LEAVE_STATIC_EPOCH, Partitions, plain};
 use super::state::Group;
+use super::subscribed::sorted;
 use super::subscription::{metadata_hash, refresh_regexes};
 use super::target::{subscribed_ids, update_target};
 use crate::group::records::{GroupValue, Record};
@@ -236,9 +237,7 @@ fn update_about(about: &mut crate::group::records::MemberValue, request: &Heartb
         about.rebalance_timeout_ms = request.rebalance_timeout_ms;
     }
     if let Some(topics) = &request.subscribed_topics {
-        about.subscribed_topics = topics.iter().map(|topic| Arc::from(*topic)).collect();
-        about.subscribed_topics.sort_unstable();
-        about.subscribed_topics.dedup();
+        about.subscribed_topics = sorted(topics.iter().map(|topic| Arc::from(*topic)).collect());
     }
     if *about.client_id != *request.client.id {
         about.client_id = Arc::from(request.client.id);

@@ -5,6 +5,7 @@ use super::heartbeat::push_removal;
 use super::member::Member;
 use super::request::{HeartbeatReply, HeartbeatRequest, LEAVE_STATIC_EPOCH};
 use super::subscription::{metadata_hash, refresh_regexes};
+use super::target::compute_target;
 use crate::group::records::{GroupValue, Record};
 use crate::group::turn::{Refusal, Turn};
 use ottla_types::ErrorCode;
@@ -72,4 +73,8 @@ pub(in crate::group) fn remove_members(draft: &mut Draft<'_>, turn: &mut Turn<'_
     let metadata_hash = metadata_hash(draft.group(), turn.topics);
     let value = GroupValue { epoch: draft.group().epoch + 1, metadata_hash };
     draft.push(Record::ConsumerGroup(group, Some(value)));
+    if draft.group().members.is_empty() {
+        // The timestamp of the empty target records when the retention of the group's offsets began.
+        compute_target(draft, turn);
+    }
 }

@@ -4,6 +4,7 @@ use super::classic::assignment_of;
 use super::draft::Draft;
 use super::member::{Member, MemberState, Owned};
 use super::state::Group;
+use super::subscribed::sorted;
 use super::subscription::metadata_hash;
 use crate::group::classic;
 use crate::group::consumer_protocol::{Assignment, Subscription, decode_assignment};
@@ -75,9 +76,7 @@ fn convert(
     }
     let epoch = from.generation_id();
     let assigned = take(&assignment, epoch, turn, taken);
-    let mut subscribed_topics = subscription.topics;
-    subscribed_topics.sort_unstable();
-    subscribed_topics.dedup();
+    let subscribed_topics = sorted(subscription.topics);
     let about = MemberValue {
         instance_id: member.instance_id.clone(),
         rack_id: subscription.rack_id,

@@ -20,6 +20,7 @@ mod offsets;
 mod reconcile;
 mod request;
 mod state;
+mod subscribed;
 mod subscription;
 mod target;
 #[cfg(test)]

@@ -51,11 +51,11 @@ impl Group {
         }
     }
 
-    /// Since when its offsets age: a group with members keeps those of subscribed topics, others age since their
-    /// commit.
+    /// Since when the offsets of topics without a subscriber age (KIP-211); `None` during a rebalance.
     #[must_use]
-    pub(in crate::group) const fn expiry_base(&self) -> ExpiryBase {
-        ExpiryBase::Commit
+    pub(in crate::group) fn expiry_base(&self) -> Option<ExpiryBase> {
+        (self.members.is_empty() || !self.needs_target())
+            .then_some(ExpiryBase::Since(self.assignment_timestamp_ms))
     }
 }
 

@@ -2,6 +2,7 @@
 
 use super::member::Owned;
 use crate::group::classic::Client;
+use crate::group::records::TopicNames;
 use ottla_types::{TopicId, Uuid};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -67,6 +68,14 @@ pub struct HeartbeatReply {
     pub assignment: Option<Partitions>,
 }
 
+impl HeartbeatReply {
+    /// True if this only confirms what a member at `member_epoch` already has, and so depends on no new record.
+    #[must_use]
+    pub fn only_confirms(&self, member_epoch: i32) -> bool {
+        member_epoch > JOIN_EPOCH && self.member_epoch == member_epoch && self.assignment.is_none()
+    }
+}
+
 /// A group as ConsumerGroupDescribe shows it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Described {
@@ -98,7 +107,7 @@ pub struct DescribedMember {
     /// Where it came from.
     pub client_host: Arc<str>,
     /// Topics it named.
-    pub subscribed_topics: Vec<Arc<str>>,
+    pub subscribed_topics: TopicNames,
     /// The expression it subscribed to.
     pub subscribed_regex: Option<Arc<str>>,
     /// What it owns.

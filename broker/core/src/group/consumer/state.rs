@@ -6,10 +6,11 @@
 
 use super::member::{Member, MemberState, target_from_record};
 use super::request::Partitions;
+use super::subscribed::SubscribedTopics;
 use crate::group::records::{MemberValue, Record, RegexValue};
 use crate::group::settings::AssignorName;
 use ottla_types::{TimestampMs, TopicId};
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// Where a group stands.
@@ -51,7 +52,8 @@ pub struct Group {
     pub(super) targets: BTreeMap<Arc<str>, Arc<Partitions>>,
     pub(super) regexes: BTreeMap<Arc<str>, RegexValue>,
     /// Who owns, or still holds, a partition.
-    owners: HashMap<(TopicId, i32), Arc<str>>,
+    owners: imbl::HashMap<(TopicId, i32), Arc<str>>,
+    subscribed: SubscribedTopics,
     /// Kafka 4.0 left a record of this group's topics, which goes with the group.
     has_partition_metadata: bool,
     /// Soft: the version of the topics against which the group was last checked.
@@ -74,7 +76,8 @@ impl Group {
             static_members: BTreeMap::new(),
             targets: BTreeMap::new(),
             regexes: BTreeMap::new(),
-            owners: HashMap::new(),
+            owners: imbl::HashMap::new(),
+            subscribed: SubscribedTopics::default(),
             has_partition_metadata: false,
             checked_version: None,
             checked_at_ms: TimestampMs::MIN,
@@ -143,12 +146,21 @@ impl Group {
     /// Does any member consume the topic?
     #[must_use]
     pub fn is_subscribed_to(&self, topic: &str) -> bool {
-        self.members.values().any(|member| self.topics_of(&member.about).any(|name| **name == *topic))
+        self.subscribed.contains(topic) || self.matched_topics().any(|name| **name == *topic)
+    }
+
+    fn matched_topics(&self) -> impl Iterator<Item = &Arc<str>> {
+        self.regexes.values().flat_map(|regex| &regex.topics)
+    }
+
+    /// How many partitions the members own together.
+    pub(in crate::group) fn owned_partitions(&self) -> usize {
+        self.owners.len()
     }
 
     /// The names that all members together subscribe to.
     pub(super) fn subscribed_topics(&self) -> BTreeSet<&Arc<str>> {
-        self.members.values().flat_map(|member| self.topics_of(&member.about)).collect()
+        self.subscribed.names().chain(self.matched_topics()).collect()
     }
 
     /// The assignor that most members ask for; ties and silence go to the broker's first.
@@ -209,10 +221,10 @@ impl Group {
         if let Some(instance_id) = &about.instance_id {
             self.static_members.insert(Arc::clone(instance_id), Arc::clone(id));
         }
-        let member = self.member_mut(id);
-        member.about = about.clone();
-        // Kafka keeps the order of the request; the same names in another order are the same subscription.
-        member.about.subscribed_topics.sort_unstable();
+        let about =
+            MemberValue { subscribed_topics: self.subscribed.add(&about.subscribed_topics), ..about.clone() };
+        let before = std::mem::replace(&mut self.member_mut(id).about, about);
+        self.subscribed.remove(&before.subscribed_topics);
     }
 
     fn member_mut(&mut self, id: &Arc<str>) -> &mut Member {
@@ -223,6 +235,7 @@ impl Group {
     fn remove_member(&mut self, id: &str) {
         self.release(id);
         let Some(member) = self.members.remove(id) else { return };
+        self.subscribed.remove(&member.about.subscribed_topics);
         if let Some(instance_id) = &member.about.instance_id
             && self.static_members.get(instance_id).is_some_and(|current| **current == *id)
         {
@@ -291,6 +304,9 @@ impl Group {
             let member = self.members.get(id).unwrap_or_else(|| panic!("static {name} is not a member"));
             assert_eq!(member.about.instance_id.as_ref(), Some(name));
         }
+        let named: BTreeSet<_> =
+            self.members.values().flat_map(|member| member.about.subscribed_topics.iter()).collect();
+        assert_eq!(named, self.subscribed.names().collect(), "subscribed topics");
         assert!(self.assignment_epoch <= self.epoch, "the target is not ahead of the group");
     }
 }

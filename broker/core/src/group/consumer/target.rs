@@ -6,7 +6,7 @@ use crate::group::records::{Record, TargetValue};
 use crate::group::timers::{Key, Purpose};
 use crate::group::turn::Turn;
 use ottla_types::{TimestampMs, TopicId};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 /// Computes a new target if the group has changed since the last one and enough time has passed (KIP-1263). False
@@ -20,7 +20,7 @@ pub(super) fn update_target(draft: &mut Draft<'_>, turn: &mut Turn<'_>) -> bool 
     let last = group.assignment_timestamp_ms;
     let left_ms = last.saturating_add(TimestampMs::from(interval_ms)).saturating_sub(turn.at.wall_ms);
     // A clock that went back must not delay by more than the interval.
-    if last > 0 && left_ms > 0 && last <= turn.at.wall_ms {
+    if last > 0 && left_ms > 0 && last <= turn.at.wall_ms && !group.targets.is_empty() {
         let left_ms = i32::try_from(left_ms).unwrap_or(interval_ms);
         turn.set_timer(Key::ConsumerAssign(Arc::clone(&group.id)), left_ms, Purpose::Plain);
         return false;
@@ -33,16 +33,22 @@ pub(super) fn update_target(draft: &mut Draft<'_>, turn: &mut Turn<'_>) -> bool 
 pub(in crate::group) fn compute_target(draft: &mut Draft<'_>, turn: &Turn<'_>) {
     let group = draft.group();
     let (topics, ids) = topic_specs(draft, turn);
+    // Equal subscriptions are one allocation, so its address identifies them.
+    let mut resolved: HashMap<_, Arc<BTreeSet<TopicId>>> = HashMap::new();
     let members: Vec<MemberSpec> = group
         .members
         .values()
         .map(|member| {
             let subscribed = group.topics_of(&member.about).filter_map(|name| ids.get(name).copied());
+            let key = (
+                member.about.subscribed_topics.first().map(std::ptr::from_ref),
+                &member.about.subscribed_regex,
+            );
             MemberSpec {
                 id: Arc::clone(&member.id),
                 instance_id: member.about.instance_id.clone(),
                 rack_id: member.about.rack_id.clone(),
-                topics: subscribed.collect(),
+                topics: Arc::clone(resolved.entry(key).or_insert_with(|| Arc::new(subscribed.collect()))),
                 current: group.target(&member.id),
             }
         })
@@ -62,9 +68,9 @@ pub(in crate::group) fn compute_target(draft: &mut Draft<'_>, turn: &Turn<'_>) {
     draft.push(Record::Target(id, Some(value)));
 }
 
-fn topic_specs(draft: &Draft<'_>, turn: &Turn<'_>) -> (TopicSpecs, BTreeMap<Arc<str>, TopicId>) {
+fn topic_specs(draft: &Draft<'_>, turn: &Turn<'_>) -> (TopicSpecs, HashMap<Arc<str>, TopicId>) {
     let mut specs = TopicSpecs::new();
-    let mut ids = BTreeMap::new();
+    let mut ids = HashMap::new();
     for topic in draft.group().subscribed_topics().into_iter().filter_map(|name| turn.topics.by_name(name)) {
         ids.insert(topic.name, topic.id);
         specs.insert(topic.id, TopicSpec { partitions: topic.partitions, racks: topic.racks });
@@ -72,10 +78,12 @@ fn topic_specs(draft: &Draft<'_>, turn: &Turn<'_>) -> (TopicSpecs, BTreeMap<Arc<
     (specs, ids)
 }
 
-/// The ids of the topics that a member subscribes to.
+/// Of the topics that a member owns or is meant to own, the ids of those that it still subscribes to.
 pub(super) fn subscribed_ids(draft: &Draft<'_>, turn: &Turn<'_>, member_id: &str) -> BTreeSet<TopicId> {
     let group = draft.group();
     let Some(member) = group.members.get(member_id) else { return BTreeSet::new() };
-    let known = group.topics_of(&member.about).filter_map(|name| turn.topics.by_name(name));
-    known.map(|topic| topic.id).collect()
+    let subscribed: BTreeSet<&Arc<str>> = group.topics_of(&member.about).collect();
+    let is_subscribed =
+        |id: &TopicId| turn.topics.by_id(*id).is_some_and(|topic| subscribed.contains(&topic.name));
+    member.assigned.keys().chain(group.target(member_id).keys()).copied().filter(is_subscribed).collect()
 }

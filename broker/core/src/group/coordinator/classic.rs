@@ -16,6 +16,7 @@ impl Shard {
             return Outcome::without_records(Some(JoinReply::refused(error, request.member_id)));
         }
         let (mut parts, mut turn) = self.turn(call);
+        let mut replaced = None;
         if let Some(Group::Consumer(group)) = parts.groups.get(request.group_id) {
             if !group.members().is_empty() {
                 let reply = parts.join_consumer(&mut turn, request);
@@ -24,7 +25,7 @@ impl Shard {
             // An empty group may change its protocol at any time.
             if request.member_id.is_empty() {
                 turn.records = group.tombstones();
-                parts.groups.remove(request.group_id);
+                replaced = parts.groups.remove(request.group_id);
             }
         }
         let known = matches!(parts.groups.get(request.group_id), Some(Group::Classic(_)));
@@ -44,8 +45,8 @@ impl Shard {
         if !known {
             // So that the log knows of the group before anything else is said about it.
             turn.records.push(group.to_empty_record());
-            if reply.is_none() {
-                turn.on_stored(Completion::ClassicJoin(Arc::from(request.group_id), request.token));
+            if reply.is_none() || replaced.is_some() {
+                turn.on_stored(Completion::ClassicJoin(Arc::from(request.group_id), request.token, replaced));
             }
         }
         turn.outcome(reply)

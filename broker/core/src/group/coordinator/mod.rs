@@ -10,9 +10,10 @@
 //! 2. **Handle**: a handler gives an [`Outcome`]. Append its records as one batch (with the producer's id and
 //!    epoch for a transactional commit; outcomes that are not `atomic` may be split over several batches), then
 //!    `replay` each of them with its offset, before anything else is handled.
-//! 3. **Answer**: the reply, and everything [`Shard::drain_effects`] gives after the call, is sent once the high
+//! 3. **Answer**: what [`Shard::drain_effects`] gives is sent at once. The reply is sent once the high
 //!    watermark has reached the end that the partition had after step 2; also where there were no records, as
-//!    the answer may speak of earlier ones. Then, if the outcome names an `append`, call [`Shard::stored`] with
+//!    the answer may speak of earlier ones. Only a heartbeat that reports nothing new need not wait.
+//!    Then, if the outcome names an `append`, call [`Shard::stored`] with
 //!    `Ok` and treat what it gives like any other outcome.
 //! 4. **Fail**: if the append is refused, replay nothing, call `stored` with the error (if there is an `append`)
 //!    and answer the request with [`append_error`] of it, unless its reply was to come later: then it does, as
@@ -20,7 +21,7 @@
 //!    `replay` changes. If leadership is lost, or records below the high watermark vanish, call
 //!    [`Shard::unloaded`], send its effects and drop the shard; the next leader loads it anew.
 //! 5. **Time**: when [`Shard::poll_timeout`] is reached call [`Shard::handle_timeout`] until it lies ahead again,
-//!    treating each outcome as above.
+//!    treating each outcome as above. Call [`Shard::observe_progress`] first.
 //!
 //! Invariants: a group id is one group; replaying the log gives the groups and offsets that last, whatever was
 //! soft; a waiting request is answered exactly once; everything that waits has a timer that ends the waiting.
@@ -31,12 +32,14 @@ mod manage;
 mod observe;
 mod offsets;
 mod replay;
+mod stall;
 #[cfg(test)]
 pub(in crate::group) mod tests;
 mod timeouts;
 
 pub use manage::{DescribeError, GroupType, ListFilter, Listed};
 pub use observe::{Observed, Stats};
+pub use stall::{PROGRESS_INTERVAL_MS, Progress};
 
 use super::settings::GroupSettings;
 use super::timers::{Key, Purpose, Timers};
@@ -78,6 +81,7 @@ pub struct Shard {
     completions: Completions,
     counters: Counters,
     active: bool,
+    progress: Option<Progress>,
     /// Where the current round of looking for expired offsets goes on; `None` between rounds.
     expiry_cursor: Option<Arc<str>>,
     /// Classic groups that take a consumer group's place when their record is replayed.
@@ -95,9 +99,10 @@ struct Parts<'a> {
 #[must_use]
 pub const fn append_error(error: ErrorCode) -> ErrorCode {
     match error {
-        ErrorCode::UnknownTopicOrPartition | ErrorCode::NotEnoughReplicas | ErrorCode::RequestTimedOut => {
-            ErrorCode::CoordinatorNotAvailable
-        }
+        ErrorCode::UnknownTopicOrPartition
+        | ErrorCode::NotEnoughReplicas
+        | ErrorCode::NotEnoughReplicasAfterAppend
+        | ErrorCode::RequestTimedOut => ErrorCode::CoordinatorNotAvailable,
         ErrorCode::NotLeaderOrFollower | ErrorCode::KafkaStorageError => ErrorCode::NotCoordinator,
         ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge | ErrorCode::InvalidFetchSize => {
             ErrorCode::UnknownServerError
@@ -142,7 +147,10 @@ impl Shard {
     /// Everything was replayed: this broker coordinates these groups from now on.
     pub fn loaded(&mut self, call: Call<'_>) -> Outcome<()> {
         self.active = true;
-        let interval_ms = self.settings.broker.offsets_retention_check_interval_ms;
+        let interval_ms = match self.offsets.has_deleted_topics(call.topics) {
+            true => 0,
+            false => self.settings.broker.offsets_retention_check_interval_ms,
+        };
         self.timers.set(Key::OffsetExpiry, call.at.now_ms.saturating_add(interval_ms), Purpose::Plain);
         let (parts, mut turn) = self.turn(call);
         for group in parts.groups.values_mut() {
@@ -165,7 +173,7 @@ impl Shard {
         self.effects
     }
 
-    /// Replies to requests that waited; send them by the rule of step 3.
+    /// Replies to requests that waited; they need not wait for the high watermark.
     pub fn drain_effects(&mut self) -> Vec<Effect> {
         std::mem::take(&mut self.effects)
     }
@@ -186,9 +194,13 @@ impl Shard {
                     group.replacement_stored(&mut turn, *replacement, stored);
                 }
             }
-            Some(Completion::ClassicJoin(id, token)) => {
+            Some(Completion::ClassicJoin(id, token, replaced)) => {
                 if let (Some(Group::Classic(group)), Err(error)) = (parts.groups.get_mut(&id), stored) {
                     group.join_not_stored(&mut turn, token, error);
+                    if let Some(replaced) = replaced.filter(|_| group.members().is_empty()) {
+                        // Its tombstones were not stored either, and the next join has to write them.
+                        parts.groups.insert(id, replaced);
+                    }
                 }
             }
             Some(Completion::ConsumerJoin(before)) if stored.is_err() => {

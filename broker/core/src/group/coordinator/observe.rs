@@ -6,6 +6,9 @@ use crate::group::turn::Counters;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+const LARGE_GROUP_MEMBERS: usize = 64;
+const LARGE_GROUP_PARTITIONS: usize = 512;
+
 /// Counts over all groups of a shard.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Stats {
@@ -56,6 +59,15 @@ impl Shard {
             stats.members += group.member_count();
         }
         stats
+    }
+
+    /// True if a rebalance of the group can take milliseconds, so that it should not run on a network thread.
+    #[must_use]
+    pub fn is_large(&self, group_id: &str) -> bool {
+        match self.groups.get(group_id) {
+            Some(Group::Consumer(group)) if group.owned_partitions() >= LARGE_GROUP_PARTITIONS => true,
+            group => group.is_some_and(|group| group.member_count() >= LARGE_GROUP_MEMBERS),
+        }
     }
 
     /// Every group, by id; none while loading.

@@ -1,9 +1,11 @@
 //! OffsetCommit, TxnOffsetCommit, OffsetFetch and OffsetDelete: the group agrees, then offsets are planned.
 
 use super::{Call, Group, Shard};
+use crate::group::Topics;
 use crate::group::offsets::{self, CommitReply, CommitRequest, DeleteRequest, FetchGroup, FetchedTopic};
 use crate::group::records::{OffsetKey, Record};
-use crate::group::turn::Outcome;
+use crate::group::timers::{Key, Purpose};
+use crate::group::turn::{Completion, Outcome};
 use ottla_types::{ErrorCode, TopicId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -48,12 +50,16 @@ impl Shard {
     ///
     /// # Errors
     /// `UNKNOWN_MEMBER_ID` or `STALE_MEMBER_EPOCH` for a member of a consumer group that is not what it says.
-    pub fn fetch_offsets(&self, request: &FetchGroup<'_>) -> Result<Vec<FetchedTopic>, ErrorCode> {
+    pub fn fetch_offsets(
+        &self,
+        topics: &dyn Topics,
+        request: &FetchGroup<'_>,
+    ) -> Result<Vec<FetchedTopic>, ErrorCode> {
         self.check_active()?;
         if let Some(Group::Consumer(group)) = self.groups.get(request.group_id) {
             group.validate_fetch(request)?;
         }
-        Ok(offsets::fetch(&self.offsets, request))
+        Ok(offsets::fetch(&self.offsets, topics, request))
     }
 
     /// OffsetDelete.
@@ -74,7 +80,7 @@ impl Shard {
     }
 
     /// Topics are gone: so are the offsets of them. The reply is the number of offsets that go. While the shard is
-    /// loading none go yet; the next round of looking for expired offsets finds them.
+    /// loading none go yet; [`Shard::loaded`] finds them.
     pub fn topics_deleted(&mut self, call: Call<'_>, gone: &BTreeMap<&str, TopicId>) -> Outcome<usize> {
         if !self.active {
             return Outcome::without_records(0);
@@ -93,6 +99,9 @@ impl Shard {
             }
         }
         let count = turn.records.len();
+        if count > 0 {
+            turn.on_stored(Completion::Retry(Key::OffsetExpiry, Purpose::Plain));
+        }
         turn.outcome(count)
     }
 }

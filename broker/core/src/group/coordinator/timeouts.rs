@@ -99,6 +99,10 @@ impl Shard {
             let (tombstones, nothing_stays) = expired(parts.offsets, id, &of, room);
             turn.counters.offset_expirations += tombstones.len() as u64;
             turn.records.extend(tombstones);
+            if !nothing_stays && turn.records.len() >= MAX_TOMBSTONES {
+                cursor = Some(Arc::clone(id));
+                break;
+            }
             if nothing_stays && group.may_vanish() {
                 group.push_tombstones(&mut turn, id);
             }
@@ -118,7 +122,7 @@ impl Group {
     fn expiry_base(&self) -> Option<crate::group::offsets::ExpiryBase> {
         match self {
             Self::Classic(group) => group.expiry_base(),
-            Self::Consumer(group) => Some(group.expiry_base()),
+            Self::Consumer(group) => group.expiry_base(),
         }
     }
 

@@ -10,7 +10,7 @@ use std::sync::Arc;
 pub enum ExpiryBase {
     /// Since it was committed.
     Commit,
-    /// Since the group became empty.
+    /// Since the group's last rebalance, which may have left it empty.
     Since(TimestampMs),
 }
 

@@ -55,20 +55,32 @@ fn is_longer(metadata: &str, most: usize) -> bool {
 }
 
 /// What is committed; nothing committed is offset -1 without an error.
-pub fn fetch(store: &Store, request: &FetchGroup<'_>) -> Vec<FetchedTopic> {
+/// An offset that was committed for a deleted topic counts as nothing, even before its tombstone is written.
+pub fn fetch(
+    store: &Store,
+    cluster: &dyn crate::group::Topics,
+    request: &FetchGroup<'_>,
+) -> Vec<FetchedTopic> {
+    let is_current = |topic: &str, known: &Committed| cluster.has(topic, known.value.topic_id);
     let one = |topic: &str, partition: i32, known: Option<&Committed>| {
         if request.require_stable && store.is_pending(request.group_id, topic, partition) {
             return nothing(partition, ErrorCode::UnstableOffsetCommit);
         }
-        known.map_or_else(|| nothing(partition, ErrorCode::None), |known| found(partition, known))
+        known
+            .filter(|known| is_current(topic, known))
+            .map_or_else(|| nothing(partition, ErrorCode::None), |known| found(partition, known))
     };
     let Some(topics) = &request.topics else {
         let all = store.group(request.group_id).into_iter().flatten();
         let all = all.map(|(name, known)| FetchedTopic {
             name: Arc::clone(name),
-            partitions: known.iter().map(|(partition, known)| one(name, *partition, Some(known))).collect(),
+            partitions: known
+                .iter()
+                .filter(|(_, known)| is_current(name, known))
+                .map(|(partition, known)| one(name, *partition, Some(known)))
+                .collect(),
         });
-        return all.collect();
+        return all.filter(|topic| !topic.partitions.is_empty()).collect();
     };
     let group = store.group(request.group_id);
     let asked = topics.iter().map(|topic| {

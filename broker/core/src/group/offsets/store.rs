@@ -95,6 +95,14 @@ impl Store {
         committed.chain(pending.map(|(group, _)| group)).cloned().collect()
     }
 
+    /// True if an offset was committed for a topic that `cluster` no longer has.
+    pub(in crate::group) fn has_deleted_topics(&self, cluster: &dyn crate::group::Topics) -> bool {
+        let mut topics = self.groups.values().flatten();
+        topics.any(|(name, partitions)| {
+            partitions.values().any(|known| !cluster.has(name, known.value.topic_id))
+        })
+    }
+
     /// The topic's name as the group keeps it.
     #[must_use]
     pub fn topic_name(&self, group: &str, topic: &str) -> Arc<str> {

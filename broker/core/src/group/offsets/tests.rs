@@ -29,7 +29,8 @@ fn groups(harness: &Harness) -> usize {
 fn fetch(harness: &Harness, group: &str, require_stable: bool) -> (i64, ErrorCode) {
     let topics = Some(vec![FetchTopic { name: "topic", partitions: vec![0] }]);
     let request = FetchGroup { group_id: group, member_id: None, member_epoch: -1, topics, require_stable };
-    let partition = harness.shard.fetch_offsets(&request).unwrap().remove(0).partitions.remove(0);
+    let partition =
+        harness.shard.fetch_offsets(&harness.topics, &request).unwrap().remove(0).partitions.remove(0);
     (partition.offset, partition.error)
 }
 
@@ -50,7 +51,7 @@ fn what_was_committed_comes_back_whole() {
     harness.commit("g", "", -1, 7);
     let request =
         FetchGroup { group_id: "g", member_id: None, member_epoch: -1, topics: None, require_stable: false };
-    let fetched = harness.shard.fetch_offsets(&request).unwrap();
+    let fetched = harness.shard.fetch_offsets(&harness.topics, &request).unwrap();
     assert_eq!(&*fetched[0].name, "topic");
     let partition = &fetched[0].partitions[0];
     assert_eq!((partition.offset, partition.leader_epoch, partition.metadata.as_deref()), (7, 3, Some("m")));
@@ -237,17 +238,6 @@ fn a_topic_that_took_the_name_of_a_deleted_one_keeps_its_offsets() {
     assert_eq!(delete(&mut harness, old), 0);
     assert_eq!(harness.committed("g"), 3);
     assert_eq!(delete(&mut harness, new), 1);
-}
-
-#[test]
-fn offsets_of_a_topic_that_was_deleted_while_nobody_coordinated_go_at_the_next_look() {
-    let mut harness = harness();
-    harness.commit("g", "", -1, 5);
-    harness.topics.gone.insert("topic");
-    harness.reload();
-    assert_eq!(harness.committed("g"), 5);
-    harness.pass(600_000);
-    assert_eq!(harness.committed("g"), -1);
 }
 
 #[test]

@@ -5,6 +5,9 @@ use bytes::Bytes;
 use ottla_types::{TimestampMs, TopicId};
 use std::sync::Arc;
 
+/// The topic names of a subscription, shared between the members that have it.
+pub type TopicNames = Arc<[Arc<str>]>;
+
 /// The partitions of one topic.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TopicPartitions {
@@ -37,7 +40,7 @@ pub struct MemberValue {
     /// Where it came from.
     pub client_host: Arc<str>,
     /// Topics it named, ascending.
-    pub subscribed_topics: Vec<Arc<str>>,
+    pub subscribed_topics: TopicNames,
     /// The expression it subscribed to.
     pub subscribed_regex: Option<Arc<str>>,
     /// How long it may take to give partitions up.
@@ -174,7 +177,7 @@ impl MemberValue {
             rack_id: reader.nullable_str("rack id")?,
             client_id: reader.str("client id")?,
             client_host: reader.str("client host")?,
-            subscribed_topics: reader.list("topic names", |reader| reader.str("topic name"))?,
+            subscribed_topics: reader.list("topic names", |reader| reader.str("topic name"))?.into(),
             subscribed_regex: reader.nullable_str("topic regex")?.filter(|regex| !regex.is_empty()),
             rebalance_timeout_ms: reader.i32("rebalance timeout")?,
             server_assignor: reader.nullable_str("server assignor")?,

@@ -15,7 +15,8 @@ pub(in crate::group) mod tests;
 pub use classic::{ClassicGroupValue, ClassicMemberValue};
 pub use codec::{Reader, RecordError, Writer};
 pub use consumer::{
-    ClassicMetadata, CurrentValue, GroupValue, MemberValue, RegexValue, TargetValue, TopicPartitions,
+    ClassicMetadata, CurrentValue, GroupValue, MemberValue, RegexValue, TargetValue, TopicNames,
+    TopicPartitions,
 };
 pub use offset::{OffsetKey, OffsetValue};
 

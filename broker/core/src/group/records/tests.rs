@@ -144,7 +144,7 @@ fn member() -> impl Strategy<Value = MemberValue> {
                 rack_id: optional.clone(),
                 client_host: Arc::clone(&client_id),
                 client_id,
-                subscribed_topics,
+                subscribed_topics: subscribed_topics.into(),
                 subscribed_regex: optional.clone(),
                 rebalance_timeout_ms,
                 server_assignor: optional,

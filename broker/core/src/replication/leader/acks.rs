@@ -63,6 +63,12 @@ impl Leader {
         Ack { since_epoch: self.since_epoch, required_offset: last_offset + 1 }
     }
 
+    /// The leader epoch since which this replica has led without interruption.
+    #[must_use]
+    pub fn since_epoch(&self) -> LeaderEpoch {
+        self.since_epoch
+    }
+
     /// Where `ack` stands now.
     #[inline]
     #[must_use]

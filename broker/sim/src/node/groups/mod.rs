@@ -9,7 +9,7 @@ use crate::group_message::{GroupAnswer, GroupRequest, OFFSETS_TOPIC};
 use crate::message::{Answer, Body};
 use crate::trace::Address;
 use bytes::Bytes;
-use ottla_core::group::classic::{JoinReply, SyncReply};
+use ottla_core::group::coordinator::Progress;
 use ottla_core::group::records::{Decoded, Record};
 use ottla_core::group::{
     AppendId, Call, Effect, GroupSettings, Moment, Outcome, Settings, Shard, Token, append_error,
@@ -24,7 +24,7 @@ use std::collections::{BTreeMap, VecDeque};
 /// How long it takes to load a shard, microseconds from and to.
 const LOAD_US: (u64, u64) = (1_000, 60_000);
 
-/// The groups of one partition, while this broker leads it in one epoch.
+/// The groups of one partition, while this broker leads it without interruption.
 #[derive(Debug)]
 pub(super) struct Groups {
     epoch: LeaderEpoch,
@@ -39,7 +39,6 @@ pub(super) struct Groups {
 struct Open {
     ack: Option<Ack>,
     reply: Option<(Address, u64, GroupAnswer)>,
-    effects: Vec<Effect>,
     append: Option<AppendId>,
 }
 
@@ -60,6 +59,9 @@ impl Process {
     /// This broker leads a partition in a new epoch: if it keeps groups, they are loaded.
     pub(super) fn open_groups(&mut self, cx: &mut Context<'_>, id: TopicIdPartition, epoch: LeaderEpoch) {
         if self.replicas.get(&id).is_none_or(|replica| &*replica.topic != OFFSETS_TOPIC) {
+            return;
+        }
+        if self.groups.get(&id).is_some_and(|groups| groups.epoch == epoch) {
             return;
         }
         self.close_groups(cx, id);
@@ -96,6 +98,9 @@ impl Process {
                     cx.trace("p{}: loads groups from {} records", &[i64::from(id.partition), records]);
                     let call = Call { at: moment(cx), topics: &self.image };
                     let outcome = groups.machine.loaded(call);
+                    if let Some(topic) = requests::deleted_topic_with_offsets(&groups.machine, &self.image) {
+                        self.broken(cx, &format!("a group has offsets for the deleted topic {topic}"));
+                    }
                     let _ = self.settle(cx, id, &mut groups, outcome);
                 }
                 Err(_) if self.durable.disk.fails() => cx.after(LOAD_US.1, Timer::LoadGroups(id, epoch)),
@@ -161,11 +166,14 @@ impl Process {
                 if comes_later {
                     groups.waiting.insert(token, asker);
                 }
+                let is_immediate = outcome.records.is_empty()
+                    && outcome.reply.as_ref().is_some_and(|reply| requests::only_confirms(request, reply));
                 match self.settle(cx, id, &mut groups, outcome) {
+                    Ok(Some(reply)) if is_immediate => answer(cx, asker, reply),
                     Ok(Some(reply)) => {
                         let ack = self.group_ack(id);
                         let reply = Some((asker.0, asker.1, reply));
-                        groups.open.push_back(Open { ack, reply, effects: Vec::new(), append: None });
+                        groups.open.push_back(Open { ack, reply, append: None });
                     }
                     Ok(None) => {}
                     Err(_) if comes_later => {}
@@ -177,7 +185,7 @@ impl Process {
         self.appended_groups(cx, id);
     }
 
-    /// Appends and replays what a turn decided; what it answers to others waits for the high watermark.
+    /// Appends and replays what a turn decided, and sends what it answers to others.
     fn settle<R>(
         &mut self,
         cx: &mut Context<'_>,
@@ -192,10 +200,12 @@ impl Process {
             let _ = self.settle(cx, id, groups, next);
         }
         let append = outcome.append.filter(|_| appended.is_ok());
-        let effects = groups.machine.drain_effects();
-        if !effects.is_empty() || append.is_some() {
+        for effect in groups.machine.drain_effects() {
+            deliver(cx, &mut groups.waiting, effect);
+        }
+        if append.is_some() {
             let ack = self.group_ack(id);
-            groups.open.push_back(Open { ack, reply: None, effects, append });
+            groups.open.push_back(Open { ack, reply: None, append });
         }
         appended.map(|()| outcome.reply).map_err(append_error)
     }
@@ -273,10 +283,6 @@ impl Process {
         stored: Result<(), ErrorCode>,
     ) -> bool {
         let Some(mut groups) = self.groups.remove(&id) else { return false };
-        for effect in open.effects {
-            let effect = stored.map_or_else(|code| failed(&effect, append_error(code)), |()| effect.clone());
-            deliver(cx, &mut groups.waiting, effect);
-        }
         if let Some((to, number, reply)) = open.reply {
             let reply = stored.map_or_else(|code| GroupAnswer::Failed(append_error(code)), |()| reply);
             answer(cx, (to, number), reply);
@@ -294,6 +300,15 @@ impl Process {
 
     /// Lets groups do what is due by time.
     pub(super) fn tick_groups(&mut self, cx: &mut Context<'_>) {
+        for (id, groups) in &mut self.groups {
+            if let Some(Replica { role: Role::Leader(leader), .. }) = self.replicas.get(id) {
+                groups.machine.observe_progress(Progress {
+                    now_ms: cx.now_ms,
+                    high_watermark: leader.high_watermark(),
+                    log_end_offset: leader.log_end_offset(),
+                });
+            }
+        }
         let due: Vec<TopicIdPartition> = self
             .groups
             .iter()
@@ -328,14 +343,5 @@ fn deliver(cx: &mut Context<'_>, waiting: &mut BTreeMap<Token, (Address, u64)>, 
     };
     if let Some(asker) = waiting.remove(&token) {
         answer(cx, asker, reply);
-    }
-}
-
-fn failed(effect: &Effect, code: ErrorCode) -> Effect {
-    match effect {
-        Effect::Join { token, reply } => {
-            Effect::Join { token: *token, reply: JoinReply::refused(code, reply.member_id.clone()) }
-        }
-        Effect::Sync { token, .. } => Effect::Sync { token: *token, reply: SyncReply::refused(code) },
     }
 }

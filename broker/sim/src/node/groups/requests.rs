@@ -3,13 +3,14 @@
 use crate::group_message::{GroupAnswer, GroupQuestion, GroupRequest, TOPIC};
 use bytes::Bytes;
 use ottla_core::group::classic::{Client, HeartbeatRequest, JoinRequest, LeaveRequest, Leaver, SyncRequest};
-use ottla_core::group::consumer;
 use ottla_core::group::offsets::{
     CommitPartition, CommitRequest, CommitTopic, Committer, FetchGroup, FetchTopic,
 };
 use ottla_core::group::{Call, Outcome, Shard, Token};
+use ottla_core::group::{Topics, consumer};
 use ottla_types::{ErrorCode, TopicId, Uuid};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 const CLIENT: Client<'static> = Client { id: "simulated", host: "/127.0.0.1" };
 
@@ -53,15 +54,29 @@ pub(super) fn handle(
             consumer_heartbeat(machine, call, request, (owned, fresh_id))
         }
         GroupQuestion::Commit(offsets) => {
-            let commit = commit(request, offsets);
+            let mut commit = commit(request, offsets);
+            // Offsets of the administrator's short-lived topics must disappear with them, whichever broker coordinates.
+            let short_lived = call
+                .topics
+                .names()
+                .into_iter()
+                .find(|name| name.starts_with('c'))
+                .and_then(|name| call.topics.by_name(&name));
+            commit.topics.extend(short_lived.as_ref().map(|topic| CommitTopic {
+                name: &topic.name,
+                topic_id: topic.id,
+                partitions: vec![CommitPartition { partition: 0, offset: 1, leader_epoch: -1, metadata: "" }],
+            }));
             let outcome = machine.commit_offsets(call, &commit)?;
-            Ok(map(outcome, |reply| Some(GroupAnswer::Committed(reply.into_iter().flatten().collect()))))
+            Ok(map(outcome, |reply| {
+                Some(GroupAnswer::Committed(reply.into_iter().take(1).flatten().collect()))
+            }))
         }
         GroupQuestion::FetchOffsets(partitions) => {
             let topics = Some(vec![FetchTopic { name: TOPIC, partitions: partitions.clone() }]);
             let fetch =
                 FetchGroup { group_id, member_id: None, member_epoch: -1, topics, require_stable: false };
-            let fetched = machine.fetch_offsets(&fetch)?;
+            let fetched = machine.fetch_offsets(call.topics, &fetch)?;
             let partitions = fetched.into_iter().flat_map(|topic| topic.partitions);
             let offsets = partitions.map(|partition| (partition.partition, partition.offset)).collect();
             Ok(look(GroupAnswer::Offsets(offsets)))
@@ -149,4 +164,27 @@ fn map<A, B>(outcome: Outcome<A>, reply: impl FnOnce(A) -> B) -> Outcome<B> {
 /// An answer of somebody who only looked.
 fn look(answer: GroupAnswer) -> Outcome<Option<GroupAnswer>> {
     Outcome { records: Vec::new(), append: None, atomic: true, reply: Some(answer) }
+}
+
+/// True for the replies to heartbeats that do not wait for the high watermark.
+pub(super) fn only_confirms(request: &GroupRequest, answer: &GroupAnswer) -> bool {
+    match answer {
+        GroupAnswer::Beat(reply) => reply.only_confirms(request.claim.epoch),
+        _ => matches!(request.what, GroupQuestion::Heartbeat),
+    }
+}
+
+/// A topic that no longer exists although OffsetFetch returns an offset for it.
+pub(super) fn deleted_topic_with_offsets(machine: &Shard, topics: &dyn Topics) -> Option<Arc<str>> {
+    let fetched = machine.observe().flat_map(|group| {
+        let all = FetchGroup {
+            group_id: group.group_id,
+            member_id: None,
+            member_epoch: -1,
+            topics: None,
+            require_stable: false,
+        };
+        machine.fetch_offsets(topics, &all).unwrap_or_default()
+    });
+    fetched.map(|topic| topic.name).find(|name| !topics.has(name, TopicId::ZERO))
 }

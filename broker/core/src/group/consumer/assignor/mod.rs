@@ -24,7 +24,7 @@ pub struct MemberSpec {
     /// Its rack.
     pub rack_id: Option<Arc<str>>,
     /// Topics it subscribes to, of those that exist.
-    pub topics: BTreeSet<TopicId>,
+    pub topics: Arc<BTreeSet<TopicId>>,
     /// What it is meant to own now.
     pub current: Arc<Partitions>,
 }
@@ -56,4 +56,30 @@ pub fn assign(assignor: AssignorName, members: &[MemberSpec], topics: &TopicSpec
         AssignorName::Uniform => uniform::assign(members, topics),
         AssignorName::Range => range::assign(members, topics),
     }
+}
+
+/// True if all members subscribe to the same topics, which is the common case.
+fn is_homogeneous(members: &[MemberSpec]) -> bool {
+    members.windows(2).all(|pair| pair[0].topics == pair[1].topics)
+}
+
+/// For each subscribed topic that exists, the indexes of its subscribers in the given `order`.
+fn subscribers(
+    members: &[MemberSpec],
+    order: Vec<usize>,
+    topics: &TopicSpecs,
+) -> BTreeMap<TopicId, Arc<Vec<usize>>> {
+    let mut subscribers: BTreeMap<TopicId, Arc<Vec<usize>>> = BTreeMap::new();
+    if let Some(first) = members.first().filter(|_| is_homogeneous(members)) {
+        let all = Arc::new(order);
+        subscribers.extend(first.topics.iter().map(|topic| (*topic, Arc::clone(&all))));
+    } else {
+        for at in order {
+            for topic in members[at].topics.iter() {
+                Arc::make_mut(subscribers.entry(*topic).or_default()).push(at);
+            }
+        }
+    }
+    subscribers.retain(|topic, _| topics.contains_key(topic));
+    subscribers
 }

@@ -11,20 +11,14 @@ pub(super) fn assign(members: &[MemberSpec], topics: &TopicSpecs) -> Vec<Partiti
         (member.instance_id.as_ref().unwrap_or(&member.id), &member.id)
     });
     let mut targets = vec![Partitions::new(); members.len()];
-    for (topic_id, topic) in topics {
-        let subscribers: Vec<usize> =
-            order.iter().copied().filter(|at| members[*at].topics.contains(topic_id)).collect();
+    for (topic_id, subscribers) in &super::subscribers(members, order, topics) {
+        let topic = &topics[topic_id];
         let count = i32::try_from(subscribers.len()).unwrap_or(i32::MAX);
-        if count == 0 {
-            continue;
-        }
         let (share, extra) = (topic.partitions / count, topic.partitions % count);
         let mut next = 0;
-        for (rank, member) in (0..count).zip(subscribers) {
+        for (rank, &member) in (0..count.min(topic.partitions)).zip(subscribers.iter()) {
             let end = next + share + i32::from(rank < extra);
-            if next < end {
-                targets[member].insert(*topic_id, (next..end).collect());
-            }
+            targets[member].insert(*topic_id, (next..end).collect());
             next = end;
         }
     }

@@ -19,7 +19,7 @@ fn member(id: usize, subscribed: &BTreeSet<usize>) -> MemberSpec {
         id: format!("m{id:03}").into(),
         instance_id: None,
         rack_id: None,
-        topics: subscribed.iter().map(|at| topic_id(&format!("t{at}"))).collect(),
+        topics: Arc::new(subscribed.iter().map(|at| topic_id(&format!("t{at}"))).collect()),
         current: Arc::default(),
     }
 }
@@ -39,7 +39,7 @@ fn assert_covered(members: &[MemberSpec], topics: &TopicSpecs, targets: &[Partit
             }
         }
     }
-    let subscribed: BTreeSet<_> = members.iter().flat_map(|member| &member.topics).collect();
+    let subscribed: BTreeSet<_> = members.iter().flat_map(|member| member.topics.iter()).collect();
     let all = topics.iter().filter(|(topic, _)| subscribed.contains(topic));
     let all: usize = all.map(|(_, topic)| usize::try_from(topic.partitions).unwrap()).sum();
     assert_eq!(owners.len(), all, "nothing is left over");

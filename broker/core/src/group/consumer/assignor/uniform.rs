@@ -9,6 +9,7 @@ use super::{MemberSpec, Partitions, TopicSpecs};
 use ottla_types::TopicId;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 
 /// Hand-overs (from, to, topic), the last receiver first.
 type Chain = Vec<(usize, usize, TopicId)>;
@@ -17,20 +18,15 @@ struct Plan<'a> {
     members: &'a [MemberSpec],
     targets: Vec<Partitions>,
     counts: Vec<usize>,
-    subscribers: BTreeMap<TopicId, Vec<usize>>,
+    subscribers: BTreeMap<TopicId, Arc<Vec<usize>>>,
 }
 
 /// Computes the target of every member, in the order of `members`.
 pub(super) fn assign(members: &[MemberSpec], topics: &TopicSpecs) -> Vec<Partitions> {
-    let mut subscribers: BTreeMap<TopicId, Vec<usize>> = BTreeMap::new();
-    for (at, member) in members.iter().enumerate() {
-        for topic in member.topics.iter().filter(|topic| topics.contains_key(topic)) {
-            subscribers.entry(*topic).or_default().push(at);
-        }
-    }
+    let subscribers = super::subscribers(members, (0..members.len()).collect(), topics);
     let targets = vec![Partitions::new(); members.len()];
     let mut plan = Plan { members, targets, counts: vec![0; members.len()], subscribers };
-    let equal = members.windows(2).all(|pair| pair[0].topics == pair[1].topics);
+    let equal = super::is_homogeneous(members);
     let free = plan.keep(topics, equal);
     plan.give(topics, free);
     if !equal {
@@ -100,17 +96,15 @@ impl Plan<'_> {
             free = self.give_near(topics, free);
         }
         // Topics with few subscribers first: they have the least choice.
-        free.sort_by_key(|(topic, partition)| {
-            (self.subscribers.get(topic).map_or(0, Vec::len), *topic, *partition)
-        });
+        free.sort_by_key(|(topic, partition)| (self.subscribers[topic].len(), *topic, *partition));
         // Topics with the same subscribers share a queue of them, ordered by what they have.
         let mut queue: BTreeSet<(usize, usize)> = BTreeSet::new();
-        let mut queue_of: Option<Vec<usize>> = None;
+        let mut queue_of = None;
         for (topic, partition) in free {
-            let subscribers = self.subscribers.get(&topic).map_or(&[][..], Vec::as_slice);
-            if queue_of.as_deref() != Some(subscribers) {
+            let subscribers = &self.subscribers[&topic];
+            if queue_of.as_ref() != Some(subscribers) {
                 queue = subscribers.iter().map(|at| (self.counts[*at], *at)).collect();
-                queue_of = Some(subscribers.to_vec());
+                queue_of = Some(Arc::clone(subscribers));
             }
             if let Some((count, at)) = queue.pop_first() {
                 queue.insert((count + 1, at));
@@ -128,7 +122,7 @@ impl Plan<'_> {
                 let rack_id = self.members[*at].rack_id.as_ref();
                 topics.get(&topic).is_some_and(|spec| spec.is_in_rack(partition, rack_id))
             };
-            let subscribers = self.subscribers.get(&topic).into_iter().flatten().copied();
+            let subscribers = self.subscribers[&topic].iter().copied();
             let least = subscribers.filter(near).min_by_key(|at| (self.counts[*at], *at));
             match least {
                 Some(at) if self.counts[at] < share => self.add(at, topic, partition),
@@ -203,7 +197,7 @@ impl Plan<'_> {
                 if !seen_topics.insert(*topic) {
                     continue;
                 }
-                for next in self.subscribers.get(topic).into_iter().flatten().copied() {
+                for next in self.subscribers[topic].iter().copied() {
                     if next == start || came_by.contains_key(&next) {
                         continue;
                     }

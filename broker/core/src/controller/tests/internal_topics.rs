@@ -1,0 +1,65 @@
+//! The replication factor of internal topics, and the changes that they refuse.
+
+use super::*;
+use ottla_types::{ErrorCode, INTERNAL_TOPICS, OFFSETS_TOPIC};
+
+fn create_with_defaults(
+    controller: &mut Controller,
+    now_ms: u64,
+    name: &str,
+) -> Result<(i32, i16), ErrorCode> {
+    let request =
+        Request::CreateTopics { topics: vec![CreateTopic::with_defaults(name)], validate_only: false };
+    let Reply::CreateTopics(mut results) = controller.handle(now_ms, request).reply else { panic!() };
+    results
+        .remove(0)
+        .1
+        .map(|created| (created.partitions, created.replication_factor))
+        .map_err(|error| error.code)
+}
+
+#[test]
+fn the_default_replication_factor_is_limited_to_the_size_of_the_cluster() {
+    for (brokers, replicas) in [(1, 1), (2, 2), (3, 3), (5, 3)] {
+        for (name, _) in INTERNAL_TOPICS {
+            assert_eq!(create_with_defaults(&mut cluster(brokers), 0, name), Ok((50, replicas)), "{name}");
+        }
+    }
+}
+
+#[test]
+fn configured_brokers_are_awaited_briefly_and_get_their_replicas_when_they_register() {
+    let mut controller = cluster(2);
+    controller.rules.configured_brokers = 3;
+    assert_eq!(
+        create_with_defaults(&mut controller, 0, OFFSETS_TOPIC),
+        Err(ErrorCode::InvalidReplicationFactor)
+    );
+    assert_eq!(create_with_defaults(&mut controller, 5_000, OFFSETS_TOPIC), Ok((50, 2)));
+    start(&mut controller, 6_000, 3);
+    let partitions = &controller.image().topic_by_name(OFFSETS_TOPIC).unwrap().partitions;
+    assert!(
+        partitions.iter().all(|partition| partition.adding == ids(&[3]) && partition.removing.is_empty())
+    );
+    assert_eq!(partitions.iter().filter(|partition| partition.preferred_leader() == BrokerId(3)).count(), 16);
+}
+
+#[test]
+fn an_explicit_replication_factor_is_neither_lowered_nor_raised() {
+    let mut controller = cluster(1);
+    controller.rules.file.insert("offsets.topic.replication.factor".into(), "2".into());
+    assert!(create_with_defaults(&mut controller, 60_000, OFFSETS_TOPIC).is_err());
+    start(&mut controller, 60_000, 2);
+    assert_eq!(create_with_defaults(&mut controller, 60_000, OFFSETS_TOPIC), Ok((50, 2)));
+    start(&mut controller, 60_000, 3);
+    assert!(controller.image().reassigning().is_empty());
+}
+
+#[test]
+fn a_cordoned_broker_gets_no_replica() {
+    let mut controller = cluster(3);
+    controller.handle(0, Request::CordonBroker { broker: BrokerId(3), cordoned: true });
+    let keys = create(&mut controller, OFFSETS_TOPIC, &[&[1]], &[]);
+    controller.handle(0, Request::BrokerHeartbeat(heartbeat(&controller, 1)));
+    assert_eq!(partition(&controller, keys[0]).replicas, ids(&[1, 2]));
+}

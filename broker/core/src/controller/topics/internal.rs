@@ -1,0 +1,126 @@
+//! Internal topics: their layout follows the broker settings, not the request or the moment that created them.
+//!
+//! Kafka refuses to create them until enough brokers are registered (KIP-115), so small clusters need extra settings.
+//! Here the default replication factor is limited to the size of the cluster, and grows with it.
+
+use super::{CreateTopic, place};
+use crate::controller::draft::Draft;
+use crate::controller::{ApiError, Controller};
+use crate::metadata::TopicImage;
+use crate::placement::{self, Availability};
+use ottla_types::{BrokerId, ErrorCode, INTERNAL_TOPICS, TopicPartition, is_internal_topic};
+
+/// How long a new controller waits for the configured brokers before it creates an internal topic without them.
+const REGISTRATION_WAIT_MS: u64 = 5_000;
+/// The only setting of an internal topic that cannot be changed.
+pub(in crate::controller) const CLEANUP_POLICY: &str = "cleanup.policy";
+
+/// Refuses an `operation` on an internal topic.
+pub(super) fn check_not_internal(topic: &str, operation: &str) -> Result<(), ApiError> {
+    if is_internal_topic(topic) {
+        let message = format!(
+            "Cannot {operation} internal topic {topic}: its coordinators would lose their state, such as committed offsets."
+        );
+        return Err(ApiError::new(ErrorCode::InvalidTopicException, message));
+    }
+    Ok(())
+}
+
+/// Refuses a cleanup policy under which retention would delete a coordinator's state.
+pub(in crate::controller) fn check_cleanup_policy(topic: &str, policy: Option<&str>) -> Result<(), ApiError> {
+    if is_internal_topic(topic) && policy.map(str::trim) != Some("compact") {
+        let message = format!("The {CLEANUP_POLICY} of internal topic {topic} must be compact.");
+        return Err(ApiError::new(ErrorCode::InvalidConfig, message));
+    }
+    Ok(())
+}
+
+impl Controller {
+    fn internal_setting<T: std::str::FromStr>(&self, prefix: &str, key: &str) -> Option<T> {
+        self.image
+            .broker_value(&format!("{prefix}.{key}"), BrokerId::NONE, &self.rules.file)?
+            .trim()
+            .parse()
+            .ok()
+    }
+
+    /// Fills in what a request to create an internal topic leaves open. Other topics are left as they are.
+    pub(super) fn apply_internal_defaults(
+        &self,
+        now_ms: u64,
+        topic: &mut CreateTopic,
+    ) -> Result<(), ApiError> {
+        let Some((_, prefix)) = INTERNAL_TOPICS.iter().find(|(name, _)| *name == topic.name) else {
+            return Ok(());
+        };
+        for (_, policy) in topic.configs.iter().filter(|(key, _)| key == CLEANUP_POLICY) {
+            check_cleanup_policy(&topic.name, policy.as_deref())?;
+        }
+        let defaults = [
+            (CLEANUP_POLICY, Some("compact".to_owned())),
+            ("compression.type", Some("producer".to_owned())),
+            ("segment.bytes", self.internal_setting(prefix, "segment.bytes")),
+        ];
+        for (key, value) in defaults {
+            if value.is_some() && topic.configs.iter().all(|(given, _)| given != key) {
+                topic.configs.push((key.to_owned(), value));
+            }
+        }
+        if topic.assignments.is_empty() && topic.partitions == -1 {
+            topic.partitions = self.internal_setting(prefix, "num.partitions").unwrap_or(-1);
+        }
+        if topic.assignments.is_empty() && topic.replication_factor == -1 {
+            topic.replication_factor = self.initial_replication_factor(now_ms, prefix);
+        }
+        Ok(())
+    }
+
+    /// Creation fails, and is retried by the client, while fewer brokers than this are registered.
+    fn initial_replication_factor(&self, now_ms: u64, prefix: &str) -> i16 {
+        let configured = self.internal_setting(prefix, "replication.factor").unwrap_or(1);
+        if self.rules.file.contains_key(&format!("{prefix}.replication.factor")) {
+            return configured;
+        }
+        let registered = self.image.brokers().values().filter(|broker| !broker.cordoned).count();
+        let expected =
+            if now_ms < self.since_ms + REGISTRATION_WAIT_MS { self.rules.configured_brokers } else { 1 };
+        configured.min(i16::try_from(registered.max(expected).max(1)).unwrap_or(i16::MAX))
+    }
+
+    /// Starts reassignments for the partitions of internal topics that have fewer replicas than they could have.
+    pub(in crate::controller) fn replicate_internal_topics(&self, draft: &mut Draft) {
+        for (name, prefix) in INTERNAL_TOPICS {
+            if let Some(topic) = draft.image.topic_by_name(name).cloned() {
+                self.add_replicas(
+                    draft,
+                    &topic,
+                    self.internal_setting(prefix, "replication.factor").unwrap_or(1),
+                );
+            }
+        }
+    }
+
+    fn add_replicas(&self, draft: &mut Draft, topic: &TopicImage, configured: usize) {
+        let brokers = place::brokers(&draft.image, None);
+        let wanted = configured
+            .min(brokers.iter().filter(|broker| broker.availability == Availability::Active).count());
+        let (indexes, sets): (Vec<i32>, Vec<Vec<BrokerId>>) = (0..)
+            .zip(&topic.partitions)
+            .filter(|(_, partition)| {
+                partition.replicas.len() < wanted
+                    && !partition.is_reassigning()
+                    && !partition.leader.is_none()
+            })
+            .map(|(index, partition)| (index, partition.replicas.clone()))
+            .unzip();
+        for mut planned in
+            placement::change_replication_factor(&brokers, &sets, wanted, self.rules.seed).unwrap_or_default()
+        {
+            // The new brokers get their share of the preferred leaders, and with them of the coordinators.
+            planned.replicas.rotate_left(planned.partition % wanted);
+            let partition = TopicPartition::new(&*topic.name, indexes[planned.partition]);
+            // A partition with a replica on an unregistered broker is refused, and is left to an administrator.
+            let _ = self.reassign_one(draft, &partition, Some(planned.replicas), true);
+        }
+    }
+}

@@ -1,0 +1,17 @@
+//! The topics in which coordinators store their state (`org.apache.kafka.common.internals.Topic`).
+
+/// The topic that stores consumer groups and their committed offsets.
+pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
+
+/// Each internal topic with the prefix of the broker settings that configure it.
+pub const INTERNAL_TOPICS: [(&str, &str); 3] = [
+    (OFFSETS_TOPIC, "offsets.topic"),
+    ("__transaction_state", "transaction.state.log"),
+    ("__share_group_state", "share.coordinator.state.topic"),
+];
+
+/// True if only a coordinator may write to `topic`.
+#[must_use]
+pub fn is_internal_topic(topic: &str) -> bool {
+    INTERNAL_TOPICS.iter().any(|(name, _)| *name == topic)
+}
