@@ -163,7 +163,10 @@ impl BrokersView {
     /// The largest number of replicas of any partition, and its topic.
     #[must_use]
     pub fn largest_replication_factor(&self) -> Option<(usize, &str)> {
-        let largest = self.partitions.iter().max_by_key(|partition| partition.replicas.len())?;
+        // The replication factor of internal topics follows the size of the cluster.
+        let of_users =
+            self.partitions.iter().filter(|partition| !ottla_types::is_internal_topic(&partition.topic));
+        let largest = of_users.max_by_key(|partition| partition.replicas.len())?;
         Some((largest.replicas.len(), &largest.topic))
     }
 

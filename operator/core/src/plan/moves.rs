@@ -39,7 +39,13 @@ fn drain(observed: &Observed<'_>, view: &BrokersView, size: &Size, plan: &mut Pl
     if left > 0 {
         let leaving: Vec<BrokerId> = size.leaving.iter().copied().map(BrokerId).collect();
         let (fleet, sets) = (fleet(view, &size.leaving), sets(view));
-        match placement::drain(&fleet, &sets, &leaving, seed(observed)) {
+        let shrunk = shrink(&sets, &leaving, usize::try_from(observed.cluster.spec.replicas).unwrap_or(1));
+        let moves = if shrunk.is_empty() {
+            placement::drain(&fleet, &sets, &leaving, seed(observed))
+        } else {
+            Ok(shrunk)
+        };
+        match moves {
             Ok(moves) => push(observed, view, moves, plan),
             Err(error) => {
                 message = format!("{message}; {error}");
@@ -106,6 +112,19 @@ fn push(observed: &Observed<'_>, view: &BrokersView, moves: Vec<placement::Move>
     if !moves.is_empty() {
         plan.steps.push(Step::Move(moves));
     }
+}
+
+/// Removes leaving replicas from partitions that have more replicas than `brokers`. These belong to internal topics,
+/// because any other such partition blocks the scale-down.
+fn shrink(sets: &[Vec<BrokerId>], leaving: &[BrokerId], brokers: usize) -> Vec<placement::Move> {
+    let oversized = sets.iter().cloned().enumerate().filter(|(_, replicas)| replicas.len() > brokers);
+    oversized
+        .map(|(partition, mut replicas)| {
+            replicas.sort_by_key(|id| leaving.contains(id));
+            replicas.truncate(brokers);
+            placement::Move { partition, replicas }
+        })
+        .collect()
 }
 
 /// The brokers as placement sees them.

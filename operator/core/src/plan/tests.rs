@@ -312,3 +312,14 @@ proptest! {
         prop_assert!(model.partitions.iter().all(|at| at.leader >= 0 && at.isr.len() == 3));
     }
 }
+
+#[test]
+fn internal_topics_shrink_with_the_cluster() {
+    let mut model = settled(json!({}));
+    model.partitions.truncate(1);
+    model.partitions[0].topic = ottla_types::OFFSETS_TOPIC.into();
+    model.cluster.spec.replicas = 2;
+    model.settle();
+    assert_eq!(model.pods().len(), 2);
+    assert!(model.partitions.iter().all(|partition| partition.replicas.len() == 2));
+}
