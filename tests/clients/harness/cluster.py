@@ -8,7 +8,6 @@ from .waiting import eventually
 from .wire import Wire, create_topic
 
 SHARED = {
-    "offsets.topic.replication.factor": 3,
     "default.replication.factor": 3,
     "min.insync.replicas": 2,
     "group.initial.rebalance.delay.ms": 0,
@@ -18,11 +17,11 @@ SHARED = {
 
 
 class Cluster:
-    """Brokers 1..size; settings are shared by all, `make(settings, node_id=...)` makes one."""
+    """Brokers 1..size; settings are shared by all, `make(settings, node_id=...)` makes one. `defaults` replaces SHARED."""
 
-    def __init__(self, size=3, settings=None, make=None):
+    def __init__(self, size=3, settings=None, make=None, defaults=SHARED):
         make = make or flavour()
-        self.settings = {**SHARED, **(settings or {})}
+        self.settings = {**defaults, **(settings or {})}
         self.brokers = {number: make(dict(self.settings), node_id=number) for number in range(1, size + 1)}
         own = next(iter(self.brokers.values())).flavour == "ottla"
         for broker in self.brokers.values():
