@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a helper of tests fails the test")]
 
 use bytes::Bytes;
-use ottla_records::validate::{ProduceRules, for_produce, sole_batch};
+use ottla_records::validate::{ProduceRules, for_trusted_produce, sole_batch};
 use ottla_records::{BuilderOptions, Compression, CompressionError, RecordBatchBuilder, patch, split};
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
@@ -43,14 +43,14 @@ fn batch(codec: Compression) -> Bytes {
 }
 
 #[test]
-fn judging_and_assigning_a_batch_allocates_nothing_whatever_its_codec() {
+fn judging_and_assigning_a_trusted_batch_allocates_nothing_whatever_its_codec() {
     for codec in Compression::ALL {
         let bytes = batch(codec);
         let rules = ProduceRules::defaults(2_000);
-        let _warm_up = for_produce(&sole_batch(&bytes).unwrap(), &rules).unwrap();
+        let _warm_up = for_trusted_produce(&sole_batch(&bytes).unwrap(), &rules).unwrap();
         let before = ALLOCATIONS.get();
         let batch = sole_batch(&bytes).unwrap();
-        let validated = for_produce(&batch, &rules).unwrap();
+        let validated = for_trusted_produce(&batch, &rules).unwrap();
         let kept = validated.batch();
         let head = patch::assign(&kept.header, 77, 5, Some(9), kept.body());
         let cut = split(bytes.clone()).count();

@@ -36,7 +36,17 @@ fn compress_fast(bytes: &[u8], out: &mut Vec<u8>) -> io::Result<()> {
 }
 
 pub(super) fn decompress(bytes: &[u8], max_bytes: usize) -> Result<Vec<u8>, Stop> {
-    read_bounded(FrameDecoder::new(bytes), max_bytes)
+    // The decoder takes the end of its input for the end of the frame, and Kafka's does not.
+    read_bounded(FrameDecoder::new(io::Read::chain(bytes, MissingEndMark)), max_bytes)
+}
+
+/// Fails every read past the end of the input.
+struct MissingEndMark;
+
+impl io::Read for MissingEndMark {
+    fn read(&mut self, _: &mut [u8]) -> io::Result<usize> {
+        Err(io::Error::other("the frame has no end mark"))
+    }
 }
 
 #[cfg(test)]

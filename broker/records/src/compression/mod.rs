@@ -137,6 +137,24 @@ impl Compression {
         Ok(out)
     }
 
+    /// Checks that `bytes` begin as Kafka's Java client requires, without decompressing them.
+    pub(crate) fn check_framing(self, bytes: &[u8]) -> Result<(), CompressionError> {
+        const LZ4_INDEPENDENT_BLOCKS: u8 = 0x20;
+        let reason = match (self, bytes) {
+            (Self::Lz4, [0x04, 0x22, 0x4d, 0x18, flags, ..]) if flags & LZ4_INDEPENDENT_BLOCKS == 0 => {
+                "linked blocks are not supported"
+            }
+            (Self::None | Self::Snappy, _)
+            | (Self::Gzip, [0x1f, 0x8b, 8, ..])
+            | (Self::Lz4, [0x04, 0x22, 0x4d, 0x18, ..])
+            | (Self::Zstd, [0x28, 0xb5, 0x2f, 0xfd, ..] | [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..]) => {
+                return Ok(());
+            }
+            _ => "the codec's magic number is missing",
+        };
+        Err(CompressionError::Corrupt { codec: self.name(), reason: reason.to_owned() })
+    }
+
     /// Decompresses `bytes` into at most `max_bytes`.
     ///
     /// # Errors

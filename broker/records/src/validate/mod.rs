@@ -1,27 +1,24 @@
 //! May a leader append what a producer sent? (`org.apache.kafka.storage.internals.log.LogValidator`, `UnifiedLog`.)
-//!
-//! A compressed batch that needs no change is judged by its header and CRC. Its records are decoded only if
-//! - the topic's codec is another one than the batch's,
-//! - the topic is compacted, where every record needs a key,
-//! - the topic bounds how old a record may be (`message.timestamp.before.max.ms`), or
-//! - the header's newest timestamp is beyond `message.timestamp.after.max.ms`, to name the records that are.
-//!
-//! Records that are not compressed are walked always: that costs little, and what no consumer could read is refused.
-//!
-//! Kafka decodes always, so it also corrects a `max_timestamp` or offset deltas that the producer got wrong; here that
-//! happens whenever records are decoded. Offsets, leader epoch and append time are put in later, by [`crate::patch`].
+//! [`for_produce`] decodes every record, as Kafka does, and corrects a wrong `max_timestamp`.
+//! [`for_trusted_produce`] skips the decompression where the header gives no reason for doubt; a [`Sampler`] chooses
+//! between the two. Offsets, leader epoch and append time are filled in later, by [`crate::patch`].
 
 mod error;
 mod records;
+mod sampler;
 #[cfg(test)]
 mod tests;
 
 pub use error::{MAX_RECORD_ERRORS, ProduceError, RecordError};
+pub use sampler::Sampler;
+
+/// A newest timestamp further than this from the broker's clock is verified against the records.
+const PLAUSIBLE_SKEW_MS: u64 = 60_000;
 
 use crate::batch::RecordBatch;
 use crate::compression::Compression;
 use crate::error::BatchError;
-use crate::header::{BatchHeader, HEADER_BYTES, TIMESTAMP_TYPE_BIT, TimestampType};
+use crate::header::{BatchHeader, HEADER_BYTES, TimestampType};
 use crate::patch;
 use bytes::{Bytes, BytesMut};
 use ottla_types::TimestampMs;
@@ -79,8 +76,8 @@ impl ProduceRules {
     }
 
     fn timestamp_is_in_bounds(&self, timestamp: TimestampMs) -> bool {
-        let age = self.now.saturating_sub(timestamp);
-        age <= self.before_max_ms && age.saturating_neg() <= self.after_max_ms
+        let age = i128::from(self.now) - i128::from(timestamp);
+        age <= self.before_max_ms.into() && -age <= self.after_max_ms.into()
     }
 
     /// `Some` if the batch must be kept in another codec than it has.
@@ -99,13 +96,15 @@ impl ProduceRules {
 pub struct Validated {
     batch: RecordBatch,
     rewritten: bool,
+    /// The size of the records that were decoded to validate it.
+    decoded_bytes: usize,
 }
 
 impl Validated {
     /// A batch that this broker built itself (markers, coordinators, metadata), which nobody needs to check.
     #[must_use]
     pub const fn internal(batch: RecordBatch) -> Self {
-        Self { batch, rewritten: false }
+        Self { batch, rewritten: false, decoded_bytes: 0 }
     }
 
     /// The batch: as it came, or as it was rewritten.
@@ -150,24 +149,38 @@ pub fn sole_batch(records: &Bytes) -> Result<RecordBatch, ProduceError> {
 /// [`ProduceError`], with its code for the client and the records at fault where it is records.
 pub fn for_produce(batch: &RecordBatch, rules: &ProduceRules) -> Result<Validated, ProduceError> {
     check_header(batch, rules)?;
+    check_timestamp_type(&batch.header, rules)?;
+    batch.header.compression().check_framing(batch.body())?;
+    records::check(batch, rules)
+}
+
+/// As [`for_produce`], but accepts a compressed batch by its header, CRC and framing if these are plausible and the
+/// topic has no rule about single records.
+///
+/// # Errors
+/// The same as for [`for_produce`].
+pub fn for_trusted_produce(batch: &RecordBatch, rules: &ProduceRules) -> Result<Validated, ProduceError> {
     let header = &batch.header;
-    check_timestamp_type(header, rules)?;
-    let beyond_bounds = rules.timestamp_type == TimestampType::CreateTime
-        && header.max_timestamp != NO_TIMESTAMP
-        && !rules.timestamp_is_in_bounds(header.max_timestamp);
-    let must_decode = header.compression() == Compression::None
-        || rules.compacted
-        || beyond_bounds
-        || (rules.before_max_ms != i64::MAX && rules.timestamp_type == TimestampType::CreateTime)
-        || rules.recompress_to(header).is_some();
-    if must_decode {
-        return records::check(batch, rules);
+    let needs_records =
+        header.compression() == Compression::None || rules.compacted || rules.recompress_to(header).is_some();
+    let has_plausible_time = rules.timestamp_type == TimestampType::LogAppendTime
+        || (rules.before_max_ms == i64::MAX
+            && (0..=header.max_timestamp).contains(&header.base_timestamp)
+            && header.max_timestamp.abs_diff(rules.now) <= PLAUSIBLE_SKEW_MS
+            && rules.timestamp_is_in_bounds(header.max_timestamp));
+    // Records differ in their offset deltas, so that hardly any batch compresses to less than a byte per record.
+    let has_plausible_count =
+        usize::try_from(header.record_count).is_ok_and(|count| count <= batch.body().len());
+    if needs_records
+        || !has_plausible_time
+        || !has_plausible_count
+        || header.timestamp_type() != TimestampType::CreateTime
+    {
+        return for_produce(batch, rules);
     }
-    if header.timestamp_type() == TimestampType::LogAppendTime {
-        let corrected = BatchHeader { attributes: header.attributes & !TIMESTAMP_TYPE_BIT, ..*header };
-        return Ok(Validated { batch: with_header(corrected, batch.body()), rewritten: true });
-    }
-    Ok(Validated { batch: batch.clone(), rewritten: false })
+    check_header(batch, rules)?;
+    header.compression().check_framing(batch.body())?;
+    Ok(Validated::internal(batch.clone()))
 }
 
 /// The timestamp of a record whose producer gave none.

@@ -17,6 +17,7 @@ pub(super) fn check(batch: &RecordBatch, rules: &ProduceRules) -> Result<Validat
         Compression::None => batch.body().into(),
         codec => codec.decompress(batch.body(), rules.max_decompressed_bytes)?.into(),
     };
+    let decoded_bytes = records.len();
     let seen = survey(&records, &batch.header, rules)?;
     let renumbered =
         if seen.offsets_in_order { None } else { Some(renumber(&records, batch.header.record_count)?) };
@@ -24,9 +25,9 @@ pub(super) fn check(batch: &RecordBatch, rules: &ProduceRules) -> Result<Validat
     let header = corrected(&batch.header, &seen, target, rules);
     if renumbered.is_none() && target.is_none() {
         if header == batch.header {
-            return Ok(Validated { batch: batch.clone(), rewritten: false });
+            return Ok(Validated { batch: batch.clone(), rewritten: false, decoded_bytes });
         }
-        return Ok(Validated { batch: with_header(header, batch.body()), rewritten: true });
+        return Ok(Validated { batch: with_header(header, batch.body()), rewritten: true, decoded_bytes });
     }
     let (codec, level) = target.unwrap_or((codec, None));
     let records = renumbered.as_deref().unwrap_or(&records);
@@ -36,7 +37,7 @@ pub(super) fn check(batch: &RecordBatch, rules: &ProduceRules) -> Result<Validat
     };
     let rewritten = with_header(header, &body);
     check_size(rewritten.bytes.len(), rules)?;
-    Ok(Validated { batch: rewritten, rewritten: true })
+    Ok(Validated { batch: rewritten, rewritten: true, decoded_bytes })
 }
 
 /// What the records are, as opposed to what the header says.
@@ -54,6 +55,12 @@ fn survey(records: &[u8], header: &BatchHeader, rules: &ProduceRules) -> Result<
         let timestamp = record.timestamp(header);
         seen.max_timestamp = seen.max_timestamp.max(timestamp);
         seen.offsets_in_order &= record.offset_delta == index;
+        if !seen.offsets_in_order && header.compression() != Compression::None {
+            // Kafka 4.3 refuses these too, and accepts them only without compression.
+            return Err(
+                BatchError::InvalidRecord { index, reason: "the offset deltas are not consecutive" }.into()
+            );
+        }
         let Some(fault) = fault(&record, timestamp, rules) else { continue };
         timestamps_at_fault |= matches!(fault, Fault::Timestamp(_));
         if errors.len() < MAX_RECORD_ERRORS {

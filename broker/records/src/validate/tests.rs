@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::builder::{BuilderOptions, RecordBatchBuilder};
+use crate::header::TIMESTAMP_TYPE_BIT;
 use crate::varint;
 use ottla_types::ErrorCode;
 
@@ -251,9 +252,7 @@ fn what_does_not_decode_is_refused_wherever_records_are_decoded() {
     ];
     for (name, batch) in cases {
         assert_eq!(code(&batch, &compacted), ErrorCode::InvalidRecord, "{name}");
-        let by_header_alone = batch.header.compression() != Compression::None;
-        let code = code(&batch, &rules());
-        assert_eq!(code, if by_header_alone { ErrorCode::None } else { ErrorCode::InvalidRecord }, "{name}");
+        assert_eq!(code(&batch, &rules()), ErrorCode::InvalidRecord, "{name}");
     }
 }
 
@@ -318,4 +317,43 @@ fn recompression_answers_for_the_size_it_makes() {
     assert_eq!(code(&batch, &ProduceRules { compression, ..strict }), ErrorCode::MessageTooLarge);
     let poor = ProduceRules { compression, max_decompressed_bytes: 50_000, ..rules() };
     assert_eq!(code(&batch, &poor), ErrorCode::MessageTooLarge);
+}
+
+fn compressed(codec: Compression, header: BatchHeader, records: &[u8]) -> RecordBatch {
+    with_header(
+        BatchHeader { attributes: codec.id().into(), ..header },
+        &codec.compress(records, None, 0).unwrap(),
+    )
+}
+
+#[test]
+fn an_implausible_header_is_verified_even_for_a_trusted_producer() {
+    for &codec in &Compression::ALL[1..] {
+        let trusted = |header| for_trusted_produce(&compressed(codec, header, &keyed(1)), &rules());
+        assert_eq!(trusted(header(1)).unwrap().decoded_bytes, 0);
+        for max_timestamp in [-1, 0, NOW - 1, NOW + 600_000, i64::MAX] {
+            assert_eq!(
+                trusted(BatchHeader { max_timestamp, ..header(1) }).unwrap().batch().header.max_timestamp,
+                NOW
+            );
+        }
+        assert!(
+            trusted(BatchHeader { record_count: i32::MAX, last_offset_delta: i32::MAX - 1, ..header(1) })
+                .is_err()
+        );
+        assert!(trusted(BatchHeader { base_timestamp: i64::MIN, ..header(1) }).is_err());
+    }
+}
+
+#[test]
+fn a_producer_is_sampled_only_while_it_is_fast_and_faultless() {
+    let megabyte = Ok(Validated { decoded_bytes: 1 << 20, ..Validated::internal(three(|_| {})) });
+    let mut sampler = Sampler::default();
+    for now_ms in [0; 8].into_iter().chain([1]) {
+        assert!(sampler.is_due(now_ms));
+        sampler.record(&megabyte);
+    }
+    assert!(!sampler.is_due(1_000));
+    sampler.record(&Err(ProduceError::Control));
+    assert!(sampler.is_due(1_000));
 }
