@@ -108,7 +108,7 @@ impl<'a> BatchScan<'a> {
         if header.base_offset < self.next_offset {
             return Some(format!("offset {} after offset {}", header.base_offset, self.next_offset - 1));
         }
-        if header.next_offset() > self.offset_limit {
+        if header.last_offset() > self.offset_limit {
             // The CRC does not cover the offset.
             return Some(format!("offset {} after offset {}", header.last_offset(), self.next_offset - 1));
         }

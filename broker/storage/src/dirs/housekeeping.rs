@@ -114,6 +114,24 @@ impl LogDirs {
         }
     }
 
+    /// If all logs together know more than `max` producers, the logs with the most forget their least recent ones.
+    /// Returns how many were forgotten. A retry from one of those is no longer recognized.
+    pub fn limit_producers(&self, max: usize) -> usize {
+        const KEPT_PER_LOG: usize = 256;
+        let logs = self.handles();
+        let counts: Vec<usize> = logs.iter().map(|log| log.lock().producer_count()).collect();
+        let total_with = |each: usize| counts.iter().map(|count| each.min(*count)).sum::<usize>();
+        if total_with(usize::MAX) <= max {
+            return 0;
+        }
+        let mut each = (max / 2).max(KEPT_PER_LOG);
+        while each / 2 >= KEPT_PER_LOG && total_with(each) > max {
+            each /= 2;
+        }
+        logs.iter().for_each(|log| log.lock().keep_recent_producers(each));
+        total_with(usize::MAX) - total_with(each)
+    }
+
     /// The saved high watermarks.
     #[must_use]
     pub fn high_watermarks(&self) -> BTreeMap<TopicPartition, Offset> {

@@ -73,6 +73,14 @@ impl Log {
         }
     }
 
+    pub(crate) fn producer_count(&self) -> usize {
+        self.producers.count()
+    }
+
+    pub(crate) fn keep_recent_producers(&mut self, count: usize) {
+        self.producers.keep_recent(count);
+    }
+
     /// Up to where a `read_committed` consumer may read, given the high watermark.
     pub fn last_stable_offset(&mut self, high_watermark: Offset) -> Offset {
         match self.producers.first_unstable_offset(high_watermark) {

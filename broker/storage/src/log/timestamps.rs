@@ -7,7 +7,7 @@ use ottla_records::{RecordBatch, TimestampType};
 use ottla_types::{LeaderEpoch, Offset, TimestampMs};
 
 /// A batch that decompresses to more is not looked into: its first offset is answered.
-const MAX_DECOMPRESSED_BYTES: usize = 64 << 20;
+const MAX_DECOMPRESSED_BYTES: usize = 16 << 20;
 
 /// A record found by its time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -347,6 +347,21 @@ impl ProducerStates {
         });
     }
 
+    pub(crate) fn count(&self) -> usize {
+        self.producers.len()
+    }
+
+    /// Forgets all but the `count` producers that appended last, and those with an open transaction.
+    pub(crate) fn keep_recent(&mut self, count: usize) {
+        let Some(excess) = self.producers.len().checked_sub(count + 1) else { return };
+        let last_offset = |producer: &Producer| producer.batches.last().map(|batch| batch.last_offset);
+        let mut offsets: Vec<_> = self.producers.values().map(last_offset).collect();
+        let newest_forgotten = *offsets.select_nth_unstable(excess).1;
+        self.producers.retain(|_, producer| {
+            producer.transaction_start.is_some() || last_offset(producer) > newest_forgotten
+        });
+    }
+
     /// The batch of each producer that its state is read off.
     pub(crate) fn last_batches(&self) -> impl Iterator<Item = (ProducerId, LastBatch)> + '_ {
         self.producers.iter().map(|(&producer_id, producer)| {

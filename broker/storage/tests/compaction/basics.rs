@@ -12,13 +12,13 @@ use std::sync::Arc;
 
 const DIR: &str = "/d/t-0";
 
-fn new_disk() -> SimDisk {
+pub fn new_disk() -> SimDisk {
     let disk = SimDisk::new(1);
     disk.create_dir_all(Path::new(DIR)).unwrap();
     disk
 }
 
-fn open(disk: &SimDisk, config: LogConfig) -> Arc<Mutex<Log>> {
+pub fn open(disk: &SimDisk, config: LogConfig) -> Arc<Mutex<Log>> {
     let recovery = Recovery { trust_written: true, ..Recovery::default() };
     let log = Log::open(Arc::new(disk.clone()), Path::new(DIR), Arc::new(config), recovery, NOW).unwrap().0;
     shared(log)
