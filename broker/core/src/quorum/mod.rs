@@ -26,6 +26,7 @@
 //! Invariants: nothing is sent or applied that depends on bytes which are not on disk yet; entries come out once, in
 //! order; the same seed, messages and ticks make the same effects. Membership changes one node at a time.
 
+mod admit;
 mod codec;
 mod config;
 mod effect;
@@ -36,6 +37,7 @@ mod status;
 #[cfg(test)]
 mod tests;
 
+pub use admit::Content;
 pub use codec::CodecError;
 pub use config::{Config, Recovered, SNAPSHOT_AFTER_BYTES, StartError};
 pub use effect::{Committed, Effect, Leadership, Payload, Persist, Snapshot, StoredEntry, StoredSnapshot};
@@ -84,6 +86,9 @@ impl ProposeError {
 /// Why a message was ignored.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum StepError {
+    /// An entry or a snapshot in the message cannot be decoded.
+    #[error("its metadata cannot be decoded; the sender may run a newer version")]
+    Unreadable,
     /// The local log has lost entries, for example by a restore from an older copy. The node must stop.
     #[error("the metadata log ends at offset {last}, but this broker has acknowledged offset {acknowledged}")]
     EntriesLost {

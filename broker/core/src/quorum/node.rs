@@ -4,7 +4,7 @@ use super::codec::{self, CodecError};
 use super::config::{Config, Recovered, StartError};
 use super::effect::{Committed, Effect, Leadership, Payload, Persist, Snapshot, StoredEntry, StoredSnapshot};
 use super::log::Log;
-use super::message;
+use super::{Content, message};
 use super::{MembershipChange, ProposeError, StepError};
 use crate::metadata::{Membership, NodeId};
 use crate::placement::mix;
@@ -25,6 +25,8 @@ const SNAPSHOT_RETRY_TICKS: u32 = 150;
 pub struct Quorum {
     pub(super) raft: RawNode<Log>,
     pub(super) node: NodeId,
+    /// Since its start this node has led, or has had a heartbeat that agrees with its log.
+    pub(super) is_log_confirmed: bool,
     config: Config,
     campaigns: u64,
     last_role: StateRole,
@@ -81,6 +83,7 @@ impl Quorum {
             node,
             config,
             campaigns: 0,
+            is_log_confirmed: false,
             last_role: StateRole::Follower,
             next_number: 0,
             persisting: None,
@@ -163,26 +166,23 @@ impl Quorum {
     /// # Errors
     /// When it is not for this node or makes no sense; it is then ignored.
     pub fn step(&mut self, bytes: &[u8]) -> Result<(), StepError> {
+        self.step_checked(bytes, |_| true)
+    }
+
+    /// As [`step`](Self::step), and refuses entries and snapshots that the caller could not apply.
+    ///
+    /// # Errors
+    /// The same as for [`step`](Self::step).
+    pub fn step_checked(
+        &mut self,
+        bytes: &[u8],
+        is_readable: impl Fn(Content) -> bool,
+    ) -> Result<(), StepError> {
         let message = message::from_bytes(Bytes::copy_from_slice(bytes))?;
         if message.to != self.node.0 {
             return Err(StepError::NotForThisNode { to: NodeId(message.to), node: self.node });
         }
-        if matches!(message.get_msg_type(), eraftpb::MessageType::MsgPropose) {
-            return Err(StepError::Refused("proposals are not forwarded".to_owned()));
-        }
-        let (last, term) = (self.raft.raft.raft_log.last_index(), self.raft.raft.term);
-        // A leader's heartbeat never commits more than the node has acknowledged; the library panics if it does.
-        if message.get_msg_type() == eraftpb::MessageType::MsgHeartbeat
-            && message.term >= term
-            && message.commit > last
-        {
-            let members = self.membership();
-            return Err(if members.voters.is_empty() || members.contains(NodeId(message.from)) {
-                StepError::EntriesLost { acknowledged: message.commit, last }
-            } else {
-                StepError::Refused("the sender is not a member of the quorum".to_owned())
-            });
-        }
+        self.admit(&message, is_readable)?;
         let result = self.raft.step(message).map_err(|error| StepError::Refused(error.to_string()));
         self.after();
         result
@@ -426,6 +426,7 @@ impl Quorum {
             self.campaigns += 1;
         }
         self.last_role = role;
+        self.is_log_confirmed |= role == StateRole::Leader;
         self.set_election_timeout();
         self.hasten_campaign();
     }

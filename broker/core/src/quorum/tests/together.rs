@@ -302,3 +302,27 @@ fn the_founder_does_not_forget_after_a_restart_that_others_vote_too() {
         assert!(quorum.membership().voters.len() > 1, "seed {seed}");
     }
 }
+
+proptest! {
+    #[test]
+    fn a_stranger_or_an_impossible_message_changes_nothing(
+        kind in 0..19u8, to in 0..3, is_member: bool,
+        numbers in prop::array::uniform4(prop_oneof![0..20u64, Just(1 << 40), Just(u64::MAX)]),
+    ) {
+        let mut network = three(1);
+        network.ticks(5);
+        let leader = network.leader();
+        let mut forged = crate::quorum::message::from_bytes(vec![8, kind].into()).unwrap();
+        [forged.term, forged.log_term, forged.index, forged.commit] = numbers;
+        (forged.to, forged.from) = (node(to).0, if is_member { node((to + 1) % 3).0 } else { 7 });
+        let is_possible = is_member && forged.term < 20;
+        let quorum = network.peers.get_mut(&node(to)).unwrap().quorum.as_mut().unwrap();
+        let result = quorum.step(&crate::quorum::message::to_bytes(forged));
+        prop_assert!(!matches!(result, Err(StepError::EntriesLost { .. })), "the node must not stop");
+        if !is_possible {
+            prop_assert!(result.is_err());
+            network.ticks(5);
+            prop_assert_eq!(network.leader(), leader);
+        }
+    }
+}
