@@ -53,7 +53,7 @@ impl Subscription {
     /// # Errors
     /// [`RecordError`] for bytes that are not a consumer's subscription.
     pub fn decode(bytes: &[u8]) -> Result<Self, RecordError> {
-        let mut reader = Reader::new(bytes);
+        let mut reader = Reader::untrusted(bytes);
         let version = reader.i16("version")?;
         if version < 0 {
             return Err(RecordError::Version { record: "ConsumerProtocolSubscription", version });
@@ -99,7 +99,7 @@ impl Subscription {
 /// # Errors
 /// [`RecordError`] for bytes that are not a consumer's subscription.
 pub fn subscribed_topics(bytes: &[u8]) -> Result<Vec<Arc<str>>, RecordError> {
-    let mut reader = Reader::new(bytes);
+    let mut reader = Reader::untrusted(bytes);
     let version = reader.i16("version")?;
     if version < 0 {
         return Err(RecordError::Version { record: "ConsumerProtocolSubscription", version });
@@ -124,7 +124,7 @@ pub fn encode_assignment(version: i16, topics: &[(Arc<str>, Vec<i32>)]) -> Bytes
 /// # Errors
 /// [`RecordError`] for bytes that are not a consumer's assignment.
 pub fn decode_assignment(bytes: &[u8]) -> Result<(Assignment, bool), RecordError> {
-    let mut reader = Reader::new(bytes);
+    let mut reader = Reader::untrusted(bytes);
     reader.i16("version")?;
     let assignment = reader.list("topics", topic_partitions)?;
     let user_data = nullable_bytes(&mut reader)?;

@@ -11,6 +11,7 @@ pub mod classic;
 pub mod consumer;
 pub mod consumer_protocol;
 pub mod coordinator;
+mod footprint;
 #[cfg(test)]
 mod harness;
 mod image;

@@ -176,3 +176,24 @@ fn members_with_equal_subscriptions_share_one_list() {
     let members = consumer_group(&harness.shard, "g").members();
     assert!(Arc::ptr_eq(&members["a"].about.subscribed_topics, &members["b"].about.subscribed_topics));
 }
+
+#[test]
+fn a_full_coordinator_refuses_new_groups_and_keeps_serving_the_others() {
+    let mut harness = harness();
+    let quota = super::coordinator::MemoryQuota::new(50_000, 50_000);
+    harness.shard = std::mem::take(&mut harness.shard).with_quota(quota.into());
+    harness.commit("g", "", -1, 1);
+    assert!(
+        (0..100)
+            .any(|number| harness.commit(&format!("c{number}"), "", -1, 1)
+                == ErrorCode::InvalidCommitOffsetSize)
+    );
+    assert!((0..100).any(|number| {
+        run(&mut harness, PROGRESS_INTERVAL_MS, PROGRESS_INTERVAL_MS, 0);
+        harness.joined(who(&format!("j{number}"), "")).error == ErrorCode::GroupMaxSizeReached
+    }));
+    let member = Member::join(&mut harness, true);
+    assert_eq!(harness.commit("g", &member.id, member.epoch, 2), ErrorCode::None);
+    harness.pass(2 * RETENTION_MS);
+    assert_eq!(harness.commit("later", "", -1, 1), ErrorCode::None);
+}

@@ -12,6 +12,7 @@ const BATCH_BYTES: usize = 512 << 10;
 pub(super) fn build(
     records: &[Record],
     atomic: bool,
+    max_bytes: usize,
     now: TimestampMs,
 ) -> Result<(RecordBatch, usize), ErrorCode> {
     let mut builder = RecordBatchBuilder::new(BuilderOptions::default());
@@ -20,6 +21,10 @@ pub(super) fn build(
     for record in records {
         let (key, value) = record.encode();
         bytes += key.len() + value.as_ref().map_or(0, Bytes::len);
+        if bytes > max_bytes {
+            // Every key repeats the group id, so that a small request can make a huge batch.
+            return Err(ErrorCode::RecordListTooLarge);
+        }
         builder.append(now, Some(&key), value.as_deref(), &[]).map_err(|error| error.code())?;
         taken += 1;
         if !atomic && bytes >= BATCH_BYTES {

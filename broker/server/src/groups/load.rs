@@ -12,6 +12,8 @@ use std::time::Duration;
 
 /// Bytes read at a time.
 const READ_BYTES: u64 = 4 << 20;
+/// Shards that load at a time; each needs a read buffer.
+pub(super) const CONCURRENT_LOADS: usize = 2;
 
 /// The pause before a failed load is tried again.
 const RETRY_BACKOFF: Duration = Duration::from_secs(1);
@@ -21,6 +23,7 @@ const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 pub async fn load(broker: Arc<Broker>, shard: Arc<Shard>) {
     let mut offset = 0;
     while shard.is_current() {
+        let turn = broker.groups.loads.acquire().await;
         let (broker, loading) = (broker.clone(), shard.clone());
         let attempt = tokio::task::spawn_blocking(move || {
             let replayed = replay_from(&loading, &mut offset);
@@ -37,6 +40,7 @@ pub async fn load(broker: Arc<Broker>, shard: Arc<Shard>) {
             }
             Err(_) => return,
         }
+        drop(turn);
         tokio::time::sleep(RETRY_BACKOFF).await;
     }
 }

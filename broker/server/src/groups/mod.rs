@@ -18,7 +18,7 @@ use crate::net::LogLimit;
 use arc_swap::ArcSwap;
 use observe::LastView;
 use ottla_core::controller::{CreateTopic, Reply, Request};
-use ottla_core::group::coordinator::PROGRESS_INTERVAL_MS;
+use ottla_core::group::coordinator::{MemoryQuota, PROGRESS_INTERVAL_MS};
 use ottla_core::group::{Counters, GroupSettings, partition_for};
 use ottla_core::metadata::Image;
 use ottla_types::{BrokerId, ErrorCode, LeaderEpoch, OFFSETS_TOPIC, TopicId};
@@ -26,7 +26,7 @@ use parking_lot::{Mutex, RwLock};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, Semaphore};
 
 /// The longest sleep between two looks at the shards' clocks.
 const LONGEST_SLEEP: Duration = Duration::from_secs(60);
@@ -43,6 +43,8 @@ pub struct Groups {
     /// For metrics: what happened in shards that are gone.
     retired: Mutex<Counters>,
     last_view: LastView,
+    quota: Arc<MemoryQuota>,
+    loads: Semaphore,
 }
 
 impl Groups {
@@ -53,7 +55,20 @@ impl Groups {
         let serves_consumer =
             config.settings.list("group.coordinator.rebalance.protocols").contains(&"consumer");
         let (retired, last_view) = (Mutex::default(), LastView::default());
-        Self { settings, serves_consumer, shards, clock_moved, retired, last_view }
+        let quota = Arc::new(MemoryQuota::new(
+            config.memory.group_member_bytes(),
+            config.memory.group_offset_bytes(),
+        ));
+        Self {
+            quota,
+            loads: Semaphore::new(load::CONCURRENT_LOADS),
+            settings,
+            serves_consumer,
+            shards,
+            clock_moved,
+            retired,
+            last_view,
+        }
     }
 
     /// The shard of a group that speaks KIP-848's protocol.
@@ -188,7 +203,8 @@ fn open_shard(broker: &Arc<Broker>, index: i32, epoch: LeaderEpoch) {
     let since_epoch = replica.lock().leader().ok().map(|leader| leader.since_epoch());
     let Some(epoch) = since_epoch.filter(|since| *since <= epoch) else { return };
     let groups = &broker.groups;
-    let shard = Arc::new(Shard::new(replica, epoch, groups.settings.load_full(), groups.clock_moved.clone()));
+    let machine = ottla_core::group::Shard::new(groups.settings.load_full()).with_quota(groups.quota.clone());
+    let shard = Arc::new(Shard::new(replica, epoch, machine, groups.clock_moved.clone()));
     groups.shards.write().insert(index, shard.clone());
     tokio::spawn(load::load(broker.clone(), shard));
 }
@@ -204,6 +220,15 @@ pub async fn tick(broker: Arc<Broker>) {
             if let Some(at) = shard.pass_time(&broker).await {
                 next = next.min(at).min(now + PROGRESS_INTERVAL_MS);
             }
+        }
+        static LIMIT: LogLimit = LogLimit::new();
+        if LIMIT.pass().is_some()
+            && let refused @ 1.. = broker.groups.quota.take_refusals()
+        {
+            tracing::warn!(
+                refused,
+                "group requests exceed the memory limit; delete unused groups or give the broker more memory"
+            );
         }
         let sleep = Duration::from_millis(next.saturating_sub(broker.clock.now_ms()));
         let _ = tokio::time::timeout(sleep, moved).await;

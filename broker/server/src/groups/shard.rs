@@ -62,15 +62,11 @@ impl Shard {
     pub fn new(
         replica: Arc<Partition>,
         since_epoch: LeaderEpoch,
-        settings: Arc<GroupSettings>,
+        machine: machine::Shard,
         clock_moved: Arc<Notify>,
     ) -> Self {
-        let state = State {
-            machine: Some(machine::Shard::new(settings)),
-            waiting: HashMap::new(),
-            next_token: 0,
-            looked_at_ms: u64::MAX,
-        };
+        let state =
+            State { machine: Some(machine), waiting: HashMap::new(), next_token: 0, looked_at_ms: u64::MAX };
         Self { replica, since_epoch, state: Mutex::new(state), clock_moved }
     }
 
@@ -329,7 +325,8 @@ impl Shard {
         let now = Now { ms: broker.clock.now_ms(), wall_ms: broker.clock.wall_ms() };
         let mut rest = &outcome.records[..];
         while !rest.is_empty() {
-            let (batch, taken) = batch::build(rest, outcome.atomic, now.wall_ms)?;
+            let (batch, taken) =
+                batch::build(rest, outcome.atomic, broker.config.memory.group_member_bytes(), now.wall_ms)?;
             if !self.is_current() {
                 return Err(ErrorCode::NotLeaderOrFollower);
             }

@@ -1,6 +1,7 @@
 //! What tools see of a classic group.
 
 use super::state::{Group, State};
+use crate::group::footprint::{FIRST_MEMBER_BYTES, MEMBER_BYTES, NAME_BYTES};
 use bytes::Bytes;
 use std::sync::Arc;
 
@@ -43,6 +44,15 @@ impl Described {
 }
 
 impl Group {
+    /// The estimated memory of its members, including the pending ones.
+    pub(in crate::group) fn memory_bytes(&self) -> usize {
+        self.members.len().min(1) * FIRST_MEMBER_BYTES
+            + self.members.values().map(super::Member::memory_bytes).sum::<usize>()
+            + self.pending_join.len() * MEMBER_BYTES
+            + self.subscribed_topics.as_ref().map_or(0, |topics| topics.len() * NAME_BYTES)
+            + self.protocol_type().map_or(0, str::len)
+    }
+
     /// The group as tools see it.
     #[must_use]
     pub fn describe(&self) -> Described {

@@ -1,5 +1,6 @@
 //! A member of a classic group.
 
+use crate::group::footprint::{MEMBER_BYTES, NAME_BYTES};
 use crate::group::records::{ClassicMemberValue, ClassicMetadata, MemberValue};
 use crate::group::turn::Token;
 use bytes::Bytes;
@@ -34,6 +35,17 @@ pub struct Member {
 }
 
 impl Member {
+    pub(in crate::group) fn memory_bytes(&self) -> usize {
+        let protocols: usize =
+            self.protocols.iter().map(|(name, metadata)| NAME_BYTES + name.len() + metadata.len()).sum();
+        MEMBER_BYTES
+            + self.id.len()
+            + self.client_id.len()
+            + self.instance_id.as_deref().map_or(0, str::len)
+            + self.assignment.len()
+            + protocols
+    }
+
     pub(super) fn metadata(&self, protocol: &str) -> Bytes {
         let found = self.protocols.iter().find(|(name, _)| **name == *protocol);
         found.map(|(_, metadata)| metadata.clone()).unwrap_or_default()

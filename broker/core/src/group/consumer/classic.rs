@@ -209,7 +209,7 @@ pub(in crate::group) fn leave(
     for leaver in leavers {
         match find_leaver(draft.group(), leaver) {
             Ok(id) => {
-                left.push(Left { member_id: Arc::clone(&id), ..leaver.answer(ErrorCode::None) });
+                left.push(leaver.answer(ErrorCode::None));
                 if !ids.contains(&id) {
                     ids.push(id);
                 }
@@ -222,16 +222,23 @@ pub(in crate::group) fn leave(
 }
 
 fn find_leaver(group: &Group, leaver: &Leaver<'_>) -> Result<Arc<str>, ErrorCode> {
+    // Administrators remove members of either protocol with this request.
     let member = match (leaver.group_instance_id, leaver.member_id) {
         (Some(instance_id), "") => group.static_member(instance_id).ok_or(ErrorCode::UnknownMemberId)?,
-        (instance_id, member_id) => group.classic_member(member_id, instance_id)?,
+        (instance_id, member_id) => group.named_member(member_id, instance_id)?,
     };
-    if member.is_classic() { Ok(Arc::clone(&member.id)) } else { Err(ErrorCode::UnknownMemberId) }
+    Ok(Arc::clone(&member.id))
 }
 
 impl Group {
     /// The member that the request claims to come from, if it speaks the classic protocol.
     fn classic_member(&self, member_id: &str, instance_id: Option<&str>) -> Result<&Member, ErrorCode> {
+        Some(self.named_member(member_id, instance_id)?)
+            .filter(|member| member.is_classic())
+            .ok_or(ErrorCode::UnknownMemberId)
+    }
+
+    fn named_member(&self, member_id: &str, instance_id: Option<&str>) -> Result<&Member, ErrorCode> {
         let member = match instance_id {
             None => self.members.get(member_id).map(AsRef::as_ref),
             Some(instance_id) => {
@@ -242,7 +249,7 @@ impl Group {
                 member
             }
         };
-        member.filter(|member| member.is_classic()).ok_or(ErrorCode::UnknownMemberId)
+        member.ok_or(ErrorCode::UnknownMemberId)
     }
 
     fn expect_join(&self, turn: &mut Turn<'_>, member: &Member) {

@@ -1,6 +1,7 @@
 //! A member of a consumer group and its record forms.
 
 use super::request::Partitions;
+use crate::group::footprint::{MEMBER_BYTES, NAME_BYTES};
 use crate::group::records::{ClassicMetadata, CurrentValue, MemberKey, MemberValue, Record, TopicPartitions};
 use ottla_types::TopicId;
 use std::collections::BTreeMap;
@@ -75,6 +76,21 @@ impl Member {
             assigned: Owned::new(),
             pending_revocation: Owned::new(),
         }
+    }
+
+    /// The estimated memory without its subscription, which it may share with other members.
+    pub(in crate::group) fn memory_bytes(&self) -> usize {
+        let about = &self.about;
+        let names = [&about.instance_id, &about.rack_id, &about.subscribed_regex]
+            .into_iter()
+            .flatten()
+            .chain([&self.id, &about.client_id]);
+        let protocols = about.classic.iter().flat_map(|classic| &classic.protocols);
+        MEMBER_BYTES
+            + names
+                .map(|name| name.len())
+                .chain(protocols.map(|(name, metadata)| NAME_BYTES + name.len() + metadata.len()))
+                .sum::<usize>()
     }
 
     /// Has it arrived at that target?

@@ -17,6 +17,7 @@ mod leave;
 mod member;
 mod migrate;
 mod offsets;
+mod re2;
 mod reconcile;
 mod request;
 mod state;

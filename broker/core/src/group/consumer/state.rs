@@ -7,6 +7,7 @@
 use super::member::{Member, MemberState, target_from_record};
 use super::request::Partitions;
 use super::subscribed::SubscribedTopics;
+use crate::group::footprint::{FIRST_MEMBER_BYTES, NAME_BYTES, PARTITION_BYTES};
 use crate::group::records::{MemberValue, Record, RegexValue};
 use crate::group::settings::AssignorName;
 use ottla_types::{TimestampMs, TopicId};
@@ -151,6 +152,15 @@ impl Group {
 
     fn matched_topics(&self) -> impl Iterator<Item = &Arc<str>> {
         self.regexes.values().flat_map(|regex| &regex.topics)
+    }
+
+    /// The estimated memory of its members, subscriptions and assignments.
+    pub(in crate::group) fn memory_bytes(&self) -> usize {
+        FIRST_MEMBER_BYTES
+            + self.members.values().map(|member| member.memory_bytes()).sum::<usize>()
+            + self.subscribed.memory_bytes()
+            + self.matched_topics().count() * NAME_BYTES
+            + self.owners.len() * PARTITION_BYTES
     }
 
     /// How many partitions the members own together.

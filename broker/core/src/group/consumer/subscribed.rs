@@ -2,6 +2,7 @@
 //!
 //! Members with equal subscriptions share one list, so the cost of a join does not depend on the size of the group.
 
+use crate::group::footprint::NAME_BYTES;
 use crate::group::records::TopicNames;
 use imbl::OrdMap;
 use std::sync::Arc;
@@ -36,6 +37,14 @@ impl SubscribedTopics {
                 release(&mut self.topics, name);
             }
         }
+    }
+
+    pub(super) fn memory_bytes(&self) -> usize {
+        self.lists
+            .keys()
+            .map(|list| size_of_val(&**list))
+            .chain(self.names().map(|name| NAME_BYTES + name.len()))
+            .sum()
     }
 
     pub(super) fn contains(&self, topic: &str) -> bool {

@@ -26,9 +26,15 @@ pub(super) fn compile(regex: &str) -> Result<Regex, Refusal> {
     if regex.len() > REGEX_MAX_LENGTH {
         return Err(refuse(format!("SubscribedTopicRegex is longer than {REGEX_MAX_LENGTH} bytes.")));
     }
-    let anchored = format!("^(?:{regex})$");
-    let compiled =
-        RegexBuilder::new(&anchored).size_limit(REGEX_MAX_BYTES).dfa_size_limit(REGEX_MAX_BYTES).build();
+    let compiled = super::re2::translate(regex).map_err(str::to_owned).and_then(|translated| {
+        let mut builder = RegexBuilder::new(&format!("^(?:{translated})$"));
+        builder
+            .octal(true)
+            .size_limit(REGEX_MAX_BYTES)
+            .dfa_size_limit(REGEX_MAX_BYTES)
+            .build()
+            .map_err(|error| error.to_string())
+    });
     compiled.map_err(|error| {
         refuse(format!("SubscribedTopicRegex `{regex}` is not a valid regular expression: {error}."))
     })

@@ -9,10 +9,13 @@ use crate::group::turn::{Completion, Outcome};
 use ottla_types::ErrorCode;
 use std::sync::Arc;
 
+/// Clients offer a few protocols, and choosing among them takes quadratic time.
+const MAX_PROTOCOLS: usize = 128;
+
 impl Shard {
     /// JoinGroup. A reply of `None` comes later as an effect with the request's token.
     pub fn join(&mut self, call: Call<'_>, request: &JoinRequest<'_>) -> Outcome<Option<JoinReply>> {
-        if let Err(error) = self.validate_join(request) {
+        if let Err(error) = self.validate_join(request).and_then(|()| self.reserve_join(request)) {
             return Outcome::without_records(Some(JoinReply::refused(error, request.member_id)));
         }
         let (mut parts, mut turn) = self.turn(call);
@@ -57,6 +60,9 @@ impl Shard {
         if request.group_id.is_empty() {
             return Err(ErrorCode::InvalidGroupId);
         }
+        if request.protocols.len() > MAX_PROTOCOLS {
+            return Err(ErrorCode::InconsistentGroupProtocol);
+        }
         let settings = &self.settings.broker;
         let bounds = settings.group_min_session_timeout_ms..=settings.group_max_session_timeout_ms;
         if bounds.contains(&request.session_timeout_ms) {
@@ -68,7 +74,7 @@ impl Shard {
 
     /// SyncGroup. A reply of `None` comes later as an effect with the request's token.
     pub fn sync(&mut self, call: Call<'_>, request: &SyncRequest<'_>) -> Outcome<Option<SyncReply>> {
-        if let Err(error) = self.validate_named(request.group_id) {
+        if let Err(error) = self.validate_named(request.group_id).and_then(|()| self.reserve_sync(request)) {
             return Outcome::without_records(Some(SyncReply::refused(error)));
         }
         let (parts, mut turn) = self.turn(call);

@@ -23,6 +23,14 @@ impl Shard {
     ) -> Result<Outcome<HeartbeatReply>, Refusal> {
         self.check_active().map_err(|code| Refusal::new(code, "The coordinator is loading its groups."))?;
         consumer::validate(request, &self.settings.broker.group_consumer_assignors)?;
+        if request.member_epoch >= JOIN_EPOCH {
+            self.reserve_heartbeat(request).map_err(|code| {
+                Refusal::new(
+                    code,
+                    "The groups of this coordinator have reached their share of its memory limit.",
+                )
+            })?;
+        }
         let (mut parts, mut turn) = self.turn(call);
         let reply = if request.member_epoch < JOIN_EPOCH {
             parts.leave_consumer(&mut turn, request)?

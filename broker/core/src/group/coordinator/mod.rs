@@ -29,6 +29,7 @@
 mod classic;
 mod consumer;
 mod manage;
+mod memory;
 mod observe;
 mod offsets;
 mod replay;
@@ -38,6 +39,7 @@ pub(in crate::group) mod tests;
 mod timeouts;
 
 pub use manage::{DescribeError, GroupType, ListFilter, Listed};
+pub use memory::MemoryQuota;
 pub use observe::{Observed, Stats};
 pub use stall::{PROGRESS_INTERVAL_MS, Progress};
 
@@ -81,6 +83,7 @@ pub struct Shard {
     completions: Completions,
     counters: Counters,
     active: bool,
+    memory: memory::Account,
     progress: Option<Progress>,
     /// Where the current round of looking for expired offsets goes on; `None` between rounds.
     expiry_cursor: Option<Arc<str>>,
@@ -147,6 +150,8 @@ impl Shard {
     /// Everything was replayed: this broker coordinates these groups from now on.
     pub fn loaded(&mut self, call: Call<'_>) -> Outcome<()> {
         self.active = true;
+        self.memory.is_estimate = true;
+        self.measure_memory();
         let interval_ms = match self.offsets.has_deleted_topics(call.topics) {
             true => 0,
             false => self.settings.broker.offsets_retention_check_interval_ms,

@@ -22,6 +22,7 @@ impl Shard {
         request: &CommitRequest<'_>,
     ) -> Result<Outcome<CommitReply>, ErrorCode> {
         self.check_active()?;
+        self.reserve_commit(request)?;
         let (parts, mut turn) = self.turn(call);
         let id = match parts.groups.get_key_value(request.group_id) {
             Some((id, Group::Classic(group))) => {

@@ -10,6 +10,7 @@ impl Shard {
     /// Replays a record that is in the log at `record_offset`, written by `producer` if by a transaction (else
     /// [`ProducerId::NONE`]).
     pub fn replay(&mut self, record: &Record, record_offset: Offset, producer: ProducerId) {
+        self.memory.replayed(record);
         match record {
             Record::Offset(key, value) => self.replay_offset(key, value.as_ref(), record_offset, producer),
             Record::ClassicGroup(group, value) => self.replay_classic(group, value.as_ref()),

@@ -32,6 +32,7 @@ impl Shard {
             return;
         }
         self.progress = Some(now);
+        self.measure_memory();
         let is_stuck = last.high_watermark < last.log_end_offset && now.high_watermark == last.high_watermark;
         if is_stuck || elapsed_ms > 2 * PROGRESS_INTERVAL_MS {
             self.timers.postpone_evictions(elapsed_ms, now.now_ms + GRACE_MS);

@@ -33,6 +33,7 @@ impl Shard {
         let Some((key, purpose)) = self.timers.pop_due(call.at.now_ms) else {
             return Outcome::without_records(());
         };
+        self.memory.is_estimate = true;
         if key == Key::OffsetExpiry {
             return self.expire_offsets(call);
         }

@@ -3,6 +3,7 @@
 //! Invariants: changed by replay alone; a topic's or group's name is kept once per group; `count` is the number
 //! of committed offsets; a transaction's offset replaces a committed one only if its record came later.
 
+use crate::group::footprint::{OFFSET_BYTES, OFFSET_TOPIC_BYTES};
 use crate::group::records::{OffsetKey, OffsetValue};
 use ottla_types::{Offset, ProducerId, TopicId};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -15,6 +16,12 @@ pub struct Committed {
     pub value: OffsetValue,
     /// The record's offset in `__consumer_offsets`.
     pub record_offset: Offset,
+}
+
+impl Committed {
+    pub(in crate::group) fn memory_bytes(&self) -> usize {
+        OFFSET_BYTES + self.value.metadata.as_deref().map_or(0, str::len)
+    }
 }
 
 /// Offsets by topic and partition.
@@ -43,6 +50,15 @@ impl Store {
     #[must_use]
     pub const fn count(&self) -> usize {
         self.count
+    }
+
+    pub(in crate::group) fn memory_bytes(&self, group: &str) -> usize {
+        let topics = self.group(group).into_iter().flat_map(BTreeMap::values);
+        topics
+            .map(|partitions| {
+                OFFSET_TOPIC_BYTES + partitions.values().map(Committed::memory_bytes).sum::<usize>()
+            })
+            .sum()
     }
 
     /// A group's committed offsets.

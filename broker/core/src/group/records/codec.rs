@@ -45,13 +45,20 @@ pub enum RecordError {
 pub struct Reader<'a> {
     rest: &'a [u8],
     flexible: bool,
+    elements_left: usize,
 }
 
 impl<'a> Reader<'a> {
     /// Reads `bytes` in the old form; [`Reader::set_flexible`] switches.
     #[must_use]
     pub const fn new(bytes: &'a [u8]) -> Self {
-        Self { rest: bytes, flexible: false }
+        Self { rest: bytes, flexible: false, elements_left: usize::MAX }
+    }
+
+    /// Reads bytes that a client chose. Their lists may have 200,000 elements in all, since two bytes decode to fifty.
+    #[must_use]
+    pub const fn untrusted(bytes: &'a [u8]) -> Self {
+        Self { elements_left: 200_000, ..Self::new(bytes) }
     }
 
     /// Compact lengths and tagged fields from here on, or not.
@@ -148,6 +155,10 @@ impl<'a> Reader<'a> {
         mut element: impl FnMut(&mut Self) -> Result<T, RecordError>,
     ) -> Result<Vec<T>, RecordError> {
         let count = self.length(true, field)?.unwrap_or(0);
+        self.elements_left = self
+            .elements_left
+            .checked_sub(count)
+            .ok_or(RecordError::Length { field, length: count as i64 })?;
         let mut elements = Vec::with_capacity(count.min(1024));
         for _ in 0..count {
             elements.push(element(self)?);
@@ -167,7 +178,7 @@ impl<'a> Reader<'a> {
             let tag = self.unsigned_varint("tag")?;
             let size = self.unsigned_varint("tag size")?;
             let body = self.take(size as usize, "tagged field")?;
-            known(tag, &mut Reader { rest: body, flexible: true })?;
+            known(tag, &mut Reader { rest: body, ..*self })?;
         }
         Ok(())
     }

@@ -150,7 +150,7 @@ fn a_classic_client_may_join_a_consumer_group() {
     assert_eq!(synced(&mut harness, &again).len(), 3);
     assert_eq!(owned(&harness, &again.member_id).len(), 3);
     let left = harness.leave("g", &[(&again.member_id, None), ("new", None)]);
-    assert_eq!((left[0].error, left[1].error), (ErrorCode::None, ErrorCode::UnknownMemberId));
+    assert_eq!((left[0].error, left[1].error), (ErrorCode::None, ErrorCode::None));
     group(&harness).assert_consistent();
 }
 

@@ -1,0 +1,230 @@
+//! Translates RE2 syntax, which KIP-848 prescribes for subscriptions, into the syntax of the `regex` crate.
+//!
+//! The two differ in quoting (`\Q…\E`), literal braces, set operations in classes, and in what they refuse. Topic names
+//! are ASCII, so `.` and the Perl classes become ASCII classes, which compile to far smaller automata.
+
+/// The largest count of a repetition in RE2.
+const MAX_REPEAT: u32 = 1_000;
+
+type Translated<T> = Result<T, &'static str>;
+
+/// Returns the equivalent expression, or the reason why RE2 refuses `pattern`.
+pub(super) fn translate(pattern: &str) -> Translated<String> {
+    let mut translator = Translator { rest: pattern, out: String::new(), depth: 0 };
+    while !translator.rest.is_empty() {
+        translator.atom()?;
+        if translator.repetition()? && translator.repetition()? {
+            return Err("invalid nested repetition operator");
+        }
+    }
+    if translator.depth == 0 { Ok(translator.out) } else { Err("missing closing )") }
+}
+
+struct Translator<'a> {
+    rest: &'a str,
+    out: String,
+    depth: usize,
+}
+
+impl Translator<'_> {
+    fn next(&mut self) -> Translated<char> {
+        let next = self.rest.chars().next().ok_or("unexpected end of the expression")?;
+        self.rest = &self.rest[next.len_utf8()..];
+        Ok(next)
+    }
+
+    fn copy(&mut self, bytes: usize) {
+        self.out.push_str(&self.rest[..bytes]);
+        self.rest = &self.rest[bytes..];
+    }
+
+    fn copy_if(&mut self, prefix: &str) -> bool {
+        self.rest.starts_with(prefix).then(|| self.copy(prefix.len())).is_some()
+    }
+
+    fn copy_through(&mut self, end: &str) -> Translated<()> {
+        self.copy(self.rest.find(end).ok_or("missing closing delimiter")? + end.len());
+        Ok(())
+    }
+
+    fn literal(&mut self, literal: char) {
+        self.out.push_str(&regex::escape(literal.encode_utf8(&mut [0; 4])));
+    }
+
+    fn atom(&mut self) -> Translated<()> {
+        if self.repetition()? {
+            return Err("missing argument to repetition operator");
+        }
+        match self.next()? {
+            '\\' if self.rest.starts_with('Q') => {
+                let (quoted, rest) = self.rest[1..].split_once(r"\E").unwrap_or((&self.rest[1..], ""));
+                self.out.push_str(&regex::escape(quoted));
+                self.rest = rest;
+            }
+            '\\' => self.escape()?,
+            '[' => self.class()?,
+            '(' => self.group()?,
+            ')' => {
+                self.depth = self.depth.checked_sub(1).ok_or("unexpected )")?;
+                self.out.push(')');
+            }
+            '.' => self.out.push_str("[[:ascii:]]"),
+            operator @ ('|' | '^' | '$') => self.out.push(operator),
+            literal => self.literal(literal),
+        }
+        Ok(())
+    }
+
+    /// Copies a repetition operator if one follows. A brace that does not begin a count is a literal.
+    fn repetition(&mut self) -> Translated<bool> {
+        if !["*", "+", "?"].iter().any(|operator| self.copy_if(operator)) {
+            let Some((counts, _)) = self.rest.strip_prefix('{').and_then(|rest| rest.split_once('}')) else {
+                return Ok(false);
+            };
+            let (least, most) = counts.split_once(',').unwrap_or((counts, ""));
+            let is_count = |text: &str| {
+                text == "0" || (!text.starts_with('0') && text.bytes().all(|byte| byte.is_ascii_digit()))
+            };
+            if least.is_empty() || !is_count(least) || !is_count(most) {
+                return Ok(false);
+            }
+            if [least, most]
+                .iter()
+                .any(|count| !count.is_empty() && count.parse().unwrap_or(u32::MAX) > MAX_REPEAT)
+            {
+                return Err("invalid repeat count");
+            }
+            self.copy(counts.len() + 2);
+        }
+        self.copy_if("?");
+        Ok(true)
+    }
+
+    fn group(&mut self) -> Translated<()> {
+        self.depth += 1;
+        self.out.push('(');
+        if let Some(named) = self.rest.strip_prefix("?P<").or_else(|| self.rest.strip_prefix("?<")) {
+            let is_name = |name: &str| {
+                !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
+            };
+            self.rest =
+                named.split_once('>').filter(|(name, _)| is_name(name)).ok_or("invalid named capture")?.1;
+        } else if self.copy_if("?") {
+            self.copy(self.rest.find(|flag| !"imsU-".contains(flag)).unwrap_or(0));
+            if !self.copy_if(":") && !self.rest.starts_with(')') {
+                return Err("invalid or unsupported Perl syntax");
+            }
+        }
+        Ok(())
+    }
+
+    fn escape(&mut self) -> Translated<()> {
+        match self.next()? {
+            class @ ('d' | 's' | 'w' | 'D' | 'S' | 'W') => {
+                let name = match class.to_ascii_lowercase() {
+                    'd' => "digit",
+                    's' => "space",
+                    _ => "word",
+                };
+                self.out.extend(["[[:", if class.is_uppercase() { "^" } else { "" }, name, ":]]"]);
+            }
+            kind @ ('p' | 'P') if self.rest.starts_with("{^") => {
+                self.out.push_str(if kind == 'p' { r"\P{" } else { r"\p{" });
+                self.rest = &self.rest[2..];
+                self.copy_through("}")?;
+            }
+            kind @ ('p' | 'P' | 'x') if self.rest.starts_with('{') => {
+                self.out.extend(['\\', kind]);
+                self.copy_through("}")?;
+            }
+            '1'..='7' if !self.rest.starts_with(|next: char| next.is_digit(8)) => {
+                return Err("backreferences are not supported");
+            }
+            kind if "pPxAzbBafnrtv01234567".contains(kind) => self.out.extend(['\\', kind]),
+            other if other.is_alphanumeric() => return Err("invalid escape sequence"),
+            literal => self.literal(literal),
+        }
+        Ok(())
+    }
+
+    /// RE2 has no nested classes and no set operations: `[`, `&` and `~` are literals, and so is a leading `]`.
+    fn class(&mut self) -> Translated<()> {
+        self.out.push('[');
+        self.copy_if("^");
+        loop {
+            if self.class_item()? && !self.rest.starts_with("-]") && self.copy_if("-") {
+                self.class_item()?;
+            }
+            if self.copy_if("]") {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Returns true for a single character, which may begin a range.
+    fn class_item(&mut self) -> Translated<bool> {
+        if self.rest.starts_with("[:") && self.rest.contains(":]") {
+            return self.copy_through(":]").map(|()| false);
+        }
+        let is_class = self
+            .rest
+            .strip_prefix('\\')
+            .is_some_and(|rest| rest.starts_with(|kind| "dswDSWpP".contains(kind)));
+        match self.next()? {
+            '\\' => self.escape()?,
+            literal => self.literal(literal),
+        }
+        Ok(!is_class)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::subscription::compile;
+
+    #[test]
+    fn expressions_match_as_in_re2() {
+        let names = ["a.b", "axb", "a-1", "a-22"];
+        let cases: [(&str, &[&str]); 11] = [
+            (r"\Qa.b\E", &["a.b"]),
+            (r"\Qa.b", &["a.b"]),
+            (r"\Qa-2\E+", &["a-22"]),
+            (r"a-1{", &[]),
+            (r"a-2{,2}", &[]),
+            (r"a-[0-9&&[^2]]+", &[]),
+            (r"a[\d-.]+", &["a-1", "a-22"]),
+            (r"(?i)A[[:alpha:]]\x62", &["axb"]),
+            (r"(?P<1>a)\.b|a-\d{2}?", &["a.b", "a-22"]),
+            (r".{4,1000}", &["a-22"]),
+            (r"\<a.b", &[]),
+        ];
+        for (pattern, expected) in cases {
+            let compiled = compile(pattern).unwrap();
+            assert_eq!(
+                names.into_iter().filter(|name| compiled.is_match(name)).collect::<Vec<_>>(),
+                expected,
+                "{pattern}"
+            );
+        }
+    }
+
+    #[test]
+    fn what_re2_refuses_is_refused() {
+        for pattern in [
+            ".*+",
+            "a{2}{3}",
+            "a{0,1001}",
+            "(?x)a",
+            "(?!a)",
+            "(?<=a)",
+            "a)|(b",
+            r"(a)\1",
+            r"\u0061",
+            "[a",
+            "*",
+            "\\",
+        ] {
+            assert!(compile(pattern).is_err(), "{pattern}");
+        }
+    }
+}

@@ -1,0 +1,247 @@
+//! Bounds the memory of the groups on one broker.
+//!
+//! A request reserves an estimate of what it adds before it is handled, and the shard's real size replaces the
+//! reservations shortly afterwards. New groups are refused first. A request that adds nothing is never refused, and
+//! neither is a load, so that working groups keep working.
+
+use super::{Group, Shard};
+use crate::group::classic::{JoinRequest, SyncRequest};
+use crate::group::consumer::HeartbeatRequest;
+use crate::group::footprint::{
+    GROUP_BYTES, MEMBER_BYTES, NAME_BYTES, OFFSET_BYTES, OFFSET_TOPIC_BYTES, PARTITION_BYTES,
+};
+use crate::group::offsets::CommitRequest;
+use crate::group::records::Record;
+use ottla_types::ErrorCode;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+
+/// The two kinds of state have separate limits, because offsets stay for days and must not keep members out.
+#[derive(Debug, Clone, Copy)]
+enum Pool {
+    Members,
+    Offsets,
+}
+
+/// The percentage of a limit that each kind of growth may fill.
+#[derive(Debug, Clone, Copy)]
+enum Claimant {
+    NewGroup = 70,
+    KnownGroup = 90,
+    KnownMember = 100,
+}
+
+/// The limits that all shards of a broker share.
+#[derive(Debug)]
+pub struct MemoryQuota {
+    limits: [usize; 2],
+    used: [AtomicUsize; 2],
+    refusals: AtomicUsize,
+}
+
+impl MemoryQuota {
+    /// Limits in bytes, for members with their subscriptions and assignments, and for committed offsets.
+    #[must_use]
+    pub fn new(member_bytes: usize, offset_bytes: usize) -> Self {
+        Self { limits: [member_bytes, offset_bytes], used: Default::default(), refusals: AtomicUsize::new(0) }
+    }
+
+    /// The number of requests that were refused since the last call.
+    pub fn take_refusals(&self) -> usize {
+        self.refusals.swap(0, Relaxed)
+    }
+}
+
+impl Default for MemoryQuota {
+    fn default() -> Self {
+        Self::new(usize::MAX, usize::MAX)
+    }
+}
+
+/// One shard's part of the quota, which is returned when the shard is dropped.
+#[derive(Debug, Default)]
+pub(super) struct Account {
+    quota: Arc<MemoryQuota>,
+    charged: [usize; 2],
+    /// The shard has changed since it was last measured.
+    pub(super) is_estimate: bool,
+}
+
+impl Account {
+    fn set(&mut self, pool: Pool, bytes: usize) {
+        let before = std::mem::replace(&mut self.charged[pool as usize], bytes);
+        self.quota.used[pool as usize].fetch_add(bytes.wrapping_sub(before), Relaxed);
+    }
+
+    fn add(&mut self, pool: Pool, bytes: usize) {
+        self.set(pool, self.charged[pool as usize] + bytes);
+        self.is_estimate = true;
+    }
+
+    fn fits(&self, pool: Pool, claimant: Claimant, bytes: usize) -> bool {
+        self.quota.used[pool as usize].load(Relaxed) + bytes
+            <= self.quota.limits[pool as usize] / 100 * claimant as usize
+    }
+
+    /// Accounts for what the coordinator itself derives from a subscription, which no request has reserved.
+    pub(super) fn replayed(&mut self, record: &Record) {
+        match record {
+            Record::Offset(_, Some(_)) => {}
+            Record::TargetMember(_, Some(topics)) => self.add(
+                Pool::Members,
+                topics.iter().map(|topic| topic.partitions.len() * PARTITION_BYTES).sum(),
+            ),
+            Record::Regex { value: Some(matched), .. } => {
+                self.add(Pool::Members, matched.topics.len() * NAME_BYTES)
+            }
+            _ => self.is_estimate = true,
+        }
+    }
+}
+
+impl Drop for Account {
+    fn drop(&mut self) {
+        self.set(Pool::Members, 0);
+        self.set(Pool::Offsets, 0);
+    }
+}
+
+impl Shard {
+    /// Makes an empty shard share `quota` with the other shards of its broker.
+    #[must_use]
+    pub fn with_quota(mut self, quota: Arc<MemoryQuota>) -> Self {
+        self.memory = Account { quota, charged: [0; 2], is_estimate: true };
+        self
+    }
+
+    /// Replaces the reservations with the size of the state.
+    pub(super) fn measure_memory(&mut self) {
+        if !std::mem::take(&mut self.memory.is_estimate) {
+            return;
+        }
+        let (mut members, mut offsets) = (0, 0);
+        for (id, group) in &self.groups {
+            match self.offsets.memory_bytes(id) {
+                0 => members += GROUP_BYTES + id.len(),
+                bytes => offsets += GROUP_BYTES + id.len() + bytes,
+            }
+            members += match group {
+                Group::Classic(group) => group.memory_bytes(),
+                Group::Consumer(group) => group.memory_bytes(),
+            };
+        }
+        self.memory.set(Pool::Members, members);
+        self.memory.set(Pool::Offsets, offsets);
+    }
+
+    /// Reserves the growth from `before`, which is `None` unless a known member asks, to `after`.
+    fn reserve(
+        &mut self,
+        pool: Pool,
+        group_id: &str,
+        before: Option<usize>,
+        after: usize,
+    ) -> Result<(), ErrorCode> {
+        let (claimant, bytes) = match before {
+            _ if after <= before.unwrap_or(0) => return Ok(()),
+            Some(before) => (Claimant::KnownMember, after - before),
+            None if self.groups.contains_key(group_id) => (Claimant::KnownGroup, after),
+            None => (Claimant::NewGroup, GROUP_BYTES + group_id.len() + after),
+        };
+        if !self.memory.fits(pool, claimant, bytes) {
+            self.measure_memory();
+        }
+        if self.memory.fits(pool, claimant, bytes) {
+            self.memory.add(pool, bytes);
+            return Ok(());
+        }
+        self.memory.quota.refusals.fetch_add(1, Relaxed);
+        Err(match pool {
+            Pool::Members => ErrorCode::GroupMaxSizeReached,
+            Pool::Offsets => ErrorCode::InvalidCommitOffsetSize,
+        })
+    }
+
+    pub(super) fn reserve_commit(&mut self, request: &CommitRequest<'_>) -> Result<(), ErrorCode> {
+        let group = self.offsets.group(request.group_id);
+        let mut growth = 0;
+        for topic in &request.topics {
+            let known = group.and_then(|topics| topics.get(topic.name));
+            growth += if known.is_none() { OFFSET_TOPIC_BYTES } else { 0 };
+            for partition in &topic.partitions {
+                let before = known
+                    .and_then(|known| known.get(&partition.partition))
+                    .map_or(0, |known| known.memory_bytes());
+                growth += (OFFSET_BYTES + partition.metadata.len()).saturating_sub(before);
+            }
+        }
+        self.reserve(Pool::Offsets, request.group_id, None, growth)
+    }
+
+    fn member_bytes(&self, group_id: &str, member_id: &str) -> Option<usize> {
+        match self.groups.get(group_id)? {
+            Group::Classic(group) => Some(group.members().get(member_id)?.memory_bytes()),
+            Group::Consumer(group) => {
+                let member = group.members().get(member_id)?;
+                Some(
+                    member.memory_bytes()
+                        + member
+                            .about
+                            .subscribed_topics
+                            .iter()
+                            .map(|name| NAME_BYTES + name.len())
+                            .sum::<usize>(),
+                )
+            }
+        }
+    }
+
+    pub(super) fn reserve_join(&mut self, request: &JoinRequest<'_>) -> Result<(), ErrorCode> {
+        let protocols: usize =
+            request.protocols.iter().map(|(name, metadata)| NAME_BYTES + name.len() + metadata.len()).sum();
+        let names = request.member_id.len()
+            + request.client.id.len()
+            + request.protocol_type.len()
+            + request.group_instance_id.map_or(0, str::len);
+        self.reserve(
+            Pool::Members,
+            request.group_id,
+            self.member_bytes(request.group_id, request.member_id),
+            MEMBER_BYTES + names + protocols,
+        )
+    }
+
+    pub(super) fn reserve_sync(&mut self, request: &SyncRequest<'_>) -> Result<(), ErrorCode> {
+        self.reserve(
+            Pool::Members,
+            request.group_id,
+            Some(0),
+            request.assignments.iter().map(|(_, assignment)| assignment.len()).sum(),
+        )
+    }
+
+    pub(super) fn reserve_heartbeat(&mut self, request: &HeartbeatRequest<'_>) -> Result<(), ErrorCode> {
+        if request.subscribed_topics.is_none()
+            && request.subscribed_regex.is_none()
+            && request.rack_id.is_none()
+        {
+            return Ok(());
+        }
+        let topics: usize =
+            request.subscribed_topics.iter().flatten().map(|name| NAME_BYTES + name.len()).sum();
+        let names = [
+            Some(request.member_id),
+            Some(request.client.id),
+            request.instance_id,
+            request.rack_id,
+            request.subscribed_regex,
+        ];
+        let after = MEMBER_BYTES + topics + names.into_iter().flatten().map(str::len).sum::<usize>();
+        self.reserve(
+            Pool::Members,
+            request.group_id,
+            self.member_bytes(request.group_id, request.member_id),
+            after,
+        )
+    }
+}

@@ -1,0 +1,13 @@
+//! Estimates of the memory that group state takes, in bytes, including map nodes and timers but not variable text.
+
+pub(super) const GROUP_BYTES: usize = 1_024;
+/// The first member of a group allocates the nodes of several maps.
+pub(super) const FIRST_MEMBER_BYTES: usize = 3_072;
+pub(super) const MEMBER_BYTES: usize = 1_024;
+/// A topic or protocol name in a list or a set.
+pub(super) const NAME_BYTES: usize = 64;
+/// A partition in a target assignment, a current assignment and the index of owners.
+pub(super) const PARTITION_BYTES: usize = 200;
+/// A topic for which a group has offsets.
+pub(super) const OFFSET_TOPIC_BYTES: usize = 900;
+pub(super) const OFFSET_BYTES: usize = 160;
