@@ -31,7 +31,8 @@ pub struct Context {
 }
 
 impl Context {
-    pub(super) fn new(kind: Kind, partitions: Partitions) -> Self {
+    pub(super) fn new(kind: Kind, mut partitions: Partitions) -> Self {
+        partitions.begin_response();
         Self { kind, partitions }
     }
 

@@ -81,6 +81,17 @@ pub(super) struct Partitions {
     by_key: HashMap<PartitionKey, usize>,
     /// Where the next request begins to read.
     first: usize,
+    round: Round,
+}
+
+/// What has happened so far in the response that is being built.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+enum Round {
+    #[default]
+    Empty,
+    HasRecords,
+    /// A partition had records that did not fit behind those of others.
+    PassedOver,
 }
 
 impl Partitions {
@@ -104,6 +115,10 @@ impl Partitions {
     pub(super) fn get(&self, key: &PartitionKey) -> Option<(usize, &FetchPartition)> {
         let index = *self.by_key.get(key)?;
         Some((index, &self.entries[index].want))
+    }
+
+    pub(super) fn begin_response(&mut self) {
+        self.round = Round::Empty;
     }
 
     /// Adds or changes one.
@@ -135,14 +150,17 @@ impl Partitions {
         from.chain(before.iter().enumerate()).map(|(index, entry)| (index, &entry.key, &entry.want))
     }
 
-    /// Notes what is told to the client about one; true if anything in it is news. The partition after the last one
-    /// that had records is read first next time, so none starves behind busy ones.
+    /// Notes what is told to the client about one; true if anything in it is news. The next request begins with the
+    /// first partition that was passed over, because only there may a batch exceed the limits (KIP-74); otherwise it
+    /// begins after the last one that had records.
     pub(super) fn tell(&mut self, index: usize, answer: &PartitionAnswer) -> bool {
         let next = if index + 1 == self.entries.len() { 0 } else { index + 1 };
         let entry = &mut self.entries[index];
         let mut news = answer.has_records || answer.has_advice;
-        if answer.has_records {
-            self.first = next;
+        if answer.has_records && self.round != Round::PassedOver {
+            (self.first, self.round) = (next, Round::HasRecords);
+        } else if self.round == Round::HasRecords && answer.high_watermark > entry.want.fetch_offset {
+            (self.first, self.round) = (index, Round::PassedOver);
         }
         if entry.high_watermark != answer.high_watermark {
             entry.high_watermark = answer.high_watermark;

@@ -139,11 +139,12 @@ impl<T: Fn(TopicIdPartition) -> Option<Target>> Stream<'_, T> {
         let taken: u64 = answers.values().map(ReadAnswer::bytes).sum();
         let mut left = limits.max_bytes.saturating_sub(taken);
         let mut is_urgent = false;
-        let mut last = None;
+        let mut passed_over = None;
         let mut held = Vec::new();
         for (index, &id) in turn.iter().enumerate() {
             if left == 0 && limits.max_bytes > 0 {
                 held.extend(&turn[index..]);
+                passed_over.get_or_insert(id);
                 break;
             }
             let Some(target) = (self.target)(id) else { continue };
@@ -165,11 +166,14 @@ impl<T: Fn(TopicIdPartition) -> Option<Target>> Stream<'_, T> {
             }
             is_urgent |= answer.is_urgent();
             left = left.saturating_sub(answer.bytes());
-            last = Some(id).filter(|_| answer.bytes() > 0).or(last);
+            if answer.is_passed_over {
+                held.push(id);
+                passed_over.get_or_insert(id);
+            }
             answers.insert(id, answer);
         }
-        if last.is_some() || !held.is_empty() {
-            self.watch.put_back(&held, last);
+        if !held.is_empty() {
+            self.watch.put_back(&held, passed_over);
         }
         is_urgent
     }

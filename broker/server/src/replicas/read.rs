@@ -60,6 +60,8 @@ pub struct ReadAnswer {
     pub log_start_offset: Offset,
     /// The bytes; `None` if there are none.
     pub slice: Option<LogSlice>,
+    /// There are records, but the first batch exceeds the limit.
+    pub is_passed_over: bool,
     /// Where the reader's log leaves this one.
     pub diverging: Option<EpochEnd>,
     /// What every replica has.
@@ -77,6 +79,7 @@ impl ReadAnswer {
             last_stable_offset: -1,
             log_start_offset: -1,
             slice: None,
+            is_passed_over: false,
             diverging: None,
             replicated: None,
             preferred: BrokerId::NONE,
@@ -198,7 +201,10 @@ fn read_committed_part(
         Reader::Consumer | Reader::CommittedConsumer => log.read_records(offset, max_bytes, min_one, end),
     };
     match found {
-        Ok(slice) => Ok(answer(log, high_watermark, (slice.bytes > 0).then_some(slice), None)),
+        Ok(slice) if slice.bytes == 0 => {
+            Ok(ReadAnswer { is_passed_over: !min_one, ..answer(log, high_watermark, None, None) })
+        }
+        Ok(slice) => Ok(answer(log, high_watermark, Some(slice), None)),
         Err(ReadError::OffsetOutOfRange { .. }) => Err(out_of_range),
         Err(error) => {
             tracing::error!(%error, "a read failed");
@@ -229,6 +235,7 @@ fn answer(
         last_stable_offset: log.last_stable_offset(high_watermark),
         log_start_offset: log.log_start_offset(),
         slice,
+        is_passed_over: false,
         diverging,
         replicated: None,
         preferred: BrokerId::NONE,

@@ -30,8 +30,8 @@ struct News {
     stream: u64,
     records: BTreeSet<TopicIdPartition>,
     marks: BTreeSet<TopicIdPartition>,
-    /// Read last; the next one has its turn first.
-    last: Option<TopicIdPartition>,
+    /// The partition that is read first, where a batch may exceed the limits.
+    first: Option<TopicIdPartition>,
     read_all_at_ms: u64,
     /// Marks are news even without records: consumers read from the follower.
     tells_marks: bool,
@@ -107,11 +107,8 @@ impl Watch {
         if news.stream == stream {
             also.append(&mut news.records);
         }
-        let Some(last) = news.last else { return also.into_iter().collect() };
-        let behind = also.split_off(&last);
-        let is_last = |partition: &TopicIdPartition| *partition == last;
-        let (last, behind): (Vec<_>, Vec<_>) = behind.into_iter().partition(is_last);
-        behind.into_iter().chain(also).chain(last).collect()
+        let Some(first) = news.first else { return also.into_iter().collect() };
+        also.split_off(&first).into_iter().chain(also).collect()
     }
 
     /// Takes the partitions of which only the marks moved.
@@ -120,11 +117,11 @@ impl Watch {
         if news.stream == stream { std::mem::take(&mut news.marks) } else { BTreeSet::new() }
     }
 
-    /// The answer was full: these are read next time. `last` is the last one that had its turn.
-    pub fn put_back(&self, rest: &[TopicIdPartition], last: Option<TopicIdPartition>) {
+    /// The answer was full: these are read next time. The `first` that did not fit begins.
+    pub fn put_back(&self, rest: &[TopicIdPartition], first: Option<TopicIdPartition>) {
         let mut news = self.news.lock();
         news.records.extend(rest);
-        news.last = last.or(news.last);
+        news.first = first.or(news.first);
     }
 }
 
@@ -166,7 +163,7 @@ mod tests {
     fn each_partition_has_its_turn() {
         let watch = Watch::default();
         let stream = watch.begin(false);
-        watch.put_back(&[id(1), id(3)], Some(id(2)));
+        watch.put_back(&[id(1), id(3)], Some(id(3)));
         watch.tell_records(id(2));
         let named = BTreeSet::from([id(0)]);
         assert_eq!(watch.take_records(stream, named), [id(3), id(0), id(1), id(2)]);

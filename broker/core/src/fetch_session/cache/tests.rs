@@ -251,3 +251,15 @@ fn an_evicted_session_in_work_still_answers_and_then_is_gone() {
         ErrorCode::FetchSessionIdNotFound
     );
 }
+
+#[test]
+fn a_partition_that_was_passed_over_between_busy_ones_is_read_first() {
+    let mut cache = cache(2);
+    let id = session(&mut cache, 0, CONSUMER, 4);
+    let mut next = context(cache.open(1, header(id, 1), CONSUMER, vec![], &[]));
+    for index in 0..4 {
+        next.must_answer(index, &PartitionAnswer { has_records: index != 2, ..answer(1_000) });
+    }
+    cache.finish(1, next);
+    assert_eq!(partitions(&context(cache.open(2, header(id, 2), CONSUMER, vec![], &[]))), [2, 3, 0, 1]);
+}
