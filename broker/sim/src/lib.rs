@@ -46,10 +46,10 @@ pub const PLANTED: [(Bug, u64, u64); 24] = [
     (Bug::ForgetLeaderEpoch, 5, 10),
     (Bug::ForgetGeneration, 6, 5),
     (Bug::JoinIsrTooEarly, 0, 10),
-    (Bug::AnswerBeforeMetadataIsCommitted, 9, 80),
+    (Bug::AnswerBeforeMetadataIsCommitted, 9, 3),
     (Bug::ForgetRefusedBatches, 5, 30),
     (Bug::AnswerGroupsBeforeReplication, 6, 20),
-    (Bug::TrustAfterPowerLoss, 2, 30),
+    (Bug::TrustAfterPowerLoss, 2, 100),
     (Bug::ExpandAfterTheAnswer, 5, 120),
 ];
 

@@ -2,11 +2,13 @@
 
 use bytes::Bytes;
 use ottla_core::metadata::Image;
-use ottla_types::{BrokerId, LeaderEpoch, Offset, PartitionEpoch, TopicIdPartition};
+use ottla_types::{BrokerId, LeaderEpoch, Offset, PartitionEpoch, TopicId, TopicIdPartition};
 
 /// An event for the checkers. None of the machines sees them.
 #[derive(Debug, Clone)]
 pub enum Observation {
+    /// The controller has answered a client that this topic was created.
+    TopicCreated(TopicId),
     /// A broker began to lead a partition.
     Leads {
         /// Which one.

@@ -88,12 +88,16 @@ impl Controller {
         let repeated: Vec<bool> = resources.iter().map(|(resource, _)| times[resource] > 1).collect();
         let mut draft = self.draft();
         let mut results = Vec::with_capacity(resources.len());
+        let used: usize =
+            draft.image.configs().iter().map(|(resource, settings)| memory_bytes(resource, settings)).sum();
+        let mut room = self.rules.max_replicas.saturating_mul(RESOURCE_BYTES).saturating_sub(used);
         for ((resource, changes), is_repeated) in resources.into_iter().zip(repeated) {
             let result = if is_repeated {
                 Err(ApiError::new(ErrorCode::InvalidRequest, "Each resource must appear at most once."))
             } else {
                 check_resource(&draft.image, &resource)
                     .and_then(|()| after(&draft.image, &resource, &changes))
+                    .and_then(|after| reserve(&mut room, &draft.image, &resource, &after).map(|()| after))
                     .and_then(|after| self.store(&mut draft, &resource, &after))
             };
             results.push((resource, result));
@@ -136,6 +140,32 @@ impl Controller {
         }
         Ok(())
     }
+}
+
+/// The memory of a resource with settings, without their text.
+const RESOURCE_BYTES: usize = 1024;
+
+fn memory_bytes(resource: &ConfigResource, settings: &Settings) -> usize {
+    let text: usize = settings.iter().map(|(key, value)| key.len() + value.len()).sum();
+    if settings.is_empty() { 0 } else { RESOURCE_BYTES + resource.name.len() * settings.len() + text }
+}
+
+/// Takes the growth of a resource's settings out of `room`. Any name can be given settings as a group.
+fn reserve(
+    room: &mut usize,
+    image: &Image,
+    resource: &ConfigResource,
+    after: &Settings,
+) -> Result<(), ApiError> {
+    let before = image.config(resource).map_or(0, |before| memory_bytes(resource, before));
+    let left = room.checked_sub(memory_bytes(resource, after).saturating_sub(before));
+    *room = left.ok_or_else(|| {
+        ApiError::new(
+            ErrorCode::PolicyViolation,
+            "The cluster's dynamic settings would exceed what the brokers' memory limit allows.",
+        )
+    })?;
+    Ok(())
 }
 
 fn null_value(key: &str) -> ApiError {

@@ -25,6 +25,9 @@ pub struct AskPermit {
     /// What to do about partitions with one replica, if not what the policy says.
     #[serde(default)]
     pub single_replica: Option<Unsparable>,
+    /// The broker itself asks, because it has received a signal to stop.
+    #[serde(default)]
+    pub is_stopping: bool,
 }
 
 /// The answer.
@@ -51,8 +54,41 @@ pub enum PermitAnswer {
 /// The longest time a permit can hold, milliseconds.
 pub const LONGEST_PERMIT_MS: i64 = 24 * 3_600_000;
 
+/// How long a stopping broker waits for a permit whose holder is not stopping, in milliseconds.
+const UNUSED_PERMIT_GRACE_MS: u64 = 5_000;
+
 impl Controller {
     pub(super) fn ask_permit(&mut self, now_ms: u64, request: &AskPermit) -> Outcome {
+        let mut revoked = self.revoke_unused_permits(now_ms, request);
+        self.observe_permits(now_ms);
+        let Outcome { records, reply } = self.decide_permit(now_ms, request);
+        revoked.records.extend(records);
+        Outcome { reply, ..revoked }
+    }
+
+    /// Revoking is safe, because a holder that begins to stop later asks again and then waits for its turn.
+    fn revoke_unused_permits(&mut self, now_ms: u64, request: &AskPermit) -> Outcome {
+        let mut draft = self.draft();
+        let asker = self
+            .sessions
+            .get_mut(request.broker)
+            .filter(|session| request.is_stopping && session.epoch == request.broker_epoch);
+        if asker.is_some_and(|session| {
+            now_ms >= *session.stopping_since_ms.get_or_insert(now_ms) + UNUSED_PERMIT_GRACE_MS
+        }) {
+            for held in self.image.permits().values().filter(|held| self.image.is_active(held.broker_id)) {
+                let holder =
+                    self.sessions.get(held.broker_id).filter(|session| session.epoch == held.broker_epoch);
+                if holder.is_some_and(|session| session.has_heartbeat && session.stopping_since_ms.is_none())
+                {
+                    draft.push(end_record(held, EndOfPermit::Expired));
+                }
+            }
+        }
+        self.finish(draft, Reply::Done)
+    }
+
+    fn decide_permit(&mut self, now_ms: u64, request: &AskPermit) -> Outcome {
         let ask = Ask { broker: request.broker, broker_epoch: request.broker_epoch, force: request.force };
         let mut policy = self.rules.permit_policy;
         policy.single_replica = request.single_replica.unwrap_or(policy.single_replica);

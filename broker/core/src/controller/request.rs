@@ -208,3 +208,27 @@ impl Outcome {
         Self { records: Vec::new(), reply }
     }
 }
+
+impl Request {
+    /// True for what a broker needs to stay in the cluster and to replicate. It must not queue behind clients.
+    #[must_use]
+    pub fn is_from_broker(&self) -> bool {
+        matches!(
+            self,
+            Self::RegisterBroker(_)
+                | Self::BrokerHeartbeat(_)
+                | Self::SuspectBroker { .. }
+                | Self::AlterPartition { .. }
+                | Self::AssignReplicas(_)
+                | Self::AllocateProducerIds { .. }
+                | Self::AskPermit(AskPermit { is_stopping: true, .. })
+        )
+    }
+
+    /// True if the caller expects to find the result in the broker's metadata and replicas once it has the reply.
+    #[must_use]
+    pub fn awaits_publication(&self) -> bool {
+        !self.is_from_broker()
+            && !matches!(self, Self::AskPermit(_) | Self::PermitAll { .. } | Self::ReleasePermit { .. })
+    }
+}

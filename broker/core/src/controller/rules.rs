@@ -18,6 +18,8 @@ pub struct Rules {
     pub default_replication_factor: i16,
     /// How many brokers the quorum settings name; internal topics wait briefly for them to register.
     pub configured_brokers: usize,
+    /// The most replicas per broker plus topics that fit into a broker's memory, assuming that all brokers have as much.
+    pub max_replicas: usize,
     /// `leader.imbalance.check.interval.seconds`, if `auto.leader.rebalance.enable`.
     pub balance_interval_ms: Option<u64>,
     /// This broker's settings' file, for values that no resource has.
@@ -39,6 +41,7 @@ impl Rules {
             default_partitions: 1,
             default_replication_factor: 1,
             configured_brokers: 1,
+            max_replicas: usize::MAX,
             balance_interval_ms: Some(300_000),
             file: StaticSettings::new(),
             permit_policy: Policy::default(),

@@ -17,6 +17,8 @@ pub(super) struct Session {
     pub metadata_offset: u64,
     /// How far its controlled shutdown is.
     pub shutdown: Shutdown,
+    /// When it first asked for a permit to stop, monotonic milliseconds.
+    pub stopping_since_ms: Option<u64>,
     /// Version of its software; empty if not known.
     pub software_version: String,
     /// Its directories without room.
@@ -55,6 +57,7 @@ impl Sessions {
             suspect_since_ms: None,
             metadata_offset: 0,
             shutdown: Shutdown::None,
+            stopping_since_ms: None,
             software_version: String::new(),
             full_directories: Vec::new(),
             has_heartbeat: false,

@@ -293,6 +293,7 @@ impl Administrator {
                 dry_run: cx.random.chance_ppm(200_000),
                 reason: "nobody knows".to_owned(),
                 single_replica: None,
+                is_stopping: false,
             }),
             6..9 => controller::Request::ReleasePermit { broker, epoch: cx.random.below(20) as i64 },
             _ => controller::Request::UnregisterBroker { broker, only_if_unused: false },

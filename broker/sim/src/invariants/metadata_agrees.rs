@@ -1,4 +1,5 @@
-//! All brokers have the same image at every offset, snapshots reproduce it, and in the end the quorum has as many voters as it should.
+//! All brokers have the same image at every offset, snapshots reproduce it, and in the end the quorum has
+//! as many voters as it should.
 
 use crate::observation::Observation;
 use ottla_core::metadata::Image;
@@ -14,6 +15,11 @@ pub struct Images {
 impl Images {
     /// Looks at one event.
     pub fn check(&mut self, observation: &Observation, broken: &mut Vec<String>) {
+        if let Observation::TopicCreated(id) = observation
+            && !self.by_offset.values().rev().any(|image| image.topic(*id).is_some())
+        {
+            broken.push(format!("the creation of topic {id} was answered before it was committed"));
+        }
         let Observation::Metadata { broker, image } = observation else { return };
         let (image, offset) = (&**image, image.offset());
         if let Some(first) = self.by_offset.get(&offset) {

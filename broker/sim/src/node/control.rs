@@ -2,6 +2,7 @@
 
 use super::{Context, Process, Purpose, Timer};
 use crate::message::{Answer, Body, Request};
+use crate::observation::Observation;
 use crate::trace::Address;
 use ottla_core::controller::{
     self, AskPermit, BrokerHeartbeat, IsrChange, Outcome, PermitAnswer, RegisterBroker, Reply,
@@ -67,6 +68,14 @@ impl Process {
         let is_early = planted::is(Bug::AnswerBeforeMetadataIsCommitted);
         while self.uncommitted.front().is_some_and(|(index, ..)| *index <= applied || is_early) {
             if let Some((_, to, number, answer)) = self.uncommitted.pop_front() {
+                if let Answer::Control(reply) = &answer
+                    && let Reply::CreateTopics(results) = &**reply
+                {
+                    results
+                        .iter()
+                        .flat_map(|(_, result)| result)
+                        .for_each(|created| cx.observe(Observation::TopicCreated(created.topic_id)));
+                }
                 cx.send(to, Body::Answer(number, answer));
             }
         }
@@ -241,6 +250,7 @@ impl Process {
             dry_run: false,
             reason: "restart".to_owned(),
             single_replica: None,
+            is_stopping: true,
         });
         self.ask(cx, controller, Request::Control(Box::new(request)), Purpose::Permit);
     }

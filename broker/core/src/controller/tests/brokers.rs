@@ -278,6 +278,7 @@ fn sessions_say_what_is_not_in_the_log() {
         dry_run: false,
         reason: String::new(),
         single_replica: None,
+        is_stopping: false,
     };
     controller.handle(100, Request::AskPermit(ask));
     let Reply::Sessions(sessions) = controller.handle(400, Request::DescribeSessions).reply else { panic!() };

@@ -9,6 +9,7 @@ fn request(id: i32) -> AskPermit {
         dry_run: false,
         reason: "test".into(),
         single_replica: None,
+        is_stopping: false,
     }
 }
 
@@ -157,4 +158,18 @@ fn when_the_whole_cluster_stops_every_broker_that_is_there_may_go() {
     controller.handle(51_001, Request::BrokerHeartbeat(heartbeat(&controller, 1)));
     assert!(!controller.image().everybody_stops());
     assert!(matches!(ask(&mut controller, 51_002, 1), PermitAnswer::Refused(_)));
+}
+
+#[test]
+fn only_a_holder_that_is_stopping_keeps_a_stopping_broker_waiting() {
+    let mut controller = busy_cluster(3);
+    let stop = |controller: &mut Controller, now_ms, id| {
+        let broker_epoch = heartbeat(controller, id).broker_epoch;
+        let own = AskPermit { broker_epoch, is_stopping: true, ..request(id) };
+        matches!(answer(controller.handle(now_ms, Request::AskPermit(own))), PermitAnswer::Granted { .. })
+    };
+    ask(&mut controller, 0, 3);
+    assert!(!stop(&mut controller, 0, 1) && !stop(&mut controller, 0, 2));
+    assert!(stop(&mut controller, 5_000, 1));
+    assert!(!stop(&mut controller, 5_000, 2) && !stop(&mut controller, 5_000, 3));
 }

@@ -55,6 +55,9 @@ impl Controller {
             configs::check(ConfigResourceKind::Topic, &topic.name, key, value)?;
         }
         let sets = self.replica_sets(&draft.image, topic, *left)?;
+        if !ottla_types::is_internal_topic(&topic.name) {
+            place::check_capacity(&draft.image, &sets, self.rules.max_replicas)?;
+        }
         let indexed = sets.iter().enumerate();
         let made: Result<Vec<Partition>, ApiError> =
             indexed.map(|(index, set)| place::new_partition(&draft.image, index as i32, set)).collect();

@@ -73,6 +73,7 @@ impl Controller {
                 place::place(&draft.image, Some(&topic), additional, replication_factor, seed)?
             }
         };
+        place::check_capacity(&draft.image, &sets, self.rules.max_replicas)?;
         let from = topic.partitions.len() as i32;
         let made: Result<Vec<Partition>, ApiError> =
             (from..).zip(&sets).map(|(index, set)| place::new_partition(&draft.image, index, set)).collect();

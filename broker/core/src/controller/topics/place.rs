@@ -48,7 +48,10 @@ pub fn place(
 ) -> Result<Vec<Vec<BrokerId>>, ApiError> {
     placement::place(&brokers(image, topic), partitions, replication_factor, seed).map_err(|error| {
         let why = match error {
-            PlacementError::NoActiveBroker => "All brokers are currently fenced.".to_owned(),
+            PlacementError::NoActiveBroker if image.brokers().values().any(|broker| broker.cordoned) => {
+                "All brokers are currently fenced or cordoned.".to_owned()
+            }
+PlacementError::NoActiveBroker => "All brokers are currently fenced.".to_owned(),
             PlacementError::TooFewBrokers { replication_factor, brokers } => format!(
                 "The target replication factor of {replication_factor} cannot be reached because only {brokers} \
                  broker(s) are registered."
@@ -58,6 +61,23 @@ pub fn place(
         let message = format!("Unable to replicate the partition {replication_factor} time(s): {why}");
         ApiError::new(error.code(), message)
     })
+}
+
+/// Refuses new replica `sets` that would exhaust a broker's memory, now and at every later start.
+pub fn check_capacity(image: &Image, sets: &[Vec<BrokerId>], max_replicas: usize) -> Result<(), ApiError> {
+    let mut counts: BTreeMap<BrokerId, usize> = BTreeMap::new();
+    for &broker in sets.iter().flatten() {
+        let count =
+            counts.entry(broker).or_insert_with(|| image.replica_count(broker) + image.topics().len());
+        *count += 1;
+        if *count > max_replicas {
+            let message = format!(
+                "Broker {broker} would exceed {max_replicas} replicas and topics, the most that its memory limit allows."
+            );
+            return Err(ApiError::new(ErrorCode::PolicyViolation, message));
+        }
+    }
+    Ok(())
 }
 
 /// Checks one replica set that somebody wants; `replication_factor` is that of the partitions before.
