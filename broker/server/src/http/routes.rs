@@ -1,7 +1,7 @@
 //! From a path to its answer.
 
 use std::convert::Infallible;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full, Limited};
@@ -37,16 +37,48 @@ pub struct HttpState {
 
 type Answer = Response<Full<Bytes>>;
 
-pub(super) async fn answer(state: Arc<HttpState>, request: Request<Incoming>) -> Result<Answer, Infallible> {
+/// The most memory in responses of `/metrics` that clients have not read yet, before the newest one is reused.
+const UNREAD_BYTES: usize = 8 << 20;
+
+/// Renders the metrics for one client at a time, and tracks the responses that are still being sent.
+#[derive(Debug, Default)]
+pub(super) struct Scrapes(tokio::sync::Mutex<Vec<Weak<[u8]>>>);
+
+impl Scrapes {
+    async fn render(&self, metrics: &Metrics) -> Bytes {
+        let mut sent = self.0.lock().await;
+        sent.retain(|body| body.strong_count() > 0);
+        let unread: Vec<Arc<[u8]>> = sent.iter().filter_map(Weak::upgrade).collect();
+        if let Some(newest) =
+            unread.last().filter(|_| unread.iter().map(|body| body.len()).sum::<usize>() > UNREAD_BYTES)
+        {
+            return Bytes::from_owner(Arc::clone(newest));
+        }
+        let body: Arc<[u8]> = Arc::from(&*Bytes::from(metrics.scrape().await));
+        sent.push(Arc::downgrade(&body));
+        Bytes::from_owner(body)
+    }
+}
+
+pub(super) async fn answer(
+    state: &HttpState,
+    scrapes: &Scrapes,
+    is_local: bool,
+    request: Request<Incoming>,
+) -> Result<Answer, Infallible> {
     let get = matches!(*request.method(), Method::GET | Method::HEAD);
     let path = request.uri().path().trim_end_matches('/').to_owned();
     Ok(match path.as_str() {
-        "/loglevel" if request.method() == Method::PUT => set_level(&state, request.into_body()).await,
+        "/loglevel" if request.method() == Method::PUT && !is_local => text(
+            StatusCode::FORBIDDEN,
+            "the log level can be changed only from localhost; use kubectl port-forward\n",
+        ),
+        "/loglevel" if request.method() == Method::PUT => set_level(state, request.into_body()).await,
         "/loglevel" if get => text(StatusCode::OK, state.levels.current() + "\n"),
         "/loglevel" => not_allowed("GET, HEAD, PUT"),
         "" | "/metrics" | "/livez" | "/readyz" if !get => not_allowed("GET, HEAD"),
         "" => text(StatusCode::OK, INDEX),
-        "/metrics" => with_type(StatusCode::OK, metrics::CONTENT_TYPE, state.metrics.scrape().await),
+        "/metrics" => with_type(StatusCode::OK, metrics::CONTENT_TYPE, scrapes.render(&state.metrics).await),
         "/livez" => health(state.health.live()),
         "/readyz" => health(state.health.ready()),
         _ => text(StatusCode::NOT_FOUND, "not found\n"),
