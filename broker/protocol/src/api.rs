@@ -113,9 +113,9 @@ apis! {
     EndTxn = 26, 0..=5, flexible 3, Planned;
     WriteTxnMarkers = 27, 1..=2, flexible 1, Planned;
     TxnOffsetCommit = 28, 0..=5, flexible 3, Planned;
-    DescribeAcls = 29, 1..=3, flexible 2, Planned;
-    CreateAcls = 30, 1..=3, flexible 2, Planned;
-    DeleteAcls = 31, 1..=3, flexible 2, Planned;
+    DescribeAcls = 29, 1..=3, flexible 2, Served;
+    CreateAcls = 30, 1..=3, flexible 2, Served;
+    DeleteAcls = 31, 1..=3, flexible 2, Served;
     DescribeConfigs = 32, 1..=4, flexible 4, Served;
     AlterConfigs = 33, 0..=2, flexible 2, Served;
     AlterReplicaLogDirs = 34, 1..=2, flexible 2, Served;
@@ -132,9 +132,9 @@ apis! {
     AlterPartitionReassignments = 45, 0..=1, flexible 0, Served;
     ListPartitionReassignments = 46, 0..=0, flexible 0, Served;
     OffsetDelete = 47, 0..=0, flexible NEVER, Served;
-    DescribeClientQuotas = 48, 0..=1, flexible 1, Planned;
+    DescribeClientQuotas = 48, 0..=1, flexible 1, Served;
     AlterClientQuotas = 49, 0..=1, flexible 1, Planned;
-    DescribeUserScramCredentials = 50, 0..=0, flexible 0, Planned;
+    DescribeUserScramCredentials = 50, 0..=0, flexible 0, Served;
     AlterUserScramCredentials = 51, 0..=0, flexible 0, Planned;
     Vote = 52, 0..=2, flexible 0, Internal;
     BeginQuorumEpoch = 53, 0..=1, flexible 1, Internal;
@@ -149,8 +149,8 @@ apis! {
     BrokerRegistration = 62, 0..=4, flexible 0, Internal;
     BrokerHeartbeat = 63, 0..=2, flexible 0, Internal;
     UnregisterBroker = 64, 0..=0, flexible 0, Served;
-    DescribeTransactions = 65, 0..=0, flexible 0, Planned;
-    ListTransactions = 66, 0..=2, flexible 0, Planned;
+    DescribeTransactions = 65, 0..=0, flexible 0, Served;
+    ListTransactions = 66, 0..=2, flexible 0, Served;
     AllocateProducerIds = 67, 0..=0, flexible 0, Internal;
     ConsumerGroupHeartbeat = 68, 0..=1, flexible 0, Served;
     ConsumerGroupDescribe = 69, 0..=1, flexible 0, Served;

@@ -279,7 +279,8 @@ mod tests {
                 let Some((min, max)) = generated_versions(api.key) else { continue };
                 for version in min.max(api.min)..=max.min(api.max) {
                     let mut body = Bytes::from(bytes.clone());
-                    let Ok(crate::schema::Checked { trailing_bytes: left, repaired: None, .. }) = crate::schema::check(api.key, version, &body) else { continue };
+                    let Ok(checked) = crate::schema::check(api.key, version, &body) else { continue };
+                    let (left, None) = (checked.trailing_bytes, checked.repaired) else { continue };
                     if let Some(Ok(read)) = decode_generated(api.key, version, &mut body) {
                         prop_assert_eq!(left, body.len(), "{:?}", read);
                     }

@@ -84,6 +84,12 @@ pub fn start(broker: &Arc<Broker>, inbox: Inbox) -> Tasks {
             for replica in broker.replicas.partitions() {
                 replica.tick(now);
             }
+            if let forgotten @ 1.. = broker.dirs.limit_producers(broker.config.memory.producers()) {
+                tracing::warn!(
+                    forgotten,
+                    "producer state exceeds its share of the memory limit; the least recent producer ids were expired early"
+                );
+            }
         }),
         every(broker, retention, |broker| {
             let now = now(broker);

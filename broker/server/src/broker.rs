@@ -5,6 +5,7 @@ use crate::clock::Clock;
 use crate::cluster::Cluster;
 use crate::config::BrokerConfig;
 use crate::groups::Groups;
+use crate::handlers::Admission;
 use crate::logging::Levels;
 use crate::metadata::Metadata;
 use crate::metrics::Metrics;
@@ -42,6 +43,8 @@ pub struct Broker {
     pub cleaner: Arc<Cleaner>,
     /// Consumer groups.
     pub groups: Groups,
+    /// Limits how many large requests are decoded and handled at a time.
+    pub admission: Admission,
     /// Ids for idempotent producers.
     pub producer_ids: ProducerIds,
 }

@@ -318,6 +318,7 @@ async fn await_permit(broker: &Broker) {
             dry_run: false,
             reason: "stop".to_owned(),
             single_replica: None,
+            is_stopping: true,
         };
         let left = deadline.saturating_duration_since(Instant::now()).max(RETRY);
         match broker.metadata.submit_within(Request::AskPermit(ask), left.min(HANDOVER)).await {

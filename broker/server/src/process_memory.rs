@@ -17,6 +17,16 @@ pub(crate) fn keep_little() {
     }
 }
 
+/// Returns freed memory to the system. glibc keeps it for the thread that freed it, so that large requests on changing
+/// threads would otherwise add up.
+pub(crate) fn release_freed() {
+    #[cfg(target_env = "gnu")]
+    // SAFETY: the call takes the allocator's own locks and touches only free memory.
+    unsafe {
+        libc::malloc_trim(0);
+    }
+}
+
 /// Gives back the pages of code that only the start needed; those in use come back by themselves. Does nothing where
 /// there is no `/proc`.
 ///

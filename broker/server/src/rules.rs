@@ -29,6 +29,7 @@ pub fn of(config: &BrokerConfig) -> Rules {
         },
         file: config.static_settings.clone(),
         configured_brokers: config.quorum.founders(config.quorum.servers.len(), 0),
+        max_replicas: config.memory.replicas(),
         ..Rules::new(rand::random())
     }
 }

@@ -15,6 +15,7 @@ use crate::cluster::gate::Gate;
 use crate::cluster::targets::Targets;
 use crate::config::BrokerConfig;
 use crate::groups::Groups;
+use crate::handlers::Admission;
 use crate::http::{HttpServer, HttpState};
 use crate::lifecycle;
 use crate::logging::{self, Banner, Levels, LoggingError};
@@ -34,8 +35,6 @@ use ottla_types::BrokerId;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Fetch sessions of all clients together, in partitions.
-const SESSION_PARTITIONS: usize = 1_000_000;
 /// A session unused for so long may be given up for any other.
 const SESSION_EVICTION_MS: u64 = 120_000;
 
@@ -192,7 +191,7 @@ pub async fn start(config: BrokerConfig, levels: Levels) -> Result<Running, Star
     tokio::spawn(look_around(config.node_id, targets, cluster.clone(), node.metadata.clone()));
     let limits = fetch_session::Limits {
         slots: config.settings.count("max.incremental.fetch.session.cache.slots") as usize,
-        partitions: SESSION_PARTITIONS,
+        partitions: config.memory.elements(),
         eviction_ms: SESSION_EVICTION_MS,
     };
     let broker = Arc::new(Broker {
@@ -207,6 +206,7 @@ pub async fn start(config: BrokerConfig, levels: Levels) -> Result<Running, Star
         fetch_sessions: parking_lot::Mutex::new(Cache::new(limits, rand::random())),
         cleaner: Cleaner::new(),
         groups: Groups::new(&config),
+        admission: Admission::new(&config.memory),
         producer_ids: Default::default(),
     });
     metrics.set_partition_source(broker.clone());

@@ -7,7 +7,7 @@ use ottla_core::replication;
 use ottla_records::validate::{ProduceRules, TargetCompression};
 use ottla_records::{Compression, TimestampType};
 use ottla_storage::LogConfig;
-use ottla_types::{BrokerId, TimestampMs, limits};
+use ottla_types::{BrokerId, TimestampMs};
 use std::sync::Arc;
 
 /// A topic's settings, resolved.
@@ -68,7 +68,7 @@ impl TopicSettings {
             after_max_ms: number("message.timestamp.after.max.ms"),
             compression: target_compression(&get("compression.type"), number),
             compacted: log.compact,
-            max_decompressed_bytes: limits::DECOMPRESSED_BATCH_BYTES,
+            max_decompressed_bytes: config.memory.decompressed_bytes(),
             now: 0,
         };
         let replication = replication::Config {

@@ -2,7 +2,7 @@
 
 use super::Kind::{OptionalStruct, Struct};
 use super::{
-    Field, I8, I16, I32, I32S, I64, I64S, TEXT, TEXTS, UUID, always, since, structs, tagged, within,
+    BLOB, Field, I8, I16, I32, I32S, I64, I64S, TEXT, TEXTS, UUID, always, since, structs, tagged, within,
 };
 
 pub(super) const FETCH: &[Field] = &[
@@ -195,3 +195,17 @@ pub(super) const DESCRIBE_TOPIC_PARTITIONS: &[Field] = &[
 
 pub(super) const API_VERSIONS: &[Field] =
     &[since(3, "client_software_name", &TEXT), since(3, "client_software_version", &TEXT)];
+
+pub(super) const PRODUCE: &[Field] = &[
+    always("TransactionalId", &TEXT),
+    always("Acks", &I16),
+    always("TimeoutMs", &I32),
+    always(
+        "TopicData",
+        &structs(&[
+            within(0, 12, "Name", &TEXT),
+            since(13, "TopicId", &UUID),
+            always("PartitionData", &structs(&[always("Index", &I32), always("Records", &BLOB)])),
+        ]),
+    ),
+];

@@ -80,6 +80,7 @@ const fn structs(fields: &'static [Field]) -> Kind {
 /// The shape of the body of `key`'s requests; empty for those that have a reader of their own.
 fn shape(key: ApiKey) -> &'static [Field] {
     match key {
+        ApiKey::Produce => log::PRODUCE,
         ApiKey::Fetch => log::FETCH,
         ApiKey::ListOffsets => log::LIST_OFFSETS,
         ApiKey::Metadata => log::METADATA,
@@ -155,17 +156,30 @@ pub(crate) struct Checked {
     pub(crate) repaired: Option<Bytes>,
 }
 
+/// Counts the array elements and tagged fields of a request without decoding it.
+///
+/// # Errors
+/// If the body is malformed or has more than `max`.
+pub fn count_elements(key: ApiKey, version: i16, body: &Bytes, max: usize) -> Result<usize, WireError> {
+    walk(key, version, body, max).map(|checked| checked.elements)
+}
+
 /// Walks `body` as a request of `key` and `version`.
 ///
 /// # Errors
 /// For a body that ends early, or claims more elements than it can hold or than are allowed.
 pub(crate) fn check(key: ApiKey, version: i16, body: &Bytes) -> Result<Checked, WireError> {
+    walk(key, version, body, limits::REQUEST_ELEMENTS)
+}
+
+fn walk(key: ApiKey, version: i16, body: &Bytes, max_elements: usize) -> Result<Checked, WireError> {
     let flexible = key.is_flexible(version);
     let mut walk = Walk {
         reader: Reader::new(body.clone(), flexible),
         version,
         flexible,
-        elements_left: limits::REQUEST_ELEMENTS,
+        elements_left: max_elements,
+        name_bytes: 0,
         repaired: BytesMut::new(),
         uncopied: body.clone(),
     };
@@ -176,7 +190,7 @@ pub(crate) fn check(key: ApiKey, version: i16, body: &Bytes) -> Result<Checked, 
     });
     Ok(Checked {
         trailing_bytes: walk.reader.remaining(),
-        elements: limits::REQUEST_ELEMENTS - walk.elements_left,
+        elements: max_elements - walk.elements_left,
         repaired,
     })
 }
@@ -186,6 +200,8 @@ struct Walk {
     version: i16,
     flexible: bool,
     elements_left: usize,
+    /// The length of the last string. Handlers copy a topic's name for each partition that follows it.
+    name_bytes: usize,
     /// The body up to the last string that was repaired; `uncopied` is the rest of it.
     repaired: BytesMut,
     uncopied: Bytes,
@@ -247,7 +263,9 @@ impl Walk {
 
     fn text(&mut self) -> Result<(), WireError> {
         let start = self.uncopied.len() - self.reader.remaining();
-        if let Some(invalid) = self.reader.raw_string()?.filter(|bytes| std::str::from_utf8(bytes).is_err()) {
+        let text = self.reader.raw_string()?;
+        self.name_bytes = text.as_ref().map_or(0, Bytes::len);
+        if let Some(invalid) = text.filter(|bytes| std::str::from_utf8(bytes).is_err()) {
             let text = lossy_string(&invalid);
             self.repaired
                 .put_slice(&self.uncopied.split_to(self.uncopied.len() - self.reader.remaining())[..start]);
@@ -267,11 +285,12 @@ impl Walk {
     }
 
     fn spend(&mut self, count: usize, element_bytes: usize) -> Result<(), WireError> {
-        let possible = self.elements_left.min(self.reader.remaining() / element_bytes.max(1));
+        let weight = 1 + self.name_bytes / (limits::TOPIC_NAME_CHARS + 1);
+        let possible = (self.elements_left / weight).min(self.reader.remaining() / element_bytes.max(1));
         if count > possible {
             return Err(WireError::TooManyElements { claimed: count, possible });
         }
-        self.elements_left -= count;
+        self.elements_left -= count * weight;
         Ok(())
     }
 

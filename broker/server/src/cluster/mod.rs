@@ -28,6 +28,8 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 
+/// A broker without a quorum answers only greetings and questions about its status, which are short.
+const STANDALONE_BODY_BYTES: usize = 1024;
 /// How long the election of new leaders in place of a dead broker's may take.
 const ELECTION: Duration = Duration::from_millis(700);
 
@@ -136,7 +138,13 @@ impl Cluster {
         if request.listener() != self.listener {
             return Response::Close;
         }
-        self.spoken.lock().insert(request.connection.id);
+        if self.metadata.get().is_none_or(|metadata| !metadata.is_standalone()) {
+            self.spoken.lock().insert(request.connection.id);
+            request.connection.mark_as_broker();
+        } else if request.header.api_key == ApiKey::PeerQuorum || request.body.len() > STANDALONE_BODY_BYTES {
+            return Response::Close;
+        }
+        let _retained = crate::net::Retained::of(&request);
         let id = request.header.correlation_id;
         match request.header.api_key {
             ApiKey::PeerQuorum => self.quorum_message(request.body),
@@ -227,6 +235,9 @@ impl Cluster {
             return refused(ErrorCode::InconsistentClusterId);
         }
         let said = match ask.question {
+            Question::Control(_) | Question::ChangeMembership(_) if metadata.is_standalone() => {
+                Said::Failed(ErrorCode::ClusterAuthorizationFailed)
+            }
             Question::Control(request) => match metadata.submit_here(*request).await {
                 Ok(reply) => Said::Control(Box::new(reply)),
                 Err(code) => Said::Failed(code),

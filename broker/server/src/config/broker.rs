@@ -65,6 +65,8 @@ pub struct BrokerConfig {
     pub shutdown_timeout: Duration,
     /// Whether metrics have series for each partition.
     pub partition_metrics: bool,
+    /// Every compressed batch is decompressed for validation (`ottla.produce.validation`).
+    pub validates_all_batches: bool,
     /// Topics with series of their own.
     pub metrics_topics_max: usize,
     /// Everything that was set, and the defaults.
@@ -112,6 +114,7 @@ impl BrokerConfig {
             worker_threads: (worker_threads > 0).then_some(worker_threads),
             shutdown_timeout: Duration::from_millis(settings.count("ottla.shutdown.timeout.ms")),
             partition_metrics: settings.boolean("ottla.metrics.partitions"),
+            validates_all_batches: settings.text("ottla.produce.validation") == "full",
             metrics_topics_max: settings.count("ottla.metrics.topics.max") as usize,
             listeners,
             advertised_listeners,
@@ -290,7 +293,11 @@ fn net(settings: &Settings, memory: MemoryBudget) -> Result<NetConfig, ConfigErr
     };
     let idle_ms = settings.number("connections.max.idle.ms");
     Ok(NetConfig {
-        max_request_bytes: size("socket.request.max.bytes"),
+        max_request_bytes: match settings.explicit_value("socket.request.max.bytes") {
+            Some(_) => size("socket.request.max.bytes"),
+            None => size("socket.request.max.bytes").min(memory.frame_bytes()),
+        },
+        backlog_bytes: memory.backlog_bytes(),
         request_memory_bytes: memory.request_bytes as usize,
         max_in_flight: size("ottla.network.in.flight.max"),
         idle_timeout: u64::try_from(idle_ms).ok().map(Duration::from_millis),

@@ -1,5 +1,6 @@
 //! How much memory there is, and who may have how much of it.
 
+use ottla_types::limits;
 use std::fs;
 use std::path::Path;
 
@@ -19,6 +20,50 @@ impl MemoryBudget {
     /// counted here.
     pub fn of_limit(limit_bytes: u64) -> Self {
         Self { limit_bytes, request_bytes: (limit_bytes / 8).clamp(8 * MIB, 256 * MIB) }
+    }
+
+    fn part(&self, divisor: u64) -> usize {
+        usize::try_from(self.limit_bytes / divisor).unwrap_or(usize::MAX)
+    }
+
+    /// The largest request frame, unless `socket.request.max.bytes` is set.
+    pub fn frame_bytes(&self) -> usize {
+        self.part(8)
+    }
+
+    /// Waiting requests and unsent responses of all connections.
+    pub fn backlog_bytes(&self) -> usize {
+        self.part(5)
+    }
+
+    /// Array elements of one request, and partitions of all fetch sessions. Each costs up to 512 bytes.
+    pub fn elements(&self) -> usize {
+        self.part(4096).min(limits::REQUEST_ELEMENTS)
+    }
+
+    /// The records of one batch after decompression.
+    pub fn decompressed_bytes(&self) -> usize {
+        self.part(8).min(limits::DECOMPRESSED_BATCH_BYTES)
+    }
+
+    /// Members of the groups that this broker coordinates.
+    pub fn group_member_bytes(&self) -> usize {
+        self.part(4)
+    }
+
+    /// Committed offsets of the groups that this broker coordinates.
+    pub fn group_offset_bytes(&self) -> usize {
+        self.part(6)
+    }
+
+    /// The replicas of one broker plus the topics of the cluster.
+    pub fn replicas(&self) -> usize {
+        self.part(12 << 10)
+    }
+
+    /// Idempotent producers, summed over all partitions.
+    pub fn producers(&self) -> usize {
+        self.part(1536)
     }
 }
 

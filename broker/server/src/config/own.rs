@@ -103,6 +103,12 @@ pub(crate) const OWN: &[OwnSetting] = &[
         "What a restart permit does about partitions whose only replica is on the broker.",
     ),
     own(
+        "ottla.produce.validation",
+        "adaptive",
+        Valid::OneOf(&["adaptive", "full"]),
+        "Whether the compressed batches of fast, well-behaved producers are sampled or all decompressed.",
+    ),
+    own(
         "ottla.rack.file",
         "",
         Valid::Text,

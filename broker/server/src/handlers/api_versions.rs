@@ -10,11 +10,16 @@ use ottla_protocol::{ApiKey, RequestBody, StrBytes, api_versions_response, decod
 use ottla_types::ErrorCode;
 
 const FEATURES_FROM: i16 = 3;
+/// The request holds two short names, which are kept for as long as the connection.
+const BODY_BYTES: usize = 1024;
 
 /// Answers the request, in version 0 if its own is not known.
-pub fn handle(context: &Context, request: &Request) -> Response {
+pub fn handle(context: Context, request: &Request) -> Response {
     let (version, mut error) = answer_version(context.version);
     if error == ErrorCode::None && version >= FEATURES_FROM {
+        if request.body.len() > BODY_BYTES {
+            return Response::Close;
+        }
         match decode_request(ApiKey::ApiVersions, version, request.body.clone()) {
             Ok(RequestBody::ApiVersions(body)) => {
                 let (name, number) = (&body.client_software_name, &body.client_software_version);
@@ -29,9 +34,9 @@ pub fn handle(context: &Context, request: &Request) -> Response {
     }
     let mut response = api_versions_response(error);
     if version >= FEATURES_FROM {
-        add_features(context, &mut response);
+        add_features(&context, &mut response);
     }
-    let answering = Context { version, ..context.clone() };
+    let answering = Context { version, ..context };
     answering.reply(&response)
 }
 

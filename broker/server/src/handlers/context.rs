@@ -2,7 +2,7 @@
 
 use super::errors::ErrorCodes;
 use crate::broker::Broker;
-use crate::net::{Request, Response};
+use crate::net::{ConnectionInfo, Request, Response, Retained};
 use crate::replicas::Partition;
 use kafka_protocol::protocol::Encodable;
 use ottla_core::fetch_session::{PartitionKey, TopicRef};
@@ -12,7 +12,7 @@ use ottla_types::{ErrorCode, TopicId};
 use std::sync::Arc;
 
 /// A request's surroundings.
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 pub struct Context {
     /// The broker that answers.
     pub broker: Arc<Broker>,
@@ -28,6 +28,12 @@ pub struct Context {
     pub client_id: String,
     /// Name of the listener it came through.
     pub listener: Arc<str>,
+    /// The connection that the request arrived on.
+    pub connection: Arc<ConnectionInfo>,
+    /// A handler lowers this when it drops the request before a long wait.
+    pub retained: Retained,
+    /// When the request's last byte arrived.
+    pub received_at: std::time::Instant,
 }
 
 impl Context {
@@ -42,6 +48,9 @@ impl Context {
 
             peer: request.peer(),
             listener: request.connection.listener.clone(),
+            connection: request.connection.clone(),
+            retained: Retained::of(request),
+            received_at: request.received_at,
         }
     }
 

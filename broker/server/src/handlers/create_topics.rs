@@ -22,7 +22,16 @@ pub async fn handle(context: &Context, request: CreateTopicsRequest) -> CreateTo
         Ok(_) => failed(names, ErrorCode::UnknownServerError),
         Err(error) => failed(names, error),
     };
-    let results = results.into_iter().map(|(name, result)| answer(context, &name, result));
+    let mut room = super::describe_configs::max_described(context);
+    let results = results.into_iter().map(|(name, result)| {
+        let mut topic = answer(context, &name, result);
+        room = room.saturating_sub(topic.configs.as_ref().map_or(0, Vec::len));
+        if room == 0 && topic.error_code == 0 && context.version >= DETAILS_FROM {
+            // The topic exists all the same; only its settings are left out (KIP-525).
+            (topic.configs, topic.topic_config_error_code) = (None, ErrorCode::PolicyViolation.code());
+        }
+        topic
+    });
     CreateTopicsResponse::default().with_topics(results.collect())
 }
 

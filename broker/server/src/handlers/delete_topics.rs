@@ -11,7 +11,19 @@ const TOPICS_FROM: i16 = 6;
 const MESSAGES_FROM: i16 = 5;
 
 /// Answers the request once the topics are gone.
-pub async fn handle(context: &Context, request: DeleteTopicsRequest) -> DeleteTopicsResponse {
+pub async fn handle(context: &Context, mut request: DeleteTopicsRequest) -> DeleteTopicsResponse {
+    let ambiguous: Vec<_> =
+        request.topics.extract_if(.., |topic| topic.name.is_some() && !topic.topic_id.is_nil()).collect();
+    let mut response = delete(context, request).await;
+    response.responses.extend(ambiguous.into_iter().map(|topic| {
+        let message = "You may not specify both topic name and topic id.".to_owned();
+        result(context, &TopicRef::Id(TopicId(topic.topic_id)), ErrorCode::InvalidRequest, Some(message))
+            .with_name(topic.name)
+    }));
+    response
+}
+
+async fn delete(context: &Context, request: DeleteTopicsRequest) -> DeleteTopicsResponse {
     let topics: Vec<TopicRef> = if context.version >= TOPICS_FROM {
         let topics = request.topics.iter();
         topics

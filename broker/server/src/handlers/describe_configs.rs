@@ -16,24 +16,39 @@ const BROKER_LOGGER: i8 = 8;
 /// `ConfigSource.DYNAMIC_BROKER_LOGGER_CONFIG`.
 const LOGGER_SOURCE: i8 = 6;
 const DOCUMENTATION_FROM: i16 = 3;
+const TOO_LARGE: &str =
+    "The response exceeds the broker's memory limit; describe fewer resources per request.";
 
 type Described = Result<Vec<DescribeConfigsResourceResult>, (ErrorCode, String)>;
 
 /// Answers the request.
 pub fn handle(context: &Context, request: &DescribeConfigsRequest) -> DescribeConfigsResponse {
+    let mut room = max_described(context);
     let results = request.resources.iter().map(|resource| {
         let result = DescribeConfigsResult::default()
             .with_resource_type(resource.resource_type)
             .with_resource_name(resource.resource_name.clone());
-        let described = describe(context, request, resource);
+        let described = match room {
+            0 => Err((ErrorCode::PolicyViolation, TOO_LARGE.to_owned())),
+            _ => describe(context, request, resource).map(|configs| selected(configs, resource)),
+        };
         match described {
-            Ok(configs) => result.with_configs(selected(configs, resource)),
+            Ok(mut configs) => {
+                configs.shrink_to_fit();
+                room = room.saturating_sub(configs.iter().map(|config| 1 + config.synonyms.len()).sum());
+                result.with_configs(configs)
+            }
             Err((code, text)) => {
                 result.with_error_code(code.code()).with_error_message(Some(StrBytes::from_string(text)))
             }
         }
     });
     DescribeConfigsResponse::default().with_results(results.collect())
+}
+
+/// The most settings and synonyms that one response describes.
+pub(super) fn max_described(context: &Context) -> usize {
+    2 * context.broker.config.memory.elements()
 }
 
 fn selected(

@@ -18,6 +18,7 @@ use ottla_protocol::fetch_response::{
     EpochEnd, FetchResponse, LeaderAndEpoch, NodeEndpoint, PartitionData, Records, TopicData, encode,
 };
 use ottla_storage::LogSlice;
+use ottla_types::limits::TOPIC_NAME_CHARS;
 use ottla_types::{BrokerId, ErrorCode, LeaderEpoch, TopicId, TopicIdPartition};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -36,6 +37,10 @@ pub async fn handle(context: &Context, request: FetchRequest) -> Response {
         Ok(reader) => reader,
         Err(error) => return follower::refuse(context, &request, error),
     };
+    if request.topics.iter().any(|topic| topic.topic.len() > TOPIC_NAME_CHARS) {
+        // A session would keep these names, and is limited only by its number of partitions.
+        return follower::refuse(context, &request, ErrorCode::UnknownTopicOrPartition);
+    }
     let header = match context.version {
         SESSIONS_FROM.. => SessionHeader { id: request.session_id, epoch: request.session_epoch },
         _ => SessionHeader::LEGACY,

@@ -18,7 +18,7 @@ struct Found {
     port: i32,
 }
 
-/// Answers the request. Transactions have no coordinators yet: `COORDINATOR_NOT_AVAILABLE`.
+/// Answers the request. Transactional producers get an error that they do not retry.
 pub async fn handle(context: &Context, request: &FindCoordinatorRequest) -> FindCoordinatorResponse {
     if context.version < BATCHED_FROM {
         return single(context, find(context, request.key_type, &request.key).await);
@@ -64,7 +64,10 @@ async fn find(context: &Context, key_type: i8, key: &str) -> Result<Found, (Erro
     match key_type {
         GROUP => {}
         TRANSACTION => {
-            return Err((ErrorCode::CoordinatorNotAvailable, "transactions are not supported yet"));
+            return Err((
+                no_transactions(context),
+                "transactions are not supported by this broker; remove transactional.id",
+            ));
         }
         _ => return Err((ErrorCode::InvalidRequest, "unknown kind of coordinator")),
     }
@@ -80,4 +83,15 @@ async fn find(context: &Context, key_type: i8, key: &str) -> Result<Found, (Erro
         host: endpoint.host.clone(),
         port: i32::try_from(endpoint.port).unwrap_or_default(),
     })
+}
+
+/// The error that makes this client fail at once and show the message. librdkafka retries every error but failed
+/// authorization, whereas the Java client drops the message of just that one.
+fn no_transactions(context: &Context) -> ErrorCode {
+    match context.connection.software.get() {
+        Some((name, _)) if name.contains("rdkafka") || name.starts_with("confluent-kafka") => {
+            ErrorCode::TransactionalIdAuthorizationFailed
+        }
+        _ => ErrorCode::UnsupportedVersion,
+    }
 }

@@ -29,7 +29,7 @@ async fn init(
     }
     match request.transactional_id.as_ref().map(|id| id.as_str()) {
         Some("") => return Err(ErrorCode::InvalidRequest),
-        Some(_) => return Err(ErrorCode::CoordinatorNotAvailable),
+        Some(_) => return Err(ErrorCode::UnsupportedVersion),
         None => {}
     }
     // As Kafka: without a transactional id there is no state to bump an epoch in, so a new id is given.

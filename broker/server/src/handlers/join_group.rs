@@ -19,6 +19,7 @@ pub async fn handle(context: &Context, request: JoinGroupRequest) -> JoinGroupRe
     let begun = begin(context, &request).await;
     // It may wait for minutes, and a request keeps the buffer it was read into.
     drop(request);
+    context.retained.set(context.client_id.len());
     let reply = match begun {
         Ok((shard, begun)) => shard.finish(&context.broker, begun).await,
         Err(error) => Err(error),

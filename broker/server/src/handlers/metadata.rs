@@ -18,7 +18,11 @@ use std::collections::BTreeMap;
 const TOPIC_IDS_FROM: i16 = 12;
 
 /// Answers the request.
-pub async fn handle(context: &Context, request: MetadataRequest) -> MetadataResponse {
+pub async fn handle(context: &Context, mut request: MetadataRequest) -> MetadataResponse {
+    // The id takes precedence: Kafka's Java client sends an empty name beside it.
+    for topic in request.topics.iter_mut().flatten().filter(|topic| !topic.topic_id.is_nil()) {
+        topic.name = None;
+    }
     let wanted = wanted_topics(&request, context.version);
     context.broker.cluster.await_elections(&context.broker.metadata).await;
     let mut image = context.image();

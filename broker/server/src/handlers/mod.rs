@@ -7,6 +7,7 @@
 //! append must come before any wait.
 
 mod add_raft_voter;
+mod admission;
 mod alter_configs;
 mod alter_partition_reassignments;
 mod alter_replica_log_dirs;
@@ -29,6 +30,7 @@ mod describe_log_dirs;
 mod describe_producers;
 mod describe_quorum;
 mod describe_topic_partitions;
+mod duplicates;
 mod elect_leaders;
 mod errors;
 mod fetch;
@@ -50,15 +52,21 @@ mod offset_for_leader_epoch;
 mod produce;
 mod remove_raft_voter;
 mod sync_group;
+mod unconfigured;
 mod unregister_broker;
 mod update_features;
 
+pub use admission::Admission;
 pub use context::Context;
 
 use crate::broker::Broker;
 use crate::net::{self, BoxFuture, Request, Response};
+use bytes::Bytes;
 use ottla_protocol::{ApiKey, RequestBody, api, decode_request};
 use std::sync::Arc;
+
+/// Bodies up to this size share their read buffer with other frames.
+const SHARED_BUFFER_BYTES: usize = 16 << 10;
 
 impl net::Handler for Broker {
     fn handle(self: Arc<Self>, request: Request) -> BoxFuture<Response> {
@@ -71,7 +79,7 @@ async fn dispatch(broker: Arc<Broker>, request: Request) -> Response {
     let key = request.header.api_key;
     let context = Context::new(broker, key, &request);
     if key == ApiKey::ApiVersions {
-        return api_versions::handle(&context, &request);
+        return api_versions::handle(context, &request);
     }
     if key == ApiKey::ClusterAdmin {
         return cluster_admin::handle(&context, &request.body).await;
@@ -80,8 +88,23 @@ async fn dispatch(broker: Arc<Broker>, request: Request) -> Response {
         tracing::debug!(%peer, api = key.name(), version = context.version, "closing: not a version that is advertised");
         return Response::Close;
     }
-    match decode_request(key, context.version, request.into_body()) {
-        Ok(body) => answer(&context, body).await,
+    let mut body = request.into_body();
+    if key != ApiKey::Produce && body.len() <= SHARED_BUFFER_BYTES {
+        // A request that waits would otherwise keep the whole buffer allocated.
+        body = Bytes::copy_from_slice(&body);
+    }
+    let admission = &context.broker.admission;
+    let Some(elements) = admission.measure(&context, &body) else { return Response::Close };
+    admission.run(&context, (body.len(), elements), std::pin::pin!(decode_and_answer(&context, body))).await
+}
+
+async fn decode_and_answer(context: &Context, body: Bytes) -> Response {
+    let peer = context.peer;
+    match decode_request(context.key, context.version, body) {
+        Ok(mut body) => {
+            duplicates::remove(&mut body);
+            answer(context, body).await
+        }
         Err(error) => {
             // Kafka too answers what it cannot read by closing the connection.
             tracing::debug!(%peer, client = context.client_id, %error, "closing: a request could not be read");
@@ -167,6 +190,17 @@ async fn answer(context: &Context, body: RequestBody) -> Response {
         }
         RequestBody::DescribeTopicPartitions(request) => {
             context.reply(&describe_topic_partitions::handle(context, &request))
+        }
+        RequestBody::DescribeAcls(_) => context.reply(&unconfigured::describe_acls()),
+        RequestBody::CreateAcls(request) => context.reply(&unconfigured::create_acls(&request)),
+        RequestBody::DeleteAcls(request) => context.reply(&unconfigured::delete_acls(&request)),
+        RequestBody::DescribeClientQuotas(_) => context.reply(&unconfigured::describe_client_quotas()),
+        RequestBody::DescribeUserScramCredentials(request) => {
+            context.reply(&unconfigured::describe_users(request))
+        }
+        RequestBody::ListTransactions(_) => context.reply(&unconfigured::list_transactions()),
+        RequestBody::DescribeTransactions(request) => {
+            context.reply(&unconfigured::describe_transactions(request))
         }
         other => {
             tracing::error!(api = other.key().name(), "an API is advertised that nobody answers");

@@ -3,6 +3,7 @@
 //! All appends of a request happen before its first wait, in the order of the request.
 
 use super::Context;
+use super::admission::ELEMENT_BYTES;
 use crate::cluster::isolation::Isolation;
 use crate::net::Response;
 use crate::replicas::{Now, Partition, ProduceFailed, Topic, Wait};
@@ -21,6 +22,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 use tokio::time::Instant;
+
+mod validation;
 
 const TOPIC_IDS_FROM: i16 = 13;
 const ZSTD_FROM: i16 = 7;
@@ -55,6 +58,12 @@ pub async fn handle(context: &Context, request: ProduceRequest) -> Response {
         return if failed { Response::Close } else { Response::None };
     }
     if !waiting.is_empty() {
+        context.retained.set(
+            topics
+                .iter()
+                .map(|topic| topic.name.len() + topic.partition_responses.len() * ELEMENT_BYTES / 2)
+                .sum(),
+        );
         wait_for_all(Instant::now() + timeout, waiting, &mut topics).await;
     }
     let mut response = ProduceResponse::default().with_responses(topics);
@@ -92,7 +101,8 @@ fn named(records: &TopicRecords, version: i16) -> TopicProduceResponse {
     if version >= TOPIC_IDS_FROM {
         TopicProduceResponse::default().with_topic_id(records.topic_id)
     } else {
-        TopicProduceResponse::default().with_name(TopicName(records.name.clone()))
+        // A slice of the request would keep all its records in memory while the response waits for the replicas.
+        TopicProduceResponse::default().with_name(TopicName(StrBytes::from_string(records.name.to_string())))
     }
 }
 
@@ -155,7 +165,7 @@ fn append_partition(
     let bytes = records.records.unwrap_or_default();
     let size = bytes.len() as u64;
     topic.metrics.produce_requests.fetch_add(1, Relaxed);
-    match validate_and_append(topic, replica, (acks, refusal), bytes, now, context.version) {
+    match validate_and_append(topic, replica, (acks, refusal), bytes, now, context) {
         Ok((produced, record_count)) => {
             topic.metrics.messages_in.fetch_add(record_count, Relaxed);
             topic.metrics.bytes_in.fetch_add(size, Relaxed);
@@ -190,7 +200,7 @@ fn validate_and_append(
     (acks, refusal): (i16, Option<ErrorCode>),
     records: Bytes,
     now: Now,
-    version: i16,
+    context: &Context,
 ) -> Result<(crate::replicas::Produced, u64), ProduceFailed> {
     if is_internal_topic(&replica.topic) {
         return Err(ProduceFailed::InternalTopic(replica.topic.to_string()));
@@ -200,14 +210,15 @@ fn validate_and_append(
         return Err(replica.refuse(&batch.header, code, now));
     }
     let compression = batch.header.compression();
-    if compression == Compression::Zstd && version < ZSTD_FROM {
+    if compression == Compression::Zstd && context.version < ZSTD_FROM {
         return Err(ProduceFailed::Refused(ErrorCode::UnsupportedCompressionType));
     }
     if batch.header.is_transactional() {
         return Err(ProduceFailed::Refused(ErrorCode::InvalidTxnState));
     }
     let settings = topic.settings.load();
-    let validated = validate::for_produce(&batch, &settings.produce_rules(now.wall_ms))?;
+    let validated = validation::check(context, &batch, &settings.produce_rules(now.wall_ms), now.ms)
+        .ok_or_else(|| replica.refuse(&batch.header, ErrorCode::RequestTimedOut, now))??;
     if validated.was_rewritten() {
         topic.metrics.produce_conversions.fetch_add(1, Relaxed);
     }

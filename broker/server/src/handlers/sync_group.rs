@@ -15,6 +15,7 @@ pub async fn handle(context: &Context, request: SyncGroupRequest) -> SyncGroupRe
     let begun = begin(context, &request).await;
     // As with JoinGroup: whoever waits keeps nothing.
     drop(request);
+    context.retained.set(context.client_id.len());
     let reply = match begun {
         Ok((shard, begun)) => shard.finish(&context.broker, begun).await,
         Err(error) => Err(error),

@@ -138,6 +138,11 @@ impl Metadata {
         let _ = self.events.send(Event::Resign);
     }
 
+    /// True if no quorum is configured, so that no other broker can have anything to send.
+    pub fn is_standalone(&self) -> bool {
+        self.peers.is_none()
+    }
+
     /// Hands over a message of another node of the quorum.
     pub fn step(&self, message: bytes::Bytes) {
         // After the node has stopped there is nobody to tell.

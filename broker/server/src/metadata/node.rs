@@ -2,8 +2,8 @@
 //!
 //! Everything that arrives while one batch is being synced is handled together after it: changes share their syncs.
 //!
-//! Invariants: a reply leaves only after the records behind it are committed and published here; a controller lives
-//! no longer than the term it began in; whoever waits for a reply when it ends gets `NotController`.
+//! Invariants: a reply leaves only after the records behind it are committed and, for clients, published here;
+//! a controller lives no longer than the term it began in; requests that are pending when it ends get `NotController`.
 
 mod disk;
 
@@ -12,10 +12,11 @@ use super::publisher::{Publication, Publisher};
 use crate::clock::Clock;
 use bytes::Bytes;
 use ottla_core::controller::membership;
-use ottla_core::controller::{Controller, Outcome, Reply, Request, Rules};
+use ottla_core::controller::{Controller, Reply, Request, Rules};
 use ottla_core::metadata::{self, Image, ImageDelta, NodeId};
 use ottla_core::quorum::{
-    Committed, Effect, Leadership, MembershipChange, Payload, Persist, Quorum, Snapshot, Status, StepError,
+    Committed, Content, Effect, Leadership, MembershipChange, Payload, Persist, Quorum, Snapshot, Status,
+    StepError,
 };
 use ottla_storage::MetadataLog;
 use ottla_types::{BrokerId, ErrorCode};
@@ -60,6 +61,8 @@ pub struct PendingReply {
     pub index: u64,
     /// What to say.
     pub reply: Reply,
+    /// It is sent only after this broker has updated its replicas, which can take seconds.
+    pub awaits_publication: bool,
     /// To whom.
     pub to: oneshot::Sender<Result<Reply, ErrorCode>>,
 }
@@ -120,6 +123,14 @@ pub enum NodeError {
     /// Committed records that make no sense.
     #[error("a committed metadata record does not fit: {0}")]
     Replay(#[from] metadata::ReplayError),
+}
+
+/// Content that cannot be decoded must never reach the log, where it would stop this broker at every start.
+fn is_metadata(content: Content) -> bool {
+    match content {
+        Content::Entry(data) => metadata::decode(data).is_ok(),
+        Content::Snapshot(data) => Image::from_snapshot(data).is_ok(),
+    }
 }
 
 struct Running {
@@ -196,7 +207,7 @@ impl Running {
             && let Some(controller) = &mut self.controller
         {
             let outcome = controller.tick(now);
-            self.propose(outcome, None);
+            _ = self.propose(&outcome.records);
         }
         Ok(())
     }
@@ -224,7 +235,13 @@ impl Running {
                 // Whoever asked may have gone.
                 let _ = reply.send(self.node.quorum.status());
             }
-            Event::Message(bytes) => match self.node.quorum.step(&bytes) {
+            Event::Message(bytes) => match self.node.quorum.step_checked(&bytes, is_metadata) {
+                Err(error @ StepError::Unreadable) => {
+                    static LIMIT: crate::net::LogLimit = crate::net::LogLimit::new();
+                    if LIMIT.pass().is_some() {
+                        tracing::warn!(%error, "a message of the metadata quorum was refused");
+                    }
+                }
                 Err(error @ StepError::EntriesLost { .. }) => return Err(NodeError::EntriesLost(error)),
                 Err(error) => tracing::debug!(%error, "a message of the metadata quorum was ignored"),
                 Ok(()) => {}
@@ -258,7 +275,7 @@ impl Running {
         {
             let request = Request::SuspectBroker { broker: peer, epoch };
             let outcome = controller.handle(self.node.clock.now_ms(), request);
-            self.propose(outcome, None);
+            _ = self.propose(&outcome.records);
         }
     }
 
@@ -285,7 +302,12 @@ impl Running {
 
     fn change_membership(&mut self, change: MembershipChange, to: oneshot::Sender<Result<Reply, ErrorCode>>) {
         match self.node.quorum.propose_membership(change) {
-            Ok(index) => self.pending.push_back(PendingReply { index, reply: Reply::Done, to }),
+            Ok(index) => self.pending.push_back(PendingReply {
+                index,
+                reply: Reply::Done,
+                awaits_publication: true,
+                to,
+            }),
             Err(error) => {
                 let _ = to.send(Err(error.code()));
             }
@@ -302,49 +324,45 @@ impl Running {
             let _ = to.send(Err(ErrorCode::NotController));
             return;
         };
+        let awaits_publication = request.awaits_publication();
         let must_be_current = matches!(request, Request::DescribeSessions);
         let outcome = controller.handle(self.node.clock.now_ms(), request);
         if must_be_current && outcome.records.is_empty() {
             return self.confirm(outcome.reply, to);
         }
-        self.propose(outcome, Some(to));
+        match self.propose(&outcome.records) {
+            Ok(index) => {
+                self.pending.push_back(PendingReply { index, reply: outcome.reply, awaits_publication, to })
+            }
+            Err(code) => _ = to.send(Err(code)),
+        }
     }
 
     /// Replies once a majority has confirmed that this controller is still the one: an entry of nothing is committed.
     fn confirm(&mut self, reply: Reply, to: oneshot::Sender<Result<Reply, ErrorCode>>) {
         match self.node.quorum.propose(metadata::encode(&[])) {
-            Ok(index) => self.pending.push_back(PendingReply { index, reply, to }),
+            Ok(index) => self.pending.push_back(PendingReply { index, reply, awaits_publication: true, to }),
             Err(error) => {
                 let _ = to.send(Err(error.code()));
             }
         }
     }
 
-    fn propose(&mut self, outcome: Outcome, to: Option<oneshot::Sender<Result<Reply, ErrorCode>>>) {
-        let mut index = self.node.quorum.status().last_index;
-        if !outcome.records.is_empty() {
-            match self.node.quorum.propose(metadata::encode(&outcome.records)) {
-                Ok(at) => {
-                    index = at;
-                    if let Some(controller) = &mut self.controller {
-                        controller.appended(at);
-                    }
-                }
-                Err(error) => {
-                    // The controller already counts on these records, so it has to go; its successor starts from
-                    // what was committed.
-                    tracing::warn!(%error, "a decision of the controller could not be proposed");
-                    self.end_controller();
-                    if let Some(to) = to {
-                        let _ = to.send(Err(error.code()));
-                    }
-                    return;
-                }
-            }
+    /// Returns the index that has to be committed before the decision may be answered.
+    fn propose(&mut self, records: &[metadata::MetadataRecord]) -> Result<u64, ErrorCode> {
+        if records.is_empty() {
+            return Ok(self.node.quorum.status().last_index);
         }
-        if let Some(to) = to {
-            self.pending.push_back(PendingReply { index, reply: outcome.reply, to });
+        let index = self.node.quorum.propose(metadata::encode(records)).map_err(|error| {
+            // The controller already counts on these records, so it has to end; its successor starts from what was committed.
+            tracing::warn!(%error, "a decision of the controller could not be proposed");
+            self.end_controller();
+            error.code()
+        })?;
+        if let Some(controller) = &mut self.controller {
+            controller.appended(index);
         }
+        Ok(index)
     }
 
     fn end_controller(&mut self) {
@@ -449,8 +467,12 @@ impl Running {
     fn publish(&mut self, delta: ImageDelta) {
         let applied = self.node.image.offset();
         let mut replies = Vec::new();
-        while self.pending.front().is_some_and(|pending| pending.index <= applied) {
-            replies.extend(self.pending.pop_front());
+        while let Some(pending) = self.pending.pop_front_if(|pending| pending.index <= applied) {
+            if pending.awaits_publication {
+                replies.push(pending);
+            } else {
+                let _ = pending.to.send(Ok(pending.reply));
+            }
         }
         if !delta.is_empty()
             && let Some(controller) = &mut self.controller

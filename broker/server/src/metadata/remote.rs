@@ -15,8 +15,8 @@ use tokio::time::Instant;
 
 /// How long a controller is looked for.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// A local controller is waited for this many times longer, since asking again could only repeat its work.
-const LOCAL_PATIENCE_FACTOR: u32 = 3;
+/// The known controller is waited for this many times longer, since asking again could only repeat its work.
+const ACTIVE_PATIENCE_FACTOR: u32 = 3;
 /// How long one broker is waited for.
 const ONE_ANSWER: Duration = Duration::from_secs(5);
 /// How long the own metadata may be behind the answer.
@@ -39,7 +39,7 @@ impl Metadata {
     /// # Errors
     /// As [`Metadata::submit`].
     pub async fn submit_within(&self, request: Request, patience: Duration) -> Result<Reply, ErrorCode> {
-        let shows = changes_what_clients_see(&request);
+        let shows = request.awaits_publication();
         match self.question(Question::Control(Box::new(request)), patience).await? {
             (Said::Control(reply), offset) => {
                 if shows {
@@ -85,7 +85,7 @@ impl Metadata {
             if known.is_local {
                 // A local controller whose disk is full or stalled never answers.
                 let answer =
-                    tokio::time::timeout(patience * LOCAL_PATIENCE_FACTOR, self.question_here(&question));
+                    tokio::time::timeout(patience * ACTIVE_PATIENCE_FACTOR, self.question_here(&question));
                 let said = answer.await.unwrap_or(Said::Failed(ErrorCode::RequestTimedOut));
                 if !matches!(said, Said::Failed(ErrorCode::NotController)) || self.peers.is_none() {
                     return fail_or(said, 0);
@@ -95,7 +95,16 @@ impl Metadata {
                 let asked = hint.take().or(known).or_else(|| peers.anybody(turn));
                 if let Some(peer) = asked {
                     let left = deadline.saturating_duration_since(Instant::now());
-                    match self.question_there(peers, peer, &question, left.min(ONE_ANSWER)).await {
+                    let is_slow = known == Some(peer)
+                        && matches!(&question, Question::Control(request) if request.awaits_publication());
+                    let within =
+                        if is_slow { patience * ACTIVE_PATIENCE_FACTOR } else { left.min(ONE_ANSWER) };
+                    let answer = tokio::select! {
+                        biased;
+                        answer = self.question_there(peers, peer, &question, within) => answer,
+                        () = self.until_replaced(peer), if is_slow => Err(Elsewhere::Nowhere),
+                    };
+                    match answer {
                         Ok(answered) => return Ok(answered),
                         Err(Elsewhere::At(leader)) if leader != peer && leader != self.me => {
                             hint = Some(leader)
@@ -113,6 +122,13 @@ impl Metadata {
                 let _ = tokio::time::timeout(PAUSE, controller.changed()).await;
             }
         }
+    }
+
+    /// Resolves shortly after `peer` has ceased to be the controller: its last answers may still be on their way.
+    async fn until_replaced(&self, peer: BrokerId) {
+        let _ =
+            self.watch_controller().wait_for(|now| now.node.is_none_or(|node| node.broker() != peer)).await;
+        tokio::time::sleep(Duration::from_secs(1)).await;
     }
 
     async fn question_here(&self, question: &Question) -> Said {
@@ -163,20 +179,4 @@ fn fail_or(said: Said, offset: u64) -> Result<(Said, u64), ErrorCode> {
         Said::Failed(code) => Err(code),
         said => Ok((said, offset)),
     }
-}
-
-/// What only brokers ask for, some of it before they have any metadata, waits for nothing.
-fn changes_what_clients_see(request: &Request) -> bool {
-    !matches!(
-        request,
-        Request::RegisterBroker(_)
-            | Request::BrokerHeartbeat(_)
-            | Request::SuspectBroker { .. }
-            | Request::AlterPartition { .. }
-            | Request::AssignReplicas(_)
-            | Request::AllocateProducerIds { .. }
-            | Request::AskPermit(_)
-            | Request::PermitAll { .. }
-            | Request::ReleasePermit { .. }
-    )
 }

@@ -154,7 +154,7 @@ impl Metrics {
         if let Some(prepare) = self.preparation.load_full() {
             prepare().await;
         }
-        self.render()
+        crate::blocking::run_if(true, || self.render())
     }
 
     /// Everything, in Prometheus's text format.

@@ -1,12 +1,11 @@
-//! The memory budget for request frames in flight, shared by all connections.
+//! The memory budget for large request frames that are still arriving.
 //!
-//! Permits are bytes. A frame is charged before its buffer is allocated, and the permit returns when
-//! the request has its answer. Waiting is first come, first served; while it waits the connection is
-//! not read, so the pressure reaches the sender through TCP.
+//! A frame is charged as its buffer grows, and until its handler has been polled once. A request that then waits, for
+//! replicas or for a group, holds none of the budget. While a connection waits for the budget it is not read, so the
+//! pressure reaches the sender through TCP.
 //!
-//! A large frame is charged in two steps (see [`super::reader`]); several large frames that each hold
-//! the first step could wait for each other for ever. So the second step may overdraw the budget, one
-//! frame at a time: the bound is the budget plus one frame of the largest allowed size.
+//! Frames that each hold a part could wait for each other forever, so one frame at a time may overdraw the budget. The
+//! bound is the budget plus one frame of the largest allowed size.
 
 use std::sync::Arc;
 
@@ -14,25 +13,46 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::request::BoxFuture;
 
-/// Bytes that may be in flight.
+/// The bytes that all connections of one kind, clients or brokers, may hold.
 #[derive(Debug, Clone)]
 pub(crate) struct Budget {
     bytes: Arc<Semaphore>,
     overdraft: Arc<Semaphore>,
-    total: u32,
+    share_bytes: usize,
 }
 
-/// Returns its bytes when dropped.
-pub(crate) type Permit = OwnedSemaphorePermit;
+/// The part of a budget that the connections from one address may hold together: half of it.
+#[derive(Debug, Clone)]
+pub(crate) struct Share {
+    budget: Budget,
+    bytes: Arc<Semaphore>,
+}
+
+/// A charge, which returns to the budget when it is dropped.
+#[derive(Debug)]
+pub(crate) enum Permit {
+    Bytes {
+        _of_share: OwnedSemaphorePermit,
+        _of_budget: OwnedSemaphorePermit,
+    },
+    /// Covers the rest of the frame, whatever its size.
+    Overdraft {
+        _turn: OwnedSemaphorePermit,
+    },
+}
 
 impl Budget {
     pub(crate) fn new(total_bytes: usize) -> Self {
-        let total = u32::try_from(total_bytes).unwrap_or(u32::MAX).max(1);
+        let total = total_bytes.min(u32::MAX as usize);
         Self {
-            bytes: Arc::new(Semaphore::new(total as usize)),
+            bytes: Arc::new(Semaphore::new(total)),
             overdraft: Arc::new(Semaphore::new(1)),
-            total,
+            share_bytes: total / 2,
         }
+    }
+
+    pub(crate) fn new_share(&self) -> Share {
+        Share { budget: self.clone(), bytes: Arc::new(Semaphore::new(self.share_bytes)) }
     }
 
     /// Bytes not charged to any frame.
@@ -40,47 +60,35 @@ impl Budget {
         self.bytes.available_permits()
     }
 
-    /// Charges without waiting. A frame larger than the whole budget takes all of it.
-    pub(crate) fn try_charge(&self, bytes: usize) -> Option<Permit> {
-        Arc::clone(&self.bytes).try_acquire_many_owned(self.clamp(bytes)).ok()
-    }
-
-    /// Charges, waiting for its turn. `further` is the second step of a large frame.
-    pub(crate) fn charge(&self, bytes: usize, further: bool) -> BoxFuture<Option<Permit>> {
-        let (semaphore, permits) =
-            if further { (&self.overdraft, 1) } else { (&self.bytes, self.clamp(bytes)) };
-        let semaphore = Arc::clone(semaphore);
-        Box::pin(async move { semaphore.acquire_many_owned(permits).await.ok() })
-    }
-
-    fn clamp(&self, bytes: usize) -> u32 {
-        u32::try_from(bytes).unwrap_or(u32::MAX).min(self.total)
+    /// True if further frames may have to wait.
+    pub(crate) fn is_overdrawn(&self) -> bool {
+        self.overdraft.available_permits() == 0
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_frame_larger_than_the_budget_takes_all_of_it() {
-        let budget = Budget::new(100);
-        let permit = budget.try_charge(1000).unwrap();
-        assert_eq!(budget.available_bytes(), 0);
-        assert!(budget.try_charge(1).is_none());
-        drop(permit);
-        assert_eq!(budget.available_bytes(), 100);
+impl Share {
+    pub(crate) fn try_charge(&self, bytes: usize) -> Option<Permit> {
+        let take =
+            |from: &Arc<Semaphore>| Arc::clone(from).try_acquire_many_owned(u32::try_from(bytes).ok()?).ok();
+        Some(Permit::Bytes { _of_share: take(&self.bytes)?, _of_budget: take(&self.budget.bytes)? })
     }
 
-    #[tokio::test]
-    async fn the_second_step_of_a_large_frame_may_overdraw_once() {
-        let budget = Budget::new(100);
-        let _first = budget.try_charge(100).unwrap();
-        let overdraft = budget.charge(1000, true).await.unwrap();
-        let second =
-            tokio::time::timeout(std::time::Duration::from_millis(20), budget.charge(1000, true)).await;
-        assert!(second.is_err());
-        drop(overdraft);
-        assert!(budget.charge(1000, true).await.is_some());
+    /// Waits in line for `bytes` or for the overdraft, whichever is available first.
+    pub(crate) fn charge(&self, bytes: usize) -> BoxFuture<Option<Permit>> {
+        let Self { budget, bytes: share } = self.clone();
+        Box::pin(async move {
+            let regular = async {
+                let _of_share = share.acquire_many_owned(bytes as u32).await.ok()?;
+                Some(Permit::Bytes {
+                    _of_share,
+                    _of_budget: budget.bytes.acquire_many_owned(bytes as u32).await.ok()?,
+                })
+            };
+            tokio::select! {
+                biased;
+                permit = regular, if bytes <= budget.share_bytes => permit,
+                turn = budget.overdraft.acquire_owned() => Some(Permit::Overdraft { _turn: turn.ok()? }),
+            }
+        })
     }
 }

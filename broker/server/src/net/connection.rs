@@ -17,12 +17,12 @@ use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
 
 use super::NetConfig;
-use super::budget::{Budget, Permit};
+use super::budget::Permit;
 use super::frame_pool::FramePool;
 use super::log_limit::LogLimit;
 use super::observer::{CloseReason, Observer};
-use super::reader::{Advance, BadLength, FrameReader, Permits};
-use super::registry::{Membership, Registry, Signal};
+use super::reader::{Advance, BadLength, FrameReader, Growth};
+use super::registry::{Holding, Membership, Registry, Signal};
 use super::request::{BoxFuture, ConnectionInfo, Handler, Request, Response};
 use super::slot::{Slot, Timing};
 use super::writer::{ResponseWriter, WriteError};
@@ -32,6 +32,12 @@ const LINGER: Duration = Duration::from_millis(200);
 
 /// Bytes read after which other tasks get a turn.
 const TURN_BYTES: u64 = 1024 * 1024;
+/// Time in handlers after which other tasks get a turn.
+const TURN_TIME: Duration = Duration::from_millis(2);
+/// A connection is not read while it holds more than one in this many bytes of [`NetConfig::backlog_bytes`].
+const BACKLOG_SHARES: usize = 16;
+/// A connection is not read while it has more bytes of unsent responses in memory than this.
+const UNSENT_BYTES: usize = 256 * 1024;
 
 /// This many small waiting Produce requests count as one request in flight. librdkafka sends a request per
 /// partition, and only requests that were read can share a sync or a round of replication.
@@ -42,7 +48,6 @@ pub(crate) struct Shared {
     pub(crate) config: NetConfig,
     pub(crate) handler: Arc<dyn Handler>,
     pub(crate) observer: Arc<dyn Observer>,
-    pub(crate) budget: Budget,
     /// Bounds the pipelined Produce requests of all connections.
     pub(crate) pipeline: Arc<Semaphore>,
     pub(crate) pool: Arc<FramePool>,
@@ -56,7 +61,13 @@ pub(crate) struct Connection {
     info: Arc<ConnectionInfo>,
     membership: Membership,
     reader: FrameReader,
-    charging: Option<BoxFuture<Option<Permit>>>,
+    charging: Option<(Growth, BoxFuture<Option<Permit>>)>,
+    /// The memory of the responses in `slots`.
+    ready_bytes: usize,
+    /// Time spent in handlers during this poll.
+    busy: Duration,
+    /// The coarse time at which `due` or `marks` last changed.
+    progress_ms: u64,
     slots: VecDeque<Slot>,
     /// How many of `slots` are pipelined, see [`PIPELINED_PER_SLOT`].
     pipelined: usize,
@@ -113,6 +124,9 @@ impl Connection {
             membership,
             reader,
             charging: None,
+            ready_bytes: 0,
+            busy: Duration::ZERO,
+            progress_ms: 0,
             slots: VecDeque::new(),
             pipelined: 0,
             writer: ResponseWriter::default(),
@@ -134,14 +148,17 @@ impl Connection {
         if matches!(end, End::Drained | End::Handler) {
             // Closing with unread bytes would reset the connection and could lose the last answers.
             // Boxed, because every idle connection would carry its buffer and timer.
+            drop((self.reader, self.charging));
             Box::pin(linger(self.stream)).await;
         }
     }
 
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<End> {
         self.membership.entry.register(cx.waker());
+        (self.ready_bytes, self.busy) = (0, Duration::ZERO);
         for slot in &mut self.slots {
             slot.poll(cx);
+            self.ready_bytes += slot.response_bytes();
         }
         match self.poll_work(cx) {
             Ok(()) => {
@@ -176,7 +193,7 @@ impl Connection {
             if !read && (written == self.writer.written() || !flushed) {
                 return Ok(());
             }
-            if self.reader.received() - turn > TURN_BYTES {
+            if self.reader.received() - turn > TURN_BYTES || self.busy > TURN_TIME {
                 cx.waker().wake_by_ref();
                 return Ok(());
             }
@@ -188,16 +205,18 @@ impl Connection {
         let mut may_read = true;
         let mut moved = false;
         let mut clock = None;
-        while !self.draining && !self.closing && self.has_room() {
-            match self.poll_advance(cx)? {
-                Poll::Pending => break,
-                Poll::Ready(Advance::Frame(frame, permits)) => {
+        while !self.draining && !self.closing && self.has_room() && self.busy <= TURN_TIME {
+            match self.reader.advance()? {
+                Advance::Frame(frame, _charged_until_handled) => {
                     moved = true;
                     let now = *clock.get_or_insert_with(Instant::now);
-                    clock = Some(self.dispatch(frame, permits, now, cx)?);
+                    let handled = self.dispatch(frame, now, cx)?;
+                    self.busy += handled - now;
+                    clock = Some(handled);
                 }
-                Poll::Ready(_) if !may_read => break,
-                Poll::Ready(_) => {
+                _ if !may_read => break,
+                Advance::Grow(length) if self.poll_grow(length, cx).is_pending() => break,
+                Advance::Grow(_) | Advance::Read => {
                     if !self.poll_fill(cx)? {
                         break;
                     }
@@ -212,25 +231,28 @@ impl Connection {
     fn has_room(&self) -> bool {
         let slots = self.slots.len() - self.pipelined + self.pipelined.div_ceil(PIPELINED_PER_SLOT);
         slots + self.writer.len() < self.shared.config.max_in_flight
+            && self.ready_bytes + self.writer.memory_bytes() <= UNSENT_BYTES
+            && self.info.retained_bytes() <= self.shared.config.backlog_bytes / BACKLOG_SHARES
+            && !self.info.is_paused()
     }
 
-    /// The reader's next step, with the budget already charged for it.
-    fn poll_advance(&mut self, cx: &mut Context<'_>) -> Result<Poll<Advance>, End> {
-        loop {
-            if let Some(charging) = &mut self.charging {
-                let Poll::Ready(permit) = charging.as_mut().poll(cx) else { return Ok(Poll::Pending) };
-                self.charging = None;
-                let permit = permit.ok_or(End::Drained)?;
-                self.reader.charged(permit);
-            }
-            match self.reader.advance()? {
-                Advance::Charge { bytes, further } => match self.shared.budget.try_charge(bytes) {
-                    Some(permit) => self.reader.charged(permit),
-                    None => self.charging = Some(self.shared.budget.charge(bytes, further)),
-                },
-                other => return Ok(Poll::Ready(other)),
-            }
+    /// Makes room for more of the current frame, as soon as the budget allows it.
+    fn poll_grow(&mut self, length: usize, cx: &mut Context<'_>) -> Poll<()> {
+        let Some(growth) = self.reader.plan_growth(length, &self.stream) else { return Poll::Ready(()) };
+        let share = self.membership.share(self.info.is_broker());
+        if growth.charge == 0 {
+            self.reader.grow(growth, None);
+        } else if let Some(permit) = share.try_charge(growth.charge) {
+            self.reader.grow(growth, Some(permit));
+        } else {
+            let widened = growth.widened();
+            let (growth, charging) =
+                self.charging.get_or_insert_with(|| (widened, share.charge(widened.charge)));
+            self.reader.grow(*growth, std::task::ready!(charging.as_mut().poll(cx)));
         }
+        self.charging = None;
+        self.progress_ms = self.shared.registry.coarse_ms();
+        Poll::Ready(())
     }
 
     /// One read; `false` if there is nothing to read now.
@@ -250,13 +272,7 @@ impl Connection {
     }
 
     /// Hands a frame to the handler. Returns when the handler's first poll ended.
-    fn dispatch(
-        &mut self,
-        frame: Bytes,
-        permits: Permits,
-        received: Instant,
-        cx: &mut Context<'_>,
-    ) -> Result<Instant, End> {
+    fn dispatch(&mut self, frame: Bytes, received: Instant, cx: &mut Context<'_>) -> Result<Instant, End> {
         let request_bytes = frame.len() as u64;
         let (header, body) = RequestHeader::decode(frame)?;
         let timing = Timing {
@@ -272,7 +288,8 @@ impl Connection {
         };
         let request = Request { header, body, connection: Arc::clone(&self.info), received_at: received };
         let future = Arc::clone(&self.shared.handler).handle(request);
-        let mut slot = Slot::start(future, timing, permits, cx);
+        let mut slot = Slot::start(future, timing, cx);
+        self.ready_bytes += slot.response_bytes();
         if !self.slots.is_empty() {
             self.pipelined += usize::from(slot.try_pipeline(&self.shared.pipeline));
         }
@@ -285,6 +302,7 @@ impl Connection {
     fn queue_ready(&mut self) {
         while !self.closing && self.slots.front().is_some_and(Slot::is_ready) {
             self.pipelined -= usize::from(self.slots[0].is_pipelined());
+            self.ready_bytes -= self.slots[0].response_bytes();
             let Some((response, mut timing)) = self.slots.pop_front().and_then(Slot::into_response) else {
                 return;
             };
@@ -308,7 +326,11 @@ impl Connection {
     /// Before waiting: gives back memory and says until when something must happen.
     fn settle(&mut self) {
         let between_requests = self.slots.is_empty() && self.writer.is_empty();
-        self.reader.rest();
+        let unread_bytes = self.reader.rest();
+        if self.draining || self.closing || !self.has_room() {
+            // A charge that is not polled would block the connections behind it.
+            self.charging = None;
+        }
         if between_requests && !self.reader.is_mid_frame() {
             self.writer.rest();
             if self.slots.capacity() > 4 {
@@ -325,11 +347,23 @@ impl Connection {
             Due::Idle
         };
         let marks = (self.reader.progress(), self.writer.written());
+        let awaits_sender = self.reader.holds_buffer() && self.charging.is_none();
         if due != self.due || marks != self.marks {
             self.due = due;
             self.marks = marks;
+            self.progress_ms = self.shared.registry.coarse_ms();
             self.publish_due();
         }
+        self.membership.hold(Holding {
+            backlog_bytes: unread_bytes
+                + self.info.retained_bytes()
+                + self.ready_bytes
+                + self.writer.memory_bytes(),
+            awaits_sender,
+            awaits_budget: self.charging.is_some(),
+            is_broker: self.info.is_broker(),
+            since_ms: self.progress_ms,
+        });
     }
 
     fn publish_due(&self) {

@@ -88,6 +88,11 @@ impl Drop for FrameBuffer {
     }
 }
 
+/// The capacity of the buffer that [`FramePool::take`] returns for `bytes`.
+pub(crate) fn capacity_for(bytes: usize) -> usize {
+    class_of(bytes).map_or(bytes, class_bytes)
+}
+
 fn class_of(bytes: usize) -> Option<usize> {
     if bytes > LARGEST_CLASS_BYTES {
         return None;

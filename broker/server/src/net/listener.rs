@@ -3,7 +3,6 @@
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::OnceLock;
 use std::time::Duration;
 
 use socket2::{Domain, Protocol, SockRef, Socket, TcpKeepalive, Type};
@@ -12,7 +11,6 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 
 use super::NetConfig;
-use super::budget::Budget;
 use super::connection::{Connection, Shared};
 use super::frame_pool::FramePool;
 use super::log_limit::LogLimit;
@@ -22,7 +20,7 @@ use super::request::{ConnectionInfo, Handler};
 use super::slot::PIPELINED_BYTES;
 
 /// Sweeps between two looks at the frame pool.
-const TRIM_EVERY: u32 = 10;
+const TRIM_EVERY: u32 = 20;
 /// Pause after a failed accept (out of descriptors, mostly).
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 const KEEPALIVE: TcpKeepalive = TcpKeepalive::new()
@@ -143,10 +141,9 @@ impl Server {
         observer: Arc<dyn Observer>,
     ) -> io::Result<Self> {
         let registry = Arc::new(Registry::new(&config));
-        let budget = Budget::new(config.request_memory_bytes);
         let pool = Arc::new(FramePool::default());
         let pipeline = Arc::new(Semaphore::new(config.request_memory_bytes / 2 / PIPELINED_BYTES));
-        let shared = Arc::new(Shared { config, handler, observer, budget, pipeline, pool, registry });
+        let shared = Arc::new(Shared { config, handler, observer, pipeline, pool, registry });
         let mut acceptors = Vec::new();
         for listener in listeners {
             let socket = TcpListener::from_std(listener.socket)?;
@@ -163,7 +160,7 @@ impl Server {
 
     /// Bytes of the request budget that are free now.
     pub fn available_request_bytes(&self) -> usize {
-        self.shared.budget.available_bytes()
+        self.shared.registry.budget.available_bytes()
     }
 
     /// Shows the state of the request budget in `metrics` from now on.
@@ -172,7 +169,7 @@ impl Server {
         metrics.add_gauge(
             "ottla_request_memory_available_bytes",
             "Bytes of the budget for request frames that are free.",
-            move || shared.budget.available_bytes() as f64,
+            move || shared.registry.budget.available_bytes() as f64,
         );
     }
 
@@ -265,7 +262,7 @@ fn admit(shared: &Arc<Shared>, stream: TcpStream, peer: SocketAddr, listener: &A
         return;
     };
     let id = membership.id;
-    let info = ConnectionInfo { id, peer, listener: Arc::clone(listener), software: OnceLock::new() };
+    let info = ConnectionInfo::new(id, peer, Arc::clone(listener));
     let connection = Connection::new(Arc::clone(shared), stream, Arc::new(info), membership);
     tokio::spawn(connection.run());
 }

@@ -7,7 +7,9 @@
 //! Invariants:
 //! - bytes of a frame are copied once, from the socket into the buffer the handler sees;
 //! - an idle connection holds no buffer;
-//! - frames in flight over all connections stay within one memory budget, plus at most one frame of
+//! - what waits in connections (partial frames, waiting requests, unsent responses) stays within
+//!   [`NetConfig::backlog_bytes`];
+//! - large frames in flight over all connections stay within one memory budget, plus at most one frame of
 //!   the largest allowed size (see [`budget`]);
 //! - at most [`NetConfig::max_in_flight`] requests of a connection are unanswered; beyond that its
 //!   socket is not read;
@@ -33,7 +35,7 @@ pub use descriptors::{connections_within, raise_descriptor_limit};
 pub use listener::{BindError, BoundListener, Server};
 pub(crate) use log_limit::LogLimit;
 pub use observer::{CloseReason, NoObserver, Observer, RequestDone};
-pub use request::{BoxFuture, ConnectionInfo, Handler, Part, Request, Response};
+pub use request::{BoxFuture, ConnectionInfo, Handler, Part, Request, Response, Retained};
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -47,6 +49,9 @@ pub struct NetConfig {
     /// Budget for request frames in flight over all connections (`queued.max.request.bytes`, else a
     /// share of the memory limit).
     pub request_memory_bytes: usize,
+    /// Memory for partial small frames, waiting requests and unsent responses of all connections. Beyond it, the
+    /// connections that have held the most for the longest are closed.
+    pub backlog_bytes: usize,
     /// Unanswered requests of one connection.
     pub max_in_flight: usize,
     /// A connection without traffic is closed after this long (`connections.max.idle.ms`); `None`: never.
@@ -72,6 +77,7 @@ impl Default for NetConfig {
         Self {
             max_request_bytes: 100 * 1024 * 1024,
             request_memory_bytes: 128 * 1024 * 1024,
+            backlog_bytes: 256 * 1024 * 1024,
             max_in_flight: 32,
             idle_timeout: Some(Duration::from_secs(600)),
             slow_sender_timeout: Duration::from_secs(30),

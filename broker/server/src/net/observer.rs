@@ -46,13 +46,15 @@ pub enum CloseReason {
     File,
     /// More than `max.connections.per.ip`.
     TooMany,
+    /// It held memory that other connections needed.
+    Memory,
     /// The broker stops.
     Shutdown,
 }
 
 impl CloseReason {
     /// Every reason, in the order of their discriminants.
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 10] = [
         Self::Peer,
         Self::Idle,
         Self::SlowSender,
@@ -61,6 +63,7 @@ impl CloseReason {
         Self::Handler,
         Self::File,
         Self::TooMany,
+        Self::Memory,
         Self::Shutdown,
     ];
 
@@ -75,6 +78,7 @@ impl CloseReason {
             Self::Handler => "handler",
             Self::File => "file",
             Self::TooMany => "too_many",
+            Self::Memory => "memory_limit",
             Self::Shutdown => "shutdown",
         }
     }

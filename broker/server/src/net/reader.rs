@@ -4,10 +4,8 @@
 //! [`OWN_BUFFER_BYTES`] gets a buffer of its own and the rest of it is received straight into that;
 //! after such a frame the next read is a short probe, so that at most [`PROBE_BYTES`] of the next one
 //! are copied twice.
-//!
-//! Invariants: no frame's buffer is allocated before it is charged to the budget; a frame above
-//! [`FIRST_STEP_BYTES`] is charged that much first and the rest when so much has arrived, and its buffer
-//! grows with what arrives; at a frame boundary without further bytes no memory is held.
+//! Invariants: a frame's buffer grows with the bytes that have arrived, not with the length that was announced; a frame
+//! that has arrived whole never waits for the budget; at a frame boundary without further bytes no memory is held.
 
 use std::io;
 use std::mem::MaybeUninit;
@@ -19,7 +17,7 @@ use tokio::io::Interest;
 use tokio::net::TcpStream;
 
 use super::budget::Permit;
-use super::frame_pool::{FrameBuffer, FramePool, LARGEST_CLASS_BYTES};
+use super::frame_pool::{FrameBuffer, FramePool, LARGEST_CLASS_BYTES, capacity_for};
 
 /// Capacity of the chunk that small frames share.
 const CHUNK_BYTES: usize = 32 * 1024;
@@ -27,8 +25,10 @@ const CHUNK_BYTES: usize = 32 * 1024;
 const OWN_BUFFER_BYTES: usize = 16 * 1024;
 /// Bytes asked for where a large frame is expected to begin.
 const PROBE_BYTES: usize = 512;
-/// What a frame is charged, and allocated, before anything of it has been seen.
-const FIRST_STEP_BYTES: usize = LARGEST_CLASS_BYTES;
+/// A buffer is this many times as large as what has arrived, so that growing it copies little.
+const GROWTH: usize = 8;
+/// A large frame stays in the chunk until this much of it has arrived.
+const FIRST_BYTES: usize = 8 * 1024;
 /// A sender that delivers this much, or ends a frame, makes progress.
 pub(crate) const PROGRESS_BYTES: usize = 256 * 1024;
 
@@ -37,7 +37,8 @@ pub(crate) struct FrameReader {
     max_request_bytes: usize,
     pool: Arc<FramePool>,
     chunk: BytesMut,
-    head_charge: Option<Permit>,
+    /// The size of the chunk's allocation, once [`FrameReader::rest`] has cut it down to its content.
+    rested_bytes: Option<usize>,
     large: Option<LargeFrame>,
     probing: bool,
     progress: u32,
@@ -47,25 +48,34 @@ pub(crate) struct FrameReader {
 struct LargeFrame {
     buffer: FrameBuffer,
     length: usize,
-    charged_bytes: usize,
-    permits: Permits,
-}
-
-/// What a frame is charged; returns to the budget when dropped.
-#[derive(Debug)]
-pub(crate) struct Permits {
-    _first: Permit,
-    further: Option<Permit>,
+    permits: Vec<Permit>,
 }
 
 /// What has to happen next.
 pub(crate) enum Advance {
     /// A whole frame, without its length.
-    Frame(Bytes, Permits),
-    /// The budget must be charged; answer with [`FrameReader::charged`].
-    Charge { bytes: usize, further: bool },
+    Frame(Bytes, Vec<Permit>),
+    /// A large frame of this length needs a larger buffer: see [`FrameReader::plan_growth`].
+    Grow(usize),
     /// Bytes must be read with [`FrameReader::fill`].
     Read,
+}
+
+/// A larger buffer for the current frame.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Growth {
+    length: usize,
+    capacity: usize,
+    /// What the budget has to be charged for it, in bytes.
+    pub(crate) charge: usize,
+}
+
+impl Growth {
+    /// The growth to wait for when the budget is short. Ordinary frames then wait only once, and hold nothing meanwhile.
+    pub(crate) fn widened(self) -> Self {
+        let capacity = self.capacity.max(capacity_for(self.length.min(LARGEST_CLASS_BYTES)));
+        Self { capacity, charge: self.charge + capacity - self.capacity, ..self }
+    }
 }
 
 /// A length that no request has.
@@ -82,7 +92,7 @@ impl FrameReader {
             max_request_bytes,
             pool,
             chunk: BytesMut::new(),
-            head_charge: None,
+            rested_bytes: None,
             large: None,
             probing: false,
             progress: 0,
@@ -96,35 +106,60 @@ impl FrameReader {
             return Ok(self.advance_large(large));
         }
         let Some(length) = self.head_length()? else { return Ok(Advance::Read) };
-        let whole = self.chunk.len() >= 4 + length;
-        match self.head_charge.take() {
-            Some(first) if whole => {
-                self.chunk.advance(4);
-                self.progress = self.progress.wrapping_add(1);
-                self.probing = false;
-                let frame = self.chunk.split_to(length).freeze();
-                Ok(Advance::Frame(frame, Permits { _first: first, further: None }))
-            }
-            Some(first) => {
-                self.begin_large(length, first);
-                Ok(Advance::Read)
-            }
-            None if whole || length > OWN_BUFFER_BYTES => {
-                Ok(Advance::Charge { bytes: length.min(FIRST_STEP_BYTES), further: false })
-            }
-            None => Ok(Advance::Read),
+        if self.chunk.len() < 4 + length {
+            return Ok(if length > OWN_BUFFER_BYTES { Advance::Grow(length) } else { Advance::Read });
         }
+        self.chunk.advance(4);
+        self.progress = self.progress.wrapping_add(1);
+        self.probing = false;
+        Ok(Advance::Frame(self.chunk.split_to(length).freeze(), Vec::new()))
     }
 
-    /// Takes the permit asked for by [`Advance::Charge`].
-    pub(crate) fn charged(&mut self, permit: Permit) {
-        match &mut self.large {
-            Some(large) => {
-                large.permits.further = Some(permit);
-                large.charged_bytes = large.length;
+    /// Sizes the buffer by what was read and what the kernel has queued; `None` while the chunk is enough.
+    pub(crate) fn plan_growth(&self, length: usize, stream: &TcpStream) -> Option<Growth> {
+        let held = self.large.as_ref().map_or(0, |large| large.buffer.bytes.len());
+        let queued = rustix::io::ioctl_fionread(stream).unwrap_or(0) as usize;
+        let arrived = held + self.chunk.len().saturating_sub(4) + queued;
+        let capacity = capacity_for(length.min(arrived.saturating_mul(GROWTH)));
+        let mut permits = self.large.iter().flat_map(|large| &large.permits);
+        // A complete frame is read and handled in one step, so each thread has at most one of them.
+        let is_free = (arrived >= length && length <= LARGEST_CLASS_BYTES)
+            || permits.any(|permit| matches!(permit, Permit::Overdraft { .. }));
+        (arrived >= FIRST_BYTES).then(|| Growth {
+            length,
+            capacity,
+            charge: if is_free { 0 } else { capacity - held },
+        })
+    }
+
+    /// Carries out a planned growth that `permit` pays for.
+    pub(crate) fn grow(&mut self, Growth { length, capacity, .. }: Growth, permit: Option<Permit>) {
+        let copy_of = |bytes: &[u8]| {
+            let mut buffer = self.pool.take(capacity);
+            buffer.bytes.extend_from_slice(bytes);
+            buffer
+        };
+        let mut large = match self.large.take() {
+            None => LargeFrame {
+                buffer: copy_of(&std::mem::take(&mut self.chunk)[4..]),
+                length,
+                permits: Vec::new(),
+            },
+            Some(large) if capacity <= LARGEST_CLASS_BYTES => {
+                LargeFrame { buffer: copy_of(&large.buffer.bytes), ..large }
             }
-            None => self.head_charge = Some(permit),
-        }
+            Some(mut large) => {
+                large.buffer.bytes.reserve_exact(capacity - large.buffer.bytes.len());
+                large
+            }
+        };
+        large.permits.extend(permit);
+        self.large = Some(large);
+    }
+
+    /// True if the current frame has a buffer of its own, which the budget was charged for.
+    pub(crate) fn holds_buffer(&self) -> bool {
+        self.large.is_some()
     }
 
     /// Receives once. `Ok(0)`: the peer sends nothing more. A read that gets less than asked for marks
@@ -133,10 +168,7 @@ impl FrameReader {
         let received = match &mut self.large {
             Some(large) => {
                 let had = large.buffer.bytes.len();
-                if had == large.buffer.bytes.capacity() {
-                    large.buffer.bytes.reserve_exact(had.min(large.length - had));
-                }
-                let wanted = large.charged_bytes - had;
+                let wanted = large.length - had;
                 let received = receive(stream, large.buffer.bytes.spare_capacity_mut(), wanted)?;
                 // SAFETY: `receive` has initialised this many bytes from the start of the spare capacity.
                 unsafe { large.buffer.bytes.set_len(had + received) };
@@ -147,6 +179,7 @@ impl FrameReader {
             }
             None => {
                 self.reserve_chunk();
+                self.rested_bytes = None;
                 let wanted = if self.probing { PROBE_BYTES } else { usize::MAX };
                 let had = self.chunk.len();
                 let received = receive(stream, self.chunk.spare_capacity_mut(), wanted)?;
@@ -164,11 +197,13 @@ impl FrameReader {
         self.received
     }
 
-    /// Gives back the chunk if the connection is between frames.
-    pub(crate) fn rest(&mut self) {
-        if self.chunk.is_empty() && self.chunk.capacity() > 0 {
-            self.chunk = BytesMut::new();
+    /// Frees the unused part of the chunk before the connection waits; returns the bytes that remain allocated.
+    pub(crate) fn rest(&mut self) -> usize {
+        if self.rested_bytes.is_none() || self.chunk.is_empty() {
+            self.chunk = BytesMut::from(&self.chunk[..]);
+            self.rested_bytes = Some(self.chunk.len());
         }
+        self.rested_bytes.unwrap_or(0)
     }
 
     /// Whether a frame has begun and is not yet handed out.
@@ -190,15 +225,6 @@ impl FrameReader {
         }
     }
 
-    fn begin_large(&mut self, length: usize, first: Permit) {
-        let charged_bytes = length.min(FIRST_STEP_BYTES);
-        let mut buffer = self.pool.take(charged_bytes);
-        buffer.bytes.extend_from_slice(&self.chunk[4..]);
-        self.chunk = BytesMut::new();
-        let permits = Permits { _first: first, further: None };
-        self.large = Some(LargeFrame { buffer, length, charged_bytes, permits });
-    }
-
     fn advance_large(&mut self, large: LargeFrame) -> Advance {
         let received = large.buffer.bytes.len();
         if received == large.length {
@@ -206,8 +232,8 @@ impl FrameReader {
             self.probing = true;
             return Advance::Frame(Bytes::from_owner(large.buffer), large.permits);
         }
-        let advance = if received == large.charged_bytes {
-            Advance::Charge { bytes: large.length - received, further: true }
+        let advance = if received == large.buffer.bytes.capacity() {
+            Advance::Grow(large.length)
         } else {
             Advance::Read
         };
@@ -218,7 +244,7 @@ impl FrameReader {
     fn reserve_chunk(&mut self) {
         let had = self.chunk.len();
         let needed = match self.chunk.first_chunk::<4>() {
-            Some(prefix) => 4 + i32::from_be_bytes(*prefix).max(0) as usize,
+            Some(prefix) => 4 + (i32::from_be_bytes(*prefix).max(0) as usize).min(OWN_BUFFER_BYTES),
             None => 64,
         };
         if self.chunk.capacity() < needed.max(had + 1) {

@@ -1,8 +1,9 @@
 //! All open connections: their number, their limits, and the one timer that ends the overdue ones.
 //!
 //! A connection keeps no timer of its own. It publishes the time by which something must happen, in
-//! milliseconds of a coarse clock, and the sweeper looks at all of them about once a second.
+//! milliseconds of a coarse clock, and the sweeper looks at all of them twice a second.
 
+use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -14,11 +15,27 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::NetConfig;
+use super::budget::{Budget, Share};
 use super::observer::CloseReason;
 
 const NO_SIGNAL: u8 = 0;
 const DRAIN: u8 = 1;
 const CLOSE: u8 = 2;
+/// While the request budget is overdrawn, a sender that holds a part of it has this long to make progress.
+const STALL_MS: u64 = 2_000;
+
+/// What a waiting connection holds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) struct Holding {
+    /// Its part of [`NetConfig::backlog_bytes`].
+    pub(crate) backlog_bytes: usize,
+    /// It holds a part of the request budget and waits for its peer to send more.
+    pub(crate) awaits_sender: bool,
+    pub(crate) awaits_budget: bool,
+    pub(crate) is_broker: bool,
+    /// The coarse time of its last progress.
+    pub(crate) since_ms: u64,
+}
 
 /// What the rest of the process tells a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,6 +55,7 @@ pub(crate) struct Entry {
     /// Coarse time at which the connection is overdue; `u64::MAX` for never.
     due_ms: AtomicU64,
     due_reason: AtomicU8,
+    holding: Mutex<Holding>,
 }
 
 /// Open connections of one server.
@@ -49,6 +67,10 @@ pub(crate) struct Registry {
     origin: Instant,
     /// Told when a connection ends.
     pub(crate) ended: Notify,
+    pub(crate) budget: Budget,
+    broker_budget: Budget,
+    backlog_bytes: AtomicUsize,
+    max_backlog_bytes: usize,
     max_per_ip: usize,
     max_per_ip_overrides: HashMap<IpAddr, usize>,
 }
@@ -56,8 +78,19 @@ pub(crate) struct Registry {
 #[derive(Default)]
 struct Entries {
     by_id: HashMap<u64, Arc<Entry>>,
-    by_ip: HashMap<IpAddr, usize>,
+    by_ip: HashMap<IpAddr, Address>,
     next_id: u64,
+}
+
+struct Address {
+    connections: usize,
+    shares: Arc<Shares>,
+}
+
+/// An address's shares of the two request budgets.
+struct Shares {
+    as_client: Share,
+    as_broker: Share,
 }
 
 /// A connection's place in the registry; leaves it when dropped.
@@ -65,7 +98,21 @@ pub(crate) struct Membership {
     pub(crate) id: u64,
     pub(crate) entry: Arc<Entry>,
     ip: IpAddr,
+    shares: Arc<Shares>,
     registry: Arc<Registry>,
+}
+
+impl Membership {
+    pub(crate) fn share(&self, is_broker: bool) -> &Share {
+        if is_broker { &self.shares.as_broker } else { &self.shares.as_client }
+    }
+
+    /// Publishes what the connection holds; this may close it, or others.
+    pub(crate) fn hold(&self, holding: Holding) {
+        if self.registry.record(&self.entry, holding) {
+            self.registry.shed_backlog();
+        }
+    }
 }
 
 impl Registry {
@@ -77,6 +124,10 @@ impl Registry {
             coarse_ms: AtomicU64::new(0),
             origin: Instant::now(),
             ended: Notify::new(),
+            budget: Budget::new(config.request_memory_bytes),
+            broker_budget: Budget::new(config.request_memory_bytes / 2),
+            backlog_bytes: AtomicUsize::new(0),
+            max_backlog_bytes: config.backlog_bytes,
             max_per_ip: config.max_connections_per_ip,
             max_per_ip_overrides: config
                 .max_connections_per_ip_overrides
@@ -90,14 +141,18 @@ impl Registry {
     pub(crate) fn join(self: &Arc<Self>, ip: IpAddr) -> Option<Membership> {
         let limit = self.max_per_ip_overrides.get(&ip).copied().unwrap_or(self.max_per_ip);
         let mut entries = self.entries.lock();
-        let of_ip = entries.by_ip.entry(ip).or_default();
-        if *of_ip >= limit {
-            if *of_ip == 0 {
-                entries.by_ip.remove(&ip);
-            }
+        if entries.by_ip.get(&ip).map_or(0, |address| address.connections) >= limit {
             return None;
         }
-        *of_ip += 1;
+        let address = entries.by_ip.entry(ip).or_insert_with(|| Address {
+            connections: 0,
+            shares: Arc::new(Shares {
+                as_client: self.budget.new_share(),
+                as_broker: self.broker_budget.new_share(),
+            }),
+        });
+        address.connections += 1;
+        let shares = Arc::clone(&address.shares);
         let id = entries.next_id;
         entries.next_id += 1;
         let entry = Arc::new(Entry::new());
@@ -107,7 +162,7 @@ impl Registry {
         if self.draining.load(SeqCst) != NO_SIGNAL {
             entry.send(Signal::Drain);
         }
-        Some(Membership { id, entry, ip, registry: Arc::clone(self) })
+        Some(Membership { id, entry, ip, shares, registry: Arc::clone(self) })
     }
 
     pub(crate) fn open_connections(&self) -> usize {
@@ -144,6 +199,54 @@ impl Registry {
             let reason = CloseReason::ALL[entry.due_reason.load(Relaxed) as usize];
             entry.send(Signal::Close(reason));
         }
+        if self.budget.is_overdrawn() || self.broker_budget.is_overdrawn() {
+            self.close_stalled_senders(now);
+        }
+    }
+
+    fn close_stalled_senders(&self, now_ms: u64) {
+        for entry in self.entries.lock().by_id.values() {
+            let holding = *entry.holding.lock();
+            let budget = if holding.is_broker { &self.broker_budget } else { &self.budget };
+            if holding.awaits_sender && budget.is_overdrawn() && now_ms >= holding.since_ms + STALL_MS {
+                entry.send(Signal::Close(CloseReason::SlowSender));
+            } else if holding.awaits_budget {
+                // Its frame may have arrived whole by now, and then needs no budget.
+                entry.wake();
+            }
+        }
+    }
+
+    /// Returns true if the backlog has grown beyond its limit.
+    fn record(&self, entry: &Entry, new: Holding) -> bool {
+        let mut holding = entry.holding.lock();
+        let before = std::mem::replace(&mut *holding, new).backlog_bytes;
+        let change = new.backlog_bytes.wrapping_sub(before);
+        change != 0
+            && self.backlog_bytes.fetch_add(change, Relaxed).wrapping_add(change) > self.max_backlog_bytes
+            && new.backlog_bytes > before
+    }
+
+    /// Closes connections until an eighth of the backlog is free: by size times age, and brokers last.
+    fn shed_backlog(&self) {
+        let (entries, now_ms) = (self.entries.lock(), self.coarse_ms());
+        let mut holders: Vec<_> = entries
+            .by_id
+            .values()
+            .map(|entry| (*entry.holding.lock(), entry))
+            .filter(|(holding, _)| holding.backlog_bytes > 0)
+            .collect();
+        holders.sort_unstable_by_key(|(holding, _)| {
+            let age_s = 1 + now_ms.saturating_sub(holding.since_ms).min(10_000) / 1_000;
+            (holding.is_broker, Reverse(holding.backlog_bytes as u64 * age_s))
+        });
+        for (_, entry) in holders {
+            if self.backlog_bytes.load(Relaxed) <= self.max_backlog_bytes / 8 * 7 {
+                break;
+            }
+            self.record(entry, Holding::default());
+            entry.send(Signal::Close(CloseReason::Memory));
+        }
     }
 }
 
@@ -155,6 +258,7 @@ impl Entry {
             waker: Mutex::new(None),
             due_ms: AtomicU64::new(u64::MAX),
             due_reason: AtomicU8::new(CloseReason::Idle as u8),
+            holding: Mutex::default(),
         }
     }
 
@@ -190,6 +294,10 @@ impl Entry {
                 self.signal.store(CLOSE, SeqCst);
             }
         }
+        self.wake();
+    }
+
+    fn wake(&self) {
         if let Some(waker) = &*self.waker.lock() {
             waker.wake_by_ref();
         }
@@ -200,9 +308,10 @@ impl Drop for Membership {
     fn drop(&mut self) {
         let mut entries = self.registry.entries.lock();
         entries.by_id.remove(&self.id);
-        if let Some(count) = entries.by_ip.get_mut(&self.ip) {
-            *count -= 1;
-            if *count == 0 {
+        self.registry.record(&self.entry, Holding::default());
+        if let Some(address) = entries.by_ip.get_mut(&self.ip) {
+            address.connections -= 1;
+            if address.connections == 0 {
                 entries.by_ip.remove(&self.ip);
             }
         }
@@ -216,5 +325,5 @@ impl Drop for Membership {
 pub(crate) fn sweep_interval(config: &NetConfig) -> Duration {
     let shortest =
         config.idle_timeout.map_or(config.slow_sender_timeout, |idle| idle.min(config.slow_sender_timeout));
-    (shortest / 8).clamp(Duration::from_millis(20), Duration::from_secs(1))
+    (shortest / 8).clamp(Duration::from_millis(20), Duration::from_millis(STALL_MS / 4))
 }

@@ -1,4 +1,4 @@
-//! One unanswered request of a connection: its future, what it is charged, and its times.
+//! One unanswered request of a connection: its future and its times.
 
 use ottla_protocol::ApiKey;
 use std::sync::Arc;
@@ -7,8 +7,7 @@ use std::time::Instant;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::observer::RequestDone;
-use super::reader::Permits;
-use super::request::{BoxFuture, Response};
+use super::request::{BoxFuture, Part, Response};
 
 /// The largest Produce request that is pipelined.
 pub(crate) const PIPELINED_BYTES: usize = 8 << 10;
@@ -17,7 +16,6 @@ pub(crate) const PIPELINED_BYTES: usize = 8 << 10;
 pub(crate) struct Slot {
     state: State,
     timing: Timing,
-    permits: Option<Permits>,
     pipelined: Option<OwnedSemaphorePermit>,
 }
 
@@ -42,23 +40,15 @@ pub(crate) struct Timing {
 
 impl Slot {
     /// Polls the new future for the first time.
-    pub(crate) fn start(
-        mut future: BoxFuture<Response>,
-        mut timing: Timing,
-        permits: Permits,
-        cx: &mut Context<'_>,
-    ) -> Self {
+    pub(crate) fn start(mut future: BoxFuture<Response>, mut timing: Timing, cx: &mut Context<'_>) -> Self {
         let polled = future.as_mut().poll(cx);
         timing.handled = Instant::now();
         timing.ready = timing.handled;
-        match polled {
-            Poll::Ready(response) => {
-                Self { state: State::Ready(response), timing, permits: None, pipelined: None }
-            }
-            Poll::Pending => {
-                Self { state: State::Waiting(future), timing, permits: Some(permits), pipelined: None }
-            }
-        }
+        let state = match polled {
+            Poll::Ready(response) => State::Ready(response),
+            Poll::Pending => State::Waiting(future),
+        };
+        Self { state, timing, pipelined: None }
     }
 
     /// Polls a future that is still waiting.
@@ -67,7 +57,6 @@ impl Slot {
             && let Poll::Ready(response) = future.as_mut().poll(cx)
         {
             self.state = State::Ready(response);
-            self.permits = None;
             self.timing.ready = Instant::now();
         }
     }
@@ -81,6 +70,14 @@ impl Slot {
             self.pipelined = Arc::clone(pipeline).try_acquire_owned().ok();
         }
         self.is_pipelined()
+    }
+
+    /// The memory of a response that waits for its turn.
+    pub(crate) fn response_bytes(&self) -> usize {
+        match &self.state {
+            State::Ready(Response::Parts(parts)) => parts.iter().map(Part::memory_bytes).sum(),
+            _ => 0,
+        }
     }
 
     pub(crate) fn is_pipelined(&self) -> bool {

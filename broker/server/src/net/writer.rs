@@ -34,12 +34,14 @@ const COPY_BYTES: u64 = 64 * 1024;
 pub(crate) struct ResponseWriter {
     queue: VecDeque<Outgoing>,
     written: u64,
+    memory_bytes: usize,
 }
 
 struct Outgoing {
     parts: VecDeque<Part>,
     timing: Timing,
     cork: Cork,
+    memory_bytes: usize,
 }
 
 #[derive(PartialEq, Eq)]
@@ -67,7 +69,14 @@ impl ResponseWriter {
         timing.response_bytes = parts.iter().map(Part::len).sum();
         let files = parts.iter().filter(|part| matches!(part, Part::File(_))).count();
         let cork = if files > 1 { Cork::Wanted } else { Cork::Unneeded };
-        self.queue.push_back(Outgoing { parts: parts.into(), timing, cork });
+        let memory_bytes = parts.iter().map(Part::memory_bytes).sum();
+        self.memory_bytes += memory_bytes;
+        self.queue.push_back(Outgoing { parts: parts.into(), timing, cork, memory_bytes });
+    }
+
+    /// The memory of the queued responses, without their file ranges.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.memory_bytes
     }
 
     /// Responses not yet wholly with the kernel.
@@ -116,6 +125,7 @@ impl ResponseWriter {
     fn finish_sent(&mut self, stream: &TcpStream, observer: &dyn Observer) {
         while self.queue.front().is_some_and(|response| response.parts.is_empty()) {
             if let Some(response) = self.queue.pop_front() {
+                self.memory_bytes -= response.memory_bytes;
                 if response.cork == Cork::Set {
                     // A failure shows in the next write.
                     let _ = SockRef::from(stream).set_tcp_cork(false);

@@ -1,7 +1,6 @@
 //! The other brokers: where they are, connections to them, and questions to the active controller.
-//!
-//! There are two connections to each peer: messages of the quorum must never stand behind a question whose answer
-//! waits for the quorum.
+//! Responses on a connection keep their order, so there are three to each peer: for the quorum's messages, for the
+//! broker's own requests such as heartbeats, and for what it forwards for clients, which may take seconds.
 
 pub mod book;
 pub mod greet;
@@ -27,6 +26,19 @@ use wire::{Answer, Ask, Hello, Question};
 /// Questions under way, so that a peer never stops reading because too many wait there.
 const QUESTIONS: usize = 16;
 
+/// The connections for one kind of request, and the limit on those in flight.
+#[derive(Debug)]
+struct Lane {
+    links: Mutex<BTreeMap<BrokerId, Link>>,
+    in_flight: Semaphore,
+}
+
+impl Default for Lane {
+    fn default() -> Self {
+        Self { links: Mutex::default(), in_flight: Semaphore::new(QUESTIONS) }
+    }
+}
+
 /// The other brokers.
 #[derive(Debug)]
 pub struct Peers {
@@ -36,8 +48,8 @@ pub struct Peers {
     book: Arc<AddressBook>,
     reached: Arc<Reached>,
     quorum: Mutex<BTreeMap<BrokerId, Link>>,
-    questions: Mutex<BTreeMap<BrokerId, Link>>,
-    in_flight: Semaphore,
+    own: Lane,
+    forwarded: Lane,
     broken: mpsc::UnboundedSender<BrokerId>,
     runtime: tokio::runtime::Handle,
 }
@@ -53,8 +65,8 @@ impl Peers {
             book: Arc::default(),
             reached: Arc::default(),
             quorum: Mutex::default(),
-            questions: Mutex::default(),
-            in_flight: Semaphore::new(QUESTIONS),
+            own: Lane::default(),
+            forwarded: Lane::default(),
             broken,
             runtime: tokio::runtime::Handle::current(),
         };
@@ -81,7 +93,7 @@ impl Peers {
     pub fn learn(&self, image: &Image) {
         self.book.learn(image, &self.listener);
         let known = self.book.all();
-        for links in [&self.quorum, &self.questions] {
+        for links in [&self.quorum, &self.own.links, &self.forwarded.links] {
             links.lock().retain(|peer, _| known.contains_key(peer));
         }
         self.reached.retain(|address| known.values().any(|known| known == address));
@@ -107,7 +119,7 @@ impl Peers {
     /// Asks a broker that its fetches wait no longer: there is something new to ask it.
     pub fn nudge(&self, peer: BrokerId) {
         let body = Bytes::copy_from_slice(&self.me.0.to_be_bytes());
-        self.link(&self.questions, peer).send(ApiKey::PeerNudge, body);
+        self.link(&self.own.links, peer).send(ApiKey::PeerNudge, body);
     }
 
     /// Puts a question to a broker.
@@ -116,11 +128,17 @@ impl Peers {
     /// If there is no answer in time.
     pub async fn ask(&self, peer: BrokerId, question: Question, within: Duration) -> Result<Answer, Lost> {
         let cluster_id = self.cluster_id.get().ok_or(Lost)?.clone();
-        self.exchange(peer, ApiKey::PeerAsk, &Ask { cluster_id, question }, within).await
+        let lane = if matches!(&question, Question::Control(request) if request.is_from_broker()) {
+            &self.own
+        } else {
+            &self.forwarded
+        };
+        self.exchange(lane, peer, ApiKey::PeerAsk, &Ask { cluster_id, question }, within).await
     }
 
     async fn exchange<A: serde::de::DeserializeOwned>(
         &self,
+        lane: &Lane,
         peer: BrokerId,
         key: ApiKey,
         question: &impl serde::Serialize,
@@ -128,8 +146,8 @@ impl Peers {
     ) -> Result<A, Lost> {
         let body = wire::to_json(question);
         let exchange = async {
-            let _permit = self.in_flight.acquire().await.map_err(|_| Lost)?;
-            let link = self.link(&self.questions, peer);
+            let _permit = lane.in_flight.acquire().await.map_err(|_| Lost)?;
+            let link = self.link(&lane.links, peer);
             link.ask(key, body).await
         };
         let answer = tokio::time::timeout(within, exchange).await.map_err(|_| Lost)??;

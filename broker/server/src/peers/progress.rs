@@ -52,6 +52,6 @@ impl Peers {
     ) -> Result<Vec<Option<Progress>>, Lost> {
         let cluster_id = self.cluster_id().ok_or(Lost)?.to_owned();
         let ask = ProgressAsk { cluster_id, probes: probes.to_vec() };
-        self.exchange(leader, ApiKey::PeerProgress, &ask, within).await
+        self.exchange(&self.forwarded, leader, ApiKey::PeerProgress, &ask, within).await
     }
 }

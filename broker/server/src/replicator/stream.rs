@@ -69,7 +69,7 @@ impl Stream {
     pub fn follow(&self, partition: TopicIdPartition, follow: Follow) {
         self.fetcher.lock().follow(partition, follow);
         self.wake.notify_one();
-        if self.waits.load(Ordering::Acquire) {
+        if self.waits.swap(false, Ordering::AcqRel) {
             // The fetch that waits at the leader does not name this partition.
             self.around.cluster.peers.nudge(self.leader);
         }

@@ -19,6 +19,8 @@ use std::time::Duration;
 
 /// How long a controller is looked for where all brokers are to stop: some may have, and with them the majority.
 const LAST_PATIENCE: Duration = Duration::from_secs(3);
+/// The longest permit that can be requested on a broker's behalf. The broker renews it when it begins to stop.
+const LONGEST_RESERVATION_MS: i64 = 600_000;
 
 /// Answers the request; one that cannot be read gets an answer that says so.
 pub async fn handle(context: &Context, body: &Bytes) -> Response {
@@ -136,7 +138,8 @@ fn ask_of(ask: &AskPermit) -> controller::AskPermit {
     controller::AskPermit {
         broker: BrokerId(ask.broker),
         broker_epoch: ask.broker_epoch.map_or(BrokerEpoch::NONE, BrokerEpoch),
-        duration_ms: ask.duration_ms,
+        duration_ms: ask.duration_ms.min(LONGEST_RESERVATION_MS),
+        is_stopping: false,
         force: ask.force,
         dry_run: ask.dry_run,
         reason: ask.reason.clone(),
@@ -149,7 +152,7 @@ fn ask_of(ask: &AskPermit) -> controller::AskPermit {
 }
 
 fn permit_of(image: &Image, answer: PermitAnswer, ask: &AskPermit) -> Permit {
-    let expires_in_ms = ask.duration_ms.clamp(1, LONGEST_PERMIT_MS);
+    let expires_in_ms = ask.duration_ms.clamp(1, LONGEST_RESERVATION_MS);
     match answer {
         PermitAnswer::Granted { epoch, overridden } => {
             Permit::Granted { epoch, expires_in_ms, overridden: reasons_of(image, overridden) }

@@ -31,7 +31,10 @@ pub(super) fn reader_of(context: &Context, request: &FetchRequest) -> Result<Rea
         return Err(ErrorCode::TopicAuthorizationFailed);
     }
     match context.image().broker(broker) {
-        Some(known) if known.epoch == epoch => Ok(Reader::Follower { broker, epoch }),
+        Some(known) if known.epoch == epoch => {
+            context.connection.mark_as_broker();
+            Ok(Reader::Follower { broker, epoch })
+        }
         // One of the two has not heard of the last registration yet: it is asked again.
         _ => Err(ErrorCode::NotLeaderOrFollower),
     }

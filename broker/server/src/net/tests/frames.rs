@@ -105,20 +105,16 @@ async fn no_more_than_the_allowed_requests_are_in_flight() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_spent_budget_stops_reading_until_an_answer_frees_it() {
-    let config = NetConfig { request_memory_bytes: 100_000, ..NetConfig::default() };
-    let fixture = Fixture::start(config);
-    let mut holder = fixture.connect();
-    let mut body = vec![0; 90_000];
-    body[..2].copy_from_slice(&[b'w', 200]);
-    holder.request(1, &body);
-    eventually(|| fixture.toy.handled.load(SeqCst) == 1).await;
-    let mut waiter = fixture.connect();
-    waiter.request(2, &pattern(50_000));
-    tokio::time::sleep(Duration::from_millis(50)).await;
-    assert_eq!(fixture.toy.handled.load(SeqCst), 1);
-    assert_eq!(waiter.response(), (2, pattern(50_000)));
-    assert_eq!(holder.response().0, 1);
+async fn a_request_that_waits_holds_none_of_the_budget() {
+    let fixture = Fixture::start(NetConfig { request_memory_bytes: 100_000, ..NetConfig::default() });
+    let mut client = fixture.connect();
+    for id in 0..5 {
+        client.request(id, &vec![b'p'; 3_000_000]);
+    }
+    eventually(|| {
+        fixture.toy.handled.load(SeqCst) == 5 && fixture.server.available_request_bytes() == 100_000
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

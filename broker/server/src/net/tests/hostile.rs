@@ -69,7 +69,6 @@ async fn a_sender_that_trickles_is_closed_too() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_claimed_length_costs_nothing_until_its_bytes_arrive() {
     let fixture = Fixture::start(NetConfig { request_memory_bytes: 1 << 30, ..NetConfig::default() });
-    let before = idle::resident_bytes();
     let clients: Vec<_> = (0..200)
         .map(|_| {
             let mut client = fixture.connect();
@@ -77,11 +76,45 @@ async fn a_claimed_length_costs_nothing_until_its_bytes_arrive() {
             client
         })
         .collect();
-    eventually(|| fixture.server.available_request_bytes() <= (1 << 30) - 200 * (2 << 20)).await;
-    let grown = idle::resident_bytes().saturating_sub(before);
-    assert!(grown < 32 << 20, "200 claims of 100 MiB grew memory by {grown} bytes");
-    drop(clients);
-    eventually(|| fixture.server.available_request_bytes() == 1 << 30).await;
+    let mut other = fixture.connect();
+    other.request(1, b"x");
+    assert_eq!(other.response().0, 1);
+    assert_eq!(
+        (fixture.server.open_connections(), fixture.server.available_request_bytes()),
+        (clients.len() + 1, 1 << 30)
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stalled_sender_gives_way_when_the_budget_is_spent() {
+    let fixture = Fixture::start(NetConfig {
+        request_memory_bytes: 1_000,
+        slow_sender_timeout: Duration::from_secs(3_600),
+        ..NetConfig::default()
+    });
+    let mut stalled = fixture.connect();
+    stalled.send(&frame(1, &pattern(1 << 20))[..50_000]);
+    let mut other = fixture.connect();
+    other.request(2, b"x");
+    assert_eq!(other.response().0, 2);
+    fixture.closed_with(CloseReason::SlowSender).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn partial_frames_and_unread_responses_are_bounded() {
+    for bytes in [frame(1, &pattern(16_000))[..15_000].to_vec(), frame(1, b"z")] {
+        let fixture = Fixture::start(NetConfig {
+            backlog_bytes: 50_000,
+            send_buffer_bytes: Some(4_096),
+            ..NetConfig::default()
+        });
+        let mut idle = fixture.connect();
+        let mut holders: Vec<_> = (0..5).map(|_| fixture.connect()).collect();
+        holders.iter_mut().for_each(|holder| holder.send(&bytes));
+        fixture.closed_with(CloseReason::Memory).await;
+        idle.request(2, b"x");
+        assert_eq!(idle.response().0, 2);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
