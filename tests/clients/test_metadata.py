@@ -86,7 +86,7 @@ def test_operations_are_told_to_those_who_ask(wire, topic, name):
     cluster, of_topic, unasked = 8096, 3576, -(2**31)
     for asked in (True, False):
         asks = {"IncludeTopicAuthorizedOperations": asked, "IncludeClusterAuthorizedOperations": asked}
-        both = [{"Name": topic}, {"Name": name}]
+        both = [{"Name": topic}, {"Name": f"{name}-missing"}]
         answer = wire.call("Metadata", version=9, Topics=both, AllowAutoTopicCreation=False, **asks)
         wanted = of_topic if asked else unasked
         assert [item["TopicAuthorizedOperations"] for item in answer["Topics"]] == [wanted, wanted]

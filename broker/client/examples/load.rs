@@ -10,7 +10,7 @@ use ottla_client::{
 };
 use std::fmt::Write as _;
 use std::fs::File;
-use std::io::{BufRead, BufWriter, Write};
+use std::io::{BufRead, LineWriter, Write};
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -26,7 +26,7 @@ struct Job {
     bootstrap: String,
     topic: String,
     partitions: i32,
-    journal: Mutex<BufWriter<File>>,
+    journal: Mutex<LineWriter<File>>,
     phase: AtomicU8,
     is_up: AtomicBool,
 }
@@ -64,7 +64,7 @@ fn main() {
         bootstrap: bootstrap.clone(),
         topic: topic.clone(),
         partitions: partitions.parse().expect("a number of partitions"),
-        journal: Mutex::new(BufWriter::new(File::create(journal).expect("a journal that can be created"))),
+        journal: Mutex::new(LineWriter::new(File::create(journal).expect("a journal that can be created"))),
         phase: AtomicU8::new(SENDING),
         is_up: AtomicBool::new(false),
     });

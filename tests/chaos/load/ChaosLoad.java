@@ -46,7 +46,7 @@ public final class ChaosLoad {
         bootstrap = arguments[0];
         topic = arguments[1];
         partitions = Integer.parseInt(arguments[2]);
-        journal = new PrintWriter(Files.newBufferedWriter(Path.of(arguments[3]), StandardCharsets.UTF_8));
+        journal = new PrintWriter(Files.newBufferedWriter(Path.of(arguments[3]), StandardCharsets.UTF_8), true);
     }
 
     /** Runs until standard input ends. */

@@ -9,7 +9,7 @@ class Journal:
     """One file, many threads. Times are seconds since the epoch by the clients' clock, which nobody sets."""
 
     def __init__(self, path):
-        self.file = open(path, "w", encoding="utf-8")
+        self.file = open(path, "w", buffering=1, encoding="utf-8")
         self.lock = threading.Lock()
 
     def note(self, client, op, **fields):

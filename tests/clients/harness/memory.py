@@ -1,0 +1,67 @@
+"""Brokers under a memory limit, and a load that exceeds it."""
+
+import contextlib
+import os
+import struct
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from . import batches, schema
+from .brokers import Ottla
+
+MB = 1 << 20
+
+
+class Limited(Ottla):
+    """A broker that is configured for `megabytes`, in a memory control group (version 1) where one can be created."""
+
+    def __init__(self, settings=None, megabytes=128, **options):
+        self.limit = megabytes * MB
+        super().__init__({**(settings or {}), "ottla.memory.bytes": self.limit}, **options)
+        self.group = Path(f"/sys/fs/cgroup/memory/ottla-test-{os.getpid()}-{self.ports[0]}")
+
+    def launch(self):
+        super().launch()
+        with contextlib.suppress(OSError):
+            self.group.mkdir(exist_ok=True)
+            (self.group / "memory.limit_in_bytes").write_text(str(self.limit))
+            (self.group / "cgroup.procs").write_text(str(self.pid))
+        return self
+
+    def destroy(self):
+        super().destroy()
+        with contextlib.suppress(OSError):
+            self.group.rmdir()
+
+    def peak_bytes(self):
+        """The most memory that the process has had, not counting its code."""
+        status = dict(line.split(":") for line in Path(f"/proc/{self.pid}/status").read_text().splitlines())
+        return (int(status["VmHWM"].split()[0]) - int(status["RssFile"].split()[0])) * 1024
+
+
+def frame(api, body, version):
+    """A request with its length and correlation id 1, to be sent many times."""
+    data = schema.encode_request(schema.key_of(api), version, body, 1)
+    return struct.pack(">i", len(data)) + data
+
+
+def flood(cluster, topic, producers, each):
+    """Each producer sends `each` batches of 1 MB with acks=all, one at a time. Returns (error code, seconds) of all."""
+    leaders = {index: row["LeaderId"] for index, row in cluster.partitions(topic).items()}
+    records = batches.batch([bytes(1_000_000)])
+    topics = {index: [{"Name": topic, "PartitionData": [{"Index": index, "Records": records}]}] for index in leaders}
+    frames = {index: frame("Produce", {"Acks": -1, "TimeoutMs": 60_000, "TopicData": topics[index]}, 9) for index in leaders}
+
+    def produce(number):
+        index, results = number % len(leaders), []
+        with cluster.brokers[leaders[index]].wire(timeout=90) as wire:
+            for _ in range(each):
+                begin = time.monotonic()
+                wire.send_raw(frames[index])
+                answer = wire.receive((0, 9, 1))["Responses"][0]["PartitionResponses"][0]
+                results.append((answer["ErrorCode"], time.monotonic() - begin))
+        return results
+
+    with ThreadPoolExecutor(producers) as pool:
+        return [result for results in pool.map(produce, range(producers)) for result in results]
