@@ -1,9 +1,11 @@
 """The scenarios of three brokers: each takes a system's name, starts a fresh cluster, and returns numbers by name."""
 
 import contextlib
+import functools
 import time
 
 from harness.cluster import Cluster
+from harness.memory import Limited, flood
 from harness.waiting import eventually
 from harness.wire import Wire, create_topic
 from ledger import LedgerProducer, verify
@@ -231,6 +233,41 @@ def ten_thousand(system, options):
         return {**out, "cluster_10000_failover_s": time.monotonic() - begin}
 
 
+def overload(system, options):
+    """Half, twice and five times the request budget in flight at each broker, under memory limits."""
+    out = {}
+    for megabytes in (128, 512):
+        with Cluster(3, SETTINGS, functools.partial(Limited, megabytes=megabytes)) as cluster:
+            cluster.create("t", 3)
+            flood(cluster, "t", 6, 100)
+            rates, results = [], []
+            for budgets in (0.5, 2, 5):
+                producers, begin = int(3 * budgets * megabytes / 8), time.monotonic()
+                sent = flood(cluster, "t", producers, 1920 // producers)
+                rates.append(len(sent) / (time.monotonic() - begin))
+                results += sent
+            elections = sum(row["LeaderEpoch"] for row in cluster.partitions("t").values())
+            out[f"overload_{megabytes}_worst_s"] = max(seconds for _, seconds in results)
+            out[f"overload_{megabytes}_mb_per_s"] = max(rates)
+            out[f"overload_{megabytes}_share"] = min(rates) / max(rates)
+            out[f"overload_{megabytes}_faults"] = elections + sum(error != 0 for error, _ in results)
+    return out
+
+
+def create_beside(system, options):
+    """The longest pause of a producer while one request creates 10,000 partitions of three replicas."""
+    with running(system) as cluster:
+        ledger = _under_load(cluster)
+        with cluster.anyone() as wire:
+            _create_all(wire, ["many"], 10_000)
+        # Polling 10,000 partitions from this process would itself pause the producer.
+        time.sleep(options.idle_seconds)
+        _wait_more(ledger)
+        gap = max(ledger.longest_gap.values())
+        ledger.finish(120)
+        return {"cluster_create_gap_ms": 1000 * gap}
+
+
 SCENARIOS = {
     "cluster-start": start,
     "cluster-throughput": throughput,
@@ -239,5 +276,7 @@ SCENARIOS = {
     "cluster-restart": restart,
     "cluster-topics": topics,
     "cluster-ten-thousand": ten_thousand,
+    "cluster-overload": overload,
+    "cluster-create-beside": create_beside,
 }
-OURS_ALONE = {"cluster-restart", "cluster-topics", "cluster-ten-thousand"}
+OURS_ALONE = {"cluster-restart", "cluster-topics", "cluster-ten-thousand", "cluster-overload", "cluster-create-beside"}

@@ -91,6 +91,18 @@ def throughput(system, options):
         return out
 
 
+def codecs(system, options):
+    """Produce records of 1,000 B with each codec."""
+    count, out = int(options.gigabytes * 1e6 / 2), {}
+    with running(system) as broker:
+        for codec in ("gzip", "snappy", "lz4", "zstd"):
+            make_topic(broker, codec, PARTITIONS)
+            with proc.Cost(broker.pid) as cost:
+                systems.load("produce", broker.bootstrap, codec, PARTITIONS, 1000, count, "acks=1", "linger.ms=5", f"compression.type={codec}")
+            out[f"{codec}_cpu_s_per_gb"] = cost.cpu / (count / 1e6)
+    return out
+
+
 def produce_in_slices(bootstrap, partitions, count, tuning, pids, copies):
     """Produces records of 1,000 B to `t`; what that cost. Each slice is written to pages that the host has given before."""
     cpu = client_cpu = seconds = sent = 0.0
@@ -272,6 +284,7 @@ SCENARIOS = {
     "start": start,
     "throughput": throughput,
     "small": small,
+    "codecs": codecs,
     "latency": latency,
     "partitions": partitions,
     "ten-thousand": ten_thousand,

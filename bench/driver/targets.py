@@ -89,6 +89,7 @@ SINGLE = [
     Target("compaction", "compaction_max_mb", "compaction: most memory", "MB", to_kafka=1 / 4),
     Target("compaction", "compaction_left_ratio", "compaction: bytes left of those before", ""),
     Target("connections", "connections_5000_mb", "memory with 5,000 idle connections", "MB", limit=60),
+    *(Target("codecs", f"{codec}_cpu_s_per_gb", f"produce with {codec}: CPU s per GB of records", "s") for codec in ("gzip", "snappy", "lz4", "zstd")),
 ]
 CLUSTER = [
     Target("cluster-start", "cluster_from_nothing_s", "three brokers: nothing to the first acknowledged record", "s", limit=1.5),
@@ -110,4 +111,15 @@ CLUSTER = [
     Target("cluster-ten-thousand", "cluster_10000_mb", "memory of three with 10,000 partitions", "MB"),
     Target("cluster-ten-thousand", "cluster_10000_idle_cpu_pct", "idle CPU with 10,000 partitions", "%"),
     Target("cluster-ten-thousand", "cluster_10000_failover_s", "10,000 partitions: failover of one broker", "s", limit=2),
+    Target("cluster-create-beside", "cluster_create_gap_ms", "creating 10,000 partitions: a producer's longest pause", "ms", limit=100),
+    *(
+        Target("cluster-overload", f"overload_{megabytes}_{key}", f"overload at {megabytes} MB: {title}", unit, better, limit)
+        for megabytes in (128, 512)
+        for key, title, unit, better, limit in (
+            ("worst_s", "slowest response", "s", "lower", 2),
+            ("mb_per_s", "best throughput", "MB/s", "higher", None),
+            ("share", "worst throughput to best", "", "higher", 0.8),
+            ("faults", "errors and elections", "", "lower", 0),
+        )
+    ),
 ]
