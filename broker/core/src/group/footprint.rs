@@ -11,3 +11,8 @@ pub(super) const PARTITION_BYTES: usize = 200;
 /// A topic for which a group has offsets.
 pub(super) const OFFSET_TOPIC_BYTES: usize = 900;
 pub(super) const OFFSET_BYTES: usize = 160;
+
+/// Returns the estimated size of one protocol that a classic member supports.
+pub(super) fn protocol_bytes(name: &str, metadata: &[u8]) -> usize {
+    NAME_BYTES + name.len() + metadata.len()
+}

@@ -1,6 +1,6 @@
 //! A member of a classic group.
 
-use crate::group::footprint::{MEMBER_BYTES, NAME_BYTES};
+use crate::group::footprint::{MEMBER_BYTES, protocol_bytes};
 use crate::group::records::{ClassicMemberValue, ClassicMetadata, MemberValue};
 use crate::group::turn::Token;
 use bytes::Bytes;
@@ -37,7 +37,7 @@ pub struct Member {
 impl Member {
     pub(in crate::group) fn memory_bytes(&self) -> usize {
         let protocols: usize =
-            self.protocols.iter().map(|(name, metadata)| NAME_BYTES + name.len() + metadata.len()).sum();
+            self.protocols.iter().map(|(name, metadata)| protocol_bytes(name, metadata)).sum();
         MEMBER_BYTES
             + self.id.len()
             + self.client_id.len()

@@ -1,7 +1,7 @@
 //! A member of a consumer group and its record forms.
 
 use super::request::Partitions;
-use crate::group::footprint::{MEMBER_BYTES, NAME_BYTES};
+use crate::group::footprint::{MEMBER_BYTES, protocol_bytes};
 use crate::group::records::{ClassicMetadata, CurrentValue, MemberKey, MemberValue, Record, TopicPartitions};
 use ottla_types::TopicId;
 use std::collections::BTreeMap;
@@ -89,7 +89,7 @@ impl Member {
         MEMBER_BYTES
             + names
                 .map(|name| name.len())
-                .chain(protocols.map(|(name, metadata)| NAME_BYTES + name.len() + metadata.len()))
+                .chain(protocols.map(|(name, metadata)| protocol_bytes(name, metadata)))
                 .sum::<usize>()
     }
 

@@ -8,7 +8,7 @@ use super::{Group, Shard};
 use crate::group::classic::{JoinRequest, SyncRequest};
 use crate::group::consumer::HeartbeatRequest;
 use crate::group::footprint::{
-    GROUP_BYTES, MEMBER_BYTES, NAME_BYTES, OFFSET_BYTES, OFFSET_TOPIC_BYTES, PARTITION_BYTES,
+    GROUP_BYTES, MEMBER_BYTES, NAME_BYTES, OFFSET_BYTES, OFFSET_TOPIC_BYTES, PARTITION_BYTES, protocol_bytes,
 };
 use crate::group::offsets::CommitRequest;
 use crate::group::records::Record;
@@ -198,7 +198,7 @@ impl Shard {
 
     pub(super) fn reserve_join(&mut self, request: &JoinRequest<'_>) -> Result<(), ErrorCode> {
         let protocols: usize =
-            request.protocols.iter().map(|(name, metadata)| NAME_BYTES + name.len() + metadata.len()).sum();
+            request.protocols.iter().map(|(name, metadata)| protocol_bytes(name, metadata)).sum();
         let names = request.member_id.len()
             + request.client.id.len()
             + request.protocol_type.len()
