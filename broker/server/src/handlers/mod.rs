@@ -65,9 +65,6 @@ use bytes::Bytes;
 use ottla_protocol::{ApiKey, RequestBody, api, decode_request};
 use std::sync::Arc;
 
-/// Bodies up to this size share their read buffer with other frames.
-const SHARED_BUFFER_BYTES: usize = 16 << 10;
-
 impl net::Handler for Broker {
     fn handle(self: Arc<Self>, request: Request) -> BoxFuture<Response> {
         Box::pin(dispatch(self, request))
@@ -89,7 +86,7 @@ async fn dispatch(broker: Arc<Broker>, request: Request) -> Response {
         return Response::Close;
     }
     let mut body = request.into_body();
-    if key != ApiKey::Produce && body.len() <= SHARED_BUFFER_BYTES {
+    if key != ApiKey::Produce && body.len() <= crate::net::OWN_BUFFER_BYTES {
         // A request that waits would otherwise keep the whole buffer allocated.
         body = Bytes::copy_from_slice(&body);
     }

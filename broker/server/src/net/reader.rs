@@ -22,7 +22,7 @@ use super::frame_pool::{FrameBuffer, FramePool, LARGEST_CLASS_BYTES, capacity_fo
 /// Capacity of the chunk that small frames share.
 const CHUNK_BYTES: usize = 32 * 1024;
 /// Largest frame that waits for its rest in the chunk.
-const OWN_BUFFER_BYTES: usize = 16 * 1024;
+pub(crate) const OWN_BUFFER_BYTES: usize = 16 * 1024;
 /// Bytes asked for where a large frame is expected to begin.
 const PROBE_BYTES: usize = 512;
 /// A buffer is this many times as large as what has arrived, so that growing it copies little.
