@@ -100,8 +100,8 @@ install_deny() {
 # promtool, which Debian has in the package of Prometheus; nothing is started.
 install_promtool() { command -v promtool >/dev/null || install_apt prometheus; }
 
-# Helm: the one that is there, or that came with the test Kubernetes, or a ready-made one, or else from its Go module;
-# sets and exports HELM.
+# Sets and exports HELM. The function prefers an installed Helm, then the copy in the test Kubernetes, then a prebuilt
+# package, and otherwise builds Helm from its Go module.
 install_helm() {
   HELM=$(command -v helm || command -v "${KUBE_DIR:-/tmp/kube}/bin/helm" || true)
   if [ -z "$HELM" ]; then

@@ -150,9 +150,10 @@ impl Partitions {
         from.chain(before.iter().enumerate()).map(|(index, entry)| (index, &entry.key, &entry.want))
     }
 
-    /// Notes what is told to the client about one; true if anything in it is news. The next request begins with the
-    /// first partition that was passed over, because only there may a batch exceed the limits (KIP-74); otherwise it
-    /// begins after the last one that had records.
+    /// Records the response for one partition and returns whether an incremental response must include it.
+    ///
+    /// The next request begins with the first partition that was skipped, because only there may a batch exceed the
+    /// limits (KIP-74); otherwise it begins after the last partition that had records.
     pub(super) fn tell(&mut self, index: usize, answer: &PartitionAnswer) -> bool {
         let next = if index + 1 == self.entries.len() { 0 } else { index + 1 };
         let entry = &mut self.entries[index];
