@@ -1,6 +1,7 @@
 //! From an outcome to a line on stderr and an exit code.
 
 use ottla_client::ClientError;
+use ottla_server::signals::StopSignals;
 use std::process::ExitCode;
 
 const FAILED: u8 = 1;
@@ -23,4 +24,16 @@ pub(crate) fn code_of(done: anyhow::Result<()>) -> ExitCode {
 fn is_broken_pipe(error: &anyhow::Error) -> bool {
     let io = error.downcast_ref::<std::io::Error>();
     io.is_some_and(|error| error.kind() == std::io::ErrorKind::BrokenPipe)
+}
+
+/// Awaits `work`, or fails when a signal arrives first.
+pub(crate) async fn unless_stopped<T>(
+    signals: &mut StopSignals,
+    work: impl Future<Output = T>,
+) -> anyhow::Result<T> {
+    tokio::select! {
+        biased;
+        done = work => Ok(done),
+        () = signals.recv() => anyhow::bail!("interrupted by a signal"),
+    }
 }

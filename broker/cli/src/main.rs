@@ -12,6 +12,7 @@ mod progress;
 
 use args::{Cli, Command};
 use clap::Parser;
+use ottla_server::signals::StopSignals;
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
@@ -25,14 +26,25 @@ fn main() -> ExitCode {
         Command::Produce(args) => client(commands::produce::run(args)),
         Command::Consume(args) => client(commands::consume::run(args)),
         Command::Group(args) => client(commands::group::run(args)),
-        Command::Soak(args) => client(commands::soak::run(args)),
+        Command::Soak(args) => block_on(commands::soak::run(args)),
         Command::Cluster(args) => client(commands::cluster::run(args)),
     };
     exit::code_of(done)
 }
 
-/// Runs a command that talks to a cluster, until it is done or Ctrl-C.
+/// Runs a command until it is done or a signal stops it. As PID 1 of a container, it would ignore signals otherwise.
 fn client(command: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result<()> {
+    // Elsewhere the default action is better, because it also interrupts a prompt or a blocked write.
+    if std::process::id() != 1 {
+        return block_on(command);
+    }
+    block_on(async { exit::unless_stopped(&mut StopSignals::install()?, command).await? })
+}
+
+fn block_on(command: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    runtime.block_on(command)
+    let done = runtime.block_on(command);
+    // A read from stdin or a name lookup must not keep the process alive.
+    runtime.shutdown_background();
+    done
 }

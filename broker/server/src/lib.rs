@@ -26,7 +26,7 @@ mod rack;
 mod replicas;
 mod replicator;
 mod rules;
-mod signals;
+pub mod signals;
 mod start;
 mod topic_settings;
 

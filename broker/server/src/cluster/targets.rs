@@ -69,13 +69,16 @@ impl Targets {
     pub async fn report_unresolved(self) {
         let mut lookups = tokio::task::JoinSet::new();
         for address in self.voters.into_iter().map(|(_, address)| address).chain(self.servers) {
-            lookups.spawn(async move {
-while let Err(error) = resolve(&address).await {
-tracing::warn!(address, %error, "cannot resolve the name of a controller quorum member; retrying");
-tokio::time::sleep(WARNING_INTERVAL).await;
-} });
+            lookups.spawn(warn_until_resolved(address));
         }
         lookups.join_all().await;
+    }
+}
+
+async fn warn_until_resolved(address: String) {
+    while let Err(error) = resolve(&address).await {
+        tracing::warn!(address, %error, "cannot resolve the name of a controller quorum member; retrying");
+        tokio::time::sleep(WARNING_INTERVAL).await;
     }
 }
 

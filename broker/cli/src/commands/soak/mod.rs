@@ -7,6 +7,7 @@ mod ledger;
 mod verify;
 
 use crate::args::{ConnectArgs, OutputArgs};
+use crate::exit::unless_stopped;
 use crate::output;
 use anyhow::bail;
 use bytes::Bytes;
@@ -15,11 +16,11 @@ use ledger::Ledger;
 use ottla_client::{
     Acks, Admin, Client, ClientError, Delivered, NewTopic, OutgoingRecord, Producer, ProducerOptions,
 };
+use ottla_server::signals::StopSignals;
 use ottla_types::ErrorCode;
 use serde_json::{Value, json};
 use std::io::Write;
 use std::time::{Duration, Instant};
-use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::JoinSet;
 
 const EXAMPLES: &str = "\
@@ -69,7 +70,8 @@ pub(crate) struct SoakArgs {
 }
 
 pub(crate) async fn run(args: SoakArgs) -> anyhow::Result<()> {
-    let (client, partitions) = prepare(&args).await?;
+    let mut signals = StopSignals::install()?;
+    let (client, partitions) = unless_stopped(&mut signals, prepare(&args)).await??;
     let options = ProducerOptions {
         acks: Acks::All,
         linger: Duration::from_millis(2),
@@ -78,12 +80,13 @@ pub(crate) async fn run(args: SoakArgs) -> anyhow::Result<()> {
         create_topics: false,
         ..ProducerOptions::default()
     };
-    let producer = Producer::new(client.clone(), options).await?;
+    let producer = unless_stopped(&mut signals, Producer::new(client.clone(), options)).await??;
     let run = format!("{:016x}", uuid::Uuid::new_v4().as_u64_pair().0);
     let mut soak = Soak { args: &args, run, partitions, producer, ledger: Ledger::default() };
-    soak.send_until_told().await?;
+    soak.send_until_stopped(&mut signals).await?;
     let Soak { ledger, run, .. } = soak;
-    let found = verify::read_back(&client, &args.topic, &run, &ledger).await?;
+    let found =
+        unless_stopped(&mut signals, verify::read_back(&client, &args.topic, &run, &ledger)).await??;
     if args.delete {
         Admin::new(client).delete_topics(std::slice::from_ref(&args.topic)).await?;
     }
@@ -159,8 +162,7 @@ struct Soak<'a> {
 }
 
 impl Soak<'_> {
-    async fn send_until_told(&mut self) -> anyhow::Result<()> {
-        let mut terminate = signal(SignalKind::terminate())?;
+    async fn send_until_stopped(&mut self, signals: &mut StopSignals) -> anyhow::Result<()> {
         let begun = Instant::now();
         let end = self.args.seconds.map(|seconds| begun + Duration::from_secs(seconds));
         let mut ticks = tokio::time::interval(TICK);
@@ -169,8 +171,7 @@ impl Soak<'_> {
         loop {
             tokio::select! {
                 biased;
-                _ = terminate.recv() => break,
-                _ = tokio::signal::ctrl_c() => break,
+                () = signals.recv() => break,
                 Some(done) = under_way.join_next() => self.note(done?),
                 _ = ticks.tick() => {
                     if end.is_some_and(|end| Instant::now() >= end) {
@@ -187,7 +188,7 @@ impl Soak<'_> {
                 report(self.args, &self.ledger.figures())?;
             }
         }
-        self.producer.flush().await;
+        unless_stopped(signals, self.producer.flush()).await?;
         while let Some(done) = under_way.join_next().await {
             self.note(done?);
         }
