@@ -1,7 +1,7 @@
 //! What the operator is told.
 
 use crate::fault::DIE_AT_WRITE;
-use crate::values::Values;
+use crate::release::Hook;
 use clap::{Parser, Subcommand, ValueEnum};
 
 /// Looks after Clusters and Topics of Ottla.
@@ -19,10 +19,10 @@ pub struct Cli {
 /// What else there is.
 #[derive(Debug, Clone, Subcommand)]
 pub enum Command {
-    /// Apply the resources that a ConfigMap holds.
-    Apply(Values),
-    /// Delete the resources that a ConfigMap owns, and wait until they are gone.
-    Remove(Values),
+    /// Apply the Cluster and the Topics of a Helm release's values.
+    Apply(Hook),
+    /// Delete the Cluster and the Topics of a release that Helm is uninstalling.
+    Remove(Hook),
 }
 
 /// How to look after Clusters and Topics.
@@ -35,7 +35,7 @@ pub struct Args {
     #[arg(long, env = "OTTLA_OPERATOR_BROKER_IMAGE")]
     pub broker_image: Option<String>,
     /// Where metrics and health are served; `none` for nowhere.
-    #[arg(long, env = "OTTLA_OPERATOR_HTTP", default_value = "0.0.0.0:8080")]
+    #[arg(long, env = "OTTLA_OPERATOR_HTTP", default_value = ":8080")]
     pub http: String,
     /// Form of the log on stderr.
     #[arg(long, env = "OTTLA_OPERATOR_LOG_FORMAT", value_enum, default_value_t = LogFormat::Text)]

@@ -5,7 +5,14 @@ use crate::events::Events;
 use crate::fault::Writes;
 use crate::lease::Standing;
 use crate::metrics::Metrics;
+use k8s_openapi::NamespaceResourceScope;
+use kube::Resource;
+use kube::api::{Api, Patch, PatchParams};
+use ottla_operator_core::names;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use std::collections::HashMap;
+use std::fmt::Debug;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -33,6 +40,21 @@ pub struct Context {
     pub memory: Mutex<HashMap<String, Memory>>,
 }
 
+/// A kind of namespaced object that the operator can read and write.
+pub(crate) trait Object:
+    Resource<Scope = NamespaceResourceScope, DynamicType = ()> + Serialize + DeserializeOwned + Clone + Debug
+{
+}
+
+impl<K> Object for K where
+    K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>
+        + Serialize
+        + DeserializeOwned
+        + Clone
+        + Debug
+{
+}
+
 /// What saves work.
 #[derive(Debug, Default, Clone)]
 pub struct Memory {
@@ -44,8 +66,8 @@ pub struct Memory {
     pub unsafe_at: Option<Instant>,
     /// When the settings of all topics were last looked at.
     pub all_configs: Option<Instant>,
-    /// What was last told in an Event about waiting.
-    pub told: Option<String>,
+    /// When the StatefulSet controller was last prompted to create missing pods.
+    pub retried_at: Option<Instant>,
     /// Topics whose spec is not true yet, and since when, by uid.
     pub topics: HashMap<String, (i64, Instant)>,
 }
@@ -64,6 +86,25 @@ impl Context {
         self.connect.forget(&format!("{key}/topics"));
         self.connect.forget(&format!("{key}/gone"));
         self.metrics.forget(key);
+    }
+
+    /// The objects of one kind in the namespace of `beside`.
+    pub(crate) fn api<K>(&self, beside: &impl Resource) -> Api<K>
+    where
+        K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>,
+    {
+        Api::namespaced(self.client.clone(), beside.meta().namespace.as_deref().unwrap_or_default())
+    }
+
+    /// Sends a JSON merge patch as the operator's field manager. An object that no longer exists is not an error.
+    pub(crate) async fn merge<K: Object>(
+        &self,
+        api: &Api<K>,
+        name: &str,
+        patch: serde_json::Value,
+    ) -> Result<(), LookError> {
+        let params = PatchParams { field_manager: Some(names::MANAGER.to_owned()), ..PatchParams::default() };
+        if_there(self.write(&K::kind(&()), api.patch(name, &params, &Patch::Merge(patch))).await).map(drop)
     }
 
     /// Carries out a write, if this operator is still the one that works.
@@ -117,6 +158,16 @@ impl LookError {
         }
     }
 
+    /// True if the API server refused the request, so that repeating it does not help. A failing admission webhook
+    /// causes status 500.
+    #[must_use]
+    pub fn is_refusal(&self) -> bool {
+        let Self::Kube(kube::Error::Api(status)) = self else { return false };
+        matches!(status.code, 400 | 401 | 403 | 413 | 422)
+            || status.message.contains("webhook")
+            || status.message.contains("typed patch")
+    }
+
     /// True if the object is not there (any more).
     #[must_use]
     pub fn is_missing(&self) -> bool {
@@ -141,7 +192,7 @@ pub(crate) fn if_there<T>(written: Result<T, LookError>) -> Result<Option<T>, Lo
 
 fn short(error: &kube::Error) -> String {
     match error {
-        kube::Error::Api(status) => format!("Kubernetes: {}", status.message),
+        kube::Error::Api(status) => status.message.clone(),
         other => format!("Kubernetes: {other}"),
     }
 }

@@ -4,10 +4,14 @@ use kube::Resource;
 use kube::runtime::events::{Event, EventType, Recorder, Reporter};
 use ottla_operator_core::names;
 
-/// Tells events.
+/// The API server refuses an Event with a longer note.
+const NOTE_BYTES: usize = 1024;
+
+/// Publishes Events and writes each of them to the log.
 #[derive(Clone)]
 pub struct Events {
-    recorder: Recorder,
+    client: kube::Client,
+    reporter: Reporter,
 }
 
 impl Events {
@@ -15,7 +19,7 @@ impl Events {
     #[must_use]
     pub fn new(client: kube::Client, identity: String) -> Self {
         let reporter = Reporter { controller: names::MANAGER.to_owned(), instance: Some(identity) };
-        Self { recorder: Recorder::new(client, reporter) }
+        Self { client, reporter }
     }
 
     /// Something that was done.
@@ -39,11 +43,18 @@ impl Events {
         let event = Event {
             type_,
             reason: reason.to_owned(),
-            note: Some(note.chars().take(1000).collect()),
+            note: Some(note[..note.floor_char_boundary(NOTE_BYTES)].to_owned()),
             action: "Reconcile".to_owned(),
             secondary: None,
         };
-        if let Err(error) = self.recorder.publish(&event, &object.object_ref(&())).await {
+        let (namespace, name) = (object.meta().namespace.as_deref(), object.meta().name.as_deref());
+        match type_ {
+            EventType::Normal => tracing::info!(namespace, name, reason, "{note}"),
+            EventType::Warning => tracing::warn!(namespace, name, reason, "{note}"),
+        }
+        // A shared recorder would merge Events with the same reason into one series and keep only the first note.
+        let recorder = Recorder::new(self.client.clone(), self.reporter.clone());
+        if let Err(error) = recorder.publish(&event, &object.object_ref(&())).await {
             tracing::debug!(%error, reason, "an event could not be told");
         }
     }

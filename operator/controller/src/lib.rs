@@ -14,7 +14,6 @@ pub mod http;
 pub mod lease;
 pub mod metrics;
 mod outcome;
-pub mod removal;
+pub mod release;
 pub mod run;
 pub mod topics;
-pub mod values;

@@ -13,7 +13,7 @@ use crate::outcome::{follow, retry};
 use crate::topics::{self, TopicContext};
 use anyhow::Context as _;
 use futures::future::{BoxFuture, Shared};
-use futures::{FutureExt, Stream, StreamExt};
+use futures::{FutureExt, Stream, StreamExt, TryStreamExt};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::Api;
@@ -39,14 +39,17 @@ const DEBOUNCE: Duration = Duration::from_millis(100);
 /// How long looks in progress may take when the operator stops.
 const GRACE: Duration = Duration::from_secs(10);
 
-/// Resolves when the operator is to stop.
-type Stop = Shared<BoxFuture<'static, ()>>;
+/// How long the release of the Lease may delay the exit.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Resolves when the process has received SIGTERM or SIGINT.
+pub type Stop = Shared<BoxFuture<'static, ()>>;
 
 /// Runs until told to stop.
 ///
 /// # Errors
 /// If Kubernetes cannot be reached at the start, an address is taken, or the Lease is lost.
-pub async fn run(args: Args) -> anyhow::Result<()> {
+pub async fn run(args: Args, stop: Stop) -> anyhow::Result<()> {
     let default_image = args.broker_image.clone().context("--broker-image is missing")?;
     let client = Client::try_default().await.context("no way to Kubernetes")?;
     let identity = args.identity();
@@ -64,11 +67,9 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
         client: client.clone(),
     });
     if let Some(address) = args.http() {
-        let listener =
-            TcpListener::bind(address).await.with_context(|| format!("cannot listen on {address}"))?;
+        let listener = bind(address).await.with_context(|| format!("cannot listen on {address}"))?;
         tokio::spawn(http::serve(listener, http::of(context.clone())));
     }
-    let stop: Stop = stopped()?.boxed().shared();
     let mut candidate = args.leader_elect.then(|| {
         let leases = Api::namespaced(client, &args.lease_namespace);
         Candidate::new(leases, args.lease_name.clone(), identity.clone())
@@ -96,12 +97,28 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     };
     context.metrics.leader.set(0);
     if let Some(candidate) = candidate.as_mut().filter(|_| ended.is_ok()) {
-        candidate.release().await;
+        // A Lease that cannot be released expires.
+        let _ = tokio::time::timeout(RELEASE_TIMEOUT, candidate.release()).await;
     }
     ended
 }
 
-fn stopped() -> std::io::Result<impl Future<Output = ()> + Send + 'static> {
+/// Binds `host:port`. An empty host means every address, of IPv6 too if the kernel has it.
+async fn bind(address: &str) -> std::io::Result<TcpListener> {
+    if !address.starts_with(':') {
+        return TcpListener::bind(address).await;
+    }
+    match TcpListener::bind(format!("[::]{address}")).await {
+        Ok(listener) => Ok(listener),
+        Err(_) => TcpListener::bind(format!("0.0.0.0{address}")).await,
+    }
+}
+
+/// Installs the signal handlers on the current runtime. Until then, PID 1 of a container ignores both signals.
+///
+/// # Errors
+/// If the operating system refuses a handler.
+pub fn stop_signal() -> std::io::Result<Stop> {
     let (mut terminate, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
     Ok(async move {
         tokio::select! {
@@ -109,7 +126,9 @@ fn stopped() -> std::io::Result<impl Future<Output = ()> + Send + 'static> {
             _ = interrupt.recv() => {}
         }
         tracing::info!("stopping");
-    })
+    }
+    .boxed()
+    .shared())
 }
 
 /// Looks after clusters and topics until told to stop, and a little longer.
@@ -149,7 +168,15 @@ fn of_spec<K: Resource>(object: &K) -> Option<u64> {
         .hash_property(object)
 }
 
-/// All Clusters, and those whose spec changes.
+/// The last state of a deleted object equals the one before it, so [`of_spec`] would hide the deletion.
+fn mark_deletion<K: Resource>(mut event: watcher::Event<K>) -> watcher::Event<K> {
+    if let watcher::Event::Delete(object) = &mut event {
+        object.meta_mut().generation = Some(-1);
+    }
+    event
+}
+
+/// All Clusters, and those that are deleted or whose spec changes.
 fn changed_clusters(
     context: &Context,
     namespace: Option<&str>,
@@ -159,7 +186,8 @@ fn changed_clusters(
         .default_backoff()
         .modify(|cluster| cluster.managed_fields_mut().clear())
         .reflect(writer)
-        .applied_objects()
+        .map_ok(mark_deletion)
+        .touched_objects()
         .predicate_filter(of_spec, PredicateConfig::default());
     (reader, stream)
 }
@@ -220,6 +248,7 @@ fn topics(context: &Arc<Context>, namespace: Option<&str>, stop: &Stop) -> impl 
         .default_backoff()
         .modify(|topic| topic.managed_fields_mut().clear())
         .reflect(writer)
+        .map_ok(mark_deletion)
         .touched_objects()
         .predicate_filter(of_spec, PredicateConfig::default())
         .filter_map(|touched| async move {

@@ -9,9 +9,8 @@ use kube::runtime::reflector;
 use kube::runtime::watcher::Event;
 use ottla_operator::brokers::{Permit, Seen};
 use ottla_operator::cluster;
-use ottla_operator::removal;
+use ottla_operator::release::{self, Hook};
 use ottla_operator::topics::{self, TopicContext};
-use ottla_operator::values::Values;
 use ottla_operator_core::cluster::Cluster;
 use ottla_operator_core::observed::{BrokerView, BrokersView};
 use ottla_operator_core::plan::Wait;
@@ -54,7 +53,8 @@ async fn running(world: &World, spec: Value) -> Arc<Cluster> {
     for id in 0..3 {
         let annotations = &set["spec"]["template"]["metadata"]["annotations"];
         let pod = json!({
-            "metadata": {"name": format!("prod-{id}"), "uid": format!("pod-{id}"), "annotations": annotations, "resourceVersion": "5"},
+            "metadata": {"name": format!("prod-{id}"), "namespace": "shop", "uid": format!("pod-{id}"),
+                "annotations": annotations, "resourceVersion": "5"},
             "spec": {"containers": [{"name": "broker", "image": "ottla:1"}]},
             "status": {
                 "podIP": format!("10.1.0.{id}"),
@@ -64,6 +64,13 @@ async fn running(world: &World, spec: Value) -> Arc<Cluster> {
             }
         });
         world.kubernetes.put(&format!("{PODS}/prod-{id}"), pod);
+        let claim = json!({
+            "metadata": {"name": format!("data-prod-{id}")},
+            "spec": {"volumeName": "v", "resources": {"requests": {"storage": "10Gi"}}}
+        });
+        world
+            .kubernetes
+            .put(&format!("/api/v1/namespaces/shop/persistentvolumeclaims/data-prod-{id}"), claim);
     }
     let broker = |id: i32| {
         let view = BrokerView {
@@ -213,6 +220,8 @@ fn delete_cluster(world: &World) {
 fn stop_pod(world: &World, id: i32) {
     let path = format!("{PODS}/prod-{id}");
     let mut pod = world.kubernetes.get(&path).unwrap();
+    pod["metadata"]["ownerReferences"] =
+        json!([{"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "prod", "uid": "s"}]);
     pod["metadata"]["deletionTimestamp"] = json!("2026-01-01T00:00:00Z");
     world.kubernetes.put(&path, pod);
 }
@@ -350,7 +359,7 @@ async fn an_operator_that_goes_with_its_namespace_lets_the_topics_go() {
 }
 
 /// A ConfigMap that owns the cluster and these topics, and what names it.
-fn owned(world: &World, topics: &[&str]) -> Values {
+fn owned(world: &World, topics: &[&str]) -> Hook {
     world
         .kubernetes
         .put("/api/v1/namespaces/shop/configmaps/made", json!({"metadata": {"name": "made", "uid": "m"}}));
@@ -365,7 +374,7 @@ fn owned(world: &World, topics: &[&str]) -> Values {
         world.kubernetes.put(&format!("{TOPICS}/{name}"), topic);
     }
     world.kubernetes.put(&format!("{TOPICS}/by-hand"), topic("by-hand"));
-    Values { namespace: "shop".to_owned(), configmap: "made".to_owned() }
+    Hook { namespace: "shop".to_owned(), configmap: "made".to_owned(), job: Some("removal".to_owned()) }
 }
 
 #[tokio::test(start_paused = true)]
@@ -373,7 +382,18 @@ async fn a_release_takes_its_cluster_and_then_its_topics_and_nothing_else() {
     let world = world();
     resource(&world, json!({}));
     let values = owned(&world, &["a", "b"]);
-    removal::remove_with(world.kubernetes.client(), &values).await.unwrap();
+    let created_by = |manager: &str| {
+        let job = json!({"metadata": {"managedFields": [{"manager": manager}]}});
+        world.kubernetes.put("/apis/batch/v1/namespaces/shop/jobs/removal", job);
+    };
+    for manager in ["kubectl-client-side-apply", "argocd-controller", "kustomize-controller", "helm-pipeline"]
+    {
+        created_by(manager);
+        release::uninstall(world.kubernetes.client(), &values).await.unwrap();
+        assert!(world.log.take().is_empty(), "{manager}");
+    }
+    created_by("helm");
+    release::uninstall(world.kubernetes.client(), &values).await.unwrap();
     let log = world.log.take();
     let asked: Vec<String> = log.iter().map(|line| line.split(" uid").next().unwrap().to_owned()).collect();
     let on = |verb: &str, name: &str| format!("{verb} {TOPICS}/{name}");
@@ -389,8 +409,44 @@ async fn a_release_takes_its_cluster_and_then_its_topics_and_nothing_else() {
     assert!(world.kubernetes.get(&format!("{TOPICS}/a")).is_none());
     assert!(world.kubernetes.get(&format!("{TOPICS}/by-hand")).is_some());
     // Once more: what is gone is no mistake, nor is it if nothing was ever made.
-    removal::remove_with(world.kubernetes.client(), &values).await.unwrap();
-    let never = Values { configmap: "never".to_owned(), ..values };
-    removal::remove_with(world.kubernetes.client(), &never).await.unwrap();
+    release::uninstall(world.kubernetes.client(), &values).await.unwrap();
+    let never = Hook { configmap: "never".to_owned(), ..values };
+    release::uninstall(world.kubernetes.client(), &never).await.unwrap();
+    assert!(world.log.take().is_empty());
+}
+
+#[tokio::test]
+async fn an_object_of_another_application_is_named_and_never_written() {
+    for (path, starts_brokers) in [
+        ("/api/v1/namespaces/shop/serviceaccounts/prod-broker", false),
+        ("/api/v1/namespaces/shop/configmaps/prod-config", false),
+        ("/api/v1/namespaces/shop/services/prod-brokers", false),
+        (SET, false),
+        ("/api/v1/namespaces/shop/services/prod-bootstrap", true),
+        ("/apis/policy/v1/namespaces/shop/poddisruptionbudgets/prod", true),
+        ("/apis/networking.k8s.io/v1/namespaces/shop/networkpolicies/prod", true),
+    ] {
+        let world = world();
+        world.kubernetes.put(path, json!({"metadata": {"uid": "foreign"}}));
+        let status = look(&world, &resource(&world, json!({}))).await;
+        let log = world.log.take();
+        assert!(!log.iter().any(|line| line.contains(path)), "{log:#?}");
+        assert_eq!(log.contains(&format!("PATCH {SET}")), starts_brokers, "{path}");
+        assert_eq!(condition(&status, "Stalled").1, "NameConflict", "{path}");
+    }
+}
+
+#[tokio::test]
+async fn a_topic_is_not_deleted_while_the_cache_lacks_its_successor() {
+    let world = world();
+    running(&world, json!({})).await;
+    let (mut old, mut new) = (topic("t"), topic("successor"));
+    old["metadata"]["finalizers"] = json!(["ottla.dev/topic"]);
+    old["metadata"]["deletionTimestamp"] = json!("2026-01-01T00:00:00Z");
+    old["spec"]["deletionPolicy"] = json!("Delete");
+    old["status"] = json!({"topicId": "T"});
+    new["spec"]["topicName"] = json!("t");
+    world.kubernetes.put(&format!("{TOPICS}/successor"), new);
+    topics::look(&topic_context(&world, &[old]), "shop", "prod").await.unwrap();
     assert!(world.log.take().is_empty());
 }

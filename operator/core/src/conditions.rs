@@ -42,7 +42,13 @@ pub fn stamp(conditions: &mut [Condition], now: Timestamp) {
 /// True if the condition is there and true.
 #[must_use]
 pub fn is_true(conditions: &[Condition], kind: &str) -> bool {
-    conditions.iter().any(|condition| condition.type_ == kind && condition.status == "True")
+    find(conditions, kind).is_some_and(|condition| condition.status == "True")
+}
+
+/// The condition of type `kind`, if it is present.
+#[must_use]
+pub fn find<'a>(conditions: &'a [Condition], kind: &str) -> Option<&'a Condition> {
+    conditions.iter().find(|condition| condition.type_ == kind)
 }
 
 fn unset() -> Time {

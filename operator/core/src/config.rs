@@ -49,6 +49,8 @@ pub fn of(spec: &ClusterSpec, place: Place<'_>) -> Config {
         }
     }
     config.file = config.restart.clone();
+    // Brokers warn about settings without effect. These stay in `restart`, because a new hash would restart every broker.
+    config.file.retain(|key, _| !key.starts_with("transaction.") || spec.config.contains_key(key));
     config.file.extend(addresses(spec, place));
     config
 }
@@ -80,14 +82,15 @@ fn addresses(spec: &ClusterSpec, place: Place<'_>) -> Settings {
     let founders = if is_founded && !spec.storage.ephemeral { NEVER_FOUND } else { spec.replicas };
     let patience = (spec.pod_template.termination_grace_period_seconds - STOP_SECONDS).max(5) * 1000;
     [
-        ("listeners", format!("PLAINTEXT://0.0.0.0:{kafka}")),
+        // An empty host means every IPv4 and IPv6 address.
+        ("listeners", format!("PLAINTEXT://:{kafka}")),
         ("log.dirs", names::DATA_PATH.to_owned()),
         (
             "controller.quorum.bootstrap.servers",
             format!("{}.{namespace}.svc:{kafka}", names::headless(cluster)),
         ),
         ("ottla.founding.brokers", founders.to_string()),
-        ("ottla.http.listener", format!("0.0.0.0:{}", names::HTTP_PORT)),
+        ("ottla.http.listener", format!(":{}", names::HTTP_PORT)),
         ("ottla.shutdown.permit.timeout.ms", patience.to_string()),
     ]
     .map(|(key, value)| (key.to_owned(), value))

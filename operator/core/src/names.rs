@@ -30,6 +30,16 @@ pub const CLUSTER_LABEL: &str = "ottla.dev/cluster";
 pub const RESTART_HASH: &str = "ottla.dev/restart-hash";
 /// What `kubectl rollout restart` writes into the StatefulSet's template.
 pub const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
+/// Finalizer that keeps a stopped pod from being recreated until the operator has decided about its volume.
+pub const VOLUME_FINALIZER: &str = "ottla.dev/volume-replacement";
+/// Annotation of the StatefulSet. Changing it ends the back-off of Kubernetes' controller after a failed pod creation.
+pub const RETRIED_AT: &str = "ottla.dev/retried-at";
+/// Path of the broker's binary in the image.
+pub const BINARY: &str = "/ottla";
+/// Name of the volume that is mounted at [`CONFIG_PATH`].
+pub const CONFIG_VOLUME: &str = "config";
+/// Name of the downward API volume that is mounted at [`POD_PATH`].
+pub const POD_VOLUME: &str = "pod";
 /// Name of the brokers' container.
 pub const CONTAINER: &str = "broker";
 /// Name of the brokers' volume.

@@ -2,6 +2,7 @@
 
 use crate::cluster::Cluster;
 use crate::config::Settings;
+use crate::objects::ClaimTemplate;
 use std::collections::BTreeMap;
 
 /// What was seen of a cluster.
@@ -34,8 +35,8 @@ pub struct SetView {
     pub restarted_at: Option<String>,
     /// Kubernetes makes new pods as the template is now.
     pub is_settled: bool,
-    /// Size of the volumes it makes.
-    pub claim_size: Option<String>,
+    /// The volumes that it creates; `None` with ephemeral storage.
+    pub claim: Option<ClaimTemplate>,
     /// It is on its way out.
     pub is_deleting: bool,
 }
@@ -65,6 +66,8 @@ pub struct PodView {
     pub problem: Option<String>,
     /// Its node, once it has one.
     pub node: Option<String>,
+    /// It has the finalizer [`crate::names::VOLUME_FINALIZER`].
+    pub has_volume_finalizer: bool,
     /// The rack that its label names.
     pub rack: Option<String>,
 }
@@ -80,6 +83,16 @@ pub struct ClaimView {
     pub resource_version: String,
     /// Size that it asks for.
     pub size: Option<String>,
+    /// Size of the bound volume, which lags behind `size` during an expansion.
+    pub capacity: Option<String>,
+    /// Name of its storage class, if it has one.
+    pub class: Option<String>,
+    /// It was created before the current StatefulSet, and thus from an earlier claim template.
+    pub predates_set: bool,
+    /// It names a volume or a data source, so it may hold records.
+    pub is_bound: bool,
+    /// Seconds for which its volume has been local to a node that is deleted or not ready.
+    pub node_lost_seconds: Option<i64>,
     /// It goes when the cluster goes.
     pub is_owned: bool,
     /// It is on its way out.
@@ -128,8 +141,19 @@ pub struct BrokerView {
     pub leaders: i32,
     /// The permit that it holds.
     pub permit: Option<i64>,
+    /// What the operator requested that permit for, if the broker has not restarted since.
+    pub unused_permit: Option<PermitScope>,
     /// Bytes of its replicas, if they were asked for.
     pub bytes: Option<i64>,
+}
+
+/// Which brokers a restart permit was requested for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PermitScope {
+    /// One broker, which the others can spare.
+    Broker,
+    /// Every broker, because the whole cluster stops.
+    Cluster,
 }
 
 /// A partition.
@@ -149,6 +173,15 @@ pub struct PartitionView {
     pub isr: Vec<i32>,
     /// Its replicas move.
     pub is_moving: bool,
+}
+
+impl Observed<'_> {
+    /// True if the broker's pod is ready, and the broker is in sync with all its replicas.
+    #[must_use]
+    pub fn is_available(&self, broker: i32) -> bool {
+        let view = self.brokers.as_ref().ok().and_then(|view| view.brokers.get(&broker));
+        self.pods.get(&broker).is_some_and(|pod| pod.is_ready) && view.is_some_and(|view| view.is_caught_up)
+    }
 }
 
 impl PartitionView {

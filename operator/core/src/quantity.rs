@@ -37,6 +37,12 @@ pub fn is_larger(size: &str, than: &str) -> bool {
     bytes(size).zip(bytes(than)).is_some_and(|(size, than)| size > than)
 }
 
+/// True if two quantities mean the same number of bytes, as `1Gi` and `1024Mi` do.
+#[must_use]
+pub fn is_equal(one: &str, other: &str) -> bool {
+    bytes(one).map(f64::ceil) == bytes(other).map(f64::ceil)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -2,13 +2,40 @@
 
 use crate::cluster::Cluster;
 use crate::topic::Topic;
-use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
+use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
+    CustomResourceDefinition, JSONSchemaProps, JSONSchemaPropsOrArray, JSONSchemaPropsOrBool,
+};
 use kube::CustomResourceExt;
 
 /// All definitions with the names of their files.
 #[must_use]
 pub fn definitions() -> [(&'static str, CustomResourceDefinition); 2] {
-    [("clusters.ottla.dev.yaml", Cluster::crd()), ("topics.ottla.dev.yaml", Topic::crd())]
+    let mut all = [("clusters.ottla.dev.yaml", Cluster::crd()), ("topics.ottla.dev.yaml", Topic::crd())];
+    let versions = all.iter_mut().flat_map(|(_, definition)| &mut definition.spec.versions);
+    for schema in versions.filter_map(|version| version.schema.as_mut()?.open_api_v3_schema.as_mut()) {
+        format_descriptions(schema, usize::MAX);
+    }
+    all
+}
+
+/// Joins the lines of each paragraph, and drops descriptions that are `levels` or more levels down. Those of embedded
+/// Kubernetes types would exceed the 256 KiB that `kubectl apply` can store in its annotation.
+fn format_descriptions(schema: &mut JSONSchemaProps, levels: usize) {
+    let join = |text: String| {
+        text.split("\n\n").map(|lines| lines.replace('\n', " ")).collect::<Vec<_>>().join("\n\n")
+    };
+    schema.description = schema.description.take().filter(|_| levels > 0).map(join);
+    let below = levels.saturating_sub(1);
+    for (name, field) in schema.properties.iter_mut().flatten() {
+        let embeds_kubernetes_types = matches!(name.as_str(), "podTemplate" | "resources");
+        format_descriptions(field, if embeds_kubernetes_types { below.min(2) } else { below });
+    }
+    if let Some(JSONSchemaPropsOrArray::Schema(item)) = &mut schema.items {
+        format_descriptions(item, below);
+    }
+    if let Some(JSONSchemaPropsOrBool::Schema(value)) = &mut schema.additional_properties {
+        format_descriptions(value, below);
+    }
 }
 
 #[cfg(test)]

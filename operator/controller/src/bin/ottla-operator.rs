@@ -2,9 +2,13 @@
 
 use clap::Parser;
 use ottla_operator::args::{Cli, Command, LogFormat};
+use ottla_operator::{release, run};
 use tracing_subscriber::EnvFilter;
 
 fn main() -> anyhow::Result<()> {
+    // One thread is enough for a process that mostly waits, and it saves memory.
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let stop = runtime.block_on(async { run::stop_signal() })?;
     let Cli { command, args } = Cli::parse();
     let filter = EnvFilter::try_new(&args.log_level)?;
     let log = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr);
@@ -12,11 +16,24 @@ fn main() -> anyhow::Result<()> {
         LogFormat::Text => log.with_ansi(false).init(),
         LogFormat::Json => log.json().flatten_event(true).init(),
     }
-    // One thread: it waits most of the time, and memory is dearer.
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    match command {
-        Some(Command::Apply(values)) => runtime.block_on(ottla_operator::values::apply(&values)),
-        Some(Command::Remove(values)) => runtime.block_on(ottla_operator::removal::remove(&values)),
-        None => runtime.block_on(ottla_operator::run::run(args)),
-    }
+    let result = runtime.block_on(async {
+        let Some(command) = command else { return run::run(args, stop).await };
+        tokio::select! {
+            result = run_hook(command) => result,
+            () = stop => anyhow::bail!("interrupted by a signal"),
+        }
+    });
+    // A name lookup that hangs must not keep the process alive.
+    runtime.shutdown_background();
+    result
+}
+
+async fn run_hook(command: Command) -> anyhow::Result<()> {
+    let client = kube::Client::try_default().await?;
+    let result = match command {
+        Command::Apply(hook) => release::apply(client, &hook).await,
+        Command::Remove(hook) => release::uninstall(client, &hook).await,
+    };
+    // The chain of causes repeats the API server's message as a debug dump.
+    result.map_err(|error| anyhow::anyhow!("{error}"))
 }

@@ -8,7 +8,7 @@ use ottla_client::{
 };
 use ottla_operator_core::cluster::SingleReplica;
 use ottla_operator_core::config::Settings;
-use ottla_operator_core::observed::{BrokerView, BrokersView, PartitionView};
+use ottla_operator_core::observed::{BrokerView, BrokersView, PartitionView, PermitScope};
 use ottla_operator_core::plan::{Move, Wait};
 use ottla_types::{ErrorCode, TopicPartition};
 use std::collections::{BTreeMap, HashMap};
@@ -21,6 +21,8 @@ const CONNECT: Duration = Duration::from_secs(3);
 const PATIENCE: Duration = Duration::from_secs(10);
 /// A permit holds so long if its broker does not come back.
 const PERMIT_MS: i64 = 300_000;
+/// Prefix of the reason of every permit that the operator requests.
+const PERMIT_PREFIX: &str = "operator: ";
 /// Topics named in one request.
 const BATCH: usize = 200;
 /// Partitions that one request may create (the brokers' own limit).
@@ -105,6 +107,10 @@ fn count(number: usize) -> i32 {
 }
 
 fn broker_view(broker: &BrokerStatus) -> BrokerView {
+    let unused = broker
+        .permit
+        .as_ref()
+        .filter(|permit| permit.broker_epoch == broker.epoch && permit.reason.starts_with(PERMIT_PREFIX));
     BrokerView {
         epoch: broker.epoch,
         directory_id: broker.directory_id.clone(),
@@ -117,6 +123,8 @@ fn broker_view(broker: &BrokerStatus) -> BrokerView {
         replicas: count(broker.replicas),
         leaders: count(broker.leaders),
         permit: broker.permit.as_ref().map(|permit| permit.epoch),
+        unused_permit: unused
+            .map(|permit| if permit.forced { PermitScope::Cluster } else { PermitScope::Broker }),
         bytes: None,
     }
 }
@@ -214,7 +222,7 @@ impl Brokers for Cluster {
                 duration_ms: PERMIT_MS,
                 force: false,
                 dry_run: false,
-                reason: format!("operator: {}", ask.reason),
+                reason: format!("{PERMIT_PREFIX}{}", ask.reason),
                 single_replica: Some(single_replica),
             };
             Ok(match self.admin.ask_permit(ask).await.map_err(text)? {
@@ -227,7 +235,7 @@ impl Brokers for Cluster {
     }
 
     fn permit_all(&self, reason: String) -> Answer<'_, ()> {
-        async move { self.admin.permit_all(PERMIT_MS, &format!("operator: {reason}")).await.map_err(text) }
+        async move { self.admin.permit_all(PERMIT_MS, &format!("{PERMIT_PREFIX}{reason}")).await.map_err(text) }
             .boxed()
     }
 

@@ -1,20 +1,20 @@
 //! Carries a plan out: what takes nobody away first, then the one step that does.
 //!
-//! A step that fails is told and does not stop those after it, but for the one that takes a broker away: that comes
-//! only after everything before it has come off.
+//! A failed step is reported and does not stop the others. What makes a disruption safe is the observed state and the
+//! restart permit, never another step of the same plan.
 
 use super::observe::Seen;
-use super::{objects, restart, write_status};
+use super::{objects, restart, volumes, write_status};
 use crate::brokers::{Alteration, Brokers};
-use crate::context::{Context, LookError, if_there};
-use k8s_openapi::api::core::v1::{Node, PersistentVolumeClaim, Pod};
+use crate::context::{Context, LookError};
+use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::ResourceExt;
-use kube::api::{Api, DeleteParams, Patch, PatchParams, Preconditions};
+use kube::api::Api;
 use ottla_operator_core::cluster::{Cluster, ClusterStatus};
-use ottla_operator_core::names;
-use ottla_operator_core::objects::owner;
+use ottla_operator_core::objects::SetShape;
+use ottla_operator_core::observed::PermitScope;
 use ottla_operator_core::plan::{Disruption, Plan, Step};
-use ottla_operator_core::status::Outcome;
+use ottla_operator_core::status::{Outcome, RefusalReason};
 use serde_json::json;
 use std::sync::Arc;
 
@@ -24,45 +24,115 @@ pub(super) async fn apply(
     seen: &Seen,
     plan: &Plan,
 ) -> Result<Outcome, LookError> {
-    let mut outcome = Outcome::default();
-    if plan.steps.contains(&Step::OrphanSet) {
-        objects::orphan_set(context, cluster, seen.set_uid.clone()).await?;
+    let mut outcome = Outcome { refusals: seen.refusals.clone(), ..Outcome::default() };
+    if seen.has_foreign_set {
         return Ok(outcome);
     }
-    objects::surroundings(context, cluster, plan).await?;
-    for step in &plan.steps {
-        match one(context, cluster, seen.way.as_ref(), step).await {
-            Ok(()) => {}
-            Err(error @ LookError::NotLeading) => return Err(error),
-            Err(error) if error.is_conflict() => return Err(error),
-            Err(error) => {
-                tracing::warn!(cluster = cluster.name_any(), ?step, %error, "a step failed");
-                if matches!(step, Step::AlterSettings { .. }) {
-                    outcome.refused_settings = Some(error.to_string());
-                } else {
-                    outcome.errors.push(error.to_string());
-                }
-            }
-        }
+    let can_start_pods =
+        plan.shape.is_some() && objects::surroundings(context, cluster, plan, &mut outcome).await?;
+    // Permits take all brokers out of the bootstrap Service, so they are held only if the brokers can be stopped.
+    let cannot_hibernate = plan.disruption == Some(Disruption::Hibernate)
+        && record(&mut outcome, objects::scale(context, cluster, seen, 0, true).await)?.is_none();
+    let mut steps = plan.steps.clone();
+    if cannot_hibernate {
+        steps.retain(|step| *step != Step::PermitAll);
+        steps.extend(permit_releases(seen));
     }
-    match &plan.disruption {
-        Some(Disruption::Restart(choices)) => {
-            objects::stateful_set(context, cluster, plan).await?;
-            outcome.wait = restart::first_of(context, cluster, seen, choices).await?;
+    for step in &steps {
+        let result = one(context, cluster, seen.way.as_ref(), step).await;
+        record_step(&mut outcome, step, result)?;
+    }
+    let is_recreating = seen.set.as_ref().is_some_and(|set| set.is_deleting);
+    if let Some(shape) = plan.shape.as_ref().filter(|_| !cannot_hibernate && !is_recreating) {
+        let is_current = can_start_pods && apply_set(context, cluster, seen, shape, &mut outcome).await?;
+        match &plan.disruption {
+            Some(Disruption::Restart(choices)) if is_current => {
+                let result = restart::first_of(context, cluster, seen, choices).await;
+                outcome.wait = record(&mut outcome, result)?.flatten();
+            }
+            None if is_current && plan.recreates_set => {
+                record(&mut outcome, objects::orphan_set(context, cluster, seen, shape).await)?;
+            }
+            Some(Disruption::Remove { .. } | Disruption::Hibernate) => {
+                record(&mut outcome, scale_down(context, cluster, seen, shape.replicas, is_current).await)?;
+            }
+            _ => {}
         }
-        Some(_) if !outcome.errors.is_empty() => {}
-        Some(Disruption::Remove { broker }) => {
-            objects::stateful_set(context, cluster, plan).await?;
-            let note = format!("broker {broker} leaves: nothing is left on it");
-            context.events.normal(cluster, "BrokerRemoved", &note).await;
-        }
-        Some(Disruption::Hibernate) => {
-            objects::stateful_set(context, cluster, plan).await?;
-            context.events.normal(cluster, "Hibernating", "all brokers stop; their volumes stay").await;
-        }
-        None => objects::stateful_set(context, cluster, plan).await?,
     }
     Ok(outcome)
+}
+
+/// Records a failure in `outcome`. A lost Lease or a concurrent change ends the reconciliation instead.
+pub(super) fn record<T>(outcome: &mut Outcome, result: Result<T, LookError>) -> Result<Option<T>, LookError> {
+    match result {
+        Ok(value) => return Ok(Some(value)),
+        Err(error) if error.is_refusal() => {
+            let refusal = RefusalReason::RequestRefused.with(error.to_string());
+            if !outcome.refusals.contains(&refusal) {
+                outcome.refusals.push(refusal);
+            }
+        }
+        Err(error) if matches!(error, LookError::NotLeading) || error.is_conflict() => return Err(error),
+        Err(error) => outcome.errors.push(error.to_string()),
+    }
+    Ok(None)
+}
+
+fn record_step(outcome: &mut Outcome, step: &Step, result: Result<(), LookError>) -> Result<(), LookError> {
+    let refusal = match (step, result) {
+        (Step::AlterSettings { .. }, Err(LookError::Brokers(error))) => {
+            RefusalReason::SettingsRefused.with(error)
+        }
+        (Step::ResizeClaim { .. }, Err(error)) if error.is_refusal() => {
+            let advice = "revert spec.storage.size, or set spec.storage.updateStrategy to Replace";
+            RefusalReason::StorageBlocked.with(format!("{error}; {advice}"))
+        }
+        (_, result) => return record(outcome, result).map(drop),
+    };
+    // The claims of all brokers are refused for the same cause.
+    if !outcome.refusals.iter().any(|known| known.reason == refusal.reason) {
+        outcome.refusals.push(refusal);
+    }
+    Ok(())
+}
+
+fn permit_releases(seen: &Seen) -> Vec<Step> {
+    let brokers = seen.brokers.iter().flat_map(|view| &view.brokers);
+    let held = brokers.filter(|(_, view)| view.unused_permit == Some(PermitScope::Cluster));
+    held.filter_map(|(&broker, view)| Some(Step::ReleasePermit { broker, epoch: view.permit? })).collect()
+}
+
+/// Returns true if the StatefulSet has the planned shape.
+async fn apply_set(
+    context: &Context,
+    cluster: &Cluster,
+    seen: &Seen,
+    shape: &SetShape,
+    outcome: &mut Outcome,
+) -> Result<bool, LookError> {
+    if let Some(conflict) = objects::occupied_ordinal(context, cluster, seen, shape.replicas).await? {
+        outcome.refusals.push(conflict);
+        return Ok(false);
+    }
+    Ok(record(outcome, objects::stateful_set(context, cluster, seen, shape).await)?.is_some())
+}
+
+async fn scale_down(
+    context: &Context,
+    cluster: &Cluster,
+    seen: &Seen,
+    replicas: i32,
+    is_applied: bool,
+) -> Result<(), LookError> {
+    if !is_applied {
+        objects::scale(context, cluster, seen, replicas, false).await?;
+    }
+    let (reason, note) = match replicas {
+        0 => ("Hibernating", "stopping all brokers and keeping their volumes".to_owned()),
+        broker => ("BrokerRemoved", format!("stopping broker {broker}, which is drained")),
+    };
+    context.events.normal(cluster, reason, &note).await;
+    Ok(())
 }
 
 async fn one(
@@ -73,10 +143,15 @@ async fn one(
 ) -> Result<(), LookError> {
     let way = || way.ok_or_else(|| LookError::Brokers("the brokers gave no answer".to_owned()));
     match step {
-        Step::OrphanSet => Ok(()),
-        Step::OwnClaim { name, owned } => own_claim(context, cluster, name, *owned).await,
-        Step::GrowClaim { name, size } => grow_claim(context, cluster, name, size).await,
-        Step::DeleteClaim { name, uid } => delete_claim(context, cluster, name, uid).await,
+        Step::RetryPodCreation => objects::retry_pod_creation(context, cluster).await,
+        Step::RemoveFinalizer { pod } => volumes::remove_finalizer(context, &context.api(cluster), pod).await,
+        Step::ForceDeletePod { pod, uid } => volumes::force_delete_pod(context, cluster, pod, uid).await,
+        Step::OwnClaim { name, owned } => volumes::set_owner(context, cluster, name, *owned).await,
+        Step::ResizeClaim { name, size } => volumes::resize(context, cluster, name, size).await,
+        Step::DeleteClaim { claim, reason } => volumes::delete(context, cluster, claim, reason).await,
+        Step::ReleasePermit { broker, epoch } => {
+            context.write("release", way()?.release_permit(*broker, *epoch)).await
+        }
         Step::LabelRack { pod, node } => label_rack(context, cluster, pod, node).await,
         Step::NoteLeaving(brokers) => {
             note(context, cluster, |status| status.leaving.clone_from(brokers)).await
@@ -130,8 +205,7 @@ async fn note(
 ) -> Result<(), LookError> {
     let mut status = cluster.status.clone().unwrap_or_default();
     change(&mut status);
-    let namespace = cluster.namespace().unwrap_or_default();
-    write_status(context, &Api::namespaced(context.client.clone(), &namespace), cluster, status).await
+    write_status(context, cluster, status).await
 }
 
 /// The keys are noted before the settings are made: what was set can always be taken back.
@@ -156,57 +230,11 @@ async fn settings(
     note(context, cluster, |status| status.dynamic_config_keys = keys.to_vec()).await
 }
 
-fn claims(context: &Context, cluster: &Cluster) -> Api<PersistentVolumeClaim> {
-    Api::namespaced(context.client.clone(), &cluster.namespace().unwrap_or_default())
-}
-
-async fn own_claim(context: &Context, cluster: &Cluster, name: &str, owned: bool) -> Result<(), LookError> {
-    let api = claims(context, cluster);
-    let Some(claim) = api.get_opt(name).await? else { return Ok(()) };
-    let uid = cluster.uid();
-    let mut owners = claim.metadata.owner_references.clone().unwrap_or_default();
-    owners.retain(|owner| Some(&owner.uid) != uid.as_ref());
-    if owned {
-        let mut us = owner(cluster);
-        us.controller = None;
-        us.block_owner_deletion = None;
-        owners.push(us);
-    }
-    let version = claim.resource_version();
-    let patch = json!({"metadata": {"ownerReferences": owners, "resourceVersion": version}});
-    let params = PatchParams { field_manager: Some(names::MANAGER.to_owned()), ..PatchParams::default() };
-    context.write("claim", api.patch(name, &params, &Patch::Merge(patch))).await?;
-    Ok(())
-}
-
-async fn grow_claim(context: &Context, cluster: &Cluster, name: &str, size: &str) -> Result<(), LookError> {
-    let patch = json!({"spec": {"resources": {"requests": {"storage": size}}}});
-    let params = PatchParams { field_manager: Some(names::MANAGER.to_owned()), ..PatchParams::default() };
-    let api = claims(context, cluster);
-    context.write("claim", api.patch(name, &params, &Patch::Merge(patch))).await?;
-    context.events.normal(cluster, "VolumeGrows", &format!("{name} grows to {size}")).await;
-    Ok(())
-}
-
-async fn delete_claim(context: &Context, cluster: &Cluster, name: &str, uid: &str) -> Result<(), LookError> {
-    let only = Preconditions { uid: Some(uid.to_owned()), resource_version: None };
-    let params = DeleteParams::default().preconditions(only);
-    let deleted = context.write("claim", claims(context, cluster).delete(name, &params)).await;
-    if if_there(deleted)?.is_some() {
-        let note = format!("{name} goes: its broker has left with nothing on it");
-        context.events.normal(cluster, "VolumeDeleted", &note).await;
-    }
-    Ok(())
-}
-
 async fn label_rack(context: &Context, cluster: &Cluster, pod: &str, node: &str) -> Result<(), LookError> {
     let Some(rack) = cluster.spec.rack.as_ref().filter(|_| context.read_nodes) else { return Ok(()) };
     let nodes: Api<Node> = Api::all(context.client.clone());
     let Some(node) = nodes.get_opt(node).await? else { return Ok(()) };
     let Some(zone) = node.labels().get(&rack.topology_key) else { return Ok(()) };
-    let pods: Api<Pod> = Api::namespaced(context.client.clone(), &cluster.namespace().unwrap_or_default());
     let patch = json!({"metadata": {"labels": {&rack.topology_key: zone}}});
-    let params = PatchParams { field_manager: Some(names::MANAGER.to_owned()), ..PatchParams::default() };
-    context.write("pod label", pods.patch(pod, &params, &Patch::Merge(patch))).await?;
-    Ok(())
+    context.merge(&context.api::<Pod>(cluster), pod, patch).await
 }

@@ -4,6 +4,7 @@
 //! them back: the cluster's StatefulSet, or the whole namespace.
 
 use super::observe::pod_view;
+use super::volumes;
 use crate::context::{Context, LookError, key};
 use crate::topics::apply::release;
 use k8s_openapi::api::apps::v1::StatefulSet;
@@ -40,13 +41,15 @@ pub(crate) async fn going(context: &Context, namespaces: BTreeSet<String>) -> BT
 /// # Errors
 /// If Kubernetes or the brokers could not be asked.
 pub async fn gone(context: &Context, namespace: &str, name: &str) -> Result<(), LookError> {
+    let pods = release_pods(context, namespace, name).await?;
     let sets: Api<StatefulSet> = Api::namespaced(context.client.clone(), namespace);
     let set = sets.get_opt(&names::stateful_set(name)).await?;
     if set.is_some_and(|set| set.metadata.deletion_timestamp.is_none()) {
         return Ok(());
     }
-    let pods = pods(context, namespace, name).await?;
-    if pods.iter().any(|pod| pod.metadata.deletion_timestamp.is_some()) {
+    // Orphaned pods keep running, and one that is deleted by hand must not take the others out of service.
+    if pods.iter().any(|pod| pod.metadata.deletion_timestamp.is_some() && !pod.owner_references().is_empty())
+    {
         permit_all(context, namespace, name, &pods, "the cluster is deleted").await?;
     }
     Ok(())
@@ -58,7 +61,7 @@ pub async fn gone(context: &Context, namespace: &str, name: &str) -> Result<(), 
 /// # Errors
 /// If Kubernetes or the brokers could not be asked.
 pub(super) async fn with_namespace(context: &Context, namespace: &str, name: &str) -> Result<(), LookError> {
-    let pods = pods(context, namespace, name).await?;
+    let pods = release_pods(context, namespace, name).await?;
     let topics: Api<Topic> = Api::namespaced(context.client.clone(), namespace);
     let held = topics.list(&ListParams::default()).await?.items;
     let held: Vec<&Topic> = held.iter().filter(|topic| topic.has_finalizer()).collect();
@@ -80,9 +83,15 @@ pub async fn farewell(context: &Context, clusters: Vec<Arc<Cluster>>) {
     }
 }
 
-async fn pods(context: &Context, namespace: &str, name: &str) -> Result<Vec<Pod>, LookError> {
-    let pods: Api<Pod> = Api::namespaced(context.client.clone(), namespace);
-    Ok(pods.list(&ListParams::default().labels(&names::selector_text(name))).await?.items)
+/// Lists the pods of a deleted cluster, and removes the finalizer of an unfinished volume replacement.
+async fn release_pods(context: &Context, namespace: &str, name: &str) -> Result<Vec<Pod>, LookError> {
+    let api: Api<Pod> = Api::namespaced(context.client.clone(), namespace);
+    let selector = format!("{},app.kubernetes.io/managed-by={}", names::selector_text(name), names::MANAGER);
+    let pods = api.list(&ListParams::default().labels(&selector)).await?.items;
+    for pod in pods.iter().filter(|pod| pod_view(pod, None).has_volume_finalizer) {
+        volumes::remove_finalizer(context, &api, &pod.name_any()).await?;
+    }
+    Ok(pods)
 }
 
 /// The names of the brokers go with their Service, so they are asked at their pods' addresses. Said again with each change

@@ -1,10 +1,13 @@
 //! A look at a Cluster: observe, plan, apply, status.
 
 mod apply;
+mod diagnose;
 mod going;
+mod lost_node;
 mod objects;
 mod observe;
 mod restart;
+mod volumes;
 
 pub use going::{farewell, gone};
 pub(crate) use going::{going, namespace_is_going};
@@ -18,8 +21,8 @@ use observe::Seen;
 use ottla_operator_core::cluster::{Cluster, ClusterStatus};
 use ottla_operator_core::observed::Observed;
 use ottla_operator_core::plan::{self, Plan, Wait, WorkKind};
-use ottla_operator_core::status::{self, Outcome};
-use ottla_operator_core::{conditions, objects as built};
+use ottla_operator_core::status::{self, RefusalReason};
+use ottla_operator_core::{conditions, events};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -51,7 +54,13 @@ async fn look(cached: &Cluster, context: &Context) -> Result<Action, LookError> 
         gone(context, &namespace, &name).await?;
         return Ok(Action::await_change());
     };
-    let seen = observe::see(context, &cluster).await?;
+    let seen = match observe::see(context, &cluster).await {
+        Err(error) if error.is_refusal() => {
+            report_unreadable(context, &mut cluster, &error).await?;
+            return Err(error);
+        }
+        seen => seen?,
+    };
     if cluster.metadata.deletion_timestamp.is_some() {
         gone(context, &namespace, &name).await?;
     } else if seen.pods.values().any(|pod| pod.is_deleting)
@@ -64,18 +73,13 @@ async fn look(cached: &Cluster, context: &Context) -> Result<Action, LookError> 
     let observed = seen.observed(&resource, &context.default_image);
     let plan = plan::next(&observed);
     tracing::debug!(cluster = key, work = ?plan.work, steps = plan.steps.len(), disruption = ?plan.disruption, "look");
-    let outcome = match plan.shape {
-        Some(_) => apply::apply(context, &mut cluster, &seen, &plan).await?,
-        None => Outcome::default(),
-    };
-    let mut told = status::of(&observed, &plan, &outcome, Timestamp::now());
-    keep_notes(&mut told, cluster.status.as_ref());
-    measure(context, &key, &observed, &plan, &told);
-    tell(context, &cluster, &told).await;
-    write_status(context, &api, &mut cluster, told).await?;
-    let is_busy = plan.work.is_some() || plan.disruption.is_some() || !plan.steps.is_empty();
-    let is_wrong = !outcome.errors.is_empty() || observed.brokers.is_err() && !cluster.spec.hibernate;
-    Ok(match (is_wrong, is_busy) {
+    let outcome = apply::apply(context, &mut cluster, &seen, &plan).await?;
+    let mut status = status::of(&observed, &plan, &outcome, Timestamp::now());
+    keep_notes(&mut status, cluster.status.as_ref());
+    measure(context, &key, &observed, &plan, &status);
+    let is_wrong = !conditions::is_true(&status.conditions, "Healthy");
+    write_status(context, &mut cluster, status).await?;
+    Ok(match (is_wrong, !plan.is_idle()) {
         (_, true) => Action::requeue(BUSY),
         (true, false) => Action::requeue(BUSY * 5),
         (false, false) => Action::requeue(context.resync),
@@ -94,53 +98,41 @@ fn keep_notes(status: &mut ClusterStatus, noted: Option<&ClusterStatus>) {
 /// Writes the status if it has changed. The version that was read is a condition: somebody else's change is not lost.
 async fn write_status(
     context: &Context,
-    api: &Api<Cluster>,
     cluster: &mut Cluster,
     status: ClusterStatus,
 ) -> Result<(), LookError> {
     if cluster.status.as_ref() == Some(&status) {
         return Ok(());
     }
+    let events = events::between(&cluster.status.take().unwrap_or_default(), &status);
     cluster.status = Some(status);
+    let api = context.api::<Cluster>(cluster);
     let name = cluster.name_any();
     let written =
         context.write("cluster status", api.replace_status(&name, &PostParams::default(), cluster)).await;
-    if let Some(written) = if_there(written)? {
-        *cluster = written;
+    let Some(written) = if_there(written)? else { return Ok(()) };
+    *cluster = written;
+    for event in events {
+        match event.is_warning {
+            true => context.events.warning(cluster, &event.reason, &event.note).await,
+            false => context.events.normal(cluster, &event.reason, &event.note).await,
+        }
     }
     Ok(())
 }
 
-/// What a person wants to be told of: what is waited for, and what became of it.
-async fn tell(context: &Context, cluster: &Cluster, status: &ClusterStatus) {
-    let (namespace, name) = (cluster.namespace().unwrap_or_default(), cluster.name_any());
-    let waiting = status.step.as_ref().and_then(|step| Some((step, step.waiting_for.as_ref()?)));
-    let now = waiting.map(|(step, wait)| format!("{}{wait}{:?}", step.kind, step.broker));
-    let is_new = context.remember(&key(&namespace, &name), |memory| {
-        let is_new = memory.told != now;
-        memory.told = now;
-        is_new
-    });
-    if let Some((step, wait)) = waiting.filter(|_| is_new) {
-        let note = format!("{} waits for {wait}: {}", step.kind, step.message);
-        context.events.normal(cluster, "Waiting", &note).await;
-    }
-    let before = cluster.status.as_ref().map(|status| status.conditions.as_slice()).unwrap_or_default();
-    for kind in ["Ready", "Healthy", "ConfigurationApplied"] {
-        let Some(condition) = status.conditions.iter().find(|condition| condition.type_ == kind) else {
-            continue;
-        };
-        let known = before.iter().find(|condition| condition.type_ == kind);
-        if known.is_some_and(|known| known.status == condition.status) {
-            continue;
-        }
-        if condition.status == "True" {
-            context.events.normal(cluster, &format!("{kind}True"), kind).await;
-        } else if known.is_some() {
-            let note = format!("{kind} is no longer true: {} {}", condition.reason, condition.message);
-            context.events.warning(cluster, &condition.reason, &note).await;
-        }
-    }
+/// Reports that the operator may not read the cluster's objects. The other conditions keep their last known state.
+async fn report_unreadable(
+    context: &Context,
+    cluster: &mut Cluster,
+    error: &LookError,
+) -> Result<(), LookError> {
+    let mut status = cluster.status.clone().unwrap_or_default();
+    let (reason, generation) = (RefusalReason::RequestRefused.word(), cluster.metadata.generation);
+    status.observed_generation = generation;
+    conditions::set(&mut status.conditions, "Stalled", true, reason, &error.to_string(), generation);
+    conditions::stamp(&mut status.conditions, Timestamp::now());
+    write_status(context, cluster, status).await
 }
 
 fn measure(context: &Context, key: &str, observed: &Observed<'_>, plan: &Plan, status: &ClusterStatus) {
@@ -190,9 +182,4 @@ impl Seen {
             brokers: self.brokers.clone(),
         }
     }
-}
-
-/// True if an object is the cluster's.
-fn is_owned(object: &impl Resource, cluster: &Cluster) -> bool {
-    built::is_owned(object.meta(), cluster)
 }

@@ -1,15 +1,18 @@
 //! How a cluster is: everything is read anew, past every cache.
 
+use super::objects::name_conflict;
+use super::{diagnose, lost_node};
 use crate::brokers::Brokers;
 use crate::context::{Context, LookError, key};
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{ContainerStatus, PersistentVolumeClaim, Pod};
+use k8s_openapi::api::core::v1::{ContainerStatus, PersistentVolumeClaim, Pod, PodSpec};
 use kube::ResourceExt;
-use kube::api::{Api, ListParams};
-use ottla_operator_core::cluster::Cluster;
+use kube::api::ListParams;
+use ottla_operator_core::cluster::{Cluster, UpdateStrategy};
 use ottla_operator_core::names;
-use ottla_operator_core::objects;
+use ottla_operator_core::objects::{self, ClaimTemplate};
 use ottla_operator_core::observed::{BrokersView, ClaimView, PodView, SetView};
+use ottla_operator_core::status::{Refusal, RefusalReason};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,6 +24,10 @@ const PATIENCE: Duration = Duration::from_secs(20);
 pub(super) struct Seen {
     pub set: Option<SetView>,
     pub set_uid: Option<String>,
+    /// Another application's StatefulSet has the cluster's name. Its pods and claims are then not observed.
+    pub has_foreign_set: bool,
+    /// Failures that Kubernetes reports on the cluster's objects.
+    pub refusals: Vec<Refusal>,
     pub pods: BTreeMap<i32, PodView>,
     pub claims: BTreeMap<i32, ClaimView>,
     pub brokers: Result<BrokersView, String>,
@@ -29,34 +36,59 @@ pub(super) struct Seen {
 }
 
 pub(super) async fn see(context: &Context, cluster: &Cluster) -> Result<Seen, LookError> {
-    let (name, namespace) = (cluster.name_any(), cluster.namespace().unwrap_or_default());
-    let client = || context.client.clone();
-    let sets: Api<StatefulSet> = Api::namespaced(client(), &namespace);
-    let pods: Api<Pod> = Api::namespaced(client(), &namespace);
-    let claims: Api<PersistentVolumeClaim> = Api::namespaced(client(), &namespace);
+    let name = cluster.name_any();
+    let (sets, pods, claims) = (
+        context.api::<StatefulSet>(cluster),
+        context.api::<Pod>(cluster),
+        context.api::<PersistentVolumeClaim>(cluster),
+    );
     let set_name = names::stateful_set(&name);
     let ours = ListParams::default().labels(&names::selector_text(&name));
-    let (set, pods, claims) =
+    let (mut set, mut pods, mut claims) =
         futures::try_join!(sets.get_opt(&set_name), pods.list(&ours), claims.list(&ours))?;
+    let foreign = set.take_if(|set| !objects::is_managed(&set.metadata, cluster));
+    if foreign.is_some() {
+        pods.items.clear();
+        claims.items.clear();
+    }
+    let pods = by_broker(pods.items, |broker| names::pod(&name, broker));
+    let claims = by_broker(claims.items, |broker| names::claim(&name, broker));
     let topology = cluster.spec.rack.as_ref().map(|rack| rack.topology_key.as_str());
-    let pods: BTreeMap<i32, PodView> = pods
-        .items
-        .iter()
-        .filter_map(|pod| Some((names::broker_of(&pod.name_any())?, pod_view(pod, topology))))
-        .collect();
-    let claims = claims
-        .items
-        .iter()
-        .filter_map(|claim| Some((names::broker_of(&claim.name_any())?, claim_view(claim, cluster))));
-    let (brokers, way) = ask(context, cluster, &pods).await;
-    Ok(Seen {
+    let pod_views = pods.iter().map(|(broker, pod)| (*broker, pod_view(pod, topology))).collect();
+    let (brokers, way) = ask(context, cluster, &pod_views).await;
+    let mut seen = Seen {
         set_uid: set.as_ref().and_then(ResourceExt::uid),
         set: set.as_ref().map(set_view),
-        pods,
-        claims: claims.collect(),
+        has_foreign_set: foreign.is_some(),
+        refusals: foreign.iter().map(|_| name_conflict("StatefulSet", &set_name)).collect(),
+        pods: pod_views,
+        claims: claims
+            .iter()
+            .map(|(broker, claim)| (*broker, claim_view(claim, cluster, set.as_ref())))
+            .collect(),
         brokers,
         way,
-    })
+    };
+    // These only add detail, so missing permissions for them must not stop the reconciliation.
+    for result in [
+        diagnose::read_events(context, cluster, &mut seen).await,
+        lost_node::detect(context, cluster, &pods, &claims, &mut seen).await,
+    ] {
+        match result {
+            Err(error) if error.is_refusal() => {
+                seen.refusals.push(RefusalReason::RequestRefused.with(error.to_string()))
+            }
+            other => other?,
+        }
+    }
+    Ok(seen)
+}
+
+/// Keeps the objects with exactly the name of a broker's. A backup or a debugging copy may have the same labels.
+fn by_broker<K: ResourceExt>(objects: Vec<K>, name_of: impl Fn(i32) -> String) -> BTreeMap<i32, K> {
+    let numbered =
+        objects.into_iter().filter_map(|object| Some((names::broker_of(&object.name_any())?, object)));
+    numbered.filter(|(broker, object)| object.name_any() == name_of(*broker)).collect()
 }
 
 /// Asks the brokers that run.
@@ -73,12 +105,17 @@ async fn ask(
     }
     let addresses = running.iter().map(|(id, _)| names::broker_address(&name, &namespace, **id)).collect();
     let key = key(&namespace, &name);
-    let leaving = cluster.spec.replicas;
+    // Sizes show the progress of a drain, and whether a broker's replicas fit on a smaller volume.
+    let may_replace = cluster.spec.storage.update_strategy == UpdateStrategy::Replace;
+    let first_measured = if may_replace { 0 } else { cluster.spec.replicas };
     let asked = async {
         let way = context.connect.connect(&key, addresses).await?;
         let mut view = way.look().await?.view;
-        for (&id, broker) in view.brokers.range_mut(leaving..) {
-            // What is left to move is worth knowing, and no reason to wait.
+        for (&id, broker) in view
+            .brokers
+            .range_mut(first_measured..)
+            .filter(|(id, broker)| broker.is_active && pods.get(id).is_some_and(|pod| pod.is_ready))
+        {
             broker.bytes = way.bytes_on(id).await.ok();
         }
         Ok::<_, String>((view, way))
@@ -104,7 +141,7 @@ fn set_view(set: &StatefulSet) -> SetView {
         let annotations = template.and_then(|template| template.metadata.as_ref()?.annotations.as_ref());
         annotations.and_then(|annotations| annotations.get(key).cloned())
     };
-    let image = pod.and_then(|pod| pod.containers.first()?.image.clone());
+    let image = pod.and_then(broker_image);
     let claim = spec.and_then(|spec| spec.volume_claim_templates.as_ref()?.first());
     let seen = set.status.as_ref().and_then(|status| status.observed_generation);
     SetView {
@@ -113,7 +150,7 @@ fn set_view(set: &StatefulSet) -> SetView {
         hash: annotation(names::RESTART_HASH).unwrap_or_default(),
         restarted_at: annotation(names::RESTARTED_AT),
         is_settled: seen.is_some() && seen == set.metadata.generation,
-        claim_size: claim.and_then(size),
+        claim: claim.and_then(|claim| Some(ClaimTemplate { size: size(claim)?, class: class(claim) })),
         is_deleting: set.metadata.deletion_timestamp.is_some(),
     }
 }
@@ -123,12 +160,24 @@ fn size(claim: &PersistentVolumeClaim) -> Option<String> {
     requests.get("storage").map(|size| size.0.clone())
 }
 
-fn claim_view(claim: &PersistentVolumeClaim, cluster: &Cluster) -> ClaimView {
+fn class(claim: &PersistentVolumeClaim) -> Option<String> {
+    claim.spec.as_ref()?.storage_class_name.clone()
+}
+
+fn claim_view(claim: &PersistentVolumeClaim, cluster: &Cluster, set: Option<&StatefulSet>) -> ClaimView {
+    let capacity = claim.status.as_ref().and_then(|status| status.capacity.as_ref()?.get("storage"));
     ClaimView {
         name: claim.name_any(),
         uid: claim.uid().unwrap_or_default(),
         resource_version: claim.resource_version().unwrap_or_default(),
         size: size(claim),
+        capacity: capacity.map(|capacity| capacity.0.clone()),
+        class: class(claim),
+        predates_set: set.is_some_and(|set| claim.creation_timestamp() < set.creation_timestamp()),
+        is_bound: claim.spec.as_ref().is_none_or(|spec| {
+            spec.volume_name.is_some() || spec.selector.is_some() || spec.data_source_ref.is_some()
+        }),
+        node_lost_seconds: None,
         is_owned: objects::is_owned(&claim.metadata, cluster),
         is_deleting: claim.metadata.deletion_timestamp.is_some(),
     }
@@ -151,11 +200,12 @@ pub(super) fn pod_view(pod: &Pod, topology: Option<&str>) -> PodView {
         resource_version: pod.resource_version().unwrap_or_default(),
         hash: annotation(names::RESTART_HASH),
         restarted_at: annotation(names::RESTARTED_AT),
-        image: pod.spec.as_ref().and_then(|spec| spec.containers.first()?.image.clone()).unwrap_or_default(),
+        image: pod.spec.as_ref().and_then(broker_image).unwrap_or_default(),
         is_ready: is("Ready") && !is_deleting,
         is_running: running.is_some(),
         is_deleting,
-        problem: problem(pod, broker),
+        problem: diagnose::pod_problem(pod),
+        has_volume_finalizer: pod.finalizers().iter().any(|name| name == names::VOLUME_FINALIZER),
         node: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()),
         rack: topology.and_then(|key| pod.metadata.labels.as_ref()?.get(key).cloned()),
     }
@@ -166,31 +216,7 @@ fn broker_container(pod: &Pod) -> Option<&ContainerStatus> {
     containers.iter().find(|container| container.name == names::CONTAINER)
 }
 
-/// What is wrong with a pod, for people.
-fn problem(pod: &Pod, broker: Option<&ContainerStatus>) -> Option<String> {
-    let conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
-    let mut unscheduled = conditions.filter(|is| is.type_ == "PodScheduled" && is.status == "False");
-    if let Some(condition) = unscheduled.next() {
-        let message = condition.message.clone().unwrap_or_default();
-        return Some(format!("no node takes its pod: {message}"));
-    }
-    let broker = broker?;
-    let state = broker.state.as_ref()?;
-    let ended = broker.last_state.as_ref().and_then(|state| state.terminated.as_ref());
-    let ended = state.terminated.as_ref().or(ended).map(|ended| {
-        let reason = ended.reason.clone().unwrap_or_default();
-        format!(" (it ended with code {}, {reason})", ended.exit_code)
-    });
-    if let Some(waiting) = &state.waiting {
-        let reason = waiting.reason.clone().unwrap_or_default();
-        if reason == "ContainerCreating" || reason == "PodInitializing" {
-            return None;
-        }
-        let message = waiting.message.clone().unwrap_or_default();
-        return Some(format!("{reason}: {message}{}", ended.unwrap_or_default()));
-    }
-    if state.terminated.is_some() && pod.metadata.deletion_timestamp.is_none() {
-        return Some(format!("its process has ended{}", ended.unwrap_or_default()));
-    }
-    None
+/// A service mesh may inject its container in front of the broker's.
+fn broker_image(pod: &PodSpec) -> Option<String> {
+    pod.containers.iter().find(|container| container.name == names::CONTAINER)?.image.clone()
 }

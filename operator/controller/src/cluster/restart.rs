@@ -2,12 +2,14 @@
 //! just that state. No answer, an error or a time-out is never a yes.
 
 use super::observe::{Seen, pod_view};
+use super::volumes;
 use crate::brokers::{AskPermit, Permit};
 use crate::context::{Context, LookError};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kube::api::{Api, DeleteParams, Preconditions};
 use ottla_operator_core::cluster::Cluster;
+use ottla_operator_core::names;
 use ottla_operator_core::plan::{Restart, Wait};
 
 /// Restarts the first of `choices` that is permitted. Otherwise says why the first was not.
@@ -19,7 +21,13 @@ pub(super) async fn first_of(
 ) -> Result<Option<(Wait, String)>, LookError> {
     let mut reason = None;
     for choice in choices {
-        match permit(context, cluster, seen, choice).await? {
+        // A broker with a permit is not ready, so none is requested for a deletion that admission refuses.
+        context.api::<Pod>(cluster).delete(&choice.pod, &DeleteParams::default().dry_run()).await?;
+        if choice.replaces_volume {
+            volumes::check_deletable(context, cluster, &names::claim(&cluster.name_any(), choice.broker))
+                .await?;
+        }
+        match permit(context, seen, choice).await? {
             Ok(epoch) => return delete(context, cluster, seen, choice, epoch).await,
             Err(refused) => {
                 reason.get_or_insert(refused);
@@ -32,7 +40,6 @@ pub(super) async fn first_of(
 /// The permit's epoch, if one was needed; or why there is none.
 async fn permit(
     context: &Context,
-    cluster: &Cluster,
     seen: &Seen,
     choice: &Restart,
 ) -> Result<Result<Option<i64>, (Wait, String)>, LookError> {
@@ -43,7 +50,7 @@ async fn permit(
     let ask = AskPermit {
         broker: choice.broker,
         broker_epoch,
-        single_replica: cluster.spec.rollout.single_replica,
+        single_replica: choice.single_replica,
         reason: choice.reason.clone(),
     };
     Ok(match context.write("permit", way.ask_permit(ask)).await {
@@ -65,24 +72,12 @@ async fn delete(
     let namespace = cluster.namespace().unwrap_or_default();
     let pods: Api<Pod> = Api::namespaced(context.client.clone(), &namespace);
     let deleted = match pods.get_opt(&choice.pod).await? {
-        Some(pod) if is_still(&pod, choice) => {
-            let only = Preconditions { uid: pod.uid(), resource_version: pod.resource_version() };
-            let params = DeleteParams::default().preconditions(only);
-            context.write("restart", pods.delete(&choice.pod, &params)).await.map(|_| ())
-        }
+        Some(pod) if is_still(&pod, choice) => delete_pod(context, pod, choice).await,
         _ => Err(LookError::Brokers(format!("{} is not the pod any more that was seen", choice.pod))),
     };
     match deleted {
         Ok(()) => {
             let note = format!("broker {} restarts: {}", choice.broker, choice.reason);
-            tracing::info!(
-                cluster = cluster.name_any(),
-                namespace,
-                broker = choice.broker,
-                ?permit,
-                choice.reason,
-                "restart"
-            );
             context.metrics.restarts.with_label_values(&[&namespace, &cluster.name_any()]).inc();
             context.events.normal(cluster, "BrokerRestart", &note).await;
             Ok(None)
@@ -97,6 +92,15 @@ async fn delete(
             Ok(Some((Wait::Refused, error.to_string())))
         }
     }
+}
+
+async fn delete_pod(context: &Context, mut pod: Pod, choice: &Restart) -> Result<(), LookError> {
+    if choice.replaces_volume {
+        pod = volumes::add_finalizer(context, &pod).await?;
+    }
+    let only = Preconditions { uid: pod.uid(), resource_version: pod.resource_version() };
+    let params = DeleteParams::default().preconditions(only);
+    context.write("restart", context.api::<Pod>(&pod).delete(&choice.pod, &params)).await.map(drop)
 }
 
 /// The pod is the one that was seen, and what was true of it is true.

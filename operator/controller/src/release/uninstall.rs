@@ -1,16 +1,16 @@
-//! `ottla-operator remove`: deletes the resources that a ConfigMap owns, and waits until they are gone.
+//! `ottla-operator remove`: deletes the resources of a release during `helm uninstall`, and waits for the brokers to stop.
 //!
 //! Helm deletes a release's parts at once, and the operator with them. What was made from the values goes before that, while
 //! somebody is there who lets Topics go and tells brokers that all of them stop. Nothing of this may hold up a removal for
 //! ever: what the operator does not let go in time is let go here.
 
-use crate::context::{LookError, if_there};
+use super::{Hook, belongs_to};
+use crate::context::{LookError, Object, if_there};
 use crate::topics::apply::finalizers_patch;
-use crate::values::{Values, is_owned_by};
-use anyhow::Context;
+use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{ConfigMap, Pod};
 use kube::api::{Api, DeleteParams, ListParams, PatchParams};
-use kube::{Client, Resource, ResourceExt};
+use kube::{Client, ResourceExt};
 use ottla_operator_core::cluster::Cluster;
 use ottla_operator_core::names;
 use ottla_operator_core::topic::Topic;
@@ -27,29 +27,29 @@ const PAUSE: Duration = Duration::from_millis(500);
 ///
 /// # Errors
 /// If Kubernetes cannot be reached or refuses.
-pub async fn remove(values: &Values) -> anyhow::Result<()> {
-    remove_with(Client::try_default().await.context("no way to Kubernetes")?, values).await
-}
-
-/// As [`remove`], with this way to Kubernetes.
-///
-/// # Errors
-/// As [`remove`].
-pub async fn remove_with(client: Client, values: &Values) -> anyhow::Result<()> {
-    let maps: Api<ConfigMap> = Api::namespaced(client.clone(), &values.namespace);
-    let Some(map) = maps.get_opt(&values.configmap).await? else {
-        println!("there is no ConfigMap {}, so nothing was made of it", values.configmap);
+pub async fn uninstall(client: Client, hook: &Hook) -> anyhow::Result<()> {
+    if !is_started_by_helm(&client, hook).await? {
+        println!("nothing is deleted: this Job was not created by helm uninstall");
+        return Ok(());
+    }
+    let maps: Api<ConfigMap> = Api::namespaced(client.clone(), &hook.namespace);
+    let Some(values) = maps.get_opt(&hook.configmap).await? else {
+        println!("nothing is deleted: there is no ConfigMap {}", hook.configmap);
         return Ok(());
     };
-    let owner = map.uid().unwrap_or_default();
-    let clusters: Api<Cluster> = Api::namespaced(client.clone(), &values.namespace);
-    let topics: Api<Topic> = Api::namespaced(client.clone(), &values.namespace);
-    let pods: Api<Pod> = Api::namespaced(client, &values.namespace);
-    let names = delete(&clusters, &owner).await.context("clusters")?;
-    delete(&topics, &owner).await.context("topics")?;
+    let clusters: Api<Cluster> = Api::namespaced(client.clone(), &hook.namespace);
+    let topics: Api<Topic> = Api::namespaced(client.clone(), &hook.namespace);
+    let pods: Api<Pod> = Api::namespaced(client, &hook.namespace);
+    let names = delete(&clusters, &values).await?;
+    delete(&topics, &values).await?;
     let begun = Instant::now();
     loop {
-        let held = owned(&topics, &owner).await.context("topics")?;
+        // Topics that were applied by hand stay, but must lose their finalizer while there is an operator.
+        let mut held = topics.list(&ListParams::default()).await?.items;
+        held.retain(|topic| {
+            topic.has_finalizer()
+                && (belongs_to(topic, &values) || names.contains(&topic.spec.cluster_ref.name))
+        });
         if begun.elapsed() > OPERATOR {
             let_go(&topics, &clusters, &held).await?;
         }
@@ -66,21 +66,23 @@ pub async fn remove_with(client: Client, values: &Values) -> anyhow::Result<()> 
     }
 }
 
-async fn owned<K>(api: &Api<K>, owner: &str) -> Result<Vec<K>, LookError>
-where
-    K: Resource + Clone + std::fmt::Debug + serde::de::DeserializeOwned,
-{
-    let all = api.list(&ListParams::default()).await?;
-    Ok(all.items.into_iter().filter(|resource| is_owned_by(resource, owner)).collect())
+/// Helm creates a `pre-delete` hook only when it uninstalls. Tools that apply rendered manifests create it every time.
+async fn is_started_by_helm(client: &Client, hook: &Hook) -> Result<bool, LookError> {
+    let Some(name) = &hook.job else { return Ok(false) };
+    let job = Api::<Job>::namespaced(client.clone(), &hook.namespace).get(name).await?;
+    let is_helm = |manager: &str| {
+        let program = manager.trim_end_matches(".exe").trim_end_matches(char::is_numeric);
+        matches!(program, "helm" | "helm-controller") || program.starts_with("terraform-provider-helm")
+    };
+    Ok(job.managed_fields().iter().filter_map(|entry| entry.manager.as_deref()).any(is_helm))
 }
 
-/// The names of what is deleted.
-async fn delete<K>(api: &Api<K>, owner: &str) -> Result<Vec<String>, LookError>
-where
-    K: Resource + Clone + std::fmt::Debug + serde::de::DeserializeOwned,
-{
+/// Deletes the release's resources of one kind and returns their names.
+async fn delete<K: Object>(api: &Api<K>, values: &ConfigMap) -> Result<Vec<String>, LookError> {
     let mut names = Vec::new();
-    for resource in owned(api, owner).await? {
+    for resource in
+        api.list(&ListParams::default()).await?.iter().filter(|resource| belongs_to(*resource, values))
+    {
         let name = resource.name_any();
         if if_there(api.delete(&name, &DeleteParams::default()).await.map_err(LookError::from))?.is_some() {
             println!("{name} deleted");
@@ -92,7 +94,7 @@ where
 
 /// Takes our finalizer off Topics whose cluster is gone, as the operator would.
 async fn let_go(topics: &Api<Topic>, clusters: &Api<Cluster>, held: &[Topic]) -> anyhow::Result<()> {
-    for topic in held.iter().filter(|topic| topic.has_finalizer()) {
+    for topic in held {
         if clusters.get_opt(&topic.spec.cluster_ref.name).await?.is_some() {
             continue;
         }

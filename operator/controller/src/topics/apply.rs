@@ -5,7 +5,7 @@ use crate::context::{Context, LookError, if_there};
 use futures::StreamExt;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
-use kube::api::{Api, Patch, PatchParams, PostParams};
+use kube::api::{Patch, PatchParams, PostParams};
 use ottla_operator_core::plan::Move;
 use ottla_operator_core::topic::{FINALIZER, Topic, TopicStatus};
 use ottla_operator_core::topics::{Action, TopicPlan, failed};
@@ -43,18 +43,18 @@ pub(super) async fn apply(
     plans: &[TopicPlan],
 ) -> Result<Done, LookError> {
     // What must be true before the brokers are asked: who is to be held is held, who creates has said so.
-    let ready = first(context, resources, plans).await?;
+    let mut refused = Refusals::new();
+    let ready = first(context, resources, plans, &mut refused).await?;
     let requests = collect(resources, plans, &ready);
-    let (refused, changed) = match way {
-        Some(way) => ask(context, way, requests).await?,
-        None => (Refusals::new(), false),
-    };
+    let mut changed = false;
+    if let Some(way) = way {
+        let by_brokers;
+        (by_brokers, changed) = ask(context, way, requests).await?;
+        refused.extend(by_brokers);
+    }
     let statuses = plans.iter().filter_map(|plan| status(resources, plan, &refused));
     let writes = statuses.map(|(topic, status)| write_status(context, topic, status));
     each(futures::stream::iter(writes.collect::<Vec<_>>())).await?;
-    let free = plans.iter().filter(|plan| plan.actions.contains(&Action::RemoveFinalizer));
-    let free: Vec<&Topic> = free.filter_map(|plan| resources.get(plan.resource).copied()).collect();
-    release(context, &free).await?;
     Ok(Done { changed, refused: !refused.is_empty() })
 }
 
@@ -64,37 +64,53 @@ pub(crate) async fn release(context: &Context, resources: &[&Topic]) -> Result<(
     each(futures::stream::iter(writes)).await
 }
 
-/// Runs them, some at a time. A conflict is left to the next look; it must not stop the others.
+/// Runs them, some at a time. A failure does not stop the others.
 async fn each<F>(writes: futures::stream::Iter<std::vec::IntoIter<F>>) -> Result<(), LookError>
 where
     F: Future<Output = Result<(), LookError>>,
 {
     let results: Vec<_> = writes.buffer_unordered(AT_ONCE).collect().await;
-    results.into_iter().filter(|result| !result.as_ref().is_err_and(LookError::is_conflict)).collect()
+    results.into_iter().collect()
 }
 
-/// The resources for which it came off.
+/// Updates finalizers and announces creations. Returns the resources for which that succeeded.
 async fn first(
     context: &Context,
     resources: &[&Topic],
     plans: &[TopicPlan],
+    refused: &mut Refusals,
 ) -> Result<BTreeSet<usize>, LookError> {
-    let writes = plans.iter().filter_map(|plan| Some((plan, *resources.get(plan.resource)?))).map(
-        |(plan, topic)| async move {
-            if plan.actions.contains(&Action::AddFinalizer) {
-                finalizers(context, topic, true).await?;
+    let pairs = plans.iter().filter_map(|plan| Some((plan, *resources.get(plan.resource)?)));
+    let writes: Vec<_> = pairs
+        .map(|(plan, topic)| async move { (plan.resource, topic, prepare(context, topic, plan).await) })
+        .collect();
+    let results: Vec<_> = futures::stream::iter(writes).buffer_unordered(AT_ONCE).collect().await;
+    let mut ready = BTreeSet::new();
+    for (resource, topic, result) in results {
+        match result {
+            Ok(()) => drop(ready.insert(resource)),
+            Err(error) if error.is_refusal() => {
+                drop(refused.insert(topic.topic_name().to_owned(), error.to_string()))
             }
-            if plan.actions.contains(&Action::NoteCreating) {
-                let mut status = topic.status.clone().unwrap_or_default();
-                status.creating = true;
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(ready)
+}
+
+async fn prepare(context: &Context, topic: &Topic, plan: &TopicPlan) -> Result<(), LookError> {
+    for action in &plan.actions {
+        match action {
+            Action::AddFinalizer => finalizers(context, topic, true).await?,
+            Action::RemoveFinalizer => finalizers(context, topic, false).await?,
+            Action::NoteCreating => {
+                let status = TopicStatus { creating: true, ..topic.status.clone().unwrap_or_default() };
                 write_status(context, topic, status).await?;
             }
-            Ok(plan.resource)
-        },
-    );
-    let results: Vec<Result<usize, LookError>> =
-        futures::stream::iter(writes.collect::<Vec<_>>()).buffer_unordered(AT_ONCE).collect().await;
-    results.into_iter().filter(|result| !result.as_ref().is_err_and(LookError::is_conflict)).collect()
+            _ => {}
+        }
+    }
+    Ok(())
 }
 
 fn collect(resources: &[&Topic], plans: &[TopicPlan], ready: &BTreeSet<usize>) -> Requests {
@@ -170,29 +186,25 @@ fn status<'a>(
     refused: &Refusals,
 ) -> Option<(&'a Topic, TopicStatus)> {
     let topic = *resources.get(plan.resource)?;
-    if topic.metadata.deletion_timestamp.is_some() && plan.actions.contains(&Action::RemoveFinalizer) {
-        return None;
-    }
+    // A changed finalizer outdates this copy of the resource, and triggers the reconciliation that writes the status.
+    let is_outdated =
+        plan.actions.iter().any(|action| matches!(action, Action::AddFinalizer | Action::RemoveFinalizer));
     let is_changing = plan.actions.iter().any(|action| {
         matches!(action, Action::Create { .. } | Action::Grow { .. } | Action::Alter { .. } | Action::Move(_))
     });
     let mut status = match refused.get(topic.topic_name()) {
         Some(why) if !plan.actions.is_empty() => failed(topic, why),
-        _ if is_changing && plan.status.topic_id.is_none() => return None,
+        _ if is_outdated || is_changing && plan.status.topic_id.is_none() => return None,
         _ => plan.status.clone(),
     };
     conditions::stamp(&mut status.conditions, Timestamp::now());
     (topic.status.as_ref() != Some(&status)).then_some((topic, status))
 }
 
-fn api(context: &Context, topic: &Topic) -> Api<Topic> {
-    Api::namespaced(context.client.clone(), &topic.namespace().unwrap_or_default())
-}
-
 async fn write_status(context: &Context, topic: &Topic, status: TopicStatus) -> Result<(), LookError> {
     let mut changed = topic.clone();
     changed.status = Some(status);
-    let api = api(context, topic);
+    let api = context.api::<Topic>(topic);
     let name = topic.name_any();
     let written =
         context.write("topic status", api.replace_status(&name, &PostParams::default(), &changed)).await;
@@ -210,7 +222,7 @@ pub(crate) fn finalizers_patch(topic: &Topic, held: bool) -> Patch<serde_json::V
 async fn finalizers(context: &Context, topic: &Topic, held: bool) -> Result<(), LookError> {
     let patch = finalizers_patch(topic, held);
     let params = PatchParams { field_manager: Some(names::MANAGER.to_owned()), ..PatchParams::default() };
-    let api = api(context, topic);
+    let api = context.api::<Topic>(topic);
     let written = context.write("finalizer", api.patch(&topic.name_any(), &params, &patch)).await;
     if_there(written).map(|_| ())
 }

@@ -6,7 +6,7 @@ use crate::brokers::{Brokers, Seen};
 use crate::context::{Context, LookError, key};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
-use kube::api::Api;
+use kube::api::{Api, ListParams};
 use kube::runtime::controller::Action;
 use kube::runtime::reflector::Store;
 use ottla_operator_core::cluster::Cluster;
@@ -54,7 +54,9 @@ pub async fn look(topics: &TopicContext, namespace: &str, cluster: &str) -> Resu
     let result = look_at_all(topics, namespace, cluster).await;
     let metrics = &topics.context.metrics;
     metrics.reconcile_seconds.with_label_values(&["Topic"]).observe(begun.elapsed().as_secs_f64());
-    if let Err(error) = &result {
+    if let Err(error) = &result
+        && !error.is_conflict()
+    {
         metrics.reconcile_errors.with_label_values(&["Topic", error.reason()]).inc();
     }
     result
@@ -62,6 +64,8 @@ pub async fn look(topics: &TopicContext, namespace: &str, cluster: &str) -> Resu
 
 async fn look_at_all(topics: &TopicContext, namespace: &str, name: &str) -> Result<Action, LookError> {
     let context = &topics.context;
+    // The store is empty until the initial list is complete.
+    topics.store.wait_until_ready().await.map_err(|error| error.to_string())?;
     let resources: Vec<Arc<Topic>> = topics.store.state_filter(|topic| {
         topic.namespace().as_deref() == Some(namespace) && topic.spec.cluster_ref.name == name
     });
@@ -96,6 +100,11 @@ async fn look_at_all(topics: &TopicContext, namespace: &str, name: &str) -> Resu
         }
     };
     let plans = topics::plan(&Observed { resources: &each, cluster: state });
+    // A successor may have appeared while the brokers were queried.
+    let deletes = plans.iter().any(|plan| plan.actions.contains(&topics::Action::Delete));
+    if deletes && has_new_claimant(context, &each).await? {
+        return Ok(Action::requeue(SOON));
+    }
     let way = asked.as_ref().ok().map(|asked| &asked.way);
     let done = apply::apply(context, way, &each, &plans).await?;
     if every && asked.is_ok() {
@@ -123,6 +132,20 @@ pub async fn farewell(topics: &TopicContext) {
     if let Err(error) = apply::release(context, &held).await {
         tracing::warn!(%error, "Topics are still held in a namespace that goes");
     }
+}
+
+/// True if the API server has a Topic that is not in `known` and names the topic of one that is being deleted.
+async fn has_new_claimant(context: &Context, known: &[&Topic]) -> Result<bool, LookError> {
+    let Some(first) = known.first() else { return Ok(false) };
+    let uids: HashSet<_> = known.iter().map(|topic| &topic.metadata.uid).collect();
+    let deleting = known.iter().filter(|topic| topic.metadata.deletion_timestamp.is_some());
+    let names: HashSet<_> = deleting.map(|topic| topic.topic_name()).collect();
+    let current = context.api::<Topic>(*first).list(&ListParams::default()).await?;
+    Ok(current.iter().any(|topic| {
+        topic.spec.cluster_ref == first.spec.cluster_ref
+            && names.contains(topic.topic_name())
+            && !uids.contains(&topic.metadata.uid)
+    }))
 }
 
 fn is_awake(cluster: &Cluster) -> bool {

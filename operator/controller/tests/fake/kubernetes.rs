@@ -51,9 +51,10 @@ impl FakeKubernetes {
         let query = parts.uri.query().unwrap_or_default();
         let (status, answer) = match parts.method {
             Method::GET => self.read(&path),
+            _ if query.contains("dryRun") || !body["dryRun"].is_null() => self.read(&path),
             Method::POST => (StatusCode::CREATED, body),
             Method::PATCH => {
-                self.patch(&path, body, query.contains("fieldManager") && query.contains("force"))
+                self.patch(&path, body, parts.headers["content-type"] == "application/apply-patch+yaml")
             }
             Method::PUT => self.replace(&path, body),
             Method::DELETE => self.delete(&path, &body),
@@ -68,8 +69,9 @@ impl FakeKubernetes {
         if let Some(object) = objects.get(path) {
             return (StatusCode::OK, object.clone());
         }
-        let is_list =
-            ["pods", "persistentvolumeclaims", "topics", "clusters"].iter().any(|kind| path.ends_with(kind));
+        let is_list = ["pods", "persistentvolumeclaims", "topics", "clusters", "events"]
+            .iter()
+            .any(|kind| path.ends_with(kind));
         if !is_list {
             return missing(path);
         }

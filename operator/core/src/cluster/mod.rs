@@ -2,14 +2,16 @@
 #![allow(clippy::duplicated_attributes, reason = "each printer column has a type")]
 
 mod pods;
+mod services;
 mod status;
 mod storage;
 #[cfg(test)]
 mod tests;
 
 pub use pods::{NetworkPolicySpec, PodTemplate};
+pub use services::{IpFamily, IpFamilyPolicy, ServiceTemplate, Services};
 pub use status::{BrokerStatus, ClusterStatus, PartitionCounts, StepStatus};
-pub use storage::{Keep, Retention, Storage};
+pub use storage::{Keep, Retention, Storage, UpdateStrategy};
 
 use k8s_openapi::api::core::v1::ResourceRequirements;
 use kube::{CustomResource, KubeSchema};
@@ -21,6 +23,8 @@ use std::collections::BTreeMap;
 pub const MAX_REPLICAS: i32 = 100;
 /// Longest name of a cluster; names of pods and services are made of it.
 pub const MAX_NAME_CHARS: usize = 40;
+/// The syntax of domains and of most object names (RFC 1123).
+const DNS_SUBDOMAIN: &str = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$";
 
 /// What a cluster is to be.
 #[derive(CustomResource, KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
@@ -29,7 +33,7 @@ pub const MAX_NAME_CHARS: usize = 40;
     version = "v1",
     kind = "Cluster",
     plural = "clusters",
-    shortname = "ottla",
+    shortname = "ottlacluster",
     category = "ottla",
     namespaced,
     derive = "PartialEq",
@@ -37,6 +41,8 @@ pub const MAX_NAME_CHARS: usize = 40;
     doc = "A cluster of Ottla brokers, which Kafka's clients take for Kafka.",
     validation = Rule::new("size(self.metadata.name) <= 40")
         .message("the name can have at most 40 characters: names of pods and services are made of it"),
+    validation = Rule::new("self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')")
+        .message("the name must start with a letter and contain only a-z, 0-9 and '-': names of Services are made of it"),
     scale(
         spec_replicas_path = ".spec.replicas",
         status_replicas_path = ".status.replicas",
@@ -90,7 +96,8 @@ pub struct ClusterSpec {
     pub resources: ResourceRequirements,
 
     /// Settings of the brokers, by Kafka's keys. What Kafka changes while running is changed while running, anything
-    /// else by a restart of one broker after the other. Addresses, ids and directories are the operator's.
+    /// else by a restart of one broker after the other. Addresses, ids and directories are the operator's. Values are
+    /// strings: quote numbers and booleans.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 500))]
     #[x_kube(
@@ -115,6 +122,16 @@ pub struct ClusterSpec {
     /// What else the brokers' pods have.
     #[serde(default)]
     pub pod_template: PodTemplate,
+
+    /// Labels, annotations and IP families of the Services.
+    #[serde(default)]
+    pub services: Services,
+
+    /// DNS domain of the Kubernetes cluster, such as `cluster.local`. If set, brokers advertise fully qualified names.
+    /// Otherwise their names end in `.svc`, which pods resolve in any domain. A change causes a rolling restart.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 100), regex(pattern = DNS_SUBDOMAIN))]
+    pub cluster_domain: Option<String>,
 
     /// Who may connect.
     #[serde(default)]

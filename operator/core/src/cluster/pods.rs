@@ -1,6 +1,9 @@
 //! What users add to the brokers' pods.
 
-use k8s_openapi::api::core::v1::{Affinity, LocalObjectReference, Toleration, TopologySpreadConstraint};
+use k8s_openapi::api::core::v1::{
+    Affinity, Container, EnvVar, LocalObjectReference, PodSecurityContext, SecurityContext, Toleration,
+    TopologySpreadConstraint, Volume, VolumeMount,
+};
 use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -45,6 +48,31 @@ pub struct PodTemplate {
     #[serde(default = "default_grace")]
     #[schemars(range(min = 30, max = 3600))]
     pub termination_grace_period_seconds: i64,
+    /// Additional environment variables of the broker container. Names that start with `OTTLA_` or `KAFKA_` are broker
+    /// settings and belong in `config`. `POD_NAME` and `POD_NAMESPACE` are already defined.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub env: Vec<EnvVar>,
+    /// Additional volumes. The names `data`, `config` and `pod` are reserved.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub volumes: Vec<Volume>,
+    /// Additional mounts of the broker container. They must not overlap its binary, configuration or data.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub volume_mounts: Vec<VolumeMount>,
+    /// Containers that run beside the broker. They can mount `data` read-only and cannot use the broker's ports. A
+    /// container without a `securityContext` gets one that satisfies the restricted Pod Security Standard.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub sidecars: Vec<Container>,
+    /// Containers that start before the broker, with the same rules as `sidecars`. A proxy that must outlive the broker's
+    /// shutdown belongs here, with `restartPolicy: Always`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub init_containers: Vec<Container>,
+    /// Security context of the pod. Without it, user, group and `fsGroup` are 65532. With it, only the ids that it names
+    /// are set, so `{}` leaves them to OpenShift. `runAsNonRoot` and `seccompProfile` keep their restricted defaults.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub security_context: Option<PodSecurityContext>,
+    /// Security context of the broker container. Fields that it omits keep their restricted defaults.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub container_security_context: Option<SecurityContext>,
 }
 
 const fn default_grace() -> i64 {
@@ -63,6 +91,13 @@ impl Default for PodTemplate {
             priority_class_name: None,
             image_pull_secrets: Vec::new(),
             termination_grace_period_seconds: default_grace(),
+            env: Vec::new(),
+            volumes: Vec::new(),
+            volume_mounts: Vec::new(),
+            sidecars: Vec::new(),
+            init_containers: Vec::new(),
+            security_context: None,
+            container_security_context: None,
         }
     }
 }

@@ -59,7 +59,7 @@ pub struct ClusterStatus {
     /// Keys of the settings that the operator has set while the brokers run, so that it can take them back.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dynamic_config_keys: Vec<String>,
-    /// Ready, Healthy, Progressing, ConfigurationApplied and Quiesced.
+    /// Ready, Healthy, Progressing and ConfigurationApplied. Stalled and Quiesced are present only while they are true.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
@@ -122,7 +122,7 @@ pub struct PartitionCounts {
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct StepStatus {
-    /// Roll, ScaleUp, ScaleDown, Spread, Hibernate, Wake or StorageResize.
+    /// Create, Roll, ScaleUp, ScaleDown, Spread, Hibernate, Wake, StorageResize or VolumeReplacement.
     pub kind: String,
     /// The broker that it is about.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -7,20 +7,11 @@ use serde::{Deserialize, Serialize};
 /// Where records are kept.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[x_kube(
-    validation = Rule::new("self.ephemeral == oldSelf.ephemeral").message("ephemeral cannot be changed"),
-    validation = Rule::new(
-        "has(self.class) == has(oldSelf.class) && (!has(self.class) || self.class == oldSelf.class)"
-    )
-    .message("class cannot be changed"),
-    validation = Rule::new(
-        "!isQuantity(self.size) || !isQuantity(oldSelf.size) || \
-         quantity(self.size).compareTo(quantity(oldSelf.size)) >= 0"
-    )
-    .message("size can only grow")
+    validation = Rule::new("self.ephemeral == oldSelf.ephemeral").message("ephemeral cannot be changed")
 )]
 #[serde(rename_all = "camelCase")]
 pub struct Storage {
-    /// Size of each broker's volume. It can grow where the storage class allows it.
+    /// Size of each broker's volume. `updateStrategy` decides how a change reaches existing volumes.
     #[serde(default = "default_size")]
     #[schemars(length(min = 1, max = 40))]
     #[x_kube(
@@ -28,10 +19,20 @@ pub struct Storage {
             .message("must be a quantity above zero, such as 100Gi")
     )]
     pub size: String,
-    /// Storage class of the volumes; the default class if not given.
+    /// Storage class of the volumes. If not set, new volumes get the default class and existing ones keep theirs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(min = 1, max = 253))]
+    #[schemars(length(min = 1, max = 253), regex(pattern = super::DNS_SUBDOMAIN))]
     pub class: Option<String>,
+    /// How `size` and `class` reach existing volumes. `InPlace` expands them if their class allows it, and reports any
+    /// other difference. `Replace` gives one broker at a time a new volume, which is refilled from the other brokers.
+    #[serde(default)]
+    pub update_strategy: UpdateStrategy,
+    /// Seconds after which a broker gets a new volume if the node of its local volume is deleted or not ready. A volume
+    /// that holds the last in-sync replica of a partition is never replaced. Disabled if not set. Requires the chart value
+    /// `operator.readNodes`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1))]
+    pub lost_node_timeout_seconds: Option<i64>,
     /// Records live as long as their pod. For tests: a cluster that loses all pods at once loses every record.
     #[serde(default)]
     pub ephemeral: bool,
@@ -42,7 +43,14 @@ pub struct Storage {
 
 impl Default for Storage {
     fn default() -> Self {
-        Self { size: default_size(), class: None, ephemeral: false, retention: Retention::default() }
+        Self {
+            size: default_size(),
+            class: None,
+            update_strategy: UpdateStrategy::default(),
+            lost_node_timeout_seconds: None,
+            ephemeral: false,
+            retention: Retention::default(),
+        }
     }
 }
 
@@ -60,6 +68,16 @@ pub struct Retention {
     /// When its broker has left the cluster, empty.
     #[serde(default)]
     pub when_scaled: Keep,
+}
+
+/// How a change of size or storage class reaches existing volumes.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum UpdateStrategy {
+    /// Volumes are expanded and never replaced.
+    #[default]
+    InPlace,
+    /// Volumes are replaced one broker at a time.
+    Replace,
 }
 
 /// Keep or delete.

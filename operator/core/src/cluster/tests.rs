@@ -42,16 +42,23 @@ fn a_size_must_be_a_quantity() {
 }
 
 #[test]
-fn volumes_cannot_shrink_or_change_their_kind() {
+fn a_name_that_no_service_can_have_is_refused() {
+    for name in ["1demo", "demo.eu"] {
+        assert!(refusal(&cluster(name, json!({}))).contains("must start with a letter"), "{name}");
+    }
+}
+
+#[test]
+fn size_and_class_can_be_reverted_but_ephemeral_cannot_change() {
     let small = cluster("demo", json!({"storage": {"size": "1Gi"}}));
     let large = cluster("demo", json!({"storage": {"size": "2048Mi"}}));
     let of_class = cluster("demo", json!({"storage": {"size": "1Gi", "class": "fast"}}));
     let ephemeral = cluster("demo", json!({"storage": {"size": "1Gi", "ephemeral": true}}));
     validate_cel_update(&large, &small).unwrap();
     let refused = |new: &Cluster, old: &Cluster| validate_cel_update(new, old).unwrap_err().to_string();
-    assert!(refused(&small, &large).contains("size can only grow"));
-    assert!(refused(&of_class, &small).contains("class cannot be changed"));
-    assert!(refused(&small, &of_class).contains("class cannot be changed"));
+    for (new, old) in [(&small, &large), (&of_class, &small), (&small, &of_class)] {
+        validate_cel_update(new, old).unwrap();
+    }
     assert!(refused(&ephemeral, &small).contains("ephemeral cannot be changed"));
 }
 

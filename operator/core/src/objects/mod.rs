@@ -4,17 +4,17 @@
 //! The hash in a pod's annotations is made of the resource, not of the object: an operator that builds pods in
 //! another way restarts nobody.
 
-mod claims;
 mod network;
+mod ownership;
 mod pod;
 mod stateful_set;
 #[cfg(test)]
 mod tests;
 
-pub use claims::is_owned;
 pub use network::{disruption_budget, network_policy, services};
+pub use ownership::{is_managed, is_owned};
 pub use pod::restart_hash;
-pub use stateful_set::{SetShape, stateful_set};
+pub use stateful_set::{ClaimTemplate, SetShape, stateful_set};
 
 use crate::cluster::Cluster;
 use crate::config::{self, Config};

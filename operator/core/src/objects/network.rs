@@ -1,7 +1,7 @@
 //! Services, the disruption budget and the network policy.
 
 use super::meta;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, ServiceTemplate};
 use crate::names;
 use k8s_openapi::api::core::v1::{Service, ServicePort, ServiceSpec};
 use k8s_openapi::api::networking::v1::{
@@ -25,22 +25,36 @@ pub fn services(cluster: &Cluster) -> [Service; 2] {
     };
     let kafka = port(names::KAFKA_PORT_NAME, names::KAFKA_PORT);
     let http = port(names::HTTP_PORT_NAME, names::HTTP_PORT);
-    let selector = Some(names::selector(&name));
+    let services = &cluster.spec.services;
+    let metadata = |name: String, template: &ServiceTemplate| {
+        let mut metadata = meta(cluster, name);
+        metadata.labels = metadata.labels.map(|own| template.labels.clone().into_iter().chain(own).collect());
+        metadata.annotations = Some(template.annotations.clone()).filter(|all| !all.is_empty());
+        metadata
+    };
+    let common = ServiceSpec {
+        selector: Some(names::selector(&name)),
+        ip_family_policy: services.ip_family_policy.map(|policy| format!("{policy:?}")),
+        ip_families: services
+            .ip_families
+            .as_ref()
+            .map(|all| all.iter().map(|family| format!("{family:?}")).collect()),
+        ..ServiceSpec::default()
+    };
     let headless = Service {
-        metadata: meta(cluster, names::headless(&name)),
+        metadata: metadata(names::headless(&name), &services.brokers),
         spec: Some(ServiceSpec {
             cluster_ip: Some("None".to_owned()),
             // Brokers must find each other before they are ready.
             publish_not_ready_addresses: Some(true),
             ports: Some(vec![kafka.clone(), http]),
-            selector: selector.clone(),
-            ..ServiceSpec::default()
+            ..common.clone()
         }),
         status: None,
     };
     let bootstrap = Service {
-        metadata: meta(cluster, names::bootstrap(&name)),
-        spec: Some(ServiceSpec { ports: Some(vec![kafka]), selector, ..ServiceSpec::default() }),
+        metadata: metadata(names::bootstrap(&name), &services.bootstrap),
+        spec: Some(ServiceSpec { ports: Some(vec![kafka]), ..common }),
         status: None,
     };
     [headless, bootstrap]

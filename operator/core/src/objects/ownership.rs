@@ -1,6 +1,7 @@
-//! Claims that go with their Cluster, if its policy says so.
+//! Which objects belong to a Cluster. A matching name alone never makes an object the operator's.
 
 use crate::cluster::Cluster;
+use crate::names;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::ResourceExt;
 
@@ -9,4 +10,18 @@ use kube::ResourceExt;
 pub fn is_owned(object: &ObjectMeta, cluster: &Cluster) -> bool {
     let uid = cluster.uid();
     object.owner_references.iter().flatten().any(|owner| Some(&owner.uid) == uid.as_ref())
+}
+
+/// True if the operator may change the object: the cluster owns it, or the operator created it for an earlier Cluster of
+/// the same name, as after `kubectl delete --cascade=orphan` or a restore from a backup.
+#[must_use]
+pub fn is_managed(object: &ObjectMeta, cluster: &Cluster) -> bool {
+    let ours = super::owner(cluster);
+    let label = |key: &str| object.labels.as_ref()?.get(key).map(String::as_str);
+    let mut controllers =
+        object.owner_references.iter().flatten().filter(|owner| owner.controller == Some(true));
+    is_owned(object, cluster)
+        || label("app.kubernetes.io/managed-by") == Some(names::MANAGER)
+            && label(names::CLUSTER_LABEL) == Some(&ours.name)
+            && controllers.all(|owner| owner.api_version == ours.api_version && owner.name == ours.name)
 }

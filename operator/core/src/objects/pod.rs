@@ -14,11 +14,10 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::ResourceExt;
 
-/// Nobody in particular.
+/// The unprivileged user and group of the image.
 const USER: i64 = 65532;
 
-/// The volume with what Kubernetes says of the pod, and the file in it that names the rack.
-const POD: &str = "pod";
+/// The file of the downward API volume that names the rack.
 const RACK: &str = "rack";
 
 /// What a running broker does not take over. Written field by field, so that the text stays the same.
@@ -29,6 +28,8 @@ struct Inputs<'a> {
     pod: &'a PodTemplate,
     rack: &'a Option<Rack>,
     resources: &'a ResourceRequirements,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cluster_domain: Option<&'a str>,
 }
 
 /// A hash of everything in the resource that a running broker does not take over.
@@ -40,6 +41,7 @@ pub fn restart_hash(spec: &ClusterSpec, image: &str, config: &Config) -> String 
         pod: &spec.pod_template,
         rack: &spec.rack,
         resources: &spec.resources,
+        cluster_domain: spec.cluster_domain.as_deref(),
     };
     fnv::hash(&serde_json::to_vec(&inputs).unwrap_or_default())
 }
@@ -50,6 +52,9 @@ pub(super) fn template(cluster: &Cluster, image: &str, hash: &str) -> PodTemplat
     let mut labels = extra.labels.clone();
     labels.extend(names::labels(&name));
     let mut annotations = extra.annotations.clone();
+    annotations
+        .entry("kubectl.kubernetes.io/default-container".to_owned())
+        .or_insert(names::CONTAINER.to_owned());
     annotations.insert(names::RESTART_HASH.to_owned(), hash.to_owned());
     let spreads = extra.topology_spread_constraints.clone();
     PodTemplateSpec {
@@ -63,14 +68,18 @@ pub(super) fn template(cluster: &Cluster, image: &str, hash: &str) -> PodTemplat
             automount_service_account_token: Some(false),
             enable_service_links: Some(false),
             termination_grace_period_seconds: Some(extra.termination_grace_period_seconds),
-            security_context: Some(pod_security()),
+            security_context: Some(pod_security(extra)),
             affinity: extra.affinity.clone(),
             node_selector: some(extra.node_selector.clone(), std::collections::BTreeMap::is_empty),
             tolerations: some(extra.tolerations.clone(), Vec::is_empty),
             priority_class_name: extra.priority_class_name.clone(),
             image_pull_secrets: some(extra.image_pull_secrets.clone(), Vec::is_empty),
             topology_spread_constraints: Some(spreads.unwrap_or_else(|| spread(&name))),
-            containers: vec![container(cluster, image)],
+            containers: [container(cluster, image)]
+                .into_iter()
+                .chain(extra.sidecars.iter().map(additional))
+                .collect(),
+            init_containers: some(extra.init_containers.iter().map(additional).collect(), Vec::is_empty),
             volumes: Some(volumes(cluster)),
             ..PodSpec::default()
         }),
@@ -110,16 +119,22 @@ fn container(cluster: &Cluster, image: &str) -> Container {
         read_only: Some(read_only),
         ..VolumeMount::default()
     };
-    let mut mounts =
-        vec![mount(names::DATA_VOLUME, names::DATA_PATH, false), mount("config", names::CONFIG_PATH, true)];
+    let mut mounts = vec![
+        mount(names::DATA_VOLUME, names::DATA_PATH, false),
+        mount(names::CONFIG_VOLUME, names::CONFIG_PATH, true),
+    ];
     if cluster.spec.rack.is_some() {
-        mounts.push(mount(POD, names::POD_PATH, true));
+        mounts.push(mount(names::POD_VOLUME, names::POD_PATH, true));
     }
+    let extra = &cluster.spec.pod_template;
+    mounts.extend_from_slice(&extra.volume_mounts);
+    let mut security = restricted(extra.container_security_context.clone().unwrap_or_default());
+    security.read_only_root_filesystem.get_or_insert(true);
     let file = format!("{}/{}", names::CONFIG_PATH, names::CONFIG_FILE);
     Container {
         name: names::CONTAINER.to_owned(),
         image: Some(image.to_owned()),
-        command: Some(vec!["/ottla".to_owned()]),
+        command: Some(vec![names::BINARY.to_owned()]),
         args: Some(vec!["broker".to_owned(), "--config".to_owned(), file]),
         env: Some(environment(cluster)),
         ports: Some(vec![
@@ -130,14 +145,24 @@ fn container(cluster: &Cluster, image: &str) -> Container {
         volume_mounts: Some(mounts),
         liveness_probe: Some(probe("/livez", 10, 6)),
         readiness_probe: Some(probe("/readyz", 1, 2)),
-        security_context: Some(SecurityContext {
-            allow_privilege_escalation: Some(false),
-            read_only_root_filesystem: Some(true),
-            capabilities: Some(Capabilities { drop: Some(vec!["ALL".to_owned()]), add: None }),
-            ..SecurityContext::default()
-        }),
+        security_context: Some(security),
+        // The operator copies the error of a broker that exits into the status of its Cluster.
+        termination_message_policy: Some("FallbackToLogsOnError".to_owned()),
         ..Container::default()
     }
+}
+
+fn additional(container: &Container) -> Container {
+    let mut container = container.clone();
+    container.security_context.get_or_insert_with(|| restricted(SecurityContext::default()));
+    container
+}
+
+/// Fills in what the restricted Pod Security Standard requires of a container.
+fn restricted(mut context: SecurityContext) -> SecurityContext {
+    context.allow_privilege_escalation.get_or_insert(false);
+    context.capabilities.get_or_insert(Capabilities { drop: Some(vec!["ALL".to_owned()]), add: None });
+    context
 }
 
 /// The broker's id from its ordinal, its address from its name, its rack from its label.
@@ -150,7 +175,9 @@ fn environment(cluster: &Cluster) -> Vec<EnvVar> {
             ..EnvVarSource::default()
         }),
     };
-    let address = format!("$(POD_NAME).{}.$(POD_NAMESPACE).svc", names::headless(&cluster.name_any()));
+    let domain = cluster.spec.cluster_domain.as_ref().map(|domain| format!(".{domain}")).unwrap_or_default();
+    let address =
+        format!("$(POD_NAME).{}.$(POD_NAMESPACE).svc{domain}", names::headless(&cluster.name_any()));
     let mut environment = vec![
         field("POD_NAME", "metadata.name"),
         field("POD_NAMESPACE", "metadata.namespace"),
@@ -170,6 +197,7 @@ fn environment(cluster: &Cluster) -> Vec<EnvVar> {
             value_from: None,
         });
     }
+    environment.extend_from_slice(&cluster.spec.pod_template.env);
     environment
 }
 
@@ -192,21 +220,24 @@ fn probe(path: &str, period_seconds: i32, failures: i32) -> Probe {
     }
 }
 
-fn pod_security() -> PodSecurityContext {
-    PodSecurityContext {
-        run_as_non_root: Some(true),
+fn pod_security(template: &PodTemplate) -> PodSecurityContext {
+    let mut context = template.security_context.clone().unwrap_or(PodSecurityContext {
         run_as_user: Some(USER),
         run_as_group: Some(USER),
         fs_group: Some(USER),
-        fs_group_change_policy: Some("OnRootMismatch".to_owned()),
-        seccomp_profile: Some(SeccompProfile { type_: "RuntimeDefault".to_owned(), localhost_profile: None }),
         ..PodSecurityContext::default()
-    }
+    });
+    context.run_as_non_root.get_or_insert(true);
+    context.fs_group_change_policy.get_or_insert("OnRootMismatch".to_owned());
+    context
+        .seccomp_profile
+        .get_or_insert(SeccompProfile { type_: "RuntimeDefault".to_owned(), localhost_profile: None });
+    context
 }
 
 fn volumes(cluster: &Cluster) -> Vec<Volume> {
     let mut volumes = vec![Volume {
-        name: "config".to_owned(),
+        name: names::CONFIG_VOLUME.to_owned(),
         config_map: Some(ConfigMapVolumeSource {
             name: names::config_map(&cluster.name_any()),
             ..ConfigMapVolumeSource::default()
@@ -222,7 +253,11 @@ fn volumes(cluster: &Cluster) -> Vec<Volume> {
         };
         let source =
             DownwardAPIVolumeSource { items: Some(vec![file]), ..DownwardAPIVolumeSource::default() };
-        volumes.push(Volume { name: POD.to_owned(), downward_api: Some(source), ..Volume::default() });
+        volumes.push(Volume {
+            name: names::POD_VOLUME.to_owned(),
+            downward_api: Some(source),
+            ..Volume::default()
+        });
     }
     if cluster.spec.storage.ephemeral {
         volumes.push(Volume {
@@ -231,5 +266,6 @@ fn volumes(cluster: &Cluster) -> Vec<Volume> {
             ..Volume::default()
         });
     }
+    volumes.extend_from_slice(&cluster.spec.pod_template.volumes);
     volumes
 }

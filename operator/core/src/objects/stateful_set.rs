@@ -1,7 +1,7 @@
 //! The StatefulSet.
 
 use super::{meta, pod};
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Storage};
 use crate::names;
 use k8s_openapi::api::apps::v1::{
     StatefulSet, StatefulSetPersistentVolumeClaimRetentionPolicy, StatefulSetSpec, StatefulSetUpdateStrategy,
@@ -22,8 +22,25 @@ pub struct SetShape {
     pub image: String,
     /// Their hash, see [`super::restart_hash`].
     pub hash: String,
-    /// Size of new volumes.
-    pub claim_size: String,
+    /// The volume that a broker without one gets.
+    pub claim: ClaimTemplate,
+}
+
+/// The variable part of a StatefulSet's `volumeClaimTemplates`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ClaimTemplate {
+    /// The requested size, as a Kubernetes quantity.
+    pub size: String,
+    /// The storage class, or `None` for the default class.
+    pub class: Option<String>,
+}
+
+impl ClaimTemplate {
+    /// The template that `storage` asks for.
+    #[must_use]
+    pub fn of(storage: &Storage) -> Self {
+        Self { size: storage.size.clone(), class: storage.class.clone() }
+    }
 }
 
 /// The StatefulSet of a cluster.
@@ -43,7 +60,7 @@ pub fn stateful_set(cluster: &Cluster, shape: &SetShape) -> StatefulSet {
             }),
             selector: LabelSelector { match_labels: Some(names::selector(&name)), match_expressions: None },
             template: pod::template(cluster, &shape.image, &shape.hash),
-            volume_claim_templates: claims(cluster, &shape.claim_size),
+            volume_claim_templates: claims(cluster, &shape.claim),
             // Volumes are the operator's own business: whoever scales or deletes the StatefulSet loses none.
             persistent_volume_claim_retention_policy: Some(StatefulSetPersistentVolumeClaimRetentionPolicy {
                 when_deleted: keep(),
@@ -56,7 +73,7 @@ pub fn stateful_set(cluster: &Cluster, shape: &SetShape) -> StatefulSet {
     }
 }
 
-fn claims(cluster: &Cluster, size: &str) -> Option<Vec<PersistentVolumeClaim>> {
+fn claims(cluster: &Cluster, template: &ClaimTemplate) -> Option<Vec<PersistentVolumeClaim>> {
     let storage = &cluster.spec.storage;
     let claim = || PersistentVolumeClaim {
         metadata: ObjectMeta {
@@ -66,9 +83,9 @@ fn claims(cluster: &Cluster, size: &str) -> Option<Vec<PersistentVolumeClaim>> {
         },
         spec: Some(PersistentVolumeClaimSpec {
             access_modes: Some(vec!["ReadWriteOnce".to_owned()]),
-            storage_class_name: storage.class.clone(),
+            storage_class_name: template.class.clone(),
             resources: Some(VolumeResourceRequirements {
-                requests: Some([("storage".to_owned(), Quantity(size.to_owned()))].into()),
+                requests: Some([("storage".to_owned(), Quantity(template.size.clone()))].into()),
                 limits: None,
             }),
             ..PersistentVolumeClaimSpec::default()

@@ -10,7 +10,12 @@ fn cluster(spec: serde_json::Value) -> Cluster {
 }
 
 fn shape() -> SetShape {
-    SetShape { replicas: 3, image: "ottla:1".into(), hash: "h".into(), claim_size: "10Gi".into() }
+    SetShape {
+        replicas: 3,
+        image: "ottla:1".into(),
+        hash: "h".into(),
+        claim: ClaimTemplate { size: "10Gi".into(), class: None },
+    }
 }
 
 fn hash(spec: serde_json::Value) -> String {
@@ -26,6 +31,7 @@ fn only_what_a_running_broker_cannot_take_over_changes_the_hash() {
     for quiet in [
         json!({"config": {"log.retention.ms": "1"}}),
         json!({"replicas": 5}),
+        json!({"services": {"bootstrap": {"annotations": {"a": "b"}}}}),
         json!({"storage": {"size": "20Gi"}}),
         json!({"rollout": {"maxMoves": 3}}),
     ] {
@@ -36,6 +42,8 @@ fn only_what_a_running_broker_cannot_take_over_changes_the_hash() {
         json!({"podTemplate": {"labels": {"a": "b"}}}),
         json!({"resources": {"limits": {"memory": "1Gi"}}}),
         json!({"rack": {}}),
+        json!({"clusterDomain": "corp.example"}),
+        json!({"podTemplate": {"securityContext": {}}}),
     ] {
         assert_ne!(hash(loud.clone()), before, "{loud}");
     }
@@ -112,4 +120,26 @@ fn a_rack_is_read_from_the_label_when_the_pod_starts_or_soon_after() {
     let files = volumes.into_iter().find_map(|volume| volume.downward_api?.items).unwrap();
     assert_eq!(files[0].field_ref.as_ref().unwrap().field_path, "metadata.labels['example.com/row']");
     assert!(pod(json!({})).volumes.unwrap().iter().all(|volume| volume.downward_api.is_none()));
+}
+
+#[test]
+fn an_empty_security_context_leaves_the_ids_to_the_platform() {
+    let set = stateful_set(&cluster(json!({"podTemplate": {"securityContext": {}}})), &shape());
+    let context = set.spec.unwrap().template.spec.unwrap().security_context.unwrap();
+    assert_eq!((context.run_as_user, context.run_as_group, context.fs_group), (None, None, None));
+    assert_eq!(context.run_as_non_root, Some(true));
+}
+
+#[test]
+fn objects_of_an_earlier_cluster_are_adopted_and_no_others() {
+    let mut cluster = cluster(json!({}));
+    let mut object = service_account(&cluster).metadata;
+    cluster.metadata.uid = Some("u-2".to_owned());
+    assert!(is_managed(&object, &cluster));
+    object.owner_references.as_mut().unwrap()[0].api_version = "postgresql.cnpg.io/v1".to_owned();
+    assert!(!is_managed(&object, &cluster));
+    object.owner_references = None;
+    assert!(is_managed(&object, &cluster));
+    object.labels = Some(names::selector("prod"));
+    assert!(!is_managed(&object, &cluster), "brokers that were deployed without the operator");
 }

@@ -1,63 +1,132 @@
-//! Volumes: they grow, they go with the cluster if the policy says so, and they go after a broker that has left.
+//! Changes to claims that need no restart: ownership, expansion, and the deletion of claims without records.
+//!
+//! The spec is always compared with the claims as they are, so a change that Kubernetes refused can be reverted.
 
-use super::{Plan, Step, Wait, Work, WorkKind};
-use crate::cluster::Keep;
-use crate::observed::Observed;
-use crate::quantity::is_larger;
+use super::{Plan, Step, Work, WorkKind};
+use crate::cluster::{Keep, Storage, UpdateStrategy};
+use crate::objects::ClaimTemplate;
+use crate::observed::{ClaimView, Observed};
+use crate::quantity::{is_equal, is_larger};
 
-/// Notes the steps; returns the size of volumes that the StatefulSet is to be applied with.
-pub(super) fn plan(observed: &Observed<'_>, plan: &mut Plan) -> String {
+/// The claim template to apply: that of the existing StatefulSet, because it is immutable.
+pub(super) fn template(observed: &Observed<'_>) -> ClaimTemplate {
+    let current = observed.set.as_ref().and_then(|set| set.claim.clone());
+    current.unwrap_or_else(|| ClaimTemplate::of(&observed.cluster.spec.storage))
+}
+
+/// True if a claim that the StatefulSet creates now matches the spec.
+pub(super) fn is_template_current(observed: &Observed<'_>) -> bool {
+    let (storage, template) = (&observed.cluster.spec.storage, template(observed));
+    observed.set.as_ref().is_some_and(|set| set.is_settled && !set.is_deleting)
+        && is_equal(&template.size, &storage.size)
+        && template.class == storage.class
+}
+
+/// The claims of remaining brokers whose size or class differs from the spec.
+pub(super) fn outdated<'a>(observed: &'a Observed<'_>) -> impl Iterator<Item = (i32, &'a ClaimView)> {
     let storage = &observed.cluster.spec.storage;
-    let made = observed.set.as_ref().and_then(|set| set.claim_size.clone());
-    if storage.ephemeral {
-        return storage.size.clone();
+    in_use(observed).filter(move |(_, claim)| {
+        // The request of a failed expansion cannot be lowered to the old size, so the capacity counts as well.
+        let has_size = claim.size.iter().chain(&claim.capacity).any(|size| is_equal(size, &storage.size));
+        !has_size || !has_class(claim, storage)
+    })
+}
+
+fn in_use<'a>(observed: &'a Observed<'_>) -> impl Iterator<Item = (i32, &'a ClaimView)> {
+    let claims = observed.claims.range(..observed.cluster.spec.replicas);
+    claims.filter(|(_, claim)| !claim.is_deleting).map(|(broker, claim)| (*broker, claim))
+}
+
+fn has_class(claim: &ClaimView, storage: &Storage) -> bool {
+    storage.class.is_none() || claim.class == storage.class
+}
+
+fn is_too_small(claim: &ClaimView, storage: &Storage) -> bool {
+    claim.capacity.as_ref().is_some_and(|capacity| is_larger(&storage.size, capacity))
+}
+
+pub(super) fn plan(observed: &Observed<'_>, plan: &mut Plan) {
+    let spec = &observed.cluster.spec;
+    if spec.storage.ephemeral {
+        return;
     }
-    let owned = storage.retention.when_deleted == Keep::Delete;
+    let owned = spec.storage.retention.when_deleted == Keep::Delete;
     for claim in observed.claims.values().filter(|claim| !claim.is_deleting && claim.is_owned != owned) {
         plan.steps.push(Step::OwnClaim { name: claim.name.clone(), owned });
     }
-    let small: Vec<_> = observed
-        .claims
-        .values()
-        .filter(|claim| claim.size.as_ref().is_some_and(|size| is_larger(&storage.size, size)))
-        .collect();
-    for claim in &small {
-        plan.steps.push(Step::GrowClaim { name: claim.name.clone(), size: storage.size.clone() });
+    if spec.hibernate {
+        return;
     }
-    if !small.is_empty() {
-        let remaining = i32::try_from(small.len()).unwrap_or(i32::MAX);
-        let message = format!("{remaining} volumes are to grow to {}", storage.size);
-        plan.work(Work {
-            kind: WorkKind::StorageResize,
-            broker: None,
-            wait: Some(Wait::Refused),
-            message,
-            remaining,
-        });
+    if spec.storage.update_strategy == UpdateStrategy::InPlace {
+        expand(observed, plan);
     }
-    delete_left(observed, plan);
-    match made {
-        // Kubernetes does not let a StatefulSet's volumes change; another one takes the pods over.
-        Some(made) if small.is_empty() && is_larger(&storage.size, &made) => {
-            plan.steps.push(Step::OrphanSet);
-            made
+    update_template(observed, plan);
+    delete_unbound(observed, plan);
+    delete_scaled_down(observed, plan);
+}
+
+fn expand(observed: &Observed<'_>, plan: &mut Plan) {
+    let storage = &observed.cluster.spec.storage;
+    for (_, claim) in outdated(observed).filter(|(_, claim)| claim.is_bound) {
+        let name = claim.name.clone();
+        let (size, class) =
+            (claim.size.as_deref().unwrap_or_default(), claim.class.as_deref().unwrap_or("none"));
+        if has_class(claim, storage) && (is_larger(&storage.size, size) || is_too_small(claim, storage)) {
+            plan.steps.push(Step::ResizeClaim { name, size: storage.size.clone() });
+        } else {
+            plan.storage_blocked.get_or_insert(format!(
+                "{name} has {size} of class {class} and cannot shrink or change its class in place; revert \
+                 spec.storage, or set spec.storage.updateStrategy to Replace"
+            ));
         }
-        Some(made) => made,
-        None => storage.size.clone(),
+    }
+    let small = in_use(observed).filter(|(_, claim)| is_too_small(claim, storage)).count();
+    if small > 0 {
+        let message = format!("{small} volumes are waiting to be expanded to {}", storage.size);
+        plan.work(Work::new(WorkKind::StorageResize, None, None, message, small));
     }
 }
 
-/// Claims of brokers that have left, empty and unregistered.
-fn delete_left(observed: &Observed<'_>, plan: &mut Plan) {
+fn update_template(observed: &Observed<'_>, plan: &mut Plan) {
+    let spec = &observed.cluster.spec;
+    let Some(set) = observed.set.as_ref().filter(|set| set.is_settled && !set.is_deleting) else { return };
+    // New brokers must not get a size that the existing volumes refuse: it may be a typo.
+    let is_accepted = spec.storage.update_strategy == UpdateStrategy::Replace
+        || !outdated(observed).any(|(_, claim)| claim.is_bound);
+    // The new StatefulSet takes its size from the spec and the pods, and must not drop a broker that is being drained.
+    let keeps_size = set.replicas <= spec.replicas
+        || observed.pods.get(&(set.replicas - 1)).is_some_and(|pod| !pod.is_deleting);
+    plan.recreates_set =
+        is_accepted && keeps_size && plan.disruption.is_none() && !is_template_current(observed);
+}
+
+/// A claim with a mistyped size or class may never be bound, and Kubernetes does not allow it to be corrected.
+fn delete_unbound(observed: &Observed<'_>, plan: &mut Plan) {
+    if !is_template_current(observed) {
+        return;
+    }
+    for (_, claim) in in_use(observed).filter(|(_, claim)| !claim.is_bound && claim.predates_set) {
+        plan.steps.push(Step::DeleteClaim {
+            claim: claim.clone(),
+            reason: "it was never bound, and spec.storage has changed",
+        });
+    }
+}
+
+/// Deletes the claims of brokers that were drained and unregistered, if the retention policy asks for it.
+fn delete_scaled_down(observed: &Observed<'_>, plan: &mut Plan) {
     let spec = &observed.cluster.spec;
     let (Ok(brokers), Some(set)) = (&observed.brokers, &observed.set) else { return };
-    if spec.storage.retention.when_scaled != Keep::Delete || spec.hibernate || set.replicas == 0 {
+    if spec.storage.retention.when_scaled != Keep::Delete || set.replicas == 0 {
         return;
     }
     for (&broker, claim) in observed.claims.range(spec.replicas.max(set.replicas)..) {
         let is_known = brokers.brokers.contains_key(&broker) || observed.pods.contains_key(&broker);
         if !is_known && !claim.is_deleting && brokers.is_empty(broker) {
-            plan.steps.push(Step::DeleteClaim { name: claim.name.clone(), uid: claim.uid.clone() });
+            plan.steps.push(Step::DeleteClaim {
+                claim: claim.clone(),
+                reason: "its broker was drained and removed",
+            });
         }
     }
 }

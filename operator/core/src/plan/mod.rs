@@ -7,6 +7,7 @@ mod claims;
 #[cfg(test)]
 mod model;
 mod moves;
+mod replace;
 mod roll;
 mod settings;
 mod size;
@@ -16,9 +17,10 @@ mod tests;
 pub use moves::Move;
 pub(crate) use moves::fleet;
 
+use crate::cluster::SingleReplica;
 use crate::config::{self, Config, Place, Settings};
 use crate::objects::{self, SetShape};
-use crate::observed::Observed;
+use crate::observed::{ClaimView, Observed, PermitScope};
 use crate::validate::{self, Invalid};
 use kube::ResourceExt;
 
@@ -27,8 +29,12 @@ use kube::ResourceExt;
 pub struct Plan {
     /// What speaks against the resource; then nothing is done.
     pub invalid: Vec<Invalid>,
+    /// Why volumes cannot match `spec.storage` until an administrator intervenes.
+    pub storage_blocked: Option<String>,
     /// The objects to apply; none while nothing may be changed.
     pub shape: Option<SetShape>,
+    /// The StatefulSet is deleted without its pods and created again, because its claim template is immutable.
+    pub recreates_set: bool,
     /// The brokers' settings.
     pub config: Config,
     /// Steps that take nobody away, in this order.
@@ -46,8 +52,27 @@ pub struct Plan {
 /// A step that takes nobody away.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Step {
-    /// Deletes the StatefulSet without its pods; it is made anew with other volumes.
-    OrphanSet,
+    /// Makes the StatefulSet controller retry the creation of a missing pod or claim.
+    RetryPodCreation,
+    /// Removes [`crate::names::VOLUME_FINALIZER`] from a pod.
+    RemoveFinalizer {
+        /// Name of the pod.
+        pod: String,
+    },
+    /// Deletes the pod of a lost node without waiting for its kubelet.
+    ForceDeletePod {
+        /// Name of the pod.
+        pod: String,
+        /// Precondition of the deletion.
+        uid: String,
+    },
+    /// Returns a restart permit for a stop that did not happen.
+    ReleasePermit {
+        /// The holder of the permit.
+        broker: i32,
+        /// The epoch of the permit.
+        epoch: i64,
+    },
     /// Lets a claim go with the cluster, or not.
     OwnClaim {
         /// The claim's name.
@@ -55,19 +80,19 @@ pub enum Step {
         /// Whether it is to go with the cluster.
         owned: bool,
     },
-    /// Asks for a larger volume.
-    GrowClaim {
+    /// Changes the size that a claim requests.
+    ResizeClaim {
         /// The claim's name.
         name: String,
         /// How large.
         size: String,
     },
-    /// Deletes a claim whose broker has left with nothing on it.
+    /// Deletes a claim that holds no record that is needed.
     DeleteClaim {
-        /// The claim's name.
-        name: String,
-        /// Which claim of that name.
-        uid: String,
+        /// The deletion applies only if the claim is still in this state.
+        claim: ClaimView,
+        /// Why it is deleted, for the Event.
+        reason: &'static str,
     },
     /// Sets and takes back defaults of all brokers.
     AlterSettings {
@@ -136,8 +161,12 @@ pub struct Restart {
     pub resource_version: String,
     /// The registration that must get a permit; none if nothing runs in the pod or no broker is registered for it.
     pub broker_epoch: Option<i64>,
-    /// Why.
+    /// The cause of the restart, for the permit and the Event.
     pub reason: String,
+    /// How the permit treats partitions that have no other replica.
+    pub single_replica: SingleReplica,
+    /// The pod gets [`crate::names::VOLUME_FINALIZER`] before it is deleted.
+    pub replaces_volume: bool,
 }
 
 /// What is going on.
@@ -167,6 +196,7 @@ pub enum WorkKind {
     Hibernate,
     Wake,
     StorageResize,
+    VolumeReplacement,
 }
 
 /// What work waits for; a label of metrics and a word in status.
@@ -252,6 +282,7 @@ impl WorkKind {
             Self::Hibernate => "Hibernate",
             Self::Wake => "Wake",
             Self::StorageResize => "StorageResize",
+            Self::VolumeReplacement => "VolumeReplacement",
         }
     }
 }
@@ -273,16 +304,41 @@ pub fn next(observed: &Observed<'_>) -> Plan {
     let hash = objects::restart_hash(&cluster.spec, &image, &plan.config);
     plan.restarts = roll::restarts(observed, &hash);
     let is_going = cluster.metadata.deletion_timestamp.is_some();
-    if cluster.spec.paused || is_going || !plan.invalid.is_empty() {
-        return plan;
+    if !cluster.spec.paused && !is_going && plan.invalid.is_empty() {
+        plan.shape =
+            Some(SetShape { replicas: size.replicas, image, hash, claim: claims::template(observed) });
+        settings::plan(observed, &mut plan);
+        size::plan(observed, &size, &mut plan);
+        moves::plan(observed, &size, &mut plan);
+        roll::plan(observed, &size, &mut plan);
+        replace::plan(observed, &size, &mut plan);
+        size::await_brokers(observed, &size, &mut plan);
+        claims::plan(observed, &mut plan);
     }
-    let claim_size = claims::plan(observed, &mut plan);
-    plan.shape = Some(SetShape { replicas: size.replicas, image, hash, claim_size });
-    settings::plan(observed, &mut plan);
-    size::plan(observed, &size, &mut plan);
-    moves::plan(observed, &size, &mut plan);
-    roll::plan(observed, &size, &mut plan);
+    // Finalizers and permits keep brokers out of service, so even a paused operator returns its own.
+    replace::remove_finalizers(observed, &mut plan);
+    if !is_going {
+        release_unused_permits(observed, &mut plan);
+    }
     plan
+}
+
+/// A broker is not ready while it holds a permit, so the permit must not outlive the intention to stop the broker.
+fn release_unused_permits(observed: &Observed<'_>, plan: &mut Plan) {
+    let remaining = observed.set.as_ref().map_or(0, |set| set.replicas);
+    for (&broker, view) in observed.brokers.iter().flat_map(|view| view.brokers.range(..remaining)) {
+        let (Some(epoch), Some(scope)) = (view.permit, view.unused_permit) else { continue };
+        let is_needed = match &plan.disruption {
+            Some(Disruption::Hibernate) => true,
+            Some(Disruption::Restart(choices)) => {
+                scope == PermitScope::Broker && choices.iter().any(|choice| choice.broker == broker)
+            }
+            _ => false,
+        };
+        if !is_needed && view.is_active && observed.pods.get(&broker).is_some_and(|pod| !pod.is_deleting) {
+            plan.steps.push(Step::ReleasePermit { broker, epoch });
+        }
+    }
 }
 
 /// The image: the one that is named, or the operator's idea when the cluster was new, or the one that the cluster has.
@@ -293,7 +349,25 @@ fn image(observed: &Observed<'_>) -> String {
     named.or(noted).or(current).unwrap_or_else(|| observed.default_image.to_owned())
 }
 
+impl Work {
+    fn new(
+        kind: WorkKind,
+        broker: Option<i32>,
+        wait: Option<Wait>,
+        message: String,
+        remaining: usize,
+    ) -> Self {
+        Self { kind, broker, wait, message, remaining: i32::try_from(remaining).unwrap_or(i32::MAX) }
+    }
+}
+
 impl Plan {
+    /// True if there is nothing to do and nothing to wait for.
+    #[must_use]
+    pub fn is_idle(&self) -> bool {
+        self.work.is_none() && self.disruption.is_none() && self.steps.is_empty() && !self.recreates_set
+    }
+
     /// Notes work, unless more important work was noted before.
     fn work(&mut self, work: Work) {
         self.work.get_or_insert(work);

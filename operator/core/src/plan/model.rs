@@ -4,7 +4,9 @@
 use super::{Disruption, Plan, Step};
 use crate::cluster::{BrokerStatus, Cluster, ClusterSpec, ClusterStatus, Keep};
 use crate::objects::SetShape;
-use crate::observed::{BrokerView, BrokersView, ClaimView, Observed, PartitionView, PodView, SetView};
+use crate::observed::{
+    BrokerView, BrokersView, ClaimView, Observed, PartitionView, PermitScope, PodView, SetView,
+};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// In-sync replicas that each partition of the model must keep if it can.
@@ -22,6 +24,8 @@ pub(super) struct Model {
     pub broken_image: Option<String>,
     /// Brokers that give no answer at all.
     pub is_silent: bool,
+    /// The storage class refuses to expand volumes.
+    pub refuses_expansion: bool,
     uids: u64,
 }
 
@@ -36,6 +40,13 @@ struct Broker {
     epoch: i64,
     is_cordoned: bool,
     permit: Option<i64>,
+    unused_permit: Option<PermitScope>,
+}
+
+impl Broker {
+    fn set_permit(&mut self, scope: Option<PermitScope>) {
+        (self.permit, self.unused_permit) = (scope.map(|_| 1), scope);
+    }
 }
 
 impl Model {
@@ -53,6 +64,7 @@ impl Model {
             dynamic: BTreeMap::new(),
             broken_image: None,
             is_silent: false,
+            refuses_expansion: false,
             uids: 0,
         }
     }
@@ -100,6 +112,10 @@ impl Model {
     }
 
     fn view(&self) -> BrokersView {
+        // As in the real quorum, an even number of brokers leaves the last one without a vote.
+        let open: Vec<i32> =
+            self.registered.iter().filter(|(_, broker)| !broker.is_cordoned).map(|(id, _)| *id).collect();
+        let observer = open.last().filter(|_| open.len().is_multiple_of(2));
         let brokers = self.registered.iter().map(|(&id, broker)| {
             let on = |at: &&PartitionView| at.is_on(id);
             let replicas = self.partitions.iter().filter(on).count() as i32;
@@ -113,9 +129,11 @@ impl Model {
                 is_active: self.is_up(id),
                 is_caught_up: self.is_up(id) && in_sync,
                 is_cordoned: broker.is_cordoned,
-                is_voter: !broker.is_cordoned || replicas > 0,
+                is_voter: (!broker.is_cordoned || replicas > 0) && observer != Some(&id),
                 replicas,
                 permit: broker.permit,
+                unused_permit: broker.unused_permit,
+                bytes: Some(i64::from(replicas) << 20),
                 ..BrokerView::default()
             };
             (id, view)
@@ -138,12 +156,6 @@ impl Model {
             left = left.saturating_sub(1);
             may
         };
-        if plan.steps.contains(&Step::OrphanSet) {
-            if may() {
-                self.set = None;
-            }
-            return true;
-        }
         for step in &plan.steps {
             if !may() {
                 return false;
@@ -156,6 +168,10 @@ impl Model {
             }
             self.shape(shape, plan);
         }
+        if plan.recreates_set && may() {
+            self.set = None;
+            self.claims.values_mut().for_each(|claim| claim.predates_set = true);
+        }
         if let Some(Disruption::Restart(choices)) = &plan.disruption {
             for choice in choices {
                 if choice.broker_epoch.is_some() && !self.grant(choice.broker) {
@@ -164,7 +180,18 @@ impl Model {
                 if !may() {
                     return false;
                 }
+                let view = self.pod(choice.broker).clone();
                 self.stop(choice.broker, choice.broker_epoch.is_some());
+                if choice.replaces_volume {
+                    let view = PodView {
+                        has_volume_finalizer: true,
+                        is_deleting: true,
+                        is_running: false,
+                        is_ready: false,
+                        ..view
+                    };
+                    self.pods.insert(choice.broker, Pod { view, starts_in: 0 });
+                }
                 break;
             }
         }
@@ -172,6 +199,10 @@ impl Model {
     }
 
     fn shape(&mut self, shape: &SetShape, plan: &Plan) {
+        assert!(
+            self.set.iter().all(|set| set.claim.as_ref() == Some(&shape.claim)),
+            "the claim template is immutable"
+        );
         let before = self.set.as_ref().map_or(0, |set| set.replicas);
         if shape.replicas < before {
             assert!(
@@ -184,9 +215,7 @@ impl Model {
             image: shape.image.clone(),
             hash: shape.hash.clone(),
             is_settled: true,
-            claim_size: Some(
-                self.set.as_ref().and_then(|set| set.claim_size.clone()).unwrap_or(shape.claim_size.clone()),
-            ),
+            claim: Some(shape.claim.clone()),
             ..SetView::default()
         });
         let gone: Vec<i32> = self.pods.range(shape.replicas..).map(|(id, _)| *id).collect();
@@ -238,27 +267,61 @@ impl Model {
                 assert!(!self.partitions.iter().any(|at| at.is_on(*broker)), "unregistered with replicas");
                 self.registered.remove(broker);
             }
-            Step::DeleteClaim { name, .. } => {
-                let id = crate::names::broker_of(name).unwrap();
-                assert_eq!(self.cluster.spec.storage.retention.when_scaled, Keep::Delete);
-                assert!(!self.partitions.iter().any(|at| at.is_on(id)), "a disk went with replicas on it");
-                assert!(!self.pods.contains_key(&id), "a disk went under a running broker");
-                self.claims.remove(&id);
+            Step::DeleteClaim { claim, .. } => {
+                self.delete_claim(crate::names::broker_of(&claim.name).unwrap())
             }
+            Step::RemoveFinalizer { pod } | Step::ForceDeletePod { pod, .. } => {
+                self.pods.retain(|_, other| other.view.name != *pod)
+            }
+            Step::ReleasePermit { broker, .. } => self.registered.get_mut(broker).unwrap().set_permit(None),
             Step::OwnClaim { name, owned } => {
                 self.claims
                     .values_mut()
                     .filter(|claim| claim.name == *name)
                     .for_each(|claim| claim.is_owned = *owned);
             }
-            Step::GrowClaim { name, size } => {
+            Step::ResizeClaim { .. } if self.refuses_expansion => {}
+            Step::ResizeClaim { name, size } => {
                 let claim = self.claims.values_mut().find(|claim| claim.name == *name).unwrap();
                 claim.size = Some(size.clone());
+                claim.capacity = Some(size.clone());
             }
             Step::PermitAll => {
-                self.registered.values_mut().for_each(|broker| broker.permit = Some(1));
+                self.registered.values_mut().for_each(|broker| broker.set_permit(Some(PermitScope::Cluster)));
             }
-            Step::OrphanSet | Step::LabelRack { .. } => {}
+            Step::RetryPodCreation | Step::LabelRack { .. } => {}
+        }
+    }
+
+    fn delete_claim(&mut self, id: i32) {
+        assert!(!self.is_up(id), "a volume was deleted under a running broker");
+        if !self.pods.contains_key(&id) && self.claims[&id].node_lost_seconds.is_none() {
+            assert_eq!(self.cluster.spec.storage.retention.when_scaled, Keep::Delete);
+            assert!(!self.partitions.iter().any(|at| at.is_on(id)), "a removed broker still had replicas");
+        }
+        for at in self.partitions.iter().filter(|at| at.is_on(id)) {
+            assert!(
+                at.isr.iter().any(|other| self.is_up(*other)),
+                "{} lost its last in-sync replica",
+                at.topic
+            );
+        }
+        self.claims.get_mut(&id).unwrap().is_deleting = true;
+    }
+
+    /// The node of a broker has been lost for `seconds`, together with its volume.
+    pub fn lose_node(&mut self, id: i32, seconds: i64) {
+        self.claims.get_mut(&id).unwrap().node_lost_seconds = Some(seconds);
+        let pod = &mut self.pods.get_mut(&id).unwrap().view;
+        (pod.is_ready, pod.is_deleting) = (false, true);
+        self.leave_isr(id);
+    }
+
+    /// Reconciles and lets time pass, `turns` times.
+    pub fn run(&mut self, turns: usize) {
+        for _ in 0..turns {
+            self.apply(&super::next(&self.observe()), usize::MAX);
+            self.turn();
         }
     }
 
@@ -272,7 +335,7 @@ impl Model {
                 || at.isr.iter().filter(|other| **other != id && self.is_up(**other)).count() >= MIN_INSYNC
         });
         if spared {
-            self.registered.entry(id).or_default().permit = Some(1);
+            self.registered.entry(id).or_default().set_permit(Some(PermitScope::Broker));
         }
         spared
     }
@@ -318,6 +381,7 @@ impl Model {
 
     /// Time passes: Kubernetes makes pods, brokers start, catch up, and finish moves.
     pub fn turn(&mut self) {
+        self.claims.retain(|id, claim| !claim.is_deleting || self.pods.contains_key(id));
         let Some(set) = self.set.clone() else { return };
         for id in 0..set.replicas {
             if !self.pods.contains_key(&id) {
@@ -330,9 +394,14 @@ impl Model {
                     ..PodView::default()
                 };
                 self.pods.insert(id, Pod { view, starts_in: 2 });
+                let template = set.claim.clone().unwrap();
                 let claim = ClaimView {
                     name: crate::names::claim("prod", id),
-                    size: set.claim_size.clone(),
+                    uid: self.uids.to_string(),
+                    size: Some(template.size.clone()),
+                    capacity: Some(template.size),
+                    class: template.class,
+                    is_bound: true,
                     ..Default::default()
                 };
                 self.claims.entry(id).or_insert(claim);
@@ -358,7 +427,7 @@ impl Model {
 
     fn start(&mut self, id: i32) {
         let broken = self.broken_image.clone();
-        let Some(pod) = self.pods.get_mut(&id) else { return };
+        let Some(pod) = self.pods.get_mut(&id).filter(|pod| !pod.view.is_deleting) else { return };
         if broken.is_some_and(|image| image == pod.view.image) {
             pod.view.problem = Some("CrashLoopBackOff".to_owned());
             return;
@@ -368,7 +437,9 @@ impl Model {
             1 => {
                 pod.starts_in = 0;
                 pod.view.is_running = true;
-                self.registered.entry(id).or_default().epoch += 1;
+                let broker = self.registered.entry(id).or_default();
+                broker.epoch += 1;
+                broker.unused_permit = None;
             }
             _ => pod.starts_in -= 1,
         }
@@ -394,7 +465,8 @@ impl Model {
         let ready: Vec<i32> =
             self.pods.iter().filter(|(_, pod)| pod.view.is_ready).map(|(id, _)| *id).collect();
         for id in ready {
-            if let Some(broker) = self.registered.get_mut(&id) {
+            if let Some(broker) = self.registered.get_mut(&id).filter(|broker| broker.unused_permit.is_none())
+            {
                 broker.permit = None;
             }
         }
@@ -404,7 +476,7 @@ impl Model {
     pub fn settle(&mut self) -> usize {
         for turn in 0..400 {
             let plan = super::next(&self.observe());
-            let idle = plan.steps.is_empty() && plan.disruption.is_none() && plan.work.is_none();
+            let idle = plan.is_idle() && !self.claims.values().any(|claim| claim.is_deleting);
             let is_still = self.partitions.iter().all(|at| !at.is_moving);
             let is_whole = self.set.as_ref().is_some_and(|set| set.replicas as usize == self.pods.len());
             if idle && is_still && is_whole && self.pods.values().all(|pod| pod.view.is_ready) {

@@ -5,7 +5,7 @@
 
 use super::size::Size;
 use super::{Disruption, Plan, Restart, Step, Wait, Work, WorkKind};
-use crate::observed::{BrokersView, Observed, PodView};
+use crate::observed::{BrokersView, Observed, PermitScope, PodView};
 use std::collections::BTreeMap;
 
 /// Brokers that have to restart, and why.
@@ -55,7 +55,7 @@ pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
         return;
     }
     if let Some(dead) = dead(observed, &due) {
-        let message = format!("broker {} does not run and is made anew", dead.broker);
+        let message = format!("broker {} is not running, so its pod is recreated", dead.broker);
         plan.work(work(Some(dead.broker), None, message));
         plan.disruption = Some(Disruption::Restart(vec![dead]));
         return;
@@ -79,14 +79,17 @@ pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
 /// A pod that goes now comes back as it is wanted.
 fn is_settled(observed: &Observed<'_>, plan: &Plan) -> bool {
     let wanted = plan.shape.as_ref().map(|shape| shape.hash.as_str());
-    observed.set.as_ref().is_some_and(|set| set.is_settled && Some(set.hash.as_str()) == wanted)
+    observed
+        .set
+        .as_ref()
+        .is_some_and(|set| set.is_settled && !set.is_deleting && Some(set.hash.as_str()) == wanted)
 }
 
 /// A broker that is due and in whose pod nothing runs.
 fn dead(observed: &Observed<'_>, due: &BTreeMap<i32, String>) -> Option<Restart> {
     due.iter().find_map(|(&broker, reason)| {
         let pod = observed.pods.get(&broker)?;
-        (!pod.is_running && !pod.is_deleting).then(|| restart(broker, pod, None, reason))
+        (!pod.is_running && !pod.is_deleting).then(|| restart(observed, broker, pod, None, reason))
     })
 }
 
@@ -118,7 +121,11 @@ fn obstacle(
             return Some((Some(broker), Wait::BrokerNotBack, message));
         }
     }
-    let held = view.brokers.iter().find(|(broker, view)| view.permit.is_some() && !due.contains_key(broker));
+    // A permit for the whole cluster was granted without any check, so no restart may rest on it.
+    let held = view.brokers.iter().find(|(broker, view)| {
+        view.permit.is_some() && !due.contains_key(broker)
+            || view.is_active && view.unused_permit == Some(PermitScope::Cluster)
+    });
     if let Some((&broker, _)) = held {
         let message = format!("broker {broker} has the permit to be away");
         return Some((Some(broker), Wait::OtherPermit, message));
@@ -132,7 +139,7 @@ fn obstacle(
 
 /// Whom to ask for, in order: who has a permit already, who is not ready anyway, the others; the controller last, so
 /// that it moves once.
-fn choices(
+pub(super) fn choices(
     observed: &Observed<'_>,
     view: &BrokersView,
     due: &BTreeMap<i32, String>,
@@ -149,12 +156,18 @@ fn choices(
         let pod = observed.pods.get(broker)?;
         let epoch = view.brokers.get(broker).map(|view| view.epoch);
         // A broker that runs, is ready and is unknown to the others is something else: leave it alone.
-        (epoch.is_some() || !pod.is_ready).then(|| restart(*broker, pod, epoch, reason))
+        (epoch.is_some() || !pod.is_ready).then(|| restart(observed, *broker, pod, epoch, reason))
     });
     each.collect()
 }
 
-fn restart(broker: i32, pod: &PodView, broker_epoch: Option<i64>, reason: &str) -> Restart {
+fn restart(
+    observed: &Observed<'_>,
+    broker: i32,
+    pod: &PodView,
+    broker_epoch: Option<i64>,
+    reason: &str,
+) -> Restart {
     Restart {
         broker,
         pod: pod.name.clone(),
@@ -162,6 +175,8 @@ fn restart(broker: i32, pod: &PodView, broker_epoch: Option<i64>, reason: &str) 
         resource_version: pod.resource_version.clone(),
         broker_epoch,
         reason: reason.to_owned(),
+        single_replica: observed.cluster.spec.rollout.single_replica,
+        replaces_volume: false,
     }
 }
 

@@ -79,7 +79,7 @@ pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
             let message = format!(
                 "topic {topic} has {largest} replicas, which {wanted} brokers cannot hold: give it fewer first"
             );
-            plan.work(work(
+            plan.work(Work::new(
                 WorkKind::ScaleDown,
                 None,
                 Some(Wait::ReplicationFactor),
@@ -104,7 +104,7 @@ pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
     } else if !size.leaving.is_empty() {
         let message = "the brokers must say that nothing is left on those that leave".to_owned();
         let wait = Some(Wait::BrokersUnreachable);
-        plan.work(work(WorkKind::ScaleDown, None, wait, message, size.leaving.len()));
+        plan.work(Work::new(WorkKind::ScaleDown, None, wait, message, size.leaving.len()));
     }
     arrive(observed, size, plan);
     label_racks(observed, plan);
@@ -123,7 +123,13 @@ fn hibernate(observed: &Observed<'_>, plan: &mut Plan) {
     }
     if !observed.pods.is_empty() {
         let message = "all brokers stop; their volumes stay".to_owned();
-        plan.work(work(WorkKind::Hibernate, None, Some(Wait::PodStopping), message, observed.pods.len()));
+        plan.work(Work::new(
+            WorkKind::Hibernate,
+            None,
+            Some(Wait::PodStopping),
+            message,
+            observed.pods.len(),
+        ));
     }
 }
 
@@ -169,6 +175,7 @@ fn arrive(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
         (0..size.replicas).filter(|id| !observed.pods.get(id).is_some_and(|pod| pod.is_ready)).count();
     let kind = match set {
         _ if is_new => WorkKind::Create,
+        0 if observed.set.is_none() && !observed.pods.is_empty() => return,
         0 => WorkKind::Wake,
         set if set < size.replicas => WorkKind::ScaleUp,
         // Fewer pods than a moment ago are somebody's restart and not ours to tell.
@@ -178,7 +185,7 @@ fn arrive(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
         let problem = observed.pods.values().find_map(|pod| pod.problem.clone());
         let message =
             problem.unwrap_or_else(|| format!("{missing} of {} brokers are not ready yet", size.replicas));
-        plan.work(work(kind, None, Some(Wait::PodMissing), message, missing));
+        plan.work(Work::new(kind, None, Some(Wait::PodMissing), message, missing));
     }
 }
 
@@ -193,6 +200,27 @@ fn label_racks(observed: &Observed<'_>, plan: &mut Plan) {
     }
 }
 
-fn work(kind: WorkKind, broker: Option<i32>, wait: Option<Wait>, message: String, remaining: usize) -> Work {
-    Work { kind, broker, wait, message, remaining: i32::try_from(remaining).unwrap_or(i32::MAX) }
+/// Keeps work in progress until its last broker is available.
+pub(super) fn await_brokers(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
+    use WorkKind::{Create, Roll, ScaleUp, VolumeReplacement, Wake};
+    let is_created = |id: i32| {
+        observed.pods.contains_key(&id)
+            && (observed.cluster.spec.storage.ephemeral || observed.claims.contains_key(&id))
+    };
+    if observed.set.as_ref().is_some_and(|set| set.is_settled && !(0..set.replicas).all(is_created)) {
+        plan.steps.push(Step::RetryPodCreation);
+    }
+    let pending: Vec<i32> = (0..size.replicas).filter(|id| !observed.is_available(*id)).collect();
+    let Some(&broker) = pending.first() else { return };
+    let previous = observed.cluster.status.as_ref().and_then(|status| status.step.as_ref());
+    let continued = [Create, Wake, ScaleUp, Roll, VolumeReplacement]
+        .into_iter()
+        .find(|kind| previous.is_some_and(|step| step.kind == kind.word()));
+    let has_unregistered =
+        observed.brokers.as_ref().is_ok_and(|view| pending.iter().any(|id| !view.brokers.contains_key(id)));
+    let Some(kind) = continued.or(has_unregistered.then_some(ScaleUp)) else { return };
+    let wait = if matches!(kind, Roll | VolumeReplacement) { Wait::BrokerNotBack } else { Wait::PodMissing };
+    let problem = observed.pods.get(&broker).and_then(|pod| pod.problem.as_deref());
+    let message = format!("broker {broker}: {}", problem.unwrap_or("not ready yet"));
+    plan.work(Work::new(kind, Some(broker), Some(wait), message, pending.len()));
 }

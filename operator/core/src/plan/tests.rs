@@ -1,6 +1,9 @@
+mod reporting;
+mod storage;
+
 use super::model::Model;
 use super::*;
-use crate::cluster::ClusterSpec;
+use crate::cluster::{ClusterSpec, UpdateStrategy};
 use proptest::prelude::*;
 use serde_json::json;
 
@@ -212,7 +215,7 @@ fn volumes_grow_and_new_brokers_get_the_new_size() {
     model.cluster.spec.storage.size = "2Gi".to_owned();
     model.settle();
     assert!(model.observe().claims.values().all(|claim| claim.size.as_deref() == Some("2Gi")));
-    assert_eq!(model.observe().set.unwrap().claim_size.as_deref(), Some("2Gi"));
+    assert_eq!(model.observe().set.unwrap().claim.unwrap().size, "2Gi");
     assert_eq!(model.pods(), [0, 1, 2]);
 }
 
@@ -254,6 +257,7 @@ enum Event {
     Scale(i32),
     Image(u8),
     Setting(u8),
+    Storage(u8, UpdateStrategy),
     Hibernate(bool),
     Crash(i32),
     Silent(bool),
@@ -269,6 +273,8 @@ fn event() -> impl Strategy<Value = Event> {
         1 => (3..=6).prop_map(Event::Scale),
         1 => (1u8..4).prop_map(Event::Image),
         1 => (1u8..4).prop_map(Event::Setting),
+        1 => (9u8..12).prop_map(|size| Event::Storage(size, UpdateStrategy::InPlace)),
+        1 => (9u8..12).prop_map(|size| Event::Storage(size, UpdateStrategy::Replace)),
         1 => any::<bool>().prop_map(Event::Hibernate),
         1 => (0..6).prop_map(Event::Crash),
         1 => any::<bool>().prop_map(Event::Silent),
@@ -292,6 +298,10 @@ proptest! {
                 Event::Setting(value) => {
                     model.cluster.spec.config.insert("num.partitions".to_owned(), value.to_string());
                 }
+                Event::Storage(size, strategy) => {
+                    model.cluster.spec.storage.size = format!("{size}Gi");
+                    model.cluster.spec.storage.update_strategy = strategy;
+                }
                 Event::Hibernate(is) => model.cluster.spec.hibernate = is,
                 Event::Crash(id) => model.crash(id),
                 Event::Silent(is) => model.is_silent = is,
@@ -309,6 +319,7 @@ proptest! {
         prop_assert_eq!(model.pods(), wanted.clone());
         prop_assert_eq!(model.registered(), wanted.clone());
         prop_assert_eq!(model.claims(), wanted);
+        prop_assert!(model.observe().brokers.unwrap().brokers.values().all(|broker| broker.permit.is_none()));
         prop_assert!(model.partitions.iter().all(|at| at.leader >= 0 && at.isr.len() == 3));
     }
 }
@@ -322,4 +333,25 @@ fn internal_topics_shrink_with_the_cluster() {
     model.settle();
     assert_eq!(model.pods().len(), 2);
     assert!(model.partitions.iter().all(|partition| partition.replicas.len() == 2));
+}
+
+#[test]
+fn permits_are_released_when_the_stop_does_not_happen() {
+    let changes: [fn(&mut ClusterSpec); 3] = [
+        |spec| spec.hibernate = false,
+        |spec| spec.paused = true,
+        |spec| (spec.hibernate, spec.image) = (false, Some("ottla:2".to_owned())),
+    ];
+    for change in changes {
+        let mut model = settled(json!({}));
+        let permits = |model: &Model| {
+            model.observe().brokers.unwrap().brokers.values().flat_map(|broker| broker.permit).count()
+        };
+        model.cluster.spec.hibernate = true;
+        model.apply(&next(&model.observe()), 1);
+        assert_eq!(permits(&model), 3);
+        change(&mut model.cluster.spec);
+        model.run(1);
+        assert_eq!(permits(&model), 0);
+    }
 }

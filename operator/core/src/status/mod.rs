@@ -1,11 +1,12 @@
 //! What is said of a cluster: a pure function of what was seen, planned, and came of it.
 
+mod conditions;
+
 use crate::cluster::{BrokerStatus, ClusterStatus, PartitionCounts, StepStatus};
-use crate::conditions;
 use crate::names;
 use crate::observed::{BrokersView, Observed, PodView};
 use crate::plan::{Plan, Wait, Work};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 
@@ -16,8 +17,56 @@ pub struct Outcome {
     pub wait: Option<(Wait, String)>,
     /// What went wrong, in words.
     pub errors: Vec<String>,
-    /// Settings that the brokers refused.
-    pub refused_settings: Option<String>,
+    /// What will not succeed until an administrator intervenes.
+    pub refusals: Vec<Refusal>,
+    /// The bootstrap Service is missing or belongs to another application, so clients cannot connect.
+    pub lacks_bootstrap: bool,
+}
+
+/// A part of the spec that cannot be realized. It is reported in the condition `Stalled` and retried.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Refusal {
+    /// The reason of the condition.
+    pub reason: RefusalReason,
+    /// The object and the cause, in Kubernetes' own words where it gave any.
+    pub message: String,
+}
+
+/// The reasons of the condition `Stalled`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RefusalReason {
+    /// The spec failed the operator's validation.
+    InvalidSpec,
+    /// The brokers refused a dynamic setting.
+    SettingsRefused,
+    /// An object with a name that the cluster needs belongs to another application.
+    NameConflict,
+    /// The API server refused a request: validation, quota, admission or RBAC.
+    RequestRefused,
+    /// The StatefulSet controller cannot create a pod or a claim.
+    FailedCreate,
+    /// A volume cannot be provisioned, expanded or replaced.
+    StorageBlocked,
+}
+
+impl RefusalReason {
+    /// The reason as it appears in conditions and Events.
+    #[must_use]
+    pub const fn word(self) -> &'static str {
+        match self {
+            Self::InvalidSpec => "InvalidSpec",
+            Self::SettingsRefused => "SettingsRefused",
+            Self::NameConflict => "NameConflict",
+            Self::RequestRefused => "RequestRefused",
+            Self::FailedCreate => "FailedCreate",
+            Self::StorageBlocked => "StorageBlocked",
+        }
+    }
+
+    /// A refusal for this reason.
+    pub fn with(self, message: impl Into<String>) -> Refusal {
+        Refusal { reason: self, message: message.into() }
+    }
 }
 
 /// The status of a cluster.
@@ -50,13 +99,8 @@ pub fn of(observed: &Observed<'_>, plan: &Plan, outcome: &Outcome, now: Timestam
         dynamic_config_keys: before.dynamic_config_keys,
         conditions: before.conditions,
     };
-    let mut said = Said { conditions: &mut status.conditions, generation: cluster.metadata.generation };
-    said.ready(observed, plan);
-    said.healthy(observed, outcome);
-    said.progressing(plan, work.as_ref());
-    said.configured(plan, outcome);
-    said.quiesced(observed);
-    conditions::stamp(&mut status.conditions, now);
+    conditions::update(&mut status, observed, plan, outcome);
+    crate::conditions::stamp(&mut status.conditions, now);
     status
 }
 
@@ -140,8 +184,9 @@ fn step(work: &Work, observed: &Observed<'_>, before: Option<&StepStatus>, now: 
     let same = before.filter(|before| before.kind == kind);
     let since = same.and_then(|before| before.since.clone()).unwrap_or(Time(now));
     let total = same.map_or(work.remaining, |before| before.total.max(work.remaining));
-    let leaving = observed.brokers.iter().flat_map(|view| view.brokers.values());
-    let bytes: Vec<i64> = leaving.filter_map(|broker| broker.bytes).collect();
+    let leaving =
+        observed.brokers.iter().flat_map(|view| view.brokers.range(observed.cluster.spec.replicas..));
+    let bytes: Vec<i64> = leaving.filter_map(|(_, broker)| broker.bytes).collect();
     let done = total - work.remaining;
     let estimated_end = (done > 0 && work.remaining > 0)
         .then(|| {
@@ -160,121 +205,6 @@ fn step(work: &Work, observed: &Observed<'_>, before: Option<&StepStatus>, now: 
         total,
         remaining_bytes: (!bytes.is_empty()).then(|| bytes.iter().sum()),
         estimated_end,
-    }
-}
-
-struct Said<'a> {
-    conditions: &'a mut Vec<Condition>,
-    generation: Option<i64>,
-}
-
-impl Said<'_> {
-    fn set(&mut self, kind: &str, is_true: bool, reason: &str, message: &str) {
-        conditions::set(self.conditions, kind, is_true, reason, message, self.generation);
-    }
-
-    /// Clients are served: as many brokers as there should be, but for one that is away with its permit.
-    fn ready(&mut self, observed: &Observed<'_>, plan: &Plan) {
-        if observed.cluster.spec.hibernate {
-            return self.set("Ready", false, "Hibernating", "all brokers are stopped");
-        }
-        let view = match &observed.brokers {
-            Ok(view) => view,
-            Err(error) if observed.pods.is_empty() => {
-                return self.set("Ready", false, "Creating", &format!("no broker is there yet: {error}"));
-            }
-            Err(error) => return self.set("Ready", false, "BrokersUnreachable", error),
-        };
-        let offline = view.partitions.iter().filter(|at| at.leader < 0).count();
-        if offline > 0 {
-            return self.set("Ready", false, "Offline", &format!("{offline} partitions have no leader"));
-        }
-        // What the brokers say of each other is known before Kubernetes has asked them.
-        let serves =
-            |id: &i32| view.brokers.get(id).is_some_and(|broker| broker.is_active && broker.is_caught_up);
-        let ready = observed.pods.iter().filter(|(id, pod)| pod.is_ready || serves(id)).count();
-        let away = view.brokers.values().filter(|broker| broker.permit.is_some()).count();
-        let stopping = observed.pods.values().filter(|pod| pod.is_deleting).count();
-        let spared = away.max(stopping).min(1);
-        let was_ready = conditions::is_true(self.conditions, "Ready");
-        let spared = if was_ready { spared } else { 0 };
-        if count(ready + spared) >= plan.replicas {
-            return self.set("Ready", true, "Ready", "");
-        }
-        let problem = observed.pods.values().find_map(|pod| pod.problem.clone()).unwrap_or_default();
-        let message = format!("{ready} of {} brokers are ready {problem}", plan.replicas);
-        self.set("Ready", false, "BrokersNotReady", message.trim_end());
-    }
-
-    /// Nothing needs a person.
-    fn healthy(&mut self, observed: &Observed<'_>, outcome: &Outcome) {
-        let mut wrong: Vec<String> = outcome.errors.clone();
-        for (broker, pod) in &observed.pods {
-            wrong.extend(pod.problem.as_ref().map(|problem| format!("broker {broker}: {problem}")));
-        }
-        let reason = match &observed.brokers {
-            Err(error) if !observed.cluster.spec.hibernate => {
-                wrong.push(error.clone());
-                "BrokersUnreachable"
-            }
-            Ok(view) => {
-                let counts = partitions(view);
-                for (number, what) in [
-                    (counts.offline, "without a leader"),
-                    (counts.under_min_isr, "with fewer replicas in sync than min.insync.replicas"),
-                    (counts.under_replicated, "under-replicated"),
-                ] {
-                    if number > 0 {
-                        wrong.push(format!("{number} partitions {what}"));
-                    }
-                }
-                if counts.offline + counts.under_replicated > 0 { "UnderReplicated" } else { "Problems" }
-            }
-            Err(_) => "Problems",
-        };
-        match wrong.is_empty() {
-            true => self.set("Healthy", true, "Healthy", ""),
-            false => self.set("Healthy", false, reason, &wrong.join("; ")),
-        }
-    }
-
-    fn progressing(&mut self, plan: &Plan, work: Option<&Work>) {
-        match work {
-            Some(work) => self.set("Progressing", true, work.kind.word(), &work.message),
-            None if plan.disruption.is_some() || !plan.steps.is_empty() => {
-                self.set("Progressing", true, "Changing", "");
-            }
-            None => self.set("Progressing", false, "Done", ""),
-        }
-    }
-
-    fn configured(&mut self, plan: &Plan, outcome: &Outcome) {
-        if !plan.invalid.is_empty() {
-            let reasons: Vec<String> = plan.invalid.iter().map(ToString::to_string).collect();
-            return self.set("ConfigurationApplied", false, "InvalidSpec", &reasons.join("; "));
-        }
-        if let Some(refused) = &outcome.refused_settings {
-            return self.set("ConfigurationApplied", false, "SettingsRefused", refused);
-        }
-        if !plan.restarts.is_empty() {
-            let who: Vec<String> = plan.restarts.iter().map(|(broker, _)| broker.to_string()).collect();
-            let message = format!("brokers {} are still to restart", who.join(", "));
-            return self.set("ConfigurationApplied", false, "RestartPending", &message);
-        }
-        self.set("ConfigurationApplied", true, "Applied", "");
-    }
-
-    /// Nothing moves, because somebody wanted it so.
-    fn quiesced(&mut self, observed: &Observed<'_>) {
-        let spec = &observed.cluster.spec;
-        match (spec.hibernate, observed.pods.len()) {
-            (true, 0) => self.set("Quiesced", true, "Hibernating", "all brokers are stopped, volumes stay"),
-            (true, left) => self.set("Quiesced", false, "Stopping", &format!("{left} brokers still stop")),
-            (false, _) if spec.paused => {
-                self.set("Quiesced", true, "Paused", "the operator changes nothing while paused is set");
-            }
-            (false, _) => self.set("Quiesced", false, "Working", ""),
-        }
     }
 }
 

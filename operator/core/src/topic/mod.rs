@@ -22,7 +22,7 @@ pub const FINALIZER: &str = "ottla.dev/topic";
     version = "v1",
     kind = "Topic",
     plural = "topics",
-    shortname = "ot",
+    shortname = "ottlatopic",
     category = "ottla",
     namespaced,
     derive = "PartialEq",
@@ -37,6 +37,7 @@ pub const FINALIZER: &str = "ottla.dev/topic";
     printcolumn(name = "Partitions", type_ = "integer", json_path = ".status.partitions.count"),
     printcolumn(name = "Replicas", type_ = "integer", json_path = ".status.partitions.replicationFactor"),
     printcolumn(name = "Cluster", type_ = "string", json_path = ".spec.clusterRef.name"),
+    printcolumn(name = "Topic", type_ = "string", json_path = ".status.topicName", priority = 1),
     printcolumn(
         name = "Status",
         type_ = "string",
@@ -83,7 +84,7 @@ pub struct TopicSpec {
     #[schemars(range(min = 1, max = 15))]
     pub replication_factor: Option<i32>,
 
-    /// Settings, by Kafka's keys.
+    /// Settings, by Kafka's keys. Values are strings: quote numbers and booleans.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 100))]
     pub config: BTreeMap<String, String>,
@@ -96,7 +97,7 @@ pub struct TopicSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub placement: Option<Placement>,
 
-    /// What becomes of the topic when this resource is deleted.
+    /// What becomes of the topic when this resource is deleted. A topic that another Topic names is always kept.
     #[serde(default)]
     pub deletion_policy: DeletionPolicy,
 

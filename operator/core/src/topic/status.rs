@@ -11,6 +11,9 @@ pub struct TopicStatus {
     /// The generation of the resource that this is about.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
+    /// The name of the topic in Kafka's protocol.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub topic_name: Option<String>,
     /// Id that the cluster gave the topic. A topic of the same name and another id is another topic.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub topic_id: Option<String>,

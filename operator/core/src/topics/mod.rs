@@ -109,7 +109,7 @@ pub fn plan(observed: &Observed<'_>) -> Vec<TopicPlan> {
         let owner = owners.get(name).copied().filter(|owner| *owner != resource);
         let view = one::View {
             topic,
-            older: owner.and_then(|owner| observed.resources.get(owner)).map(|owner| owner.name_any()),
+            other_owner: owner.and_then(|owner| observed.resources.get(owner).copied()),
             partitions: partitions.get(name).map(Vec::as_slice).unwrap_or_default(),
         };
         let (actions, status) = one::plan(&view, observed.cluster);
@@ -133,16 +133,19 @@ pub fn configs_needed<'a>(resources: &[&'a Topic], every: bool) -> Vec<&'a str> 
     names
 }
 
-/// Of all resources that name one topic the oldest has it.
+/// Chooses the owner among the resources that name one topic: one that is not being deleted, then the one that
+/// already manages the topic, then the oldest. Creation times have a resolution of one second, so age alone would let a
+/// new resource take a topic away.
 fn owners<'a>(resources: &[&'a Topic]) -> BTreeMap<&'a str, usize> {
-    let age = |topic: &Topic| {
+    let rank = |topic: &Topic| {
         let created = topic.metadata.creation_timestamp.as_ref().map(|time| time.0);
-        (created, topic.name_any(), topic.uid())
+        let is_new = topic.status.as_ref().is_none_or(|status| status.topic_id.is_none());
+        (topic.metadata.deletion_timestamp.is_some(), is_new, created, topic.name_any(), topic.uid())
     };
     let mut owners: BTreeMap<&str, usize> = BTreeMap::new();
     for (index, topic) in resources.iter().enumerate() {
         let owner = owners.entry(topic.topic_name()).or_insert(index);
-        if resources.get(*owner).is_some_and(|before| age(topic) < age(before)) {
+        if resources.get(*owner).is_some_and(|before| rank(topic) < rank(before)) {
             *owner = index;
         }
     }

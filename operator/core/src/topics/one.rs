@@ -7,6 +7,7 @@ use crate::observed::{BrokersView, PartitionView};
 use crate::plan::Move;
 use crate::topic::{AdoptionPolicy, ConfigPolicy, DeletionPolicy, Topic, TopicStatus};
 use crate::validate;
+use kube::ResourceExt;
 use ottla_core::placement;
 use ottla_types::BrokerId;
 use std::collections::BTreeMap;
@@ -15,7 +16,7 @@ use std::collections::BTreeMap;
 pub(super) struct View<'a> {
     pub topic: &'a Topic,
     /// The resource that has the topic, if that is another one.
-    pub older: Option<String>,
+    pub other_owner: Option<&'a Topic>,
     pub partitions: &'a [&'a PartitionView],
 }
 
@@ -47,14 +48,16 @@ pub(super) fn plan(view: &View<'_>, cluster: ClusterState<'_>) -> Outcome {
             return view.say(
                 release(view),
                 Reason::ClusterMissing,
-                format!("Cluster {cluster_name} is going"),
+                format!("Cluster {cluster_name} is being deleted"),
             );
         }
         ClusterState::Unreachable(why) => return view.say(vec![], Reason::ClusterUnreachable, why),
         ClusterState::Paused(why) => return view.say(vec![], Reason::Paused, why),
     };
-    if let Some(older) = &view.older {
-        let message = format!("Topic {older} is older and has the topic {:?}", view.topic.topic_name());
+    if let Some(owner) = view.other_owner {
+        let (owner, topic) = (owner.name_any(), view.topic.topic_name());
+        let message =
+            format!("Topic {owner} manages {topic:?}; delete it to hand the topic and its records over");
         return view.say(vec![], Reason::Conflict, message);
     }
     let invalid = validate::topic_config(&view.topic.spec.config);
@@ -107,6 +110,9 @@ fn release(view: &View<'_>) -> Vec<Action> {
 fn delete(view: &View<'_>, cluster: ClusterState<'_>) -> Outcome {
     if !view.topic.has_finalizer() {
         return view.say(vec![], Reason::Deleting, "");
+    }
+    if view.other_owner.is_some_and(|owner| owner.metadata.deletion_timestamp.is_none()) {
+        return view.say(release(view), Reason::Deleting, "another Topic takes the topic over");
     }
     let (ids, noted) = match (cluster, view.noted_id()) {
         (ClusterState::Up { ids, .. }, Some(noted)) => (ids, noted),

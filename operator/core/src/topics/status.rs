@@ -63,6 +63,7 @@ impl Reason {
 pub(super) fn with(view: &View<'_>, mut status: TopicStatus, reason: Reason, message: &str) -> TopicStatus {
     let generation = view.topic.metadata.generation;
     status.observed_generation = generation;
+    status.topic_name = Some(view.topic.topic_name().to_owned());
     if !view.partitions.is_empty() {
         status.partitions = Some(summary(view.partitions));
     }

@@ -243,3 +243,23 @@ fn settings_are_asked_for_only_where_they_may_differ() {
     assert_eq!(configs_needed(&[&done, &new, &plain], false), ["new"]);
     assert_eq!(configs_needed(&[&done, &new, &plain], true), ["done", "new"]);
 }
+
+#[test]
+fn only_the_last_resource_that_names_a_topic_deletes_it() {
+    let world = World::new().with("payments", "P", 2, &[0]);
+    for (policy, name) in [("Delete", "a"), ("Delete", "z"), ("Retain", "a"), ("Retain", "z")] {
+        let mut old =
+            known(topic("m", json!({"topicName": "payments", "deletionPolicy": "Delete"})), "P", &[]);
+        old.metadata.finalizers = Some(vec![FINALIZER.to_owned()]);
+        let mut new = topic(name, json!({"topicName": "payments", "deletionPolicy": policy}));
+        assert_eq!(reason(&world.plan(&[&old, &new])[1].status), "Conflict");
+
+        old.metadata.deletion_timestamp = Some(Time(Timestamp::UNIX_EPOCH));
+        let plans = world.plan(&[&old, &new]);
+        assert_eq!(plans[0].actions, [Action::RemoveFinalizer]);
+        assert_eq!(plans[1].status.topic_id.as_deref(), Some("P"));
+
+        new.metadata.deletion_timestamp = Some(Time(Timestamp::UNIX_EPOCH));
+        assert_eq!(world.plan(&[&old, &new])[0].actions, [Action::Delete]);
+    }
+}

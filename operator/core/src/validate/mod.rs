@@ -1,5 +1,7 @@
 //! What speaks against a resource that the definition lets through. All reasons at once.
 
+mod pod_template;
+
 use crate::cluster::Cluster;
 use ottla_types::settings::{InvalidSetting, broker, topic};
 use std::collections::BTreeMap;
@@ -17,10 +19,12 @@ pub struct Invalid {
 /// What speaks against a cluster.
 #[must_use]
 pub fn cluster(cluster: &Cluster) -> Vec<Invalid> {
-    settings(&cluster.spec.config, |key, value| {
+    let mut invalid = settings(&cluster.spec.config, |key, value| {
         // The broker's own settings are its own to check.
         if key.starts_with("ottla.") { Ok(()) } else { broker::validate(key, value) }
-    })
+    });
+    invalid.extend(pod_template::check(cluster));
+    invalid
 }
 
 /// What speaks against a topic's settings.

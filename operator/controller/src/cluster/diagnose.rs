@@ -1,0 +1,116 @@
+//! Finds out why a broker does not run, from the status of its pod and from Events.
+
+use super::observe::Seen;
+use crate::context::{Context, LookError};
+use k8s_openapi::api::core::v1::{ContainerStatus, Event, Pod};
+use kube::ResourceExt;
+use kube::api::ListParams;
+use ottla_operator_core::cluster::Cluster;
+use ottla_operator_core::names;
+use ottla_operator_core::quantity::is_larger;
+use ottla_operator_core::status::RefusalReason;
+
+/// Why a pod is not scheduled or one of its containers is not running.
+pub(super) fn pod_problem(pod: &Pod) -> Option<String> {
+    let status = pod.status.as_ref().filter(|_| pod.metadata.deletion_timestamp.is_none())?;
+    if let Some(condition) =
+        status.conditions.iter().flatten().find(|is| is.type_ == "PodScheduled" && is.status == "False")
+    {
+        return Some(format!("Unschedulable: {}", condition.message.as_deref().unwrap_or_default()));
+    }
+    status
+        .init_container_statuses
+        .iter()
+        .chain(&status.container_statuses)
+        .flatten()
+        .find_map(container_problem)
+}
+
+fn container_problem(container: &ContainerStatus) -> Option<String> {
+    let (name, state) = (&container.name, container.state.as_ref().filter(|_| !container.ready)?);
+    let previous = container.last_state.as_ref().and_then(|state| state.terminated.as_ref());
+    if let Some(exit) = state.terminated.as_ref().or(previous).filter(|exit| exit.exit_code != 0) {
+        let last_line = exit.message.as_deref().and_then(|log| log.lines().next_back());
+        let cause = exit
+            .reason
+            .as_deref()
+            .filter(|reason| *reason == "OOMKilled")
+            .or(last_line)
+            .unwrap_or("no message");
+        return Some(format!("container {name} exited with code {}: {cause}", exit.exit_code));
+    }
+    let waiting = state.waiting.as_ref()?;
+    let reason = waiting
+        .reason
+        .as_deref()
+        .filter(|reason| !matches!(*reason, "ContainerCreating" | "PodInitializing"))?;
+    Some(format!("container {name}: {reason}: {}", waiting.message.as_deref().unwrap_or_default()))
+}
+
+/// Adds the failures that Kubernetes reports only as Events. Of each kind of object, only the first suspect is examined.
+pub(super) async fn read_events(
+    context: &Context,
+    cluster: &Cluster,
+    seen: &mut Seen,
+) -> Result<(), LookError> {
+    let (Some(set), Some(set_uid)) = (&seen.set, &seen.set_uid) else { return Ok(()) };
+    let storage = &cluster.spec.storage;
+    let missing: Vec<String> = (0..set.replicas)
+        .filter(|id| !seen.pods.contains_key(id))
+        .map(|id| names::pod(&cluster.name_any(), id))
+        .collect();
+    if !missing.is_empty() {
+        let events = events_of(context, cluster, set_uid).await?;
+        let failure = missing.iter().find_map(|pod| creation_failure(&events, pod));
+        seen.refusals.extend(failure.map(|message| RefusalReason::FailedCreate.with(message)));
+    }
+    let pending = seen.claims.range(..set.replicas).map(|(_, claim)| claim).find(|claim| {
+        claim.capacity.as_ref().is_none_or(|capacity| {
+            is_larger(&storage.size, capacity) && claim.size.as_ref() != Some(capacity)
+        })
+    });
+    if let Some(claim) = pending {
+        let reasons = if claim.capacity.is_some() {
+            &["VolumeResizeFailed"][..]
+        } else {
+            &["ProvisioningFailed", "FailedBinding"]
+        };
+        let failure = latest(&events_of(context, cluster, &claim.uid).await?, reasons);
+        seen.refusals.extend(
+            failure.map(|message| RefusalReason::StorageBlocked.with(format!("{}: {message}", claim.name))),
+        );
+    }
+    if let Some(pod) =
+        seen.pods.values_mut().find(|pod| !pod.is_running && !pod.is_deleting && pod.problem.is_none())
+    {
+        let reasons = ["FailedMount", "FailedAttachVolume", "FailedCreatePodSandBox"];
+        pod.problem = latest(&events_of(context, cluster, &pod.uid).await?, &reasons);
+    }
+    Ok(())
+}
+
+/// The Events of an object, newest first. Within one second, a success counts as newer than a warning.
+async fn events_of(context: &Context, cluster: &Cluster, uid: &str) -> Result<Vec<Event>, LookError> {
+    let params = ListParams::default().fields(&format!("involvedObject.uid={uid}"));
+    let mut events = context.api::<Event>(cluster).list(&params).await?.items;
+    events.sort_by(|a, b| b.last_timestamp.cmp(&a.last_timestamp).then(a.type_.cmp(&b.type_)));
+    Ok(events)
+}
+
+fn latest(events: &[Event], reasons: &[&str]) -> Option<String> {
+    events.iter().find_map(|event| {
+        let reason = event.reason.as_deref().filter(|reason| reasons.contains(reason))?;
+        Some(format!("{reason}: {}", event.message.as_ref()?))
+    })
+}
+
+/// The error of the last attempt to create `pod`, unless that attempt succeeded or only waits for an old claim.
+fn creation_failure<'a>(events: &'a [Event], pod: &str) -> Option<&'a str> {
+    let attempt = format!("create pod {pod} in ");
+    let last = events
+        .iter()
+        .find(|event| event.message.as_ref().is_some_and(|text| text.to_lowercase().contains(&attempt)))?;
+    last.message
+        .as_deref()
+        .filter(|text| last.reason.as_deref() == Some("FailedCreate") && !text.contains("is being deleted"))
+}

@@ -1,0 +1,197 @@
+//! Gives a broker a new, empty volume: for another size or class, or because the node of a local volume is lost.
+//!
+//! Deleting a claim cannot be undone, so it is decided only when the broker is down and the controller shows that other
+//! brokers lead all its partitions. A running broker is first stopped under a restart permit. A finalizer on its pod keeps
+//! the StatefulSet from starting it again; in any doubt the finalizer is removed and the broker keeps its volume.
+
+use super::size::Size;
+use super::{Disruption, Plan, Restart, Step, Wait, Work, WorkKind, claims, roll};
+use crate::cluster::{SingleReplica, UpdateStrategy};
+use crate::observed::{BrokersView, ClaimView, Observed};
+use crate::quantity;
+use std::collections::BTreeMap;
+
+/// The share of a new volume that a broker's present replicas may fill.
+const MAX_FILL: f64 = 0.9;
+const REASON: &str = "the volume is replaced to match spec.storage";
+
+pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
+    let spec = &observed.cluster.spec;
+    if spec.hibernate || spec.storage.ephemeral {
+        return;
+    }
+    for (&broker, claim) in observed.claims.range(..size.replicas) {
+        recover_lost_node(observed, broker, claim, plan);
+    }
+    // A claim from the current template differs only if admission changed it, and so would every replacement.
+    let is_due =
+        |claim: &ClaimView| claim.is_bound && (claim.predates_set || !claims::is_template_current(observed));
+    let due: BTreeMap<i32, String> = claims::outdated(observed)
+        .filter(|(_, claim)| is_due(claim))
+        .map(|(broker, _)| (broker, REASON.to_owned()))
+        .collect();
+    if spec.storage.update_strategy != UpdateStrategy::Replace || due.is_empty() {
+        return;
+    }
+    let stopping = observed.pods.iter().find(|(id, pod)| pod.has_volume_finalizer && due.contains_key(id));
+    let outcome = match stopping {
+        Some((&broker, _)) => delete_stopped(observed, broker, plan),
+        None if plan.work.is_some() || plan.disruption.is_some() => return,
+        None => stop_next(observed, size, &due, plan),
+    };
+    let (broker, wait, message) = match outcome {
+        Ok(broker) => (Some(broker), None, format!("broker {broker} stops: {REASON}")),
+        Err((wait, message)) => (None, Some(wait), message),
+    };
+    plan.work(Work::new(WorkKind::VolumeReplacement, broker, wait, message, due.len()));
+}
+
+type Obstacle = (Wait, String);
+
+fn stop_next(
+    observed: &Observed<'_>,
+    size: &Size,
+    due: &BTreeMap<i32, String>,
+    plan: &mut Plan,
+) -> Result<i32, Obstacle> {
+    let view = check_cluster(observed)?;
+    if let Some(message) = impossibility(observed, view, due) {
+        plan.storage_blocked = Some(message.clone());
+        return Err((Wait::Refused, message));
+    }
+    // The operator may have stopped right after a permit. That one is released, since it may allow single replicas.
+    let has_permit = |id: &i32| view.brokers.get(id).is_some_and(|broker| broker.permit.is_some());
+    if let Some(broker) = (0..size.replicas).find(|id| !observed.is_available(*id) || has_permit(id)) {
+        return Err((Wait::BrokerNotBack, format!("broker {broker} is not ready and in sync")));
+    }
+    // A broker with a new volume is a new member of the quorum, and must have regained its vote.
+    let voters = view.brokers.values().filter(|broker| broker.is_voter).count();
+    if voters < 3 || voters % 2 == 0 {
+        return Err((Wait::Quorum, format!("the metadata quorum has only {voters} voters")));
+    }
+    let single_replica = match observed.cluster.spec.rollout.single_replica {
+        SingleReplica::Refuse => SingleReplica::Refuse,
+        SingleReplica::Allow | SingleReplica::MoveAway => SingleReplica::MoveAway,
+    };
+    // Asking for several brokers would move single replicas back and forth between them.
+    let next = roll::choices(observed, view, due, size).into_iter().next();
+    let next =
+        next.ok_or_else(|| (Wait::PodMissing, "no broker with an outdated volume has a pod".to_owned()))?;
+    let broker = next.broker;
+    plan.disruption =
+        Some(Disruption::Restart(vec![Restart { single_replica, replaces_volume: true, ..next }]));
+    Ok(broker)
+}
+
+/// The conditions that must hold both before a broker stops and before its claim is deleted.
+fn check_cluster<'a>(observed: &'a Observed<'_>) -> Result<&'a BrokersView, Obstacle> {
+    let view = observed.brokers.as_ref().map_err(|error| (Wait::BrokersUnreachable, error.clone()))?;
+    if observed.cluster.spec.rollout.paused {
+        Err((Wait::Paused, "spec.rollout.paused is set".to_owned()))
+    } else if !claims::is_template_current(observed) {
+        Err((Wait::PodMissing, "the StatefulSet does not have the new claim template yet".to_owned()))
+    } else if view.moving() > 0 {
+        Err((Wait::Moving, format!("{} partitions are being reassigned", view.moving())))
+    } else {
+        Ok(view)
+    }
+}
+
+fn impossibility(observed: &Observed<'_>, view: &BrokersView, due: &BTreeMap<i32, String>) -> Option<String> {
+    let spec = &observed.cluster.spec;
+    if spec.replicas < 3 {
+        return Some("replacing a volume needs at least 3 brokers; raise spec.replicas".to_owned());
+    }
+    let size = &spec.storage.size;
+    let limit = quantity::bytes(size)? * MAX_FILL;
+    due.keys().find_map(|broker| {
+        let shrinks = quantity::is_larger(observed.claims.get(broker)?.capacity.as_ref()?, size);
+        match view.brokers.get(broker).filter(|_| shrinks && observed.is_available(*broker))?.bytes {
+            Some(bytes) if bytes as f64 <= limit => None,
+            Some(bytes) => {
+                Some(format!("broker {broker} holds {bytes} bytes, too many for a volume of {size}"))
+            }
+            None => Some(format!("broker {broker} did not report the size of its replicas")),
+        }
+    })
+}
+
+fn delete_stopped(observed: &Observed<'_>, broker: i32, plan: &mut Plan) -> Result<i32, Obstacle> {
+    let view = check_cluster(observed)?;
+    let has_stopped = observed.pods.get(&broker).is_some_and(|pod| pod.is_deleting && !pod.is_running);
+    if let Some(claim) = observed.claims.get(&broker).filter(|_| has_stopped) {
+        check_redundant(view, broker).map_err(|message| (Wait::NotEnoughInSync, message))?;
+        if let Some((other, _)) =
+            view.brokers.iter().find(|(id, other)| **id != broker && !other.is_caught_up)
+        {
+            return Err((Wait::BrokerNotBack, format!("broker {other} is not in sync")));
+        }
+        plan.steps.push(Step::DeleteClaim { claim: claim.clone(), reason: REASON });
+    }
+    Ok(broker)
+}
+
+/// Checks that every acknowledged record on a broker's volume is also on a running broker. The metadata is, too: the
+/// controller answers only with a majority of the quorum.
+fn check_redundant(view: &BrokersView, broker: i32) -> Result<(), String> {
+    let mut held = view.partitions.iter().filter(|at| at.is_on(broker));
+    // The partitions may come from a broker with stale metadata, while the counts come from the controller.
+    let is_confirmed = view.brokers.get(&broker).is_none_or(|status| {
+        !status.is_active
+            && status.leaders == 0
+            && usize::try_from(status.replicas) == Ok(held.clone().count())
+    });
+    if !is_confirmed {
+        return Err(format!("the controller has not confirmed that broker {broker} is fenced"));
+    }
+    let is_active = |id| view.brokers.get(&id).is_some_and(|leader| leader.is_active);
+    match held.find(|at| !is_active(at.leader) || at.isr.contains(&broker)) {
+        Some(at) => {
+            Err(format!("broker {broker} may hold the last in-sync replica of {}-{}", at.topic, at.partition))
+        }
+        None => Ok(()),
+    }
+}
+
+fn recover_lost_node(observed: &Observed<'_>, broker: i32, claim: &ClaimView, plan: &mut Plan) {
+    let timeout = observed.cluster.spec.storage.lost_node_timeout_seconds;
+    let (Some(timeout), Some(lost), Ok(view)) = (timeout, claim.node_lost_seconds, &observed.brokers) else {
+        return;
+    };
+    let mut message = format!("the node of {} is lost; the volume is replaced after {timeout} s", claim.name);
+    if lost >= timeout {
+        match (check_redundant(view, broker), observed.pods.get(&broker)) {
+            (Err(reason), _) => {
+                message = format!("{} is kept although its node is lost: {reason}", claim.name);
+                plan.storage_blocked = Some(message.clone());
+            }
+            (Ok(()), _) if !claim.is_deleting => {
+                plan.steps.push(Step::DeleteClaim {
+                    claim: claim.clone(),
+                    reason: "the node of its volume is lost",
+                });
+            }
+            (Ok(()), Some(pod)) => {
+                plan.steps.push(Step::ForceDeletePod { pod: pod.name.clone(), uid: pod.uid.clone() })
+            }
+            (Ok(()), None) => {}
+        }
+    }
+    plan.work(Work::new(WorkKind::VolumeReplacement, Some(broker), Some(Wait::PodMissing), message, 1));
+}
+
+/// Keeps a finalizer only while its broker is shutting down or its claim is about to be deleted.
+pub(super) fn remove_finalizers(observed: &Observed<'_>, plan: &mut Plan) {
+    for (broker, pod) in observed.pods.iter().filter(|(_, pod)| pod.has_volume_finalizer) {
+        let own = observed.claims.get(broker).filter(|claim| !claim.is_deleting);
+        // The finalizer outlives the request by one reconciliation: a request that times out may still be applied.
+        let is_deciding = pod.is_running
+            || plan
+                .steps
+                .iter()
+                .any(|step| matches!(step, Step::DeleteClaim { claim, .. } if Some(claim) == own));
+        if !(pod.is_deleting && own.is_some() && is_deciding) {
+            plan.steps.push(Step::RemoveFinalizer { pod: pod.name.clone() });
+        }
+    }
+}

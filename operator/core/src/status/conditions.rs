@@ -1,0 +1,162 @@
+//! The conditions of a Cluster. `docs/guide.md` lists every reason.
+
+use super::{Outcome, Refusal, RefusalReason};
+use crate::cluster::ClusterStatus;
+use crate::conditions;
+use crate::observed::{BrokersView, Observed};
+use crate::plan::{Plan, WorkKind};
+
+/// Whether a condition is true, its reason, and its message.
+type Verdict = (bool, &'static str, String);
+
+/// Derives the conditions from the other fields of `status`, which still has the previous conditions.
+pub(super) fn update(status: &mut ClusterStatus, observed: &Observed<'_>, plan: &Plan, outcome: &Outcome) {
+    let stall = stall(plan, outcome);
+    let unless_stalled = |verdict: Verdict| match &stall {
+        Some(stall) => (false, stall.reason.word(), stall.message.clone()),
+        None => verdict,
+    };
+    let mut ready = ready(status, observed);
+    if outcome.lacks_bootstrap
+        || !observed.cluster.spec.hibernate && !observed.pods.values().any(|pod| pod.is_running)
+    {
+        ready = unless_stalled(ready);
+    }
+    for (kind, verdict) in [
+        ("Ready", Some(ready)),
+        ("Healthy", Some(healthy(status, observed, outcome, stall.as_ref()))),
+        ("Progressing", Some(progressing(status, plan, stall.as_ref()))),
+        ("ConfigurationApplied", Some(unless_stalled(applied(plan)))),
+        ("Stalled", stall.as_ref().map(|stall| (true, stall.reason.word(), stall.message.clone()))),
+        ("Quiesced", quiesced(observed)),
+    ] {
+        match verdict {
+            Some((is_true, reason, message)) => {
+                conditions::set(
+                    &mut status.conditions,
+                    kind,
+                    is_true,
+                    reason,
+                    &message,
+                    status.observed_generation,
+                );
+            }
+            None => status.conditions.retain(|condition| condition.type_ != kind),
+        }
+    }
+}
+
+/// All refusals in one message, under the reason of the first.
+fn stall(plan: &Plan, outcome: &Outcome) -> Option<Refusal> {
+    let invalid = plan.invalid.iter().map(|invalid| RefusalReason::InvalidSpec.with(invalid.to_string()));
+    let storage = plan.storage_blocked.iter().map(|message| RefusalReason::StorageBlocked.with(message));
+    let all = invalid.chain(outcome.refusals.iter().cloned()).chain(storage);
+    all.reduce(|first, next| first.reason.with(format!("{}; {}", first.message, next.message)))
+}
+
+/// Clients are served. Neither a rolling restart nor brokers that are still joining make a ready cluster unready.
+fn ready(status: &ClusterStatus, observed: &Observed<'_>) -> Verdict {
+    let spec = &observed.cluster.spec;
+    if spec.hibernate && observed.set.as_ref().is_none_or(|set| set.replicas == 0) {
+        return match observed.pods.len() {
+            0 => (false, "Hibernating", "all brokers are stopped".to_owned()),
+            left => (false, "Hibernating", format!("{left} brokers are stopping")),
+        };
+    }
+    let problem =
+        observed.pods.values().find_map(|pod| Some(format!("; {}: {}", pod.name, pod.problem.as_ref()?)));
+    let problem = problem.unwrap_or_default();
+    let ready = observed.pods.values().filter(|pod| pod.is_ready).count();
+    let shortage = format!("{ready} of {} brokers are ready{problem}", spec.replicas);
+    let offline = status.partitions.map_or(0, |partitions| partitions.offline);
+    match &observed.brokers {
+        Err(_) if ready == 0 && status.cluster_id.is_none() => (false, "Creating", shortage),
+        Err(error) => (false, "BrokersUnreachable", format!("{error}{problem}")),
+        Ok(_) if offline > 0 => (false, "Offline", format!("{offline} partitions have no leader{problem}")),
+        Ok(view) if ready == 0 || !has_enough_brokers(status, observed, view) => {
+            (false, "BrokersNotReady", shortage)
+        }
+        Ok(_) => {
+            let bootstrap = status.bootstrap.as_deref().unwrap_or_default();
+            (true, "Ready", format!("{ready} brokers serve clients at {bootstrap}"))
+        }
+    }
+}
+
+fn has_enough_brokers(status: &ClusterStatus, observed: &Observed<'_>, view: &BrokersView) -> bool {
+    let was_ready = conditions::is_true(&status.conditions, "Ready");
+    let is_growing = status.step.as_ref().is_some_and(|step| step.kind == WorkKind::ScaleUp.word());
+    let is_missing = |id: &i32| {
+        let broker = view.brokers.get(id);
+        let is_joining =
+            (was_ready || is_growing) && broker.is_none_or(|broker| broker.replicas == 0 && !broker.is_voter);
+        // The controller knows that a broker is back before the kubelet has probed it.
+        let is_back = was_ready && broker.is_some_and(|broker| broker.is_caught_up);
+        !(is_joining || is_back || observed.pods.get(id).is_some_and(|pod| pod.is_ready))
+    };
+    let is_restarting = view.brokers.values().any(|broker| broker.permit.is_some())
+        || observed.pods.values().any(|pod| pod.is_deleting);
+    (0..observed.cluster.spec.replicas).filter(is_missing).count() <= usize::from(was_ready && is_restarting)
+}
+
+/// Every broker is ready, every replica is in sync, and no step has failed.
+fn healthy(
+    status: &ClusterStatus,
+    observed: &Observed<'_>,
+    outcome: &Outcome,
+    stall: Option<&Refusal>,
+) -> Verdict {
+    let spec = &observed.cluster.spec;
+    let counts = status.partitions.unwrap_or_default();
+    let mut problems = Vec::new();
+    if !spec.hibernate {
+        problems.extend(observed.brokers.as_ref().err().map(|error| ("BrokersUnreachable", error.clone())));
+        let states = [
+            (counts.offline, "have no leader"),
+            (counts.under_min_isr, "are below min.insync.replicas"),
+            (counts.under_replicated, "are under-replicated"),
+        ];
+        for (count, state) in states.into_iter().filter(|(count, _)| *count > 0) {
+            problems.push(("UnderReplicated", format!("{count} partitions {state}")));
+        }
+        for id in (0..spec.replicas).filter(|id| !observed.pods.get(id).is_some_and(|pod| pod.is_ready)) {
+            let problem = observed.pods.get(&id).and_then(|pod| pod.problem.as_deref());
+            problems.push(("BrokersNotReady", format!("broker {id}: {}", problem.unwrap_or("not ready"))));
+        }
+    }
+    let failures = outcome.errors.iter().chain(stall.map(|stall| &stall.message));
+    problems.extend(failures.map(|message| ("Problems", message.clone())));
+    match problems.into_iter().reduce(|(reason, first), (_, next)| (reason, format!("{first}; {next}"))) {
+        Some((reason, message)) => (false, reason, message),
+        None => (true, "Healthy", String::new()),
+    }
+}
+
+/// False only when nothing is left to do, so that `kubectl wait` cannot mistake a refusal for completion.
+fn progressing(status: &ClusterStatus, plan: &Plan, stall: Option<&Refusal>) -> Verdict {
+    match (plan.work.as_ref().zip(status.step.as_ref()), stall) {
+        (Some((work, step)), _) => (true, work.kind.word(), step.message.clone()),
+        (None, Some(stall)) => (true, "Stalled", stall.message.clone()),
+        (None, None) if plan.is_idle() => (false, "Done", String::new()),
+        (None, None) => (true, "Changing", String::new()),
+    }
+}
+
+fn applied(plan: &Plan) -> Verdict {
+    let brokers: Vec<String> = plan.restarts.iter().map(|(broker, _)| broker.to_string()).collect();
+    match &plan.work {
+        _ if !brokers.is_empty() => {
+            (false, "RestartPending", format!("brokers {} are still to restart", brokers.join(", ")))
+        }
+        Some(work) if work.kind != WorkKind::Spread => (false, work.kind.word(), work.message.clone()),
+        _ => (true, "Applied", String::new()),
+    }
+}
+
+fn quiesced(observed: &Observed<'_>) -> Option<Verdict> {
+    let spec = &observed.cluster.spec;
+    if spec.hibernate && observed.pods.is_empty() {
+        return Some((true, "Hibernating", "all brokers are stopped and their volumes are kept".to_owned()));
+    }
+    spec.paused.then(|| (true, "Paused", "the operator changes nothing while spec.paused is set".to_owned()))
+}
