@@ -19,8 +19,8 @@ operator:
   watchNamespaces: []
   # Look after all namespaces instead, with a ClusterRole.
   clusterWide: false
-  # Let it read nodes, to label pods with their zone where Kubernetes does not (before 1.35). A broker takes its rack from
-  # that label when its container starts.
+  # Let the operator read nodes and PersistentVolumes. A Cluster needs this for storage.lostNodeTimeoutSeconds, and for
+  # rack before Kubernetes 1.35.
   readNodes: false
   logFormat: json
   logLevel: info
@@ -31,6 +31,8 @@ operator:
   env: []
   podAnnotations: {}
   podLabels: {}
+  # Merged into the security context of the chart's pods. They run as the image's user, 65532, or as the one OpenShift assigns.
+  podSecurityContext: {}
   nodeSelector: {}
   tolerations: []
   affinity: {}
@@ -53,17 +55,21 @@ crds:
   keep: true
 
 cluster:
-  # Make a Cluster with the release.
+  # Create and update a Cluster from these values. Turning this off leaves an existing Cluster running.
   enabled: false
+  # Delete the Cluster named below. Its storage.retention decides whether the volumes are kept.
+  remove: false
   # Empty: the release's name.
   name: ""
   labels: {}
   annotations: {}
-  # As in `kubectl explain cluster.spec`.
+  # As in `kubectl explain ottlacluster.spec`.
   spec: {}
 
-# Topics of that cluster, by name; as in `kubectl explain topic.spec` without clusterRef.
+# Topics of that cluster, by name; as in `kubectl explain ottlatopic.spec` without clusterRef.
 #   orders: {partitions: 12, replicationFactor: 3, config: {retention.ms: "604800000"}}
+# A Topic that is left out stays as it is. To delete one:
+#   orders: {remove: true}
 topics: {}
 
 monitoring:

@@ -62,16 +62,14 @@ capabilities: {drop: [ALL]}
 {{- end -}}
 
 {{- define "ottla.podSecurity" -}}
-runAsNonRoot: true
-runAsUser: 65532
-runAsGroup: 65532
-seccompProfile: {type: RuntimeDefault}
+{{- $restricted := dict "runAsNonRoot" true "seccompProfile" (dict "type" "RuntimeDefault") -}}
+{{- mergeOverwrite $restricted (.Values.operator.podSecurityContext | default dict) | toYaml -}}
 {{- end -}}
 
 {{- /* A Job's spec: the operator's program with a verb for what the ConfigMap `name` holds. */ -}}
 {{- define "ottla.resourcesJob" -}}
 {{- $values := .root.Values -}}
-backoffLimit: 2
+backoffLimit: 0
 activeDeadlineSeconds: 120
 ttlSecondsAfterFinished: 3600
 template:
@@ -94,11 +92,14 @@ template:
     {{- end }}
     containers:
       - name: {{ .verb }}
-        image: {{ include "ottla.image" .root }}
+        image: {{ .image }}
         imagePullPolicy: {{ $values.image.pullPolicy }}
         command: [/ottla-operator, {{ .verb }}, --namespace, {{ .root.Release.Namespace }}, --configmap, {{ .name }}]
+        env:
+          - name: JOB_NAME
+            valueFrom: {fieldRef: {fieldPath: "metadata.labels['batch.kubernetes.io/job-name']"}}
         resources:
           requests: {cpu: 10m, memory: 16Mi}
-          limits: {memory: 64Mi}
+          limits: {cpu: 500m, memory: 64Mi}
         securityContext: {{- include "ottla.containerSecurity" .root | nindent 10 }}
 {{- end -}}

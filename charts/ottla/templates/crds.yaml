@@ -3,7 +3,8 @@
 {{- $crd := $.Files.Get $path | fromYaml }}
 {{- if $.Values.crds.keep }}
 {{- $annotations := $crd.metadata.annotations | default dict }}
-{{- $_ := set $crd.metadata "annotations" (merge (dict "helm.sh/resource-policy" "keep") $annotations) }}
+{{- $keep := dict "helm.sh/resource-policy" "keep" "argocd.argoproj.io/sync-options" "Prune=false,Delete=false" "kustomize.toolkit.fluxcd.io/prune" "disabled" }}
+{{- $_ := set $crd.metadata "annotations" (merge $keep $annotations) }}
 {{- end }}
 ---
 {{ toYaml $crd }}

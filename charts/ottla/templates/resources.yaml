@@ -1,23 +1,45 @@
 {{- /* The Cluster and Topics of the values. Helm cannot make a definition and a resource of it in one release, so they are kept
-   in a ConfigMap and a Job applies them. The ConfigMap owns them: they go with the release, and another Job removes them first. */}}
-{{- if or .Values.cluster.enabled .Values.topics }}
+   in a ConfigMap and a Job applies them. They are not objects of the release, so leaving one out of the values does not delete it. */}}
 {{- $name := printf "%s-resources" (include "ottla.fullname" .) }}
 {{- $labels := dict "app.kubernetes.io/instance" .Release.Name "app.kubernetes.io/managed-by" .Release.Service "app.kubernetes.io/part-of" "ottla" }}
+{{- /* Argo CD prunes resources that have its tracking label but are not in the manifests. */}}
+{{- $resourceLabels := omit $labels "app.kubernetes.io/instance" }}
+{{- $configKeys := .Files.Get "files/config-keys.yaml" | fromYaml }}
+{{- $data := dict }}
+{{- if or .Values.cluster.enabled .Values.cluster.remove }}
+{{- $metadata := dict "name" (include "ottla.cluster" .) "labels" (merge (dict) .Values.cluster.labels $resourceLabels) "annotations" .Values.cluster.annotations }}
+{{- if not (regexMatch "^[a-z][-a-z0-9]{0,39}$" $metadata.name) }}
+{{- fail (printf "Cluster %q is invalid: the name must start with a letter and have at most 40 of a-z, 0-9 and '-'; set cluster.name" $metadata.name) }}
+{{- end }}
+{{- $resource := dict "apiVersion" "ottla.dev/v1" "kind" "Cluster" "metadata" $metadata "spec" (.Values.cluster.spec | default dict) }}
+{{- include "ottla.validate" (dict "resource" $resource "definition" (.Files.Get "files/crds/clusters.ottla.dev.yaml" | fromYaml) "configKeys" $configKeys) }}
+{{- $_ := set $data (ternary "cluster.json" "remove-cluster.json" (empty .Values.cluster.remove)) (toPrettyJson $resource) }}
+{{- end }}
+{{- $definition := .Files.Get "files/crds/topics.ottla.dev.yaml" | fromYaml }}
+{{- range $topic, $values := .Values.topics }}
+{{- $spec := merge (omit $values "remove") (dict "clusterRef" (dict "name" (include "ottla.cluster" $))) }}
+{{- $resource := dict "apiVersion" "ottla.dev/v1" "kind" "Topic" "metadata" (dict "name" $topic "labels" $resourceLabels) "spec" $spec }}
+{{- include "ottla.validate" (dict "resource" $resource "definition" $definition "configKeys" $configKeys) }}
+{{- $_ := set $data (printf "%stopic-%s.json" (ternary "" "remove-" (empty $values.remove)) $topic) (toPrettyJson $resource) }}
+{{- end }}
+{{- /* An upgrade that omits the values keeps what `helm uninstall` needs later, including an image that is known to work. */}}
+{{- $installed := lookup "v1" "ConfigMap" .Release.Namespace $name }}
+{{- if or $data $installed }}
+{{- $image := include "ottla.image" . }}
+{{- if not $data }}
+{{- $image = dig "metadata" "annotations" "ottla.dev/image" $image $installed }}
+{{- end }}
+{{- /* A Job is immutable and runs once. Where manifests are applied without Helm's hooks, new values need a new name. */}}
+{{- $job := printf "%s-%s" (include "ottla.fullname" . | trunc 44) (list .Values .Chart.Version $image | toJson | sha256sum | trunc 8) }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace }}
   labels: {{- toYaml $labels | nindent 4 }}
-data:
-  {{- if .Values.cluster.enabled }}
-  {{- $metadata := dict "name" (include "ottla.cluster" .) "labels" (merge (dict) .Values.cluster.labels $labels) "annotations" .Values.cluster.annotations }}
-  cluster.json: |- {{- dict "apiVersion" "ottla.dev/v1" "kind" "Cluster" "metadata" $metadata "spec" .Values.cluster.spec | toPrettyJson | nindent 4 }}
-  {{- end }}
-  {{- range $topic, $values := .Values.topics }}
-  {{- $spec := merge (dict) $values (dict "clusterRef" (dict "name" (include "ottla.cluster" $))) }}
-  topic-{{ $topic }}.json: |- {{- dict "apiVersion" "ottla.dev/v1" "kind" "Topic" "metadata" (dict "name" $topic "labels" $labels) "spec" $spec | toPrettyJson | nindent 4 }}
-  {{- end }}
+  annotations:
+    ottla.dev/image: {{ $image | quote }}
+data: {{- toYaml $data | nindent 2 }}
 ---
 apiVersion: v1
 kind: ServiceAccount
@@ -44,6 +66,9 @@ rules:
   - apiGroups: [""]
     resources: [pods]
     verbs: [list]
+  - apiGroups: [batch]
+    resources: [jobs]
+    verbs: [get, deletecollection]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -56,27 +81,33 @@ subjects:
   - kind: ServiceAccount
     name: {{ $name }}
     namespace: {{ .Release.Namespace }}
+{{- if $data }}
 ---
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: {{ $name }}
+  name: {{ $job }}-apply
   namespace: {{ .Release.Namespace }}
   labels: {{- toYaml $labels | nindent 4 }}
+    ottla.dev/release: {{ .Release.Name | quote }}
+    ottla.dev/hook: apply
   annotations:
     helm.sh/hook: post-install,post-upgrade,post-rollback
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
-spec: {{- include "ottla.resourcesJob" (dict "root" . "name" $name "labels" $labels "verb" "apply") | nindent 2 }}
+    helm.sh/hook-output-log-policy: hook-failed
+spec: {{- include "ottla.resourcesJob" (dict "root" . "name" $name "labels" $labels "image" $image "verb" "apply") | nindent 2 }}
+{{- end }}
 ---
-{{- /* Before the operator goes, which lets Topics go and tells brokers that all of them stop. */}}
+{{- /* Runs while the operator is still there. It does nothing unless Helm itself created it. */}}
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: {{ $name }}-removal
+  name: {{ $job }}-removal
   namespace: {{ .Release.Namespace }}
   labels: {{- toYaml $labels | nindent 4 }}
   annotations:
     helm.sh/hook: pre-delete
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
-spec: {{- include "ottla.resourcesJob" (dict "root" . "name" $name "labels" $labels "verb" "remove") | nindent 2 }}
+    helm.sh/hook-output-log-policy: hook-failed
+spec: {{- include "ottla.resourcesJob" (dict "root" . "name" $name "labels" $labels "image" $image "verb" "remove") | nindent 2 }}
 {{- end }}

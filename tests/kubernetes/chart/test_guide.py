@@ -17,10 +17,11 @@ def words(path, after=""):
     return set(re.findall(r'"([A-Z][a-z]+(?:[A-Z][a-z]+)*)"', text[text.index(after):].partition("#[cfg(test)]")[0]))
 
 
-@pytest.mark.parametrize("path,after", [("status.rs", "fn ready("), ("plan/mod.rs", "fn word("), ("topics/status.rs", "fn word(")])
+@pytest.mark.parametrize("path,after", [("status/conditions.rs", "fn update("), ("status/mod.rs", "fn word("),
+                                        ("plan/mod.rs", "fn word("), ("topics/status.rs", "fn word(")])
 def test_every_reason_is_in_the_guide(path, after):
     found = words(path, after)
-    assert len(found) > 10, "this test reads the sources rightly"
+    assert len(found) > 5, "this test reads the sources rightly"
     assert sorted(word for word in found if f"`{word}`" not in GUIDE) == []
 
 
@@ -29,3 +30,11 @@ def test_every_alert_is_in_the_guide():
     alerts = [rule["alert"] for group in groups for rule in group["rules"]]
     assert len(alerts) > 15
     assert [alert for alert in alerts if f"`{alert}`" not in GUIDE] == []
+
+
+def test_commands_name_the_api_group():
+    """Other operators define kinds called Cluster and Topic, too."""
+    paths = [ROOT / "README.md", *ROOT.glob("docs/*.md"), *ROOT.glob("examples/*"), *ROOT.glob("charts/ottla/**/*.*")]
+    bare = re.compile(r"kubectl (?:(?!/ottla)[^`\n])*[ ,](?:cluster|topic)s?(?:[ ,/`]|\.spec|$)", re.MULTILINE)
+    found = [match for path in paths for match in bare.findall(re.sub(r"<!-- bare names -->.*?\n\n", "", path.read_text(), flags=re.DOTALL))]
+    assert found == []

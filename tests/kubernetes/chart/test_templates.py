@@ -24,7 +24,7 @@ def render(**values):
     """Objects by kind and name."""
     done = run(values)
     assert done.returncode == 0, done.stderr
-    documents = [document for document in yaml.safe_load_all(done.stdout) if document]
+    documents = [document for document in yaml.load_all(done.stdout, yaml.CSafeLoader) if document]
     names = {(item["kind"], item["metadata"].get("namespace"), item["metadata"]["name"]) for item in documents}
     assert len(names) == len(documents), "no name twice"
     return {(item["kind"], item["metadata"]["name"]): item for item in documents}
@@ -45,6 +45,11 @@ def operator_of(objects):
 def environment(container):
     """Variables with plain values."""
     return {item["name"]: item["value"] for item in container["env"] if "value" in item}
+
+
+def job(objects, suffix):
+    """The hook Job whose name ends in `suffix`."""
+    return next(item for (kind, name), item in objects.items() if kind == "Job" and name.endswith(suffix))
 
 
 def pods(objects):
@@ -105,11 +110,11 @@ def test_cluster_and_topics_are_applied_from_a_config_map_after_the_definitions(
         "orders": {"clusterRef": {"name": "prod"}, "partitions": 6},
         "audit": {"clusterRef": {"name": "prod"}, "partitions": 1, "config": {"cleanup.policy": "compact"}},
     }
-    job = objects["Job", "ottla-resources"]
-    assert job["metadata"]["annotations"]["helm.sh/hook"] == "post-install,post-upgrade,post-rollback"
-    removal = objects["Job", "ottla-resources-removal"]
+    apply = job(objects, "-apply")
+    assert apply["metadata"]["annotations"]["helm.sh/hook"] == "post-install,post-upgrade,post-rollback"
+    removal = job(objects, "-removal")
     assert removal["metadata"]["annotations"]["helm.sh/hook"] == "pre-delete", "while there is an operator that lets them go"
-    commands = [item["spec"]["template"]["spec"]["containers"][0]["command"] for item in (job, removal)]
+    commands = [item["spec"]["template"]["spec"]["containers"][0]["command"] for item in (apply, removal)]
     assert [command[1] for command in commands] == ["apply", "remove"] and commands[0][2:] == commands[1][2:]
 
 
@@ -199,6 +204,8 @@ def test_every_metric_in_alerts_and_dashboards_is_documented():
     ({"topics": {"orders": {"config": {"retention.ms": 1}}}}, "retention.ms"),
     ({"monitoring": {"podMonitor": {"interval": "often"}}}, "interval"),
     ({"cluster": {"name": "Prod"}}, "name"),
+    ({"topics": {"orders": {"config": {"retention.sm": "1"}}}}, "spec.config[retention.sm]: there is no such setting"),
+    ({"topics": {"orders": {"partition": 3}}}, 'unknown field "spec.partition"'),
 ])
 def test_values_that_are_none_are_refused_by_name(values, word):
     assert word in refused(**values)
@@ -208,3 +215,25 @@ def test_the_test_pod_sends_to_the_releases_cluster():
     pod = render(cluster={"enabled": True})["Pod", "ottla-test"]
     assert pod["metadata"]["annotations"]["helm.sh/hook"] == "test"
     assert "--bootstrap=ottla-bootstrap.shop.svc:9092" in pod["spec"]["containers"][0]["args"]
+
+
+def test_the_examples_pass_as_values():
+    documents = [item for path in (ROOT / "examples").glob("*.yaml") for item in yaml.safe_load_all(path.read_text())]
+    topics = {item["metadata"]["name"]: item["spec"] for item in documents if item["kind"] == "Topic"}
+    for item in documents:
+        if item["kind"] == "Cluster":
+            render(cluster={"enabled": True, "spec": item["spec"]}, topics=topics)
+
+
+def test_gitops_tools_have_nothing_to_prune():
+    objects = render(**EVERYTHING)
+    for text in objects["ConfigMap", "ottla-resources"]["data"].values():
+        assert "app.kubernetes.io/instance" not in json.loads(text)["metadata"]["labels"]
+    annotations = objects["CustomResourceDefinition", "clusters.ottla.dev"]["metadata"]["annotations"]
+    assert "Prune=false" in annotations["argocd.argoproj.io/sync-options"]
+    assert annotations["kustomize.toolkit.fluxcd.io/prune"] == "disabled"
+
+
+def test_rendering_prints_no_warning_and_fixes_no_user_id():
+    assert run(EVERYTHING).stderr == ""
+    assert not any("runAsUser" in spec["securityContext"] for _, spec in pods(render(**EVERYTHING)))
