@@ -133,6 +133,15 @@ def other_cluster(release, name):
 
 
 @pytest.fixture
+def other_namespace(release, name):
+    """A namespace without an operator. The definitions come from the shared release."""
+    item = Namespace(name)
+    item.create()
+    yield item
+    kubectl("delete", "namespace", name, "--wait=false")
+
+
+@pytest.fixture
 def name():
     """A name nothing else uses."""
     return f"t{os.getpid()}-{next(_COUNTER)}"

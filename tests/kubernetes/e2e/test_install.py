@@ -18,7 +18,7 @@ def test_one_install_gives_three_brokers_in_three_zones_and_a_topic(cluster, rel
     assert len(nodes) == min(3, len(zones)), "brokers are spread over the zones"
     orders = cluster.namespace.get("topic", "orders")
     eventually(lambda: cluster.namespace.get("topic", "orders")["status"]["partitions"]["count"] == 6)
-    assert orders["metadata"]["ownerReferences"][0]["kind"] == "ConfigMap"
+    assert "ownerReferences" not in orders["metadata"], "garbage collection must not reach it"
     described = cluster.describe("orders")
     assert len(described["partitions"]) == 6
     assert all(sorted(partition["replicas"]) == [0, 1, 2] for partition in described["partitions"])
@@ -34,7 +34,8 @@ def test_brokers_know_their_zone(cluster):
 
 
 def test_helm_test_sends_records_and_reads_them_back(cluster, release):
-    assert "Succeeded" in release.test()
+    output = release.test()
+    assert "Succeeded" in output and "verdict ok" in output
 
 
 def test_notes_say_how_to_connect(cluster, release):
@@ -57,8 +58,8 @@ def test_an_upgrade_of_the_chart_changes_the_topic_and_restarts_no_broker(cluste
     release.upgrade(**values)
     eventually(lambda: len(cluster.describe("orders")["partitions"]) == 8)
     eventually(lambda: cluster.describe("more"))
-    release.upgrade(**{**values, "topics": {"orders": values["topics"]["orders"]}})
-    eventually(lambda: not cluster.namespace.find("topic", "more"), what="a topic that left the values leaves the cluster")
+    release.upgrade(**{**values, "topics": {"more": {"remove": True}}})
+    assert not cluster.namespace.find("topic", "more") and cluster.namespace.find("topic", "orders")
     assert cluster.describe("more"), "its records stay: deletionPolicy is Retain"
     load.more()
     assert cluster.uids() == before

@@ -122,3 +122,15 @@ def test_a_thousand_topics(cluster, name):
     eventually(lambda: not cluster.namespace.get("topics", selector=ours), 60, pause=1)
     print(f"1,000 Topics: gone {time.monotonic() - begun:.1f} s after their deletion")
     eventually(lambda: cluster.status()["partitions"]["total"] < 1000, 90)
+
+
+def test_a_topic_changes_hands_with_its_records_and_the_last_resource_deletes_it(cluster, topic, name):
+    topic.create(partitions=1, deletionPolicy="Delete").wait_ready()
+    cluster.ottla("produce", topic.name, "payment")
+    successor = Topic(cluster, f"a-{name}").create(topicName=topic.name, partitions=1, deletionPolicy="Delete")
+    assert successor.wait_not_ready()[0] == "Conflict"
+    topic.delete()
+    successor.wait_ready()
+    assert cluster.read(topic.name) == ["payment"]
+    successor.delete()
+    eventually(lambda: not cluster.describe(topic.name))

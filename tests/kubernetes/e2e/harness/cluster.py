@@ -42,6 +42,22 @@ class Cluster:
         """(status, reason, message)."""
         return condition(self.get(), kind)
 
+    def wait_stalled(self, reason, *words):
+        """Waits for the condition Stalled with this reason and all these words in its message."""
+        def stalled():
+            found = self.condition("Stalled")
+            assert found[:2] == ("True", reason) and all(word in found[2] for word in words), found
+            return True
+        eventually(stalled, 60)
+
+    def claims(self):
+        """The brokers' claims, by uid."""
+        return {claim["metadata"]["uid"]: claim for claim in self.namespace.get("pvc", selector=SELECTOR + self.name)}
+
+    def read(self, topic):
+        """The values of all records of a topic, sorted."""
+        return sorted(self.ottla("consume", topic, "--from-beginning", "--until-end").split())
+
     def pods(self):
         """The brokers' pods, by name."""
         pods = self.namespace.get("pods", selector=SELECTOR + self.name)

@@ -1,5 +1,6 @@
 """kubectl as functions, for one namespace."""
 
+import contextlib
 import json
 import subprocess
 import time
@@ -76,6 +77,15 @@ class Namespace:
     def apply(self, objects, *args):
         """kubectl apply; a string is YAML."""
         return self.run("apply", "-f", "-", *args, stdin=objects, timeout=180)
+
+    @contextlib.contextmanager
+    def having(self, objects):
+        """The objects exist for the duration of the block."""
+        self.apply(objects)
+        try:
+            yield
+        finally:
+            self.run("delete", "-f", "-", "--ignore-not-found", stdin=objects)
 
     def patch(self, kind, name, change, *args):
         """A merge patch."""

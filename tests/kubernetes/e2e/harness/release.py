@@ -39,9 +39,13 @@ class Release:
         """helm upgrade; values not given are the chart's."""
         return self._run("upgrade", values, *args)
 
+    def template(self, **values):
+        """The rendered manifests, hooks included."""
+        return self._run("template", values, "--kube-version=1.30.0", "--skip-tests")
+
     def test(self):
         """helm test."""
-        return helm("test", self.name, "-n", self.namespace.name)
+        return helm("test", "--logs", self.name, "-n", self.namespace.name)
 
     def uninstall(self):
         """helm uninstall, and waits."""
