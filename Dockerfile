@@ -28,4 +28,4 @@ ENV PATH=/
 USER 65532:65532
 EXPOSE 9092 9644
 ENTRYPOINT ["/ottla"]
-CMD ["broker", "--listen", "0.0.0.0:9092", "--http", "0.0.0.0:9644", "--data-dir", "/var/lib/ottla"]
+CMD ["broker", "--listen", "0.0.0.0:9092", "--http", ":9644", "--data-dir", "/var/lib/ottla"]

@@ -76,7 +76,7 @@ spec:
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
             - {name: OTTLA_LISTENERS, value: "PLAINTEXT://:9092"}
             - {name: OTTLA_ADVERTISED_LISTENERS, value: "PLAINTEXT://$(POD_NAME).plain-brokers:9092"}
-            - {name: OTTLA_HTTP_LISTENER, value: "0.0.0.0:9644"}
+            - {name: OTTLA_HTTP_LISTENER, value: ":9644"}
             - {name: OTTLA_LOG_DIRS, value: /var/lib/ottla/data}
             - {name: OTTLA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS, value: "plain-0.plain-brokers:9092,plain-1.plain-brokers:9092,plain-2.plain-brokers:9092"}
             - {name: OTTLA_FOUNDING_BROKERS, value: "3"}
