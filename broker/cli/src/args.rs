@@ -2,7 +2,7 @@
 
 use crate::commands;
 use clap::{Args, Parser, Subcommand, ValueEnum};
-use ottla_client::{Client, ClientError, ClientOptions};
+use ottla_client::{Admin, Client, ClientError, ClientOptions, DelayListener, MetadataState};
 use std::time::Duration;
 
 const EXAMPLES: &str = "\
@@ -12,7 +12,9 @@ Try it:
   echo 'hello' | ottla produce orders
   ottla consume orders --from-beginning
 
-Any Kafka client works too: kcat -b 127.0.0.1:9092 -L";
+Any Kafka client works too: kcat -b 127.0.0.1:9092 -L
+
+Exit codes: 0 success, 1 failed, refused or unhealthy, 2 wrong usage, 3 no broker reachable.";
 
 /// Ottla, a replicated log that Kafka's clients take for Kafka.
 #[derive(Debug, Parser)]
@@ -42,6 +44,8 @@ pub(crate) enum Command {
     Log(commands::log_dump::LogArgs),
     /// Look at the cluster.
     Cluster(commands::cluster::ClusterArgs),
+    /// Show what is wrong with the cluster. The same as `cluster health`.
+    Status(commands::cluster::health::HealthArgs),
     /// Send records steadily and prove that none is lost, whatever happens meanwhile.
     Soak(commands::soak::SoakArgs),
     /// Print a completion script for your shell.
@@ -69,12 +73,47 @@ pub(crate) struct ConnectArgs {
 
 impl ConnectArgs {
     pub(crate) async fn connect(&self) -> Result<Client, ClientError> {
-        let timeout = Duration::from_secs(self.request_timeout.max(1));
+        self.connect_with(Duration::MAX, DelayListener(Some(crate::progress::report_delay))).await
+    }
+
+    /// Connects for a command that shows metadata, and warns if that may be stale.
+    pub(crate) async fn admin(&self) -> Result<Admin, ClientError> {
+        Ok(self.checked_admin().await?.0)
+    }
+
+    /// As [`Self::admin`], for a command that needs the controller: it fails at once if there is no quorum.
+    pub(crate) async fn admin_with_quorum(&self) -> anyhow::Result<Admin> {
+        match self.checked_admin().await? {
+            (_, MetadataState::NoQuorum(_)) => {
+                anyhow::bail!("the cluster has no active controller; start the missing brokers")
+            }
+            (admin, _) => Ok(admin),
+        }
+    }
+
+    async fn checked_admin(&self) -> Result<(Admin, MetadataState), ClientError> {
+        let admin = Admin::new(self.connect().await?);
+        // Apache Kafka and older versions of Ottla cannot be checked.
+        let state = admin.check_metadata().await.unwrap_or(MetadataState::Current);
+        if let MetadataState::NoQuorum(reason) | MetadataState::Unconfirmed(reason) = &state {
+            eprintln!("warning: the metadata may be stale: {reason}");
+        }
+        Ok((admin, state))
+    }
+
+    /// Connects with a timeout of at most `limit`.
+    pub(crate) async fn connect_with(
+        &self,
+        limit: Duration,
+        on_delay: DelayListener,
+    ) -> Result<Client, ClientError> {
+        let timeout = Duration::from_secs(self.request_timeout.max(1)).min(limit);
         let options = ClientOptions {
             client_id: "ottla-cli".to_owned(),
             connect_timeout: timeout.min(Duration::from_secs(10)),
             request_timeout: timeout,
             retry_timeout: timeout,
+            on_delay,
             ..ClientOptions::default()
         };
         Client::connect(&self.bootstrap, options).await

@@ -16,7 +16,7 @@ pub(crate) fn code_of(done: anyhow::Result<()>) -> ExitCode {
     eprintln!("error: {error:#}");
     let unreachable = matches!(
         error.downcast_ref::<ClientError>(),
-        Some(ClientError::Connect { .. } | ClientError::NoBroker { .. })
+        Some(ClientError::Connect { .. } | ClientError::Advertised { .. } | ClientError::NoBroker { .. })
     );
     ExitCode::from(if unreachable { UNREACHABLE } else { FAILED })
 }

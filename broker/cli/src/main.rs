@@ -27,6 +27,7 @@ fn main() -> ExitCode {
         Command::Consume(args) => client(commands::consume::run(args)),
         Command::Group(args) => client(commands::group::run(args)),
         Command::Soak(args) => block_on(commands::soak::run(args)),
+        Command::Status(args) => client(commands::cluster::health::run(args)),
         Command::Cluster(args) => client(commands::cluster::run(args)),
     };
     exit::code_of(done)

@@ -1,6 +1,7 @@
 //! How far long work is: a line on stderr that is written over, only where a person looks at it.
 
 use std::io::{IsTerminal, Write};
+use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 const EVERY: Duration = Duration::from_millis(200);
@@ -43,6 +44,17 @@ impl Progress {
 impl Drop for Progress {
     fn drop(&mut self) {
         self.clear();
+    }
+}
+
+/// Prints why a command is delayed, at most every ten seconds. Unlike progress, this also reaches a log file.
+pub(crate) fn report_delay(cause: &dyn std::fmt::Display) {
+    static PRINTED: Mutex<Option<Instant>> = Mutex::new(None);
+    let mut printed = PRINTED.lock().unwrap_or_else(PoisonError::into_inner);
+    if printed.is_none_or(|at| at.elapsed() >= Duration::from_secs(10)) {
+        *printed = Some(Instant::now());
+        let clear = if std::io::stderr().is_terminal() { "\r\x1b[K" } else { "" };
+        let _ = writeln!(std::io::stderr(), "{clear}still waiting: {cause}; see `ottla cluster health`");
     }
 }
 

@@ -74,7 +74,7 @@ impl Admin {
             if !moved || Instant::now() >= deadline {
                 return sent;
             }
-            backoff.wait().await;
+            backoff.wait(&self.client, "the cluster has no active controller").await;
         }
     }
 }

@@ -152,7 +152,13 @@ impl Client {
                 reason: "it is not among the live brokers of the cluster".to_owned(),
             })?
         };
-        let connection = Connection::open(&address, &self.inner.options).await?;
+        let connection =
+            Connection::open(&address, &self.inner.options).await.map_err(|error| match error {
+                ClientError::Connect { address, reason } => {
+                    ClientError::Advertised { broker: id, address, reason }
+                }
+                other => other,
+            })?;
         self.inner.state.lock().await.connections.insert(id, connection.clone());
         Ok(connection)
     }
@@ -252,7 +258,7 @@ impl Client {
                     .map_err(|error| ClientError::refused(format!("topic {name:?}"), error))?;
                 return Ok(topic);
             }
-            backoff.wait().await;
+            backoff.wait(self, format!("topic {name:?}: {}", ApiError { code, message: None })).await;
         }
     }
 
@@ -315,16 +321,18 @@ fn has_port(address: &str) -> bool {
 #[derive(Debug)]
 pub(crate) struct Backoff {
     next: Duration,
+    started: Instant,
 }
 
 impl Default for Backoff {
     fn default() -> Self {
-        Self { next: FIRST_BACKOFF }
+        Self { next: FIRST_BACKOFF, started: Instant::now() }
     }
 }
 
 impl Backoff {
-    pub(crate) async fn wait(&mut self) {
+    pub(crate) async fn wait(&mut self, client: &Client, cause: impl std::fmt::Display) {
+        client.options().on_delay.retrying(self.started.elapsed(), &cause);
         tokio::time::sleep(self.next).await;
         self.next = (self.next * 2).min(LAST_BACKOFF);
     }

@@ -36,6 +36,7 @@ pub struct Connection {
     versions: Arc<BTreeMap<i16, (i16, i16)>>,
     client_id: StrBytes,
     request_timeout: Duration,
+    on_delay: crate::DelayListener,
 }
 
 #[derive(Debug)]
@@ -100,10 +101,14 @@ impl Connection {
     /// If nobody answers there in time, or not in Kafka's protocol.
     pub async fn open(address: &str, options: &ClientOptions) -> Result<Self, ClientError> {
         let failed = |reason: String| ClientError::Connect { address: address.to_owned(), reason };
-        let stream = tokio::time::timeout(options.connect_timeout, TcpStream::connect(address))
-            .await
-            .map_err(|_| failed(format!("no answer within {:?}", options.connect_timeout)))?
-            .map_err(|error| failed(error.to_string()))?;
+        let cause = || format!("no connection to {address} yet; check the network and advertised.listeners");
+        let stream = tokio::time::timeout(
+            options.connect_timeout,
+            options.on_delay.during(cause, TcpStream::connect(address)),
+        )
+        .await
+        .map_err(|_| failed(format!("no answer within {:?}", options.connect_timeout)))?
+        .map_err(|error| failed(error.to_string()))?;
         let _ = stream.set_nodelay(true);
         if let Some(after) = options.silence_timeout {
             crate::notice_silence(&stream, after).map_err(|error| failed(error.to_string()))?;
@@ -123,6 +128,7 @@ impl Connection {
             versions: Arc::default(),
             client_id: StrBytes::from_string(options.client_id.clone()),
             request_timeout: options.request_timeout,
+            on_delay: options.on_delay,
         };
         connection.negotiate().await?;
         Ok(connection)
@@ -293,7 +299,8 @@ impl Connection {
             self.queue(frame).await?;
             answer.await.unwrap_or_else(|_| Err(self.shared.closed(None)))
         };
-        let Ok(answer) = tokio::time::timeout(timeout, exchange).await else {
+        let cause = || format!("{} has not responded to {key}", self.address());
+        let Ok(answer) = tokio::time::timeout(timeout, self.on_delay.during(cause, exchange)).await else {
             let late = ClientError::TimedOut {
                 address: self.address().to_owned(),
                 what: key.to_string(),

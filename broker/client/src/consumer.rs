@@ -113,6 +113,18 @@ struct Position {
     start: Start,
     not_before: Option<Instant>,
     under_way: bool,
+    failing_since: Option<Instant>,
+}
+
+impl Position {
+    /// Postpones the next fetch after a failure.
+    fn back_off(&mut self, client: &Client, cause: &dyn std::fmt::Display) {
+        self.not_before = Some(Instant::now() + PAUSE);
+        client
+            .options()
+            .on_delay
+            .retrying(self.failing_since.get_or_insert_with(Instant::now).elapsed(), cause);
+    }
 }
 
 /// Reads partitions.
@@ -149,7 +161,8 @@ impl Consumer {
         let key = (topic.to_owned(), partition);
         self.ready.retain(|fetched| fetched.topic != topic || fetched.partition != partition);
         let under_way = self.positions.get(&key).is_some_and(|position| position.under_way);
-        let position = Position { offset, end: None, start, not_before: None, under_way };
+        let position =
+            Position { offset, end: None, start, not_before: None, under_way, failing_since: None };
         self.positions.insert(key, position);
         Ok(())
     }
@@ -259,11 +272,13 @@ impl Consumer {
                     by_leader.entry(leader.broker).or_default().push(asked);
                 }
                 Ok(Some(_)) => {}
-                Ok(None) => position.not_before = Some(now + PAUSE),
+                Ok(None) => {
+                    position.back_off(&self.client, &format!("{}-{} has no leader", partition.0, partition.1))
+                }
                 Err(error)
                     if error.is_retriable() && error.code() != Some(ErrorCode::UnknownTopicOrPartition) =>
                 {
-                    position.not_before = Some(now + PAUSE);
+                    position.back_off(&self.client, &error);
                 }
                 Err(error) => return Err(error),
             }
@@ -294,6 +309,7 @@ impl Consumer {
                 Ok(PartitionAnswer { fetched, next_offset, end }) => {
                     position.offset = next_offset;
                     position.end = Some(end);
+                    position.failing_since = None;
                     if !fetched.records.is_empty() {
                         self.ready.push_back(fetched);
                     }
@@ -301,7 +317,7 @@ impl Consumer {
                 }
                 Err(error) => error,
             };
-            position.not_before = Some(Instant::now() + PAUSE);
+            position.back_off(&self.client, &failed);
             let restart = match (failed.code(), position.start) {
                 (Some(ErrorCode::OffsetOutOfRange), Start::Offset(_)) => None,
                 (Some(ErrorCode::OffsetOutOfRange), start) => Some(start),

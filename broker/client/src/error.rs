@@ -88,6 +88,20 @@ pub enum ClientError {
         /// Why not.
         reason: String,
     },
+    /// The cluster was reached, but not the address that one of its brokers advertises.
+    #[error(
+        "cannot connect to broker {broker} at {address}: {reason}; the broker is down, or this address from its \
+         advertised.listeners does not work from here{}",
+        if address.contains(".svc") { " (run the client inside Kubernetes: kubectl port-forward is not enough)" } else { "" }
+    )]
+    Advertised {
+        /// The `node.id` of the broker.
+        broker: i32,
+        /// The `host:port` from the cluster's metadata.
+        address: String,
+        /// The error of the name lookup or the connection.
+        reason: String,
+    },
     /// None of the addresses given answers.
     #[error("none of the brokers can be reached: {}", tried.join("; "))]
     NoBroker {
@@ -164,6 +178,7 @@ impl ClientError {
         match self {
             ClientError::Refused { error, .. } => error.code.is_retriable(),
             ClientError::Connect { .. }
+            | ClientError::Advertised { .. }
             | ClientError::NoBroker { .. }
             | ClientError::Closed { .. }
             | ClientError::TimedOut { .. } => true,

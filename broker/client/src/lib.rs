@@ -24,11 +24,11 @@ pub use client::Client;
 pub use connection::Connection;
 pub use consumer::{Consumer, ConsumerOptions, Fetched, FetchedRecord, Isolation, Start};
 pub use error::{ApiError, ClientError};
-pub use options::ClientOptions;
+pub use options::{ClientOptions, DelayListener};
 /// Words of [`Admin::cluster_status`], [`Admin::ask_permit`] and what goes with them.
 pub use ottla_protocol::cluster_admin::{
-    AskPermit, BrokerStatus, ClusterStatus, HeldPermit, PartitionCounts, Permit, Reason, ReasonKind, Reasons,
-    SingleReplica,
+    AskPermit, AwaitedMember, BrokerReport, BrokerStatus, ClusterStatus, GroupReport, HeldPermit,
+    MetadataState, PartitionCounts, Permit, Reason, ReasonKind, Reasons, SLOW_FOLLOWER_MS, SingleReplica,
 };
 pub use partitioner::murmur2;
 pub use producer::{Acks, Delivered, Delivery, OutgoingRecord, Producer, ProducerOptions};

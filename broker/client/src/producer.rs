@@ -228,7 +228,7 @@ async fn init_producer_id(client: &Client) -> Result<(i64, i16), ClientError> {
         match crate::error::ApiError::check_code(response.error_code) {
             Ok(()) => return Ok((*response.producer_id, response.producer_epoch)),
             Err(error) if error.code.is_retriable() && tokio::time::Instant::now() < deadline => {
-                backoff.wait().await;
+                backoff.wait(client, ClientError::refused("a producer id", error)).await;
             }
             Err(error) => return Err(ClientError::refused("a producer id", error)),
         }

@@ -4,6 +4,7 @@
 //! returned as data. The same machines run in the server and in the simulation.
 
 pub mod controller;
+pub mod diagnostics;
 pub mod fetch_session;
 pub mod group;
 pub mod metadata;

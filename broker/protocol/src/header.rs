@@ -19,10 +19,12 @@ pub struct RequestHeader {
 }
 
 /// A header that cannot be read: nothing can be answered, the connection ends.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum HeaderError {
     /// A key that Kafka 4.3.1 does not have.
-    #[error("unknown API key {code} (version {version}, correlation id {correlation_id})")]
+    #[error(
+        "unknown API key {code} (version {version}, correlation id {correlation_id}) from client {client_id:?}"
+    )]
     UnknownApi {
         /// The key.
         code: i16,
@@ -30,6 +32,8 @@ pub enum HeaderError {
         version: i16,
         /// The request's correlation id.
         correlation_id: i32,
+        /// The first 200 characters of the client id; empty if the header has none.
+        client_id: String,
     },
     /// The bytes are no header.
     #[error("malformed request header: {0}")]
@@ -48,11 +52,18 @@ impl RequestHeader {
         let api_version = reader.i16()?;
         let correlation_id = reader.i32()?;
         let Some(api_key) = ApiKey::from_code(code) else {
-            return Err(HeaderError::UnknownApi { code, version: api_version, correlation_id });
+            let client_id = reader
+                .raw_string()
+                .ok()
+                .flatten()
+                .map(|id| lossy_string(&id).chars().take(200).collect())
+                .unwrap_or_default();
+            return Err(HeaderError::UnknownApi { code, version: api_version, correlation_id, client_id });
         };
         let client_id = reader.raw_string()?.as_ref().map(lossy_string);
         let mut rest = reader.into_rest();
-        if api_key.request_header_version(api_version) >= 2 {
+        // The layout of a future version is unknown. Such a request is refused by name, not as a malformed header.
+        if api_key.request_header_version(api_version) >= 2 && api_version <= api_key.api().max {
             let mut tagged = Reader::new(rest, true);
             tagged.skip_tagged_fields()?;
             rest = tagged.into_rest();
@@ -136,7 +147,8 @@ mod tests {
     #[test]
     fn an_unknown_key_is_named_in_the_error() {
         let frame = Bytes::from_static(&[0, 93, 0, 1, 0, 0, 0, 7]);
-        let unknown = HeaderError::UnknownApi { code: 93, version: 1, correlation_id: 7 };
+        let unknown =
+            HeaderError::UnknownApi { code: 93, version: 1, correlation_id: 7, client_id: String::new() };
         assert_eq!(RequestHeader::decode(frame), Err(unknown));
     }
 }

@@ -79,6 +79,7 @@ pub fn start(broker: &Arc<Broker>, inbox: Inbox) -> Tasks {
         tokio::spawn(groups::follow(broker.clone())),
         tokio::spawn(groups::tick(broker.clone())),
         tokio::spawn(cleaner::run(broker.clone())),
+        tokio::spawn(crate::diagnostics::run(broker.clone())),
         every(broker, TICK, |broker| {
             let now = now(broker);
             for replica in broker.replicas.partitions() {

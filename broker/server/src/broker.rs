@@ -4,6 +4,7 @@ use crate::cleaner::Cleaner;
 use crate::clock::Clock;
 use crate::cluster::Cluster;
 use crate::config::BrokerConfig;
+use crate::diagnostics::Diagnostics;
 use crate::groups::Groups;
 use crate::handlers::Admission;
 use crate::logging::Levels;
@@ -35,6 +36,8 @@ pub struct Broker {
     pub dirs: Arc<LogDirs>,
     /// Everything that is counted.
     pub metrics: Arc<Metrics>,
+    /// Events that are waiting to be logged, and the lag of followers.
+    pub diagnostics: Arc<Diagnostics>,
     /// How much is logged.
     pub levels: Levels,
     /// Incremental fetch sessions.

@@ -6,7 +6,9 @@ use crate::metrics::{
     ClusterSample, ControllerSample, DirSample, LeaderSample, PartitionSample, PartitionSource,
 };
 use crate::replicas::Role;
+use ottla_core::diagnostics::PartitionHealth;
 use ottla_types::TopicIdPartition;
+use std::collections::BTreeMap;
 
 impl Health for Broker {
     fn live(&self) -> Result<(), String> {
@@ -42,6 +44,10 @@ impl PartitionSource for Broker {
         for replica in self.replicas.partitions() {
             let state = replica.lock();
             let leader = match &state.role {
+                // Another broker has probably taken over, and the partition must not be counted twice.
+                Role::Leader(leader) if self.cluster.isolation.is_isolated() && leader.isr().len() > 1 => {
+                    None
+                }
                 Role::Leader(leader) => Some(LeaderSample {
                     replicas: u32::try_from(leader.replicas().len()).unwrap_or(0),
                     in_sync_replicas: u32::try_from(leader.isr().len()).unwrap_or(0),
@@ -70,19 +76,34 @@ pub fn cluster_sample(broker: &Broker) -> ClusterSample {
     let dirs = broker.dirs.describe().into_iter().map(|view| DirSample {
         path: view.path,
         is_offline: view.offline.is_some(),
+        is_full: view.full,
         free_bytes: view.free_bytes,
         total_bytes: view.total_bytes,
     });
     let controller = broker.metadata.controller().is_local.then(|| controller_sample(broker));
-    ClusterSample { controller, dirs: dirs.collect() }
+    let events = broker.diagnostics.cluster.lock().counts();
+    let followers = broker.diagnostics.followers.lock().current();
+    ClusterSample { controller, dirs: dirs.collect(), events, followers }
 }
 
 fn controller_sample(broker: &Broker) -> ControllerSample {
     let image = broker.metadata.image();
     let partitions = || image.topics().values().flat_map(|topic| topic.partitions.iter());
+    let mut unhealthy = BTreeMap::new();
+    for topic in image.topics().values() {
+        for partition in &topic.partitions {
+            match PartitionHealth::of(partition, topic, &image, &broker.config.static_settings) {
+                PartitionHealth::InSync => {}
+                health => *unhealthy.entry((health, topic.name.clone())).or_default() += 1,
+            }
+        }
+    }
     ControllerSample {
+        // The bound drops the least severe states first.
+        unhealthy: unhealthy.into_iter().rev().take(broker.config.metrics_topics_max).collect(),
+        not_preferred_leaders: partitions().filter(|partition| !partition.has_preferred_leader()).count(),
         active_brokers: image.brokers().keys().filter(|id| image.is_active(**id)).count(),
-        fenced_brokers: image.brokers().values().filter(|other| other.fenced).count(),
+        is_fenced: image.brokers().values().map(|other| (other.id, other.fenced)).collect(),
         voters: image.membership().voters.len(),
         topics: image.topics().len(),
         partitions: partitions().count(),

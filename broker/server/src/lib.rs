@@ -9,6 +9,7 @@ pub mod cli;
 mod clock;
 mod cluster;
 pub mod config;
+mod diagnostics;
 mod founding;
 mod groups;
 mod handlers;

@@ -202,6 +202,7 @@ pub async fn start(config: BrokerConfig, levels: Levels) -> Result<Running, Star
         replicas,
         dirs: dirs.clone(),
         metrics: metrics.clone(),
+        diagnostics: node.diagnostics,
         levels: levels.clone(),
         fetch_sessions: parking_lot::Mutex::new(Cache::new(limits, rand::random())),
         cleaner: Cleaner::new(),
@@ -250,7 +251,7 @@ async fn report_broken(
     metadata: Arc<Metadata>,
 ) {
     while let Some(peer) = broken.recv().await {
-        tracing::info!(%peer, "the connection to a broker broke");
+        tracing::debug!("lost a connection to broker {peer}");
         cluster.suspect(peer);
         metadata.peer_lost(peer);
     }
@@ -301,6 +302,7 @@ impl Running {
     /// Stops: no new requests, answers for those in flight, logs closed.
     pub async fn stop(self) {
         let Self { broker, dirs, replicator, server, tasks, threads, .. } = self;
+        broker.diagnostics.flush();
         tracing::info!("stopping");
         for replica in broker.replicas.partitions() {
             replica.lock().fail_waiters(replica.id, ottla_types::ErrorCode::NotLeaderOrFollower);

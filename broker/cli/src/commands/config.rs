@@ -126,7 +126,7 @@ fn resource(text: &str) -> Result<ConfigResource, String> {
 }
 
 async fn get(args: GetArgs) -> anyhow::Result<()> {
-    let admin = Admin::new(args.connect.connect().await?);
+    let admin = args.connect.admin().await?;
     let keys = (!args.keys.is_empty()).then_some(args.keys.as_slice());
     let mut entries = admin.describe_configs(&args.resource, keys, args.output.is_json()).await?;
     if let Some(unknown) = args.keys.iter().find(|key| entries.iter().all(|entry| &entry.key != *key)) {

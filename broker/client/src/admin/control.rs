@@ -9,7 +9,9 @@ use crate::connection::Connection;
 use crate::error::{ApiError, ClientError};
 use kafka_protocol::messages::{BrokerId, UnregisterBrokerRequest};
 use ottla_protocol::ApiKey;
-use ottla_protocol::cluster_admin::{self, Answer, AskPermit, ClusterStatus, Permit, Question};
+use ottla_protocol::cluster_admin::{
+    self, Answer, AskPermit, BrokerReport, ClusterStatus, MetadataState, Permit, Question,
+};
 use ottla_types::ErrorCode;
 use std::time::{Duration, Instant};
 
@@ -25,6 +27,35 @@ impl Admin {
         match self.control("the cluster's status", &Question::DescribeCluster {}).await? {
             Answer::Cluster(status) => Ok(status),
             other => Err(unexpected("the cluster's status", &other)),
+        }
+    }
+
+    /// Whether the metadata of the broker that [`crate::Client::any`] returns is current. Takes a few seconds at most.
+    ///
+    /// # Errors
+    /// If the broker cannot be reached, or is an Apache Kafka or an older Ottla.
+    pub async fn check_metadata(&self) -> Result<MetadataState, ClientError> {
+        let what = "the state of the metadata";
+        match exchange(&self.client().any().await?, what, &Question::CheckMetadata {}, LOOKS_FOR_CONTROLLER)
+            .await?
+        {
+            Answer::Metadata(state) => Ok(state),
+            other => Err(unexpected(what, &other)),
+        }
+    }
+
+    /// The disks, followers and groups of one broker.
+    ///
+    /// # Errors
+    /// If the broker cannot be reached, or is an Apache Kafka or an older Ottla.
+    pub async fn broker_report(&self, broker: i32) -> Result<BrokerReport, ClientError> {
+        let (what, within) =
+            (format!("the report of broker {broker}"), self.client().options().request_timeout);
+        match exchange(&self.client().broker(broker).await?, &what, &Question::DescribeBroker {}, within)
+            .await?
+        {
+            Answer::Broker(report) => Ok(report),
+            other => Err(unexpected(&what, &other)),
         }
     }
 
@@ -95,25 +126,14 @@ impl Admin {
     /// Asks some broker, another one if the connection breaks or no controller is known yet. All questions can be put
     /// twice.
     async fn control(&self, what: &str, question: &Question) -> Result<Answer, ClientError> {
-        let body = cluster_admin::to_bytes(question);
         let options = self.client().options();
         let within = options.request_timeout + LOOKS_FOR_CONTROLLER;
         let deadline = Instant::now() + options.retry_timeout;
         let mut backoff = Backoff::default();
         let mut turn = 0;
         loop {
-            let asked = async {
-                let connection = self.somebody(turn).await?;
-                let key = ApiKey::ClusterAdmin;
-                let bytes = connection.exchange_own(key, cluster_admin::VERSION, &body, within).await?;
-                cluster_admin::from_bytes::<Answer>(&bytes)
-                    .map_err(|reason| ClientError::Protocol { what: what.to_owned(), reason })
-            };
+            let asked = async { exchange(&self.somebody(turn).await?, what, question, within).await };
             let error = match asked.await {
-                Ok(Answer::Failed { code, message }) => {
-                    let error = ApiError { code: ErrorCode::from_code(code), message: Some(message) };
-                    ClientError::refused(what, error)
-                }
                 Ok(answer) => return Ok(answer),
                 Err(error) => error,
             };
@@ -123,7 +143,7 @@ impl Admin {
                 return Err(error);
             }
             turn += 1;
-            backoff.wait().await;
+            backoff.wait(self.client(), error).await;
         }
     }
 
@@ -137,6 +157,23 @@ impl Admin {
             return Ok(connection);
         }
         self.client().any().await
+    }
+}
+
+async fn exchange(
+    connection: &Connection,
+    what: &str,
+    question: &Question,
+    within: Duration,
+) -> Result<Answer, ClientError> {
+    let body = cluster_admin::to_bytes(question);
+    let bytes = connection.exchange_own(ApiKey::ClusterAdmin, cluster_admin::VERSION, &body, within).await?;
+    match cluster_admin::from_bytes(&bytes) {
+        Ok(Answer::Failed { code, message }) => Err(ClientError::refused(
+            what,
+            ApiError { code: ErrorCode::from_code(code), message: Some(message) },
+        )),
+        answer => answer.map_err(|reason| ClientError::Protocol { what: what.to_owned(), reason }),
     }
 }
 

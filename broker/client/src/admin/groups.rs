@@ -263,7 +263,9 @@ impl Admin {
                 Err(error) => Err(error),
             };
             match asked {
-                Err(error) if error.is_retriable() && Instant::now() < deadline => backoff.wait().await,
+                Err(error) if error.is_retriable() && Instant::now() < deadline => {
+                    backoff.wait(&self.client, error).await
+                }
                 done => return done,
             }
         }

@@ -137,7 +137,7 @@ impl Admin {
                 return Err(error);
             }
             again = true;
-            backoff.wait().await;
+            backoff.wait(&self.client, error).await;
         }
     }
 }

@@ -39,7 +39,7 @@ pub(super) async fn deliver(
             break Err(failed);
         }
         again = true;
-        backoff.wait().await;
+        backoff.wait(client, failed).await;
     };
     let sent = Sent::by(&outcome, again, batch.first_sequence);
     for (index, pending) in batch.records.into_iter().enumerate() {

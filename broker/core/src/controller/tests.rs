@@ -9,6 +9,7 @@ mod brokers;
 mod configs;
 mod durability;
 mod elections;
+mod events;
 mod full_disks;
 mod internal_topics;
 mod isr;

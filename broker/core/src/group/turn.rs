@@ -5,6 +5,7 @@ use super::records::Record;
 use super::settings::GroupSettings;
 use super::timers::{Key, Purpose, Timers};
 use super::topics::Topics;
+use crate::diagnostics::{GroupEvent, GroupEventKind, MemberName};
 use ottla_types::{ErrorCode, TimestampMs};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -174,6 +175,7 @@ pub(super) struct Turn<'a> {
     pub(super) effects: &'a mut Vec<Effect>,
     pub(super) completions: &'a mut Completions,
     pub(super) counters: &'a mut Counters,
+    pub(super) events: &'a mut Vec<GroupEvent>,
     pub(super) records: Vec<Record>,
     pub(super) append: Option<AppendId>,
     pub(super) atomic: bool,
@@ -184,6 +186,13 @@ impl Turn<'_> {
     pub(super) fn set_timer(&mut self, key: Key, delay_ms: i32, purpose: Purpose) {
         let delay_ms = u64::try_from(delay_ms).unwrap_or(0);
         self.timers.set(key, self.at.now_ms.saturating_add(delay_ms), purpose);
+    }
+
+    /// Records an event for the log, and counts an expired member.
+    pub(super) fn report(&mut self, group: &std::sync::Arc<str>, kind: GroupEventKind, member: MemberName) {
+        self.counters.expired_members +=
+            u64::from(matches!(kind, GroupEventKind::SessionExpired | GroupEventKind::RebalanceTimedOut));
+        self.events.push(GroupEvent { group: group.clone(), kind, member });
     }
 
     /// Wants to hear of the fate of this turn's records.

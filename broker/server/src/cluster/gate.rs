@@ -78,9 +78,14 @@ impl Health for Gate {
     }
 
     fn ready(&self) -> Result<(), String> {
-        match self.broker.get() {
-            Some(broker) => broker.ready(),
-            None => Err("starting".to_owned()),
-        }
+        let phase = match self.broker.get() {
+            Some(broker) => return broker.ready(),
+            None if self.cluster.peers.cluster_id().is_none() => {
+                "looking for the other brokers of controller.quorum.voters or controller.quorum.bootstrap.servers"
+            }
+            None if self.cluster.epoch().is_none() => "loading logs, or waiting for a controller",
+            None => "registered but fenced; the controller must be able to reach advertised.listeners",
+        };
+        Err(format!("starting: {phase}"))
     }
 }

@@ -61,7 +61,7 @@ pub enum Problem {
         reason: String,
     },
     /// No such setting.
-    #[error("unknown setting {key:?}{}", did_you_mean(.suggestion))]
+    #[error("unknown setting {key:?}{}", hint(.key, .suggestion))]
     UnknownKey {
         /// The key found.
         key: String,
@@ -86,7 +86,10 @@ pub enum Problem {
     },
 }
 
-fn did_you_mean(suggestion: &Option<String>) -> String {
+fn hint(key: &str, suggestion: &Option<String>) -> String {
+    if key.starts_with("zookeeper.") {
+        return "; Ottla does not use ZooKeeper, so remove it".to_owned();
+    }
     suggestion.as_ref().map(|key| format!("; did you mean {key:?}?")).unwrap_or_default()
 }
 

@@ -10,7 +10,7 @@ mod observe;
 mod settings;
 mod shard;
 
-pub use observe::show;
+pub use observe::{report, show};
 pub use shard::{Begun, Shard};
 
 use crate::broker::Broker;

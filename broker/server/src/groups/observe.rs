@@ -9,6 +9,7 @@ use crate::metrics::Exposition;
 use ottla_core::group::Counters;
 use ottla_core::group::coordinator::{GroupType, Observed, Stats};
 use ottla_core::metadata::Image;
+use ottla_protocol::cluster_admin::GroupReport;
 use ottla_types::{Offset, TopicIdPartition};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -49,10 +50,19 @@ struct PartitionView {
 }
 
 impl GroupView {
-    /// The lag of every partition; `None` if one is unknown, because a partial sum would look like progress.
-    fn lags(&self) -> Option<Vec<Lag>> {
-        self.partitions.as_ref()?.iter().map(|one| one.lag).collect()
+    fn lag(&self) -> Option<Lag> {
+        total(self.partitions.as_ref()?)
     }
+}
+
+/// The sum of the records and the greatest age; `None` if one is unknown, because a partial sum would look like progress.
+fn total(partitions: &[PartitionView]) -> Option<Lag> {
+    partitions.iter().try_fold(Lag { records: 0, age_ms: 0 }, |sum, one| {
+        Some(Lag {
+            records: sum.records.saturating_add(one.lag?.records),
+            age_ms: sum.age_ms.max(one.lag?.age_ms),
+        })
+    })
 }
 
 impl PartitionView {
@@ -120,6 +130,16 @@ pub fn show(broker: &Arc<Broker>) {
             expose(&broker, out);
         }
     });
+}
+
+/// The groups that have series of their own, with the same values.
+pub async fn report(broker: &Arc<Broker>) -> Vec<GroupReport> {
+    refresh(broker).await;
+    let describe = |group: &GroupView| {
+        let (lag, lag_ms) = group.lag().map(|lag| (lag.records, lag.age_ms)).unzip();
+        GroupReport { group: group.id.to_string(), members: group.members, lag, lag_ms }
+    };
+    broker.groups.last_view.1.load().groups.iter().map(describe).collect()
 }
 
 /// Looks at all groups, unless somebody has just done so.
@@ -212,6 +232,7 @@ fn expose(broker: &Broker, out: &mut Exposition) {
     let view = broker.groups.last_view.1.load();
     write_totals(&view, out);
     write_groups(&view, out);
+    write_lags(&view, out);
     if broker.config.partition_metrics {
         write_partitions(&view, out);
     }
@@ -258,20 +279,26 @@ fn write_groups(view: &View, out: &mut Exposition) {
             out.sample(name, &[("group", &group.id)], partitions.iter().filter(|one| one.is_stale).count());
         }
     }
-    let known: Vec<_> = view.groups.iter().filter_map(|group| Some((group, group.lags()?))).collect();
-    out.family(
-        "ottla_group_lag",
-        "gauge",
-        "Records the group has not read, over all partitions it commits to.",
-    );
-    for (group, lags) in &known {
-        let records: i64 = lags.iter().map(|lag| lag.records).sum();
-        out.sample("ottla_group_lag", &[("group", &group.id)], records);
+}
+
+fn write_lags(view: &View, out: &mut Exposition) {
+    let (mut by_group, mut by_topic) = (Vec::new(), Vec::new());
+    for group in &view.groups {
+        by_group.extend(group.lag().map(|lag| (vec![("group", &*group.id)], lag)));
+        for topic in group.partitions.iter().flat_map(|all| all.chunk_by(|a, b| a.topic == b.topic)) {
+            by_topic.extend(
+                total(topic).map(|lag| (vec![("group", &*group.id), ("topic", &*topic[0].topic)], lag)),
+            );
+        }
     }
-    out.family("ottla_group_lag_seconds", "gauge", "Age of the oldest record the group has not read.");
-    for (group, lags) in &known {
-        let age_ms = lags.iter().map(|lag| lag.age_ms).max().unwrap_or(0);
-        out.sample("ottla_group_lag_seconds", &[("group", &group.id)], seconds(age_ms));
+    for (records, age, rows) in [
+        ("ottla_group_lag", "ottla_group_lag_seconds", by_group),
+        ("ottla_group_topic_lag", "ottla_group_topic_lag_seconds", by_topic),
+    ] {
+        out.family(records, "gauge", "Records the group has not read, in the partitions it commits to.");
+        rows.iter().for_each(|(labels, lag)| out.sample(records, labels, lag.records));
+        out.family(age, "gauge", "Age of the oldest record the group has not read.");
+        rows.iter().for_each(|(labels, lag)| out.sample(age, labels, seconds(lag.age_ms)));
     }
 }
 

@@ -308,6 +308,11 @@ impl Shard {
         outcome: Outcome<R>,
     ) -> Result<R, ErrorCode> {
         let appended = self.append(broker, state, &outcome);
+        for event in
+            state.machine.iter_mut().flat_map(machine::Shard::drain_events).filter(|_| appended.is_ok())
+        {
+            broker.diagnostics.groups.lock().record(event);
+        }
         let next = state.machine.as_ref().and_then(machine::Shard::poll_timeout);
         if let Some(next) = next.filter(|next| *next < state.looked_at_ms) {
             state.looked_at_ms = next;

@@ -4,7 +4,7 @@
 
 use super::Context;
 use crate::config::MemoryBudget;
-use crate::net::{LogLimit, Response};
+use crate::net::Response;
 use crate::{blocking, process_memory};
 use bytes::Bytes;
 use ottla_protocol::{ApiKey, count_elements};
@@ -48,21 +48,13 @@ impl Admission {
         }
     }
 
-    /// The number of elements in a request, estimated if it is small; `None` if the request must be refused.
-    pub(super) fn measure(&self, context: &Context, body: &Bytes) -> Option<usize> {
-        static LIMIT: LogLimit = LogLimit::new();
+    /// The number of elements in a request, estimated if it is small. Fails if it is malformed or has too many.
+    pub(super) fn measure(&self, context: &Context, body: &Bytes) -> Result<usize, String> {
         if body.len() < SMALL_ELEMENTS {
-            return Some(body.len() / 32);
+            return Ok(body.len() / 32);
         }
-        let counted = count_elements(context.key, context.version, body, self.max_elements);
-        if let Err(error) = &counted
-            && let Some(suppressed) = LIMIT.pass()
-        {
-            let (peer, api) = (context.peer.to_string(), context.key.name());
-            let error = error.to_string();
-            tracing::warn!(peer, api, error, suppressed, "closing: a request is malformed or too large");
-        }
-        counted.ok()
+        count_elements(context.key, context.version, body, self.max_elements)
+            .map_err(|error| error.to_string())
     }
 
     /// Runs the `handler` of a request of this size when it is its turn.

@@ -2,9 +2,10 @@
 
 use super::errors::ErrorCodes;
 use crate::broker::Broker;
-use crate::net::{ConnectionInfo, Request, Response, Retained};
+use crate::net::{ConnectionInfo, RepeatLimit, Request, Response, Retained};
 use crate::replicas::Partition;
 use kafka_protocol::protocol::Encodable;
+use ottla_core::diagnostics::quote;
 use ottla_core::fetch_session::{PartitionKey, TopicRef};
 use ottla_core::metadata::Image;
 use ottla_protocol::{ApiKey, encode_response};
@@ -59,6 +60,29 @@ impl Context {
         if code != 0 {
             self.broker.metrics.error(self.key.code(), ErrorCode::from_code(code));
         }
+    }
+
+    /// Logs which client sent a request that is refused, at most once a minute for each client, API and error.
+    pub fn log_refusal(&self, code: ErrorCode, reason: impl std::fmt::Display) {
+        static LIMIT: RepeatLimit = RepeatLimit::new();
+        let Some(suppressed) = LIMIT.pass((self.peer.ip(), &self.client_id, self.key.code(), code.code()))
+        else {
+            return;
+        };
+        let software = self.connection.software.get().map(|(name, version)| format!("{name} {version}"));
+        let (api, version, client, peer) = (self.key, self.version, quote(&self.client_id), self.peer);
+        tracing::warn!(
+            software,
+            suppressed,
+            "refused {api} v{version} from client {client} at {peer}: {reason} ({code})"
+        );
+    }
+
+    /// Logs and counts a request that can only be refused by closing the connection, as Kafka does.
+    pub fn refuse_by_closing(&self, code: ErrorCode, reason: impl std::fmt::Display) -> Response {
+        self.log_refusal(code, reason);
+        self.count_error(code.code());
+        Response::Close
     }
 
     /// The client's address as Kafka shows it in groups.

@@ -63,6 +63,7 @@ use crate::broker::Broker;
 use crate::net::{self, BoxFuture, Request, Response};
 use bytes::Bytes;
 use ottla_protocol::{ApiKey, RequestBody, api, decode_request};
+use ottla_types::ErrorCode;
 use std::sync::Arc;
 
 impl net::Handler for Broker {
@@ -72,7 +73,6 @@ impl net::Handler for Broker {
 }
 
 async fn dispatch(broker: Arc<Broker>, request: Request) -> Response {
-    let peer = request.peer();
     let key = request.header.api_key;
     let context = Context::new(broker, key, &request);
     if key == ApiKey::ApiVersions {
@@ -82,8 +82,7 @@ async fn dispatch(broker: Arc<Broker>, request: Request) -> Response {
         return cluster_admin::handle(&context, &request.body).await;
     }
     if !api::supported(key, context.version) {
-        tracing::debug!(%peer, api = key.name(), version = context.version, "closing: not a version that is advertised");
-        return Response::Close;
+        return context.refuse_by_closing(ErrorCode::UnsupportedVersion, unsupported(key, context.version));
     }
     let mut body = request.into_body();
     if key != ApiKey::Produce && body.len() <= crate::net::OWN_BUFFER_BYTES {
@@ -91,22 +90,32 @@ async fn dispatch(broker: Arc<Broker>, request: Request) -> Response {
         body = Bytes::copy_from_slice(&body);
     }
     let admission = &context.broker.admission;
-    let Some(elements) = admission.measure(&context, &body) else { return Response::Close };
+    let elements = match admission.measure(&context, &body) {
+        Ok(elements) => elements,
+        Err(error) => return context.refuse_by_closing(ErrorCode::InvalidRequest, error),
+    };
     admission.run(&context, (body.len(), elements), std::pin::pin!(decode_and_answer(&context, body))).await
 }
 
+fn unsupported(key: ApiKey, version: i16) -> String {
+    let Some(api) = api::served().find(|api| api.key == key) else {
+        return "this broker does not implement the API".to_owned();
+    };
+    let advice = if version < api.min {
+        "upgrade the client, or raise the protocol version in its settings"
+    } else {
+        "the client must negotiate its version with ApiVersions"
+    };
+    format!("the supported versions are {} to {}; {advice}", api.min, api.max)
+}
+
 async fn decode_and_answer(context: &Context, body: Bytes) -> Response {
-    let peer = context.peer;
     match decode_request(context.key, context.version, body) {
         Ok(mut body) => {
             duplicates::remove(&mut body);
             answer(context, body).await
         }
-        Err(error) => {
-            // Kafka too answers what it cannot read by closing the connection.
-            tracing::debug!(%peer, client = context.client_id, %error, "closing: a request could not be read");
-            Response::Close
-        }
+        Err(error) => context.refuse_by_closing(ErrorCode::InvalidRequest, error),
     }
 }
 

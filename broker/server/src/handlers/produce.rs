@@ -42,6 +42,7 @@ struct Waiting {
 pub async fn handle(context: &Context, request: ProduceRequest) -> Response {
     let acks = request.acks;
     if let Some(error) = refused_whole(&request) {
+        context.log_refusal(error, "acks must be -1, 0 or 1, and transactions are not supported");
         return context.reply(&refuse_all(&request, error, context.version));
     }
     let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
@@ -178,19 +179,39 @@ fn append_partition(
             Appended { answer, wait }
         }
         Err(error) => {
-            topic.metrics.failed_produce_requests.fetch_add(1, Relaxed);
-            topic.metrics.bytes_rejected.fetch_add(size, Relaxed);
-            if matches!(error, ProduceFailed::Invalid(_)) {
-                topic.metrics.invalid_batches.fetch_add(1, Relaxed);
+            report_failure(context, topic, replica, &error, size);
+            let mut answer = failed(index, error.code(), Some(&error));
+            if error.code() == ErrorCode::NotEnoughReplicas
+                && let Ok(leader) = replica.lock().leader()
+            {
+                let (isr, required) = (leader.isr().len(), leader.required_in_sync());
+                let message = format!(
+                    "only {isr} of the {required} replicas that min.insync.replicas requires are in sync"
+                );
+                answer.error_message = Some(StrBytes::from_string(message));
             }
-            let code = error.code();
-            if matches!(error, ProduceFailed::Append(AppendError::DiskFull { .. })) {
-                broker.cluster.found_full();
-            } else if code == ErrorCode::KafkaStorageError || code == ErrorCode::UnknownServerError {
-                tracing::warn!(%error, %replica, "an append failed");
-            }
-            Appended { answer: failed(index, code, Some(&error)), wait: None }
+            Appended { answer, wait: None }
         }
+    }
+}
+
+fn report_failure(context: &Context, topic: &Topic, replica: &Partition, error: &ProduceFailed, bytes: u64) {
+    let code = error.code();
+    // A leader change is routine, and Kafka does not count it in FailedProduceRequestsPerSec either.
+    if code == ErrorCode::NotLeaderOrFollower {
+        return;
+    }
+    let is_invalid = matches!(error, ProduceFailed::Invalid(_));
+    topic.metrics.failed_produce_requests.fetch_add(1, Relaxed);
+    topic.metrics.bytes_rejected.fetch_add(bytes, Relaxed);
+    topic.metrics.invalid_batches.fetch_add(is_invalid.into(), Relaxed);
+    if matches!(error, ProduceFailed::Append(AppendError::DiskFull { .. })) {
+        context.broker.cluster.found_full();
+    } else if is_invalid
+        || code == ErrorCode::KafkaStorageError
+        || !code.is_retriable() && code != ErrorCode::OutOfOrderSequenceNumber
+    {
+        context.log_refusal(code, format_args!("{replica}: {error}"));
     }
 }
 

@@ -1,12 +1,13 @@
 //! From a path to its answer.
 
 use std::convert::Infallible;
+use std::io::Write;
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Incoming;
-use hyper::header::{ALLOW, CONTENT_TYPE};
+use hyper::header::{ACCEPT_ENCODING, ALLOW, CONTENT_ENCODING, CONTENT_TYPE, HeaderValue, VARY};
 use hyper::{Method, Request, Response, StatusCode};
 
 use super::BODY_BYTES;
@@ -42,11 +43,28 @@ const UNREAD_BYTES: usize = 8 << 20;
 
 /// Renders the metrics for one client at a time, and tracks the responses that are still being sent.
 #[derive(Debug, Default)]
-pub(super) struct Scrapes(tokio::sync::Mutex<Vec<Weak<[u8]>>>);
+pub(super) struct Scrapes(tokio::sync::Mutex<Sent>);
+
+#[derive(Debug, Default)]
+struct Sent {
+    plain: Vec<Weak<[u8]>>,
+    gzip: Vec<Weak<[u8]>>,
+}
 
 impl Scrapes {
-    async fn render(&self, metrics: &Metrics) -> Bytes {
-        let mut sent = self.0.lock().await;
+    async fn answer(&self, metrics: &Metrics, is_gzip: bool) -> Answer {
+        let mut answer =
+            with_type(StatusCode::OK, metrics::CONTENT_TYPE, self.render(metrics, is_gzip).await);
+        answer.headers_mut().insert(VARY, HeaderValue::from_name(ACCEPT_ENCODING));
+        if is_gzip {
+            answer.headers_mut().insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
+        }
+        answer
+    }
+
+    async fn render(&self, metrics: &Metrics, is_gzip: bool) -> Bytes {
+        let mut all = self.0.lock().await;
+        let sent = if is_gzip { &mut all.gzip } else { &mut all.plain };
         sent.retain(|body| body.strong_count() > 0);
         let unread: Vec<Arc<[u8]>> = sent.iter().filter_map(Weak::upgrade).collect();
         if let Some(newest) =
@@ -54,7 +72,9 @@ impl Scrapes {
         {
             return Bytes::from_owner(Arc::clone(newest));
         }
-        let body: Arc<[u8]> = Arc::from(&*Bytes::from(metrics.scrape().await));
+        let text = metrics.scrape().await.into_bytes();
+        let body: Arc<[u8]> =
+            if is_gzip { crate::blocking::run_if(true, || gzip(&text)) } else { text }.into();
         sent.push(Arc::downgrade(&body));
         Bytes::from_owner(body)
     }
@@ -78,11 +98,26 @@ pub(super) async fn answer(
         "/loglevel" => not_allowed("GET, HEAD, PUT"),
         "" | "/metrics" | "/livez" | "/readyz" if !get => not_allowed("GET, HEAD"),
         "" => text(StatusCode::OK, INDEX),
-        "/metrics" => with_type(StatusCode::OK, metrics::CONTENT_TYPE, scrapes.render(&state.metrics).await),
+        "/metrics" => scrapes.answer(&state.metrics, accepts_gzip(&request)).await,
         "/livez" => health(state.health.live()),
         "/readyz" => health(state.health.ready()),
         _ => text(StatusCode::NOT_FOUND, "not found\n"),
     })
+}
+
+fn accepts_gzip(request: &Request<Incoming>) -> bool {
+    let headers =
+        request.headers().get_all(ACCEPT_ENCODING).into_iter().filter_map(|value| value.to_str().ok());
+    headers.flat_map(|value| value.split(',')).any(|item| {
+        let (coding, weight) = item.split_once(';').unwrap_or((item, ""));
+        coding.trim().eq_ignore_ascii_case("gzip")
+            && weight.trim().trim_start_matches("q=").parse() != Ok(0.0)
+    })
+}
+
+fn gzip(text: &[u8]) -> Vec<u8> {
+    let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::new(2));
+    encoder.write_all(text).and_then(|()| encoder.finish()).expect("writing to a Vec cannot fail")
 }
 
 async fn set_level(state: &HttpState, body: Incoming) -> Answer {
@@ -112,7 +147,7 @@ fn health(state: Result<(), String>) -> Answer {
 
 fn not_allowed(methods: &'static str) -> Answer {
     let mut answer = text(StatusCode::METHOD_NOT_ALLOWED, "method not allowed\n");
-    answer.headers_mut().insert(ALLOW, hyper::header::HeaderValue::from_static(methods));
+    answer.headers_mut().insert(ALLOW, HeaderValue::from_static(methods));
     answer
 }
 
@@ -123,6 +158,6 @@ fn text(status: StatusCode, body: impl Into<Bytes>) -> Answer {
 fn with_type(status: StatusCode, kind: &'static str, body: impl Into<Bytes>) -> Answer {
     let mut answer = Response::new(Full::new(body.into()));
     *answer.status_mut() = status;
-    answer.headers_mut().insert(CONTENT_TYPE, hyper::header::HeaderValue::from_static(kind));
+    answer.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(kind));
     answer
 }

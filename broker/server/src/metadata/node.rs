@@ -288,7 +288,7 @@ impl Running {
         let members = self.node.quorum.membership();
         let status = self.node.quorum.status();
         if let Some(successor) = membership::successor(&self.node.image, &status) {
-            tracing::info!(%successor, "metadata quorum: handing over, this broker is on its way out");
+            tracing::info!("metadata quorum: handing leadership to broker {}", successor.broker());
             return self.node.quorum.transfer_leader(successor);
         }
         let Some(change) = membership::plan(&self.node.image, &members, &status) else {
@@ -296,7 +296,12 @@ impl Running {
         };
         // A change that is not taken now is planned again at the next tick.
         if self.node.quorum.propose_membership(change).is_ok() {
-            tracing::info!(?change, "metadata quorum");
+            let (what, node) = match change {
+                MembershipChange::AddVoter(node) => ("adding voter", node),
+                MembershipChange::AddLearner(node) => ("adding observer", node),
+                MembershipChange::Remove(node) => ("removing member", node),
+            };
+            tracing::info!("metadata quorum: {what} broker {}", node.broker());
         }
     }
 
@@ -375,6 +380,7 @@ impl Running {
     /// Does everything the quorum wants done, until it wants nothing more.
     fn settle(&mut self) -> Result<(), NodeError> {
         let mut delta = ImageDelta::default();
+        let is_decided_here = self.controller.is_some();
         loop {
             let effects = self.node.quorum.drain()?;
             if effects.is_empty() {
@@ -392,7 +398,7 @@ impl Running {
         }
         self.record_applied()?;
         self.take_control();
-        self.publish(delta);
+        self.publish(delta, is_decided_here);
         Ok(())
     }
 
@@ -441,7 +447,17 @@ impl Running {
     }
 
     fn leadership_changed(&mut self, leadership: Leadership) {
-        tracing::info!(leader = ?leadership.leader, term = leadership.term, "metadata quorum");
+        let epoch = leadership.term;
+        match leadership.leader.map(NodeId::broker) {
+            Some(leader) => tracing::info!(
+                epoch,
+                "broker {leader} is the active controller and logs the cluster's events"
+            ),
+            None if self.node.leader.borrow().node.is_some() => {
+                tracing::info!(epoch, "metadata quorum: electing a new controller")
+            }
+            None => {}
+        }
         self.end_controller();
         self.node.leader.send_replace(Leader {
             node: leadership.leader,
@@ -464,7 +480,7 @@ impl Running {
         }
     }
 
-    fn publish(&mut self, delta: ImageDelta) {
+    fn publish(&mut self, delta: ImageDelta, is_decided_here: bool) {
         let applied = self.node.image.offset();
         let mut replies = Vec::new();
         while let Some(pending) = self.pending.pop_front_if(|pending| pending.index <= applied) {
@@ -486,6 +502,11 @@ impl Running {
         if delta.is_empty() && replies.is_empty() && !self.node.publisher.is_behind(applied) {
             return;
         }
-        self.node.publisher.publish(Publication { image: self.node.image.clone(), delta, replies });
+        self.node.publisher.publish(Publication {
+            image: self.node.image.clone(),
+            delta,
+            is_decided_here,
+            replies,
+        });
     }
 }

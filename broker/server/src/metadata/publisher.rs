@@ -20,6 +20,8 @@ pub struct Publication {
     pub image: Image,
     /// What differs from the one before.
     pub delta: ImageDelta,
+    /// The controller that made these changes ran in this process.
+    pub is_decided_here: bool,
     /// Who waits for it.
     pub replies: Vec<PendingReply>,
 }
@@ -64,8 +66,13 @@ impl Publisher {
     }
 }
 
-/// Publishes until the sending end is gone.
-pub fn run(publications: &Receiver<Publication>, metadata: &Arc<Metadata>, mut apply: impl Apply) {
+/// Publishes until the sender is dropped. `report` gets each change of the local controller with the image before it.
+pub fn run(
+    publications: &Receiver<Publication>,
+    metadata: &Arc<Metadata>,
+    mut apply: impl Apply,
+    report: impl Fn(&Image, &Publication),
+) {
     let mut retried = Instant::now();
     loop {
         if apply.has_retries() && retried.elapsed() >= RETRY_INTERVAL {
@@ -82,8 +89,12 @@ pub fn run(publications: &Receiver<Publication>, metadata: &Arc<Metadata>, mut a
                 Err(RecvTimeoutError::Timeout) => continue,
                 Err(RecvTimeoutError::Disconnected) => return,
             };
-        let Publication { mut image, mut delta, mut replies } = first;
-        while let Ok(next) = publications.try_recv() {
+        let (mut image, mut delta, mut replies) =
+            (Image::clone(&metadata.image()), ImageDelta::default(), Vec::new());
+        for next in std::iter::once(first).chain(publications.try_iter()) {
+            if next.is_decided_here {
+                report(&image, &next);
+            }
             image = next.image;
             delta.merge(next.delta);
             replies.extend(next.replies);

@@ -1,7 +1,11 @@
 //! The cluster as its active controller sees it, and this broker's disks.
 
 use super::exposition::Exposition;
+use ottla_core::diagnostics::{EventCounts, Lag, PartitionHealth};
+use ottla_types::BrokerId;
+use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 /// What a scrape finds out about the cluster.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
@@ -10,15 +14,23 @@ pub struct ClusterSample {
     pub controller: Option<ControllerSample>,
     /// Data directories of this broker.
     pub dirs: Vec<DirSample>,
+    /// What was committed while this broker was the active controller.
+    pub events: EventCounts,
+    /// The followers of the partitions that this broker leads.
+    pub followers: BTreeMap<BrokerId, Lag>,
 }
 
 /// Counts over the whole cluster.
-#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub struct ControllerSample {
     /// Registered, and neither fenced nor on their way out.
     pub active_brokers: usize,
-    /// Registered, and out of touch.
-    pub fenced_brokers: usize,
+    /// Whether each registered broker is fenced.
+    pub is_fenced: BTreeMap<BrokerId, bool>,
+    /// The number of partitions that are not in sync, by state and topic.
+    pub unhealthy: BTreeMap<(PartitionHealth, Arc<str>), usize>,
+    /// Partitions that their first replica does not lead.
+    pub not_preferred_leaders: usize,
     /// Voters of the metadata quorum.
     pub voters: usize,
     /// All topics.
@@ -36,6 +48,8 @@ pub struct DirSample {
     pub path: PathBuf,
     /// Its disk failed: what is there is not served.
     pub is_offline: bool,
+    /// It refuses writes for lack of space.
+    pub is_full: bool,
     /// Room left on its disk; -1 if not known.
     pub free_bytes: i64,
     /// Size of its disk; -1 if not known.
@@ -43,49 +57,94 @@ pub struct DirSample {
 }
 
 pub(crate) fn write(sample: &ClusterSample, out: &mut Exposition) {
-    let is_controller = u64::from(sample.controller.is_some());
-    let controller = sample.controller.unwrap_or_default();
+    out.family("ottla_active_controller", "gauge", "1 on the broker that is the active controller.");
+    out.sample("ottla_active_controller", &[], u8::from(sample.controller.is_some()));
+    write_controller(sample.controller.as_ref().unwrap_or(&ControllerSample::default()), out);
+    write_events(sample.events, out);
+    write_followers(&sample.followers, out);
+    write_dirs(&sample.dirs, out);
+}
+
+fn write_controller(controller: &ControllerSample, out: &mut Exposition) {
+    let fenced = controller.is_fenced.values().filter(|is_fenced| **is_fenced).count();
     for (name, help, value) in [
-        ("ottla_active_controller", "1 on the broker that is the active controller.", is_controller),
+        ("ottla_active_brokers", "Unfenced brokers", controller.active_brokers),
+        ("ottla_fenced_brokers", "Fenced brokers", fenced),
+        ("ottla_metadata_voters", "Voters of the metadata quorum", controller.voters),
+        ("ottla_topics", "Topics of the cluster", controller.topics),
+        ("ottla_partitions", "Partitions of the cluster", controller.partitions),
+        ("ottla_offline_partitions", "Partitions without a leader", controller.offline_partitions),
         (
-            "ottla_active_brokers",
-            "Brokers that work; counted by the controller.",
-            controller.active_brokers as u64,
-        ),
-        (
-            "ottla_fenced_brokers",
-            "Brokers out of touch; counted by the controller.",
-            controller.fenced_brokers as u64,
-        ),
-        (
-            "ottla_metadata_voters",
-            "Voters of the metadata quorum; counted by the controller.",
-            controller.voters as u64,
-        ),
-        ("ottla_topics", "Topics of the cluster; counted by the controller.", controller.topics as u64),
-        (
-            "ottla_partitions",
-            "Partitions of the cluster; counted by the controller.",
-            controller.partitions as u64,
-        ),
-        (
-            "ottla_offline_partitions",
-            "Partitions without a leader; counted by the controller.",
-            controller.offline_partitions as u64,
+            "ottla_not_preferred_leader_partitions",
+            "Partitions that their preferred replica does not lead",
+            controller.not_preferred_leaders,
         ),
     ] {
-        out.family(name, "gauge", help);
+        out.family(name, "gauge", &format!("{help}; counted by the controller."));
         out.sample(name, &[], value);
     }
+    out.family("ottla_broker_fenced", "gauge", "1 if the broker with this id is fenced.");
+    for (id, is_fenced) in &controller.is_fenced {
+        out.sample("ottla_broker_fenced", &[("id", &id.to_string())], u8::from(*is_fenced));
+    }
+    out.family("ottla_topic_unhealthy_partitions", "gauge", "Partitions of the topic, by their worst state.");
+    for ((health, topic), count) in &controller.unhealthy {
+        let state = match health {
+            PartitionHealth::InSync => continue,
+            PartitionHealth::UnderReplicated => "under_replicated",
+            PartitionHealth::UnderMinIsr => "under_min_isr",
+            PartitionHealth::Offline => "offline",
+        };
+        out.sample("ottla_topic_unhealthy_partitions", &[("topic", topic), ("state", state)], count);
+    }
+}
+
+fn write_events(events: EventCounts, out: &mut Exposition) {
+    for (name, help, value) in [
+        ("ottla_isr_shrinks_total", "Replicas that left an ISR", events.isr_shrinks),
+        ("ottla_isr_expands_total", "Replicas that joined an ISR", events.isr_expands),
+        ("ottla_leader_elections_total", "Partition leaders elected", events.leader_elections),
+        (
+            "ottla_unclean_leader_elections_total",
+            "Leaders elected that may lack committed records",
+            events.unclean_leader_elections,
+        ),
+    ] {
+        out.family(name, "counter", &format!("{help} while this broker was the controller."));
+        out.sample(name, &[], value);
+    }
+}
+
+fn write_followers(followers: &BTreeMap<BrokerId, Lag>, out: &mut Exposition) {
+    let mut write = |name: &str, help: &str, value: fn(&Lag) -> f64| {
+        out.family(name, "gauge", help);
+        for (id, lag) in followers {
+            out.sample(name, &[("follower", &id.to_string())], value(lag));
+        }
+    };
+    write(
+        "ottla_follower_lag_seconds",
+        "Longest time the follower was behind this leader recently.",
+        |lag| lag.ms as f64 / 1000.0,
+    );
+    write("ottla_follower_lag_records", "Most records the follower lacks in a partition led here.", |lag| {
+        lag.records as f64
+    });
+}
+
+fn write_dirs(dirs: &[DirSample], out: &mut Exposition) {
     type Row = (&'static str, &'static str, fn(&DirSample) -> i64);
-    let rows: [Row; 3] = [
+    let rows: [Row; 4] = [
+        ("ottla_data_dir_full", "1 while the directory refuses writes for lack of space.", |dir| {
+            i64::from(dir.is_full)
+        }),
         ("ottla_data_dir_offline", "1 if the directory's disk failed.", |dir| i64::from(dir.is_offline)),
         ("ottla_data_dir_free_bytes", "Room left on the directory's disk.", |dir| dir.free_bytes),
         ("ottla_data_dir_total_bytes", "Size of the directory's disk.", |dir| dir.total_bytes),
     ];
     for (name, help, value) in rows {
         out.family(name, "gauge", help);
-        for dir in sample.dirs.iter().filter(|dir| value(dir) >= 0) {
+        for dir in dirs.iter().filter(|dir| value(dir) >= 0) {
             out.sample(name, &[("dir", &*dir.path.to_string_lossy())], value(dir));
         }
     }
@@ -104,7 +163,7 @@ mod tests {
     #[test]
     fn only_the_controller_counts_the_cluster() {
         let controller = ControllerSample { active_brokers: 3, offline_partitions: 2, ..Default::default() };
-        let counted = text(&ClusterSample { controller: Some(controller), dirs: Vec::new() });
+        let counted = text(&ClusterSample { controller: Some(controller), ..Default::default() });
         assert!(counted.contains("\nottla_active_controller 1\n"));
         assert!(counted.contains("\nottla_offline_partitions 2\n"));
         assert!(text(&ClusterSample::default()).contains("\nottla_active_brokers 0\n"));
@@ -115,10 +174,11 @@ mod tests {
         let dir = |path: &str, free_bytes| DirSample {
             path: path.into(),
             is_offline: false,
+            is_full: false,
             free_bytes,
             total_bytes: 10,
         };
-        let text = text(&ClusterSample { controller: None, dirs: vec![dir("/a", 7), dir("/b", -1)] });
+        let text = text(&ClusterSample { dirs: vec![dir("/a", 7), dir("/b", -1)], ..Default::default() });
         assert!(text.contains("\nottla_data_dir_free_bytes{dir=\"/a\"} 7\n"));
         assert!(!text.contains("ottla_data_dir_free_bytes{dir=\"/b\"}"));
         assert!(text.contains("\nottla_data_dir_offline{dir=\"/b\"} 0\n"));

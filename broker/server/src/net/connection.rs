@@ -19,7 +19,7 @@ use tokio::sync::Semaphore;
 use super::NetConfig;
 use super::budget::Permit;
 use super::frame_pool::FramePool;
-use super::log_limit::LogLimit;
+use super::log_limit::RepeatLimit;
 use super::observer::{CloseReason, Observer};
 use super::reader::{Advance, BadLength, FrameReader, Growth};
 use super::registry::{Holding, Membership, Registry, Signal};
@@ -394,15 +394,16 @@ impl End {
     }
 
     fn log(&self, info: &ConnectionInfo) {
-        static LIMIT: LogLimit = LogLimit::new();
+        static LIMIT: RepeatLimit = RepeatLimit::new();
         let (peer, listener) = (info.peer, &*info.listener);
         match self.reason() {
             CloseReason::Peer | CloseReason::Shutdown | CloseReason::Handler | CloseReason::Idle => {
                 tracing::debug!(%peer, listener, "connection ended: {self}");
             }
             CloseReason::File => tracing::error!(%peer, listener, "connection closed: {self}"),
-            _ => {
-                if let Some(suppressed) = LIMIT.pass() {
+            reason => {
+                let cause = if let Self::Length(bad) = self { bad.likely_cause() } else { "" };
+                if let Some(suppressed) = LIMIT.pass((peer.ip(), reason as u8, cause)) {
                     tracing::warn!(%peer, listener, suppressed, "connection closed: {self}");
                 }
             }

@@ -33,7 +33,7 @@ mod tests;
 
 pub use descriptors::{connections_within, raise_descriptor_limit};
 pub use listener::{BindError, BoundListener, Server};
-pub(crate) use log_limit::LogLimit;
+pub(crate) use log_limit::{LogLimit, RepeatLimit};
 pub use observer::{CloseReason, NoObserver, Observer, RequestDone};
 pub(crate) use reader::OWN_BUFFER_BYTES;
 pub use request::{BoxFuture, ConnectionInfo, Handler, Part, Request, Response, Retained};

@@ -80,10 +80,28 @@ impl Growth {
 
 /// A length that no request has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("frame length {length} is outside 0..={max}")]
+#[error("frame length {length} is outside 0..={max}: {}", self.likely_cause())]
 pub(crate) struct BadLength {
     pub(crate) length: i32,
     pub(crate) max: usize,
+}
+
+impl BadLength {
+    /// Recognizes the first four bytes of other protocols.
+    pub(crate) fn likely_cause(&self) -> &'static str {
+        match &self.length.to_be_bytes() {
+            [0x16, 0x03, ..] => {
+                "this is a TLS handshake on a PLAINTEXT listener; set security.protocol=PLAINTEXT in the client"
+            }
+            b"GET " | b"HEAD" | b"POST" | b"PUT " | b"OPTI" | b"PRI " => {
+                "this is an HTTP request on a Kafka listener; metrics and probes are on ottla.http.listener"
+            }
+            b"PROX" | b"\r\n\r\n" => "this is a PROXY protocol header; turn it off in the load balancer",
+            _ => {
+                "the request exceeds socket.request.max.bytes or its share of memory, or is not Kafka's protocol"
+            }
+        }
+    }
 }
 
 impl FrameReader {

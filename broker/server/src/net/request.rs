@@ -52,7 +52,8 @@ impl ConnectionInfo {
     pub(super) fn new(id: u64, peer: SocketAddr, listener: Arc<str>) -> Self {
         Self {
             id,
-            peer,
+            // A dual-stack listener reports IPv4 clients as `::ffff:a.b.c.d`.
+            peer: SocketAddr::new(peer.ip().to_canonical(), peer.port()),
             listener,
             software: OnceLock::new(),
             sampler: Mutex::default(),

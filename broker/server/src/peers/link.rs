@@ -7,13 +7,14 @@
 use super::book::AddressBook;
 use super::reach::Reached;
 use super::wire::Hello;
+use crate::net::RepeatLimit;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use ottla_protocol::ApiKey;
 use ottla_types::BrokerId;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::{mpsc, oneshot};
@@ -29,6 +30,9 @@ pub const SILENCE_TIMEOUT: Duration = Duration::from_secs(3);
 const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 const FIRST_BACKOFF: Duration = Duration::from_millis(10);
 const LONGEST_BACKOFF: Duration = Duration::from_millis(500);
+
+/// A broker that restarts is unreachable for less than this, so only a longer failure is logged.
+const WARN_AFTER: Duration = Duration::from_secs(10);
 
 /// There is no answer: the connection broke, or there was none.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -116,8 +120,9 @@ impl Link {
 
 async fn run(options: LinkOptions, mut queue: mpsc::Receiver<Outgoing>, state: Arc<AtomicU8>) {
     let mut backoff = FIRST_BACKOFF;
+    let mut down_since = Instant::now();
     loop {
-        let stream = connect(&options).await;
+        let stream = connect(&options, down_since).await;
         if let Some(stream) = stream {
             backoff = FIRST_BACKOFF;
             state.store(LinkState::Up as u8, Ordering::Relaxed);
@@ -127,6 +132,7 @@ async fn run(options: LinkOptions, mut queue: mpsc::Receiver<Outgoing>, state: A
                 return;
             }
             let _ = options.broken.send(options.peer);
+            down_since = Instant::now();
         } else {
             state.store(LinkState::Down as u8, Ordering::Relaxed);
         }
@@ -140,21 +146,24 @@ async fn run(options: LinkOptions, mut queue: mpsc::Receiver<Outgoing>, state: A
     }
 }
 
-async fn connect(options: &LinkOptions) -> Option<TcpStream> {
+async fn connect(options: &LinkOptions, down_since: Instant) -> Option<TcpStream> {
+    static LIMIT: RepeatLimit = RepeatLimit::new();
     let address = options.book.address(options.peer)?;
     let connecting = options.reached.connect(options.peer, &address, &options.hello);
-    match tokio::time::timeout(CONNECT_TIMEOUT, connecting).await {
-        Ok(Ok(stream)) => {
+    match tokio::time::timeout(CONNECT_TIMEOUT, connecting).await.unwrap_or_else(|late| Err(late.into())) {
+        Ok(stream) => {
             let _ = stream.set_nodelay(true);
             let _ = ottla_client::notice_silence(&stream, SILENCE_TIMEOUT);
             Some(stream)
         }
-        Ok(Err(error)) => {
-            tracing::debug!(peer = %options.peer, address, %error, "no connection");
-            None
-        }
-        Err(_) => {
-            tracing::debug!(peer = %options.peer, address, "no connection in time");
+        Err(error) => {
+            let peer = options.peer;
+            if down_since.elapsed() >= WARN_AFTER && LIMIT.pass((peer, &address)).is_some() {
+                tracing::warn!(
+                    "cannot connect to broker {peer} at {address}: {error}; check that it is running and that its \
+                     advertised.listeners is reachable from here"
+                );
+            }
             None
         }
     }

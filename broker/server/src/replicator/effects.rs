@@ -128,7 +128,13 @@ impl Stream {
     fn truncate(&self, target: &Target, to: Offset, fully: bool) {
         let wall_ms = self.now().wall_ms;
         let reset = self.with_log(target, |log, high_watermark| {
-            tracing::info!(replica = %target.replica, from = log.log_end_offset(), to, fully, "truncating");
+            static LIMIT: crate::net::LogLimit = crate::net::LogLimit::new();
+            let (replica, from) = (&target.replica, log.log_end_offset());
+            if from != to
+                && let Some(suppressed) = LIMIT.pass()
+            {
+                tracing::info!(%replica, from, to, fully, suppressed, "truncating to match the leader");
+            }
             let done = if fully {
                 log.truncate_fully_and_start_at(to, wall_ms)
             } else {

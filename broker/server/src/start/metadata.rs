@@ -4,6 +4,7 @@ use super::StartError;
 use crate::clock::Clock;
 use crate::cluster::discover::Beginning;
 use crate::config::BrokerConfig;
+use crate::diagnostics::Diagnostics;
 use crate::founding;
 use crate::lifecycle::Identity;
 use crate::metadata::node::{self, Node, NodeError};
@@ -27,6 +28,7 @@ use tokio::sync::watch;
 
 /// The handle to it, and what it runs on.
 pub(super) struct MetadataParts {
+    pub diagnostics: Arc<Diagnostics>,
     pub(super) metadata: Arc<Metadata>,
     pub(super) identity: Identity,
     pub(super) threads: Vec<std::thread::JoinHandle<()>>,
@@ -122,7 +124,12 @@ pub(super) async fn start(
     if image.offset() > 0 {
         // What the snapshot holds does not come again.
         let delta = ImageDelta::everything(&image);
-        publisher.publish(Publication { image: image.clone(), delta, replies: Vec::new() });
+        publisher.publish(Publication {
+            image: image.clone(),
+            delta,
+            is_decided_here: false,
+            replies: Vec::new(),
+        });
     }
     let applier = ReplicaApplier::new(
         (config.clone(), identity.incarnation_id()),
@@ -153,12 +160,17 @@ pub(super) async fn start(
         }
     };
     let published = metadata.clone();
-    let run_publisher = move || publisher::run(&publications, &published, applier);
+    let diagnostics = Arc::new(Diagnostics::default());
+    let (events, config) = (diagnostics.clone(), config.clone());
+    let report = move |old: &Image, new: &Publication| {
+        events.cluster.lock().record(old, &new.image, &new.delta, &config.static_settings)
+    };
+    let run_publisher = move || publisher::run(&publications, &published, applier, report);
     let threads = vec![
         std::thread::Builder::new().name("ottla-metadata".to_owned()).spawn(run_node)?,
         std::thread::Builder::new().name("ottla-publisher".to_owned()).spawn(run_publisher)?,
     ];
-    Ok(MetadataParts { metadata, identity, threads, failure: Failure { node: failed, log_dir } })
+    Ok(MetadataParts { metadata, diagnostics, identity, threads, failure: Failure { node: failed, log_dir } })
 }
 
 fn open_error(error: MetadataLogError) -> StartError {

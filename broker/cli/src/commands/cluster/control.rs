@@ -165,7 +165,7 @@ fn footnotes(status: &ClusterStatus) -> anyhow::Result<()> {
 
 /// `ottla cluster can-restart`
 pub(super) async fn can_restart(args: CanRestartArgs) -> anyhow::Result<()> {
-    let admin = Admin::new(args.connect.connect().await?);
+    let admin = args.connect.admin_with_quorum().await?;
     let ask = AskPermit {
         broker: args.broker,
         broker_epoch: None,

@@ -1,13 +1,14 @@
 //! `ottla cluster`: who is there and how the partitions are.
 
 mod control;
+pub(crate) mod health;
 pub(crate) mod moves;
 mod throttle;
 
 use crate::args::{ConnectArgs, OutputArgs};
 use crate::output::{self, Table};
 use clap::{Args, Subcommand};
-use ottla_client::{Admin, ClusterDescription, TopicDescription};
+use ottla_client::{Admin, ClusterDescription, MetadataState, TopicDescription};
 use serde_json::json;
 
 #[derive(Debug, Args)]
@@ -18,6 +19,8 @@ pub(crate) struct ClusterArgs {
 
 #[derive(Debug, Subcommand)]
 enum ClusterCommand {
+    /// Show only what is wrong, each problem with the next step. Exits with 1 if there is any.
+    Health(health::HealthArgs),
     /// Brokers, controller, and the health of all partitions.
     Info {
         #[command(flatten)]
@@ -125,11 +128,12 @@ enum ClusterCommand {
 
 pub(crate) async fn run(args: ClusterArgs) -> anyhow::Result<()> {
     match args.command {
+        ClusterCommand::Health(args) => health::run(args).await,
         ClusterCommand::Info { connect, output } => {
             info(&Admin::new(connect.connect().await?), &output).await
         }
         ClusterCommand::Brokers { connect, output } => {
-            control::brokers(&Admin::new(connect.connect().await?), &output).await
+            control::brokers(&connect.admin_with_quorum().await?, &output).await
         }
         ClusterCommand::CanRestart(args) => control::can_restart(args).await,
         ClusterCommand::Permit { command } => control::permit(command).await,
@@ -138,9 +142,7 @@ pub(crate) async fn run(args: ClusterArgs) -> anyhow::Result<()> {
         ClusterCommand::Unregister { broker, force, connect } => {
             control::unregister(broker, force, &connect).await
         }
-        ClusterCommand::Quorum { connect, output } => {
-            quorum(&Admin::new(connect.connect().await?), &output).await
-        }
+        ClusterCommand::Quorum { connect, output } => quorum(&connect.admin().await?, &output).await,
         ClusterCommand::Rebalance { topics, args } => moves::rebalance(topics, args).await,
         ClusterCommand::Drain { brokers, args } => moves::drain(brokers, args).await,
         ClusterCommand::Moves { cancel, output, connect } => moves::moves(cancel, output, connect).await,
@@ -148,7 +150,7 @@ pub(crate) async fn run(args: ClusterArgs) -> anyhow::Result<()> {
             moves::elect_leaders(topics, unclean, connect).await
         }
         ClusterCommand::Dirs { broker, connect, output } => {
-            dirs(&Admin::new(connect.connect().await?), broker, &output).await
+            dirs(&connect.admin().await?, broker, &output).await
         }
     }
 }
@@ -187,8 +189,19 @@ async fn info(admin: &Admin, output: &OutputArgs) -> anyhow::Result<()> {
         let partitions = topics.iter().flat_map(|topic| &topic.partitions);
         partitions.filter(|partition| partition.replicas.contains(&id)).count()
     };
+    // Kafka's metadata omits fenced brokers. A broker that does not know this request has none to add.
+    let mut fenced = match admin.check_metadata().await {
+        Ok(MetadataState::Current) => admin.cluster_status().await?.brokers,
+        Ok(MetadataState::NoQuorum(reason) | MetadataState::Unconfirmed(reason)) => {
+            anyhow::bail!("the metadata is stale: {reason}")
+        }
+        Err(_) => Vec::new(),
+    };
+    fenced.retain(|broker| cluster.brokers.iter().all(|live| live.id != broker.id));
     if output.is_json() {
-        return Ok(output::json(&as_json(&cluster, &health))?);
+        let mut value = as_json(&cluster, &health);
+        value["fenced_brokers"] = fenced.iter().map(|broker| broker.id).collect();
+        return Ok(output::json(&value)?);
     }
     output::line(&format!("Cluster     {}", cluster.cluster_id))?;
     output::line(&format!("Controller  broker {}", cluster.controller))?;
@@ -200,14 +213,22 @@ async fn info(admin: &Admin, output: &OutputArgs) -> anyhow::Result<()> {
         health.without_leader
     ))?;
     output::line("")?;
-    let mut table = Table::new(&["BROKER", "ADDRESS", "RACK", "LEADERS", "REPLICAS"]);
-    for broker in &cluster.brokers {
+    let mut table = Table::new(&["BROKER", "ADDRESS", "RACK", "LEADERS", "REPLICAS", "STATE"]);
+    let live = cluster
+        .brokers
+        .into_iter()
+        .map(|broker| (broker.id, format!("{}:{}", broker.host, broker.port), broker.rack, "active"));
+    for (id, address, rack, state) in
+        live.chain(fenced.into_iter().map(|broker| (broker.id, broker.address, broker.rack, "fenced")))
+    {
+        let rack = rack.unwrap_or_else(|| "-".to_owned());
         table.row(vec![
-            broker.id.to_string(),
-            format!("{}:{}", broker.host, broker.port),
-            broker.rack.clone().unwrap_or_else(|| "-".to_owned()),
-            leads(broker.id).to_string(),
-            holds(broker.id).to_string(),
+            id.to_string(),
+            address,
+            rack,
+            leads(id).to_string(),
+            holds(id).to_string(),
+            state.to_owned(),
         ]);
     }
     Ok(table.print()?)
@@ -271,10 +292,12 @@ async fn dirs(admin: &Admin, asked: Vec<i32>, output: &OutputArgs) -> anyhow::Re
     let mut table = Table::new(&["BROKER", "DIRECTORY", "STATE", "REPLICAS", "BYTES", "FREE"]);
     let mut found = Vec::new();
     for broker in brokers {
+        let full = admin.broker_report(broker).await.unwrap_or_default().full_directories;
         for dir in admin.describe_log_dirs(broker, None).await? {
             let bytes: i64 = dir.replicas.iter().map(|replica| replica.bytes).sum();
             let size = |bytes: i64| u64::try_from(bytes).map_or("-".to_owned(), crate::progress::bytes);
-            let state = if dir.error.is_none() { "ok".to_owned() } else { dir.error.to_string() };
+            let working = if full.contains(&dir.path) { "full" } else { "ok" };
+            let state = if dir.error.is_none() { working.to_owned() } else { dir.error.to_string() };
             let replicas: Vec<_> = dir
                 .replicas
                 .iter()

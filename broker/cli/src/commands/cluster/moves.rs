@@ -77,7 +77,7 @@ impl Observed {
 
 /// `ottla cluster rebalance`
 pub(super) async fn rebalance(topics: Vec<String>, args: MoveArgs) -> anyhow::Result<()> {
-    let admin = Admin::new(args.connect.connect().await?);
+    let admin = args.connect.admin_with_quorum().await?;
     let observed = Observed::of(&admin, &topics).await?;
     let moves = placement::rebalance(&observed.brokers, &observed.replicas, SEED);
     carry_out(&admin, &observed, moves, &args).await
@@ -85,7 +85,7 @@ pub(super) async fn rebalance(topics: Vec<String>, args: MoveArgs) -> anyhow::Re
 
 /// `ottla cluster drain`
 pub(super) async fn drain(leaving: Vec<i32>, args: MoveArgs) -> anyhow::Result<()> {
-    let admin = Admin::new(args.connect.connect().await?);
+    let admin = args.connect.admin_with_quorum().await?;
     let observed = Observed::of(&admin, &[]).await?;
     let ids: Vec<BrokerId> = leaving.iter().copied().map(BrokerId).collect();
     if let Some(unknown) = ids.iter().find(|id| {
@@ -289,7 +289,7 @@ pub(super) async fn elect_leaders(
     unclean: bool,
     connect: ConnectArgs,
 ) -> anyhow::Result<()> {
-    let admin = Admin::new(connect.connect().await?);
+    let admin = connect.admin_with_quorum().await?;
     let partitions = match topics.is_empty() {
         true => None,
         false => Some(Observed::of(&admin, &topics).await?.partitions),
@@ -305,7 +305,7 @@ pub(super) async fn elect_leaders(
 
 /// `ottla cluster moves`
 pub(super) async fn moves(cancel: bool, output: OutputArgs, connect: ConnectArgs) -> anyhow::Result<()> {
-    let admin = Admin::new(connect.connect().await?);
+    let admin = connect.admin_with_quorum().await?;
     let moving = admin.reassignments().await?;
     if cancel {
         let cancelled: Vec<_> = moving.iter().map(|moving| (moving.partition.clone(), None)).collect();

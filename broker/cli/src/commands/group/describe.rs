@@ -3,7 +3,9 @@
 use crate::args::{ConnectArgs, OutputArgs};
 use crate::output::{self, Table};
 use clap::Args;
-use ottla_client::{Admin, ClientError, CommittedOffset, GroupDescription, Isolation, OffsetSpec};
+use ottla_client::{
+    Admin, AwaitedMember, ClientError, CommittedOffset, GroupDescription, Isolation, OffsetSpec,
+};
 use ottla_types::TopicPartition;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
@@ -36,10 +38,11 @@ impl Row {
 }
 
 pub(super) async fn run(args: DescribeArgs) -> anyhow::Result<()> {
-    let admin = Admin::new(args.connect.connect().await?);
+    let admin = args.connect.admin().await?;
     let group = admin.describe_group(&args.group).await?;
     if args.members {
-        return members(&group, &args.output);
+        let report = admin.broker_report(group.coordinator).await.unwrap_or_default();
+        return members(&group, &report.awaited_members, &args.output);
     }
     let committed = admin.group_offsets(&args.group).await?;
     let rows = rows(&admin, &group, &committed).await?;
@@ -101,7 +104,10 @@ async fn rows(
     Ok(rows)
 }
 
-fn members(group: &GroupDescription, args: &OutputArgs) -> anyhow::Result<()> {
+fn members(group: &GroupDescription, awaited: &[AwaitedMember], args: &OutputArgs) -> anyhow::Result<()> {
+    let waited_ms = |member: &str| {
+        Some(awaited.iter().find(|one| one.group == group.id && one.member == member)?.waited_ms)
+    };
     if args.is_json() {
         let list = group.members.iter().map(|member| {
             let assignment: Vec<_> = member
@@ -110,18 +116,26 @@ fn members(group: &GroupDescription, args: &OutputArgs) -> anyhow::Result<()> {
                 .map(|at| json!({"topic": at.topic, "partition": at.partition}))
                 .collect();
             json!({"member": member.id, "instance_id": member.instance_id, "client_id": member.client_id,
-                "host": member.host, "assignment": assignment})
+                "host": member.host, "assignment": assignment, "awaited_ms": waited_ms(&member.id)})
         });
         return Ok(output::json(&list.collect())?);
     }
     heading(group)?;
     output::line("")?;
-    let mut table = Table::new(&["MEMBER", "CLIENT", "HOST", "PARTITIONS"]);
+    let mut table = Table::new(&["MEMBER", "CLIENT", "HOST", "REBALANCE", "PARTITIONS"]);
     for member in &group.members {
         let mut assignment: Vec<_> = member.assignment.iter().map(ToString::to_string).collect();
         assignment.sort();
         let assignment = if assignment.is_empty() { "-".to_owned() } else { assignment.join(",") };
-        table.row(vec![member.id.clone(), member.client_id.clone(), member.host.clone(), assignment]);
+        let rebalance =
+            waited_ms(&member.id).map_or("-".to_owned(), |ms| format!("awaited for {} s", ms / 1000));
+        table.row(vec![
+            member.id.clone(),
+            member.client_id.clone(),
+            member.host.clone(),
+            rebalance,
+            assignment,
+        ]);
     }
     Ok(table.print()?)
 }

@@ -5,12 +5,14 @@ mod reset;
 mod target;
 
 use crate::args::{ConnectArgs, OutputArgs};
+use crate::commands::cluster::health::reports_of;
 use crate::output::{self, Table};
 use anyhow::bail;
 use clap::{Args, Subcommand};
 use ottla_client::Admin;
 use ottla_types::TopicPartition;
 use serde_json::json;
+use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Args)]
 pub(crate) struct GroupArgs {
@@ -79,16 +81,25 @@ pub(crate) async fn run(args: GroupArgs) -> anyhow::Result<()> {
 }
 
 async fn list(args: ListArgs) -> anyhow::Result<()> {
-    let admin = Admin::new(args.connect.connect().await?);
+    let admin = args.connect.admin().await?;
     let mut groups = admin.list_groups().await?;
     groups.retain(|group| {
         args.filter.as_ref().is_none_or(|text| group.id.contains(text.as_str()))
             && args.state.as_ref().is_none_or(|state| group.state.eq_ignore_ascii_case(state))
     });
+    let coordinators: BTreeSet<i32> = groups.iter().map(|group| group.coordinator).collect();
+    let reports =
+        reports_of(&admin, coordinators).await.into_values().flatten().flat_map(|report| report.groups);
+    let figures: BTreeMap<_, _> = reports
+        .map(|one| (one.group, [one.members.try_into().ok(), one.lag, one.lag_ms.map(|ms| ms / 1000)]))
+        .collect();
+    let figures_of = |group: &str| figures.get(group).copied().unwrap_or_default();
     if args.output.is_json() {
         let list = groups.iter().map(|group| {
+            let [members, lag, lag_seconds] = figures_of(&group.id);
             json!({"group": group.id, "type": group.kind, "state": group.state,
-                "protocol_type": group.protocol_type, "coordinator": group.coordinator})
+                "protocol_type": group.protocol_type, "coordinator": group.coordinator,
+                "members": members, "lag": lag, "lag_seconds": lag_seconds})
         });
         return Ok(output::json(&list.collect())?);
     }
@@ -96,9 +107,20 @@ async fn list(args: ListArgs) -> anyhow::Result<()> {
         eprintln!("no groups");
         return Ok(());
     }
-    let mut table = Table::new(&["GROUP", "TYPE", "STATE", "COORDINATOR"]);
+    let mut table =
+        Table::new(&["GROUP", "TYPE", "STATE", "COORDINATOR", "MEMBERS", "LAG", "SECONDS BEHIND"]);
     for group in groups {
-        table.row(vec![group.id, group.kind, group.state, group.coordinator.to_string()]);
+        let [members, lag, seconds] =
+            figures_of(&group.id).map(|figure| figure.map_or("-".to_owned(), |figure| figure.to_string()));
+        table.row(vec![
+            group.id,
+            group.kind,
+            group.state,
+            group.coordinator.to_string(),
+            members,
+            lag,
+            seconds,
+        ]);
     }
     Ok(table.print()?)
 }

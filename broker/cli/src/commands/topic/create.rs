@@ -29,7 +29,7 @@ pub(crate) struct CreateArgs {
     #[arg(short, long, value_parser = clap::value_parser!(i16).range(1..))]
     replication_factor: Option<i16>,
     /// A setting. Can be given several times; `ottla config keys --topic` lists them.
-    #[arg(short, long = "config", value_name = "KEY=VALUE", value_parser = key_value)]
+    #[arg(short, long = "config", alias = "set", value_name = "KEY=VALUE", value_parser = key_value)]
     configs: Vec<(String, String)>,
     /// Brokers of each partition, the preferred leader first; partitions separated by semicolons.
     #[arg(long, value_name = "1,2;2,3", conflicts_with_all = ["partitions", "replication_factor"])]

@@ -18,6 +18,9 @@ pub(crate) struct DescribeArgs {
     /// Only partitions with fewer replicas in sync than there should be.
     #[arg(long)]
     under_replicated: bool,
+    /// Only partitions that refuse acks=all, because fewer replicas are in sync than min.insync.replicas.
+    #[arg(long)]
+    under_min_isr: bool,
     /// Only partitions without a leader.
     #[arg(long)]
     unavailable: bool,
@@ -31,7 +34,7 @@ pub(crate) struct DescribeArgs {
 }
 
 pub(super) async fn run(args: DescribeArgs) -> anyhow::Result<()> {
-    let admin = Admin::new(args.connect.connect().await?);
+    let admin = args.connect.admin().await?;
     let (topics, failed) = found(&admin, &args.names).await?;
     let mut all = Vec::new();
     for mut topic in topics {
@@ -39,15 +42,17 @@ pub(super) async fn run(args: DescribeArgs) -> anyhow::Result<()> {
             (!args.under_replicated || partition.isr.len() < partition.replicas.len())
                 && (!args.unavailable || partition.leader < 0)
         });
-        if (args.under_replicated || args.unavailable) && topic.partitions.is_empty() {
+        if topic.partitions.is_empty() {
             continue;
         }
-        let configs: Vec<_> = admin
-            .describe_configs(&ConfigResource::topic(&topic.name), None, false)
-            .await?
-            .into_iter()
-            .filter(ConfigEntry::is_set)
-            .collect();
+        let configs = admin.describe_configs(&ConfigResource::topic(&topic.name), None, false).await?;
+        topic.partitions.retain(|partition| {
+            !args.under_min_isr
+                || partition.leader >= 0 && partition.isr.len() < required(partition, &configs)
+        });
+        if topic.partitions.is_empty() {
+            continue;
+        }
         let offsets = if args.offsets { Some(offsets(&admin, &topic).await?) } else { None };
         if args.output.is_json() {
             all.push(as_json(&topic, &configs, offsets.as_deref()));
@@ -97,7 +102,7 @@ fn print(
 ) -> std::io::Result<()> {
     let internal = if topic.is_internal { ", internal" } else { "" };
     output::line(&format!("Topic {} (id {}{internal})", topic.name, topic.id))?;
-    for config in configs {
+    for config in configs.iter().filter(|config| config.is_set()) {
         output::line(&format!("  {}={}", config.key, config.value.as_deref().unwrap_or_default()))?;
     }
     let mut headings = vec!["PARTITION", "LEADER", "EPOCH", "REPLICAS", "IN SYNC", "STATE"];
@@ -113,7 +118,7 @@ fn print(
             partition.leader_epoch.to_string(),
             output::ids(&partition.replicas),
             output::ids(&partition.isr),
-            state(partition),
+            state(partition, configs),
         ];
         if let Some((first, end)) = offsets.and_then(|offsets| offsets.get(row)) {
             cells.extend([first.to_string(), end.to_string()]);
@@ -124,9 +129,18 @@ fn print(
     output::line("")
 }
 
-fn state(partition: &PartitionDescription) -> String {
+/// The effective `min.insync.replicas`, which is never above the replication factor.
+fn required(partition: &PartitionDescription, configs: &[ConfigEntry]) -> usize {
+    let setting = configs.iter().find(|config| config.key == "min.insync.replicas");
+    setting.and_then(|config| config.value.as_ref()?.parse().ok()).unwrap_or(1).min(partition.replicas.len())
+}
+
+fn state(partition: &PartitionDescription, configs: &[ConfigEntry]) -> String {
+    let (in_sync, required) = (partition.isr.len(), required(partition, configs));
     if partition.leader < 0 {
         "offline".to_owned()
+    } else if in_sync < required {
+        format!("refuses acks=all ({in_sync} of {required} in sync)")
     } else if partition.isr.len() < partition.replicas.len() {
         "under-replicated".to_owned()
     } else {
@@ -135,8 +149,11 @@ fn state(partition: &PartitionDescription) -> String {
 }
 
 fn as_json(topic: &TopicDescription, configs: &[ConfigEntry], offsets: Option<&[(i64, i64)]>) -> Value {
-    let configs: serde_json::Map<String, Value> =
-        configs.iter().map(|config| (config.key.clone(), config.value.clone().into())).collect();
+    let set: serde_json::Map<String, Value> = configs
+        .iter()
+        .filter(|config| config.is_set())
+        .map(|config| (config.key.clone(), config.value.clone().into()))
+        .collect();
     let partitions: Vec<_> = topic
         .partitions
         .iter()
@@ -144,7 +161,7 @@ fn as_json(topic: &TopicDescription, configs: &[ConfigEntry], offsets: Option<&[
         .map(|(row, partition)| {
             let mut value = json!({"partition": partition.index, "leader": partition.leader,
                 "leader_epoch": partition.leader_epoch, "replicas": partition.replicas, "isr": partition.isr,
-                "offline_replicas": partition.offline});
+                "offline_replicas": partition.offline, "state": state(partition, configs)});
             if let Some((first, end)) = offsets.and_then(|offsets| offsets.get(row)) {
                 value["first_offset"] = (*first).into();
                 value["end_offset"] = (*end).into();
@@ -153,5 +170,5 @@ fn as_json(topic: &TopicDescription, configs: &[ConfigEntry], offsets: Option<&[
         })
         .collect();
     json!({"topic": topic.name, "id": topic.id.to_string(), "internal": topic.is_internal,
-        "configs": configs, "partitions": partitions})
+        "configs": set, "partitions": partitions})
 }

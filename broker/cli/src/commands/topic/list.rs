@@ -3,7 +3,7 @@
 use crate::args::{ConnectArgs, OutputArgs};
 use crate::output::{self, Table};
 use clap::Args;
-use ottla_client::{Admin, TopicDescription};
+use ottla_client::TopicDescription;
 use serde_json::json;
 
 #[derive(Debug, Args)]
@@ -24,7 +24,7 @@ pub(crate) struct ListArgs {
 }
 
 pub(super) async fn run(args: ListArgs) -> anyhow::Result<()> {
-    let admin = Admin::new(args.connect.connect().await?);
+    let admin = args.connect.admin().await?;
     let wanted = |topic: &TopicDescription| {
         (args.internal || !topic.is_internal)
             && args.filter.as_ref().is_none_or(|text| topic.name.contains(text.as_str()))
@@ -34,7 +34,7 @@ pub(super) async fn run(args: ListArgs) -> anyhow::Result<()> {
         let list = topics.iter().map(|topic| {
             json!({"topic": topic.name, "id": topic.id.to_string(), "partitions": topic.partitions.len(),
                 "replication_factor": replicas(topic), "internal": topic.is_internal,
-                "under_replicated": under_replicated(topic)})
+                "under_replicated": under_replicated(topic), "offline": offline(topic)})
         });
         return Ok(output::json(&list.collect())?);
     }
@@ -45,13 +45,14 @@ pub(super) async fn run(args: ListArgs) -> anyhow::Result<()> {
         eprintln!("no topics{}", if args.internal { "" } else { " (the brokers' own: --internal)" });
         return Ok(());
     }
-    let mut table = Table::new(&["TOPIC", "PARTITIONS", "REPLICAS", "UNDER-REPLICATED"]);
+    let mut table = Table::new(&["TOPIC", "PARTITIONS", "REPLICAS", "UNDER-REPLICATED", "OFFLINE"]);
     for topic in &topics {
         table.row(vec![
             topic.name.clone(),
             topic.partitions.len().to_string(),
             replicas(topic).to_string(),
             under_replicated(topic).to_string(),
+            offline(topic).to_string(),
         ]);
     }
     Ok(table.print()?)
@@ -63,4 +64,8 @@ fn replicas(topic: &TopicDescription) -> usize {
 
 fn under_replicated(topic: &TopicDescription) -> usize {
     topic.partitions.iter().filter(|partition| partition.isr.len() < partition.replicas.len()).count()
+}
+
+fn offline(topic: &TopicDescription) -> usize {
+    topic.partitions.iter().filter(|partition| partition.leader < 0).count()
 }

@@ -1,6 +1,7 @@
 //! Time-outs of a classic group: sessions, joins and syncs.
 
 use super::state::{Group, State};
+use crate::diagnostics::GroupEventKind;
 use crate::group::turn::Turn;
 use std::sync::Arc;
 
@@ -11,7 +12,7 @@ impl Group {
         if alive && !self.pending_join.contains(member_id) {
             return;
         }
-        turn.counters.expired_members += u64::from(!alive);
+        self.report(turn, member_id, GroupEventKind::SessionExpired);
         self.remove(turn, member_id);
         match self.state {
             State::Stable | State::CompletingRebalance if !alive => self.rebalance_or_complete_join(turn),
@@ -49,6 +50,7 @@ impl Group {
             return;
         }
         for member_id in self.pending_sync.iter().cloned().collect::<Vec<Arc<str>>>() {
+            self.report(turn, &member_id, GroupEventKind::RebalanceTimedOut);
             turn.timers.cancel(&self.session_key(&member_id));
             self.remove(turn, &member_id);
         }

@@ -3,6 +3,7 @@
 use super::member::Member;
 use super::request::{JoinReply, JoinRequest};
 use super::state::{Group, State, intern};
+use crate::diagnostics::GroupEventKind;
 use crate::group::timers::Purpose;
 use crate::group::turn::{Completion, Token, Turn};
 use bytes::Bytes;
@@ -119,6 +120,9 @@ impl Group {
             State::Stable if unchanged && !leads => Some(self.join_reply(&member_id, false)),
             State::Empty => Some(JoinReply::refused(ErrorCode::UnknownMemberId, member_id)),
             _ => {
+                if self.state != State::PreparingRebalance {
+                    self.report(turn, &member_id, GroupEventKind::Rejoined);
+                }
                 self.update_member(turn, &member_id, request);
                 self.rebalance_or_complete_join(turn);
                 None
@@ -144,6 +148,7 @@ impl Group {
             self.new_member_added = true;
         }
         self.add(member, request.protocol_type);
+        self.report(turn, &member_id, GroupEventKind::Joined);
         turn.set_timer(self.session_key(&member_id), NEW_MEMBER_JOIN_TIMEOUT_MS, Purpose::Plain);
         self.rebalance_or_complete_join(turn);
     }

@@ -2,6 +2,7 @@
 
 use super::request::{Leaver, Left};
 use super::state::{Group, State};
+use crate::diagnostics::GroupEventKind;
 use crate::group::turn::Turn;
 use ottla_types::ErrorCode;
 use std::sync::Arc;
@@ -13,6 +14,7 @@ impl Group {
         for leaver in leavers {
             let verdict = self.find_leaver(leaver);
             if let Ok(member_id) = &verdict {
+                self.report(turn, member_id, GroupEventKind::Left);
                 turn.timers.cancel(&self.session_key(member_id));
                 self.remove(turn, member_id);
             }

@@ -1,5 +1,6 @@
 //! A member of a classic group.
 
+use crate::diagnostics::MemberName;
 use crate::group::footprint::{MEMBER_BYTES, protocol_bytes};
 use crate::group::records::{ClassicMemberValue, ClassicMetadata, MemberValue};
 use crate::group::turn::Token;
@@ -35,6 +36,14 @@ pub struct Member {
 }
 
 impl Member {
+    pub(super) fn name(&self) -> MemberName {
+        MemberName {
+            id: self.id.clone(),
+            client_id: self.client_id.clone(),
+            client_host: self.client_host.clone(),
+        }
+    }
+
     pub(in crate::group) fn memory_bytes(&self) -> usize {
         let protocols: usize =
             self.protocols.iter().map(|(name, metadata)| protocol_bytes(name, metadata)).sum();

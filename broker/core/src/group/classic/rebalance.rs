@@ -2,6 +2,7 @@
 
 use super::request::SyncReply;
 use super::state::{Group, State};
+use crate::diagnostics::{GroupEventKind, MemberName};
 use crate::group::timers::{Key, Purpose};
 use crate::group::turn::Turn;
 use bytes::Bytes;
@@ -19,6 +20,23 @@ impl Group {
 
     pub(super) fn session_key(&self, member_id: &Arc<str>) -> Key {
         Key::ClassicSession(Arc::clone(&self.id), Arc::clone(member_id))
+    }
+
+    /// Reports an event of a member. A pending member has none.
+    pub(super) fn report(&self, turn: &mut Turn<'_>, member_id: &str, kind: GroupEventKind) {
+        if let Some(member) = self.members.get(member_id) {
+            turn.report(&self.id, kind, member.name());
+        }
+    }
+
+    /// The members that have not rejoined, or the leader while its assignment is missing.
+    pub(in crate::group) fn awaited_members(&self) -> Vec<(MemberName, i32)> {
+        let awaited = self.members.values().filter(|member| match self.state {
+            State::PreparingRebalance => member.awaiting_join.is_none(),
+            State::CompletingRebalance => self.is_leader(&member.id) && member.awaiting_sync.is_none(),
+            State::Empty | State::Stable => false,
+        });
+        awaited.map(|member| (member.name(), self.generation_id)).collect()
     }
 
     /// The member was heard of: its session begins anew.
@@ -92,6 +110,7 @@ impl Group {
         let late: Vec<_> =
             late.filter(|member| member.instance_id.is_none()).map(|m| Arc::clone(&m.id)).collect();
         for member_id in late {
+            self.report(turn, &member_id, GroupEventKind::RebalanceTimedOut);
             turn.timers.cancel(&self.session_key(&member_id));
             self.remove(turn, &member_id);
         }

@@ -2,6 +2,7 @@
 
 use super::request::{SyncReply, SyncRequest};
 use super::state::{Group, State};
+use crate::diagnostics::GroupEventKind;
 use crate::group::turn::{Completion, Turn};
 use bytes::Bytes;
 use ottla_types::ErrorCode;
@@ -109,6 +110,7 @@ impl Group {
                 self.propagate_assignments(turn, Ok(()));
                 self.enter(State::Stable, turn.at.wall_ms);
                 turn.counters.classic_rebalances += 1;
+                self.report(turn, self.leader.as_deref().unwrap_or_default(), GroupEventKind::Stabilized);
             }
             Err(error) => {
                 self.propagate_assignments(turn, Err(error));

@@ -10,6 +10,7 @@ use super::member::{Member, MemberState};
 use super::request::Partitions;
 use super::state::Group;
 use super::subscribed::sorted;
+use crate::diagnostics::GroupEventKind;
 use crate::group::classic::{HeartbeatRequest, JoinReply, JoinRequest, Leaver, Left, SyncReply, SyncRequest};
 use crate::group::consumer_protocol::{PROTOCOL_TYPE, Subscription, encode_assignment};
 use crate::group::records::ClassicMetadata;
@@ -54,6 +55,13 @@ pub(in crate::group) fn join(
     if is_new || about != before.about {
         let record = Member { about, ..before.clone() }.about_record(&Arc::clone(&draft.group().id));
         draft.push(record);
+    }
+    if is_new || resubscribed {
+        draft.report(
+            turn,
+            &before.id,
+            if is_new { GroupEventKind::Joined } else { GroupEventKind::Rejoined },
+        );
     }
     bump_epoch(draft, turn, is_new || resubscribed)?;
     let owned = owned_ids(&subscription, turn.topics);
@@ -217,6 +225,7 @@ pub(in crate::group) fn leave(
             Err(error) => left.push(leaver.answer(error)),
         }
     }
+    ids.iter().for_each(|id| draft.report(turn, id, GroupEventKind::Left));
     remove_members(draft, turn, &ids);
     left
 }

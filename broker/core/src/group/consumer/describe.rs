@@ -1,11 +1,29 @@
 //! What tools see of a consumer group.
 
+use super::member::{Member, MemberState};
 use super::request::{Described, DescribedMember, plain};
 use super::state::Group;
+use crate::diagnostics::MemberName;
 use crate::group::settings::AssignorName;
 use std::sync::Arc;
 
 impl Group {
+    /// While any member waits for partitions: those that are revoking theirs or have not seen the new assignment.
+    pub(in crate::group) fn awaited_members(&self) -> Vec<(MemberName, i32)> {
+        let waiting =
+            self.members.values().filter(|member| member.state == MemberState::UnreleasedPartitions);
+        let Some(epoch) = waiting.map(|member| member.epoch).max() else { return Vec::new() };
+        let is_awaited = |member: &Member| {
+            member.state == MemberState::UnrevokedPartitions
+                || member.epoch < epoch && !member.assigned.is_empty()
+        };
+        self.members
+            .values()
+            .filter(|member| is_awaited(member))
+            .map(|member| (member.name(), member.epoch))
+            .collect()
+    }
+
     /// The group as tools see it.
     #[must_use]
     pub fn describe(&self, assignors: &[AssignorName]) -> Described {

@@ -1,7 +1,9 @@
 //! A group as it will be when the records planned so far are replayed.
 
 use super::state::Group;
+use crate::diagnostics::GroupEventKind;
 use crate::group::records::Record;
+use crate::group::turn::Turn;
 use std::borrow::Cow;
 
 /// Plans records against a group. The group is copied when the first record changes it (members are shared),
@@ -25,6 +27,13 @@ impl<'a> Draft<'a> {
     /// The group as it will be.
     pub(in crate::group) fn group(&self) -> &Group {
         &self.group
+    }
+
+    /// Reports an event of a member, if the group has it at this point of the draft.
+    pub(super) fn report(&self, turn: &mut Turn<'_>, member_id: &str, kind: GroupEventKind) {
+        if let Some(member) = self.group.members.get(member_id) {
+            turn.report(&self.group.id, kind, member.name());
+        }
     }
 
     /// Plans a record.

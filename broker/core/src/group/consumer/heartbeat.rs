@@ -8,6 +8,7 @@ use super::state::Group;
 use super::subscribed::sorted;
 use super::subscription::{metadata_hash, refresh_regexes};
 use super::target::{subscribed_ids, update_target};
+use crate::diagnostics::GroupEventKind::{Joined, Rejoined};
 use crate::group::records::{GroupValue, Record};
 use crate::group::settings::AssignorName;
 use crate::group::timers::{Key, Purpose};
@@ -90,6 +91,9 @@ pub(in crate::group) fn heartbeat(
         || about.subscribed_regex != before.about.subscribed_regex;
     if is_new || about != before.about {
         draft.push(Member { about, ..before.clone() }.about_record(&Arc::clone(&draft.group().id)));
+    }
+    if is_new || resubscribed {
+        draft.report(turn, &before.id, if is_new { Joined } else { Rejoined });
     }
     let current = bump_epoch(draft, turn, is_new || resubscribed)?;
     let member = reconcile(draft, turn, before.clone(), request.owned.as_ref())?;

@@ -1,6 +1,7 @@
 //! A member of a consumer group and its record forms.
 
 use super::request::Partitions;
+use crate::diagnostics::MemberName;
 use crate::group::footprint::{MEMBER_BYTES, protocol_bytes};
 use crate::group::records::{ClassicMetadata, CurrentValue, MemberKey, MemberValue, Record, TopicPartitions};
 use ottla_types::TopicId;
@@ -75,6 +76,14 @@ impl Member {
             state: MemberState::Stable,
             assigned: Owned::new(),
             pending_revocation: Owned::new(),
+        }
+    }
+
+    pub(in crate::group) fn name(&self) -> MemberName {
+        MemberName {
+            id: self.id.clone(),
+            client_id: self.about.client_id.clone(),
+            client_host: self.about.client_host.clone(),
         }
     }
 

@@ -1,6 +1,7 @@
 //! The consumer protocol's requests and time-outs: find or make the group, plan, migrate where due.
 
 use super::{Call, Group, Parts, Shard};
+use crate::diagnostics::GroupEventKind;
 use crate::group::classic::{JoinReply, JoinRequest};
 use crate::group::consumer::{
     self, Draft, HeartbeatReply, HeartbeatRequest, JOIN_EPOCH, LEAVE_STATIC_EPOCH, classic_join,
@@ -100,6 +101,7 @@ impl Parts<'_> {
             turn.records = draft.records;
             return Ok(reply);
         }
+        turn.report(&Arc::from(request.group_id), GroupEventKind::Left, member.name());
         self.remove_consumer(turn, request.group_id, &member.id, None);
         Ok(consumer::leave_reply(&member, request.member_epoch))
     }
@@ -151,7 +153,11 @@ impl Parts<'_> {
         if matches!(timer.1, Purpose::AtEpoch(epoch) if epoch != member.epoch) {
             return;
         }
-        turn.counters.expired_members += 1;
+        let kind = match timer.0 {
+            Key::ConsumerSession(..) => GroupEventKind::SessionExpired,
+            _ => GroupEventKind::RebalanceTimedOut,
+        };
+        turn.report(group_id, kind, member.name());
         self.remove_consumer(turn, group_id, member_id, Some(timer));
     }
 

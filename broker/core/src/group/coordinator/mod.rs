@@ -48,6 +48,7 @@ use super::timers::{Key, Purpose, Timers};
 use super::topics::Topics;
 use super::turn::{AppendId, Completion, Completions, Counters, Effect, Moment, Outcome, Turn};
 use super::{classic as classic_group, consumer as consumer_group, offsets as offset_store};
+use crate::diagnostics::GroupEvent;
 use ottla_types::ErrorCode;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -82,6 +83,7 @@ pub struct Shard {
     effects: Vec<Effect>,
     completions: Completions,
     counters: Counters,
+    events: Vec<GroupEvent>,
     active: bool,
     memory: memory::Account,
     progress: Option<Progress>,
@@ -127,6 +129,8 @@ impl Shard {
     }
 
     fn turn<'a>(&'a mut self, call: Call<'a>) -> (Parts<'a>, Turn<'a>) {
+        // Events that were not drained belong to a request that was refused.
+        self.events.clear();
         let parts = Parts { groups: &mut self.groups, offsets: &self.offsets, prepared: &mut self.prepared };
         let turn = Turn {
             at: call.at,
@@ -136,6 +140,7 @@ impl Shard {
             effects: &mut self.effects,
             completions: &mut self.completions,
             counters: &mut self.counters,
+            events: &mut self.events,
             records: Vec::new(),
             append: None,
             atomic: true,
@@ -181,6 +186,11 @@ impl Shard {
     /// Replies to requests that waited; they need not wait for the high watermark.
     pub fn drain_effects(&mut self) -> Vec<Effect> {
         std::mem::take(&mut self.effects)
+    }
+
+    /// The membership changes of the last call, for the log.
+    pub fn drain_events(&mut self) -> Vec<GroupEvent> {
+        std::mem::take(&mut self.events)
     }
 
     /// The records named `append` have passed the high watermark, or could not be appended.

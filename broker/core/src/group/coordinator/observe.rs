@@ -1,6 +1,7 @@
 //! What metrics show.
 
 use super::{Group, GroupType, Shard};
+use crate::diagnostics::MemberName;
 use crate::group::offsets::Topics;
 use crate::group::turn::Counters;
 use std::collections::BTreeMap;
@@ -68,6 +69,17 @@ impl Shard {
             Some(Group::Consumer(group)) if group.owned_partitions() >= LARGE_GROUP_PARTITIONS => true,
             group => group.is_some_and(|group| group.member_count() >= LARGE_GROUP_MEMBERS),
         }
+    }
+
+    /// The members that rebalances are waiting for, each with its group and the generation or epoch that it is at.
+    pub fn awaited_members(&self) -> impl Iterator<Item = (&Arc<str>, MemberName, i32)> {
+        self.groups.iter().filter(|_| self.active).flat_map(|(id, group)| {
+            let awaited = match group {
+                Group::Classic(group) => group.awaited_members(),
+                Group::Consumer(group) => group.awaited_members(),
+            };
+            awaited.into_iter().map(move |(member, epoch)| (id, member, epoch))
+        })
     }
 
     /// Every group, by id; none while loading.

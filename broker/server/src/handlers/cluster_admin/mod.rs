@@ -6,6 +6,7 @@
 mod status;
 
 use super::Context;
+use crate::diagnostics;
 use crate::net::Response;
 use bytes::{BufMut, Bytes, BytesMut};
 use ottla_core::controller::{self, LONGEST_PERMIT_MS, PermitAnswer, Reply, Request};
@@ -49,6 +50,10 @@ fn read(version: i16, body: &Bytes) -> Result<Question, (ErrorCode, String)> {
 
 async fn answer(context: &Context, question: Question) -> Answer {
     let request = match question {
+        Question::CheckMetadata {} => {
+            return Answer::Metadata(diagnostics::quorum::check(&context.broker).await);
+        }
+        Question::DescribeBroker {} => return Answer::Broker(diagnostics::report(&context.broker).await),
         Question::DescribeCluster {} => Request::DescribeSessions,
         Question::AskPermit(ref ask) => Request::AskPermit(ask_of(ask)),
         Question::PermitAll { duration_ms, ref reason } => {
@@ -81,7 +86,7 @@ async fn answer(context: &Context, question: Question) -> Answer {
         (Reply::Sessions(sessions), _) => {
             let controller = context.broker.metadata.controller();
             let file = &context.broker.config.static_settings;
-            Answer::Cluster(status::of(&context.image(), &sessions, controller, file))
+            Answer::Cluster(status::of(&context.image(), &sessions, controller, file, &context.listener))
         }
         (Reply::Permit(answer), Question::AskPermit(ask)) => {
             note(&ask, &answer);

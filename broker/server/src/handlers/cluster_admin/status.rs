@@ -2,8 +2,11 @@
 
 use crate::metadata::Controller;
 use ottla_core::controller::BrokerSession;
-use ottla_core::metadata::{BrokerImage, Image, PartitionImage, StaticSettings, TopicImage};
-use ottla_protocol::cluster_admin::{BrokerStatus, ClusterStatus, HeldPermit, PartitionCounts};
+use ottla_core::diagnostics::{Examples, PartitionHealth};
+use ottla_core::metadata::{BrokerImage, Image, PartitionImage, StaticSettings};
+use ottla_protocol::cluster_admin::{
+    BrokerStatus, ClusterStatus, HeldPermit, PartitionCounts, PartitionExamples,
+};
 use ottla_types::BrokerId;
 use std::collections::BTreeMap;
 
@@ -13,30 +16,28 @@ pub fn of(
     sessions: &[BrokerSession],
     controller: Controller,
     file: &StaticSettings,
+    listener: &str,
 ) -> ClusterStatus {
     let mut brokers: BTreeMap<BrokerId, BrokerStatus> = image
         .brokers()
         .values()
         .map(|broker| {
             let session = sessions.iter().find(|session| session.broker == broker.id);
-            (broker.id, registered(image, broker, session))
+            (broker.id, registered(image, broker, session, listener))
         })
         .collect();
     let mut unregistered = std::collections::BTreeSet::new();
-    let mut partitions = PartitionCounts::default();
-    for topic in image.topics().values() {
-        let min_insync_replicas = min_insync_replicas(image, topic, file);
-        for partition in &topic.partitions {
-            count(&mut partitions, partition, min_insync_replicas);
-            for replica in &partition.replicas {
-                match brokers.get_mut(replica) {
-                    Some(broker) => count_on(broker, partition, *replica),
-                    None => drop(unregistered.insert(replica.0)),
-                }
+    for partition in image.topics().values().flat_map(|topic| &topic.partitions) {
+        for replica in &partition.replicas {
+            match brokers.get_mut(replica) {
+                Some(broker) => count_on(broker, partition, *replica),
+                None => drop(unregistered.insert(replica.0)),
             }
         }
     }
+    let (partitions, examples) = count_partitions(image, file);
     ClusterStatus {
+        examples,
         cluster_id: image.cluster_id().to_owned(),
         controller: controller.node.map_or(-1, |node| node.broker().0),
         controller_epoch: i64::try_from(controller.term).unwrap_or(i64::MAX),
@@ -47,7 +48,12 @@ pub fn of(
     }
 }
 
-fn registered(image: &Image, broker: &BrokerImage, session: Option<&BrokerSession>) -> BrokerStatus {
+fn registered(
+    image: &Image,
+    broker: &BrokerImage,
+    session: Option<&BrokerSession>,
+    listener: &str,
+) -> BrokerStatus {
     let permit = image.permits().get(&broker.id).map(|permit| HeldPermit {
         epoch: permit.epoch,
         broker_epoch: permit.broker_epoch.0,
@@ -57,6 +63,7 @@ fn registered(image: &Image, broker: &BrokerImage, session: Option<&BrokerSessio
     });
     BrokerStatus {
         id: broker.id.0,
+        address: broker.endpoint(listener).map(|at| format!("{}:{}", at.host, at.port)).unwrap_or_default(),
         epoch: broker.epoch.0,
         directory_id: broker.metadata_directory.to_string(),
         directories: broker.directories.iter().map(ToString::to_string).collect(),
@@ -76,21 +83,28 @@ fn registered(image: &Image, broker: &BrokerImage, session: Option<&BrokerSessio
     }
 }
 
-fn min_insync_replicas(image: &Image, topic: &TopicImage, file: &StaticSettings) -> usize {
-    let value = image.topic_value(&topic.name, "min.insync.replicas", BrokerId::NONE, file);
-    value.and_then(|value| value.trim().parse().ok()).unwrap_or(1).max(1)
-}
-
-fn count(counts: &mut PartitionCounts, partition: &PartitionImage, min_insync_replicas: usize) {
-    let is_late =
-        |replica: &BrokerId| !partition.isr.contains(replica) && !partition.adding.contains(replica);
-    let replicas = (partition.replicas.len() - partition.adding.len()).max(1);
-    counts.total += 1;
-    counts.offline += usize::from(partition.leader.is_none());
-    counts.under_replicated += usize::from(partition.replicas.iter().any(is_late));
-    counts.under_min_isr += usize::from(partition.isr.len() < min_insync_replicas.min(replicas));
-    counts.reassigning += usize::from(partition.is_reassigning());
-    counts.not_preferred += usize::from(!partition.has_preferred_leader());
+fn count_partitions(image: &Image, file: &StaticSettings) -> (PartitionCounts, PartitionExamples) {
+    let mut counts = PartitionCounts { total: image.partition_count(), ..PartitionCounts::default() };
+    let mut names: [Examples; 3] = Default::default();
+    for topic in image.topics().values() {
+        for (index, partition) in topic.partitions.iter().enumerate() {
+            let health = PartitionHealth::of(partition, topic, image, file);
+            let states = [
+                (health == PartitionHealth::Offline, &mut counts.offline),
+                (health == PartitionHealth::UnderMinIsr, &mut counts.under_min_isr),
+                (health != PartitionHealth::InSync, &mut counts.under_replicated),
+            ];
+            for ((_, count), names) in states.into_iter().zip(&mut names).filter(|((applies, _), _)| *applies)
+            {
+                *count += 1;
+                names.add(|| format!("{}-{index}", topic.name));
+            }
+            counts.reassigning += usize::from(partition.is_reassigning());
+            counts.not_preferred += usize::from(!partition.has_preferred_leader());
+        }
+    }
+    let [offline, under_min_isr, under_replicated] = names.map(|names| names.to_string());
+    (counts, PartitionExamples { offline, under_min_isr, under_replicated })
 }
 
 fn count_on(broker: &mut BrokerStatus, partition: &PartitionImage, id: BrokerId) {

@@ -6,6 +6,10 @@
 //! addition: fields and variants are added and keep their meaning, a reader leaves out fields that it does not know,
 //! and a broker that does not know a question says so. `docs/cluster-admin.md` is the contract.
 
+mod report;
+
+pub use report::{AwaitedMember, BrokerReport, FollowerReport, GroupReport, MetadataState, SLOW_FOLLOWER_MS};
+
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -21,6 +25,10 @@ pub const QUESTION_BYTES: usize = 1 << 16;
 pub enum Question {
     /// How the brokers are.
     DescribeCluster {},
+    /// Whether the metadata of the broker that is asked is current. It is answered without a controller, too.
+    CheckMetadata {},
+    /// What only the broker that is asked knows: its disks, its followers and the groups that it coordinates.
+    DescribeBroker {},
     /// May a broker stop? Grants a permit unless it is a dry run.
     AskPermit(AskPermit),
     /// The whole cluster is to stop: a permit for every broker that is there, whatever suffers, and none waits for
@@ -98,6 +106,10 @@ pub enum SingleReplica {
 pub enum Answer {
     /// How the brokers are.
     Cluster(ClusterStatus),
+    /// The response to [`Question::CheckMetadata`].
+    Metadata(MetadataState),
+    /// The response to [`Question::DescribeBroker`].
+    Broker(BrokerReport),
     /// Whether a broker may stop.
     Permit(Permit),
     /// It is done.
@@ -202,6 +214,20 @@ pub struct ClusterStatus {
     pub unregistered_holders: Vec<i32>,
     /// How the partitions are.
     pub partitions: PartitionCounts,
+    /// Some of the partitions behind those counts.
+    #[serde(default)]
+    pub examples: PartitionExamples,
+}
+
+/// Names of unhealthy partitions, each field in the form `a-0, a-1, b-0 and 7 more`.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct PartitionExamples {
+    /// See [`PartitionCounts::offline`] for the meaning.
+    pub offline: String,
+    /// See [`PartitionCounts::under_min_isr`] for the meaning.
+    pub under_min_isr: String,
+    /// See [`PartitionCounts::under_replicated`] for the meaning.
+    pub under_replicated: String,
 }
 
 /// Counts of partitions.
@@ -213,7 +239,7 @@ pub struct PartitionCounts {
     pub offline: usize,
     /// With a replica out of sync that is not just being added.
     pub under_replicated: usize,
-    /// With fewer in-sync replicas than `min.insync.replicas`.
+    /// With a leader, but fewer in-sync replicas than `min.insync.replicas`.
     pub under_min_isr: usize,
     /// Whose replicas move.
     pub reassigning: usize,
@@ -226,6 +252,9 @@ pub struct PartitionCounts {
 pub struct BrokerStatus {
     /// `node.id`.
     pub id: i32,
+    /// The `host:port` that it advertises on the listener of the request; empty if it has none.
+    #[serde(default)]
+    pub address: String,
     /// Its registration; each start of the process has a higher one.
     pub epoch: i64,
     /// The directory that holds its metadata log: another one is another disk.

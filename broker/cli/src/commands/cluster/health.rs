@@ -1,0 +1,228 @@
+//! `ottla cluster health`: prints only what is wrong, each problem with the next step.
+
+use crate::args::{ConnectArgs, OutputArgs};
+use crate::output::{self, count};
+use anyhow::ensure;
+use clap::Args;
+use ottla_client::{
+    Admin, BrokerReport, BrokerStatus, ClientError, ClusterStatus, DelayListener, MetadataState,
+    SLOW_FOLLOWER_MS,
+};
+use ottla_core::diagnostics::{Examples, quote};
+use serde_json::json;
+use std::collections::BTreeMap;
+use std::time::{Duration, SystemTime};
+use tokio::task::JoinSet;
+
+const WATCH_INTERVAL: Duration = Duration::from_secs(2);
+/// A broker that takes longer to respond is reported as a problem.
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+#[derive(Debug, Args)]
+pub(crate) struct HealthArgs {
+    /// Keep checking, and print the result whenever a problem appears or disappears.
+    #[arg(short, long)]
+    watch: bool,
+    /// Report a group whose oldest unread record is older than this.
+    #[arg(long, default_value_t = 600, value_name = "SECONDS")]
+    max_lag: u32,
+    #[command(flatten)]
+    output: OutputArgs,
+    #[command(flatten)]
+    connect: ConnectArgs,
+}
+
+struct Problem {
+    /// What is wrong, without figures that change from one check to the next.
+    summary: String,
+    detail: String,
+    next: String,
+}
+
+fn problem(summary: impl Into<String>, detail: impl Into<String>, next: impl Into<String>) -> Problem {
+    Problem { summary: summary.into(), detail: detail.into(), next: next.into() }
+}
+
+pub(crate) async fn run(args: HealthArgs) -> anyhow::Result<()> {
+    let mut printed = None;
+    loop {
+        let problems = check(&args).await.unwrap_or_else(|error| {
+            vec![problem(
+                "the cluster does not respond",
+                error.to_string(),
+                "check --bootstrap, and the processes and logs of the brokers",
+            )]
+        });
+        let summaries = Some(problems.iter().map(|problem| problem.summary.clone()).collect::<Vec<_>>());
+        if printed != summaries {
+            print(&problems, &args)?;
+            printed = summaries;
+        }
+        if !args.watch {
+            ensure!(problems.is_empty(), "the cluster has {}", count(problems.len(), "problem"));
+            return Ok(());
+        }
+        tokio::time::sleep(WATCH_INTERVAL).await;
+    }
+}
+
+fn print(problems: &[Problem], args: &HealthArgs) -> std::io::Result<()> {
+    let time = output::time(SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as i64);
+    if args.output.is_json() {
+        let list: Vec<_> = problems
+            .iter()
+            .map(|one| json!({"summary": one.summary, "detail": one.detail, "next": one.next}))
+            .collect();
+        return output::line(
+            &json!({"time": time, "healthy": list.is_empty(), "problems": list}).to_string(),
+        );
+    }
+    if args.watch {
+        output::line(&format!("--- {time}"))?;
+    }
+    if problems.is_empty() {
+        return output::line("healthy");
+    }
+    problems.iter().try_for_each(|Problem { summary, detail, next }| {
+        output::line(&format!("{summary}: {detail}\n  next: {next}"))
+    })
+}
+
+async fn check(args: &HealthArgs) -> Result<Vec<Problem>, ClientError> {
+    let admin = Admin::new(args.connect.connect_with(TIMEOUT, DelayListener(None)).await?);
+    if let MetadataState::NoQuorum(reason) | MetadataState::Unconfirmed(reason) =
+        admin.check_metadata().await?
+    {
+        let next =
+            "start the missing brokers or repair the network between them, then `ottla cluster quorum`";
+        return Ok(vec![problem("the cluster has no active controller", reason, next)]);
+    }
+    let status = admin.cluster_status().await?;
+    let mut problems: Vec<Problem> =
+        status.brokers.iter().filter(|broker| broker.fenced).map(fenced).collect();
+    let mut reports = BTreeMap::new();
+    let unfenced = status.brokers.iter().filter(|broker| !broker.fenced).map(|broker| broker.id);
+    for (id, result) in reports_of(&admin, unfenced).await {
+        match result {
+            Ok(report) => drop(reports.insert(id, report)),
+            Err(error) => problems.push(problem(
+                format!("broker {id} does not respond"),
+                error.to_string(),
+                "check its log; `ottla cluster info` shows the advertised addresses",
+            )),
+        }
+    }
+    problems.extend(reports.iter().flat_map(|(id, report)| directories(*id, report)));
+    problems.extend(partitions(&status));
+    problems.extend(status.brokers.iter().filter_map(|broker| slow_follower(broker, &reports)));
+    problems.extend(reports.values().flat_map(|report| groups(report, args.max_lag)));
+    Ok(problems)
+}
+
+/// Asks the brokers concurrently, so that several hung ones cost one timeout.
+pub(crate) async fn reports_of(
+    admin: &Admin,
+    brokers: impl IntoIterator<Item = i32>,
+) -> BTreeMap<i32, Result<BrokerReport, ClientError>> {
+    let ask = |id| {
+        let admin = admin.clone();
+        async move { (id, admin.broker_report(id).await) }
+    };
+    brokers.into_iter().map(ask).collect::<JoinSet<_>>().join_all().await.into_iter().collect()
+}
+
+fn fenced(broker: &BrokerStatus) -> Problem {
+    let restart = broker
+        .permit
+        .as_ref()
+        .map(|permit| format!(", restarting with a permit ({})", permit.reason))
+        .unwrap_or_default();
+    problem(
+        format!("broker {} ({}) is fenced", broker.id, broker.address),
+        format!("its last heartbeat was {} s ago{restart}", broker.silent_ms / 1000),
+        "start it; if it is running, check its log and that other brokers reach its advertised.listeners; `ottla cluster brokers`",
+    )
+}
+
+fn directories(id: i32, report: &BrokerReport) -> impl Iterator<Item = Problem> {
+    let full = report.full_directories.iter().map(move |path| {
+        let next =
+            format!("free space, lower retention or expand the volume; `ottla cluster dirs --broker {id}`");
+        problem(format!("log directory {path} of broker {id} is full"), "it accepts no records", next)
+    });
+    full.chain(report.offline_directories.iter().map(move |(path, cause)| {
+        let next =
+            format!("repair or replace the disk and restart the broker; `ottla cluster dirs --broker {id}`");
+        problem(format!("log directory {path} of broker {id} is offline"), cause, next)
+    }))
+}
+
+fn partitions(status: &ClusterStatus) -> impl Iterator<Item = Problem> {
+    let (counts, names) = (status.partitions, &status.examples);
+    let states = [
+        (counts.offline, "offline", &names.offline, "unavailable"),
+        (
+            counts.under_min_isr,
+            "below min.insync.replicas, refusing acks=all",
+            &names.under_min_isr,
+            "under-min-isr",
+        ),
+        (counts.under_replicated, "under-replicated", &names.under_replicated, "under-replicated"),
+    ];
+    states.into_iter().filter(|(number, ..)| *number > 0).map(|(number, state, names, flag)| {
+        problem(
+            format!("{} {state}", count(number, "partition")),
+            names,
+            format!("`ottla topic describe --{flag}`"),
+        )
+    })
+}
+
+fn slow_follower(broker: &BrokerStatus, reports: &BTreeMap<i32, BrokerReport>) -> Option<Problem> {
+    let id = Some(broker.id).filter(|_| !broker.fenced)?;
+    let lags = reports.iter().filter_map(|(leader, report)| {
+        Some((*leader, report.followers.iter().find(|follower| follower.broker == id)?.in_sync_lag_ms))
+    });
+    let (leaders, lags): (Vec<i32>, Vec<u64>) =
+        lags.filter(|(_, lag_ms)| *lag_ms >= SLOW_FOLLOWER_MS).unzip();
+    Some(problem(
+        format!("broker {id} is a slow follower"),
+        format!(
+            "it lags up to {} ms behind leader {}, which delays acks=all",
+            lags.iter().max()?,
+            output::ids(&leaders)
+        ),
+        format!(
+            "check the disk, CPU and network of broker {id}; before restarting it, `ottla cluster can-restart {id}`"
+        ),
+    ))
+}
+
+fn groups(report: &BrokerReport, max_lag_seconds: u32) -> impl Iterator<Item = Problem> {
+    let stuck = report.awaited_members.chunk_by(|a, b| a.group == b.group).map(|members| {
+        let (group, seconds) = (&members[0].group, members[0].waited_ms / 1000);
+        let names: Examples = members.iter().map(|member| member.description.clone()).collect();
+        problem(
+            format!("group {} is stuck in a rebalance", quote(group)),
+            format!("it has waited {seconds} s for member {names}"),
+            format!(
+                "check that this client is polling; `ottla group describe {} --members`",
+                shell_word(group)
+            ),
+        )
+    });
+    stuck.chain(report.groups.iter().filter_map(move |group| {
+        let seconds = Some(group.lag_ms? / 1000).filter(|seconds| *seconds > max_lag_seconds.into())?;
+        Some(problem(
+            format!("group {} is lagging", quote(&group.group)),
+            format!("{} records and {seconds} s behind, with {}", group.lag?, count(group.members, "member")),
+            format!("`ottla group describe {}`", shell_word(&group.group)),
+        ))
+    }))
+}
+
+/// Any client can choose a group id, and the suggested command may be pasted into a shell.
+fn shell_word(group: &str) -> &str {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "._-:/".contains(c);
+    if group.chars().all(is_plain) && !group.starts_with('-') { group } else { "GROUP" }
+}

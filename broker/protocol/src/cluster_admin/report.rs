@@ -1,0 +1,69 @@
+//! What a single broker reports without the controller, for `ottla cluster health`.
+
+use serde::{Deserialize, Serialize};
+
+/// The lag, in milliseconds, from which an in-sync follower is reported as slow.
+pub const SLOW_FOLLOWER_MS: u64 = 1_000;
+
+/// Whether a broker's metadata can be trusted.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum MetadataState {
+    /// A majority of the voters has just confirmed it.
+    Current,
+    /// The broker reaches no majority of the voters. The text names the missing ones.
+    NoQuorum(String),
+    /// A majority is reachable, but no controller responded in time.
+    Unconfirmed(String),
+}
+
+/// The state of one broker.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct BrokerReport {
+    /// Paths of the log directories that refuse writes for lack of space.
+    pub full_directories: Vec<String>,
+    /// Path and cause of each log directory that has failed.
+    pub offline_directories: Vec<(String, String)>,
+    /// The followers of the partitions that the broker leads.
+    pub followers: Vec<FollowerReport>,
+    /// The groups that it coordinates, at most `ottla.metrics.groups.max`.
+    pub groups: Vec<GroupReport>,
+    /// The members that rebalances of its groups have been waiting for unusually long.
+    pub awaited_members: Vec<AwaitedMember>,
+}
+
+/// A follower as one of its leaders sees it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FollowerReport {
+    /// The `node.id` of the follower.
+    pub broker: i32,
+    /// Its largest lag as a member of an ISR during the last ten seconds, in milliseconds.
+    pub in_sync_lag_ms: u64,
+}
+
+/// The size and the lag of a consumer group.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GroupReport {
+    /// The id of the group.
+    pub group: String,
+    /// The number of its members.
+    pub members: usize,
+    /// Unread records in all partitions that it commits to; `None` if that is unknown for one of them.
+    pub lag: Option<i64>,
+    /// The age of the oldest unread record, in milliseconds.
+    pub lag_ms: Option<i64>,
+}
+
+/// A member that holds up a rebalance.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AwaitedMember {
+    /// The id of its group.
+    pub group: String,
+    /// The id of the member.
+    pub member: String,
+    /// Its id, client id and address, escaped for a terminal.
+    pub description: String,
+    /// How long the group has been waiting, in milliseconds.
+    pub waited_ms: u64,
+}
