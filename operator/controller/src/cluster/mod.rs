@@ -149,7 +149,8 @@ fn measure(context: &Context, key: &str, observed: &Observed<'_>, plan: &Plan, s
     let bytes = drain.and_then(|step| step.remaining_bytes).unwrap_or(0);
     metrics.drain(cluster, drain.map_or(0, |step| step.remaining), bytes);
     metrics.cluster_ready(key, conditions::is_true(&status.conditions, "Ready"));
-    let is_unsafe = observed.brokers.as_ref().is_ok_and(|view| view.under_min_isr > 0);
+    metrics.cluster_problems(cluster, status, observed.cluster.spec.hibernate);
+    let is_unsafe = status.partitions.is_some_and(|counts| counts.under_min_isr + counts.offline > 0);
     let is_done = step.is_none() && conditions::is_true(&status.conditions, "ConfigurationApplied");
     let generation = observed.cluster.meta().generation.unwrap_or(0);
     let (since, took) = context.remember(key, |memory| {

@@ -4,6 +4,8 @@
 mod process;
 
 use crate::context::LookError;
+use ottla_operator_core::cluster::ClusterStatus;
+use ottla_operator_core::conditions;
 use ottla_operator_core::plan::Wait;
 use process::Process;
 use prometheus::{
@@ -34,6 +36,8 @@ pub struct Metrics {
     roll_remaining: IntGaugeVec,
     drain_partitions: IntGaugeVec,
     drain_bytes: IntGaugeVec,
+    cluster_problem: IntGaugeVec,
+    topics_not_ready: IntGaugeVec,
     since_unsafe: GaugeVec,
     process: Process,
     ready: Mutex<Counts>,
@@ -48,6 +52,8 @@ struct Counts {
 }
 
 const OF_CLUSTER: [&str; 2] = ["namespace", "cluster"];
+/// The values of the label `problem`.
+const PROBLEMS: [&str; 3] = ["down", "not_ready", "stalled"];
 
 impl Metrics {
     /// All at zero.
@@ -111,6 +117,16 @@ impl Metrics {
                 ),
                 &OF_CLUSTER,
             )?,
+            cluster_problem: gauge(
+                "ottla_operator_cluster_problem",
+                "1 while the cluster has this problem.",
+                &["namespace", "cluster", "problem"],
+            )?,
+            topics_not_ready: gauge(
+                "ottla_operator_topics_not_ready",
+                "Topics of the cluster that are not ready.",
+                &OF_CLUSTER,
+            )?,
             process: Process::new(&registry)?,
             ready: Mutex::default(),
             registry,
@@ -132,6 +148,8 @@ impl Metrics {
             &self.topics,
             &self.roll_waiting,
             &self.roll_remaining,
+            &self.cluster_problem,
+            &self.topics_not_ready,
             &self.drain_partitions,
             &self.drain_bytes,
         ] {
@@ -178,6 +196,20 @@ impl Metrics {
         self.since_unsafe.with_label_values(&[cluster.0, cluster.1]).set(seconds);
     }
 
+    /// Sets the series that alerts name a cluster by. A hibernating cluster is neither down nor unready.
+    pub fn cluster_problems(&self, cluster: (&str, &str), status: &ClusterStatus, is_hibernating: bool) {
+        let not_ready = !is_hibernating && !conditions::is_true(&status.conditions, "Ready");
+        let is_down = not_ready
+            && status.cluster_id.is_some()
+            && status.controller.is_none()
+            && !status.brokers.iter().any(|broker| broker.ready);
+        for (problem, applies) in
+            PROBLEMS.into_iter().zip([is_down, not_ready, conditions::is_true(&status.conditions, "Stalled")])
+        {
+            self.cluster_problem.with_label_values(&[cluster.0, cluster.1, problem]).set(applies.into());
+        }
+    }
+
     /// Whether a cluster is ready.
     pub fn cluster_ready(&self, key: &str, is_ready: bool) {
         let mut counts = self.counts();
@@ -192,6 +224,11 @@ impl Metrics {
         let mut counts = self.counts();
         let number = |number: usize| i64::try_from(number).unwrap_or(i64::MAX);
         counts.topics.insert(key.to_owned(), (number(ready), number(not_ready)));
+        let labels: Vec<&str> = key.splitn(2, '/').collect();
+        match ready + not_ready {
+            0 => _ = self.topics_not_ready.remove_label_values(&labels),
+            _ => self.topics_not_ready.with_label_values(&labels).set(number(not_ready)),
+        }
         self.show(&counts);
     }
 
@@ -216,10 +253,14 @@ impl Metrics {
         self.show(&counts);
         let Some((namespace, name)) = key.split_once('/') else { return };
         self.roll((namespace, name), 0, None);
+        for problem in PROBLEMS {
+            let _ = self.cluster_problem.remove_label_values(&[namespace, name, problem]);
+        }
         let labels = [namespace, name];
         let _ = self.since_unsafe.remove_label_values(&labels);
         let _ = self.restarts.remove_label_values(&labels);
-        for gauge in [&self.roll_remaining, &self.drain_partitions, &self.drain_bytes] {
+        for gauge in [&self.roll_remaining, &self.drain_partitions, &self.drain_bytes, &self.topics_not_ready]
+        {
             let _ = gauge.remove_label_values(&labels);
         }
     }

@@ -110,7 +110,11 @@ async fn look_at_all(topics: &TopicContext, namespace: &str, name: &str) -> Resu
     if every && asked.is_ok() {
         context.remember(&key, |memory| memory.all_configs = Some(Instant::now()));
     }
-    measure(context, &key, &each, &plans);
+    match state {
+        // Topics of a hibernating or paused cluster must not raise an alert.
+        ClusterState::Paused(_) => context.metrics.topics_ready(&key, 0, 0),
+        _ => measure(context, &key, &each, &plans),
+    }
     Ok(Action::requeue(match () {
         () if done.changed => SOON,
         () if matches!(state, ClusterState::Unreachable(_)) => BUSY * 3,
