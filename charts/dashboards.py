@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Writes the Grafana dashboards of the chart: charts/dashboards.py [--check]
 
-A dashboard is a list of rows, a row a list of panels: title, unit, and queries with their legends. With --check nothing is
+A dashboard is a list of rows, and a row is a title with its panels. With --check nothing is
 written; it fails if a file would change.
 """
 
@@ -11,130 +11,216 @@ from pathlib import Path
 
 FOLDER = Path(__file__).parent / "ottla" / "files" / "dashboards"
 OF = 'namespace="$namespace", cluster="$cluster"'
+DATASOURCE = {"type": "prometheus", "uid": "${datasource}"}
+BROKER = "broker {{broker}}"
 
 
-def rate(metric, labels="", by="broker"):
-    """Per second, summed."""
+def gauge(metric, by="", labels="", how="sum"):
+    """A metric of the selected cluster, aggregated by these labels."""
+    return f"{how} by ({by}) ({metric}{{{OF}{labels}}})"
+
+
+def rate(metric, by="broker", labels=""):
+    """The increase per second of a counter of the selected cluster."""
     return f"sum by ({by}) (rate({metric}{{{OF}{labels}}}[$__rate_interval]))"
 
 
-def total(metric):
-    """Summed over the cluster's brokers."""
-    return f"sum({metric}{{{OF}}})"
+def latency(share, api, by="stage", stage='="total"'):
+    """A quantile of the duration of requests."""
+    buckets = rate("ottla_request_duration_seconds_bucket", f"{by}, le", f', api="{api}", stage{stage}')
+    return f"histogram_quantile({share}, {buckets})"
 
 
-def quantile(share, api):
-    """Of the whole time of requests."""
-    buckets = f'rate(ottla_request_duration_seconds_bucket{{{OF}, api="{api}", stage="total"}}[$__rate_interval])'
-    return f"histogram_quantile({share}, sum by (le) ({buckets}))"
+def top(expression):
+    """The ten largest series."""
+    return f"topk(10, {expression})"
+
+
+def graph(title, unit, description, queries):
+    """A time series panel; `queries` maps each legend to its expression."""
+    targets = [{"datasource": DATASOURCE, "expr": expression, "legendFormat": legend, "refId": chr(65 + index)}
+               for index, (legend, expression) in enumerate(queries.items())]
+    return {"type": "timeseries", "title": title, "description": description, "datasource": DATASOURCE, "targets": targets,
+            "fieldConfig": {"defaults": {"unit": unit, "min": 0}, "overrides": []}}
+
+
+def stat(title, description, expression, colors=("green", "red")):
+    """A current count, with one color for zero and another from one on. An instant query shows no old value as current."""
+    panel = graph(title, "none", description, {title: expression})
+    panel["targets"][0]["instant"] = True
+    steps = [{"color": color, "value": value} for color, value in zip(colors, (None, 1))]
+    panel["fieldConfig"]["defaults"]["thresholds"] = {"mode": "absolute", "steps": steps}
+    return {**panel, "type": "stat", "options": {"reduceOptions": {"calcs": ["last"]}, "graphMode": "none"}}
+
+
+def controller_stat(title, description, metric, *colors):
+    """A count that only the active controller knows. Without one it has no value, instead of a reassuring zero."""
+    return stat(title, description, f"sum({metric}{{{OF}}} and ottla_active_controller == 1)", *colors)
 
 
 CLUSTER = [
-    ("How it is", [
-        ("stat", "Brokers", "none", [(total("ottla_active_brokers"), "working"), (total("ottla_fenced_brokers"), "away")]),
-        ("stat", "Partitions without leader", "none", [(total("ottla_offline_partitions"), "")]),
-        ("stat", "Partitions under min ISR", "none", [(total("ottla_under_min_isr_partitions"), "")]),
-        ("stat", "Partitions under-replicated", "none", [(total("ottla_under_replicated_partitions"), "")]),
-        ("stat", "Topics, partitions", "none", [(total("ottla_topics"), "topics"), (total("ottla_partitions"), "partitions")]),
+    ("Health", [
+        stat("Active controllers", "Anything but 1 means that no leader can be elected.", gauge("ottla_active_controller"), ("red", "green")),
+        controller_stat("Active brokers", "Brokers that are registered and unfenced.", "ottla_active_brokers", ("red", "green")),
+        controller_stat("Fenced brokers", "Brokers that are down or cut off from the controller.", "ottla_fenced_brokers"),
+        controller_stat("Offline partitions", "Partitions without a leader can be neither written nor read.", "ottla_offline_partitions"),
+        stat("Under min ISR", "Partitions that refuse acks=all.", gauge("ottla_under_min_isr_partitions")),
+        stat("Under-replicated", "Partitions with a replica out of sync.", gauge("ottla_under_replicated_partitions"), ("green", "orange")),
+    ]),
+    ("Where to look", [
+        graph("Fenced brokers by id", "none", "A broker is at 1 while it is fenced.", {"broker {{id}}": gauge("ottla_broker_fenced", "id", how="max")}),
+        graph("Follower lag in seconds", "s", "Measured by the leaders, so the highest line is the broker that delays acks=all.",
+              {"broker {{follower}}": gauge("ottla_follower_lag_seconds", "follower", how="max")}),
+        graph("Consumer lag in seconds", "s", "The age of the oldest unread record of the ten groups that are furthest behind.",
+              {"{{group}}": top(gauge("ottla_group_lag_seconds", "group", how="max"))}),
     ]),
     ("Traffic", [
-        ("graph", "Records in", "ops", [(rate("ottla_topic_messages_in_total"), "broker {{broker}}")]),
-        ("graph", "Bytes in", "Bps", [(rate("ottla_topic_bytes_in_total"), "broker {{broker}}")]),
-        ("graph", "Bytes out", "Bps", [(rate("ottla_topic_bytes_out_total"), "broker {{broker}}")]),
-        ("graph", "Topics by bytes in", "Bps", [(f"topk(10, {rate('ottla_topic_bytes_in_total', by='topic')})", "{{topic}}")]),
-        ("graph", "Replication in", "Bps", [(rate("ottla_topic_replication_bytes_in_total"), "broker {{broker}}")]),
-        ("graph", "Requests", "ops", [(rate("ottla_requests_total", by="api"), "{{api}}")]),
+        graph("Records in", "ops", "Records that producers append each second.", {BROKER: rate("ottla_topic_messages_in_total")}),
+        graph("Bytes in", "Bps", "Bytes from producers, as they are stored.", {BROKER: rate("ottla_topic_bytes_in_total")}),
+        graph("Bytes out", "Bps", "Bytes to consumers, without replication.", {BROKER: rate("ottla_topic_bytes_out_total")}),
     ]),
     ("Latency and errors", [
-        ("graph", "Produce", "s", [(quantile(share, "Produce"), f"p{share * 100:g}") for share in (0.5, 0.99, 0.999)]),
-        ("graph", "Fetch", "s", [(quantile(share, "Fetch"), f"p{share * 100:g}") for share in (0.5, 0.99, 0.999)]),
-        ("graph", "Errors", "ops", [(rate("ottla_request_errors_total", by="api, error"), "{{api}} {{error}}")]),
+        graph("Produce latency", "s", "The time from a complete request to its sent response.",
+              {f"p{share * 100:g}": latency(share, "Produce") for share in (0.5, 0.99, 0.999)}),
+        graph("Produce latency by stage, p99", "s", "Time in local is the leader's disk, in remote a follower, and in send the client.",
+              {"{{stage}}": latency(0.99, "Produce", stage='!="total"')}),
+        graph("Produce latency by leader, p99", "s", "A slow follower raises the lines of the other brokers, so compare with the follower lag.",
+              {BROKER: latency(0.99, "Produce", "broker")}),
+        graph("Fetch latency by stage, p99", "s", "Time in remote is normal: an idle fetch waits up to fetch.max.wait.ms.",
+              {"{{stage}}": latency(0.99, "Fetch", stage='!="total"')}),
+        graph("Requests", "ops", "The ten most frequent APIs.", {"{{api}}": top(rate("ottla_requests_total", "api"))}),
+        graph("Errors", "ops", "NOT_LEADER_OR_FOLLOWER is routine during restarts; for refusals, the broker's log names the client.",
+              {"{{api}} {{error}}": top(rate("ottla_request_errors_total", "api, error"))}),
     ]),
-    ("Replicas", [
-        ("graph", "Leaders", "none", [(f"ottla_leader_partitions{{{OF}}}", "broker {{broker}}")]),
-        ("graph", "Replicas", "none", [(f"ottla_replica_partitions{{{OF}}}", "broker {{broker}}")]),
-        ("graph", "Under-replicated, by leader", "none", [(f"ottla_under_replicated_partitions{{{OF}}}", "broker {{broker}}")]),
+    ("Replication", [
+        graph("Follower lag in records", "short", "The most records that a follower lacks in one partition.",
+              {"broker {{follower}}": gauge("ottla_follower_lag_records", "follower", how="max")}),
+        graph("ISR shrinks and expands", "ops", "Outside restarts, both should be zero; otherwise a broker is flapping.",
+              {change: rate(f"ottla_isr_{change}_total", "") for change in ("shrinks", "expands")}),
+        graph("Leader elections", "ops", "An unclean election may have lost acknowledged records.",
+              {"all": rate("ottla_leader_elections_total", ""), "unclean": rate("ottla_unclean_leader_elections_total", "")}),
+        graph("Leaders", "none", "Leaders should be spread evenly; `ottla cluster elect-leaders` restores the preferred ones.",
+              {BROKER: gauge("ottla_leader_partitions", "broker"), "not preferred": gauge("ottla_not_preferred_leader_partitions")}),
+        graph("Replicas", "none", "Replicas on each broker; `ottla cluster rebalance` evens them out.", {BROKER: gauge("ottla_replica_partitions", "broker")}),
+        graph("Replication traffic", "Bps", "Bytes that each broker fetches as a follower.", {BROKER: rate("ottla_topic_replication_bytes_in_total")}),
+    ]),
+    ("Disks", [
+        graph("Disk used", "percentunit", "A broker with a full disk hands its leadership to others and falls out of sync.",
+              {BROKER + " {{dir}}": f"1 - {gauge('ottla_data_dir_free_bytes', 'broker, dir')} / {gauge('ottla_data_dir_total_bytes', 'broker, dir')}"}),
+        graph("Disk free", "bytes", "Space left for each log directory.", {BROKER + " {{dir}}": gauge("ottla_data_dir_free_bytes", "broker, dir")}),
+        graph("Full or failed directories", "none", "A full directory recovers when there is space; a failed one needs a restart.",
+              {f"{BROKER} {state}": gauge(f"ottla_data_dir_{state}", "broker") for state in ("full", "offline")}),
     ]),
     ("Brokers", [
-        ("graph", "Memory", "bytes", [(f"process_resident_memory_bytes{{{OF}}}", "broker {{broker}}")]),
-        ("graph", "CPU", "percentunit", [(rate("process_cpu_seconds_total"), "broker {{broker}}")]),
-        ("graph", "Disk left", "percentunit",
-         [(f"ottla_data_dir_free_bytes{{{OF}}} / ottla_data_dir_total_bytes{{{OF}}}", "broker {{broker}} {{dir}}")]),
-        ("graph", "Connections", "none", [(f"sum by (broker) (ottla_connections{{{OF}}})", "broker {{broker}}")]),
-        ("graph", "Memory left for requests", "bytes", [(f"ottla_request_memory_available_bytes{{{OF}}}", "broker {{broker}}")]),
-        ("graph", "Open files", "none", [(f"process_open_fds{{{OF}}}", "broker {{broker}}")]),
+        graph("Memory", "bytes", "Resident memory, without the page cache.", {BROKER: gauge("process_resident_memory_bytes", "broker")}),
+        graph("CPU", "percentunit", "One fully used core is 100%.", {BROKER: rate("process_cpu_seconds_total")}),
+        graph("Memory left for requests", "bytes", "At zero, the broker slows its clients down.", {BROKER: gauge("ottla_request_memory_available_bytes", "broker")}),
+        graph("Connections", "none", "Open connections of clients and other brokers.", {BROKER: gauge("ottla_connections", "broker")}),
+        graph("Closed connections", "ops", "The reason bad_length usually means TLS or HTTP on the Kafka port.",
+              {"{{reason}}": rate("ottla_connections_closed_total", "reason")}),
+        graph("Open files", "none", "File descriptors for connections and segments.", {BROKER: gauge("process_open_fds", "broker")}),
+    ]),
+]
+
+TOPIC = ', topic=~"$topic"'
+TOPICS = [
+    ("Health and size", [
+        graph("Unhealthy partitions", "none", "This panel is empty while every replica is in sync.",
+              {"{{topic}} {{state}}": top(gauge("ottla_topic_unhealthy_partitions", "topic, state", TOPIC))}),
+        graph("Failed produce requests", "ops", "The leader's log names the client and the reason.",
+              {"{{topic}}": top(rate("ottla_topic_failed_produce_requests_total", "topic", TOPIC))}),
+        graph("Size on disk", "bytes", "The ten largest topics, with all their replicas.", {"{{topic}}": top(gauge("ottla_partition_size_bytes", "topic", TOPIC))}),
+    ]),
+    ("Traffic", [
+        graph(title, unit, f"The ten topics with the most {what}.", {"{{topic}}": top(rate(f"ottla_topic_{metric}_total", "topic", TOPIC))})
+        for title, unit, what, metric in (("Records in", "ops", "records from producers", "messages_in"),
+                                          ("Bytes in", "Bps", "bytes from producers", "bytes_in"),
+                                          ("Bytes out", "Bps", "bytes to consumers", "bytes_out"))
+    ]),
+]
+
+GROUP = ', group=~"$group"'
+GROUPS = [
+    ("Lag", [
+        graph("Lag in seconds", "s", "The age of the oldest unread record rises by one second per second when a group has stopped.",
+              {"{{group}}: {{topic}}": top(gauge("ottla_group_topic_lag_seconds", "group, topic", GROUP, "max"))}),
+        graph("Lag in records", "short", "Records between the committed offsets and the high watermarks.",
+              {"{{group}}: {{topic}}": top(gauge("ottla_group_topic_lag", "group, topic", GROUP, "max"))}),
+        graph("Lag by partition", "short", "One line far above the others points to a stuck member or a hot key.",
+              {"{{group}}: {{topic}}-{{partition}}": top(gauge("ottla_group_partition_lag", "group, topic, partition", GROUP, "max"))}),
+    ]),
+    ("Membership", [
+        graph("Members", "none", "A group at zero has no running consumer.", {"{{group}}": top(gauge("ottla_group_members", "group", GROUP, "max"))}),
+        graph("Groups by state", "none", "If a group stays in a rebalance, `ottla cluster health` names the member that it waits for.",
+              {"{{state}}": gauge("ottla_group_state", "state", GROUP)}),
+        graph("Rebalances and expired members", "ops", "These cover all groups; the coordinator's log names the members.",
+              {name.replace("_", " "): rate(f"ottla_group_{name}_total", "") for name in ("classic_rebalances", "consumer_rebalances", "expired_members")}),
     ]),
 ]
 
 NS = 'namespace="$namespace"'
 OPERATOR = [
-    ("How it is", [
-        ("stat", "Operators at work", "none", [(f"sum(ottla_operator_leader{{{NS}}})", "")]),
-        ("stat", "Clusters", "none", [(f"sum by (state) (ottla_operator_clusters{{{NS}}})", "{{state}}")]),
-        ("stat", "Topics", "none", [(f"sum by (state) (ottla_operator_topics{{{NS}}})", "{{state}}")]),
+    ("Health", [
+        stat("Active operators", "Without one, brokers keep running but no change is applied.", f"sum(ottla_operator_leader{{{NS}}})", ("red", "green")),
+        *(stat(f"{kind} not ready", "`kubectl get ottla -o wide` shows the reasons.", f'sum(ottla_operator_{kind.lower()}{{{NS}, state="not_ready"}})')
+          for kind in ("Clusters", "Topics")),
     ]),
-    ("Work", [
-        ("graph", "One look at a resource, p99", "s",
-         [(f"histogram_quantile(0.99, sum by (kind, le) (rate(ottla_operator_reconcile_seconds_bucket{{{NS}}}[$__rate_interval])))",
-           "{{kind}}")]),
-        ("graph", "Looks that failed", "ops",
-         [(f"sum by (kind, reason) (rate(ottla_operator_reconcile_errors_total{{{NS}}}[$__rate_interval]))", "{{kind}} {{reason}}")]),
-        ("graph", "From a changed spec to its being true, p99", "s",
-         [(f"histogram_quantile(0.99, sum by (kind, le) (rate(ottla_operator_spec_to_applied_seconds_bucket{{{NS}}}[1h])))", "{{kind}}")]),
+    ("Reconciliation", [
+        graph("Duration, p99", "s", "One reconciliation, from reading the resource to writing its status.",
+              {"{{kind}}": f"histogram_quantile(0.99, sum by (kind, le) (rate(ottla_operator_reconcile_seconds_bucket{{{NS}}}[$__rate_interval])))"}),
+        graph("Errors", "ops", "Failed reconciliations are retried; the operator's log has the cause.",
+              {"{{kind}} {{reason}}": f"sum by (kind, reason) (rate(ottla_operator_reconcile_errors_total{{{NS}}}[$__rate_interval]))"}),
+        graph("Time to apply a change, p99", "s", "The time from a new generation of a spec until it is in effect.",
+              {"{{kind}}": f"histogram_quantile(0.99, sum by (kind, le) (rate(ottla_operator_spec_to_applied_seconds_bucket{{{NS}}}[1h])))"}),
     ]),
-    ("Restarts and moves", [
-        ("graph", "Why a roll waits", "none", [("ottla_operator_roll_waiting", "{{cluster}}: {{reason}}")]),
-        ("graph", "Brokers still to restart", "none", [("ottla_operator_roll_remaining_brokers", "{{cluster}}")]),
-        ("graph", "Partitions left on brokers that leave", "none", [("ottla_operator_drain_remaining_partitions", "{{cluster}}")]),
-        ("graph", "Restarts by the operator", "none", [("increase(ottla_operator_restarts_total[1h])", "{{cluster}}")]),
-        ("graph", "Since a partition was last unsafe", "s", [("ottla_operator_seconds_since_isr_unsafe", "{{cluster}}")]),
+    ("Restarts and scaling", [
+        graph(title, unit, description, {"{{cluster}} {{reason}}{{problem}}": expression}) for title, unit, description, expression in (
+            ("Cluster problems", "none", "A line is at 1 while the cluster is down, not ready or stalled.", "ottla_operator_cluster_problem"),
+            ("Why a rolling restart waits", "none", "This panel is empty unless a restart is waiting.", "ottla_operator_roll_waiting"),
+            ("Brokers still to restart", "none", "Brokers that do not match their Cluster's spec yet.", "ottla_operator_roll_remaining_brokers"),
+            ("Partitions left to drain", "none", "Partitions on the brokers that a scale-down removes.", "ottla_operator_drain_remaining_partitions"),
+            ("Restarts", "none", "Brokers that the operator restarted within the last hour.", "increase(ottla_operator_restarts_total[1h])"),
+            ("Time above min ISR", "s", "The time since a partition last refused acks=all.", "ottla_operator_seconds_since_isr_unsafe"))
     ]),
 ]
 
-CLUSTER_VARIABLES = [("namespace", "label_values(ottla_active_controller, namespace)"),
-                     ("cluster", 'label_values(ottla_active_controller{namespace="$namespace"}, cluster)')]
-OPERATOR_VARIABLES = [("namespace", "label_values(ottla_operator_leader, namespace)")]
-DATASOURCE = {"type": "prometheus", "uid": "${datasource}"}
+
+def variable(name, series, **options):
+    """A drop-down with the values that the label `name` has on `series`."""
+    query = {"query": f"label_values({series}, {name})", "refId": name}
+    return {"name": name, "type": "query", "datasource": DATASOURCE, "query": query, "refresh": 2, "sort": 1, **options}
 
 
-def panel(number, place, kind, title, unit, queries):
-    """A panel at a place (x, y, width, height)."""
-    x, y, width, height = place
-    targets = [{"datasource": DATASOURCE, "expr": expression, "legendFormat": legend or title, "refId": chr(65 + index)}
-               for index, (expression, legend) in enumerate(queries)]
-    item = {"id": number, "type": "stat" if kind == "stat" else "timeseries", "title": title, "datasource": DATASOURCE,
-            "gridPos": {"x": x, "y": y, "w": width, "h": height}, "targets": targets,
-            "fieldConfig": {"defaults": {"unit": unit, "min": 0}, "overrides": []}}
-    if kind == "stat":
-        item["options"] = {"reduceOptions": {"calcs": ["lastNotNull"]}, "textMode": "auto"}
-    return item
+CLUSTER_VARIABLES = [variable("namespace", "ottla_active_controller"), variable("cluster", f"ottla_active_controller{{{NS}}}")]
+ANY = {"multi": True, "includeAll": True, "allValue": ".*", "current": {"text": "All", "value": "$__all"}}
+DASHBOARDS = {
+    "cluster": (CLUSTER, CLUSTER_VARIABLES),
+    "topics": (TOPICS, [*CLUSTER_VARIABLES, variable("topic", f"ottla_topic_bytes_in_total{{{OF}}}", **ANY)]),
+    "groups": (GROUPS, [*CLUSTER_VARIABLES, variable("group", f"ottla_group_members{{{OF}}}", **ANY)]),
+    "operator": (OPERATOR, [variable("namespace", "ottla_operator_leader")]),
+}
 
 
-def dashboard(uid, title, rows, variables):
-    """All rows, one below the other."""
+def dashboard(name, rows, variables):
+    """Lays the rows out on Grafana's grid of 24 columns."""
     panels, y = [], 0
-    for row_title, row in rows:
-        panels.append({"id": len(panels) + 1, "type": "row", "title": row_title, "collapsed": False, "panels": [],
-                       "gridPos": {"x": 0, "y": y, "w": 24, "h": 1}})
-        y += 1
-        across = len(row) if row[0][0] == "stat" else 3
-        height = 4 if row[0][0] == "stat" else 8
-        for index, (kind, panel_title, unit, queries) in enumerate(row):
-            width = 24 // across
-            place = (index % across * width, y + index // across * height, width, height)
-            panels.append(panel(len(panels) + 1, place, kind, panel_title, unit, queries))
-        y += (len(row) + across - 1) // across * height
+    for title, row in rows:
+        panels.append({"type": "row", "title": title, "collapsed": False, "panels": [], "gridPos": {"x": 0, "y": y, "w": 24, "h": 1}})
+        across, height = (len(row), 4) if row[0]["type"] == "stat" else (3, 8)
+        for index, panel in enumerate(row):
+            place = {"x": index % across * 24 // across, "y": y + 1 + index // across * height, "w": 24 // across, "h": height}
+            panels.append({**panel, "gridPos": place})
+        y = panels[-1]["gridPos"]["y"] + height
     source = {"name": "datasource", "type": "datasource", "query": "prometheus", "label": "Prometheus"}
-    chosen = [{"name": name, "type": "query", "datasource": DATASOURCE, "query": {"query": query, "refId": name},
-               "refresh": 2, "sort": 1} for name, query in variables]
-    return {"uid": uid, "title": title, "tags": ["ottla"], "schemaVersion": 39, "version": 1, "editable": True,
-            "refresh": "30s", "time": {"from": "now-1h", "to": "now"}, "templating": {"list": [source, *chosen]}, "panels": panels}
+    links = [{"type": "dashboards", "tags": ["ottla"], "includeVars": True, "keepTime": True}]
+    return {"uid": f"ottla-{name}", "title": f"Ottla / {name.title()}", "tags": ["ottla"], "schemaVersion": 39, "version": 1,
+            "editable": True, "graphTooltip": 1, "links": links, "refresh": "30s", "time": {"from": "now-1h", "to": "now"},
+            "templating": {"list": [source, *variables]}, "panels": [{"id": number, **panel} for number, panel in enumerate(panels, 1)]}
 
 
 def main():
     """Writes or checks all files."""
-    files = {"cluster.json": dashboard("ottla-cluster", "Ottla / Cluster", CLUSTER, CLUSTER_VARIABLES),
-             "operator.json": dashboard("ottla-operator", "Ottla / Operator", OPERATOR, OPERATOR_VARIABLES)}
+    files = {f"{name}.json": dashboard(name, *parts) for name, parts in DASHBOARDS.items()}
     stale = False
     for name, content in files.items():
         text = json.dumps(content, indent=1) + "\n"

@@ -1,41 +1,103 @@
-# Alerts, in Prometheus's own form. Each is in docs/guide.md, with what to do. Brokers' series have the labels namespace,
+# Alerts, in Prometheus's own form. docs/alerts.md has a section for each. Brokers' series have the labels namespace,
 # cluster, broker and pod, as the chart's PodMonitor sets them.
 groups:
   - name: ottla-brokers
     rules:
+      # Deleted or unscheduled pods are not scrape targets, so only the operator knows of them.
+      - alert: OttlaClusterDown
+        expr: >-
+          max by (namespace, cluster) (up{cluster!="", broker!=""}) == 0
+          or max by (namespace, cluster) (ottla_operator_cluster_problem{problem="down"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlaclusterdown
+          summary: 'No broker of cluster {{ $labels.cluster }} responds'
       - alert: OttlaPartitionsOffline
         expr: sum by (namespace, cluster) (ottla_offline_partitions) > 0
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: '{{ $value }} partitions of cluster {{ $labels.cluster }} have no leader'
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlapartitionsoffline
+          summary: >-
+            {{ $value }} partitions of cluster {{ $labels.cluster }} have no leader
+            {{- range printf "topk(3, ottla_topic_unhealthy_partitions{namespace=%q, cluster=%q, state=%q})"
+            $labels.namespace $labels.cluster "offline" | query }}; topic {{ .Labels.topic }}{{ end }}
           description: They can be neither written nor read until a broker that has their records is back.
       - alert: OttlaPartitionsUnderMinIsr
         expr: sum by (namespace, cluster) (ottla_under_min_isr_partitions) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: '{{ $value }} partitions of cluster {{ $labels.cluster }} refuse acks=all'
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlapartitionsunderminisr
+          summary: >-
+            {{ $value }} partitions of cluster {{ $labels.cluster }} refuse acks=all
+            {{- range printf "topk(3, ottla_topic_unhealthy_partitions{namespace=%q, cluster=%q, state=%q})"
+            $labels.namespace $labels.cluster "under_min_isr" | query }}; topic {{ .Labels.topic }}{{ end }}
           description: Fewer replicas are in sync than min.insync.replicas asks for. Reading works.
       - alert: OttlaPartitionsUnderReplicated
-        expr: sum by (namespace, cluster) (ottla_under_replicated_partitions) > 0
+        # During a long rolling restart some broker is always out of sync, but not the same one.
+        expr: >-
+          sum by (namespace, cluster) (ottla_under_replicated_partitions) > 0
+          unless on (namespace, cluster)
+          max by (namespace, cluster) (increase(ottla_operator_restarts_total[5m])) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $value }} partitions of cluster {{ $labels.cluster }} have replicas out of sync'
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlapartitionsunderreplicated
+          summary: >-
+            {{ $value }} partitions of cluster {{ $labels.cluster }} have replicas out of sync
+            {{- range printf "topk(3, ottla_topic_unhealthy_partitions{namespace=%q, cluster=%q, state=%q})"
+            $labels.namespace $labels.cluster "under_replicated" | query }}; topic {{ .Labels.topic }}{{ end }}
           description: Nothing is lost. Until it is over, no broker can be restarted without waiting.
       - alert: OttlaBrokersFenced
-        expr: sum by (namespace, cluster) (ottla_fenced_brokers) > 0
+        expr: max by (namespace, cluster, id) (ottla_broker_fenced) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $value }} brokers of cluster {{ $labels.cluster }} are away'
-          description: The controller has not heard of them for longer than broker.session.timeout.ms.
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlabrokersfenced
+          summary: 'Broker {{ $labels.id }} of cluster {{ $labels.cluster }} is fenced'
+          description: It leads no partition and is in no ISR.
+      - alert: OttlaFollowerSlow
+        expr: >-
+          max by (namespace, cluster, follower) (ottla_follower_lag_seconds) >= 1
+          unless on (namespace, cluster, follower)
+          label_replace(max_over_time(ottla_broker_fenced[10m]) > 0, "follower", "$1", "id", "(.*)")
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlafollowerslow
+          summary: 'Broker {{ $labels.follower }} of cluster {{ $labels.cluster }} lags {{ $value | humanizeDuration }} behind its leaders'
+          description: While it is in the ISR, producers with acks=all wait for it.
+      - alert: OttlaUncleanLeaderElection
+        # The second term finds an election before the first scrape of a new pod, as after a power outage.
+        expr: >-
+          sum by (namespace, cluster) (increase(ottla_unclean_leader_elections_total[15m]) > 0
+          or ottla_unclean_leader_elections_total > 0 and time() - process_start_time_seconds < 900)
+        labels: {severity: critical}
+        annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlauncleanleaderelection
+          summary: 'Cluster {{ $labels.cluster }} has elected a leader that may lack acknowledged records'
+      - alert: OttlaConsumerLag
+        expr: max by (namespace, cluster, group) (ottla_group_lag_seconds{group!~"console-consumer-.*"}) > 600
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlaconsumerlag
+          summary: 'Group {{ $labels.group }} of cluster {{ $labels.cluster }} is {{ $value | humanizeDuration }} behind'
+      - alert: OttlaRebalanceStuck
+        expr: max by (namespace, cluster, group) (ottla_group_state{state=~"PreparingRebalance|CompletingRebalance|Reconciling"})
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlarebalancestuck
+          summary: 'Group {{ $labels.group }} of cluster {{ $labels.cluster }} does not finish rebalancing'
       - alert: OttlaNoController
         expr: sum by (namespace, cluster) (ottla_active_controller) != 1
         for: 1m
         labels: {severity: critical}
         annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlanocontroller
           summary: 'Cluster {{ $labels.cluster }} has {{ $value }} active controllers'
           description: Without one no leader is elected and nothing is created or changed. Records flow where leaders are.
       - alert: OttlaBrokerUnreachable
@@ -43,22 +105,32 @@ groups:
         for: 3m
         labels: {severity: warning}
         annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlabrokerunreachable
           summary: 'Broker {{ $labels.broker }} of cluster {{ $labels.cluster }} does not answer Prometheus'
       - alert: OttlaBrokerRestarts
         expr: changes(process_start_time_seconds{cluster!="", broker!=""}[30m]) > 3
         labels: {severity: warning}
         annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlabrokerrestarts
           summary: 'Broker {{ $labels.broker }} of cluster {{ $labels.cluster }} restarted {{ $value }} times in half an hour'
       - alert: OttlaDiskFailed
         expr: ottla_data_dir_offline > 0
         labels: {severity: critical}
         annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottladiskfailed
           summary: 'The disk of broker {{ $labels.broker }} of cluster {{ $labels.cluster }} failed ({{ $labels.dir }})'
+      - alert: OttlaDiskFull
+        expr: ottla_data_dir_full > 0
+        labels: {severity: critical}
+        annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottladiskfull
+          summary: 'The disk of broker {{ $labels.broker }} of cluster {{ $labels.cluster }} is full ({{ $labels.dir }})'
       - alert: OttlaDiskAlmostFull
         expr: ottla_data_dir_free_bytes / ottla_data_dir_total_bytes < 0.1
         for: 5m
         labels: {severity: critical}
         annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottladiskalmostfull
           summary: 'Broker {{ $labels.broker }} of cluster {{ $labels.cluster }} has {{ $value | humanizePercentage }} of its disk left'
           description: On a full disk produce requests are refused; reading and deleting go on.
       - alert: OttlaDiskFillsUp
@@ -68,6 +140,7 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottladiskfillsup
           summary: 'The disk of broker {{ $labels.broker }} of cluster {{ $labels.cluster }} is full within a day at this rate'
       - alert: OttlaProduceSlow
         expr: >-
@@ -76,18 +149,27 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlaproduceslow
           summary: 'One in a hundred produce requests to cluster {{ $labels.cluster }} takes over {{ $value | humanizeDuration }}'
       - alert: OttlaProduceFails
-        expr: sum by (namespace, cluster, topic) (rate(ottla_topic_failed_produce_requests_total[5m])) > 0
+        # The excluded errors only send a producer to another leader.
+        expr: >-
+          sum by (namespace, cluster, error) (rate(ottla_request_errors_total{api="Produce",
+          error!~"NOT_LEADER_OR_FOLLOWER|FENCED_LEADER_EPOCH|UNKNOWN_TOPIC_OR_PARTITION|UNKNOWN_TOPIC_ID|OUT_OF_ORDER_SEQUENCE_NUMBER"}[5m])) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: 'Produce requests to topic {{ $labels.topic }} of cluster {{ $labels.cluster }} fail'
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlaproducefails
+          summary: >-
+            Producers of cluster {{ $labels.cluster }} are refused with {{ $labels.error }}
+            {{- range printf "topk(3, sum by (topic) (rate(ottla_topic_failed_produce_requests_total{namespace=%q, cluster=%q}[5m])) > 0)"
+            $labels.namespace $labels.cluster | query }}; topic {{ .Labels.topic }}{{ end }}
       - alert: OttlaRequestMemoryExhausted
         expr: max_over_time(ottla_request_memory_available_bytes[5m]) <= 0
         for: 5m
         labels: {severity: warning}
         annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlarequestmemoryexhausted
           summary: 'Broker {{ $labels.broker }} of cluster {{ $labels.cluster }} has no memory left for requests'
           description: Clients are slowed down, nothing is lost. Give it a larger memory limit.
       - alert: OttlaFileDescriptorsLow
@@ -95,6 +177,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlafiledescriptorslow
           summary: 'Broker {{ $labels.broker }} of cluster {{ $labels.cluster }} uses {{ $value | humanizePercentage }} of its file descriptors'
   - name: ottla-operator
     rules:
@@ -103,6 +186,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlaoperatoraway
           summary: No Ottla operator works
           description: Brokers, failover and restarts do without it; changes of resources are not carried out.
       - alert: OttlaOperatorErrors
@@ -110,22 +194,35 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlaoperatorerrors
           summary: 'The operator fails to look after {{ $labels.kind }} resources ({{ $labels.reason }})'
       - alert: OttlaClusterNotReady
-        expr: sum by (namespace) (ottla_operator_clusters{state="not_ready"}) > 0
+        expr: max by (namespace, cluster) (ottla_operator_cluster_problem{problem="not_ready"}) > 0
         for: 10m
         labels: {severity: critical}
         annotations:
-          summary: '{{ $value }} Clusters are not Ready'
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlaclusternotready
+          summary: 'Cluster {{ $labels.cluster }} is not Ready'
+      - alert: OttlaClusterStalled
+        expr: max by (namespace, cluster) (ottla_operator_cluster_problem{problem="stalled"}) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlaclusterstalled
+          summary: 'The spec of cluster {{ $labels.cluster }} cannot be applied'
       - alert: OttlaTopicNotReady
-        expr: sum by (namespace) (ottla_operator_topics{state="not_ready"}) > 0
+        expr: max by (namespace, cluster) (ottla_operator_topics_not_ready) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $value }} Topics are not Ready'
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlatopicnotready
+          summary: '{{ $value }} Topics of cluster {{ $labels.cluster }} are not Ready'
       - alert: OttlaRollWaits
-        expr: max by (namespace, cluster, reason) (ottla_operator_roll_waiting) > 0
+        expr: >-
+          max by (namespace, cluster, reason) (ottla_operator_roll_waiting) > 0
+          unless on (namespace, cluster) increase(ottla_operator_restarts_total[2m]) > 0
         for: 30m
         labels: {severity: warning}
         annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlarollwaits
           summary: 'Restarting the brokers of cluster {{ $labels.cluster }} waits: {{ $labels.reason }}'

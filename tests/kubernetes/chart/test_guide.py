@@ -4,7 +4,6 @@ import re
 from pathlib import Path
 
 import pytest
-import yaml
 
 ROOT = Path(__file__).resolve().parents[3]
 GUIDE = (ROOT / "docs" / "guide.md").read_text()
@@ -25,16 +24,9 @@ def test_every_reason_is_in_the_guide(path, after):
     assert sorted(word for word in found if f"`{word}`" not in GUIDE) == []
 
 
-def test_every_alert_is_in_the_guide():
-    groups = yaml.safe_load((ROOT / "charts" / "ottla" / "files" / "rules.yaml").read_text())["groups"]
-    alerts = [rule["alert"] for group in groups for rule in group["rules"]]
-    assert len(alerts) > 15
-    assert [alert for alert in alerts if f"`{alert}`" not in GUIDE] == []
-
-
 def test_commands_name_the_api_group():
     """Other operators define kinds called Cluster and Topic, too."""
     paths = [ROOT / "README.md", *ROOT.glob("docs/*.md"), *ROOT.glob("examples/*"), *ROOT.glob("charts/ottla/**/*.*")]
     bare = re.compile(r"kubectl (?:(?!/ottla)[^`\n])*[ ,](?:cluster|topic)s?(?:[ ,/`]|\.spec|$)", re.MULTILINE)
-    found = [match for path in paths for match in bare.findall(re.sub(r"<!-- bare names -->.*?\n\n", "", path.read_text(), flags=re.DOTALL))]
+    found = [match for path in paths for match in bare.findall(path.read_text())]
     assert found == []

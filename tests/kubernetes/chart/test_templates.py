@@ -181,12 +181,10 @@ def test_alerts_are_those_of_the_file_without_the_disabled():
     assert [rule["alert"] for group in fewer for rule in group["rules"]] == every[3:]
 
 
-def test_every_alert_is_in_the_failure_handbook():
-    handbook = (ROOT / "docs" / "guide.md").read_text()
-    rules = yaml.safe_load((CHART / "files" / "rules.yaml").read_text())["groups"]
-    for group in rules:
-        for rule in group["rules"]:
-            assert f"`{rule['alert']}`" in handbook, rule["alert"]
+def test_every_panel_has_a_description():
+    for path in (CHART / "files" / "dashboards").glob("*.json"):
+        for panel in json.loads(path.read_text())["panels"]:
+            assert panel["type"] == "row" or panel["description"].endswith("."), panel["title"]
 
 
 def test_every_metric_in_alerts_and_dashboards_is_documented():

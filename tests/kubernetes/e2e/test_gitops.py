@@ -1,5 +1,7 @@
 """No way of deploying the chart deletes a cluster that the values merely omit."""
 
+import json
+
 import pytest
 
 from harness.cluster import Cluster, Topic
@@ -75,7 +77,8 @@ def test_rendered_manifests_can_be_applied_repeatedly_and_pruned(other_namespace
 ])
 def test_the_chart_refuses_a_typo_in_the_words_of_the_api_server(release, spec, sentence):
     with pytest.raises(Refused) as by_server:
-        Cluster(release.namespace, "typo").create(**spec)
+        # kubectl validates a List by itself, so this is sent as a single document.
+        release.namespace.apply(json.dumps({"apiVersion": "ottla.dev/v1", "kind": "Cluster", "metadata": {"name": "typo"}, "spec": spec}))
     with pytest.raises(AssertionError) as by_chart:
         release.template(cluster={"enabled": True, "spec": spec})
     assert sentence in str(by_server.value) and sentence in str(by_chart.value)

@@ -24,11 +24,10 @@ rule_files: [%(rules)s]
 scrape_configs:
 %(jobs)s
 """
-# Series that are there only in a condition that a healthy cluster is not in, or only after it once happened: those are
-# looked at in trouble.
-RARE = re.compile(r"ottla_operator_roll_waiting|ottla_request_errors|failed_produce")
+# Series that exist only during or after trouble.
+RARE = re.compile(r"ottla_operator_roll_waiting|ottla_request_errors|failed_produce|unhealthy_partitions")
 # Alerts that this trouble begins to raise.
-TROUBLE = {"OttlaRollWaits", "OttlaProduceFails", "OttlaPartitionsUnderReplicated", "OttlaBrokersFenced"}
+TROUBLE = {"OttlaProduceFails", "OttlaBrokersFenced"}
 
 
 def free_port():
@@ -68,6 +67,7 @@ def prometheus(cluster, release, load, tmp_path):
     """A Prometheus that has scraped brokers and operator for some seconds, under load."""
     if not shutil.which("prometheus"):
         pytest.skip("there is no prometheus here (package prometheus)")
+    cluster.ottla("group", "reset-offsets", "billing", "--topic", load.topic, "--to-earliest", "--execute")
     processes, jobs = [], []
     try:
         for name, port, labels in targets(cluster, release):
@@ -116,7 +116,7 @@ def empty(prometheus, cluster, is_looked_at):
     """Alerts' series and dashboards' queries without data, of those to be looked at."""
     series = {metric for rule in rules(prometheus) for metric in re.findall(r"\b(?:ottla|process)_[a-z_]+", rule["query"])}
     filled = [expression.replace("$namespace", cluster.namespace.name).replace("$cluster", cluster.name)
-              .replace("$__rate_interval", "10s") for _, expression in expressions()]
+              .replace("$__rate_interval", "10s").replace("$topic", ".*").replace("$group", ".*") for _, expression in expressions()]
     return [query for query in [*sorted(series), *filled] if is_looked_at(query) and not prometheus(query)]
 
 

@@ -60,6 +60,7 @@ def test_the_documented_names_work_beside_other_kinds_called_cluster(cluster, tm
         eventually(lambda: run("api-resources").count(".example.com") == 2)
         for kind in ("clusters.ottla.dev", "ottlacluster"):
             assert run("get", kind, cluster.name, "-o", "name").strip() == f"cluster.ottla.dev/{cluster.name}"
+        assert all(run("get", other["metadata"]["name"], "-o", "name") == "" for other in others)
         assert "TOPIC" in run("get", "ottlatopic", "-o", "wide")
     finally:
         run("delete", "-f", "-", stdin=others)

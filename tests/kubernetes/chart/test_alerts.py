@@ -1,0 +1,161 @@
+"""With promtool: no alert fires on a healthy day, and each fires alone, with the right words, on the series of its incident."""
+
+import subprocess
+from pathlib import Path
+
+import pytest
+import yaml
+
+ROOT = Path(__file__).resolve().parents[3]
+RULE_FILE = ROOT / "charts" / "ottla" / "files" / "rules.yaml"
+RULES = {rule["alert"]: rule for group in yaml.safe_load(RULE_FILE.read_text())["groups"] for rule in group["rules"]}
+BROKERS, DAY = 20, 24 * 60
+# The minutes of a rolling restart that takes two minutes for each broker.
+ROLL = range(60, 60 + 2 * BROKERS)
+
+
+def series(name, **labels):
+    """A series of cluster prod."""
+    return name + "{" + ",".join(f'{key}="{value}"' for key, value in {"namespace": "shop", "cluster": "prod", **labels}.items()) + "}"
+
+
+def produce_bucket(bound):
+    """A bucket of the histogram of Produce latency."""
+    return series("ottla_request_duration_seconds_bucket", api="Produce", stage="total", le=bound)
+
+
+def restarts(minute):
+    """The number of brokers whose restart has begun."""
+    return sum(begin <= minute for begin in ROLL[::2])
+
+
+def healthy_broker(broker):
+    """Series, each with a constant or a function of the minute."""
+    down = ROLL[2 * broker:2 * broker + 2]
+    return {
+        series("up", broker=broker): lambda minute: minute not in down,
+        series("process_start_time_seconds", broker=broker): lambda minute: down.stop * 60 * (minute >= down.stop),
+        series("ottla_broker_fenced", id=broker): lambda minute: minute in down,
+        series("ottla_follower_lag_seconds", follower=broker): lambda minute: 60 if down.start <= minute < down.stop + 6 else 0.01,
+    }
+
+
+FREE = series("ottla_data_dir_free_bytes", broker=1, dir="/d")
+HEALTHY = {
+    **{name: value for broker in range(BROKERS) for name, value in healthy_broker(broker).items()},
+    series("ottla_active_controller", broker=0): lambda minute: minute < ROLL.start,
+    series("ottla_active_controller", broker=1): lambda minute: minute > ROLL.start,
+    series("ottla_offline_partitions"): 0,
+    series("ottla_under_min_isr_partitions"): 0,
+    series("ottla_under_replicated_partitions"): lambda minute: 6 * (minute in ROLL),
+    series("ottla_unclean_leader_elections_total", broker=1): 0,
+    series("ottla_request_errors_total", api="Produce", error="NOT_LEADER_OR_FOLLOWER"): restarts,
+    series("ottla_request_errors_total", api="Produce", error="MESSAGE_TOO_LARGE"): lambda minute: minute > 500,
+    produce_bucket("1"): lambda minute: 1000 * minute,
+    produce_bucket("5"): lambda minute: 1001 * minute,
+    produce_bucket("+Inf"): lambda minute: 1001 * minute,
+    series("ottla_group_lag_seconds", group="billing"): lambda minute: 900 if 200 <= minute < 204 else 2,
+    series("ottla_group_lag_seconds", group="console-consumer-7"): lambda minute: 60 * minute,
+    series("ottla_group_state", group="billing", state="PreparingRebalance"): lambda minute: 1 if 200 <= minute < 204 else None,
+    FREE: lambda minute: 800 - minute % 60,
+    series("ottla_data_dir_total_bytes", broker=1, dir="/d"): 1000,
+    series("ottla_data_dir_offline", broker=1, dir="/d"): 0,
+    series("ottla_data_dir_full", broker=1, dir="/d"): 0,
+    series("ottla_request_memory_available_bytes", broker=1): lambda minute: minute % 3,
+    series("process_open_fds", broker=1): 100,
+    series("process_max_fds", broker=1): 1000,
+    series("ottla_operator_leader"): lambda minute: minute != 50,
+    series("ottla_operator_restarts_total"): restarts,
+    series("ottla_operator_roll_waiting", reason="BrokerNotBack"): lambda minute: minute in ROLL,
+    series("ottla_operator_reconcile_errors_total", kind="Cluster", reason="kubernetes"): lambda minute: minute // 60,
+    series("ottla_operator_topics_not_ready"): lambda minute: minute < 3,
+    **{series("ottla_operator_cluster_problem", problem=problem): 0 for problem in ("down", "not_ready", "stalled")},
+}
+
+
+def partitions(state):
+    """Four partitions of the topic invoices are in that state."""
+    return {series(f"ottla_{state}_partitions"): 4, series("ottla_topic_unhealthy_partitions", topic="invoices", state=state): 4}
+
+
+def counter(minute):
+    """A counter that rises steadily."""
+    return minute
+
+
+DISK = {"broker": "1", "dir": "/d"}
+# The alert, the minutes after which it fires, the series that differ from a healthy day, its further labels, and its summary.
+INCIDENTS = [
+    ("ClusterDown", 2, {series("up", broker=broker): 0 for broker in range(BROKERS)}, {}, "No broker of cluster prod responds"),
+    ("ClusterDown", 2, {**{name: None for name in HEALTHY if "operator" not in name}, series("ottla_operator_cluster_problem", problem="down"): 1},
+     {}, "No broker of cluster prod responds"),
+    ("PartitionsOffline", 1, partitions("offline"), {}, "4 partitions of cluster prod have no leader; topic invoices"),
+    ("PartitionsUnderMinIsr", 1, partitions("under_min_isr"), {}, "4 partitions of cluster prod refuse acks=all; topic invoices"),
+    ("PartitionsUnderReplicated", 10, partitions("under_replicated"), {}, "4 partitions of cluster prod have replicas out of sync; topic invoices"),
+    ("BrokersFenced", 6, {series("ottla_broker_fenced", id=3): 1, series("ottla_follower_lag_seconds", follower=3): 60}, {"id": "3"},
+     "Broker 3 of cluster prod is fenced"),
+    ("FollowerSlow", 5, {series("ottla_follower_lag_seconds", follower=2): 1.8}, {"follower": "2"}, "Broker 2 of cluster prod lags 1.8s behind its leaders"),
+    *(("UncleanLeaderElection", minutes, {series("ottla_unclean_leader_elections_total", broker=1): value}, {},
+       "Cluster prod has elected a leader that may lack acknowledged records") for minutes, value in ((1, 1), (31, lambda minute: minute > 30))),
+    ("ConsumerLag", 5, {series("ottla_group_lag_seconds", group="billing"): 900}, {"group": "billing"}, "Group billing of cluster prod is 15m 0s behind"),
+    ("RebalanceStuck", 10, {series("ottla_group_state", group="billing", state="PreparingRebalance"): 1}, {"group": "billing"},
+     "Group billing of cluster prod does not finish rebalancing"),
+    ("NoController", 1, {series("ottla_active_controller", broker=0): 0}, {}, "Cluster prod has 0 active controllers"),
+    ("NoController", 1, {series("ottla_active_controller", broker=1): 1}, {}, "Cluster prod has 2 active controllers"),
+    ("BrokerUnreachable", 3, {series("up", broker=1): 0}, {"broker": "1"}, "Broker 1 of cluster prod does not answer Prometheus"),
+    ("BrokerRestarts", 4, {series("process_start_time_seconds", broker=1): counter}, {"broker": "1"}, "Broker 1 of cluster prod restarted 4 times in half an hour"),
+    ("DiskFailed", 1, {series("ottla_data_dir_offline", **DISK): 1}, DISK, "The disk of broker 1 of cluster prod failed (/d)"),
+    ("DiskFull", 1, {series("ottla_data_dir_full", **DISK): 1}, DISK, "The disk of broker 1 of cluster prod is full (/d)"),
+    ("DiskAlmostFull", 5, {FREE: 50}, DISK, "Broker 1 of cluster prod has 5% of its disk left"),
+    ("DiskFillsUp", 62, {FREE: lambda minute: 399 - minute}, DISK, "The disk of broker 1 of cluster prod is full within a day at this rate"),
+    ("ProduceSlow", 12, {produce_bucket("1"): 0}, {}, "One in a hundred produce requests to cluster prod takes over 4.96s"),
+    ("ProduceFails", 7, {series("ottla_request_errors_total", api="Produce", error="MESSAGE_TOO_LARGE"): counter,
+                         series("ottla_topic_failed_produce_requests_total", topic="orders"): counter},
+     {"error": "MESSAGE_TOO_LARGE"}, "Producers of cluster prod are refused with MESSAGE_TOO_LARGE; topic orders"),
+    ("RequestMemoryExhausted", 5, {series("ottla_request_memory_available_bytes", broker=1): 0}, {"broker": "1"},
+     "Broker 1 of cluster prod has no memory left for requests"),
+    ("FileDescriptorsLow", 5, {series("process_open_fds", broker=1): 900}, {"broker": "1"}, "Broker 1 of cluster prod uses 90% of its file descriptors"),
+    ("OperatorAway", 5, {series("ottla_operator_leader"): 0}, {"namespace": None, "cluster": None}, "No Ottla operator works"),
+    ("OperatorErrors", 15, {series("ottla_operator_reconcile_errors_total", kind="Cluster", reason="forbidden"): counter},
+     {"cluster": None, "kind": "Cluster", "reason": "forbidden"}, "The operator fails to look after Cluster resources (forbidden)"),
+    ("ClusterNotReady", 10, {series("ottla_operator_cluster_problem", problem="not_ready"): 1}, {}, "Cluster prod is not Ready"),
+    ("ClusterStalled", 10, {series("ottla_operator_cluster_problem", problem="stalled"): 1}, {}, "The spec of cluster prod cannot be applied"),
+    ("TopicNotReady", 15, {series("ottla_operator_topics_not_ready"): 5}, {}, "5 Topics of cluster prod are not Ready"),
+    ("RollWaits", 30, {series("ottla_operator_roll_waiting", reason="Quorum"): 1}, {"reason": "Quorum"}, "Restarting the brokers of cluster prod waits: Quorum"),
+]
+
+
+def evaluate(folder, inputs, minutes, fired, **checks):
+    """Runs the rules over the first minutes of `inputs`, and checks which alerts have fired at any time."""
+    def values(value):
+        samples = (value(minute) if callable(value) else value for minute in range(minutes + 1))
+        return " ".join("stale" if sample is None else str(float(sample)) for sample in samples)
+
+    firing = {"expr": 'group by (alertname) (count_over_time(ALERTS{alertstate="firing"}[2d]))', "eval_time": f"{minutes}m",
+              "exp_samples": [{"labels": f'{{alertname="{name}"}}', "value": 1} for name in fired]}
+    test = {"interval": "1m", "input_series": [{"series": name, "values": values(value)} for name, value in inputs.items()],
+            "promql_expr_test": [firing], **checks}
+    (folder / "test.yaml").write_text(yaml.dump({"rule_files": [str(RULE_FILE)], "tests": [test]}, Dumper=yaml.CSafeDumper))
+    done = subprocess.run(["promtool", "test", "rules", folder / "test.yaml"], capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+
+
+def test_no_alert_fires_on_a_day_with_a_rolling_restart(tmp_path):
+    evaluate(tmp_path, HEALTHY, DAY, fired=[])
+
+
+@pytest.mark.parametrize("incident", INCIDENTS, ids=lambda incident: incident[0])
+def test_an_incident_raises_its_alert_and_no_other(tmp_path, incident):
+    name, minutes, changed, labels, summary = incident
+    rule = RULES[f"Ottla{name}"]
+    labels = {key: value for key, value in {"namespace": "shop", "cluster": "prod", **rule["labels"], **labels}.items() if value}
+    expected = {"exp_labels": labels, "exp_annotations": {**rule["annotations"], "summary": summary}}
+    check = {"alertname": rule["alert"], "eval_time": f"{minutes}m", "exp_alerts": [expected]}
+    evaluate(tmp_path, {**HEALTHY, **changed}, minutes, fired=[rule["alert"]], alert_rule_test=[check])
+
+
+def test_every_alert_has_an_incident_and_links_to_its_runbook():
+    assert {f"Ottla{incident[0]}" for incident in INCIDENTS} == set(RULES)
+    runbooks = (ROOT / "docs" / "alerts.md").read_text()
+    for name, rule in RULES.items():
+        assert f"\n## {name}\n" in runbooks and rule["annotations"]["runbook_url"].endswith(f"/docs/alerts.md#{name.lower()}")
