@@ -62,10 +62,14 @@ impl RequestHeader {
         };
         let client_id = reader.raw_string()?.as_ref().map(lossy_string);
         let mut rest = reader.into_rest();
-        // The layout of a future version is unknown. Such a request is refused by name, not as a malformed header.
-        if api_key.request_header_version(api_version) >= 2 && api_version <= api_key.api().max {
+        if api_key.request_header_version(api_version) >= 2 {
             let mut tagged = Reader::new(rest, true);
-            tagged.skip_tagged_fields()?;
+            // The layout of a future version is unknown. Such a request is refused by name, not as a malformed header.
+            if let Err(error) = tagged.skip_tagged_fields()
+                && api_version <= api_key.api().max
+            {
+                return Err(error.into());
+            }
             rest = tagged.into_rest();
         }
         Ok((Self { api_key, api_version, correlation_id, client_id }, rest))
