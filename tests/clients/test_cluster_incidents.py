@@ -19,7 +19,7 @@ from harness.cluster import Cluster
 from harness.disks import fill, small_disk
 from harness.tools import run
 from harness.waiting import eventually
-from harness.wire import produce
+from harness.wire import fetch, produce
 from test_cluster_durability import create, kill, write
 from test_groups_metrics import scrape
 from test_groups_metrics import start as start_with_old_records
@@ -252,6 +252,18 @@ def test_an_advertised_name_that_brokers_cannot_resolve(cluster):
     broken.launch()
     assert logged(cluster, "WARN.*cannot connect to broker 3 at kafka-3.invalid:9092.*advertised.listeners")
     reported(cluster, "broker 3.*kafka-3.invalid:9092(.|\n)*advertised.listeners")
+
+
+def test_every_counter_of_a_topic_counts(cluster):
+    create(cluster, [1, 2, 3], {"compression.type": "gzip", "max.message.bytes": "1000"}, topic="counted")
+    write(cluster, topic="counted")
+    with cluster.brokers[1].wire() as wire:
+        assert produce(wire, "counted", batches.batch([os.urandom(2000)]))["ErrorCode"]
+        assert [bool(fetch(wire, "counted", offset)["ErrorCode"]) for offset in (0, 99)] == [False, True]
+    found = (re.fullmatch(r'ottla_topic_(\w+)_total\{topic="counted"\}', series) for series in scrape(cluster.brokers[1]))
+    counters = {match[1]: metric(cluster, match[0]) for match in found if match}
+    assert len(counters) >= 12 and all(counters.values()), counters
+    assert counters["replication_bytes_in"] >= 2 * counters["bytes_out"] <= counters["replication_bytes_out"]
 
 
 @pytest.mark.parametrize("accepted,encoding", [("br, gzip;q=0.5", "gzip"), ("gzip;q=0", None), ("identity", None)])

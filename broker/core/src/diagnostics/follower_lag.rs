@@ -60,6 +60,9 @@ impl FollowerLags {
         let running_ms = now_ms.saturating_sub(self.resumed_ms);
         for lag in sample.values_mut() {
             (lag.ms, lag.in_sync_ms) = (lag.ms.min(running_ms), lag.in_sync_ms.min(running_ms));
+            if running_ms == 0 {
+                lag.records = 0;
+            }
         }
         self.samples.retain(|(at_ms, _)| now_ms < at_ms + WINDOW_MS);
         self.samples.push_back((now_ms, sample));

@@ -22,6 +22,7 @@ use ottla_types::limits::TOPIC_NAME_CHARS;
 use ottla_types::{BrokerId, ErrorCode, LeaderEpoch, TopicId, TopicIdPartition};
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -234,6 +235,7 @@ fn assemble(
         }
         leaders.extend(leader.map(|leader| BrokerId(leader.leader_id)));
         let data = partition_data(key.partition, reader, leader, &answer);
+        count(context, reader, &key.topic, &answer);
         slices.extend(answer.slice);
         topic_of(&mut response.topics, &key.topic).partitions.push(data);
     }
@@ -242,6 +244,28 @@ fn assemble(
     }
     response.session_id = session.finish();
     (response, slices)
+}
+
+/// Counts one partition of a response. Idle partitions of a session are not in it, and cost nothing here.
+fn count(context: &Context, reader: Reader, topic: &TopicRef, answer: &ReadAnswer) {
+    let replicas = &context.broker.replicas;
+    let topic = match topic {
+        TopicRef::Id(id) => replicas.topic_by_id(*id),
+        TopicRef::Name(name) => replicas.topic(name),
+    };
+    let Some(metrics) = topic.as_ref().map(|topic| &topic.metrics) else { return };
+    metrics.fetch_requests.fetch_add(1, Relaxed);
+    match (answer.error, reader) {
+        (ErrorCode::None, Reader::Follower { .. }) => {
+            metrics.replication_bytes_out.fetch_add(answer.bytes(), Relaxed)
+        }
+        (ErrorCode::None, _) => metrics.bytes_out.fetch_add(answer.bytes(), Relaxed),
+        (
+            ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch | ErrorCode::UnknownLeaderEpoch,
+            _,
+        ) => return,
+        _ => metrics.failed_fetch_requests.fetch_add(1, Relaxed),
+    };
 }
 
 fn topic_of<'a>(topics: &'a mut Vec<TopicData>, topic: &TopicRef) -> &'a mut TopicData {

@@ -12,6 +12,7 @@ use ottla_core::replication::{EpochEnd, Fetcher, FollowerEffect, truncation_offs
 use ottla_storage::Log;
 use ottla_types::{ErrorCode, LeaderEpoch, Offset, TopicIdPartition};
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
 /// A replica in the leader epoch that an effect belongs to.
 pub(super) struct Target {
@@ -105,6 +106,9 @@ impl Stream {
             // A partial append counts as progress; the remaining batches are fetched again.
             (appended.is_some() || log.log_end_offset() > before).then(|| follower_log(log))
         });
+        if let Some(topic) = self.around.replicas.topic_by_id(target.replica.id.topic_id) {
+            topic.metrics.replication_bytes_in.fetch_add(response.records.len() as u64, Relaxed);
+        }
         if self.fetcher.lock().is_throttled(&target.replica.id) {
             self.around.replicas.quotas.follower.record(now.ms, response.records.len() as u64);
         }
