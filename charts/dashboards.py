@@ -25,6 +25,11 @@ def rate(metric, by="broker", labels=""):
     return f"sum by ({by}) (rate({metric}{{{OF}{labels}}}[$__rate_interval]))"
 
 
+def events(metric):
+    """The number of rare events in the cluster, which a rate per second would make look negligible."""
+    return f"sum(increase({metric}{{{OF}}}[$__rate_interval]))"
+
+
 def latency(share, api, by="stage", stage='="total"'):
     """A quantile of the duration of requests."""
     buckets = rate("ottla_request_duration_seconds_bucket", f"{by}, le", f', api="{api}", stage{stage}')
@@ -45,10 +50,10 @@ def graph(title, unit, description, queries):
 
 
 def stat(title, description, expression, colors=("green", "red")):
-    """A current count, with one color for zero and another from one on. An instant query shows no old value as current."""
+    """A current count, with the colors for 0, from 1 and from 2. An instant query shows no old value as current."""
     panel = graph(title, "none", description, {title: expression})
     panel["targets"][0]["instant"] = True
-    steps = [{"color": color, "value": value} for color, value in zip(colors, (None, 1))]
+    steps = [{"color": color, "value": value} for color, value in zip(colors, (None, 1, 2))]
     panel["fieldConfig"]["defaults"]["thresholds"] = {"mode": "absolute", "steps": steps}
     return {**panel, "type": "stat", "options": {"reduceOptions": {"calcs": ["last"]}, "graphMode": "none"}}
 
@@ -60,8 +65,8 @@ def controller_stat(title, description, metric, *colors):
 
 CLUSTER = [
     ("Health", [
-        stat("Active controllers", "Anything but 1 means that no leader can be elected.", gauge("ottla_active_controller"), ("red", "green")),
-        controller_stat("Active brokers", "Brokers that are registered and unfenced.", "ottla_active_brokers", ("red", "green")),
+        stat("Active controllers", "Anything but 1 means that no leader can be elected.", gauge("ottla_active_controller"), ("red", "green", "red")),
+        controller_stat("Active brokers", "Brokers that are registered and unfenced.", "ottla_active_brokers", ("red", "text")),
         controller_stat("Fenced brokers", "Brokers that are down or cut off from the controller.", "ottla_fenced_brokers"),
         controller_stat("Offline partitions", "Partitions without a leader can be neither written nor read.", "ottla_offline_partitions"),
         stat("Under min ISR", "Partitions that refuse acks=all.", gauge("ottla_under_min_isr_partitions")),
@@ -84,8 +89,8 @@ CLUSTER = [
               {f"p{share * 100:g}": latency(share, "Produce") for share in (0.5, 0.99, 0.999)}),
         graph("Produce latency by stage, p99", "s", "Time in local is the leader's disk, in remote a follower, and in send the client.",
               {"{{stage}}": latency(0.99, "Produce", stage='!="total"')}),
-        graph("Produce latency by leader, p99", "s", "A slow follower raises the lines of the other brokers, so compare with the follower lag.",
-              {BROKER: latency(0.99, "Produce", "broker")}),
+        graph("Append latency by leader, p99", "s", "The local stage alone, so the highest line is the broker with the slow disk.",
+              {BROKER: latency(0.99, "Produce", "broker", '="local"')}),
         graph("Fetch latency by stage, p99", "s", "Time in remote is normal: an idle fetch waits up to fetch.max.wait.ms.",
               {"{{stage}}": latency(0.99, "Fetch", stage='!="total"')}),
         graph("Requests", "ops", "The ten most frequent APIs.", {"{{api}}": top(rate("ottla_requests_total", "api"))}),
@@ -95,10 +100,10 @@ CLUSTER = [
     ("Replication", [
         graph("Follower lag in records", "short", "The most records that a follower lacks in one partition.",
               {"broker {{follower}}": gauge("ottla_follower_lag_records", "follower", how="max")}),
-        graph("ISR shrinks and expands", "ops", "Outside restarts, both should be zero; otherwise a broker is flapping.",
-              {change: rate(f"ottla_isr_{change}_total", "") for change in ("shrinks", "expands")}),
-        graph("Leader elections", "ops", "An unclean election may have lost acknowledged records.",
-              {"all": rate("ottla_leader_elections_total", ""), "unclean": rate("ottla_unclean_leader_elections_total", "")}),
+        graph("ISR shrinks and expands", "short", "Outside restarts, both should be zero; otherwise a broker is flapping.",
+              {change: events(f"ottla_isr_{change}_total") for change in ("shrinks", "expands")}),
+        graph("Leader elections", "short", "An unclean election may have lost acknowledged records.",
+              {"all": events("ottla_leader_elections_total"), "unclean": events("ottla_unclean_leader_elections_total")}),
         graph("Leaders", "none", "Leaders should be spread evenly; `ottla cluster elect-leaders` restores the preferred ones.",
               {BROKER: gauge("ottla_leader_partitions", "broker"), "not preferred": gauge("ottla_not_preferred_leader_partitions")}),
         graph("Replicas", "none", "Replicas on each broker; `ottla cluster rebalance` evens them out.", {BROKER: gauge("ottla_replica_partitions", "broker")}),
@@ -129,7 +134,8 @@ TOPICS = [
               {"{{topic}} {{state}}": top(gauge("ottla_topic_unhealthy_partitions", "topic, state", TOPIC))}),
         graph("Failed produce requests", "ops", "The leader's log names the client and the reason.",
               {"{{topic}}": top(rate("ottla_topic_failed_produce_requests_total", "topic", TOPIC))}),
-        graph("Size on disk", "bytes", "The ten largest topics, with all their replicas.", {"{{topic}}": top(gauge("ottla_partition_size_bytes", "topic", TOPIC))}),
+        graph("Size on disk", "bytes", "The ten largest topics, counting one replica of each partition.",
+              {"{{topic}}": top(f"sum by (topic) ({gauge('ottla_partition_size_bytes', 'topic, partition', TOPIC, 'max')})")}),
     ]),
     ("Traffic", [
         graph(title, unit, f"The ten topics with the most {what}.", {"{{topic}}": top(rate(f"ottla_topic_{metric}_total", "topic", TOPIC))})
@@ -153,8 +159,8 @@ GROUPS = [
         graph("Members", "none", "A group at zero has no running consumer.", {"{{group}}": top(gauge("ottla_group_members", "group", GROUP, "max"))}),
         graph("Groups by state", "none", "If a group stays in a rebalance, `ottla cluster health` names the member that it waits for.",
               {"{{state}}": gauge("ottla_group_state", "state", GROUP)}),
-        graph("Rebalances and expired members", "ops", "These cover all groups; the coordinator's log names the members.",
-              {name.replace("_", " "): rate(f"ottla_group_{name}_total", "") for name in ("classic_rebalances", "consumer_rebalances", "expired_members")}),
+        graph("Rebalances and expired members", "short", "These cover all groups; the coordinator's log names the members.",
+              {name.replace("_", " "): events(f"ottla_group_{name}_total") for name in ("classic_rebalances", "consumer_rebalances", "expired_members")}),
     ]),
 ]
 
