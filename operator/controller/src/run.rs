@@ -256,7 +256,7 @@ fn topics(context: &Arc<Context>, namespace: Option<&str>, stop: &Stop) -> impl 
             Some(ObjectRef::new(&topic.spec.cluster_ref.name).within(&topic.namespace()?))
         });
     let (reader, stream) = changed_clusters(context, namespace);
-    let shared = Arc::new(TopicContext { context: context.clone(), store });
+    let shared = Arc::new(TopicContext::new(context.clone(), store));
     let looks = Controller::for_stream(stream, reader)
         .with_config(ControllerConfig::default().debounce(DEBOUNCE).concurrency(CLUSTERS))
         .reconcile_on(changed)

@@ -5,6 +5,8 @@
 mod fake;
 
 use fake::{World, world};
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, TryStreamExt};
 use kube::runtime::reflector;
 use kube::runtime::watcher::Event;
 use ottla_operator::brokers::{Permit, Seen};
@@ -297,7 +299,7 @@ fn topic_context(world: &World, topics: &[Value]) -> TopicContext {
             .apply_watcher_event(&Event::InitApply(serde_json::from_value::<Topic>(topic.clone()).unwrap()));
     }
     writer.apply_watcher_event(&Event::InitDone);
-    TopicContext { context: world.context.clone(), store }
+    TopicContext::new(world.context.clone(), store)
 }
 
 fn topic(name: &str) -> Value {
@@ -449,4 +451,17 @@ async fn a_topic_is_not_deleted_while_the_cache_lacks_its_successor() {
     world.kubernetes.put(&format!("{TOPICS}/successor"), new);
     topics::look(&topic_context(&world, &[old]), "shop", "prod").await.unwrap();
     assert!(world.log.take().is_empty());
+}
+
+#[tokio::test]
+async fn every_cluster_resumes_when_the_initial_list_of_topics_is_complete() {
+    let (store, mut writer) = reflector::store();
+    let context = TopicContext::new(world().context.clone(), store);
+    // Each future has its own waker, as each task of the controller has.
+    let reconciles =
+        FuturesUnordered::from_iter(["a", "b", "c"].map(|name| topics::look(&context, "shop", name)));
+    let mut all = reconciles.try_collect::<Vec<_>>();
+    assert!((&mut all).now_or_never().is_none());
+    writer.apply_watcher_event(&Event::InitDone);
+    assert_eq!(all.now_or_never().expect("a reconcile was never woken").unwrap().len(), 3);
 }

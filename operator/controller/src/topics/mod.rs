@@ -4,6 +4,7 @@ pub(crate) mod apply;
 
 use crate::brokers::{Brokers, Seen};
 use crate::context::{Context, LookError, key};
+use futures::future::{BoxFuture, FutureExt, Shared};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use kube::api::{Api, ListParams};
@@ -35,6 +36,18 @@ pub struct TopicContext {
     pub context: Arc<Context>,
     /// All Topics.
     pub store: Store<Topic>,
+    /// Resolves when `store` holds the initial list. [`Store::wait_until_ready`] wakes only the task that polled it
+    /// last, so all reconciles share one call.
+    synced: Shared<BoxFuture<'static, Result<(), String>>>,
+}
+
+impl TopicContext {
+    /// Creates the context. `store` may still be waiting for its initial list.
+    pub fn new(context: Arc<Context>, store: Store<Topic>) -> Self {
+        let reader = store.clone();
+        let synced = async move { reader.wait_until_ready().await.map_err(|error| error.to_string()) };
+        Self { context, store, synced: synced.boxed().shared() }
+    }
 }
 
 /// One look at the topics of a cluster that exists.
@@ -65,7 +78,7 @@ pub async fn look(topics: &TopicContext, namespace: &str, cluster: &str) -> Resu
 async fn look_at_all(topics: &TopicContext, namespace: &str, name: &str) -> Result<Action, LookError> {
     let context = &topics.context;
     // The store is empty until the initial list is complete.
-    topics.store.wait_until_ready().await.map_err(|error| error.to_string())?;
+    topics.synced.clone().await?;
     let resources: Vec<Arc<Topic>> = topics.store.state_filter(|topic| {
         topic.namespace().as_deref() == Some(namespace) && topic.spec.cluster_ref.name == name
     });
