@@ -265,11 +265,9 @@ async fn look_around(me: BrokerId, targets: Targets, cluster: Arc<Cluster>, meta
     }
     loop {
         if metadata.controller().node.is_none() {
-            let cluster_id = cluster.peers.cluster_id().map(str::to_owned);
-            let hello =
-                Hello { from: me, cluster_id: cluster_id.clone(), candidate: None, wants_grant: false };
+            let hello = Hello::new(me, cluster.peers.cluster_id());
             for (address, answer) in greet::all(&targets.addresses().await, &hello, LOOK_AROUND).await {
-                if answer.cluster_id == cluster_id {
+                if answer.cluster_id == hello.cluster_id {
                     discover::meet(&cluster.peers, me, &address, &answer);
                 }
             }

@@ -174,7 +174,7 @@ async fn member(
     targets: &Targets,
     peers: &Peers,
 ) -> Result<Beginning, DiscoverError> {
-    let hello = Hello { from: me, cluster_id: Some(ours.clone()), candidate: None, wants_grant: false };
+    let hello = Hello::new(me, Some(&ours));
     for (address, answer) in greet::all(&targets.addresses().await, &hello, MEMBER_PATIENCE).await {
         if let Some(theirs) = answer.cluster_id.as_ref().filter(|theirs| **theirs != ours) {
             let (peer, theirs) = (answer.node, theirs.clone());

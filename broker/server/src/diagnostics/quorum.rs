@@ -44,12 +44,7 @@ async fn missing_majority(broker: &Broker) -> Option<String> {
     let others = voters.iter().map(|voter| voter.broker()).filter(|id| *id != me);
     let (ids, addresses): (Vec<_>, Vec<_>) =
         others.map(|id| (id, peers.book().address(id).unwrap_or_default())).unzip();
-    let hello = Hello {
-        from: me,
-        cluster_id: peers.cluster_id().map(str::to_owned),
-        candidate: None,
-        wants_grant: false,
-    };
+    let hello = Hello::new(me, peers.cluster_id());
     let answers = greet::all(&addresses, &hello, PROBE).await;
     let missing = ids.iter().zip(&addresses).filter(|(id, _)| {
         !answers.iter().any(|(_, answer)| answer.node == **id && answer.cluster_id == hello.cluster_id)

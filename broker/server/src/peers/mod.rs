@@ -166,12 +166,11 @@ impl Peers {
     fn link(&self, links: &Mutex<BTreeMap<BrokerId, Link>>, peer: BrokerId) -> Link {
         let mut links = links.lock();
         let start = || {
-            let cluster_id = self.cluster_id().map(str::to_owned);
             let options = LinkOptions {
                 peer,
                 book: self.book.clone(),
                 reached: self.reached.clone(),
-                hello: Hello { from: self.me, cluster_id, candidate: None, wants_grant: false },
+                hello: Hello::new(self.me, self.cluster_id()),
                 broken: self.broken.clone(),
             };
             Link::start(options, &self.runtime)

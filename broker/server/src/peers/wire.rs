@@ -24,6 +24,13 @@ pub struct Hello {
     pub wants_grant: bool,
 }
 
+impl Hello {
+    /// The greeting of a broker that does not seek to found a cluster.
+    pub(crate) fn new(from: BrokerId, cluster_id: Option<&str>) -> Self {
+        Self { from, cluster_id: cluster_id.map(str::to_owned), candidate: None, wants_grant: false }
+    }
+}
+
 /// The answer to a greeting.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HelloAnswer {
