@@ -41,6 +41,13 @@ pub struct SetView {
     pub is_deleting: bool,
 }
 
+impl SetView {
+    /// True if the StatefulSet controller would replace a deleted pod from the current template.
+    pub(crate) fn is_active(&self) -> bool {
+        self.is_settled && !self.is_deleting
+    }
+}
+
 /// A broker's pod.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct PodView {

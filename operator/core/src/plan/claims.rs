@@ -17,7 +17,7 @@ pub(super) fn template(observed: &Observed<'_>) -> ClaimTemplate {
 /// True if a claim that the StatefulSet creates now matches the spec.
 pub(super) fn is_template_current(observed: &Observed<'_>) -> bool {
     let (storage, template) = (&observed.cluster.spec.storage, template(observed));
-    observed.set.as_ref().is_some_and(|set| set.is_settled && !set.is_deleting)
+    observed.set.as_ref().is_some_and(|set| set.is_active())
         && is_equal(&template.size, &storage.size)
         && template.class == storage.class
 }
@@ -89,7 +89,7 @@ fn expand(observed: &Observed<'_>, plan: &mut Plan) {
 
 fn update_template(observed: &Observed<'_>, plan: &mut Plan) {
     let spec = &observed.cluster.spec;
-    let Some(set) = observed.set.as_ref().filter(|set| set.is_settled && !set.is_deleting) else { return };
+    let Some(set) = observed.set.as_ref().filter(|set| set.is_active()) else { return };
     // New brokers must not get a size that the existing volumes refuse: it may be a typo.
     let is_accepted = spec.storage.update_strategy == UpdateStrategy::Replace
         || !outdated(observed).any(|(_, claim)| claim.is_bound);

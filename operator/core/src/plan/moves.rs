@@ -56,8 +56,7 @@ fn drain(observed: &Observed<'_>, view: &BrokersView, size: &Size, plan: &mut Pl
         message = format!("brokers {:?} are empty and leave", size.leaving);
         wait = Wait::PodStopping;
     }
-    let remaining = i32::try_from(left).unwrap_or(i32::MAX);
-    plan.work(Work { kind: WorkKind::ScaleDown, broker: None, wait: Some(wait), message, remaining });
+    plan.work(Work::new(WorkKind::ScaleDown, None, Some(wait), message, left));
 }
 
 fn spread(observed: &Observed<'_>, view: &BrokersView, plan: &mut Plan) {
@@ -89,11 +88,11 @@ fn spread(observed: &Observed<'_>, view: &BrokersView, plan: &mut Plan) {
         plan.steps.push(Step::NoteSpreading(Vec::new()));
         return;
     }
-    let remaining = i32::try_from(moves.len().max(view.moving())).unwrap_or(i32::MAX);
+    let remaining = moves.len().max(view.moving());
     let message = format!("{remaining} partitions are still to be spread over new brokers {noted:?}");
     let wait = Some(Wait::Moving);
     push(observed, view, moves, plan);
-    plan.work(Work { kind: WorkKind::Spread, broker: None, wait, message, remaining });
+    plan.work(Work::new(WorkKind::Spread, None, wait, message, remaining));
 }
 
 /// As many moves as may run at a time.

@@ -36,14 +36,8 @@ pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
     if due.is_empty() {
         return;
     }
-    let remaining = i32::try_from(due.len()).unwrap_or(i32::MAX);
-    let work = |broker: Option<i32>, wait: Option<Wait>, message: String| Work {
-        kind: WorkKind::Roll,
-        broker,
-        wait,
-        message,
-        remaining,
-    };
+    let remaining = due.len();
+    let work = |broker, wait, message| Work::new(WorkKind::Roll, broker, wait, message, remaining);
     if observed.cluster.spec.rollout.paused {
         let message = format!("{remaining} brokers are to restart, and restarts are paused");
         plan.work(work(None, Some(Wait::Paused), message));
@@ -79,10 +73,7 @@ pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
 /// A pod that goes now comes back as it is wanted.
 fn is_settled(observed: &Observed<'_>, plan: &Plan) -> bool {
     let wanted = plan.shape.as_ref().map(|shape| shape.hash.as_str());
-    observed
-        .set
-        .as_ref()
-        .is_some_and(|set| set.is_settled && !set.is_deleting && Some(set.hash.as_str()) == wanted)
+    observed.set.as_ref().is_some_and(|set| set.is_active() && Some(set.hash.as_str()) == wanted)
 }
 
 /// A broker that is due and in whose pod nothing runs.
