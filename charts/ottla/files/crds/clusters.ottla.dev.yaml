@@ -75,8 +75,8 @@ spec:
                 type: boolean
               image:
                 description: >-
-                  Image of the brokers. A change restarts them one after the other. Without it a
-                  new cluster gets the image that the operator was told, and keeps it.
+                  Image of the brokers. A change restarts them one after the other. If unset, a
+                  new cluster uses the operator's default broker image, and keeps it.
                 maxLength: 500
                 minLength: 1
                 nullable: true
@@ -3055,8 +3055,8 @@ spec:
                   paused:
                     default: false
                     description: >-
-                      No broker is restarted by the operator while this is set; everything else goes
-                      on.
+                      The operator restarts no broker while this is set; all other reconciliation
+                      continues.
                     type: boolean
                   singleReplica:
                     default: Allow
@@ -3428,7 +3428,7 @@ spec:
                     nullable: true
                     type: integer
                   estimatedEnd:
-                    description: When it will be done, if it goes on like this.
+                    description: Estimated time of completion at the current rate.
                     format: date-time
                     nullable: true
                     type: string

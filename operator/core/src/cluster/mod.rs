@@ -81,8 +81,8 @@ pub struct ClusterSpec {
     #[schemars(range(min = 1, max = 100))]
     pub replicas: i32,
 
-    /// Image of the brokers. A change restarts them one after the other. Without it a new cluster gets the image that
-    /// the operator was told, and keeps it.
+    /// Image of the brokers. A change restarts them one after the other. If unset, a new cluster uses the
+    /// operator's default broker image, and keeps it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 500))]
     pub image: Option<String>,
@@ -181,7 +181,7 @@ fn default_topology_key() -> String {
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct Rollout {
-    /// No broker is restarted by the operator while this is set; everything else goes on.
+    /// The operator restarts no broker while this is set; all other reconciliation continues.
     #[serde(default)]
     pub paused: bool,
     /// What to do about partitions with a single replica, which are away while their broker restarts.

@@ -145,7 +145,7 @@ pub struct StepStatus {
     /// Bytes left to move.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub remaining_bytes: Option<i64>,
-    /// When it will be done, if it goes on like this.
+    /// Estimated time of completion at the current rate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub estimated_end: Option<Time>,
 }

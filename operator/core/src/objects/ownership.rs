@@ -5,7 +5,7 @@ use crate::names;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::ResourceExt;
 
-/// True if the object goes when the cluster goes.
+/// True if Kubernetes garbage-collects the object when the Cluster is deleted.
 #[must_use]
 pub fn is_owned(object: &ObjectMeta, cluster: &Cluster) -> bool {
     let uid = cluster.uid();
