@@ -5,16 +5,16 @@
 //! once for each connection that was up.
 
 use super::book::AddressBook;
+use super::outage::Outage;
 use super::reach::Reached;
 use super::wire::Hello;
-use crate::net::RepeatLimit;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use ottla_protocol::ApiKey;
 use ottla_types::BrokerId;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::{mpsc, oneshot};
@@ -30,9 +30,6 @@ pub const SILENCE_TIMEOUT: Duration = Duration::from_secs(3);
 const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 const FIRST_BACKOFF: Duration = Duration::from_millis(10);
 const LONGEST_BACKOFF: Duration = Duration::from_millis(500);
-
-/// A broker that restarts is unreachable for less than this, so only a longer failure is logged.
-const WARN_AFTER: Duration = Duration::from_secs(10);
 
 /// There is no answer: the connection broke, or there was none.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -120,9 +117,9 @@ impl Link {
 
 async fn run(options: LinkOptions, mut queue: mpsc::Receiver<Outgoing>, state: Arc<AtomicU8>) {
     let mut backoff = FIRST_BACKOFF;
-    let mut down_since = Instant::now();
+    let outage = Outage::default();
     loop {
-        let stream = connect(&options, down_since).await;
+        let stream = connect(&options, &outage).await;
         if let Some(stream) = stream {
             backoff = FIRST_BACKOFF;
             state.store(LinkState::Up as u8, Ordering::Relaxed);
@@ -132,7 +129,6 @@ async fn run(options: LinkOptions, mut queue: mpsc::Receiver<Outgoing>, state: A
                 return;
             }
             let _ = options.broken.send(options.peer);
-            down_since = Instant::now();
         } else {
             state.store(LinkState::Down as u8, Ordering::Relaxed);
         }
@@ -146,27 +142,16 @@ async fn run(options: LinkOptions, mut queue: mpsc::Receiver<Outgoing>, state: A
     }
 }
 
-async fn connect(options: &LinkOptions, down_since: Instant) -> Option<TcpStream> {
-    static LIMIT: RepeatLimit = RepeatLimit::new();
+async fn connect(options: &LinkOptions, outage: &Outage) -> Option<TcpStream> {
     let address = options.book.address(options.peer)?;
     let connecting = options.reached.connect(options.peer, &address, &options.hello);
-    match tokio::time::timeout(CONNECT_TIMEOUT, connecting).await.unwrap_or_else(|late| Err(late.into())) {
-        Ok(stream) => {
-            let _ = stream.set_nodelay(true);
-            let _ = ottla_client::notice_silence(&stream, SILENCE_TIMEOUT);
-            Some(stream)
-        }
-        Err(error) => {
-            let peer = options.peer;
-            if down_since.elapsed() >= WARN_AFTER && LIMIT.pass((peer, &address)).is_some() {
-                tracing::warn!(
-                    "cannot connect to broker {peer} at {address}: {error}; check that it is running and that its \
-                     advertised.listeners is reachable from here"
-                );
-            }
-            None
-        }
-    }
+    let attempt =
+        tokio::time::timeout(CONNECT_TIMEOUT, connecting).await.unwrap_or_else(|late| Err(late.into()));
+    outage.record(options.peer, &address, &attempt);
+    let stream = attempt.ok()?;
+    let _ = stream.set_nodelay(true);
+    let _ = ottla_client::notice_silence(&stream, SILENCE_TIMEOUT);
+    Some(stream)
 }
 
 #[derive(Debug, PartialEq, Eq)]

@@ -5,6 +5,7 @@
 pub mod book;
 pub mod greet;
 pub mod link;
+pub mod outage;
 pub mod progress;
 pub mod reach;
 pub mod wire;

@@ -2,6 +2,7 @@
 
 use super::Surroundings;
 use crate::peers::link::SILENCE_TIMEOUT;
+use crate::peers::outage::Outage;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic, ReplicaState};
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{
@@ -23,7 +24,7 @@ const LATEST: i64 = -1;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Connects to a leader.
-pub async fn connect(around: &Surroundings, leader: BrokerId) -> Result<Connection, String> {
+pub async fn connect(around: &Surroundings, leader: BrokerId, outage: &Outage) -> Result<Connection, String> {
     let address = around.cluster.peers.book().address(leader).ok_or("its address is not known")?;
     let options = ClientOptions {
         client_id: format!("broker-{}-fetcher", around.me),
@@ -33,7 +34,12 @@ pub async fn connect(around: &Surroundings, leader: BrokerId) -> Result<Connecti
         max_response_bytes: usize::try_from(around.response_max_bytes).unwrap_or(0).max(1 << 26) * 2,
         ..ClientOptions::default()
     };
-    Connection::open(&address, &options).await.map_err(|error| error.to_string())
+    let attempt = Connection::open(&address, &options).await.map_err(|error| match error {
+        ClientError::Connect { reason, .. } => reason,
+        other => other.to_string(),
+    });
+    outage.record(leader, &address, &attempt);
+    attempt
 }
 
 /// Fetches.

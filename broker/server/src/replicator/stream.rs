@@ -2,6 +2,7 @@
 
 use super::effects::Target;
 use super::{Surroundings, exchange};
+use crate::peers::outage::Outage;
 use crate::replicas::{Now, Role};
 use bytes::Bytes;
 use kafka_protocol::messages::FetchResponse;
@@ -33,6 +34,7 @@ pub struct Stream {
     wake: Notify,
     /// A fetch waits at the leader.
     waits: AtomicBool,
+    outage: Outage,
     stopped: AtomicBool,
     pub(super) around: Arc<Surroundings>,
 }
@@ -58,6 +60,7 @@ impl Stream {
             fetcher: Mutex::new(Fetcher::new(config)),
             wake: Notify::new(),
             waits: AtomicBool::new(false),
+            outage: Outage::default(),
             stopped: AtomicBool::new(false),
             around,
         });
@@ -176,7 +179,7 @@ impl Stream {
     ) -> Result<FetchResponse, String> {
         let open = match connection.take().filter(|open| !open.is_closed()) {
             Some(open) => open,
-            None => exchange::connect(&self.around, self.leader).await?,
+            None => exchange::connect(&self.around, self.leader, &self.outage).await?,
         };
         let answer = exchange::fetch(&self.around, &open, request, self.wait_ms()).await;
         let answer = answer.map_err(|error| {
