@@ -1,7 +1,7 @@
 //! From an outcome to a line on stderr and an exit code.
 
 use ottla_client::ClientError;
-use ottla_server::signals::StopSignals;
+use ottla_server::process::signals::StopSignals;
 use std::process::ExitCode;
 
 const FAILED: u8 = 1;

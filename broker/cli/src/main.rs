@@ -12,7 +12,7 @@ mod progress;
 
 use args::{Cli, Command};
 use clap::Parser;
-use ottla_server::signals::StopSignals;
+use ottla_server::process::signals::StopSignals;
 use std::process::ExitCode;
 
 fn main() -> ExitCode {

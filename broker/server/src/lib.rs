@@ -1,35 +1,19 @@
 //! The broker process: sockets, request handlers and the loops that run core's machines.
 
-mod auto_create;
-mod background;
-mod blocking;
-mod broker;
+mod api;
+mod bootstrap;
 mod cleaner;
-pub mod cli;
-mod clock;
-mod cluster;
 pub mod config;
-mod diagnostics;
-mod founding;
+mod fetcher;
 mod groups;
-mod handlers;
-mod health;
-pub mod http;
-mod lifecycle;
-pub mod logging;
+mod membership;
 mod metadata;
-pub mod metrics;
-pub mod net;
-mod peers;
-mod process_memory;
-mod producer_ids;
-mod rack;
+pub mod network;
+pub mod observability;
+pub mod process;
 mod replicas;
-mod replicator;
-mod rules;
-pub mod signals;
+mod rpc;
 mod start;
-mod topic_settings;
 
-pub use broker::Broker;
+pub use api::services::Broker;
 pub use start::{Running, StartError, run, start};

@@ -4,31 +4,33 @@
 //! slow part so that a busy port is told at once, replicas are loaded before the metadata that gives them roles, and
 //! sockets accept only when this broker is registered.
 
-mod metadata;
-
-use crate::broker::Broker;
+use crate::api::Admission;
+use crate::api::inter_broker::Cluster;
+use crate::api::services::Broker;
+use crate::api::startup_gate::Gate;
+use crate::bootstrap::discovery::{self, Beginning, DiscoverError};
+use crate::bootstrap::seeds::Targets;
+use crate::bootstrap::{quorum, rack};
 use crate::cleaner::Cleaner;
-use crate::clock::Clock;
-use crate::cluster::Cluster;
-use crate::cluster::discover::{self, Beginning, DiscoverError};
-use crate::cluster::gate::Gate;
-use crate::cluster::targets::Targets;
 use crate::config::BrokerConfig;
+use crate::fetcher::Replicator;
+use crate::groups;
 use crate::groups::Groups;
-use crate::handlers::Admission;
-use crate::http::{HttpServer, HttpState};
-use crate::lifecycle;
-use crate::logging::{self, Banner, Levels, LoggingError};
+use crate::membership::lifecycle;
 use crate::metadata::Metadata;
 use crate::metadata::node::DAMAGE_ADVICE;
-use crate::metrics::{Metrics, MetricsOptions};
-use crate::net::{BindError, BoundListener, Server};
-use crate::peers::wire::Hello;
-use crate::peers::{Peers, greet};
+use crate::network::{BindError, BoundListener, Server};
+use crate::observability::health;
+use crate::observability::http::{HttpServer, HttpState};
+use crate::observability::logging::{self, Banner, Levels, LoggingError};
+use crate::observability::metrics::{Metrics, MetricsOptions};
+use crate::process::clock::Clock;
+use crate::process::memory;
+use crate::process::signals::StopSignals;
 use crate::replicas::Replicas;
-use crate::replicator::Replicator;
-use crate::signals::StopSignals;
-use crate::{background, groups, health, process_memory, rack};
+use crate::replicas::maintenance;
+use crate::rpc::wire::Hello;
+use crate::rpc::{Peers, handshake};
 use ottla_core::fetch_session::{self, Cache};
 use ottla_storage::{DirsError, DirsOptions, FsDisk, LogDirs};
 use ottla_types::BrokerId;
@@ -89,9 +91,9 @@ pub struct Running {
     replicator: Arc<Replicator>,
     server: Server,
     _http: Option<HttpServer>,
-    tasks: background::Tasks,
+    tasks: maintenance::Tasks,
     threads: Vec<std::thread::JoinHandle<()>>,
-    failure: metadata::Failure,
+    failure: quorum::Failure,
 }
 
 /// Runs a broker until it is told to stop. Blocks.
@@ -99,11 +101,12 @@ pub struct Running {
 /// # Errors
 /// If it does not start, or cannot go on.
 pub fn run(mut config: BrokerConfig) -> Result<(), StartError> {
-    process_memory::keep_little();
+    memory::keep_little();
     let levels = logging::init(config.log_format, &config.log_level)?;
-    match crate::net::raise_descriptor_limit() {
+    match crate::network::raise_descriptor_limit() {
         Ok(limit) => {
-            config.net.max_connections = config.net.max_connections.min(crate::net::connections_within(limit))
+            config.net.max_connections =
+                config.net.max_connections.min(crate::network::connections_within(limit))
         }
         Err(error) => tracing::warn!(%error, "the limit of open files could not be raised"),
     }
@@ -167,14 +170,14 @@ pub async fn start(config: BrokerConfig, levels: Levels) -> Result<Running, Star
     let http = http.map(|http| HttpServer::start(http, state)).transpose()?;
     let targets = config.quorum.clone();
     tokio::spawn(targets.clone().report_unresolved());
-    let beginning = discover::begin(&config, &targets, &peers, &cluster.standing).await?;
+    let beginning = discovery::begin(&config, &targets, &peers, &cluster.standing).await?;
     let dirs = Arc::new(open_dirs(&config, &beginning)?);
     rack::remember(&config);
     peers.belong_to(dirs.cluster_id());
     let replicas = Arc::new(Replicas::default());
-    let (outbox, inbox) = background::channels();
+    let (outbox, inbox) = maintenance::channels();
     let replicator = Replicator::new(&config, clock, replicas.clone(), cluster.clone());
-    let parts = metadata::ForMetadata {
+    let parts = quorum::ForMetadata {
         config: &config,
         clock,
         dirs: &dirs,
@@ -184,7 +187,7 @@ pub async fn start(config: BrokerConfig, levels: Levels) -> Result<Running, Star
         replicator: &replicator,
         peers: (!targets.is_empty()).then(|| peers.clone()),
     };
-    let mut node = metadata::start(&parts, &beginning).await?;
+    let mut node = quorum::start(&parts, &beginning).await?;
     cluster.attach(node.metadata.clone());
     cluster.standing.settle();
     tokio::spawn(report_broken(broken, cluster.clone(), node.metadata.clone()));
@@ -216,7 +219,7 @@ pub async fn start(config: BrokerConfig, levels: Levels) -> Result<Running, Star
     groups::show(&broker);
     let cleaner = broker.cleaner.clone();
     metrics.add_source(move |out| cleaner.write_metrics(out));
-    let tasks = background::start(&broker, inbox);
+    let tasks = maintenance::start(&broker, inbox);
     tokio::select! {
         registered = lifecycle::register(&broker, node.identity, &outbox) => registered?,
         error = node.failure.wait() => return Err(error),
@@ -233,7 +236,7 @@ pub async fn start(config: BrokerConfig, levels: Levels) -> Result<Running, Star
         &mut std::io::stdout(),
         format!("{}\n", logging::banner(&banner)).as_bytes(),
     );
-    process_memory::give_code_back();
+    memory::give_code_back();
     let (threads, failure) = (node.threads, node.failure);
     Ok(Running { broker, dirs, replicator, server, _http: http, tasks, threads, failure })
 }
@@ -266,9 +269,9 @@ async fn look_around(me: BrokerId, targets: Targets, cluster: Arc<Cluster>, meta
     loop {
         if metadata.controller().node.is_none() {
             let hello = Hello::new(me, cluster.peers.cluster_id());
-            for (address, answer) in greet::all(&targets.addresses().await, &hello, LOOK_AROUND).await {
+            for (address, answer) in handshake::all(&targets.addresses().await, &hello, LOOK_AROUND).await {
                 if answer.cluster_id == hello.cluster_id {
-                    discover::meet(&cluster.peers, me, &address, &answer);
+                    discovery::meet(&cluster.peers, me, &address, &answer);
                 }
             }
         }
@@ -311,7 +314,7 @@ impl Running {
         tasks.stop().await;
         broker.metadata.stop();
         let _ = tokio::task::spawn_blocking(move || {
-            background::save_high_watermarks(&broker);
+            maintenance::save_high_watermarks(&broker);
             for thread in threads {
                 let _ = thread.join();
             }

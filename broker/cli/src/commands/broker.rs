@@ -38,7 +38,7 @@ pub(crate) struct BrokerArgs {
     /// Form of the log on stderr.
     #[arg(long, value_parser = ["text", "json"])]
     log_format: Option<String>,
-    /// What is logged: error, warn, info, debug, trace, or directives such as info,ottla_server::net=debug.
+    /// What is logged: error, warn, info, debug, trace, or directives such as info,ottla_server::network=debug.
     #[arg(long, value_name = "LEVEL")]
     log_level: Option<String>,
 }

@@ -5,14 +5,14 @@
 //!
 //! Invariant: a log is cleaned by one thread at a time.
 
-mod pick;
+mod selection;
 mod settings;
 mod stats;
 mod throttle;
 
 pub use settings::CleanerSettings;
 
-use crate::broker::Broker;
+use crate::api::services::Broker;
 use crate::replicas::Partition;
 use ottla_storage::LogHandle;
 use ottla_storage::compaction::{CleanError, CleanOptions, CleanReport, Standing, clean};
@@ -79,7 +79,7 @@ impl Cleaner {
     }
 
     /// What passes have done and what there is to do, for a scrape.
-    pub fn write_metrics(&self, out: &mut crate::metrics::Exposition) {
+    pub fn write_metrics(&self, out: &mut crate::observability::metrics::Exposition) {
         self.stats.write(out);
     }
 
@@ -130,7 +130,7 @@ fn take_place(cleaner: &Cleaner, threads: usize) -> bool {
 async fn work(broker: Arc<Broker>, settings: CleanerSettings) {
     let worker = broker.clone();
     let done = tokio::task::spawn_blocking(move || {
-        while let Some(job) = pick::next(&worker) {
+        while let Some(job) = selection::next(&worker) {
             job.run(&worker, &settings);
         }
     });

@@ -1,6 +1,6 @@
 //! The cleaner's settings, as they stand now: all but `log.cleaner.enable` may change while the broker runs.
 
-use crate::broker::Broker;
+use crate::api::services::Broker;
 use std::time::Duration;
 
 /// The least memory for keys that a thread works with.

@@ -1,6 +1,6 @@
 //! What the cleaners count and show.
 
-use crate::metrics::Exposition;
+use crate::observability::metrics::Exposition;
 use ottla_storage::compaction::CleanReport;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;

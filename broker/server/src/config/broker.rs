@@ -11,8 +11,8 @@ use super::error::ConfigError;
 use super::listener::{self, Endpoint};
 use super::memory::{MemoryBudget, memory_limit_bytes};
 use super::settings::{Settings, Sources};
-use crate::cluster::targets::Targets;
-use crate::net::{BoundListener, NetConfig};
+use crate::bootstrap::seeds::Targets;
+use crate::network::{BoundListener, NetConfig};
 
 const DEFAULT_NODE_ID: i64 = 1;
 const DEFAULT_LISTENERS: &str = "PLAINTEXT://127.0.0.1:9092";

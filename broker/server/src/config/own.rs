@@ -52,7 +52,7 @@ pub(crate) const OWN: &[OwnSetting] = &[
         "ottla.log.level",
         "info",
         Valid::Text,
-        "Log level, or directives such as info,ottla_server::net=debug.",
+        "Log level, or directives such as info,ottla_server::network=debug.",
     ),
     own(
         "ottla.memory.bytes",

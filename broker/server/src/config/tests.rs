@@ -149,7 +149,7 @@ fn contradictions_are_refused() {
 fn port_zero_becomes_the_port_listened_on() {
     let config =
         load("", &[], &["listeners=A://127.0.0.1:0", "listener.security.protocol.map=A:PLAINTEXT"]).unwrap();
-    let bound = [crate::net::BoundListener::bind("A", "127.0.0.1", 0, 1).unwrap()];
+    let bound = [crate::network::BoundListener::bind("A", "127.0.0.1", 0, 1).unwrap()];
     let config = config.with_bound_ports(&bound);
     assert_eq!(config.listeners[0].port, bound[0].address().port());
     assert_eq!(config.advertised_listeners, config.listeners);

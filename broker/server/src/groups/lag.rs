@@ -4,8 +4,8 @@
 //! are. So the coordinator asks: the replicas here, and the leaders elsewhere with one question for each
 //! [`PROBES`] partitions. The age of a lag is the time since the batch that holds the first unread record was begun.
 
-use crate::broker::Broker;
-use crate::peers::progress::{PROBES, Probe, Progress};
+use crate::api::services::Broker;
+use crate::rpc::progress::{PROBES, Probe, Progress};
 use ottla_core::metadata::Image;
 use ottla_types::{BrokerId, Offset, TimestampMs, TopicIdPartition};
 use std::collections::BTreeMap;

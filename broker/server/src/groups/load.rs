@@ -1,8 +1,8 @@
 //! Loading a shard: everything that its partition's log holds is replayed.
 
 use super::shard::Shard;
-use crate::broker::Broker;
-use crate::net::LogLimit;
+use crate::api::services::Broker;
+use crate::network::LogLimit;
 use bytes::Bytes;
 use ottla_core::group::records::{Decoded, Record};
 use ottla_records::{RecordBatch, split};

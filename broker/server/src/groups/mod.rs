@@ -13,8 +13,8 @@ mod shard;
 pub use observe::{report, show};
 pub use shard::{Begun, Shard};
 
-use crate::broker::Broker;
-use crate::net::LogLimit;
+use crate::api::services::Broker;
+use crate::network::LogLimit;
 use arc_swap::ArcSwap;
 use observe::LastView;
 use ottla_core::controller::{CreateTopic, Reply, Request};

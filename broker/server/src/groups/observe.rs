@@ -4,8 +4,8 @@
 //! and `ottla.metrics.group.partitions.max` partitions over all of them; what is beyond is only counted.
 
 use super::lag::{self, Lag};
-use crate::broker::Broker;
-use crate::metrics::Exposition;
+use crate::api::services::Broker;
+use crate::observability::metrics::Exposition;
 use ottla_core::group::Counters;
 use ottla_core::group::coordinator::{GroupType, Observed, Stats};
 use ottla_core::metadata::Image;

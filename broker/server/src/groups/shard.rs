@@ -1,8 +1,8 @@
 //! One shard at work: handle, append, replay, and answer when the high watermark has passed.
 
 use super::batch;
-use crate::blocking;
-use crate::broker::Broker;
+use crate::api::services::Broker;
+use crate::process::blocking;
 use crate::replicas::{Now, Partition, Wait};
 use ottla_core::group::classic::{JoinReply, SyncReply};
 use ottla_core::group::coordinator::Progress;

@@ -4,11 +4,13 @@
 //! brings what was committed to the replicas and then shows it to readers ([`publisher`]), so that whoever sees a
 //! partition in the image finds its replica too. Whoever asked for a change is answered after that.
 
+mod controller_client;
+pub mod controller_config;
 pub mod node;
 pub mod publisher;
-mod remote;
+pub mod recovery;
 
-use crate::peers::Peers;
+use crate::rpc::Peers;
 use arc_swap::ArcSwap;
 use node::Event;
 use ottla_core::controller::{Reply, Request};

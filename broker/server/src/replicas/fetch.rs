@@ -6,7 +6,7 @@ use super::quota::Quota;
 use super::read::{ReadAnswer, ReadRequest};
 use super::waiters::DataSignal;
 use super::watch::Watch;
-use crate::clock::Clock;
+use crate::process::clock::Clock;
 use ottla_types::{BrokerId, ErrorCode, TopicIdPartition};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -6,19 +6,21 @@ pub mod append;
 pub mod apply;
 pub mod fetch;
 pub mod flush;
+pub mod maintenance;
 pub mod move_dirs;
 pub mod partition;
 pub mod quota;
 pub mod read;
 pub mod tasks;
+pub mod topic_settings;
 pub mod waiters;
 pub mod watch;
 
 pub use append::{Now, ProduceFailed, Produced};
 pub use partition::{IsrProposal, Outbox, Partition, Placed, Role, Wait, lock_log};
 
-use crate::metrics::TopicMetrics;
-use crate::topic_settings::TopicSettings;
+use crate::observability::metrics::TopicMetrics;
+use crate::replicas::topic_settings::TopicSettings;
 use arc_swap::ArcSwap;
 use ottla_types::{TopicId, TopicIdPartition};
 use parking_lot::RwLock;

@@ -1,7 +1,7 @@
 //! Moving replicas between the data directories of this broker, in the background and one step at a time.
 
 use super::{Partition, Placed};
-use crate::broker::Broker;
+use crate::api::services::Broker;
 use ottla_storage::{Copied, MoveError};
 use ottla_types::{ErrorCode, TopicPartition};
 use std::path::Path;

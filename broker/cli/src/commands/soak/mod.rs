@@ -16,7 +16,7 @@ use ledger::Ledger;
 use ottla_client::{
     Acks, Admin, Client, ClientError, Delivered, NewTopic, OutgoingRecord, Producer, ProducerOptions,
 };
-use ottla_server::signals::StopSignals;
+use ottla_server::process::signals::StopSignals;
 use ottla_types::ErrorCode;
 use serde_json::{Value, json};
 use std::io::Write;

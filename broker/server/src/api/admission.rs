@@ -1,0 +1,110 @@
+//! Admission control: a request costs what it decodes to, which can be hundreds of times its size on the wire.
+//!
+//! Small requests and those of other brokers pass at once. Large ones take turns, and run off the network threads.
+
+use super::Context;
+use crate::config::MemoryBudget;
+use crate::network::Response;
+use crate::process::blocking;
+use crate::process::memory;
+use bytes::Bytes;
+use ottla_protocol::{ApiKey, count_elements};
+use parking_lot::Mutex;
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::task::Poll;
+use std::time::Duration;
+use tokio::sync::Semaphore;
+
+/// The memory of one array element: decoded, handled, and with its part of the response.
+pub(super) const ELEMENT_BYTES: usize = 512;
+/// Requests with fewer elements never wait for admission.
+const SMALL_ELEMENTS: usize = 256;
+/// Requests with this many elements take milliseconds.
+const HEAVY_ELEMENTS: usize = 2_000;
+/// After this long a request stops waiting for others to finish, and only the backlog limit applies to it.
+const PATIENCE: Duration = Duration::from_secs(2);
+/// Each waiter for a large decompression occupies a thread.
+const DECOMPRESSION_WAITERS: usize = 32;
+
+/// The turns that large requests take.
+#[derive(Debug)]
+pub struct Admission {
+    max_elements: usize,
+    elements: Semaphore,
+    heavy: Semaphore,
+    decompression_waiters: Semaphore,
+    decompression: Mutex<()>,
+}
+
+impl Admission {
+    /// Derives the limits from the memory limit.
+    pub fn new(memory: &MemoryBudget) -> Self {
+        Self {
+            max_elements: memory.elements(),
+            elements: Semaphore::new(memory.elements()),
+            heavy: Semaphore::new(1),
+            decompression_waiters: Semaphore::new(DECOMPRESSION_WAITERS),
+            decompression: Mutex::new(()),
+        }
+    }
+
+    /// The number of elements in a request, estimated if it is small. Fails if it is malformed or has too many.
+    pub(super) fn measure(&self, context: &Context, body: &Bytes) -> Result<usize, String> {
+        if body.len() < SMALL_ELEMENTS {
+            return Ok(body.len() / 32);
+        }
+        count_elements(context.key, context.version, body, self.max_elements)
+            .map_err(|error| error.to_string())
+    }
+
+    /// Runs the `handler` of a request of this size when it is its turn.
+    pub(super) async fn run(
+        &self,
+        context: &Context,
+        (bytes, elements): (usize, usize),
+        mut handler: Pin<&mut impl Future<Output = Response>>,
+    ) -> Response {
+        let connection = &context.connection;
+        let is_exempt = elements < SMALL_ELEMENTS || connection.is_broker();
+        // These wait for other requests, which must not in turn wait for them.
+        let waits_long =
+            matches!(context.key, ApiKey::Produce | ApiKey::Fetch | ApiKey::JoinGroup | ApiKey::SyncGroup);
+        let _held = match is_exempt || waits_long {
+            true => None,
+            false => connection
+                .in_order(tokio::time::timeout(PATIENCE, self.elements.acquire_many(elements as u32)))
+                .await
+                .ok(),
+        };
+        let turn = match is_exempt || elements < HEAVY_ELEMENTS {
+            true => None,
+            false => connection.in_order(self.heavy.acquire()).await.ok(),
+        };
+        context.retained.set(bytes + context.client_id.len() + elements * ELEMENT_BYTES);
+        if let Some(_turn) = turn {
+            let mut first_poll = |cx: &mut std::task::Context<'_>| {
+                let polled = handler.as_mut().poll(cx);
+                if elements > self.max_elements / 16 {
+                    memory::release_freed();
+                }
+                polled
+            };
+            if let Poll::Ready(response) =
+                poll_fn(|cx| Poll::Ready(blocking::run_if(true, || first_poll(cx)))).await
+            {
+                return response;
+            }
+        }
+        handler.await
+    }
+
+    /// Runs one large decompression at a time, off the network threads; `None` if too many are waiting.
+    pub(super) fn decompress<R>(&self, work: impl FnOnce() -> R) -> Option<R> {
+        let _waiter = self.decompression_waiters.try_acquire().ok()?;
+        Some(blocking::run_if(true, || {
+            let _turn = self.decompression.lock();
+            work()
+        }))
+    }
+}

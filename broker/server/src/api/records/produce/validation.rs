@@ -1,0 +1,37 @@
+//! Where a produced batch is validated: on the network thread, unless its decompression is expensive.
+
+use crate::api::Context;
+use ottla_records::validate::{self, ProduceError, ProduceRules, Validated};
+use ottla_records::{BatchError, Compression, CompressionError, RecordBatch};
+use std::time::Duration;
+
+/// The most that a network thread decompresses of one batch.
+const INLINE_BYTES: usize = 2 << 20;
+/// A request that has had a network thread for this long decompresses the rest of its batches elsewhere.
+const INLINE_TIME: Duration = Duration::from_millis(20);
+
+/// Validates `batch`; `None` if the broker is too busy to decompress it now.
+pub(super) fn check(
+    context: &Context,
+    batch: &RecordBatch,
+    rules: &ProduceRules,
+    now_ms: u64,
+) -> Option<Result<Validated, ProduceError>> {
+    if batch.header.compression() == Compression::None {
+        return Some(validate::for_produce(batch, rules));
+    }
+    let mut sampler = context.connection.sampler.lock();
+    let is_due = sampler.is_due(now_ms) || context.broker.config.validates_all_batches;
+    let check = if is_due { validate::for_produce } else { validate::for_trusted_produce };
+    let inline_bytes = if context.received_at.elapsed() < INLINE_TIME { INLINE_BYTES } else { 0 };
+    let inline =
+        ProduceRules { max_decompressed_bytes: rules.max_decompressed_bytes.min(inline_bytes), ..*rules };
+    let result = match check(batch, &inline) {
+        Err(ProduceError::Batch(BatchError::Compression(CompressionError::TooLarge { .. }))) => {
+            context.broker.admission.decompress(|| check(batch, rules))?
+        }
+        result => result,
+    };
+    sampler.record(&result);
+    Some(result)
+}

@@ -1,0 +1,8 @@
+//! Handlers that create, delete and describe topics.
+
+pub mod auto_create;
+pub mod create_partitions;
+pub mod create_topics;
+pub mod delete_topics;
+pub mod describe_topic_partitions;
+pub mod metadata;

@@ -1,0 +1,245 @@
+//! The broker's part of the metadata quorum, from its log on disk to two running threads.
+
+use crate::bootstrap::discovery::Beginning;
+use crate::config::BrokerConfig;
+use crate::fetcher::Replicator;
+use crate::membership::lifecycle::Identity;
+use crate::metadata::controller_config;
+use crate::metadata::node::{self, Node, NodeError};
+use crate::metadata::publisher::{self, Publication, Publisher};
+use crate::metadata::recovery;
+use crate::metadata::{Controller, Metadata};
+use crate::observability::diagnostics::Diagnostics;
+use crate::observability::metrics::Metrics;
+use crate::process::clock::Clock;
+use crate::replicas::apply::ReplicaApplier;
+use crate::replicas::{Outbox, Replicas};
+use crate::rpc::Peers;
+use crate::start::StartError;
+use bytes::Bytes;
+use ottla_core::metadata::{Image, ImageDelta, NodeId};
+use ottla_core::quorum::{Config as QuorumConfig, Quorum, SNAPSHOT_AFTER_BYTES};
+use ottla_storage::{LogDir, LogDirs, MetadataLog, MetadataLogError, OpenError};
+use ottla_types::BrokerId;
+use ottla_types::DirectoryId;
+use std::sync::{Arc, mpsc};
+use std::time::Duration;
+use tokio::sync::watch;
+
+/// The handle to it, and what it runs on.
+pub struct MetadataParts {
+    pub diagnostics: Arc<Diagnostics>,
+    pub metadata: Arc<Metadata>,
+    pub identity: Identity,
+    pub threads: Vec<std::thread::JoinHandle<()>>,
+    pub failure: Failure,
+}
+
+/// How often the log directory of the metadata log is checked for a failure.
+const DIRECTORY_CHECK: Duration = Duration::from_secs(1);
+
+/// The failures after which the broker cannot work and has to exit.
+pub struct Failure {
+    node: tokio::sync::oneshot::Receiver<NodeError>,
+    log_dir: Arc<LogDir>,
+}
+
+impl Failure {
+    /// Waits for the first of them. Cancel safe.
+    pub async fn wait(&mut self) -> StartError {
+        loop {
+            match (tokio::time::timeout(DIRECTORY_CHECK, &mut self.node).await, self.log_dir.offline_reason())
+            {
+                (_, Some(reason)) => return StartError::DirectoryOffline(reason.to_owned()),
+                (Ok(Ok(error)), _) => return StartError::Node(error.to_string()),
+                (Ok(Err(_)), _) => return StartError::Node("its thread panicked".to_owned()),
+                (Err(_), None) => {}
+            }
+        }
+    }
+}
+
+/// What the metadata node is made with.
+pub struct ForMetadata<'a> {
+    pub config: &'a Arc<BrokerConfig>,
+    pub clock: Clock,
+    pub dirs: &'a Arc<LogDirs>,
+    pub replicas: &'a Arc<Replicas>,
+    pub metrics: &'a Arc<Metrics>,
+    pub outbox: &'a Outbox,
+    pub replicator: &'a Arc<Replicator>,
+    /// None for a broker that is configured to be alone.
+    pub peers: Option<Arc<Peers>>,
+}
+
+/// Starts them.
+pub async fn start(parts: &ForMetadata<'_>, beginning: &Beginning) -> Result<MetadataParts, StartError> {
+    let ForMetadata { config, dirs, replicas, metrics, outbox, replicator, .. } = *parts;
+    let (clock, peers) = (parts.clock, &parts.peers);
+    let (log_dir, trust_written) =
+        dirs.metadata_dir().ok_or(StartError::Node("no data directory".to_owned()))?;
+    let directory = dirs.directory_ids().first().copied().unwrap_or(DirectoryId::ZERO);
+    let me = NodeId::new(config.node_id, directory);
+    let identity = Identity::new(dirs, directory, config);
+    let (mut log, found) =
+        MetadataLog::open(log_dir.clone(), trust_written, clock.wall_ms()).map_err(open_error)?;
+    if found.hard_state.is_none() && log.applied_index() > 0 && peers.is_some() {
+        // A voter that has forgotten its vote could help to elect two leaders in one term.
+        return Err(StartError::MetadataLost("quorum-state is missing or unreadable".to_owned()));
+    }
+    let founds = matches!(beginning, Beginning::Alone | Beginning::Founds(_));
+    if founds
+        && found.snapshot.is_none()
+        && let Some(partition) = dirs.any_partition_dir()
+    {
+        let (dir, partition) = (log_dir.path().display(), partition.display());
+        return Err(StartError::MetadataLost(format!("{dir} has no metadata, but {partition} exists")));
+    }
+    let recovered = recovery::recovered(found, me, dirs.cluster_id(), &mut log, (founds, clock))?;
+    let image = match recovered.image().map_err(|error| StartError::Snapshot(error.to_string()))? {
+        None => Image::default(),
+        Some((index, members, data)) => {
+            let mut image =
+                Image::from_snapshot(data).map_err(|error| StartError::Snapshot(error.to_string()))?;
+            image.set_membership(members);
+            image.set_offset(index);
+            image
+        }
+    };
+    // Recovery may take long, and the caller must be able to abandon it for a signal.
+    let loading = (config.clone(), dirs.clone(), image.clone());
+    let loaded =
+        tokio::task::spawn_blocking(move || load_replicas(&loading.0, clock, &loading.1, &loading.2));
+    loaded.await.map_err(std::io::Error::other)?;
+    let quorum_config = quorum_config(config, me);
+    let tick_ms = quorum_config.tick_ms;
+    let quorum = Quorum::start(quorum_config, recovered)?;
+    let (leader, watch_leader) = watch::channel(Controller::default());
+    let (events, event_receiver) = mpsc::channel();
+    let metadata = Metadata::new(config.node_id, watch_leader, events, peers.clone());
+    let (mut publisher, publications) = Publisher::new();
+    if image.offset() > 0 {
+        // What the snapshot holds does not come again.
+        let delta = ImageDelta::everything(&image);
+        publisher.publish(Publication {
+            image: image.clone(),
+            delta,
+            is_decided_here: false,
+            replies: Vec::new(),
+        });
+    }
+    let applier = ReplicaApplier::new(
+        (config.clone(), identity.incarnation_id()),
+        clock,
+        dirs.clone(),
+        replicas.clone(),
+        metrics.clone(),
+        (outbox.clone(), replicator.clone()),
+    );
+    let mut transport = PeerTransport { peers: peers.clone() };
+    node::Transport::learn(&mut transport, &image);
+    let node = Node {
+        quorum,
+        log,
+        image,
+        rules: controller_config::of(config),
+        clock,
+        transport: Box::new(transport),
+        publisher,
+        leader,
+        tick_ms,
+    };
+    let (report, failed) = tokio::sync::oneshot::channel();
+    let run_node = move || {
+        if let Err(error) = node::run(node, &event_receiver) {
+            tracing::error!(%error, "the metadata node cannot go on");
+            let _ = report.send(error);
+        }
+    };
+    let published = metadata.clone();
+    let diagnostics = Arc::new(Diagnostics::default());
+    let (events, config) = (diagnostics.clone(), config.clone());
+    let report = move |old: &Image, new: &Publication| {
+        events.cluster.lock().record(old, &new.image, &new.delta, &config.static_settings)
+    };
+    let run_publisher = move || publisher::run(&publications, &published, applier, report);
+    let threads = vec![
+        std::thread::Builder::new().name("ottla-metadata".to_owned()).spawn(run_node)?,
+        std::thread::Builder::new().name("ottla-publisher".to_owned()).spawn(run_publisher)?,
+    ];
+    Ok(MetadataParts { metadata, diagnostics, identity, threads, failure: Failure { node: failed, log_dir } })
+}
+
+fn open_error(error: MetadataLogError) -> StartError {
+    match error {
+        MetadataLogError::Damaged { .. }
+        | MetadataLogError::Batch(_)
+        | MetadataLogError::Open(OpenError::Corrupt { .. } | OpenError::Truncated { .. }) => {
+            StartError::MetadataLost(error.to_string())
+        }
+        error => error.into(),
+    }
+}
+
+/// What the settings say of the metadata quorum. Snapshots: never more than is worth holding in memory. Times: Kafka's
+/// defaults are not ours, so they count where they are set.
+fn quorum_config(config: &BrokerConfig, me: NodeId) -> QuorumConfig {
+    let wanted = config.settings.count("metadata.log.max.record.bytes.between.snapshots");
+    let set = |key| config.settings.explicit_value(key).map(|_| config.settings.count(key));
+    QuorumConfig {
+        snapshot_after_bytes: usize::try_from(wanted).unwrap_or(usize::MAX).min(SNAPSHOT_AFTER_BYTES),
+        ..QuorumConfig::new(me, rand::random()).with_times(
+            set("controller.quorum.fetch.timeout.ms"),
+            set("controller.quorum.election.timeout.ms"),
+        )
+    }
+}
+
+/// Messages of the quorum over the connections to the peers, if there are any.
+struct PeerTransport {
+    peers: Option<Arc<Peers>>,
+}
+
+impl node::Transport for PeerTransport {
+    fn send(&mut self, to: NodeId, message: Bytes) {
+        if let Some(peers) = &self.peers {
+            peers.send_quorum(to, &message);
+        }
+    }
+
+    fn approach(&mut self, voter: BrokerId) {
+        if let Some(peers) = &self.peers {
+            peers.approach(voter);
+        }
+    }
+
+    fn learn(&mut self, image: &Image) {
+        if let Some(peers) = &self.peers {
+            peers.learn(image);
+        }
+    }
+
+    fn is_down(&self, peer: BrokerId) -> bool {
+        self.peers.as_ref().is_some_and(|peers| peers.is_down(peer))
+    }
+}
+
+fn load_replicas(config: &BrokerConfig, clock: Clock, dirs: &LogDirs, image: &Image) {
+    use crate::replicas::topic_settings::TopicSettings;
+    let threads = std::thread::available_parallelism().map_or(1, std::num::NonZero::get) * 2;
+    let settings_of = |partition: &ottla_types::TopicPartition, _: Option<ottla_types::TopicId>| {
+        TopicSettings::resolve(image, &partition.topic, config.node_id, config).log
+    };
+    let report = dirs.load(threads, clock.wall_ms(), &settings_of);
+    if report.logs + report.failed.len() > 0 {
+        tracing::info!(
+            logs = report.logs,
+            failed = report.failed.len(),
+            verified_bytes = report.verified_bytes,
+            walked_bytes = report.walked_bytes,
+            truncated_bytes = report.truncated_bytes,
+            ms = clock.now_ms(),
+            "logs loaded"
+        );
+    }
+}

@@ -1,0 +1,253 @@
+//! One stream of fetches from one leader broker.
+
+use super::effects::Target;
+use super::{Surroundings, requests};
+use crate::replicas::{Now, Role};
+use crate::rpc::outage::Outage;
+use bytes::Bytes;
+use kafka_protocol::messages::FetchResponse;
+use kafka_protocol::messages::fetch_response;
+use ottla_client::Connection;
+use ottla_core::fetch_session::SessionRequest;
+use ottla_core::replication::{EpochEnd, Fetched, Fetcher, FetcherConfig, Follow, FollowerLog};
+use ottla_protocol::fetch_response::Replicated;
+use ottla_storage::Log;
+use ottla_types::{BrokerId, ErrorCode, LeaderEpoch, TopicId, TopicIdPartition};
+use parking_lot::Mutex;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use tokio::sync::Notify;
+
+/// Before the broker is registered nobody lets it fetch.
+const UNREGISTERED_PAUSE: Duration = Duration::from_millis(10);
+
+/// A rate may be raised at any time.
+const LONGEST_HOLD: Duration = Duration::from_millis(500);
+
+/// One stream of fetches from one leader broker.
+#[derive(Debug)]
+pub struct Stream {
+    pub(super) leader: BrokerId,
+    pub(super) fetcher: Mutex<Fetcher>,
+    /// Something may be done now.
+    wake: Notify,
+    /// A fetch waits at the leader.
+    waits: AtomicBool,
+    outage: Outage,
+    stopped: AtomicBool,
+    pub(super) around: Arc<Surroundings>,
+}
+
+/// One partition of a fetch response.
+pub(super) struct FetchedPartition {
+    id: TopicIdPartition,
+    pub(super) fetched: Fetched,
+    pub(super) records: Bytes,
+    replicated: Option<Replicated>,
+}
+
+impl Stream {
+    /// A stream that follows nothing yet.
+    pub fn start(
+        leader: BrokerId,
+        config: FetcherConfig,
+        around: Arc<Surroundings>,
+        runtime: &tokio::runtime::Handle,
+    ) -> Arc<Self> {
+        let stream = Arc::new(Self {
+            leader,
+            fetcher: Mutex::new(Fetcher::new(config)),
+            wake: Notify::new(),
+            waits: AtomicBool::new(false),
+            outage: Outage::default(),
+            stopped: AtomicBool::new(false),
+            around,
+        });
+        runtime.spawn(stream.clone().run());
+        stream
+    }
+
+    /// Follows a partition.
+    pub fn follow(&self, partition: TopicIdPartition, follow: Follow) {
+        self.fetcher.lock().follow(partition, follow);
+        self.wake.notify_one();
+        if self.waits.swap(false, Ordering::AcqRel) {
+            // The fetch that waits at the leader does not name this partition.
+            self.around.cluster.peers.nudge(self.leader);
+        }
+    }
+
+    /// Whether it is throttled from now on.
+    pub fn throttle(&self, partition: TopicIdPartition, is_throttled: bool) {
+        self.fetcher.lock().set_throttled(partition, is_throttled);
+        self.wake.notify_one();
+    }
+
+    /// Whether the partition's records are synced before the next fetch.
+    pub fn set_flush_first(&self, partition: &TopicIdPartition, flush_first: bool) {
+        self.fetcher.lock().set_flush_first(partition, flush_first);
+        self.wake.notify_one();
+    }
+
+    /// Follows it no longer.
+    pub fn unfollow(&self, partition: &TopicIdPartition) {
+        self.fetcher.lock().unfollow(partition);
+    }
+
+    /// Ends it.
+    pub fn stop(&self) {
+        self.stopped.store(true, Ordering::Release);
+        self.wake.notify_one();
+    }
+
+    pub(super) fn now(&self) -> Now {
+        Now { ms: self.around.clock.now_ms(), wall_ms: self.around.clock.wall_ms() }
+    }
+
+    async fn run(self: Arc<Self>) {
+        let mut connection = None;
+        let mut unflushed = Vec::new();
+        while !self.stopped.load(Ordering::Acquire) {
+            if self.around.cluster.epoch().is_none() {
+                tokio::time::sleep(UNREGISTERED_PAUSE).await;
+                continue;
+            }
+            self.run_effects(connection.as_ref(), None, &mut unflushed).await;
+            self.flush(std::mem::take(&mut unflushed)).await;
+            let held_back = self.around.replicas.quotas.follower.wait(self.around.clock.now_ms());
+            let (request, next) = {
+                let mut fetcher = self.fetcher.lock();
+                fetcher.set_over_quota(held_back.is_some());
+                let request = fetcher.request(self.around.clock.now_ms());
+                self.waits.store(request.is_some(), Ordering::Release);
+                (request, fetcher.poll_timeout())
+            };
+            match request {
+                Some(request) => self.exchange(&mut connection, &request, &mut unflushed).await,
+                None => self.rest(next, held_back).await,
+            }
+        }
+    }
+
+    async fn rest(&self, until_ms: Option<u64>, held_back: Option<Duration>) {
+        let pause = until_ms.map(|at| Duration::from_millis(at.saturating_sub(self.around.clock.now_ms())));
+        match pause.into_iter().chain(held_back.map(|wait| wait.min(LONGEST_HOLD))).min() {
+            None => self.wake.notified().await,
+            Some(pause) => {
+                let _ = tokio::time::timeout(pause, self.wake.notified()).await;
+            }
+        }
+    }
+
+    async fn exchange(
+        &self,
+        connection: &mut Option<Connection>,
+        request: &SessionRequest<TopicIdPartition>,
+        unflushed: &mut Vec<Target>,
+    ) {
+        let answer = self.ask(connection, request).await;
+        self.waits.store(false, Ordering::Release);
+        let now_ms = self.around.clock.now_ms();
+        let answer = match answer {
+            Ok(answer) => answer,
+            Err(reason) => {
+                tracing::debug!(leader = %self.leader, reason, "a fetch failed");
+                *connection = None;
+                return self.fetcher.lock().handle_failure(now_ms);
+            }
+        };
+        let error = ErrorCode::from_code(answer.error_code);
+        if !self.fetcher.lock().handle_response(now_ms, error, answer.session_id) {
+            return;
+        }
+        for partition in parts(answer) {
+            self.fetcher.lock().handle_partition(
+                self.around.clock.now_ms(),
+                &partition.id,
+                &partition.fetched,
+            );
+            self.note_replicated(&partition);
+            self.run_effects(connection.as_ref(), Some(&partition), unflushed).await;
+        }
+    }
+
+    async fn ask(
+        &self,
+        connection: &mut Option<Connection>,
+        request: &SessionRequest<TopicIdPartition>,
+    ) -> Result<FetchResponse, String> {
+        let open = match connection.take().filter(|open| !open.is_closed()) {
+            Some(open) => open,
+            None => requests::connect(&self.around, self.leader, &self.outage).await?,
+        };
+        let answer = requests::fetch(&self.around, &open, request, self.wait_ms()).await;
+        let answer = answer.map_err(|error| {
+            self.around.cluster.suspect(self.leader);
+            error.to_string()
+        })?;
+        *connection = Some(open);
+        Ok(answer)
+    }
+
+    /// How long the leader may wait for records: not beyond the time when there is something else to ask it.
+    fn wait_ms(&self) -> i32 {
+        let most = self.around.wait_max_ms;
+        let Some(at) = self.fetcher.lock().next_delay() else { return most };
+        let left = at.saturating_sub(self.around.clock.now_ms());
+        i32::try_from(left).unwrap_or(i32::MAX).min(most)
+    }
+
+    fn note_replicated(&self, partition: &FetchedPartition) {
+        let (Some(replicated), Some(replica)) =
+            (partition.replicated, self.around.replicas.get(partition.id))
+        else {
+            return;
+        };
+        let mut state = replica.lock();
+        if matches!(state.role, Role::Follower { leader, .. } if leader == self.leader) {
+            state.handle_replicated(replicated);
+        }
+    }
+}
+
+/// A log's ends as a follower needs them.
+pub fn follower_log(log: &Log) -> FollowerLog {
+    FollowerLog {
+        log_start_offset: log.log_start_offset(),
+        log_end_offset: log.log_end_offset(),
+        flushed_offset: log.flushed_offset(),
+        latest_epoch: log.latest_epoch().unwrap_or(LeaderEpoch::NONE),
+    }
+}
+
+fn parts(answer: FetchResponse) -> impl Iterator<Item = FetchedPartition> {
+    answer.responses.into_iter().flat_map(|topic| {
+        let topic_id = TopicId(topic.topic_id);
+        topic.partitions.into_iter().map(move |data| part(topic_id, data))
+    })
+}
+
+fn part(topic_id: TopicId, data: fetch_response::PartitionData) -> FetchedPartition {
+    let diverges = data.diverging_epoch.epoch >= 0;
+    let diverging = diverges.then_some(EpochEnd {
+        epoch: LeaderEpoch(data.diverging_epoch.epoch),
+        end_offset: data.diverging_epoch.end_offset,
+    });
+    let records = data.records.unwrap_or_default();
+    let fetched = Fetched {
+        error: ErrorCode::from_code(data.error_code),
+        high_watermark: data.high_watermark,
+        log_start_offset: data.log_start_offset,
+        diverging,
+        records_bytes: records.len(),
+    };
+    let replicated =
+        data.unknown_tagged_fields.get(&Replicated::TAG).and_then(|field| Replicated::decode(field));
+    FetchedPartition {
+        id: TopicIdPartition { topic_id, partition: data.partition_index },
+        fetched,
+        records,
+        replicated,
+    }
+}

@@ -1,0 +1,163 @@
+//! From a path to its answer.
+
+use std::convert::Infallible;
+use std::io::Write;
+use std::sync::{Arc, Weak};
+
+use bytes::Bytes;
+use http_body_util::{BodyExt, Full, Limited};
+use hyper::body::Incoming;
+use hyper::header::{ACCEPT_ENCODING, ALLOW, CONTENT_ENCODING, CONTENT_TYPE, HeaderValue, VARY};
+use hyper::{Method, Request, Response, StatusCode};
+
+use super::BODY_BYTES;
+use crate::observability::logging::Levels;
+use crate::observability::metrics::{self, Metrics};
+
+const INDEX: &str = "Ottla\n\n/metrics   metrics for Prometheus\n/livez     whether the process works\n\
+                     /readyz    whether it takes traffic\n/loglevel  log level (GET, PUT)\n";
+
+/// Knows how the broker is. Asked at each probe: must be cheap and must not block.
+pub trait Health: Send + Sync {
+    /// `Err` if only a restart helps; one line.
+    fn live(&self) -> Result<(), String>;
+    /// `Err` if it does not take traffic, or is not fully in sync; one line.
+    fn ready(&self) -> Result<(), String>;
+}
+
+/// What the server answers from.
+#[derive(Clone)]
+pub struct HttpState {
+    /// Behind `/metrics`.
+    pub metrics: Arc<Metrics>,
+    /// Behind `/livez` and `/readyz`.
+    pub health: Arc<dyn Health>,
+    /// Behind `/loglevel`.
+    pub levels: Levels,
+}
+
+type Answer = Response<Full<Bytes>>;
+
+/// The most memory in responses of `/metrics` that clients have not read yet, before the newest one is reused.
+const UNREAD_BYTES: usize = 8 << 20;
+
+/// Renders the metrics for one client at a time, and tracks the responses that are still being sent.
+#[derive(Debug, Default)]
+pub(super) struct Scrapes(tokio::sync::Mutex<Sent>);
+
+#[derive(Debug, Default)]
+struct Sent {
+    plain: Vec<Weak<[u8]>>,
+    gzip: Vec<Weak<[u8]>>,
+}
+
+impl Scrapes {
+    async fn answer(&self, metrics: &Metrics, is_gzip: bool) -> Answer {
+        let mut answer =
+            with_type(StatusCode::OK, metrics::CONTENT_TYPE, self.render(metrics, is_gzip).await);
+        answer.headers_mut().insert(VARY, HeaderValue::from_name(ACCEPT_ENCODING));
+        if is_gzip {
+            answer.headers_mut().insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
+        }
+        answer
+    }
+
+    async fn render(&self, metrics: &Metrics, is_gzip: bool) -> Bytes {
+        let mut all = self.0.lock().await;
+        let sent = if is_gzip { &mut all.gzip } else { &mut all.plain };
+        sent.retain(|body| body.strong_count() > 0);
+        let unread: Vec<Arc<[u8]>> = sent.iter().filter_map(Weak::upgrade).collect();
+        if let Some(newest) =
+            unread.last().filter(|_| unread.iter().map(|body| body.len()).sum::<usize>() > UNREAD_BYTES)
+        {
+            return Bytes::from_owner(Arc::clone(newest));
+        }
+        let text = metrics.scrape().await.into_bytes();
+        let body: Arc<[u8]> =
+            if is_gzip { crate::process::blocking::run_if(true, || gzip(&text)) } else { text }.into();
+        sent.push(Arc::downgrade(&body));
+        Bytes::from_owner(body)
+    }
+}
+
+pub(super) async fn answer(
+    state: &HttpState,
+    scrapes: &Scrapes,
+    is_local: bool,
+    request: Request<Incoming>,
+) -> Result<Answer, Infallible> {
+    let get = matches!(*request.method(), Method::GET | Method::HEAD);
+    let path = request.uri().path().trim_end_matches('/').to_owned();
+    Ok(match path.as_str() {
+        "/loglevel" if request.method() == Method::PUT && !is_local => text(
+            StatusCode::FORBIDDEN,
+            "the log level can be changed only from localhost; use kubectl port-forward\n",
+        ),
+        "/loglevel" if request.method() == Method::PUT => set_level(state, request.into_body()).await,
+        "/loglevel" if get => text(StatusCode::OK, state.levels.current() + "\n"),
+        "/loglevel" => not_allowed("GET, HEAD, PUT"),
+        "" | "/metrics" | "/livez" | "/readyz" if !get => not_allowed("GET, HEAD"),
+        "" => text(StatusCode::OK, INDEX),
+        "/metrics" => scrapes.answer(&state.metrics, accepts_gzip(&request)).await,
+        "/livez" => health(state.health.live()),
+        "/readyz" => health(state.health.ready()),
+        _ => text(StatusCode::NOT_FOUND, "not found\n"),
+    })
+}
+
+fn accepts_gzip(request: &Request<Incoming>) -> bool {
+    let headers =
+        request.headers().get_all(ACCEPT_ENCODING).into_iter().filter_map(|value| value.to_str().ok());
+    headers.flat_map(|value| value.split(',')).any(|item| {
+        let (coding, weight) = item.split_once(';').unwrap_or((item, ""));
+        coding.trim().eq_ignore_ascii_case("gzip")
+            && weight.trim().trim_start_matches("q=").parse() != Ok(0.0)
+    })
+}
+
+fn gzip(text: &[u8]) -> Vec<u8> {
+    let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::new(2));
+    encoder.write_all(text).and_then(|()| encoder.finish()).expect("writing to a Vec cannot fail")
+}
+
+async fn set_level(state: &HttpState, body: Incoming) -> Answer {
+    let Ok(body) = Limited::new(body, BODY_BYTES).collect().await else {
+        return text(StatusCode::PAYLOAD_TOO_LARGE, format!("at most {BODY_BYTES} bytes\n"));
+    };
+    let bytes = body.to_bytes();
+    let Ok(directives) = std::str::from_utf8(&bytes) else {
+        return text(StatusCode::BAD_REQUEST, "not UTF-8\n");
+    };
+    match state.levels.set(directives.trim()) {
+        Ok(()) => {
+            let levels = state.levels.current();
+            tracing::info!("log levels are now {levels}");
+            text(StatusCode::OK, levels + "\n")
+        }
+        Err(error) => text(StatusCode::BAD_REQUEST, format!("{error}\n")),
+    }
+}
+
+fn health(state: Result<(), String>) -> Answer {
+    match state {
+        Ok(()) => text(StatusCode::OK, "ok\n"),
+        Err(reason) => text(StatusCode::SERVICE_UNAVAILABLE, reason + "\n"),
+    }
+}
+
+fn not_allowed(methods: &'static str) -> Answer {
+    let mut answer = text(StatusCode::METHOD_NOT_ALLOWED, "method not allowed\n");
+    answer.headers_mut().insert(ALLOW, HeaderValue::from_static(methods));
+    answer
+}
+
+fn text(status: StatusCode, body: impl Into<Bytes>) -> Answer {
+    with_type(status, "text/plain; charset=utf-8", body)
+}
+
+fn with_type(status: StatusCode, kind: &'static str, body: impl Into<Bytes>) -> Answer {
+    let mut answer = Response::new(Full::new(body.into()));
+    *answer.status_mut() = status;
+    answer.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(kind));
+    answer
+}

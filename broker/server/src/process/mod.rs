@@ -1,0 +1,6 @@
+//! Process-level facilities: clocks, signals, the allocator and CPU-heavy work.
+
+pub(crate) mod blocking;
+pub(crate) mod clock;
+pub(crate) mod memory;
+pub mod signals;
