@@ -8,7 +8,7 @@
 
 use libfuzzer_sys::fuzz_target;
 use ottla_core::group::records::{Decoded, Record};
-use ottla_core::group::{Call, GroupSettings, Moment, NoTopics, Shard, consumer_protocol};
+use ottla_core::group::{RequestContext, GroupSettings, Timestamps, NoTopics, Shard, consumer_protocol};
 use ottla_types::ProducerId;
 
 const TOMBSTONE: u16 = u16::MAX;
@@ -34,14 +34,14 @@ fuzz_target!(|data: &[u8]| {
         shard.replay(&record, offset, ProducerId::NONE);
         offset += 1;
     }
-    let at = Moment { now_ms: 1_000, wall_ms: 1_700_000_000_000 };
-    let call = Call { at, topics: &NoTopics };
+    let at = Timestamps { now_ms: 1_000, wall_ms: 1_700_000_000_000 };
+    let call = RequestContext { at, topics: &NoTopics };
     let _ = shard.loaded(call);
     let _ = shard.stats();
     for _ in 0..50 {
         let Some(due) = shard.poll_timeout().filter(|due| *due < 1_000_000) else { break };
-        let at = Moment { now_ms: due, wall_ms: 1_700_000_000_000 };
-        for record in shard.handle_timeout(Call { at, topics: &NoTopics }).records {
+        let at = Timestamps { now_ms: due, wall_ms: 1_700_000_000_000 };
+        for record in shard.handle_timeout(RequestContext { at, topics: &NoTopics }).records {
             shard.replay(&record, offset, ProducerId::NONE);
             offset += 1;
         }

@@ -192,7 +192,7 @@ pub async fn start(config: BrokerConfig, levels: Levels) -> Result<Running, Star
     cluster.standing.settle();
     tokio::spawn(report_broken(broken, cluster.clone(), node.metadata.clone()));
     tokio::spawn(look_around(config.node_id, targets, cluster.clone(), node.metadata.clone()));
-    let limits = fetch_session::Limits {
+    let limits = fetch_session::CacheLimits {
         slots: config.settings.count("max.incremental.fetch.session.cache.slots") as usize,
         partitions: config.memory.elements(),
         eviction_ms: SESSION_EVICTION_MS,

@@ -6,13 +6,13 @@
 
 use super::context::{Context, Kind};
 use super::session::{FetchPartition, PartitionKey, Partitions};
-use super::{FINAL_EPOCH, FULL_EPOCH, NO_SESSION, SessionHeader, next_epoch};
+use super::{FINAL_EPOCH, FULL_EPOCH, FetchClient, NO_SESSION, SessionHeader, next_epoch};
 use ottla_types::ErrorCode;
 use std::collections::{BTreeSet, HashMap};
 
 /// How much the sessions may hold.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Limits {
+pub struct CacheLimits {
     /// Sessions, `max.incremental.fetch.session.cache.slots`.
     pub slots: usize,
     /// Partitions in all sessions together.
@@ -23,7 +23,7 @@ pub struct Limits {
 
 /// What becomes of a request.
 #[derive(Debug)]
-pub enum Opened {
+pub enum OpenResult {
     /// Read these partitions, then give the context back.
     Context(Context),
     /// Answer with this error, session id 0 and no partitions.
@@ -49,7 +49,7 @@ struct Slot {
 /// The sessions of one broker (or of one shard of it).
 #[derive(Debug)]
 pub struct Cache {
-    limits: Limits,
+    limits: CacheLimits,
     sessions: HashMap<i32, Slot>,
     last_used: BTreeSet<(u64, i32)>,
     evictable_by_all: BTreeSet<Worth>,
@@ -62,7 +62,7 @@ pub struct Cache {
 impl Cache {
     /// An empty one; session ids are drawn from `seed`.
     #[must_use]
-    pub fn new(limits: Limits, seed: u64) -> Self {
+    pub fn new(limits: CacheLimits, seed: u64) -> Self {
         Self {
             limits,
             sessions: HashMap::new(),
@@ -81,10 +81,11 @@ impl Cache {
         &mut self,
         now_ms: u64,
         header: SessionHeader,
-        (uses_topic_ids, is_follower): (bool, bool),
+        client: FetchClient,
         partitions: Vec<(PartitionKey, FetchPartition)>,
         forgotten: &[PartitionKey],
-    ) -> Opened {
+    ) -> OpenResult {
+        let FetchClient { uses_topic_ids, is_follower } = client;
         if header.is_full() {
             if header.id != NO_SESSION {
                 self.remove(header.id);
@@ -93,32 +94,32 @@ impl Cache {
                 FINAL_EPOCH => Kind::Sessionless,
                 _ => Kind::Full { privileged: is_follower, uses_topic_ids },
             };
-            return Opened::Context(Context::new(kind, Partitions::new(partitions)));
+            return OpenResult::Context(Context::new(kind, Partitions::new(partitions)));
         }
         let Some(slot) = self.sessions.get_mut(&header.id) else {
-            return Opened::Refused(ErrorCode::FetchSessionIdNotFound);
+            return OpenResult::Refused(ErrorCode::FetchSessionIdNotFound);
         };
         if slot.epoch != header.epoch || slot.partitions.is_none() {
-            return Opened::Refused(ErrorCode::InvalidFetchSessionEpoch);
+            return OpenResult::Refused(ErrorCode::InvalidFetchSessionEpoch);
         }
         if slot.uses_topic_ids != uses_topic_ids {
-            return Opened::Refused(ErrorCode::FetchSessionTopicIdError);
+            return OpenResult::Refused(ErrorCode::FetchSessionTopicIdError);
         }
         let room = self.limits.partitions - self.partitions;
         let mut held = slot.partitions.take().unwrap_or_default();
         if partitions.iter().filter(|(key, _)| !held.contains(key)).count() > room {
             // The client starts over with a full request, and without a session if there is still no room.
             self.remove(header.id);
-            return Opened::Refused(ErrorCode::FetchSessionIdNotFound);
+            return OpenResult::Refused(ErrorCode::FetchSessionIdNotFound);
         }
         let opened = Self::update(&mut held, partitions, forgotten);
         if held.len() == 0 {
             self.remove(header.id);
-            return Opened::Context(Context::new(Kind::Sessionless, Partitions::new(opened)));
+            return OpenResult::Context(Context::new(Kind::Sessionless, Partitions::new(opened)));
         }
         slot.epoch = next_epoch(slot.epoch);
         self.touch(now_ms, header.id, held.len());
-        Opened::Context(Context::new(Kind::Incremental { id: header.id }, held))
+        OpenResult::Context(Context::new(Kind::Incremental { id: header.id }, held))
     }
 
     /// Changes the session's partitions; returns the named ones only if the session is empty afterwards.

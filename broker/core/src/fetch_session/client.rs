@@ -159,7 +159,7 @@ impl<K: Ord + Clone> ClientSession<K> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::cache::{Cache, Limits, Opened};
+    use super::super::cache::{Cache, CacheLimits, OpenResult};
     use super::super::session::PartitionKey;
     use super::*;
     use ottla_types::{LeaderEpoch, TopicId};
@@ -251,15 +251,16 @@ mod tests {
         fn broker_and_client_agree_on_the_partitions(
             steps in prop::collection::vec((0..8i32, 0..3i64, any::<bool>(), 0..10u8), 1..80)
         ) {
-            let limits = Limits { slots: 1, partitions: 100, eviction_ms: 1_000 };
+            let limits = CacheLimits { slots: 1, partitions: 100, eviction_ms: 1_000 };
             let mut cache = Cache::new(limits, 3);
             let mut session = ClientSession::new();
             for (partition, offset, remove, fate) in steps {
                 let key = PartitionKey::by_id(TopicId::ZERO, partition);
                 if remove { session.remove(&key) } else { session.set(key, want(offset)) }
                 let request = session.request();
-                let opened = cache.open(0, request.header, (true, true), request.partitions, &request.forgotten);
-                let Opened::Context(context) = opened else {
+                let client = crate::fetch_session::FetchClient { uses_topic_ids: true, is_follower: true };
+                let opened = cache.open(0, request.header, client, request.partitions, &request.forgotten);
+                let OpenResult::Context(context) = opened else {
                     prop_assert!(session.handle_response(ErrorCode::FetchSessionIdNotFound, 0).is_err());
                     continue;
                 };

@@ -1,6 +1,6 @@
 //! One Fetch request in work.
 
-use super::session::{FetchPartition, PartitionAnswer, PartitionKey, Partitions};
+use super::session::{FetchPartition, PartitionKey, PartitionResponse, Partitions};
 
 /// How the request relates to a session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,7 +54,7 @@ impl Context {
         self.partitions.len() == 0
     }
 
-    /// What to read, in order, each with an index for [`must_answer`](Self::must_answer).
+    /// What to read, in order, each with an index for [`must_respond`](Self::must_respond).
     pub fn partitions(&self) -> impl Iterator<Item = (usize, &PartitionKey, &FetchPartition)> {
         self.partitions.iter()
     }
@@ -67,7 +67,7 @@ impl Context {
 
     /// Must this partition be in the answer? Call once for each partition when the answer is final: it is taken
     /// as told.
-    pub fn must_answer(&mut self, index: usize, answer: &PartitionAnswer) -> bool {
+    pub fn must_respond(&mut self, index: usize, answer: &PartitionResponse) -> bool {
         let news = self.partitions.tell(index, answer);
         news || !matches!(self.kind, Kind::Incremental { .. })
     }

@@ -13,10 +13,10 @@ mod client;
 mod context;
 mod session;
 
-pub use cache::{Cache, Limits, Opened};
+pub use cache::{Cache, CacheLimits, OpenResult};
 pub use client::{ClientSession, SessionFailure, SessionRequest};
 pub use context::{Context, Kind};
-pub use session::{FetchPartition, PartitionAnswer, PartitionKey, TopicRef};
+pub use session::{FetchPartition, PartitionKey, PartitionResponse, TopicRef};
 
 /// No session.
 pub const NO_SESSION: i32 = 0;
@@ -55,6 +55,15 @@ pub fn next_epoch(epoch: i32) -> i32 {
         i32::MAX => 1,
         epoch => epoch + 1,
     }
+}
+
+/// The properties of a Fetch request's sender that affect its session.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct FetchClient {
+    /// True from Fetch version 13 on. A session cannot mix topic ids and names.
+    pub uses_topic_ids: bool,
+    /// Followers get privileged sessions, which may evict those of consumers.
+    pub is_follower: bool,
 }
 
 #[cfg(test)]

@@ -52,7 +52,7 @@ pub struct FetchPartition {
 
 /// What the broker would answer for one partition, as far as it decides whether the answer must be sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct PartitionAnswer {
+pub struct PartitionResponse {
     /// There are records in it.
     pub has_records: bool,
     /// The high watermark in it.
@@ -60,7 +60,7 @@ pub struct PartitionAnswer {
     /// The log's first offset in it.
     pub log_start_offset: Offset,
     /// It names a preferred read replica, a diverging epoch or a new leader.
-    pub has_advice: bool,
+    pub has_redirect: bool,
     /// Its error.
     pub error: ErrorCode,
 }
@@ -154,10 +154,10 @@ impl Partitions {
     ///
     /// The next request begins with the first partition that was skipped, because only there may a batch exceed the
     /// limits (KIP-74); otherwise it begins after the last partition that had records.
-    pub(super) fn tell(&mut self, index: usize, answer: &PartitionAnswer) -> bool {
+    pub(super) fn tell(&mut self, index: usize, answer: &PartitionResponse) -> bool {
         let next = if index + 1 == self.entries.len() { 0 } else { index + 1 };
         let entry = &mut self.entries[index];
-        let mut news = answer.has_records || answer.has_advice;
+        let mut news = answer.has_records || answer.has_redirect;
         if answer.has_records && self.round != Round::PassedOver {
             (self.first, self.round) = (next, Round::HasRecords);
         } else if self.round == Round::HasRecords && answer.high_watermark > entry.want.fetch_offset {

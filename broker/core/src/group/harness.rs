@@ -1,13 +1,14 @@
 //! A shard with the loop that its module asks for, in memory: every record goes through its bytes.
 
 use super::classic::{
-    Client, HeartbeatRequest, JoinReply, JoinRequest, LeaveRequest, Leaver, Left, SyncReply, SyncRequest,
+    Client, HeartbeatRequest, JoinReply, JoinRequest, LeaveRequest, LeaveResult, LeavingMember, SyncReply,
+    SyncRequest,
 };
 use super::consumer;
 use super::offsets::{CommitPartition, CommitRequest, CommitTopic, Committer, FetchGroup, FetchTopic};
 use super::records::{Decoded, Record};
-use super::turn::{AppendId, Effect, Moment, Outcome, Token};
-use super::{Call, GroupSettings, Settings, Shard, Topic, Topics};
+use super::turn::{AppendId, CoordinatorResult, Effect, Timestamps, Token};
+use super::{CoordinatorConfig, GroupSettings, RequestContext, Shard, Topic, Topics};
 use bytes::Bytes;
 use ottla_types::{ErrorCode, ProducerId, TopicId, Uuid};
 use std::collections::{BTreeMap, BTreeSet};
@@ -79,7 +80,7 @@ pub struct Harness {
 pub const WALL: i64 = 1_700_000_000_000;
 
 impl Harness {
-    pub fn new(adjust: impl FnOnce(&mut Settings)) -> Self {
+    pub fn new(adjust: impl FnOnce(&mut CoordinatorConfig)) -> Self {
         let mut settings = GroupSettings::default();
         settings.broker.group_initial_rebalance_delay_ms = 0;
         adjust(&mut settings.broker);
@@ -100,8 +101,8 @@ impl Harness {
         harness
     }
 
-    pub fn at(&self) -> Moment {
-        Moment { now_ms: self.now_ms, wall_ms: WALL + self.now_ms as i64 }
+    pub fn at(&self) -> Timestamps {
+        Timestamps { now_ms: self.now_ms, wall_ms: WALL + self.now_ms as i64 }
     }
 
     pub fn token(&mut self) -> Token {
@@ -112,7 +113,7 @@ impl Harness {
     /// One step of the loop; an append that fails gives the error.
     pub fn try_call<R>(
         &mut self,
-        handler: impl FnOnce(&mut Shard, Call<'_>) -> Outcome<R>,
+        handler: impl FnOnce(&mut Shard, RequestContext<'_>) -> CoordinatorResult<R>,
     ) -> Result<R, ErrorCode> {
         self.try_call_as(ProducerId::NONE, handler)
     }
@@ -120,10 +121,10 @@ impl Harness {
     pub fn try_call_as<R>(
         &mut self,
         producer: ProducerId,
-        handler: impl FnOnce(&mut Shard, Call<'_>) -> Outcome<R>,
+        handler: impl FnOnce(&mut Shard, RequestContext<'_>) -> CoordinatorResult<R>,
     ) -> Result<R, ErrorCode> {
         let at = self.at();
-        let outcome = handler(&mut self.shard, Call { at, topics: &self.topics });
+        let outcome = handler(&mut self.shard, RequestContext { at, topics: &self.topics });
         let appended = match self.broken {
             Some(error) if !outcome.records.is_empty() => Err(error),
             _ => Ok(()),
@@ -148,7 +149,10 @@ impl Harness {
         self.try_call(|shard, call| shard.stored(call, append, appended)).ok();
     }
 
-    pub fn call<R>(&mut self, handler: impl FnOnce(&mut Shard, Call<'_>) -> Outcome<R>) -> R {
+    pub fn call<R>(
+        &mut self,
+        handler: impl FnOnce(&mut Shard, RequestContext<'_>) -> CoordinatorResult<R>,
+    ) -> R {
         self.try_call(handler).unwrap()
     }
 
@@ -187,7 +191,7 @@ impl Harness {
     pub fn reload(&mut self) {
         let at = self.at();
         let old = std::mem::replace(&mut self.shard, Shard::new(self.settings.clone().into()));
-        for effect in old.unloaded(Call { at, topics: &self.topics }) {
+        for effect in old.unloaded(RequestContext { at, topics: &self.topics }) {
             match effect {
                 Effect::Join { token, reply } => drop(self.joins.insert(token, reply)),
                 Effect::Sync { token, reply } => drop(self.syncs.insert(token, reply)),
@@ -272,12 +276,12 @@ impl Harness {
         let request =
             HeartbeatRequest { group_id: group, member_id: member, group_instance_id: None, generation_id };
         let at = self.at();
-        let verdict = self.shard.heartbeat(Call { at, topics: &self.topics }, &request);
+        let verdict = self.shard.heartbeat(RequestContext { at, topics: &self.topics }, &request);
         self.collect();
         verdict.err().unwrap_or(ErrorCode::None)
     }
 
-    pub fn leave(&mut self, group: &str, members: &[(&str, Option<&str>)]) -> Vec<Left> {
+    pub fn leave(&mut self, group: &str, members: &[(&str, Option<&str>)]) -> Vec<LeaveResult> {
         self.try_leave(group, members).unwrap()
     }
 
@@ -285,8 +289,8 @@ impl Harness {
         &mut self,
         group: &str,
         members: &[(&str, Option<&str>)],
-    ) -> Result<Vec<Left>, ErrorCode> {
-        let leavers = members.iter().map(|(member_id, group_instance_id)| Leaver {
+    ) -> Result<Vec<LeaveResult>, ErrorCode> {
+        let leavers = members.iter().map(|(member_id, group_instance_id)| LeavingMember {
             member_id,
             group_instance_id: *group_instance_id,
         });
@@ -313,7 +317,7 @@ impl Harness {
         };
         let mut refused = None;
         let reply = self.try_call(|shard, call| match shard.consumer_heartbeat(call, &request) {
-            Ok(outcome) => Outcome {
+            Ok(outcome) => CoordinatorResult {
                 records: outcome.records,
                 append: outcome.append,
                 atomic: outcome.atomic,
@@ -321,7 +325,7 @@ impl Harness {
             },
             Err(refusal) => {
                 refused = Some(refusal.code());
-                Outcome::without_records(None)
+                CoordinatorResult::without_records(None)
             }
         });
         match (refused, reply) {
@@ -359,7 +363,7 @@ impl Harness {
             Ok(outcome) => outcome,
             Err(error) => {
                 refused = Some(error);
-                Outcome::without_records(Vec::new())
+                CoordinatorResult::without_records(Vec::new())
             }
         });
         match (refused, reply) {

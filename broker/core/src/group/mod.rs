@@ -24,10 +24,10 @@ pub mod timers;
 pub mod topics;
 mod turn;
 
-pub use coordinator::{Call, Shard, append_error};
-pub use settings::{AssignorName, GroupSettings, MigrationPolicy, Overrides, Settings};
+pub use coordinator::{RequestContext, Shard, append_error};
+pub use settings::{AssignorName, CoordinatorConfig, GroupSettings, MigrationPolicy, Overrides};
 pub use topics::{NoTopics, Topic, Topics};
-pub use turn::{AppendId, Counters, Effect, Moment, Outcome, Refusal, Token};
+pub use turn::{AppendId, CoordinatorResult, Counters, Effect, Refusal, Timestamps, Token};
 
 /// The partition of `__consumer_offsets` that keeps a group: Java's string hash, as Kafka partitions it.
 ///

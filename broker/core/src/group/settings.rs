@@ -69,7 +69,7 @@ impl MigrationPolicy {
 
 /// The broker's settings for groups. Field names are the keys with dots as underscores.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Settings {
+pub struct CoordinatorConfig {
     /// `group.min.session.timeout.ms`.
     pub group_min_session_timeout_ms: i32,
     /// `group.max.session.timeout.ms`.
@@ -100,7 +100,7 @@ pub struct Settings {
     pub offsets_retention_check_interval_ms: u64,
 }
 
-impl Default for Settings {
+impl Default for CoordinatorConfig {
     /// Kafka 4.3's defaults.
     fn default() -> Self {
         Self {
@@ -137,7 +137,7 @@ pub struct Overrides {
 #[derive(Debug, Clone, Default)]
 pub struct GroupSettings {
     /// The broker's.
-    pub broker: Settings,
+    pub broker: CoordinatorConfig,
     /// By group id.
     pub overrides: BTreeMap<String, Overrides>,
 }

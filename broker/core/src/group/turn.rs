@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 
 /// The time of a call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Moment {
+pub struct Timestamps {
     /// Monotonic milliseconds: time-outs.
     pub now_ms: u64,
     /// Wall clock: what is stored.
@@ -63,7 +63,7 @@ impl From<Refusal> for ErrorCode {
 /// What a handler decided: append these records as one batch, replay them, then answer.
 #[derive(Debug, PartialEq, Eq)]
 #[must_use]
-pub struct Outcome<R> {
+pub struct CoordinatorResult<R> {
     /// To append, in this order, all or none; may be empty.
     pub records: Vec<Record>,
     /// Report the fate of `records` with this name.
@@ -74,7 +74,7 @@ pub struct Outcome<R> {
     pub reply: R,
 }
 
-impl<R> Outcome<R> {
+impl<R> CoordinatorResult<R> {
     pub(super) const fn without_records(reply: R) -> Self {
         Self { records: Vec::new(), append: None, atomic: true, reply }
     }
@@ -168,7 +168,7 @@ impl Counters {
 
 /// One turn of the machine: what a handler may read and touch besides its group.
 pub(super) struct Turn<'a> {
-    pub(super) at: Moment,
+    pub(super) at: Timestamps,
     pub(super) settings: &'a GroupSettings,
     pub(super) topics: &'a dyn Topics,
     pub(super) timers: &'a mut Timers,
@@ -210,7 +210,7 @@ impl Turn<'_> {
     }
 
     /// Ends the turn with its answer.
-    pub(super) fn outcome<R>(self, reply: R) -> Outcome<R> {
-        Outcome { records: self.records, append: self.append, atomic: self.atomic, reply }
+    pub(super) fn outcome<R>(self, reply: R) -> CoordinatorResult<R> {
+        CoordinatorResult { records: self.records, append: self.append, atomic: self.atomic, reply }
     }
 }

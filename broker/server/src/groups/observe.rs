@@ -7,7 +7,7 @@ use super::lag::{self, Lag};
 use crate::api::services::Broker;
 use crate::observability::metrics::Exposition;
 use ottla_core::group::Counters;
-use ottla_core::group::coordinator::{GroupType, Observed, Stats};
+use ottla_core::group::coordinator::{GroupSummary, GroupType, Stats};
 use ottla_core::metadata::Image;
 use ottla_protocol::cluster_admin::GroupReport;
 use ottla_types::{Offset, TopicIdPartition};
@@ -197,7 +197,7 @@ async fn collect(broker: &Broker) -> View {
     view
 }
 
-fn group_view(image: &Image, group: &Observed<'_>, room: &mut usize) -> GroupView {
+fn group_view(image: &Image, group: &GroupSummary<'_>, room: &mut usize) -> GroupView {
     let topics = || group.offsets.into_iter().flatten();
     let count: usize = topics().map(|(_, partitions)| partitions.len()).sum();
     let partitions = (count <= *room).then(|| {

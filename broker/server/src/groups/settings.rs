@@ -1,7 +1,7 @@
 //! The broker's settings for groups, and what single groups have set for themselves.
 
 use crate::config::BrokerConfig;
-use ottla_core::group::{AssignorName, GroupSettings, MigrationPolicy, Overrides, Settings};
+use ottla_core::group::{AssignorName, CoordinatorConfig, GroupSettings, MigrationPolicy, Overrides};
 use ottla_core::metadata::{ConfigResource, ConfigResourceKind, Image};
 use ottla_types::BrokerId;
 use ottla_types::settings::group;
@@ -44,9 +44,9 @@ fn overrides(config: &BrokerConfig, image: &Image, group_id: &str) -> Overrides 
     }
 }
 
-fn of_broker(config: &BrokerConfig) -> Settings {
+fn of_broker(config: &BrokerConfig) -> CoordinatorConfig {
     let settings = &config.settings;
-    let default = Settings::default();
+    let default = CoordinatorConfig::default();
     let int = |key: &str, default: i32| {
         settings.optional_number(key).and_then(|value| i32::try_from(value).ok()).unwrap_or(default)
     };
@@ -55,7 +55,7 @@ fn of_broker(config: &BrokerConfig) -> Settings {
     };
     let assignors: Vec<AssignorName> =
         settings.list("group.consumer.assignors").into_iter().filter_map(assignor).collect();
-    Settings {
+    CoordinatorConfig {
         group_min_session_timeout_ms: int(
             "group.min.session.timeout.ms",
             default.group_min_session_timeout_ms,

@@ -7,7 +7,10 @@ use crate::replicas::{Now, Partition, Wait};
 use ottla_core::group::classic::{JoinReply, SyncReply};
 use ottla_core::group::coordinator::Progress;
 use ottla_core::group::records::Record;
-use ottla_core::group::{self as machine, Call, Effect, GroupSettings, Moment, Outcome, Token, append_error};
+use ottla_core::group::{
+    self as machine, CoordinatorResult, Effect, GroupSettings, RequestContext, Timestamps, Token,
+    append_error,
+};
 use ottla_records::validate::Validated;
 use ottla_types::{ErrorCode, LeaderEpoch, Offset, ProducerId, TopicId};
 use std::collections::{BTreeMap, HashMap};
@@ -128,8 +131,8 @@ impl Shard {
         gone: &BTreeMap<&str, TopicId>,
     ) {
         self.step(broker, &mut *self.lock().await, |machine, call| {
-            let Outcome { records, append, atomic, reply: _ } = machine.topics_deleted(call, gone);
-            Outcome { records, append, atomic, reply: () }
+            let CoordinatorResult { records, append, atomic, reply: _ } = machine.topics_deleted(call, gone);
+            CoordinatorResult { records, append, atomic, reply: () }
         });
     }
 
@@ -145,9 +148,11 @@ impl Shard {
                 return next;
             }
             // A stall after the observation must not count against the members either.
-            let at = Moment { now_ms: progress.now_ms, wall_ms: broker.clock.wall_ms() };
+            let at = Timestamps { now_ms: progress.now_ms, wall_ms: broker.clock.wall_ms() };
             blocking::run_if(true, || {
-                self.step(broker, &mut state, |machine, call| machine.handle_timeout(Call { at, ..call }))
+                self.step(broker, &mut state, |machine, call| {
+                    machine.handle_timeout(RequestContext { at, ..call })
+                })
             });
         }
     }
@@ -180,7 +185,7 @@ impl Shard {
         self: &Arc<Self>,
         broker: &Arc<Broker>,
         state: &mut State,
-        turn: impl FnOnce(&mut machine::Shard, Call<'_>) -> Outcome<()>,
+        turn: impl FnOnce(&mut machine::Shard, RequestContext<'_>) -> CoordinatorResult<()>,
     ) {
         let Some(machine) = &mut state.machine else { return };
         let outcome = with_call(broker, |call| turn(machine, call));
@@ -195,7 +200,7 @@ impl Shard {
     pub async fn request<R>(
         self: &Arc<Self>,
         broker: &Arc<Broker>,
-        turn: impl FnOnce(&mut machine::Shard, Call<'_>) -> Result<Outcome<R>, ErrorCode>,
+        turn: impl FnOnce(&mut machine::Shard, RequestContext<'_>) -> Result<CoordinatorResult<R>, ErrorCode>,
     ) -> Result<R, ErrorCode> {
         self.heartbeat(broker, None, turn, |_| false).await
     }
@@ -209,7 +214,7 @@ impl Shard {
         self: &Arc<Self>,
         broker: &Arc<Broker>,
         rebalances: Option<&str>,
-        turn: impl FnOnce(&mut machine::Shard, Call<'_>) -> Result<Outcome<R>, ErrorCode>,
+        turn: impl FnOnce(&mut machine::Shard, RequestContext<'_>) -> Result<CoordinatorResult<R>, ErrorCode>,
         only_confirms: impl FnOnce(&R) -> bool,
     ) -> Result<R, ErrorCode> {
         let mut state = self.lock().await;
@@ -236,7 +241,7 @@ impl Shard {
         self: &Arc<Self>,
         broker: &Arc<Broker>,
         group_id: &str,
-        turn: impl FnOnce(&mut machine::Shard, Call<'_>, Token) -> Outcome<Option<JoinReply>>,
+        turn: impl FnOnce(&mut machine::Shard, RequestContext<'_>, Token) -> CoordinatorResult<Option<JoinReply>>,
     ) -> Result<Begun<JoinReply>, ErrorCode> {
         let mut state = self.lock().await;
         let mut begun = blocking::run_if(state.is_large(group_id), || {
@@ -257,7 +262,7 @@ impl Shard {
         self: &Arc<Self>,
         broker: &Arc<Broker>,
         group_id: &str,
-        turn: impl FnOnce(&mut machine::Shard, Call<'_>, Token) -> Outcome<Option<SyncReply>>,
+        turn: impl FnOnce(&mut machine::Shard, RequestContext<'_>, Token) -> CoordinatorResult<Option<SyncReply>>,
     ) -> Result<Begun<SyncReply>, ErrorCode> {
         let mut state = self.lock().await;
         blocking::run_if(state.is_large(group_id), || self.begin(broker, &mut state, Waiting::Sync, turn))
@@ -268,7 +273,7 @@ impl Shard {
         broker: &Arc<Broker>,
         state: &mut State,
         waiting: fn(oneshot::Sender<R>) -> Waiting,
-        turn: impl FnOnce(&mut machine::Shard, Call<'_>, Token) -> Outcome<Option<R>>,
+        turn: impl FnOnce(&mut machine::Shard, RequestContext<'_>, Token) -> CoordinatorResult<Option<R>>,
     ) -> Result<Begun<R>, ErrorCode> {
         let (sender, receiver) = oneshot::channel();
         let token = Token(state.next_token);
@@ -305,7 +310,7 @@ impl Shard {
         self: &Arc<Self>,
         broker: &Arc<Broker>,
         state: &mut State,
-        outcome: Outcome<R>,
+        outcome: CoordinatorResult<R>,
     ) -> Result<R, ErrorCode> {
         let appended = self.append(broker, state, &outcome);
         for event in
@@ -326,7 +331,12 @@ impl Shard {
         appended.map(|()| outcome.reply).map_err(append_error)
     }
 
-    fn append<R>(&self, broker: &Broker, state: &mut State, outcome: &Outcome<R>) -> Result<(), ErrorCode> {
+    fn append<R>(
+        &self,
+        broker: &Broker,
+        state: &mut State,
+        outcome: &CoordinatorResult<R>,
+    ) -> Result<(), ErrorCode> {
         let now = Now { ms: broker.clock.now_ms(), wall_ms: broker.clock.wall_ms() };
         let mut rest = &outcome.records[..];
         while !rest.is_empty() {
@@ -405,10 +415,10 @@ impl State {
     }
 }
 
-fn with_call<R>(broker: &Broker, turn: impl FnOnce(Call<'_>) -> R) -> R {
+fn with_call<R>(broker: &Broker, turn: impl FnOnce(RequestContext<'_>) -> R) -> R {
     let topics = broker.metadata.image();
-    let at = Moment { now_ms: broker.clock.now_ms(), wall_ms: broker.clock.wall_ms() };
-    turn(Call { at, topics: &*topics })
+    let at = Timestamps { now_ms: broker.clock.now_ms(), wall_ms: broker.clock.wall_ms() };
+    turn(RequestContext { at, topics: &*topics })
 }
 
 fn deliver(state: &mut State, effects: Vec<Effect>) {

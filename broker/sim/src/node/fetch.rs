@@ -6,7 +6,8 @@ use crate::observation::Observation;
 use crate::trace::Address;
 use bytes::Bytes;
 use ottla_core::fetch_session::{
-    Context as FetchContext, FetchPartition, Opened, PartitionAnswer, PartitionKey, SessionHeader, TopicRef,
+    Context as FetchContext, FetchClient, FetchPartition, OpenResult, PartitionKey, PartitionResponse,
+    SessionHeader, TopicRef,
 };
 use ottla_core::planted::{self, Bug};
 use ottla_core::replication::{EpochEnd, FollowerFetch, LeaderOffsets, check_leader_epoch, diverging};
@@ -52,11 +53,11 @@ impl Process {
         max_wait_us: u64,
     ) {
         let follower = named.follower;
-        let who = (true, follower.is_some());
+        let who = FetchClient { uses_topic_ids: true, is_follower: follower.is_some() };
         let opened = self.sessions.open(cx.now_ms, named.header, who, named.partitions, &named.forgotten);
         let context = match opened {
-            Opened::Context(context) => context,
-            Opened::Refused(error) => {
+            OpenResult::Context(context) => context,
+            OpenResult::Refused(error) => {
                 let answer = Answer::Fetched { error, session: 0, partitions: Vec::new() };
                 return cx.send(from, Body::Answer(number, answer));
             }
@@ -173,14 +174,14 @@ impl Process {
         let mut partitions = Vec::new();
         for (index, key, want) in wanted {
             let read = self.read(id_of(&key), &want, parked.follower.is_some());
-            let told = PartitionAnswer {
+            let told = PartitionResponse {
                 has_records: !read.records.is_empty(),
                 high_watermark: read.high_watermark,
                 log_start_offset: read.log_start_offset,
-                has_advice: read.diverging.is_some(),
+                has_redirect: read.diverging.is_some(),
                 error: read.error,
             };
-            if parked.context.must_answer(index, &told) {
+            if parked.context.must_respond(index, &told) {
                 partitions.push((key, read));
             }
         }

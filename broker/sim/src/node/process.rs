@@ -8,7 +8,7 @@ use super::{Context, Durable, Timer, TopicSettings};
 use crate::message::{Answer, Body, Request};
 use crate::trace::Address;
 use ottla_core::controller::Controller;
-use ottla_core::fetch_session::{Cache, Limits};
+use ottla_core::fetch_session::{Cache, CacheLimits};
 use ottla_core::metadata::{Image, NodeId};
 use ottla_core::quorum::{Persist, Quorum};
 use ottla_core::replication::{Ack, AlterPartition, Leader};
@@ -181,7 +181,7 @@ impl Process {
         durable.founds = false;
         let previous_epoch = std::mem::replace(&mut durable.clean_epoch, BrokerEpoch::NONE);
         let reported_permit = super::quorum::newest_permit(&image);
-        let limits = Limits { slots: 8, partitions: 1_000, eviction_ms: 120_000 };
+        let limits = CacheLimits { slots: 8, partitions: 1_000, eviction_ms: 120_000 };
         let mut process = Self {
             id,
             incarnation: Uuid::from_u64_pair(cx.random.next_u64(), cx.random.next_u64()),

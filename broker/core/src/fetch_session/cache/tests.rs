@@ -1,14 +1,14 @@
-use super::super::session::PartitionAnswer;
+use super::super::session::PartitionResponse;
 use super::*;
 use ottla_types::{LeaderEpoch, TopicId, Uuid};
 
 const EVICTION_MS: u64 = 100;
-const BY_NAME: (bool, bool) = (false, false);
-const FOLLOWER: (bool, bool) = (true, true);
-const CONSUMER: (bool, bool) = (true, false);
+const BY_NAME: FetchClient = FetchClient { uses_topic_ids: false, is_follower: false };
+const FOLLOWER: FetchClient = FetchClient { uses_topic_ids: true, is_follower: true };
+const CONSUMER: FetchClient = FetchClient { uses_topic_ids: true, is_follower: false };
 
 fn cache(slots: usize) -> Cache {
-    Cache::new(Limits { slots, partitions: 20, eviction_ms: EVICTION_MS }, 7)
+    Cache::new(CacheLimits { slots, partitions: 20, eviction_ms: EVICTION_MS }, 7)
 }
 
 fn key(partition: i32) -> PartitionKey {
@@ -33,32 +33,32 @@ fn header(id: i32, epoch: i32) -> SessionHeader {
     SessionHeader { id, epoch }
 }
 
-fn answer(high_watermark: i64) -> PartitionAnswer {
-    PartitionAnswer {
+fn answer(high_watermark: i64) -> PartitionResponse {
+    PartitionResponse {
         has_records: false,
         high_watermark,
         log_start_offset: 0,
-        has_advice: false,
+        has_redirect: false,
         error: ErrorCode::None,
     }
 }
 
-fn context(opened: Opened) -> Context {
+fn context(opened: OpenResult) -> Context {
     match opened {
-        Opened::Context(context) => context,
-        Opened::Refused(code) => panic!("refused with {code}"),
+        OpenResult::Context(context) => context,
+        OpenResult::Refused(code) => panic!("refused with {code}"),
     }
 }
 
-fn refused(opened: Opened) -> ErrorCode {
+fn refused(opened: OpenResult) -> ErrorCode {
     match opened {
-        Opened::Refused(code) => code,
-        Opened::Context(context) => panic!("not refused: {context:?}"),
+        OpenResult::Refused(code) => code,
+        OpenResult::Context(context) => panic!("not refused: {context:?}"),
     }
 }
 
 /// A new session of `size` partitions; 0 if it got none.
-fn session(cache: &mut Cache, now_ms: u64, who: (bool, bool), size: i32) -> i32 {
+fn session(cache: &mut Cache, now_ms: u64, who: FetchClient, size: i32) -> i32 {
     let context = context(cache.open(now_ms, SessionHeader::INITIAL, who, wants(0..size), &[]));
     cache.finish(now_ms, context)
 }
@@ -72,7 +72,7 @@ fn a_full_request_gets_a_session_and_answers_everything() {
     let mut cache = cache(2);
     let mut full = context(cache.open(0, SessionHeader::INITIAL, CONSUMER, wants(0..3), &[]));
     assert_eq!(partitions(&full), [0, 1, 2]);
-    assert!((0..3).all(|index| full.must_answer(index, &answer(-1))));
+    assert!((0..3).all(|index| full.must_respond(index, &answer(-1))));
     let id = cache.finish(0, full);
     assert!(id > 0);
     assert_eq!((cache.len(), cache.partitions()), (1, 3));
@@ -91,7 +91,7 @@ fn an_incremental_request_changes_the_session_and_answers_only_news() {
     let mut cache = cache(2);
     let mut full = context(cache.open(0, SessionHeader::INITIAL, CONSUMER, wants(0..3), &[]));
     for index in 0..3 {
-        full.must_answer(index, &answer(5));
+        full.must_respond(index, &answer(5));
     }
     let id = cache.finish(0, full);
     let changed = vec![(key(1), want(8)), (key(7), want(0))];
@@ -105,9 +105,9 @@ fn an_incremental_request_changes_the_session_and_answers_only_news() {
         context.partitions().find(|(_, key, _)| key.partition == wanted).map(|(index, ..)| index).unwrap()
     };
     let (one, two, seven) = (index_of(&next, 1), index_of(&next, 2), index_of(&next, 7));
-    assert!(!next.must_answer(one, &answer(5)));
-    assert!(next.must_answer(two, &PartitionAnswer { has_records: true, ..answer(5) }));
-    assert!(next.must_answer(seven, &answer(0)));
+    assert!(!next.must_respond(one, &answer(5)));
+    assert!(next.must_respond(two, &PartitionResponse { has_records: true, ..answer(5) }));
+    assert!(next.must_respond(seven, &answer(0)));
     assert_eq!(cache.finish(1, next), id);
     assert_eq!(cache.partitions(), 3);
 }
@@ -117,13 +117,13 @@ fn after_an_error_the_next_answer_is_news() {
     let mut cache = cache(2);
     let id = session(&mut cache, 0, CONSUMER, 1);
     let mut next = context(cache.open(1, header(id, 1), CONSUMER, vec![], &[]));
-    assert!(next.must_answer(0, &PartitionAnswer { error: ErrorCode::NotLeaderOrFollower, ..answer(-1) }));
+    assert!(next.must_respond(0, &PartitionResponse { error: ErrorCode::NotLeaderOrFollower, ..answer(-1) }));
     cache.finish(1, next);
     let mut next = context(cache.open(2, header(id, 2), CONSUMER, vec![], &[]));
-    assert!(next.must_answer(0, &answer(3)));
-    assert!(!next.must_answer(0, &answer(3)));
-    assert!(next.must_answer(0, &PartitionAnswer { has_advice: true, ..answer(3) }));
-    assert!(next.must_answer(0, &PartitionAnswer { log_start_offset: 2, ..answer(3) }));
+    assert!(next.must_respond(0, &answer(3)));
+    assert!(!next.must_respond(0, &answer(3)));
+    assert!(next.must_respond(0, &PartitionResponse { has_redirect: true, ..answer(3) }));
+    assert!(next.must_respond(0, &PartitionResponse { log_start_offset: 2, ..answer(3) }));
 }
 
 #[test]
@@ -131,7 +131,7 @@ fn the_partition_after_the_last_with_records_is_read_first() {
     let mut cache = cache(2);
     let id = session(&mut cache, 0, CONSUMER, 4);
     let mut next = context(cache.open(1, header(id, 1), CONSUMER, vec![], &[]));
-    next.must_answer(1, &PartitionAnswer { has_records: true, ..answer(3) });
+    next.must_respond(1, &PartitionResponse { has_records: true, ..answer(3) });
     cache.finish(1, next);
     let next = context(cache.open(2, header(id, 2), CONSUMER, vec![], &[]));
     assert_eq!(partitions(&next), [2, 3, 0, 1]);
@@ -258,7 +258,7 @@ fn a_partition_that_was_passed_over_between_busy_ones_is_read_first() {
     let id = session(&mut cache, 0, CONSUMER, 4);
     let mut next = context(cache.open(1, header(id, 1), CONSUMER, vec![], &[]));
     for index in 0..4 {
-        next.must_answer(index, &PartitionAnswer { has_records: index != 2, ..answer(1_000) });
+        next.must_respond(index, &PartitionResponse { has_records: index != 2, ..answer(1_000) });
     }
     cache.finish(1, next);
     assert_eq!(partitions(&context(cache.open(2, header(id, 2), CONSUMER, vec![], &[]))), [2, 3, 0, 1]);

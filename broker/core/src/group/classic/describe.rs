@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 /// A group as DescribeGroups shows it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Described {
+pub struct GroupDescription {
     /// The state's name; `Dead` for a group that is not there.
     pub state: &'static str,
     /// Empty for a group that only commits offsets.
@@ -35,7 +35,7 @@ pub struct DescribedMember {
     pub assignment: Bytes,
 }
 
-impl Described {
+impl GroupDescription {
     /// What is shown of a group that does not exist.
     #[must_use]
     pub fn dead() -> Self {
@@ -55,7 +55,7 @@ impl Group {
 
     /// The group as tools see it.
     #[must_use]
-    pub fn describe(&self) -> Described {
+    pub fn describe(&self) -> GroupDescription {
         let stable = self.state == State::Stable;
         let protocol = self.protocol_name.clone().filter(|_| stable).unwrap_or_default();
         let members = self.members.values().map(|member| DescribedMember {
@@ -66,7 +66,7 @@ impl Group {
             metadata: if stable { member.metadata(&protocol) } else { Bytes::new() },
             assignment: if stable { member.assignment.clone() } else { Bytes::new() },
         });
-        Described {
+        GroupDescription {
             state: self.state.name(),
             protocol_type: self.protocol_type.clone().unwrap_or_default(),
             members: members.collect(),

@@ -1,6 +1,6 @@
 //! LeaveGroup: members go, the rest rebalances once.
 
-use super::request::{Leaver, Left};
+use super::request::{LeaveResult, LeavingMember};
 use super::state::{Group, State};
 use crate::diagnostics::GroupEventKind;
 use crate::group::turn::Turn;
@@ -9,7 +9,11 @@ use std::sync::Arc;
 
 impl Group {
     /// Handles a LeaveGroup; each member has its own verdict.
-    pub(in crate::group) fn leave(&mut self, turn: &mut Turn<'_>, leavers: &[Leaver<'_>]) -> Vec<Left> {
+    pub(in crate::group) fn leave(
+        &mut self,
+        turn: &mut Turn<'_>,
+        leavers: &[LeavingMember<'_>],
+    ) -> Vec<LeaveResult> {
         let mut replies = Vec::with_capacity(leavers.len());
         for leaver in leavers {
             let verdict = self.find_leaver(leaver);
@@ -31,7 +35,7 @@ impl Group {
     }
 
     /// The id of the member or pending member meant.
-    fn find_leaver(&self, leaver: &Leaver<'_>) -> Result<Arc<str>, ErrorCode> {
+    fn find_leaver(&self, leaver: &LeavingMember<'_>) -> Result<Arc<str>, ErrorCode> {
         if leaver.member_id.is_empty() {
             let named = leaver.group_instance_id.and_then(|name| self.static_member_id(name));
             return named.ok_or(ErrorCode::UnknownMemberId);

@@ -24,12 +24,12 @@ mod sync;
 #[cfg(test)]
 mod tests;
 
-pub use describe::{Described, DescribedMember};
+pub use describe::{DescribedMember, GroupDescription};
 pub use join::StoredReplacement;
 pub use member::Member;
 pub use request::{
-    Client, HeartbeatRequest, JoinReply, JoinRequest, JoinedMember, LeaveRequest, Leaver, Left, SyncReply,
-    SyncRequest,
+    Client, HeartbeatRequest, JoinReply, JoinRequest, JoinedMember, LeaveRequest, LeaveResult, LeavingMember,
+    SyncReply, SyncRequest,
 };
 pub use state::{Group, State};
 pub use sync::StoredAssignment;

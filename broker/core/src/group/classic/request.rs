@@ -155,16 +155,16 @@ pub struct HeartbeatRequest<'a> {
 
 /// A member that wants to leave.
 #[derive(Debug, Clone, Copy)]
-pub struct Leaver<'a> {
+pub struct LeavingMember<'a> {
     /// Its id; empty to name a static member by its name alone (an administrator does).
     pub member_id: &'a str,
     /// The static member's name.
     pub group_instance_id: Option<&'a str>,
 }
 
-impl Leaver<'_> {
-    pub(in crate::group) fn answer(&self, error: ErrorCode) -> Left {
-        Left {
+impl LeavingMember<'_> {
+    pub(in crate::group) fn answer(&self, error: ErrorCode) -> LeaveResult {
+        LeaveResult {
             member_id: Arc::from(self.member_id),
             group_instance_id: self.group_instance_id.map(Arc::from),
             error,
@@ -178,12 +178,12 @@ pub struct LeaveRequest<'a> {
     /// The group.
     pub group_id: &'a str,
     /// One member up to version 2, any number after.
-    pub members: Vec<Leaver<'a>>,
+    pub members: Vec<LeavingMember<'a>>,
 }
 
 /// What became of a member that wanted to leave.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Left {
+pub struct LeaveResult {
     /// The id as asked (for a consumer group: the real one).
     pub member_id: Arc<str>,
     /// The name as asked.

@@ -11,7 +11,9 @@ use super::request::Partitions;
 use super::state::Group;
 use super::subscribed::sorted;
 use crate::diagnostics::GroupEventKind;
-use crate::group::classic::{HeartbeatRequest, JoinReply, JoinRequest, Leaver, Left, SyncReply, SyncRequest};
+use crate::group::classic::{
+    HeartbeatRequest, JoinReply, JoinRequest, LeaveResult, LeavingMember, SyncReply, SyncRequest,
+};
 use crate::group::consumer_protocol::{PROTOCOL_TYPE, Subscription, encode_assignment};
 use crate::group::records::ClassicMetadata;
 use crate::group::timers::{Key, Purpose};
@@ -210,8 +212,8 @@ pub(in crate::group) fn heartbeat(
 pub(in crate::group) fn leave(
     draft: &mut Draft<'_>,
     turn: &mut Turn<'_>,
-    leavers: &[Leaver<'_>],
-) -> Vec<Left> {
+    leavers: &[LeavingMember<'_>],
+) -> Vec<LeaveResult> {
     let mut left = Vec::with_capacity(leavers.len());
     let mut ids: Vec<Arc<str>> = Vec::new();
     for leaver in leavers {
@@ -230,7 +232,7 @@ pub(in crate::group) fn leave(
     left
 }
 
-fn find_leaver(group: &Group, leaver: &Leaver<'_>) -> Result<Arc<str>, ErrorCode> {
+fn find_leaver(group: &Group, leaver: &LeavingMember<'_>) -> Result<Arc<str>, ErrorCode> {
     // Administrators remove members of either protocol with this request.
     let member = match (leaver.group_instance_id, leaver.member_id) {
         (Some(instance_id), "") => group.static_member(instance_id).ok_or(ErrorCode::UnknownMemberId)?,

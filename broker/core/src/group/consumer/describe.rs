@@ -1,7 +1,7 @@
 //! What tools see of a consumer group.
 
 use super::member::{Member, MemberState};
-use super::request::{Described, DescribedMember, plain};
+use super::request::{DescribedMember, GroupDescription, plain};
 use super::state::Group;
 use crate::diagnostics::MemberName;
 use crate::group::settings::AssignorName;
@@ -26,7 +26,7 @@ impl Group {
 
     /// The group as tools see it.
     #[must_use]
-    pub fn describe(&self, assignors: &[AssignorName]) -> Described {
+    pub fn describe(&self, assignors: &[AssignorName]) -> GroupDescription {
         let members = self.members.values().map(|member| DescribedMember {
             member_id: Arc::clone(&member.id),
             instance_id: member.about.instance_id.clone(),
@@ -40,7 +40,7 @@ impl Group {
             target: self.target(&member.id).as_ref().clone(),
             is_classic: member.is_classic(),
         });
-        Described {
+        GroupDescription {
             state: self.state().name(),
             group_epoch: self.epoch,
             assignment_epoch: self.assignment_epoch,

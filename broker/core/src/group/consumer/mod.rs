@@ -36,7 +36,7 @@ pub(in crate::group) use leave::{find_leaver, leave_static, remove_members, repl
 pub use member::{Member, MemberState, Owned};
 pub(in crate::group) use migrate::{downgrade, may_downgrade, upgrade};
 pub use request::{
-    Described, DescribedMember, HeartbeatReply, HeartbeatRequest, JOIN_EPOCH, LEAVE_EPOCH,
+    DescribedMember, GroupDescription, HeartbeatReply, HeartbeatRequest, JOIN_EPOCH, LEAVE_EPOCH,
     LEAVE_STATIC_EPOCH, Partitions,
 };
 pub use state::{Group, State};

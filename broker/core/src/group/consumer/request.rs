@@ -78,7 +78,7 @@ impl HeartbeatReply {
 
 /// A group as ConsumerGroupDescribe shows it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Described {
+pub struct GroupDescription {
     /// The state's name.
     pub state: &'static str,
     /// The group's epoch.

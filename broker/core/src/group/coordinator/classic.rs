@@ -1,11 +1,11 @@
 //! The classic protocol's requests: find the group, let it decide.
 
-use super::{Call, Group, Shard};
+use super::{Group, RequestContext, Shard};
 use crate::group::classic::{
-    self, HeartbeatRequest, JoinReply, JoinRequest, LeaveRequest, Left, SyncReply, SyncRequest,
+    self, HeartbeatRequest, JoinReply, JoinRequest, LeaveRequest, LeaveResult, SyncReply, SyncRequest,
 };
 use crate::group::consumer;
-use crate::group::turn::{Completion, Outcome};
+use crate::group::turn::{Completion, CoordinatorResult};
 use ottla_types::ErrorCode;
 use std::sync::Arc;
 
@@ -14,9 +14,13 @@ const MAX_PROTOCOLS: usize = 128;
 
 impl Shard {
     /// JoinGroup. A reply of `None` comes later as an effect with the request's token.
-    pub fn join(&mut self, call: Call<'_>, request: &JoinRequest<'_>) -> Outcome<Option<JoinReply>> {
+    pub fn join(
+        &mut self,
+        call: RequestContext<'_>,
+        request: &JoinRequest<'_>,
+    ) -> CoordinatorResult<Option<JoinReply>> {
         if let Err(error) = self.validate_join(request).and_then(|()| self.reserve_join(request)) {
-            return Outcome::without_records(Some(JoinReply::refused(error, request.member_id)));
+            return CoordinatorResult::without_records(Some(JoinReply::refused(error, request.member_id)));
         }
         let (mut parts, mut turn) = self.turn(call);
         let mut replaced = None;
@@ -34,7 +38,7 @@ impl Shard {
         let known = matches!(parts.groups.get(request.group_id), Some(Group::Classic(_)));
         if !known && !request.member_id.is_empty() {
             let refused = JoinReply::refused(ErrorCode::UnknownMemberId, request.member_id);
-            return Outcome::without_records(Some(refused));
+            return CoordinatorResult::without_records(Some(refused));
         }
         if !known {
             let id: Arc<str> = Arc::from(request.group_id);
@@ -73,9 +77,13 @@ impl Shard {
     }
 
     /// SyncGroup. A reply of `None` comes later as an effect with the request's token.
-    pub fn sync(&mut self, call: Call<'_>, request: &SyncRequest<'_>) -> Outcome<Option<SyncReply>> {
+    pub fn sync(
+        &mut self,
+        call: RequestContext<'_>,
+        request: &SyncRequest<'_>,
+    ) -> CoordinatorResult<Option<SyncReply>> {
         if let Err(error) = self.validate_named(request.group_id).and_then(|()| self.reserve_sync(request)) {
-            return Outcome::without_records(Some(SyncReply::refused(error)));
+            return CoordinatorResult::without_records(Some(SyncReply::refused(error)));
         }
         let (parts, mut turn) = self.turn(call);
         let reply = match parts.groups.get_mut(request.group_id) {
@@ -100,11 +108,11 @@ impl Shard {
     /// `FENCED_INSTANCE_ID` tell it that it is out. While loading every heartbeat is good.
     pub fn heartbeat(
         &mut self,
-        call: Call<'_>,
+        call: RequestContext<'_>,
         request: &HeartbeatRequest<'_>,
-    ) -> Result<Outcome<()>, ErrorCode> {
+    ) -> Result<CoordinatorResult<()>, ErrorCode> {
         if !self.active {
-            return Ok(Outcome::without_records(()));
+            return Ok(CoordinatorResult::without_records(()));
         }
         self.validate_named(request.group_id)?;
         let (parts, mut turn) = self.turn(call);
@@ -122,9 +130,9 @@ impl Shard {
     /// For the whole request while loading or without a group id; each member has its own verdict.
     pub fn leave(
         &mut self,
-        call: Call<'_>,
+        call: RequestContext<'_>,
         request: &LeaveRequest<'_>,
-    ) -> Result<Outcome<Vec<Left>>, ErrorCode> {
+    ) -> Result<CoordinatorResult<Vec<LeaveResult>>, ErrorCode> {
         self.validate_named(request.group_id)?;
         let (parts, mut turn) = self.turn(call);
         let reply = match parts.groups.get_mut(request.group_id) {

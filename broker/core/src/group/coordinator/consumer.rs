@@ -1,6 +1,6 @@
 //! The consumer protocol's requests and time-outs: find or make the group, plan, migrate where due.
 
-use super::{Call, Group, Parts, Shard};
+use super::{Group, Parts, RequestContext, Shard};
 use crate::diagnostics::GroupEventKind;
 use crate::group::classic::{JoinReply, JoinRequest};
 use crate::group::consumer::{
@@ -8,7 +8,7 @@ use crate::group::consumer::{
     compute_target,
 };
 use crate::group::timers::{Key, Purpose};
-use crate::group::turn::{Completion, Outcome, Refusal, Turn};
+use crate::group::turn::{Completion, CoordinatorResult, Refusal, Turn};
 use ottla_types::ErrorCode;
 use std::sync::Arc;
 
@@ -19,9 +19,9 @@ impl Shard {
     /// Kafka's error codes, with a message for the client.
     pub fn consumer_heartbeat(
         &mut self,
-        call: Call<'_>,
+        call: RequestContext<'_>,
         request: &HeartbeatRequest<'_>,
-    ) -> Result<Outcome<HeartbeatReply>, Refusal> {
+    ) -> Result<CoordinatorResult<HeartbeatReply>, Refusal> {
         self.check_active().map_err(|code| Refusal::new(code, "The coordinator is loading its groups."))?;
         consumer::validate(request, &self.settings.broker.group_consumer_assignors)?;
         if request.member_epoch >= JOIN_EPOCH {

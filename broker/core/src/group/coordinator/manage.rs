@@ -1,11 +1,11 @@
 //! What tools ask: list, describe, delete.
 
-use super::{Call, Group, Shard};
-use crate::group::classic::{self, Described};
+use super::{Group, RequestContext, Shard};
+use crate::group::classic::{self, GroupDescription};
 use crate::group::consumer;
 use crate::group::consumer_protocol::PROTOCOL_TYPE;
 use crate::group::records::{OffsetKey, Record};
-use crate::group::turn::{Outcome, Turn};
+use crate::group::turn::{CoordinatorResult, Turn};
 use ottla_types::ErrorCode;
 use std::sync::Arc;
 
@@ -40,7 +40,7 @@ pub struct ListFilter<'a> {
 
 /// A line of ListGroups.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Listed {
+pub struct GroupListing {
     /// The group.
     pub group_id: Arc<str>,
     /// `consumer`, `connect` ...; empty for a group that only commits offsets.
@@ -88,12 +88,12 @@ impl Group {
         }
     }
 
-    fn listed(&self, group_id: &Arc<str>) -> Listed {
+    fn listed(&self, group_id: &Arc<str>) -> GroupListing {
         let protocol_type = match self {
             Self::Classic(group) => Arc::from(group.protocol_type().unwrap_or_default()),
             Self::Consumer(_) => Arc::from(PROTOCOL_TYPE),
         };
-        Listed {
+        GroupListing {
             group_id: Arc::clone(group_id),
             protocol_type,
             state: self.state_name(),
@@ -118,7 +118,7 @@ impl Group {
 }
 
 impl ListFilter<'_> {
-    fn admits(&self, group: &Listed) -> bool {
+    fn admits(&self, group: &GroupListing) -> bool {
         let among = |names: &[&str], name: &str| {
             names.is_empty() || names.iter().any(|asked| asked.trim().eq_ignore_ascii_case(name))
         };
@@ -131,18 +131,18 @@ impl Shard {
     ///
     /// # Errors
     /// While loading: the list would be incomplete.
-    pub fn list_groups(&self, filter: &ListFilter<'_>) -> Result<Vec<Listed>, ErrorCode> {
+    pub fn list_groups(&self, filter: &ListFilter<'_>) -> Result<Vec<GroupListing>, ErrorCode> {
         self.check_active()?;
         let listed = self.groups.iter().map(|(id, group)| group.listed(id));
         Ok(listed.filter(|group| filter.admits(group)).collect())
     }
 
-    /// DescribeGroups for one group. The caller shows a missing one as [`Described::dead`] (with
+    /// DescribeGroups for one group. The caller shows a missing one as [`GroupDescription::dead`] (with
     /// `GROUP_ID_NOT_FOUND` from version 6 on).
     ///
     /// # Errors
     /// [`DescribeError`].
-    pub fn describe_group(&self, group_id: &str) -> Result<Described, DescribeError> {
+    pub fn describe_group(&self, group_id: &str) -> Result<GroupDescription, DescribeError> {
         self.check_active().map_err(|_| DescribeError::Loading)?;
         match self.groups.get(group_id) {
             Some(Group::Classic(group)) => Ok(group.describe()),
@@ -154,7 +154,10 @@ impl Shard {
     ///
     /// # Errors
     /// [`DescribeError`].
-    pub fn describe_consumer_group(&self, group_id: &str) -> Result<consumer::Described, DescribeError> {
+    pub fn describe_consumer_group(
+        &self,
+        group_id: &str,
+    ) -> Result<consumer::GroupDescription, DescribeError> {
         self.check_active().map_err(|_| DescribeError::Loading)?;
         match self.groups.get(group_id) {
             Some(Group::Consumer(group)) => {
@@ -165,9 +168,13 @@ impl Shard {
     }
 
     /// DeleteGroups: one verdict for each group, in order.
-    pub fn delete_groups(&mut self, call: Call<'_>, group_ids: &[&str]) -> Outcome<Vec<ErrorCode>> {
+    pub fn delete_groups(
+        &mut self,
+        call: RequestContext<'_>,
+        group_ids: &[&str],
+    ) -> CoordinatorResult<Vec<ErrorCode>> {
         if let Err(error) = self.check_active() {
-            return Outcome::without_records(vec![error; group_ids.len()]);
+            return CoordinatorResult::without_records(vec![error; group_ids.len()]);
         }
         let (parts, mut turn) = self.turn(call);
         turn.atomic = false;

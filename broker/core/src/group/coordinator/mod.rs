@@ -7,7 +7,7 @@
 //! 1. **Load**: [`Shard::new`], then [`Shard::replay`] for every record of the partition up to the high watermark
 //!    (and [`Shard::end_transaction`] for every control batch), then [`Shard::loaded`]. Until then handlers refuse
 //!    with `COORDINATOR_LOAD_IN_PROGRESS`.
-//! 2. **Handle**: a handler gives an [`Outcome`]. Append its records as one batch (with the producer's id and
+//! 2. **Handle**: a handler gives an [`CoordinatorResult`]. Append its records as one batch (with the producer's id and
 //!    epoch for a transactional commit; outcomes that are not `atomic` may be split over several batches), then
 //!    `replay` each of them with its offset, before anything else is handled.
 //! 3. **Answer**: what [`Shard::drain_effects`] gives is sent at once. The reply is sent once the high
@@ -38,15 +38,15 @@ mod stall;
 pub(in crate::group) mod tests;
 mod timeouts;
 
-pub use manage::{DescribeError, GroupType, ListFilter, Listed};
+pub use manage::{DescribeError, GroupListing, GroupType, ListFilter};
 pub use memory::MemoryQuota;
-pub use observe::{Observed, Stats};
+pub use observe::{GroupSummary, Stats};
 pub use stall::{PROGRESS_INTERVAL_MS, Progress};
 
 use super::settings::GroupSettings;
 use super::timers::{Key, Purpose, Timers};
 use super::topics::Topics;
-use super::turn::{AppendId, Completion, Completions, Counters, Effect, Moment, Outcome, Turn};
+use super::turn::{AppendId, Completion, Completions, CoordinatorResult, Counters, Effect, Timestamps, Turn};
 use super::{classic as classic_group, consumer as consumer_group, offsets as offset_store};
 use crate::diagnostics::GroupEvent;
 use ottla_types::ErrorCode;
@@ -66,9 +66,9 @@ pub(in crate::group) type Groups = BTreeMap<Arc<str>, Group>;
 
 /// What a call may look at besides the shard.
 #[derive(Clone, Copy)]
-pub struct Call<'a> {
+pub struct RequestContext<'a> {
     /// The time.
-    pub at: Moment,
+    pub at: Timestamps,
     /// The cluster's topics now.
     pub topics: &'a dyn Topics,
 }
@@ -128,7 +128,7 @@ impl Shard {
         self.settings = settings;
     }
 
-    fn turn<'a>(&'a mut self, call: Call<'a>) -> (Parts<'a>, Turn<'a>) {
+    fn turn<'a>(&'a mut self, call: RequestContext<'a>) -> (Parts<'a>, Turn<'a>) {
         // Events that were not drained belong to a request that was refused.
         self.events.clear();
         let parts = Parts { groups: &mut self.groups, offsets: &self.offsets, prepared: &mut self.prepared };
@@ -153,7 +153,7 @@ impl Shard {
     }
 
     /// Everything was replayed: this broker coordinates these groups from now on.
-    pub fn loaded(&mut self, call: Call<'_>) -> Outcome<()> {
+    pub fn loaded(&mut self, call: RequestContext<'_>) -> CoordinatorResult<()> {
         self.active = true;
         self.memory.is_estimate = true;
         self.measure_memory();
@@ -173,7 +173,7 @@ impl Shard {
     }
 
     /// This broker no longer coordinates these groups: send the effects, drop the shard.
-    pub fn unloaded(mut self, call: Call<'_>) -> Vec<Effect> {
+    pub fn unloaded(mut self, call: RequestContext<'_>) -> Vec<Effect> {
         let (parts, mut turn) = self.turn(call);
         for group in parts.groups.values_mut() {
             if let Group::Classic(group) = group {
@@ -194,7 +194,12 @@ impl Shard {
     }
 
     /// The records named `append` have passed the high watermark, or could not be appended.
-    pub fn stored(&mut self, call: Call<'_>, append: AppendId, stored: Result<(), ErrorCode>) -> Outcome<()> {
+    pub fn stored(
+        &mut self,
+        call: RequestContext<'_>,
+        append: AppendId,
+        stored: Result<(), ErrorCode>,
+    ) -> CoordinatorResult<()> {
         let stored = stored.map_err(append_error);
         let completion = self.completions.take(append);
         let (parts, mut turn) = self.turn(call);

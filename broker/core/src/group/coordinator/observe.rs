@@ -37,7 +37,7 @@ impl Stats {
 
 /// One group.
 #[derive(Debug, Clone, Copy)]
-pub struct Observed<'a> {
+pub struct GroupSummary<'a> {
     /// Its id.
     pub group_id: &'a Arc<str>,
     /// Which protocol it follows.
@@ -83,8 +83,8 @@ impl Shard {
     }
 
     /// Every group, by id; none while loading.
-    pub fn observe(&self) -> impl Iterator<Item = Observed<'_>> {
-        self.groups.iter().filter(|_| self.active).map(|(group_id, group)| Observed {
+    pub fn observe(&self) -> impl Iterator<Item = GroupSummary<'_>> {
+        self.groups.iter().filter(|_| self.active).map(|(group_id, group)| GroupSummary {
             group_id,
             group_type: group.group_type(),
             state: group.state_name(),

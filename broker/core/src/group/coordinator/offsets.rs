@@ -1,11 +1,11 @@
 //! OffsetCommit, TxnOffsetCommit, OffsetFetch and OffsetDelete: the group agrees, then offsets are planned.
 
-use super::{Call, Group, Shard};
+use super::{Group, RequestContext, Shard};
 use crate::group::Topics;
 use crate::group::offsets::{self, CommitReply, CommitRequest, DeleteRequest, FetchGroup, FetchedTopic};
 use crate::group::records::{OffsetKey, Record};
 use crate::group::timers::{Key, Purpose};
-use crate::group::turn::{Completion, Outcome};
+use crate::group::turn::{Completion, CoordinatorResult};
 use ottla_types::{ErrorCode, TopicId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,9 +18,9 @@ impl Shard {
     /// For the whole request if the group does not accept the committer.
     pub fn commit_offsets(
         &mut self,
-        call: Call<'_>,
+        call: RequestContext<'_>,
         request: &CommitRequest<'_>,
-    ) -> Result<Outcome<CommitReply>, ErrorCode> {
+    ) -> Result<CoordinatorResult<CommitReply>, ErrorCode> {
         self.check_active()?;
         self.reserve_commit(request)?;
         let (parts, mut turn) = self.turn(call);
@@ -69,9 +69,9 @@ impl Shard {
     /// `GROUP_ID_NOT_FOUND`, or `NON_EMPTY_GROUP` for a live group whose subscriptions cannot be read.
     pub fn delete_offsets(
         &mut self,
-        call: Call<'_>,
+        call: RequestContext<'_>,
         request: &DeleteRequest<'_>,
-    ) -> Result<Outcome<CommitReply>, ErrorCode> {
+    ) -> Result<CoordinatorResult<CommitReply>, ErrorCode> {
         self.validate_named(request.group_id)?;
         let (parts, mut turn) = self.turn(call);
         let group = parts.groups.get(request.group_id).ok_or(ErrorCode::GroupIdNotFound)?;
@@ -82,9 +82,13 @@ impl Shard {
 
     /// Topics are gone: so are the offsets of them. The reply is the number of offsets that go. While the shard is
     /// loading none go yet; [`Shard::loaded`] finds them.
-    pub fn topics_deleted(&mut self, call: Call<'_>, gone: &BTreeMap<&str, TopicId>) -> Outcome<usize> {
+    pub fn topics_deleted(
+        &mut self,
+        call: RequestContext<'_>,
+        gone: &BTreeMap<&str, TopicId>,
+    ) -> CoordinatorResult<usize> {
         if !self.active {
-            return Outcome::without_records(0);
+            return CoordinatorResult::without_records(0);
         }
         let (parts, mut turn) = self.turn(call);
         turn.atomic = false;

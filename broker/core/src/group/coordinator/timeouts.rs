@@ -1,9 +1,9 @@
 //! Time-outs: one at a time, as the next may depend on the records of the one before.
 
-use super::{Call, Group, Shard};
+use super::{Group, RequestContext, Shard};
 use crate::group::offsets::{ExpiryOf, ExpiryRules, expired};
 use crate::group::timers::{Key, Purpose};
-use crate::group::turn::{Completion, Outcome, Turn};
+use crate::group::turn::{Completion, CoordinatorResult, Turn};
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -22,16 +22,16 @@ pub(super) fn retry(turn: &mut Turn<'_>, key: Key, purpose: Purpose) {
 }
 
 impl Shard {
-    /// When [`Shard::handle_timeout`] wants to be called, in the milliseconds of [`super::Moment::now_ms`].
+    /// When [`Shard::handle_timeout`] wants to be called, in the milliseconds of [`super::Timestamps::now_ms`].
     #[must_use]
     pub fn poll_timeout(&self) -> Option<u64> {
         self.timers.next_ms()
     }
 
     /// Handles one time-out that is due, if any.
-    pub fn handle_timeout(&mut self, call: Call<'_>) -> Outcome<()> {
+    pub fn handle_timeout(&mut self, call: RequestContext<'_>) -> CoordinatorResult<()> {
         let Some((key, purpose)) = self.timers.pop_due(call.at.now_ms) else {
-            return Outcome::without_records(());
+            return CoordinatorResult::without_records(());
         };
         self.memory.is_estimate = true;
         if key == Key::OffsetExpiry {
@@ -77,7 +77,7 @@ impl Shard {
     }
 
     /// Looks at the next groups for offsets that are too old; a group of which nothing is left goes too.
-    fn expire_offsets(&mut self, call: Call<'_>) -> Outcome<()> {
+    fn expire_offsets(&mut self, call: RequestContext<'_>) -> CoordinatorResult<()> {
         let retention_ms = self.settings.broker.offsets_retention_ms;
         let interval_ms = self.settings.broker.offsets_retention_check_interval_ms;
         let from = self.expiry_cursor.take();

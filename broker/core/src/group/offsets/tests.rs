@@ -210,7 +210,7 @@ fn deleted_offsets_are_gone_unless_the_topic_is_consumed() {
     assert_eq!(reply, [[ErrorCode::GroupSubscribedToTopic]]);
     let unknown = DeleteRequest { group_id: "unknown", topics: Vec::new() };
     let at = harness.at();
-    let call = crate::group::Call { at, topics: &harness.topics };
+    let call = crate::group::RequestContext { at, topics: &harness.topics };
     assert_eq!(harness.shard.delete_offsets(call, &unknown).unwrap_err(), ErrorCode::GroupIdNotFound);
 }
 

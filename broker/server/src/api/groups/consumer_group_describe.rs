@@ -6,7 +6,7 @@ use kafka_protocol::messages::consumer_group_describe_response::{
     Assignment, DescribedGroup, Member, TopicPartitions,
 };
 use kafka_protocol::messages::{ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, TopicName};
-use ottla_core::group::consumer::{Described, DescribedMember, Partitions};
+use ottla_core::group::consumer::{DescribedMember, GroupDescription, Partitions};
 use ottla_core::metadata::Image;
 use ottla_protocol::StrBytes;
 use ottla_types::ErrorCode;
@@ -38,7 +38,7 @@ pub async fn handle(
     response
 }
 
-async fn describe(context: &Context, group: &str) -> Result<Described, ErrorCode> {
+async fn describe(context: &Context, group: &str) -> Result<GroupDescription, ErrorCode> {
     let shard = context.broker.groups.consumer_shard_of(&context.image(), group)?;
     shard
         .read(&context.broker, |machine| machine.describe_consumer_group(group))
@@ -50,7 +50,7 @@ fn text(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())
 }
 
-fn fill(context: &Context, answer: DescribedGroup, described: Described) -> DescribedGroup {
+fn fill(context: &Context, answer: DescribedGroup, described: GroupDescription) -> DescribedGroup {
     let image = context.image();
     let members = described.members.iter().map(|one| member(context, &image, one));
     answer

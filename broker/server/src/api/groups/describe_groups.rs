@@ -4,7 +4,7 @@ use crate::api::Context;
 use crate::api::authorized_operations::of_group;
 use kafka_protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
 use kafka_protocol::messages::{DescribeGroupsRequest, DescribeGroupsResponse};
-use ottla_core::group::classic::Described;
+use ottla_core::group::classic::GroupDescription;
 use ottla_protocol::StrBytes;
 use ottla_types::ErrorCode;
 
@@ -27,7 +27,7 @@ pub async fn handle(context: &Context, request: &DescribeGroupsRequest) -> Descr
                     group.as_str()
                 )))),
             Err(ErrorCode::GroupIdNotFound) => {
-                fill(answer.with_authorized_operations(operations), Described::dead())
+                fill(answer.with_authorized_operations(operations), GroupDescription::dead())
             }
             Err(error) => answer.with_error_code(error.code()),
         });
@@ -35,12 +35,12 @@ pub async fn handle(context: &Context, request: &DescribeGroupsRequest) -> Descr
     response
 }
 
-async fn describe(context: &Context, group: &str) -> Result<Described, ErrorCode> {
+async fn describe(context: &Context, group: &str) -> Result<GroupDescription, ErrorCode> {
     let shard = context.broker.groups.shard_of(&context.image(), group)?;
     shard.read(&context.broker, |machine| machine.describe_group(group)).await?.map_err(|error| error.code())
 }
 
-fn fill(answer: DescribedGroup, described: Described) -> DescribedGroup {
+fn fill(answer: DescribedGroup, described: GroupDescription) -> DescribedGroup {
     let text = |text: &str| StrBytes::from_string(text.to_owned());
     let members = described.members.into_iter().map(|member| {
         DescribedGroupMember::default()

@@ -3,7 +3,7 @@
 use crate::api::Context;
 use kafka_protocol::messages::leave_group_response::MemberResponse;
 use kafka_protocol::messages::{LeaveGroupRequest, LeaveGroupResponse};
-use ottla_core::group::classic::{LeaveRequest, Leaver, Left};
+use ottla_core::group::classic::{LeaveRequest, LeaveResult, LeavingMember};
 use ottla_protocol::StrBytes;
 use ottla_types::ErrorCode;
 
@@ -19,7 +19,7 @@ pub async fn handle(context: &Context, request: LeaveGroupRequest) -> LeaveGroup
         }
         Ok(left) => {
             let text = |text: &str| StrBytes::from_string(text.to_owned());
-            let one = |one: Left| {
+            let one = |one: LeaveResult| {
                 MemberResponse::default()
                     .with_member_id(text(&one.member_id))
                     .with_group_instance_id(one.group_instance_id.as_deref().map(text))
@@ -30,14 +30,14 @@ pub async fn handle(context: &Context, request: LeaveGroupRequest) -> LeaveGroup
     }
 }
 
-async fn leave(context: &Context, request: &LeaveGroupRequest) -> Result<Vec<Left>, ErrorCode> {
+async fn leave(context: &Context, request: &LeaveGroupRequest) -> Result<Vec<LeaveResult>, ErrorCode> {
     let shard = context.broker.groups.shard_of(&context.image(), &request.group_id)?;
     let members = if context.version < BATCHED_FROM {
-        vec![Leaver { member_id: &request.member_id, group_instance_id: None }]
+        vec![LeavingMember { member_id: &request.member_id, group_instance_id: None }]
     } else {
         let members = request.members.iter();
         members
-            .map(|member| Leaver {
+            .map(|member| LeavingMember {
                 member_id: &member.member_id,
                 group_instance_id: member.group_instance_id.as_deref(),
             })

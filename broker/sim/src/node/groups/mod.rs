@@ -12,8 +12,8 @@ use bytes::Bytes;
 use ottla_core::group::coordinator::Progress;
 use ottla_core::group::records::{Decoded, Record};
 use ottla_core::group::{
-    AppendId, Call, Effect, GroupSettings, Moment, Outcome, Settings, Shard, Token, append_error,
-    partition_for,
+    AppendId, CoordinatorConfig, CoordinatorResult, Effect, GroupSettings, RequestContext, Shard, Timestamps,
+    Token, append_error, partition_for,
 };
 use ottla_core::planted::{self, Bug};
 use ottla_core::replication::{Ack, AckState};
@@ -43,14 +43,14 @@ struct Open {
 }
 
 fn settings() -> GroupSettings {
-    let broker = Settings {
+    let broker = CoordinatorConfig {
         group_min_session_timeout_ms: 1_000,
         group_initial_rebalance_delay_ms: 200,
         group_consumer_session_timeout_ms: 4_000,
         group_consumer_heartbeat_interval_ms: 400,
         group_consumer_assignment_interval_ms: 100,
         offsets_retention_check_interval_ms: 5_000,
-        ..Settings::default()
+        ..CoordinatorConfig::default()
     };
     GroupSettings { broker, overrides: BTreeMap::new() }
 }
@@ -77,7 +77,7 @@ impl Process {
     /// This broker leads the partition no more: whoever waits is sent to the next coordinator.
     pub(super) fn close_groups(&mut self, cx: &mut Context<'_>, id: TopicIdPartition) {
         let Some(mut groups) = self.groups.remove(&id) else { return };
-        let call = Call { at: moment(cx), topics: &self.image };
+        let call = RequestContext { at: moment(cx), topics: &self.image };
         for effect in groups.machine.unloaded(call) {
             deliver(cx, &mut groups.waiting, effect);
         }
@@ -96,7 +96,7 @@ impl Process {
             match self.replay_groups(id, &mut groups.machine) {
                 Ok(records) => {
                     cx.trace("p{}: loads groups from {} records", &[i64::from(id.partition), records]);
-                    let call = Call { at: moment(cx), topics: &self.image };
+                    let call = RequestContext { at: moment(cx), topics: &self.image };
                     let outcome = groups.machine.loaded(call);
                     if let Some(topic) = requests::deleted_topic_with_offsets(&groups.machine, &self.image) {
                         self.broken(cx, &format!("a group has offsets for the deleted topic {topic}"));
@@ -157,7 +157,7 @@ impl Process {
         };
         let token = Token(groups.next_token);
         groups.next_token += 1;
-        let call = Call { at: moment(cx), topics: &self.image };
+        let call = RequestContext { at: moment(cx), topics: &self.image };
         let fresh_id = ottla_types::Uuid::from_u64_pair(cx.random.next_u64(), cx.random.next_u64());
         match requests::handle(&mut groups.machine, call, request, (token, fresh_id)) {
             Err(code) => answer(cx, asker, GroupAnswer::Failed(code)),
@@ -191,11 +191,11 @@ impl Process {
         cx: &mut Context<'_>,
         id: TopicIdPartition,
         groups: &mut Groups,
-        outcome: Outcome<R>,
+        outcome: CoordinatorResult<R>,
     ) -> Result<R, ErrorCode> {
         let appended = self.append_group_records(cx, id, &mut groups.machine, &outcome.records);
         if let (Err(code), Some(append)) = (appended, outcome.append) {
-            let call = Call { at: moment(cx), topics: &self.image };
+            let call = RequestContext { at: moment(cx), topics: &self.image };
             let next = groups.machine.stored(call, append, Err(code));
             let _ = self.settle(cx, id, groups, next);
         }
@@ -289,7 +289,7 @@ impl Process {
         }
         let mut appended = false;
         if let Some(append) = open.append {
-            let call = Call { at: moment(cx), topics: &self.image };
+            let call = RequestContext { at: moment(cx), topics: &self.image };
             let next = groups.machine.stored(call, append, stored);
             appended = !next.records.is_empty();
             let _ = self.settle(cx, id, &mut groups, next);
@@ -318,7 +318,7 @@ impl Process {
         for id in due {
             let Some(mut groups) = self.groups.remove(&id) else { continue };
             while groups.machine.poll_timeout().is_some_and(|at| at <= cx.now_ms) {
-                let call = Call { at: moment(cx), topics: &self.image };
+                let call = RequestContext { at: moment(cx), topics: &self.image };
                 let outcome = groups.machine.handle_timeout(call);
                 let _ = self.settle(cx, id, &mut groups, outcome);
             }
@@ -328,8 +328,8 @@ impl Process {
     }
 }
 
-fn moment(cx: &Context<'_>) -> Moment {
-    Moment { now_ms: cx.now_ms, wall_ms: cx.wall_ms() }
+fn moment(cx: &Context<'_>) -> Timestamps {
+    Timestamps { now_ms: cx.now_ms, wall_ms: cx.wall_ms() }
 }
 
 fn answer(cx: &mut Context<'_>, (to, number): (Address, u64), answer: GroupAnswer) {

@@ -2,11 +2,13 @@
 
 use crate::group_message::{GroupAnswer, GroupQuestion, GroupRequest, TOPIC};
 use bytes::Bytes;
-use ottla_core::group::classic::{Client, HeartbeatRequest, JoinRequest, LeaveRequest, Leaver, SyncRequest};
+use ottla_core::group::classic::{
+    Client, HeartbeatRequest, JoinRequest, LeaveRequest, LeavingMember, SyncRequest,
+};
 use ottla_core::group::offsets::{
     CommitPartition, CommitRequest, CommitTopic, Committer, FetchGroup, FetchTopic,
 };
-use ottla_core::group::{Call, Outcome, Shard, Token};
+use ottla_core::group::{CoordinatorResult, RequestContext, Shard, Token};
 use ottla_core::group::{Topics, consumer};
 use ottla_types::{ErrorCode, TopicId, Uuid};
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,10 +19,10 @@ const CLIENT: Client<'static> = Client { id: "simulated", host: "/127.0.0.1" };
 /// Asks the machine. An outcome without an answer has one that comes later.
 pub(super) fn handle(
     machine: &mut Shard,
-    call: Call<'_>,
+    call: RequestContext<'_>,
     request: &GroupRequest,
     (token, fresh_id): (Token, Uuid),
-) -> Result<Outcome<Option<GroupAnswer>>, ErrorCode> {
+) -> Result<CoordinatorResult<Option<GroupAnswer>>, ErrorCode> {
     let group_id = &*request.group;
     let (member_id, epoch) = (&*request.claim.member, request.claim.epoch);
     match &request.what {
@@ -47,7 +49,7 @@ pub(super) fn handle(
             Ok(map(machine.heartbeat(call, &beat)?, |()| Some(GroupAnswer::Done)))
         }
         GroupQuestion::Leave => {
-            let members = vec![Leaver { member_id, group_instance_id: None }];
+            let members = vec![LeavingMember { member_id, group_instance_id: None }];
             Ok(map(machine.leave(call, &LeaveRequest { group_id, members })?, |_| Some(GroupAnswer::Done)))
         }
         GroupQuestion::ConsumerHeartbeat(owned) => {
@@ -103,10 +105,10 @@ fn join<'a>(request: &'a GroupRequest, (token, fresh_id): (Token, Uuid)) -> Join
 
 fn consumer_heartbeat(
     machine: &mut Shard,
-    call: Call<'_>,
+    call: RequestContext<'_>,
     request: &GroupRequest,
     (owned, fresh_id): (&Option<BTreeSet<i32>>, Uuid),
-) -> Result<Outcome<Option<GroupAnswer>>, ErrorCode> {
+) -> Result<CoordinatorResult<Option<GroupAnswer>>, ErrorCode> {
     let topic_id = call.topics.by_name(TOPIC).map_or(TopicId::ZERO, |topic| topic.id);
     let is_full = owned.is_some() && request.claim.epoch >= 0;
     let with_topic = |partitions: &BTreeSet<i32>| match partitions.is_empty() {
@@ -152,8 +154,8 @@ fn commit<'a>(request: &'a GroupRequest, offsets: &[(i32, i64)]) -> CommitReques
     }
 }
 
-fn map<A, B>(outcome: Outcome<A>, reply: impl FnOnce(A) -> B) -> Outcome<B> {
-    Outcome {
+fn map<A, B>(outcome: CoordinatorResult<A>, reply: impl FnOnce(A) -> B) -> CoordinatorResult<B> {
+    CoordinatorResult {
         records: outcome.records,
         append: outcome.append,
         atomic: outcome.atomic,
@@ -162,8 +164,8 @@ fn map<A, B>(outcome: Outcome<A>, reply: impl FnOnce(A) -> B) -> Outcome<B> {
 }
 
 /// An answer of somebody who only looked.
-fn look(answer: GroupAnswer) -> Outcome<Option<GroupAnswer>> {
-    Outcome { records: Vec::new(), append: None, atomic: true, reply: Some(answer) }
+fn look(answer: GroupAnswer) -> CoordinatorResult<Option<GroupAnswer>> {
+    CoordinatorResult { records: Vec::new(), append: None, atomic: true, reply: Some(answer) }
 }
 
 /// True for the replies to heartbeats that do not wait for the high watermark.

@@ -9,7 +9,8 @@ use crate::replicas::read::{ReadAnswer, ReadRequest, Reader};
 use kafka_protocol::messages::FetchRequest;
 use kafka_protocol::messages::fetch_request::FetchTopic;
 use ottla_core::fetch_session::{
-    Context as SessionContext, FetchPartition, Opened, PartitionAnswer, PartitionKey, SessionHeader, TopicRef,
+    Context as SessionContext, FetchClient, FetchPartition, OpenResult, PartitionKey, PartitionResponse,
+    SessionHeader, TopicRef,
 };
 use ottla_core::metadata::Image;
 use ottla_protocol::StrBytes;
@@ -52,16 +53,19 @@ pub async fn handle(context: &Context, request: FetchRequest) -> Response {
         if matches!(reader, Reader::Follower { .. }) {
             named.extend(wanted.iter().filter_map(|(key, _)| id_of(key)));
         }
-        let kind = (context.version >= TOPIC_IDS_FROM, matches!(reader, Reader::Follower { .. }));
+        let kind = FetchClient {
+            uses_topic_ids: context.version >= TOPIC_IDS_FROM,
+            is_follower: matches!(reader, Reader::Follower { .. }),
+        };
         let now = context.broker.clock.now_ms();
         context.broker.fetch_sessions.lock().open(now, header, kind, wanted, &forgotten)
     };
     let session = match opened {
-        Opened::Refused(error) => {
+        OpenResult::Refused(error) => {
             let refusal = FetchResponse { error_code: error.code(), ..FetchResponse::default() };
             return send(context, &refusal, Vec::new());
         }
-        Opened::Context(session) => OpenSession { context, session: Some(session) },
+        OpenResult::Context(session) => OpenSession { context, session: Some(session) },
     };
     let (keys, answers) = match reader {
         Reader::Follower { broker, .. } => {
@@ -222,15 +226,15 @@ fn assemble(
     let mut leaders = Vec::new();
     for ((index, key), answer) in keys.iter().zip(answers) {
         let leader = current_leader(context, &image, key, answer.error);
-        let told = PartitionAnswer {
+        let told = PartitionResponse {
             has_records: answer.slice.is_some(),
             high_watermark: answer.high_watermark,
             log_start_offset: answer.log_start_offset,
-            has_advice: answer.diverging.is_some() || leader.is_some() || !answer.preferred.is_none(),
+            has_redirect: answer.diverging.is_some() || leader.is_some() || !answer.preferred.is_none(),
             error: answer.error,
         };
-        let must_answer = session.session.as_mut().is_none_or(|session| session.must_answer(*index, &told));
-        if !must_answer {
+        let must_respond = session.session.as_mut().is_none_or(|session| session.must_respond(*index, &told));
+        if !must_respond {
             continue;
         }
         leaders.extend(leader.map(|leader| BrokerId(leader.leader_id)));
