@@ -1,13 +1,13 @@
-//! What is asked of a TCP connection beyond sending and receiving.
+//! TCP options for detecting dead peers.
 
 use socket2::{SockRef, TcpKeepalive};
 use std::time::Duration;
 use tokio::net::TcpStream;
 
-/// Ends a connection whose other machine has acknowledged nothing for `after`, whether something is under way or not.
+/// Closes the connection, busy or idle, once the peer's host has acknowledged nothing for `after`.
 ///
-/// Without it a connection over a cut path lives on: its next attempt to send comes ever later, and an answer that was
-/// lost is waited for. It is about machines and paths: the kernel acknowledges for a program that hangs.
+/// Otherwise a connection survives a network partition with ever longer retransmission delays. This does not
+/// detect a hung process, whose kernel keeps acknowledging.
 pub fn notice_silence(stream: &TcpStream, after: Duration) -> std::io::Result<()> {
     let socket = SockRef::from(stream);
     let pace = (after / 3).max(Duration::from_secs(1));

@@ -1,5 +1,4 @@
-//! A broker without the command line around it, for tests with several processes: its arguments are settings, each
-//! `key=value`.
+//! A minimal broker binary for multi-process tests. Each argument is a `key=value` setting.
 
 use ottla_server::config::{BrokerConfig, Sources};
 

@@ -1,4 +1,4 @@
-//! Three brokers as three processes: what was acknowledged survives the kill of a leader, and the loss of a disk.
+//! Runs three broker processes and checks that acknowledged records survive killed leaders and a lost disk.
 
 #![allow(clippy::unwrap_used, reason = "a test fails where something is missing")]
 
@@ -25,7 +25,7 @@ struct Brokers {
 
 impl Brokers {
     fn start() -> Self {
-        // All are taken at the same time, so that none comes twice.
+        // Binding all ports at the same time makes them distinct.
         let taken: Vec<_> = (0..3).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
         let ports = taken.iter().map(|listener| listener.local_addr().unwrap().port()).collect();
         drop(taken);
@@ -35,12 +35,12 @@ impl Brokers {
     }
 
     fn run(&mut self, id: usize) {
-        // Built with the tests; they stand in `deps`, the example beside it.
+        // Cargo builds the example with the tests, in a sibling of their `deps` directory.
         let program: PathBuf =
             std::env::current_exe().unwrap().ancestors().nth(2).unwrap().join("examples/cluster_member");
         let voters: Vec<_> =
             self.ports.iter().enumerate().map(|(at, port)| format!("{}@127.0.0.1:{port}", at + 1)).collect();
-        // The broker reads settings from there.
+        // The broker would read these variables as settings.
         let settings = std::env::vars().map(|(name, _)| name).filter(|name| name.starts_with("OTTLA_"));
         let mut command = Command::new(program);
         settings.for_each(|name| _ = command.env_remove(name));
@@ -115,7 +115,7 @@ async fn create_topic(admin: &Admin) {
         configs: vec![("min.insync.replicas".to_owned(), "2".to_owned())],
     };
     let creating = async {
-        // Before the third broker is there, three replicas are refused.
+        // Replication factor 3 is rejected until the third broker has registered.
         while admin.create_topics(std::slice::from_ref(&topic), false).await.unwrap()[0].1.is_err() {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
@@ -170,7 +170,7 @@ async fn what_was_acknowledged_survives_killed_leaders_and_a_lost_disk() {
     let second = wait_for_replicas(&admin, 2).await.leader;
     assert_ne!(second, first);
 
-    // It comes back with nothing on its disk and is filled again, before the other leader dies.
+    // The first leader returns with an empty disk and catches up before the second is killed.
     std::fs::remove_dir_all(brokers.data(first as usize)).unwrap();
     brokers.run(first as usize);
     wait_for_replicas(&admin, 3).await;

@@ -1,4 +1,4 @@
-//! The reading end: answers off the wire, each to the one who asked.
+//! The reader task: reads response frames and completes the matching requests.
 
 use super::Shared;
 use bytes::{BufMut, Bytes, BytesMut};
@@ -8,11 +8,11 @@ use std::time::Duration;
 use tokio::io::AsyncReadExt;
 use tokio::net::tcp::OwnedReadHalf;
 
-/// An answer above this is read into memory that is used again for the next one.
+/// Larger responses are read into a reusable buffer.
 const LARGE_ANSWER_BYTES: usize = 64 << 10;
-/// That memory is given back after so long without an answer.
+/// The reusable buffer is freed after this long without a response.
 const ROOM_KEPT: Duration = Duration::from_secs(5);
-/// Room is made as bytes come, not as they are claimed.
+/// The buffer grows in steps as bytes arrive, so that a bogus length cannot exhaust memory.
 const ROOM_STEP_BYTES: usize = 1 << 20;
 
 pub(super) async fn read(mut half: OwnedReadHalf, shared: Arc<Shared>, max_bytes: usize) {
@@ -33,8 +33,8 @@ pub(super) async fn read(mut half: OwnedReadHalf, shared: Arc<Shared>, max_bytes
     shared.close(&shared.closed(why));
 }
 
-/// The next answer; none at the end of the connection. `room` is what the one before was read into: used again when
-/// nobody holds that one any more. Small answers have memory of their own, so that holding one is cheap.
+/// Reads the next response, or `None` at the end of the stream. `buffer` is reused once the previous large
+/// response has been dropped. Small responses get their own allocation, so that holding one does not pin it.
 async fn read_frame(
     half: &mut OwnedReadHalf,
     room: &mut BytesMut,
@@ -52,7 +52,7 @@ async fn read_frame(
     let length = frame::length(prefix, max_bytes).map_err(|error| error.to_string())?;
     let mut own = BytesMut::new();
     let body = if length > LARGE_ANSWER_BYTES { room } else { &mut own };
-    // All of it at once, if it is there already and free.
+    // Reclaiming the whole length up front avoids growing in steps.
     let _ = body.try_reclaim(length);
     while body.len() < length {
         let missing = length - body.len();

@@ -1,10 +1,12 @@
-//! How a broker comes to a cluster: it belongs to one, finds one, or founds one together with others.
+//! Decides at startup whether this broker rejoins its cluster, joins an existing one, or founds a new one.
 //!
-//! A broker whose disk is empty greets everybody. If anybody belongs to a cluster, it joins that. If a majority of
-//! the configured brokers is there and all of those are empty, the lowest id asks the others for their grants and
-//! founds the cluster once a majority of all has granted. Each empty broker has one grant, kept on disk; it takes it
-//! back only from a candidate that says that this candidature is over. Invariant: at most one candidature ever has a
-//! majority of grants.
+//! A broker with an empty data directory sends a handshake to every seed, and joins the cluster of any seed
+//! that has one. If a majority of the configured brokers respond and all of them are empty, the one with the
+//! lowest id requests votes, and founds the cluster once a majority of all brokers have voted for it. Each
+//! empty broker has one durable vote, which it withdraws only after the candidate has reported the end of
+//! that candidacy.
+//!
+//! Invariant: at most one candidacy ever holds a majority of the votes.
 
 use super::founding_vote::{Grant, Promise};
 use super::seeds::Targets;
@@ -17,53 +19,46 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-/// Between two rounds of greetings.
+/// The pause between two rounds of handshakes.
 const ROUND: Duration = Duration::from_millis(25);
-/// How long a greeting waits for its answer.
 const PATIENCE: Duration = Duration::from_millis(500);
-/// How long a member waits for its peers' greetings at its start.
+/// Shorter, because a restarting member must not be held up by peers that are down.
 const MEMBER_PATIENCE: Duration = Duration::from_millis(300);
 
 /// The interval between warnings while too few brokers are reachable.
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
-/// How a broker begins.
+/// How a broker enters its cluster. The strings are cluster ids.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Beginning {
-    /// It has no peers.
+    /// No quorum is configured, so the broker is a cluster of its own.
     Alone,
-    /// It belongs to this cluster already.
+    /// The data directory already belongs to the cluster.
     Member(String),
-    /// It joins this cluster.
+    /// The data directory is empty and a seed belongs to the cluster.
     Joins(String),
-    /// It founds this cluster.
+    /// This broker won the founding election and writes the first snapshot.
     Founds(String),
 }
 
-/// Why a broker comes to no cluster.
+/// An error that prevents a broker from entering a cluster.
 #[derive(Debug, thiserror::Error)]
 pub enum DiscoverError {
-    /// Its disk and its peers disagree.
     #[error(
         "this broker's data belongs to cluster {ours}, but broker {peer} at {address} is of cluster {theirs}: \
          give it the data directory of its cluster, or an empty one"
     )]
     OtherCluster {
-        /// On the disk.
         ours: String,
-        /// The peer's.
         theirs: String,
-        /// The peer.
         peer: BrokerId,
-        /// Where it is.
         address: String,
     },
-    /// The promise file cannot be read or written.
     #[error("founding.json: {0}")]
     Disk(#[from] std::io::Error),
 }
 
-/// What a broker says of itself to whoever greets it.
+/// This broker's side of the founding election, shared by discovery and the handshake handler.
 #[derive(Debug, Default)]
 pub struct Standing {
     state: Mutex<State>,
@@ -77,7 +72,7 @@ struct State {
 }
 
 impl Standing {
-    /// Answers a greeting as far as founding goes: whether the asker has this broker's grant, and its own candidature.
+    /// Returns whether the sender of `handshake` holds this broker's vote, and this broker's own candidacy.
     pub fn answer(&self, me: BrokerId, hello: &Hello) -> (bool, Option<Uuid>) {
         let mut state = self.state.lock();
         state.hear(hello.from, hello.cluster_id.is_some(), hello.candidate);
@@ -87,7 +82,7 @@ impl Standing {
         (granted, state.candidate)
     }
 
-    /// The broker has come to a cluster and its first metadata is safe.
+    /// Ends the election for this broker. Call it only once the initial metadata is durable.
     pub fn settle(&self) {
         let mut state = self.state.lock();
         state.member = true;
@@ -99,7 +94,7 @@ impl Standing {
 }
 
 impl State {
-    /// A broker spoke: if the grant is out to an earlier candidature of it, that is over.
+    /// Withdraws the vote if it was cast for a candidacy that `from` has abandoned.
     fn hear(&mut self, from: BrokerId, is_member: bool, candidate: Option<Uuid>) {
         let Some(promise) = &mut self.promise else { return };
         let is_over = promise
@@ -125,10 +120,7 @@ impl State {
     }
 }
 
-/// Finds out how this broker begins; returns when it is known.
-///
-/// # Errors
-/// [`DiscoverError`].
+/// Determines the bootstrap mode. An empty broker waits here until it can join or found a cluster.
 pub async fn begin(
     config: &BrokerConfig,
     targets: &Targets,
@@ -151,7 +143,7 @@ pub async fn begin(
         state.member = on_disk.is_some() || founding.is_some();
     }
     if let Some(cluster_id) = founding {
-        // It had the grants of a majority, and nobody else can have got them since.
+        // This broker won before it restarted, and its votes cannot have been withdrawn since.
         return Ok(Beginning::Founds(cluster_id));
     }
     if let Some(ours) = on_disk {
@@ -245,7 +237,7 @@ impl Round<'_> {
             state.candidate = Some(Uuid::new_v4());
             return Ok(None);
         };
-        // A candidature that ended earlier than this program began may still have the own grant.
+        // The broker's own vote may still be held by a candidacy from before its restart.
         state.hear(self.me, false, Some(token));
         let mine = state.grant(Grant { to: self.me, token });
         let granting = answers.iter().filter(|(_, answer)| answer.granted && answer.node != self.me);
@@ -262,7 +254,7 @@ impl Round<'_> {
     }
 }
 
-/// Notes where a broker is, and whom it knows.
+/// Records the responder's address, and those of its peers that were unknown here.
 pub fn meet(peers: &Peers, me: BrokerId, address: &str, answer: &HelloAnswer) {
     if answer.node == me {
         return;
@@ -275,7 +267,6 @@ pub fn meet(peers: &Peers, me: BrokerId, address: &str, answer: &HelloAnswer) {
     peers.book().meet(answer.node, address);
 }
 
-/// The cluster that a data directory says it belongs to.
 fn cluster_on_disk(dir: &Path) -> Option<String> {
     let text = std::fs::read_to_string(dir.join("meta.properties")).ok()?;
     text.lines().find_map(|line| line.strip_prefix("cluster.id=")).map(|id| id.trim().to_owned())
@@ -303,7 +294,7 @@ mod tests {
         assert!(standing.answer(me, &asks(1, 5, true)).0);
         assert!(standing.answer(me, &asks(1, 5, true)).0, "the same candidature keeps it");
         assert!(!standing.answer(me, &asks(2, 6, true)).0);
-        // Broker 1 came back with an empty disk, so it cannot count that grant any more.
+        // Broker 1 restarted with an empty disk, so it can no longer count the vote.
         assert!(!standing.answer(me, &asks(1, 0, false)).0);
         assert!(standing.answer(me, &asks(2, 6, true)).0);
     }

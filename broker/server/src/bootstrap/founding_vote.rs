@@ -1,7 +1,6 @@
-//! What a broker without a cluster has promised, kept in its data directory: to whom it gave its one grant to found
-//! a cluster, and that it is founding one itself.
+//! The durable state of the founding election, kept in the first log directory until the cluster exists.
 //!
-//! Invariant: a grant is on disk before anybody is told of it.
+//! Invariant: a vote is on disk before the candidate learns of it.
 
 use ottla_types::{BrokerId, Uuid};
 use serde::{Deserialize, Serialize};
@@ -11,12 +10,11 @@ use std::path::{Path, PathBuf};
 
 const FILE: &str = "founding.json";
 
-/// To whom, for which candidature.
+/// A vote for one candidacy of one broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Grant {
-    /// The candidate.
     pub to: BrokerId,
-    /// Its candidature: made anew whenever it becomes a candidate.
+    /// Identifies the candidacy; a broker draws a new token each time it becomes a candidate.
     pub token: Uuid,
 }
 
@@ -26,7 +24,7 @@ struct Content {
     founding: Option<String>,
 }
 
-/// The promises of a broker.
+/// The file `founding.json`. A failed write leaves the state in memory unchanged.
 #[derive(Debug)]
 pub struct Promise {
     path: PathBuf,
@@ -34,10 +32,7 @@ pub struct Promise {
 }
 
 impl Promise {
-    /// What was promised earlier.
-    ///
-    /// # Errors
-    /// The disk's; a file that cannot be read as what it should be is an error too.
+    /// Reads the file if it exists. A malformed file is an error, since ignoring it could mean voting twice.
     pub fn open(dir: &Path) -> io::Result<Self> {
         fs::create_dir_all(dir)?;
         let path = dir.join(FILE);
@@ -49,20 +44,16 @@ impl Promise {
         Ok(Self { path, content })
     }
 
-    /// The grant that is out.
     pub fn grant(&self) -> Option<Grant> {
         self.content.grant
     }
 
-    /// The cluster that this broker began to found.
+    /// The id of the new cluster, if this broker has won the election.
     pub fn founding(&self) -> Option<&str> {
         self.content.founding.as_deref()
     }
 
-    /// Gives the grant, or takes it back.
-    ///
-    /// # Errors
-    /// The disk's; nothing is promised then.
+    /// Casts or withdraws the vote durably.
     pub fn set_grant(&mut self, grant: Option<Grant>) -> io::Result<()> {
         if self.content.grant != grant {
             self.save(Content { grant, founding: self.content.founding.clone() })?;
@@ -70,15 +61,12 @@ impl Promise {
         Ok(())
     }
 
-    /// This broker founds a cluster of that id.
-    ///
-    /// # Errors
-    /// The disk's.
+    /// Records durably that this broker has won the election.
     pub fn set_founding(&mut self, cluster_id: &str) -> io::Result<()> {
         self.save(Content { grant: self.content.grant, founding: Some(cluster_id.to_owned()) })
     }
 
-    /// The broker belongs to a cluster: promises do not matter any more.
+    /// Deletes the file, which is obsolete once the broker belongs to a cluster.
     pub fn forget(&mut self) {
         self.content = Content::default();
         if let Err(error) = fs::remove_file(&self.path)

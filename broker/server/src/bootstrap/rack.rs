@@ -1,19 +1,19 @@
-//! Where this broker stands, if nobody can say so in its settings.
+//! Determines the broker's rack when `broker.rack` is not set.
 //!
-//! Under Kubernetes a pod's zone is known only once it has a node; it appears in a file (`ottla.rack.file`) while the
-//! broker starts. What was found is remembered beside the records, so that a later start needs nobody to write it.
+//! On Kubernetes a pod's zone is known only after scheduling, and appears in `ottla.rack.file` while the
+//! broker starts. The rack is cached in the first log directory, so that a restart does not depend on the
+//! operator.
 
 use crate::config::BrokerConfig;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// How long a broker that has never known its rack waits to be told.
+/// How long a broker without a cached rack waits for the rack file.
 const PATIENCE: Duration = Duration::from_secs(5);
 const PAUSE: Duration = Duration::from_millis(200);
-/// File in the first data directory.
 const REMEMBERED: &str = "rack";
 
-/// The settings with the rack that `ottla.rack.file` names, or that was remembered.
+/// Sets the rack from `ottla.rack.file`, falling back to the cached one.
 pub async fn find(mut config: BrokerConfig) -> BrokerConfig {
     let Some(file) = config.rack_file.clone().filter(|_| config.rack.is_none()) else { return config };
     let remembered = remembered(&config).as_deref().and_then(read);
@@ -32,7 +32,7 @@ pub async fn find(mut config: BrokerConfig) -> BrokerConfig {
     config
 }
 
-/// Notes the rack for the next start. The data directories must be there.
+/// Caches the rack for the next start. The log directories must exist.
 pub fn remember(config: &BrokerConfig) {
     let (Some(rack), Some(path)) = (&config.rack, remembered(config).filter(|_| config.rack_file.is_some()))
     else {

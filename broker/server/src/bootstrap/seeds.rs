@@ -1,15 +1,14 @@
-//! Where the configuration says that the other brokers are.
+//! The configured addresses at which a starting broker looks for its peers.
 
 use ottla_types::BrokerId;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// How long a name lookup may take.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 /// The interval between warnings about a name that does not resolve.
 const WARNING_INTERVAL: Duration = Duration::from_secs(30);
 
-/// What is configured about peers.
+/// The quorum settings that locate the other brokers.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Targets {
     /// `controller.quorum.voters`: ids and addresses.
@@ -18,26 +17,26 @@ pub struct Targets {
     pub(crate) servers: Vec<String>,
     /// A name in `servers` may stand for brokers that are not in the DNS yet.
     pub(crate) has_shared_name: bool,
-    /// `ottla.founding.brokers`: how many brokers found the cluster; 0: as many as are configured.
+    /// `ottla.founding.brokers`: the size of the founding electorate, or 0 to count the configured brokers.
     pub(crate) founders: usize,
 }
 
 impl Targets {
-    /// True if this broker has no peers.
+    /// True for a standalone broker.
     pub fn is_empty(&self) -> bool {
         self.voters.is_empty() && self.servers.is_empty()
     }
 
-    /// The addresses whose brokers are known without asking.
+    /// The seeds whose broker ids are known without a handshake.
     pub fn voters(&self) -> &[(BrokerId, String)] {
         &self.voters
     }
 
-    /// All addresses as they are now.
+    /// The current addresses of all seeds, without duplicates.
     pub async fn addresses(&self) -> Vec<String> {
         let mut addresses: BTreeSet<String> = self.voters.iter().map(|(_, at)| at.clone()).collect();
         match self.servers.as_slice() {
-            // One name may stand for all of them.
+            // A single name may resolve to all brokers, as that of a headless Service does.
             [name] => match resolve(name).await {
                 Ok(found) => addresses.extend(found),
                 Err(error) => tracing::debug!(name, %error, "the name has no address yet"),
@@ -47,8 +46,8 @@ impl Targets {
         addresses.into_iter().collect()
     }
 
-    /// How many brokers there are, of whom a majority must agree on who founds the cluster. `addresses` are those
-    /// there are now, `doubled` how many of them turned out to be a broker that has another one too.
+    /// The size of the founding electorate, given the current number of `addresses` and how many of them are
+    /// `duplicates` that lead to the same broker as another.
     pub fn founders(&self, addresses: usize, doubled: usize) -> usize {
         match self.founders {
             // Each broker may be the only one that its own lookup of a shared name returns.

@@ -1,7 +1,7 @@
-//! The log cleaner: finds compacted logs that are dirty enough and cleans them, the dirtiest first.
+//! The log cleaner: compacts the logs that are dirty enough, the dirtiest first.
 //!
-//! Cleaning blocks, so it runs on threads that may; `log.cleaner.threads` of them at most, and none while there is
-//! nothing to do. A log that cannot be read is set aside until the broker restarts, and is shown as uncleanable.
+//! Cleaning runs on at most `log.cleaner.threads` blocking threads, and occupies none while idle. A log that
+//! cannot be read is marked uncleanable until the broker restarts.
 //!
 //! Invariant: a log is cleaned by one thread at a time.
 
@@ -25,19 +25,19 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use throttle::Throttle;
 
-/// Between two words in the log about a pass that takes long.
+/// The interval between progress messages during a long pass.
 const REPORT_EVERY: Duration = Duration::from_secs(10);
-/// Nobody who wants it to stop waits longer than this.
+/// A throttled pass notices a shutdown within this time.
 const NAP: Duration = Duration::from_millis(100);
 
-/// The broker's cleaners.
+/// Schedules compaction, like Kafka's `LogCleaner` and `LogCleanerManager`.
 #[derive(Debug)]
 pub struct Cleaner {
     state: Mutex<State>,
     throttle: Throttle,
     stats: Stats,
     stopping: AtomicBool,
-    /// For the hash of keys: nobody outside may know which keys collide.
+    /// A secret seed for hashing record keys, so that producers cannot craft collisions.
     hash_key: (u64, u64),
 }
 
@@ -45,13 +45,13 @@ pub struct Cleaner {
 struct State {
     workers: usize,
     busy: BTreeSet<TopicIdPartition>,
-    /// Logs whose last pass ended early, and when they may be tried again.
+    /// Logs whose last pass hit a transient error, with the monotonic time of their next attempt.
     resting: BTreeMap<TopicIdPartition, u64>,
     /// Logs that cannot be cleaned, and their dirty bytes.
     uncleanable: BTreeMap<TopicIdPartition, u64>,
 }
 
-/// A log and how it stands.
+/// A compacted log with the offsets that bound its next pass.
 struct Candidate {
     partition: Arc<Partition>,
     log: LogHandle,
@@ -60,14 +60,13 @@ struct Candidate {
     replicated_offset: Offset,
 }
 
-/// A log that is to be cleaned now, and is nobody else's until this is dropped.
+/// An exclusive claim to clean one log, released on drop.
 struct Job {
     cleaner: Arc<Cleaner>,
     candidate: Candidate,
 }
 
 impl Cleaner {
-    /// Cleaners that have nothing to do yet.
     pub fn new() -> Arc<Self> {
         Arc::new(Self {
             state: Mutex::default(),
@@ -78,12 +77,11 @@ impl Cleaner {
         })
     }
 
-    /// What passes have done and what there is to do, for a scrape.
     pub fn write_metrics(&self, out: &mut crate::observability::metrics::Exposition) {
         self.stats.write(out);
     }
 
-    /// Ends what is under way at its next step.
+    /// Aborts the running passes at their next step.
     pub fn stop(&self) {
         self.stopping.store(true, Ordering::Release);
     }
@@ -92,7 +90,7 @@ impl Cleaner {
         self.stopping.load(Ordering::Acquire)
     }
 
-    /// Waits as the throttle says. False if there is to be no more.
+    /// Sleeps as long as the throttle demands for `bytes`. Returns false if the cleaner is stopping.
     fn pace(&self, bytes: u64) -> bool {
         let wait = self.throttle.note(bytes, Instant::now());
         let until = Instant::now() + wait;
@@ -107,7 +105,7 @@ impl Cleaner {
     }
 }
 
-/// Looks for work now and then, for as long as the broker runs.
+/// Starts workers every `log.cleaner.backoff.ms` until the task is aborted.
 pub async fn run(broker: Arc<Broker>) {
     loop {
         let settings = CleanerSettings::of(&broker);
@@ -126,7 +124,7 @@ fn take_place(cleaner: &Cleaner, threads: usize) -> bool {
     is_free
 }
 
-/// Cleans one log after the other until none is dirty.
+/// Cleans one log after another until none is due.
 async fn work(broker: Arc<Broker>, settings: CleanerSettings) {
     let worker = broker.clone();
     let done = tokio::task::spawn_blocking(move || {
@@ -192,7 +190,7 @@ impl Job {
         if matches!(error, CleanError::Stopped) {
             return;
         }
-        // A log that is offline or gone has been spoken of already.
+        // The failure of an offline or deleted log has already been reported.
         if error.is_out_of_descriptors() || self.candidate.log.lock().offline_reason().is_some() {
             tracing::warn!(%partition, %error, "cleaning ended early and is tried again");
             let again_ms = broker.clock.now_ms() + settings.backoff.as_millis() as u64;
@@ -230,7 +228,7 @@ impl Drop for Job {
     }
 }
 
-/// Says now and then how far a pass is.
+/// Reports the progress of a pass to the metrics and, periodically, to the log.
 struct Reporter<'a> {
     job: &'a Job,
     state: Mutex<(Progress, Instant)>,

@@ -1,4 +1,4 @@
-//! Which log is next.
+//! Selects the next log to clean.
 
 use super::stats::Looked;
 use super::{Candidate, Job, State};
@@ -9,7 +9,7 @@ use ottla_types::TopicIdPartition;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// The log that needs it most, if one is dirty enough; it counts as being cleaned until the job is dropped.
+/// Claims the most urgent log that is due, and updates the gauges over all compacted logs.
 pub(super) fn next(broker: &Arc<Broker>) -> Option<Job> {
     let cleaner = &broker.cleaner;
     if cleaner.is_stopping() {
@@ -48,7 +48,7 @@ fn is_due(topic: &Topic, standing: &Standing) -> bool {
     standing.is_due(topic.settings.load().log.min_cleanable_ratio)
 }
 
-/// How a log stands; `None` if it is being cleaned, is set aside or cannot be used.
+/// Returns `None` if the log is being cleaned, backing off, uncleanable or offline.
 fn examine(broker: &Arc<Broker>, partition: Arc<Partition>, state: &State) -> Option<Candidate> {
     let is_out = |id: &TopicIdPartition| {
         state.busy.contains(id) || state.resting.contains_key(id) || state.uncleanable.contains_key(id)

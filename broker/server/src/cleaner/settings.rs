@@ -1,32 +1,32 @@
-//! The cleaner's settings, as they stand now: all but `log.cleaner.enable` may change while the broker runs.
+//! The cleaner's settings. All except `log.cleaner.enable` are dynamic.
 
 use crate::api::services::Broker;
 use std::time::Duration;
 
-/// The least memory for keys that a thread works with.
+/// The minimum size of a thread's offset map.
 const LEAST_KEY_BYTES: u64 = 1 << 20;
 const LEAST_BACKOFF: Duration = Duration::from_millis(100);
 
-/// What the cleaners may use.
+/// The resource limits of the cleaner.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct CleanerSettings {
     /// `log.cleaner.threads`; 0 if `log.cleaner.enable` is false.
     pub threads: usize,
-    /// Each thread's share of `log.cleaner.dedupe.buffer.size`, of which all together get at most a quarter of the
-    /// memory there is.
+    /// Each thread's share of `log.cleaner.dedupe.buffer.size`, which is capped at a quarter of the memory
+    /// limit.
     pub key_bytes: usize,
-    /// `log.cleaner.io.buffer.load.factor`.
+    /// The maximum fill ratio of the offset map (`log.cleaner.io.buffer.load.factor`).
     pub load_factor: f64,
     /// Half of each thread's share of `log.cleaner.io.buffer.size`.
     pub buffer_bytes: usize,
     /// `log.cleaner.io.max.bytes.per.second`, of all threads together.
     pub bytes_per_second: f64,
-    /// `log.cleaner.backoff.ms`.
+    /// The pause between two scans for dirty logs (`log.cleaner.backoff.ms`).
     pub backoff: Duration,
 }
 
 impl CleanerSettings {
-    /// What holds on this broker now.
+    /// Resolves the dynamic settings in `image` over the static ones.
     pub fn of(broker: &Broker) -> Self {
         let image = broker.metadata.image();
         let value = |key: &str| {
@@ -50,5 +50,5 @@ impl CleanerSettings {
     }
 }
 
-/// More threads than this only wait for each other.
+/// Additional threads would only contend with each other.
 const MOST_THREADS: usize = 64;

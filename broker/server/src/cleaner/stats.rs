@@ -1,4 +1,4 @@
-//! What the cleaners count and show.
+//! The metrics of the log cleaner.
 
 use crate::observability::metrics::Exposition;
 use ottla_storage::compaction::CleanReport;
@@ -6,30 +6,28 @@ use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// A log that is being cleaned.
+/// The progress of a running pass.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Progress {
     /// Bytes read and written so far.
     pub done_bytes: u64,
-    /// About how many it will be.
+    /// An estimate of the total for the pass.
     pub expected_bytes: u64,
 }
 
 impl Progress {
-    /// Share that is done.
+    /// The completed fraction, from 0 to 1.
     pub fn ratio(&self) -> f64 {
         (self.done_bytes as f64 / self.expected_bytes.max(1) as f64).min(1.0)
     }
 }
 
-/// What the last look at all logs found.
+/// The result of the last scan over all compacted logs.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Looked {
-    /// Dirty share of the dirtiest log.
     pub max_dirty_ratio: f64,
-    /// How long the log that waits longest has been waiting beyond `max.compaction.lag.ms`.
+    /// The longest time by which a log exceeds `max.compaction.lag.ms`.
     pub max_overdue_ms: i64,
-    /// Logs whose cleaning failed for good, and the bytes of them that are not cleaned.
     pub uncleanable: (u64, u64),
 }
 
@@ -44,18 +42,18 @@ struct Counters {
     records_kept: u64,
     busy: Duration,
     longest: Duration,
-    /// Of the last run.
+    /// The fill ratio of the offset map in the last pass.
     buffer_utilization: f64,
     looked: Looked,
     active: BTreeMap<(String, i32), Progress>,
 }
 
-/// Shared by the cleaners and the scrapes.
+/// Updated by the cleaner threads and read at each scrape.
 #[derive(Debug, Default)]
 pub struct Stats(Mutex<Counters>);
 
 impl Stats {
-    /// A log is being cleaned; `None`: no longer.
+    /// Sets the progress of a log's pass, or clears it with `None`.
     pub fn progress(&self, topic: &str, partition: i32, progress: Option<Progress>) {
         let mut counters = self.0.lock();
         let key = (topic.to_owned(), partition);
@@ -65,7 +63,6 @@ impl Stats {
         }
     }
 
-    /// A pass is done.
     pub fn cleaned(&self, report: &CleanReport, took: Duration) {
         let mut counters = self.0.lock();
         counters.runs += 1;
@@ -79,17 +76,14 @@ impl Stats {
         counters.buffer_utilization = report.buffer_utilization;
     }
 
-    /// A pass failed.
     pub fn failed(&self) {
         self.0.lock().failures += 1;
     }
 
-    /// Somebody looked at all logs.
     pub fn looked(&self, looked: Looked) {
         self.0.lock().looked = looked;
     }
 
-    /// Writes all families.
     pub fn write(&self, out: &mut Exposition) {
         let counters = self.0.lock();
         let Counters { looked, .. } = &*counters;

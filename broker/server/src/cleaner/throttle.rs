@@ -1,9 +1,9 @@
-//! Pacing: all cleaners together read and write no more than so many bytes in a second.
+//! Enforces `log.cleaner.io.max.bytes.per.second` across all cleaner threads.
 
 use parking_lot::Mutex;
 use std::time::{Duration, Instant};
 
-/// Shared by all threads that clean.
+/// A rate limiter without bursts: unused capacity does not accumulate.
 #[derive(Debug)]
 pub struct Throttle {
     state: Mutex<State>,
@@ -12,22 +12,21 @@ pub struct Throttle {
 #[derive(Debug)]
 struct State {
     bytes_per_second: f64,
-    /// When what was done so far would have been done at that rate.
+    /// The time at which the work recorded so far would finish at the configured rate.
     due: Instant,
 }
 
 impl Throttle {
-    /// One without a limit.
+    /// The throttle starts without a limit.
     pub fn new(now: Instant) -> Self {
         Self { state: Mutex::new(State { bytes_per_second: f64::MAX, due: now }) }
     }
 
-    /// Changes the limit.
     pub fn set(&self, bytes_per_second: f64) {
         self.state.lock().bytes_per_second = bytes_per_second.max(1.0);
     }
 
-    /// Notes `bytes` of work that was just done; how long to wait before the next.
+    /// Records `bytes` of completed I/O and returns how long to pause.
     pub fn note(&self, bytes: u64, now: Instant) -> Duration {
         let mut state = self.state.lock();
         let cost = Duration::try_from_secs_f64(bytes as f64 / state.bytes_per_second).unwrap_or(MOST);
@@ -36,7 +35,7 @@ impl Throttle {
     }
 }
 
-/// No piece of work is waited for longer.
+/// Caps the delay that a single call adds.
 const MOST: Duration = Duration::from_secs(3_600);
 
 #[cfg(test)]

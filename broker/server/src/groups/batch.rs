@@ -1,14 +1,15 @@
-//! Records of groups as batches of their partition's log.
+//! Packs group records into record batches for `__consumer_offsets`.
 
 use bytes::Bytes;
 use ottla_core::group::records::Record;
 use ottla_records::{BuilderOptions, RecordBatch, RecordBatchBuilder};
 use ottla_types::{ErrorCode, TimestampMs};
 
-/// Records of an outcome that need not be atomic go in batches of about so many bytes.
+/// The target batch size for records that need not be appended atomically.
 const BATCH_BYTES: usize = 512 << 10;
 
-/// One batch of the first of `records`, and how many of them are in it.
+/// Builds one batch from a prefix of `records`, or from all of them if `atomic`, and returns it with their
+/// number.
 pub(super) fn build(
     records: &[Record],
     atomic: bool,

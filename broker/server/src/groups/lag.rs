@@ -1,8 +1,8 @@
-//! How far groups are behind, in records and in time.
+//! Measures consumer lag in records and in time.
 //!
-//! A group's coordinator knows what was committed, the leader of each partition how far it goes and how old its records
-//! are. So the coordinator asks: the replicas here, and the leaders elsewhere with one question for each
-//! [`PROBES`] partitions. The age of a lag is the time since the batch that holds the first unread record was begun.
+//! The coordinator knows the committed offsets, but only a partition's leader knows its high watermark and
+//! timestamps. So the coordinator reads its local replicas and queries the other leaders, [`MAX_PROBES`]
+//! partitions per request. The age of a lag is that of the batch with the first unread record.
 
 use crate::api::services::Broker;
 use crate::rpc::progress::{PROBES, Probe, Progress};
@@ -12,26 +12,24 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long another broker is waited for.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// What one partition's leader says.
+/// The lag of a group on one partition, or its total over several.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Lag {
-    /// Records not read yet, or removed before they were.
+    /// Unread records, including those that retention has already deleted.
     pub records: i64,
-    /// Age of the first of them; 0 if there are none.
+    /// The age of the first unread record, or 0 without lag.
     pub age_ms: i64,
 }
 
-/// The lag behind `committed`, seen at `now`.
 fn lag(committed: Offset, progress: &Progress, now: TimestampMs) -> Lag {
     let records = (progress.high_watermark - committed).max(0);
     let since = progress.time_ms.filter(|_| records > 0);
     Lag { records, age_ms: since.map_or(0, |since| (now - since).max(0)) }
 }
 
-/// Asks for the lag of every partition named; those whose leader did not answer are left out.
+/// Measures the lag behind each committed offset. Partitions whose leader does not respond are omitted.
 pub async fn measure(
     broker: &Arc<Broker>,
     wanted: Vec<(TopicIdPartition, Offset)>,
@@ -73,7 +71,7 @@ fn leader_of(image: &Image, at: TopicIdPartition) -> Option<BrokerId> {
     image.partition(at).map(|partition| partition.leader).filter(|leader| !leader.is_none())
 }
 
-/// Looks at the replicas here; reads a header from the disk for each partition that has a lag.
+/// Probes the local replicas, which reads one batch header from disk for each partition with lag.
 pub async fn look(broker: &Arc<Broker>, probes: Vec<Probe>) -> Vec<(Probe, Option<Progress>)> {
     if probes.is_empty() {
         return Vec::new();
@@ -92,7 +90,7 @@ fn progress(broker: &Broker, probe: &Probe) -> Option<Progress> {
     let high_watermark = state.leader().ok()?.latest_offset().ok()?;
     let mut time_ms = None;
     if probe.offset < high_watermark {
-        // A partition that cannot be read says so elsewhere.
+        // The storage layer reports read errors itself.
         time_ms = state.log().ok()?.batch_time_at(probe.offset).ok()?;
     }
     Some(Progress { high_watermark, time_ms })
@@ -108,7 +106,7 @@ mod tests {
         assert_eq!(lag(10, &progress, 5_000), Lag { records: 0, age_ms: 0 });
         assert_eq!(lag(12, &progress, 5_000), Lag { records: 0, age_ms: 0 });
         assert_eq!(lag(7, &progress, 5_000), Lag { records: 3, age_ms: 4_000 });
-        // Clocks of producers may be ahead, and a record may be without a time.
+        // A producer's clock may be ahead, and a record may lack a timestamp.
         assert_eq!(lag(7, &progress, 500), Lag { records: 3, age_ms: 0 });
         assert_eq!(lag(7, &Progress { time_ms: None, ..progress }, 500), Lag { records: 3, age_ms: 0 });
     }

@@ -1,4 +1,4 @@
-//! Loading a shard: everything that its partition's log holds is replayed.
+//! Loads a shard by replaying its partition of `__consumer_offsets`.
 
 use super::shard::Shard;
 use crate::api::services::Broker;
@@ -10,7 +10,6 @@ use ottla_types::{Offset, ProducerId, limits};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Bytes read at a time.
 const READ_BYTES: u64 = 4 << 20;
 /// Shards that load at a time; each needs a read buffer.
 pub(super) const CONCURRENT_LOADS: usize = 2;
@@ -90,7 +89,7 @@ fn replay_batch(shard: &Shard, batch: &RecordBatch, from: Offset) -> Result<u64,
                 replayed += 1;
             }
             Ok(Decoded::Unknown(_)) => {}
-            // As Kafka: one record that nobody can read must not keep all groups away.
+            // As in Kafka, one unreadable record must not make all groups of the shard unavailable.
             Err(error) => {
                 tracing::warn!(shard = %shard, offset = record.offset, %error, "a group record is unreadable")
             }

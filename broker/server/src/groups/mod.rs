@@ -1,7 +1,8 @@
-//! Consumer groups on this broker: one shard for each partition of `__consumer_offsets` that it leads.
+//! The group coordinator: one shard for each partition of `__consumer_offsets` that this broker leads.
 //!
-//! What a group decides is decided in [`ottla_core::group`]; here its records are appended, its replies wait for the
-//! high watermark, and its clock ticks. A shard comes and goes with the leadership of its partition.
+//! The state machine is [`ottla_core::group`]. This module is its runtime, like Kafka's `CoordinatorRuntime`:
+//! it appends records, holds replies until the high watermark has passed them, fires timers, and loads and
+//! unloads shards as leaderships move.
 
 mod batch;
 pub mod lag;
@@ -28,19 +29,18 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Notify, Semaphore};
 
-/// The longest sleep between two looks at the shards' clocks.
+/// The longest interval between two checks of the shards' timers.
 const LONGEST_SLEEP: Duration = Duration::from_secs(60);
 
-/// All shards on this broker.
+/// Owns the shards on this broker and routes groups to them.
 #[derive(Debug)]
 pub struct Groups {
     settings: ArcSwap<GroupSettings>,
-    /// `group.coordinator.rebalance.protocols` names KIP-848's; the classic one is always served.
+    /// `group.coordinator.rebalance.protocols` enables KIP-848. The classic protocol is always served.
     serves_consumer: bool,
     shards: RwLock<BTreeMap<i32, Arc<Shard>>>,
-    /// A shard's next time-out may have moved.
     clock_moved: Arc<Notify>,
-    /// For metrics: what happened in shards that are gone.
+    /// The counters of unloaded shards, kept so that the metrics never decrease.
     retired: Mutex<Counters>,
     last_view: LastView,
     quota: Arc<MemoryQuota>,
@@ -48,7 +48,6 @@ pub struct Groups {
 }
 
 impl Groups {
-    /// None yet.
     pub fn new(config: &crate::config::BrokerConfig) -> Self {
         let settings = ArcSwap::from_pointee(settings::of(config, &Image::default()));
         let (shards, clock_moved) = (RwLock::default(), Arc::new(Notify::new()));
@@ -71,40 +70,37 @@ impl Groups {
         }
     }
 
-    /// The shard of a group that speaks KIP-848's protocol.
-    ///
-    /// # Errors
-    /// `UnsupportedVersion` if that is not served; and as [`Self::shard_of`].
+    /// Like [`Self::shard_of`], but fails with `UnsupportedVersion` if the KIP-848 protocol is disabled.
     pub fn consumer_shard_of(&self, image: &Image, group_id: &str) -> Result<Arc<Shard>, ErrorCode> {
         if self.serves_consumer { self.shard_of(image, group_id) } else { Err(ErrorCode::UnsupportedVersion) }
     }
 
-    /// The shard of a group, if it is here.
+    /// The local shard that owns a group.
     ///
     /// # Errors
-    /// `CoordinatorNotAvailable` while there is no `__consumer_offsets`, `NotCoordinator` if another broker has it.
+    /// `CoordinatorNotAvailable` until `__consumer_offsets` exists, `NotCoordinator` if the shard is on
+    /// another broker.
     pub fn shard_of(&self, image: &Image, group_id: &str) -> Result<Arc<Shard>, ErrorCode> {
         let index = partition_of(image, group_id).ok_or(ErrorCode::CoordinatorNotAvailable)?;
         self.shards.read().get(&index).cloned().ok_or(ErrorCode::NotCoordinator)
     }
 
-    /// All shards here.
     pub fn shards(&self) -> Vec<Arc<Shard>> {
         self.shards.read().values().cloned().collect()
     }
 }
 
-/// The partition that keeps a group; `None` while the topic does not exist.
+/// The partition of `__consumer_offsets` that stores a group; `None` until the topic exists.
 pub fn partition_of(image: &Image, group_id: &str) -> Option<i32> {
     let topic = image.topic_by_name(OFFSETS_TOPIC)?;
     let partitions = i32::try_from(topic.partitions.len()).ok().filter(|count| *count > 0)?;
     Some(partition_for(group_id, partitions))
 }
 
-/// The broker that coordinates a group; creates `__consumer_offsets` if it is not there.
+/// Finds the broker that coordinates a group, creating `__consumer_offsets` if necessary.
 ///
 /// # Errors
-/// `CoordinatorNotAvailable` while nobody leads the partition.
+/// `CoordinatorNotAvailable` while the partition has no leader.
 pub async fn coordinator_of(broker: &Broker, group_id: &str) -> Result<BrokerId, ErrorCode> {
     let mut image = broker.metadata.image();
     if image.topic_id(OFFSETS_TOPIC).is_none() {
@@ -134,7 +130,7 @@ async fn create_topic(broker: &Broker) -> Result<(), ErrorCode> {
     }
 }
 
-/// Follows the metadata for as long as the broker runs: makes the shards this broker leads, drops the others.
+/// Loads and unloads shards as the metadata changes, until the task is aborted.
 pub async fn follow(broker: Arc<Broker>) {
     let mut published = broker.metadata.watch_published();
     let mut seen = Arc::new(Image::default());
@@ -157,14 +153,14 @@ pub async fn follow(broker: Arc<Broker>) {
 
 async fn apply_settings(broker: &Broker, image: &Image) {
     let settings = Arc::new(settings::of(&broker.config, image));
-    // Whoever makes a shard after this takes the new ones.
+    // Stored first, so that a shard created meanwhile starts with the new settings.
     broker.groups.settings.store(settings.clone());
     for shard in broker.groups.shards() {
         shard.set_settings(settings.clone()).await;
     }
 }
 
-/// Deleted topics take what was committed for them along.
+/// Deletes the committed offsets of deleted topics.
 async fn forget_topics(broker: &Arc<Broker>, old: &Image, new: &Image) {
     let gone = new.topics_gone_since(old);
     if gone.is_empty() {
@@ -209,7 +205,7 @@ fn open_shard(broker: &Arc<Broker>, index: i32, epoch: LeaderEpoch) {
     tokio::spawn(load::load(broker.clone(), shard));
 }
 
-/// Lets shards do what is due by time, for as long as the broker runs.
+/// Fires the shards' timers until the task is aborted.
 pub async fn tick(broker: Arc<Broker>) {
     loop {
         let moved = broker.groups.clock_moved.clone();

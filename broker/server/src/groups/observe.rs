@@ -1,7 +1,7 @@
-//! Metrics of the groups that this broker coordinates: states, members, lag and its age.
+//! Metrics of the groups that this broker coordinates: state, members and lag.
 //!
-//! Nothing is kept between scrapes but the last view. Bounds: `ottla.metrics.groups.max` groups have series of their own,
-//! and `ottla.metrics.group.partitions.max` partitions over all of them; what is beyond is only counted.
+//! Only the last snapshot is kept between scrapes. At most `ottla.metrics.groups.max` groups, with
+//! `ottla.metrics.group.partitions.max` partitions in total, get their own series; the rest are only counted.
 
 use super::lag::{self, Lag};
 use crate::api::services::Broker;
@@ -16,15 +16,15 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// A view this young is shown again: several scrapers cost no more than one.
+/// A snapshot is reused for this long, so that several scrapers cost no more than one.
 const FRESH: Duration = Duration::from_secs(1);
 
-/// What was seen at a scrape.
+/// The state of all local groups at one scrape.
 #[derive(Debug, Default)]
 pub struct View {
     totals: Stats,
     groups: Vec<GroupView>,
-    /// Groups without series of their own, or without those of their lag.
+    /// Groups whose series, or whose lag series, were omitted because of the limits.
     left_out: usize,
 }
 
@@ -34,7 +34,7 @@ struct GroupView {
     group_type: GroupType,
     state: &'static str,
     members: usize,
-    /// `None` if there was no room.
+    /// `None` if the partition limit was reached.
     partitions: Option<Vec<PartitionView>>,
 }
 
@@ -66,7 +66,7 @@ fn total(partitions: &[PartitionView]) -> Option<Lag> {
 }
 
 impl PartitionView {
-    /// The least that the lag can be `elapsed` later, when the group has reached `committed`.
+    /// A lower bound for the lag `elapsed` later, when the group has reached `committed`.
     fn carried_forward(&self, committed: Offset, elapsed: Duration) -> Option<Lag> {
         let last = self.lag?;
         let records = last.records.saturating_add(self.committed).saturating_sub(committed).max(0);
@@ -110,11 +110,11 @@ const PARTITION_ROWS: [PartitionRow; 3] = [
     }),
 ];
 
-/// The last view and when it was made.
+/// Samples the groups on demand and caches the result.
 #[derive(Debug, Default)]
 pub struct LastView(tokio::sync::Mutex<Option<Instant>>, arc_swap::ArcSwap<View>);
 
-/// Shows groups whenever somebody scrapes.
+/// Adds the group metrics to every scrape of `metrics`.
 pub fn show(broker: &Arc<Broker>) {
     let (looks, shows) = (Arc::downgrade(broker), Arc::downgrade(broker));
     broker.metrics.set_preparation(move || {
@@ -132,7 +132,7 @@ pub fn show(broker: &Arc<Broker>) {
     });
 }
 
-/// The groups that have series of their own, with the same values.
+/// Reports the same groups and values as the metrics, for `ottla cluster health`.
 pub async fn report(broker: &Arc<Broker>) -> Vec<GroupReport> {
     refresh(broker).await;
     let describe = |group: &GroupView| {
@@ -142,7 +142,7 @@ pub async fn report(broker: &Arc<Broker>) -> Vec<GroupReport> {
     broker.groups.last_view.1.load().groups.iter().map(describe).collect()
 }
 
-/// Looks at all groups, unless somebody has just done so.
+/// Takes a new snapshot unless the last one is still fresh.
 async fn refresh(broker: &Arc<Broker>) {
     let LastView(made, last) = &broker.groups.last_view;
     let mut made = made.lock().await;
@@ -178,7 +178,7 @@ async fn collect(broker: &Broker) -> View {
     let mut view = View::default();
     view.totals.counters = *broker.groups.retired.lock();
     for shard in broker.groups.shards() {
-        // One that has just gone is another broker's to show.
+        // A shard that was just unloaded is reported by its new coordinator.
         let _ = shard
             .look(|machine| {
                 view.totals.add(&machine.stats());
@@ -227,7 +227,6 @@ fn group_view(image: &Image, group: &GroupSummary<'_>, room: &mut usize) -> Grou
     }
 }
 
-/// Writes the last view.
 fn expose(broker: &Broker, out: &mut Exposition) {
     let view = broker.groups.last_view.1.load();
     write_totals(&view, out);

@@ -1,4 +1,4 @@
-//! The broker's settings for groups, and what single groups have set for themselves.
+//! Resolves the broker's group settings and the per-group overrides.
 
 use crate::config::BrokerConfig;
 use ottla_core::group::{AssignorName, CoordinatorConfig, GroupSettings, MigrationPolicy, Overrides};
@@ -8,7 +8,7 @@ use ottla_types::settings::group;
 
 const MINUTE_MS: i64 = 60_000;
 
-/// What holds with the settings in `image`.
+/// Resolves the dynamic settings in `image` over the static ones.
 pub fn of(config: &BrokerConfig, image: &Image) -> GroupSettings {
     let first = ConfigResource { kind: ConfigResourceKind::Group, name: String::new() };
     let groups =
@@ -17,7 +17,7 @@ pub fn of(config: &BrokerConfig, image: &Image) -> GroupSettings {
         groups.map(|(resource, _)| (resource.name.clone(), overrides(config, image, &resource.name)));
     let overrides = overrides.filter(|(_, found)| *found != Overrides::default()).collect();
     let mut broker = of_broker(config);
-    // The one that can change while the broker runs.
+    // This is the only dynamic broker setting for groups.
     const INTERVAL: &str = "group.consumer.assignment.interval.ms";
     let interval = image.broker_value(INTERVAL, config.node_id, &config.static_settings);
     if let Some(ms) = interval.and_then(|value| value.trim().parse().ok()) {
@@ -26,7 +26,7 @@ pub fn of(config: &BrokerConfig, image: &Image) -> GroupSettings {
     GroupSettings { broker, overrides }
 }
 
-/// What a group has set, moved within the bounds that brokers set: those may have changed since.
+/// A group's overrides, clamped to the brokers' bounds, which may have changed since they were validated.
 fn overrides(config: &BrokerConfig, image: &Image, group_id: &str) -> Overrides {
     let own = image.config(&ConfigResource::group(group_id));
     let number = |key: &str| own?.get(key)?.trim().parse::<i32>().ok();
@@ -96,7 +96,7 @@ fn of_broker(config: &BrokerConfig) -> CoordinatorConfig {
     }
 }
 
-/// By name, or by the name of Kafka's class.
+/// Accepts an assignor's short name or Kafka's class name.
 fn assignor(name: &str) -> Option<AssignorName> {
     let short = name.rsplit('.').next().unwrap_or(name);
     AssignorName::from_name(short.trim_end_matches("Assignor").to_ascii_lowercase().as_str())

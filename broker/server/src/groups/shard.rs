@@ -1,4 +1,5 @@
-//! One shard at work: handle, append, replay, and answer when the high watermark has passed.
+//! The runtime of one shard: handle a request, append and replay its records, and reply once they are
+//! committed.
 
 use super::batch;
 use crate::api::services::Broker;
@@ -19,7 +20,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Mutex, MutexGuard, Notify, oneshot};
 
-/// A request whose reply comes later.
+/// A parked JoinGroup or SyncGroup request.
 #[derive(Debug)]
 enum Waiting {
     Join(oneshot::Sender<JoinReply>),
@@ -32,7 +33,7 @@ struct State {
     machine: Option<machine::Shard>,
     waiting: HashMap<Token, Waiting>,
     next_token: u64,
-    /// When the clock looks here next, in its milliseconds; it must be told of anything earlier.
+    /// The monotonic time of the timer task's next visit. An earlier deadline has to wake the task.
     looked_at_ms: u64,
 }
 
@@ -46,7 +47,7 @@ pub struct Shard {
     clock_moved: Arc<Notify>,
 }
 
-/// A request that was handled; its answer is there, or comes with a later turn.
+/// The reply to a JoinGroup or SyncGroup, which waits either for a commit or for the rebalance.
 #[derive(Debug)]
 pub struct Begun<R> {
     reply: Option<R>,
@@ -61,7 +62,7 @@ impl fmt::Display for Shard {
 }
 
 impl Shard {
-    /// A shard that must be loaded.
+    /// The shard rejects requests until it has been loaded.
     pub fn new(
         replica: Arc<Partition>,
         since_epoch: LeaderEpoch,
@@ -83,15 +84,11 @@ impl Shard {
         tokio::task::unconstrained(self.state.lock()).await
     }
 
-    /// The partition.
     pub fn replica(&self) -> &Arc<Partition> {
         &self.replica
     }
 
-    /// Looks at the machine without changing anything.
-    ///
-    /// # Errors
-    /// `NotCoordinator` after the shard was unloaded.
+    /// Reads the state machine, including uncommitted changes. Fails with `NotCoordinator` once unloaded.
     pub async fn look<R>(&self, look: impl FnOnce(&machine::Shard) -> R) -> Result<R, ErrorCode> {
         self.lock().await.machine.as_ref().map(look).ok_or(ErrorCode::NotCoordinator)
     }
@@ -108,7 +105,7 @@ impl Shard {
         self.step(broker, &mut self.state.blocking_lock(), |machine, call| machine.loaded(call));
     }
 
-    /// Ends the shard: whoever waits is sent to the next coordinator.
+    /// Drops the state machine and fails the parked requests with `NotCoordinator`.
     pub(super) async fn unload(self: &Arc<Self>, broker: &Broker) {
         let mut state = self.lock().await;
         let Some(machine) = state.machine.take() else { return };
@@ -117,14 +114,13 @@ impl Shard {
         state.waiting.clear();
     }
 
-    /// Other settings from now on.
     pub(super) async fn set_settings(&self, settings: Arc<GroupSettings>) {
         if let Some(machine) = &mut self.lock().await.machine {
             machine.set_settings(settings);
         }
     }
 
-    /// Forgets what was committed for topics that are gone.
+    /// Deletes the committed offsets of `deleted` topics.
     pub(super) async fn topics_deleted(
         self: &Arc<Self>,
         broker: &Arc<Broker>,
@@ -136,7 +132,7 @@ impl Shard {
         });
     }
 
-    /// Does what is due; returns when the next is.
+    /// Handles the expired timers and returns the next deadline.
     pub(super) async fn pass_time(self: &Arc<Self>, broker: &Arc<Broker>) -> Option<u64> {
         loop {
             let mut state = self.lock().await;
@@ -167,10 +163,10 @@ impl Shard {
         })
     }
 
-    /// Reads from the machine, and waits until what was read is committed.
+    /// Reads the state machine and waits until the state that was read is committed.
     ///
     /// # Errors
-    /// If it will not be, as another broker coordinates these groups, or not within `offsets.commit.timeout.ms`.
+    /// Fails if the leadership is lost first, or after `offsets.commit.timeout.ms`.
     pub async fn read<R>(
         &self,
         broker: &Broker,
@@ -180,7 +176,7 @@ impl Shard {
         self.committed_in_time(broker, self.commit()).await.map(|()| found)
     }
 
-    /// A turn that nobody waits for.
+    /// Runs an operation that has no requester.
     fn step(
         self: &Arc<Self>,
         broker: &Arc<Broker>,
@@ -189,14 +185,14 @@ impl Shard {
     ) {
         let Some(machine) = &mut state.machine else { return };
         let outcome = with_call(broker, |call| turn(machine, call));
-        // What could not be appended is tried again by the machine's own clock.
+        // The state machine's timers retry a failed append.
         let _ = self.settle(broker, state, outcome);
     }
 
-    /// Handles a request and waits until its answer may leave.
+    /// Handles a request and waits until its records are committed.
     ///
     /// # Errors
-    /// What the machine refuses with, or why its records could not be committed.
+    /// Returns the state machine's error, or the reason why the records were not committed.
     pub async fn request<R>(
         self: &Arc<Self>,
         broker: &Arc<Broker>,
@@ -205,11 +201,9 @@ impl Shard {
         self.heartbeat(broker, None, turn, |_| false).await
     }
 
-    /// As [`Shard::request`], for a request that may compute an assignment for the group that it `rebalances`. A reply that
-    /// `only_confirms` what the member has does not wait for the records of other requests.
-    ///
-    /// # Errors
-    /// The same as for [`Shard::request`].
+    /// Like [`Shard::request`], for a request that may compute an assignment for the group that it
+    /// `rebalances`. A reply that `only_confirms` the member's state does not wait for the records of other
+    /// requests.
     pub async fn heartbeat<R>(
         self: &Arc<Self>,
         broker: &Arc<Broker>,
@@ -233,10 +227,8 @@ impl Shard {
         Ok(reply)
     }
 
-    /// Handles a JoinGroup; [`Shard::finish`] waits for its answer, without the request.
-    ///
-    /// # Errors
-    /// Why there is no answer of the group's.
+    /// Handles a JoinGroup. The wait is left to [`Shard::finish`], so that the caller can free the request
+    /// first.
     pub async fn join(
         self: &Arc<Self>,
         broker: &Arc<Broker>,
@@ -248,16 +240,13 @@ impl Shard {
             self.begin(broker, &mut state, Waiting::Join, turn)
         })?;
         if begun.reply.as_ref().is_some_and(|reply| reply.error == ErrorCode::MemberIdRequired) {
-            // A pending member id is in no record.
+            // Pending member ids are not persisted, so there is nothing to wait for.
             begun.commit = Wait::Nothing;
         }
         Ok(begun)
     }
 
-    /// Handles a SyncGroup; as [`Shard::join`].
-    ///
-    /// # Errors
-    /// Why there is no answer of the group's.
+    /// Handles a SyncGroup in the same way as [`Shard::join`].
     pub async fn sync(
         self: &Arc<Self>,
         broker: &Arc<Broker>,
@@ -290,22 +279,19 @@ impl Shard {
         }
     }
 
-    /// Waits until the answer may leave.
-    ///
-    /// # Errors
-    /// Why there is none of the group's.
+    /// Waits until the reply may be sent.
     pub async fn finish<R>(&self, broker: &Broker, begun: Begun<R>) -> Result<R, ErrorCode> {
         match begun.reply {
             Some(reply) => {
                 self.committed_in_time(broker, begun.commit).await?;
                 Ok(reply)
             }
-            // The sender goes away when the shard does.
+            // Unloading the shard drops the sender.
             None => begun.receiver.await.map_err(|_| ErrorCode::NotCoordinator),
         }
     }
 
-    /// Appends and replays what a turn decided, and sends what it answers to others.
+    /// Appends and replays an operation's records, and completes the parked requests that it has resolved.
     fn settle<R>(
         self: &Arc<Self>,
         broker: &Arc<Broker>,
@@ -358,12 +344,12 @@ impl Shard {
         Ok(())
     }
 
-    /// What everything replayed so far must wait for.
+    /// A wait for the commit of all records replayed so far.
     fn commit(&self) -> Wait {
         self.replica.wait_committed(self.since_epoch)
     }
 
-    /// Whoever waits is not kept waiting while the replicas are too few: it may ask again.
+    /// Bounds the wait by `offsets.commit.timeout.ms`, so that clients retry while replication is stalled.
     async fn committed_in_time(&self, broker: &Broker, commit: Wait) -> Result<(), ErrorCode> {
         if matches!(commit, Wait::Nothing) {
             return Ok(());
@@ -383,7 +369,7 @@ impl Shard {
         done.and_then(|()| self.replica.check_ack(ack)).map_err(append_error)
     }
 
-    /// Reports the fate of `append` to the machine as soon as `commit` has decided it.
+    /// Reports the result of `append` to the state machine as soon as `commit` resolves.
     fn report_stored(
         self: &Arc<Self>,
         broker: &Arc<Broker>,
@@ -423,7 +409,7 @@ fn with_call<R>(broker: &Broker, turn: impl FnOnce(RequestContext<'_>) -> R) -> 
 
 fn deliver(state: &mut State, effects: Vec<Effect>) {
     for effect in effects {
-        // Whoever asked may have gone.
+        // A send fails only if the client has disconnected.
         match effect {
             Effect::Join { token, reply } => {
                 if let Some(Waiting::Join(sender)) = state.waiting.remove(&token) {

@@ -1,18 +1,18 @@
-//! Whether a controller may have taken this broker for dead.
+//! Detects that the controller may have fenced this broker without its knowledge.
 //!
-//! A leader that is cut off from the others, but not from its clients, would take their records and keep them waiting
-//! for replicas until they give up, long after somebody else leads. So when no heartbeat of the last
-//! `broker.session.timeout.ms` was answered, producers are told to look for another leader.
+//! A leader that is partitioned from the other brokers but not from its clients would keep accepting records
+//! that can never be replicated, long after it was replaced. So once no heartbeat has been acknowledged for
+//! `broker.session.timeout.ms`, producers get an error that makes them refresh their metadata.
 
 use ottla_types::ErrorCode;
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-/// When a controller last heard of this broker, as far as it knows.
+/// The broker's own view of its session with the controller.
 #[derive(Debug)]
 pub struct Isolation {
-    /// When the last heartbeat that was answered was sent: the controller counts from then or later.
+    /// The send time of the last acknowledged heartbeat. The controller's session timer started no earlier.
     heard: Mutex<Instant>,
     isolated: AtomicBool,
 }
@@ -24,7 +24,7 @@ impl Default for Isolation {
 }
 
 impl Isolation {
-    /// A heartbeat sent then was answered.
+    /// Renews the session, because the heartbeat that was sent at `sent` has been acknowledged.
     pub fn heard(&self, sent: Instant) {
         let mut heard = self.heard.lock();
         *heard = (*heard).max(sent);
@@ -33,7 +33,7 @@ impl Isolation {
         }
     }
 
-    /// True if the session has run out by now.
+    /// Marks the broker as isolated and returns true if the session has expired.
     pub fn check(&self, now: Instant, session: Duration) -> bool {
         let silence = now.saturating_duration_since(*self.heard.lock());
         if silence < session {
@@ -48,12 +48,12 @@ impl Isolation {
         true
     }
 
-    /// What [`check`](Self::check) said last.
+    /// True from a [`check`](Self::check) that found the session expired until its renewal.
     pub fn is_isolated(&self) -> bool {
         self.isolated.load(Ordering::Acquire)
     }
 
-    /// The answer to producers while others may lead.
+    /// The error for produce requests to partitions that may have a new leader.
     pub const REFUSAL: ErrorCode = ErrorCode::NotLeaderOrFollower;
 }
 

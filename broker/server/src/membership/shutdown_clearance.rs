@@ -1,9 +1,10 @@
-//! Whether this broker may stop without asking anybody: the whole cluster stops, and no controller is left to say so.
+//! Permission to stop without a restart permit, for a full cluster shutdown that has already lost its
+//! controller.
 
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
-/// Until when this broker may stop without a permit.
+/// A time-limited clearance, granted through the cluster admin API.
 #[derive(Debug)]
 pub struct LetGo {
     until: watch::Sender<Option<Instant>>,
@@ -16,17 +17,17 @@ impl Default for LetGo {
 }
 
 impl LetGo {
-    /// It may stop for so long from now on.
+    /// Grants the clearance for `time` from now, replacing any earlier grant.
     pub fn hold_for(&self, time: Duration) {
         self.until.send_replace(Instant::now().checked_add(time));
     }
 
-    /// Returns as soon as it may stop.
+    /// Resolves as soon as an unexpired clearance exists.
     pub async fn granted(&self) {
         let mut until = self.until.subscribe();
         let is_granted = |until: &Option<Instant>| until.is_some_and(|until| Instant::now() < until);
         if until.wait_for(is_granted).await.is_err() {
-            // The sender is this.
+            // The channel cannot close, because `self` owns the sender.
             std::future::pending().await
         }
     }

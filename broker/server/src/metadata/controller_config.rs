@@ -1,13 +1,12 @@
-//! What the controller is told of this broker's settings.
+//! Derives the controller's configuration from the broker's.
 
 use crate::config::BrokerConfig;
 use ottla_core::controller::Rules;
 use ottla_core::permit::{Policy, Unsparable};
 
-/// A broker whose connection broke, and that is alive, says so long before.
+/// How long a broker whose connection broke has to prove with a heartbeat that it is alive.
 const SUSPECT_TIMEOUT_MS: u64 = 200;
 
-/// The rules that `config` makes.
 pub fn of(config: &BrokerConfig) -> Rules {
     let settings = &config.settings;
     let balance = settings.boolean("auto.leader.rebalance.enable");

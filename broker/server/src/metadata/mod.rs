@@ -1,8 +1,8 @@
-//! The broker's part in the metadata quorum, as the rest of the broker sees it.
+//! The cluster metadata: this broker's member of the Raft quorum, and the handle through which it is used.
 //!
-//! One thread runs the quorum and, while this broker is the active controller, the controller ([`node`]). Another
-//! brings what was committed to the replicas and then shows it to readers ([`publisher`]), so that whoever sees a
-//! partition in the image finds its replica too. Whoever asked for a change is answered after that.
+//! The [`node`] runs Raft and, on the quorum leader, the controller. The [`publisher`] applies committed
+//! changes to the local replicas before it publishes the image, so a reader that sees a partition also finds
+//! its replica. The request that caused a change is answered after that.
 
 mod controller_client;
 pub mod controller_config;
@@ -21,18 +21,18 @@ use std::sync::Arc;
 use std::sync::mpsc;
 use tokio::sync::{oneshot, watch};
 
-/// What is known of the quorum's leader.
+/// The quorum's leader as known to this broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Controller {
     /// The active controller, if one is known.
     pub node: Option<NodeId>,
-    /// Its term, Kafka's controller epoch.
+    /// The Raft term, which is Kafka's controller epoch.
     pub term: u64,
-    /// It runs here and has caught up with its own log: it answers requests.
+    /// This broker is the leader and has applied its whole log, so it accepts controller requests.
     pub is_local: bool,
 }
 
-/// Handle to the metadata of the cluster.
+/// Reads the published metadata image and sends requests to the active controller.
 #[derive(Debug)]
 pub struct Metadata {
     image: ArcSwap<Image>,
@@ -44,7 +44,7 @@ pub struct Metadata {
 }
 
 impl Metadata {
-    /// A handle whose parts the two threads were given the other ends of.
+    /// Creates the handle from the node's channels. `peers` is `None` for a standalone broker.
     pub fn new(
         me: BrokerId,
         controller: watch::Receiver<Controller>,
@@ -55,19 +55,18 @@ impl Metadata {
         Arc::new(Self { image: ArcSwap::default(), controller, published, events, me, peers })
     }
 
-    /// The metadata as it stands. Keep it for the length of a request only.
+    /// The latest published image. Hold it no longer than a request, since it pins old metadata in memory.
     pub fn image(&self) -> Arc<Image> {
         self.image.load_full()
     }
 
-    /// Shows a newer image.
     fn publish(&self, image: Image) {
         let offset = image.offset();
         self.image.store(Arc::new(image));
         self.published.send_replace(offset);
     }
 
-    /// Waits until the published image contains `offset` and the check holds.
+    /// Waits until `check` holds for the published image.
     pub async fn wait_until(&self, mut check: impl FnMut(&Image) -> bool) {
         let mut published = self.published.subscribe();
         while !check(&self.image()) {
@@ -77,32 +76,25 @@ impl Metadata {
         }
     }
 
-    /// Who leads the quorum.
     pub fn controller(&self) -> Controller {
         *self.controller.borrow()
     }
 
-    /// Tells when the quorum's leader changes.
     pub fn watch_controller(&self) -> watch::Receiver<Controller> {
         self.controller.clone()
     }
 
-    /// The broker that clients are told is the controller: every broker takes administrative requests, so the active
-    /// controller if it is known, and else this one.
+    /// The controller id reported to clients. Every broker forwards admin requests, so this one stands in
+    /// while the active controller is unknown.
     pub fn controller_for_clients(&self) -> BrokerId {
         self.controller().node.map_or(self.me, NodeId::broker)
     }
 
-    /// Tells when a newer image is shown.
+    /// Subscribes to the offset of the published image.
     pub fn watch_published(&self) -> watch::Receiver<u64> {
         self.published.subscribe()
     }
 
-    /// Asks the controller, which must be here.
-    ///
-    /// # Errors
-    /// `NotController` if it is not, or stopped being before the answer was safe; then the change may or may not
-    /// take place.
     pub async fn submit_here(&self, request: Request) -> Result<Reply, ErrorCode> {
         let (reply, answer) = oneshot::channel();
         if self.events.send(Event::Submit { request, reply }).is_err() {
@@ -111,17 +103,13 @@ impl Metadata {
         answer.await.unwrap_or(Err(ErrorCode::NotController))
     }
 
-    /// What this node knows of its quorum.
+    /// The local node's view of the quorum; `None` once the node has stopped.
     pub async fn status_here(&self) -> Option<Status> {
         let (reply, answer) = oneshot::channel();
         self.events.send(Event::Status(reply)).ok()?;
         answer.await.ok()
     }
 
-    /// Changes who takes part in the quorum, which must be led from here; done once it is committed.
-    ///
-    /// # Errors
-    /// `NotController` if it is not, or stopped being.
     pub async fn change_membership_here(&self, change: MembershipChange) -> Result<(), ErrorCode> {
         let (reply, answer) = oneshot::channel();
         if self.events.send(Event::ChangeMembership { change, reply }).is_err() {
@@ -130,12 +118,12 @@ impl Metadata {
         answer.await.unwrap_or(Err(ErrorCode::NotController)).map(|_| ())
     }
 
-    /// The connection to another broker broke.
+    /// Reports a broken connection, which speeds up failure detection.
     pub fn peer_lost(&self, peer: BrokerId) {
         let _ = self.events.send(Event::PeerLost(peer));
     }
 
-    /// Hands the leadership of the quorum to another node, if this one has it and another can take it.
+    /// Transfers the quorum leadership, if this node holds it and a successor is available.
     pub fn resign(&self) {
         let _ = self.events.send(Event::Resign);
     }
@@ -145,13 +133,13 @@ impl Metadata {
         self.peers.is_none()
     }
 
-    /// Hands over a message of another node of the quorum.
+    /// Passes a Raft message from another broker to the node.
     pub fn step(&self, message: bytes::Bytes) {
-        // After the node has stopped there is nobody to tell.
+        // Messages that arrive after the node has stopped are dropped.
         let _ = self.events.send(Event::Message(message));
     }
 
-    /// Stops both threads after what they have begun.
+    /// Stops the node and the publisher once they have handled the events queued so far.
     pub fn stop(&self) {
         let _ = self.events.send(Event::Stop);
     }

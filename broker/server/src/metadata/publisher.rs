@@ -1,7 +1,7 @@
-//! The thread that brings committed metadata to the replicas and then to the readers.
+//! Applies committed metadata to the local replicas, then publishes it to readers.
 //!
-//! It is a thread of its own because creating a thousand logs takes longer than the quorum can go without a heartbeat.
-//! What piles up meanwhile is merged: the replicas go from one image to a later one, never through all between.
+//! The publisher runs apart from the node, because creating a thousand logs takes longer than Raft may pause
+//! its heartbeats. Publications that queue up meanwhile are merged, so the replicas may skip images.
 
 use super::Metadata;
 use super::node::PendingReply;
@@ -13,32 +13,31 @@ use std::time::{Duration, Instant};
 /// The interval between attempts at work that failed for lack of space or file descriptors.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Something to publish.
+/// A committed image on its way from the node to the publisher.
 #[derive(Debug)]
 pub struct Publication {
-    /// The image.
     pub image: Image,
-    /// What differs from the one before.
+    /// The changes since the previous publication.
     pub delta: ImageDelta,
     /// The controller that made these changes ran in this process.
     pub is_decided_here: bool,
-    /// Who waits for it.
+    /// The replies to send once the image is visible.
     pub replies: Vec<PendingReply>,
 }
 
-/// What must happen before readers see an image.
+/// The work that must be complete before readers see an image.
 pub trait Apply: Send + 'static {
-    /// Makes the broker what `image` says; `delta` is what changed.
+    /// Brings the broker's state in line with `image`, touching only what `delta` names.
     fn apply(&mut self, image: &Image, delta: &ImageDelta);
 
-    /// True if a part of the last image could not be applied for a reason that may pass.
+    /// True if a part of the last image failed to apply with a transient error.
     fn has_retries(&self) -> bool;
 
-    /// Tries those parts again; `image` is the last one applied.
+    /// Retries those parts; `image` is the last one applied.
     fn retry(&mut self, image: &Image);
 }
 
-/// The sending end.
+/// The node's end of the publication queue.
 #[derive(Debug)]
 pub struct Publisher {
     publications: Sender<Publication>,
@@ -47,7 +46,7 @@ pub struct Publisher {
 }
 
 impl Publisher {
-    /// A publisher and the end that [`run`] takes.
+    /// Also returns the receiver to pass to [`run`].
     pub fn new() -> (Self, Receiver<Publication>) {
         let (publications, receiver) = mpsc::channel();
         (Self { publications, sent: 0 }, receiver)
@@ -58,10 +57,10 @@ impl Publisher {
         self.sent < offset
     }
 
-    /// Sends an image on its way.
+    /// Queues a publication without blocking.
     pub fn publish(&mut self, publication: Publication) {
         self.sent = publication.image.offset();
-        // The other end goes away only when the broker stops.
+        // The receiver is dropped only at shutdown.
         let _ = self.publications.send(publication);
     }
 }
@@ -102,7 +101,7 @@ pub fn run(
         apply.apply(&image, &delta);
         metadata.publish(image);
         for pending in replies {
-            // Whoever asked may have gone.
+            // The requester may have timed out.
             let _ = pending.to.send(Ok(pending.reply));
         }
     }

@@ -1,4 +1,4 @@
-//! What a node's metadata log holds when it starts, or the first snapshot of a new cluster.
+//! The quorum's initial state: the contents of the metadata log, or the first snapshot of a new cluster.
 
 use crate::process::clock::Clock;
 use ottla_core::metadata::record::{Cluster, FeatureLevel};
@@ -6,11 +6,8 @@ use ottla_core::metadata::{Image, NodeId, feature};
 use ottla_core::quorum::{Recovered, StoredEntry, StoredSnapshot};
 use ottla_storage::{MetadataLog, MetadataLogError, Recovered as Found};
 
-/// What was found in the log. If that is nothing and this broker `founds` its cluster: the beginning of it with `me`
-/// as its only voter, written down before it is used. A broker that joins begins with nothing.
-///
-/// # Errors
-/// The log's.
+/// Converts the stored state for the quorum. If there is none and this broker `founds` the cluster, persists
+/// and returns a first snapshot with `me` as the only voter. A joining broker starts empty.
 pub fn recovered(
     found: Found,
     me: NodeId,
@@ -37,7 +34,7 @@ pub fn recovered(
     Ok(founding)
 }
 
-/// A cluster without brokers.
+/// The metadata of a new cluster, before any broker has registered.
 fn first_image(cluster_id: &str) -> Image {
     let mut image = Image::default();
     let records = [

@@ -1,4 +1,4 @@
-//! How the broker is, for probes and metrics.
+//! Samples the broker's state for the readiness probe and for metrics.
 
 use crate::api::services::Broker;
 use crate::observability::http::Health;
@@ -71,7 +71,7 @@ impl PartitionSource for Broker {
     }
 }
 
-/// The cluster, if this broker is its active controller, and the disks.
+/// Samples the log directories and, on the active controller, the whole cluster.
 pub fn cluster_sample(broker: &Broker) -> ClusterSample {
     let dirs = broker.dirs.describe().into_iter().map(|view| DirSample {
         path: view.path,

@@ -1,17 +1,18 @@
-//! What the process keeps of the machine's memory.
+//! Keeps the resident memory of the process small.
 
 use std::ops::Range;
 
-/// Buffers from this size on are mapped by themselves, and unmapped when freed. It is glibc's own first value, in bytes.
+/// Allocations of at least this size get their own mapping, which `free` unmaps. This is glibc's initial
+/// value.
 #[cfg(target_env = "gnu")]
 const MAPPED_FROM_BYTES: libc::c_int = 128 << 10;
 
-/// Has the allocator give large buffers back when they are freed. By itself glibc raises the size from which it maps
-/// with each large buffer that it frees: soon they lie among the small ones, and what is freed stays. Steady traffic
-/// takes its large buffers from pools. Call it before there are other threads.
+/// Pins glibc's mmap threshold. By default it rises with each large buffer freed, until large buffers live on
+/// the heap and their memory is never returned. Steady traffic is unaffected, as its buffers are pooled. Call
+/// this before starting any thread.
 pub(crate) fn keep_little() {
     #[cfg(target_env = "gnu")]
-    // SAFETY: sets a number of the allocator's; nobody else does at this time.
+    // SAFETY: the call only sets an allocator parameter, and no other thread is running yet.
     unsafe {
         libc::mallopt(libc::M_MMAP_THRESHOLD, MAPPED_FROM_BYTES);
     }
@@ -27,11 +28,10 @@ pub(crate) fn release_freed() {
     }
 }
 
-/// Gives back the pages of code that only the start needed; those in use come back by themselves. Does nothing where
-/// there is no `/proc`.
+/// Unmaps the executable's code pages; those still in use fault back in. Does nothing without `/proc`.
 ///
-/// Reading settings, building commands and opening logs touch most of the binary once. Its code is mapped from the
-/// file and never written, so a page given back costs at most a fault that finds it in the page cache.
+/// Startup touches most of the binary once. Its code is a read-only file mapping, so dropping a page costs at
+/// most a minor fault.
 pub(crate) fn give_code_back() {
     let (Ok(maps), Ok(program)) = (std::fs::read_to_string("/proc/self/maps"), std::env::current_exe())
     else {
@@ -39,13 +39,13 @@ pub(crate) fn give_code_back() {
     };
     let Some(program) = program.to_str() else { return };
     for code in maps.lines().filter_map(|line| code_of(line, program)) {
-        // SAFETY: a private mapping of a file that can be executed and not written holds what the file holds, so
-        // its pages are read again when touched. Advice that is refused changes nothing.
+        // SAFETY: a private file mapping that is not writable equals the file, so its pages are reloaded
+        // unchanged. A failed call has no effect.
         let _ = unsafe { libc::madvise(code.start as *mut libc::c_void, code.len(), libc::MADV_DONTNEED) };
     }
 }
 
-/// The addresses of a line of `/proc/self/maps` that maps code of `program`.
+/// Parses a line of `/proc/self/maps` and returns its address range if it maps code of `program`.
 fn code_of(line: &str, program: &str) -> Option<Range<usize>> {
     let mut words = line.split_ascii_whitespace();
     let (addresses, rights, path) = (words.next()?, words.next()?, words.nth(3)?);

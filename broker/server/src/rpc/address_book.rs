@@ -1,14 +1,14 @@
-//! Where the brokers are.
+//! The inter-broker addresses of the other brokers.
 //!
-//! Three sources, the later before the earlier: the configuration, what answered a greeting, and the registrations
-//! in the metadata. With its registration a broker is forgotten.
+//! The sources are, in rising precedence: the configuration, handshake responses, and the registrations in
+//! the metadata. A broker's address is dropped when it is unregistered.
 
 use ottla_core::metadata::Image;
 use ottla_types::BrokerId;
 use parking_lot::RwLock;
 use std::collections::BTreeMap;
 
-/// Addresses by broker, `host:port`.
+/// Maps broker ids to `host:port`.
 #[derive(Debug, Default)]
 pub struct AddressBook {
     entries: RwLock<Entries>,
@@ -21,18 +21,17 @@ struct Entries {
 }
 
 impl AddressBook {
-    /// Where a broker is, if that is known.
     pub fn address(&self, broker: BrokerId) -> Option<String> {
         let entries = self.entries.read();
         entries.registered.get(&broker).or_else(|| entries.met.get(&broker)).cloned()
     }
 
-    /// A broker was configured, or answered, there.
+    /// Records an address from the configuration or from a handshake.
     pub fn meet(&self, broker: BrokerId, address: &str) {
         self.entries.write().met.insert(broker, address.to_owned());
     }
 
-    /// Takes the registrations; `listener` is the one that brokers use.
+    /// Replaces the registered addresses with the endpoints of `listener` in `image`.
     pub fn learn(&self, image: &Image, listener: &str) {
         let registered = image.brokers().values().filter_map(|broker| {
             let endpoint = broker.endpoint(listener)?;
@@ -46,7 +45,6 @@ impl AddressBook {
         }
     }
 
-    /// Everybody whose address is known.
     pub fn all(&self) -> BTreeMap<BrokerId, String> {
         let entries = self.entries.read();
         let mut all = entries.met.clone();

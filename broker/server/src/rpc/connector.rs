@@ -1,7 +1,7 @@
-//! The way to a broker, also while its name cannot be looked up.
+//! Opens connections to other brokers, even while DNS is unavailable.
 //!
-//! Brokers that know each other must go on when the name service is away: a name leads to where it led before, while its
-//! lookup fails or hangs. Somebody else may be at that address by then, so who is there is asked first.
+//! If the lookup of a name fails or hangs, its last known address is used. Another broker may own that
+//! address by then, so such a connection is first verified with a handshake.
 
 use super::handshake;
 use super::link::Lost;
@@ -14,10 +14,10 @@ use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::net::TcpStream;
 
-/// A name that was reached before is waited for alone no longer than this.
+/// The head start that a lookup gets before the last known address is tried in parallel.
 const LOOKUP_PATIENCE: Duration = Duration::from_millis(300);
 
-/// Where names led, as `host:port`.
+/// Connects to brokers and caches the last known socket address of each `host:port`.
 #[derive(Debug)]
 pub struct Reached {
     addresses: Mutex<BTreeMap<String, SocketAddr>>,
@@ -31,16 +31,13 @@ impl Default for Reached {
 }
 
 impl Reached {
-    /// Connects to `peer` at `address`.
-    ///
-    /// # Errors
-    /// If the name is not known, or nobody or another broker answers there. The caller limits the time.
+    /// Connects to `peer` at `address` within `options.connect_timeout`, without negotiating API versions.
     pub async fn connect(&self, peer: BrokerId, address: &str, hello: &Hello) -> io::Result<TcpStream> {
         let look_up = async { Ok(tokio::net::lookup_host(address).await?.collect()) };
         self.connect_through(peer, address, hello, look_up).await
     }
 
-    /// Forgets all but these.
+    /// Drops the cached addresses of names that are no longer in use.
     pub fn retain(&self, is_known: impl Fn(&str) -> bool) {
         self.addresses.lock().retain(|address, _| is_known(address));
     }
@@ -101,7 +98,7 @@ mod tests {
         Hello { from: BrokerId(2), cluster_id: Some("c".to_owned()), candidate: None, wants_grant: false }
     }
 
-    /// Says to everybody who greets it that it is that broker.
+    /// Starts a fake broker that responds to handshakes with `id`.
     async fn broker(id: i32) -> SocketAddr {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let at = listener.local_addr().unwrap();
@@ -149,7 +146,7 @@ mod tests {
         assert_eq!(connect(Box::pin(async move { Ok(vec![at]) })).await.unwrap(), at);
         assert_eq!(connect(Box::pin(gone())).await.unwrap(), at);
         assert_eq!(connect(Box::pin(std::future::pending())).await.unwrap(), at);
-        // Where the name leads now counts, even if nobody answers there.
+        // A successful lookup wins, even if its address refuses connections.
         let nobody = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
         assert!(connect(Box::pin(async move { Ok(vec![nobody]) })).await.is_err());
         reached.retain(|_| false);

@@ -1,8 +1,8 @@
-//! What brokers say to each other beside Kafka's requests.
+//! The bodies of Ottla's own inter-broker requests.
 //!
-//! Greetings and questions are JSON: self-describing, and a reader leaves out what it does not know. Messages of the
-//! quorum are bytes of its own. Every body but a greeting names the cluster, so that a broker of another one is never
-//! taken for a member.
+//! Raft messages are opaque bytes. Handshakes and controller calls are JSON, whose unknown fields are
+//! ignored, so that adjacent versions can run together; field and variant names are therefore part of the
+//! protocol. The cluster id in a request keeps brokers of other clusters out.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use ottla_core::controller::{Reply, Request};
@@ -11,88 +11,77 @@ use ottla_types::{BrokerId, ErrorCode, Uuid};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Who is there, and may I found a cluster?
+/// Asks a broker for its identity and, during the founding election, for its vote.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hello {
-    /// Who asks.
     pub from: BrokerId,
-    /// The cluster of the asker; none if its disk is empty.
+    /// `None` while the sender's data directory is empty.
     pub cluster_id: Option<String>,
-    /// It is a candidate to found a cluster, under this token.
+    /// The token of the sender's candidacy in the founding election.
     pub candidate: Option<Uuid>,
-    /// It asks for the grant.
+    /// The sender requests the vote for that candidacy.
     pub wants_grant: bool,
 }
 
 impl Hello {
-    /// The greeting of a broker that does not seek to found a cluster.
+    /// The handshake of a broker that is not a candidate.
     pub(crate) fn new(from: BrokerId, cluster_id: Option<&str>) -> Self {
         Self { from, cluster_id: cluster_id.map(str::to_owned), candidate: None, wants_grant: false }
     }
 }
 
-/// The answer to a greeting.
+/// A broker's identity and its view of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HelloAnswer {
-    /// Who answers.
     pub node: BrokerId,
-    /// The cluster it belongs to; none if its disk is empty.
+    /// `None` while the responder belongs to no cluster.
     pub cluster_id: Option<String>,
-    /// It is a candidate itself, under this token.
+    /// The token of the responder's own candidacy.
     pub candidate: Option<Uuid>,
-    /// The asker has its grant.
+    /// The requester holds the responder's vote.
     pub granted: bool,
-    /// Who leads the quorum, as far as it knows.
+    /// The quorum leader, if the responder knows one.
     pub leader: Option<BrokerId>,
-    /// Where the brokers are that it knows.
+    /// The responder's address book.
     pub addresses: BTreeMap<BrokerId, String>,
 }
 
-/// A question to the active controller.
+/// An operation that only the quorum leader can perform.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum Question {
-    /// A request of the controller.
     Control(Box<Request>),
-    /// What the leader of the quorum knows of it.
     QuorumStatus,
-    /// Change who takes part in the quorum.
     ChangeMembership(MembershipChange),
 }
 
-/// A question and its cluster.
+/// A [`ControllerCall`] forwarded to another broker.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Ask {
-    /// The asker's.
     pub cluster_id: String,
-    /// What is asked.
     pub question: Question,
 }
 
-/// What came of it.
+/// The result of a [`ControllerCall`].
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum Said {
-    /// The controller's reply.
     Control(Box<Reply>),
-    /// The quorum.
     Status(Status),
-    /// It is done.
     Done,
-    /// It was not done, or it is not known whether it was.
+    /// The call was rejected, or its outcome is unknown.
     Failed(ErrorCode),
 }
 
-/// The answer to a question.
+/// The response to a [`ForwardedRequest`].
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Answer {
-    /// What came of it.
     pub said: Said,
-    /// Metadata up to here holds what follows from it.
+    /// A metadata offset at which the effects of the call are visible.
     pub offset: u64,
-    /// Who leads, as far as the answering broker knows.
+    /// The quorum leader, if the responder knows one.
     pub leader: Option<BrokerId>,
 }
 
-/// A message of the quorum under the cluster it belongs to.
+/// Prefixes a Raft message with the cluster id.
 pub fn put_quorum_message(cluster_id: &str, message: &[u8]) -> Bytes {
     let mut out = BytesMut::with_capacity(1 + cluster_id.len() + message.len());
     out.put_u8(u8::try_from(cluster_id.len()).unwrap_or(u8::MAX));
@@ -101,7 +90,7 @@ pub fn put_quorum_message(cluster_id: &str, message: &[u8]) -> Bytes {
     out.freeze()
 }
 
-/// Splits it again; `None` if it is malformed or of another cluster.
+/// Strips the prefix; `None` if the body is malformed or belongs to another cluster.
 pub fn take_quorum_message(mut body: Bytes, cluster_id: &str) -> Option<Bytes> {
     let length = usize::from(body.try_get_u8().ok()?);
     if length > body.len() {
@@ -111,7 +100,6 @@ pub fn take_quorum_message(mut body: Bytes, cluster_id: &str) -> Option<Bytes> {
     (named == cluster_id.as_bytes()).then_some(body)
 }
 
-/// Writes a body.
 pub fn to_json(body: &impl Serialize) -> Bytes {
     match serde_json::to_vec(body) {
         Ok(bytes) => bytes.into(),
@@ -119,10 +107,6 @@ pub fn to_json(body: &impl Serialize) -> Bytes {
     }
 }
 
-/// Reads a body.
-///
-/// # Errors
-/// If it is none of that kind.
 pub fn from_json<T: for<'a> Deserialize<'a>>(body: &[u8]) -> Result<T, serde_json::Error> {
     serde_json::from_slice(body)
 }

@@ -1,7 +1,7 @@
-//! What the quorum wants on disk, written; and what becomes of it while there is no room.
+//! Persists the quorum's state, and retries while the disk is full.
 //!
-//! A full disk is a state that passes, and to the others a node that waits for room is one whose disk is slow. Nothing
-//! of what could not be written has left this node: the quorum goes on only when it is told that it is there.
+//! To its peers, a node that waits for space looks like one with a slow disk. This is safe because Raft sends
+//! nothing that depends on a write until the write has been confirmed.
 
 use super::{NodeError, Running};
 use ottla_core::quorum::{Persist, StoredSnapshot};
@@ -20,7 +20,7 @@ impl Running {
         Ok(())
     }
 
-    /// Writes what there was no room for, if there is some now.
+    /// Retries the write that failed for lack of space, if there is one.
     pub(super) fn persist_again(&mut self) -> Result<(), NodeError> {
         let Some(persist) = self.unwritten.take() else { return Ok(()) };
         match self.write(&persist) {
@@ -34,7 +34,7 @@ impl Running {
         Ok(())
     }
 
-    /// Saves a snapshot; without room for it the entries stay instead, and the next one takes their place.
+    /// Saves a snapshot and compacts the log. Without space, the entries are kept until the next snapshot.
     pub(super) fn save_snapshot(
         &mut self,
         snapshot: &StoredSnapshot,

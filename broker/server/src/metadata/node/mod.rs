@@ -1,9 +1,10 @@
-//! The thread that runs the quorum, the metadata log and, while this broker leads the quorum, the controller.
+//! The loop that drives Raft, the metadata log and, while this broker leads the quorum, the controller.
 //!
-//! Everything that arrives while one batch is being synced is handled together after it: changes share their syncs.
+//! Events that arrive during a sync are handled together afterwards, so their changes share the next sync.
 //!
-//! Invariants: a reply leaves only after the records behind it are committed and, for clients, published here;
-//! a controller lives no longer than the term it began in; requests that are pending when it ends get `NotController`.
+//! Invariants:
+//! - A reply is sent only after its records are committed and, for clients, published on this broker.
+//! - A controller never outlives its term. Requests pending at its end fail with `NotController`.
 
 mod disk;
 
@@ -25,79 +26,64 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
 
-/// What the thread is told.
+/// An input to the node's loop.
 #[derive(Debug)]
 pub enum Event {
-    /// A request for the controller.
     Submit {
-        /// What is asked.
         request: Request,
-        /// Where the answer goes.
         reply: oneshot::Sender<Result<Reply, ErrorCode>>,
     },
-    /// A question about the quorum.
     Status(oneshot::Sender<Status>),
-    /// From another node of the quorum.
+    /// A Raft message from another node.
     Message(Bytes),
     /// The connection to another broker broke.
     PeerLost(BrokerId),
-    /// Change who takes part in the quorum.
+    /// Adds or removes a quorum member, and replies once the change is committed.
     ChangeMembership {
-        /// How.
         change: MembershipChange,
-        /// Told when it is committed.
         reply: oneshot::Sender<Result<Reply, ErrorCode>>,
     },
-    /// Hand leadership to another node, if there is one that can take it.
+    /// Transfers the leadership, if a successor is available.
     Resign,
-    /// End.
     Stop,
 }
 
 /// A reply that waits for its records to be committed.
 #[derive(Debug)]
 pub struct PendingReply {
-    /// The entry with its records; nothing waits for 0.
+    /// The log index that must be applied before the reply is sent.
     pub index: u64,
-    /// What to say.
     pub reply: Reply,
-    /// It is sent only after this broker has updated its replicas, which can take seconds.
+    /// The reply also waits until this broker has updated its replicas, which can take seconds.
     pub awaits_publication: bool,
-    /// To whom.
     pub to: oneshot::Sender<Result<Reply, ErrorCode>>,
 }
 
-/// Carries messages to the other nodes; never waits.
+/// Carries Raft messages to the other nodes. No method may block.
 pub trait Transport: Send {
-    /// Sends `message` to `to`, or loses it.
+    /// Delivery is best effort; Raft retransmits.
     fn send(&mut self, to: NodeId, message: Bytes);
-    /// Connects to a voter before there is anything to say.
+    /// Opens the connection to a voter ahead of the first message.
     fn approach(&mut self, voter: BrokerId);
-    /// Brokers registered, changed or went.
+    /// Called whenever the broker registrations have changed.
     fn learn(&mut self, image: &Image);
-    /// The connection to that broker broke and is not back.
+    /// True if the connection to `peer` has failed and is not restored yet.
     fn is_down(&self, peer: BrokerId) -> bool;
 }
 
-/// What the thread needs.
+/// The state and the channels that the loop owns.
 pub struct Node {
-    /// The consensus.
     pub quorum: Quorum,
-    /// Where its entries are kept.
     pub log: MetadataLog,
-    /// The image at what was applied.
+    /// The metadata as of the last applied entry.
     pub image: Image,
-    /// Settings of the controller.
     pub rules: Rules,
-    /// The clocks.
     pub clock: Clock,
-    /// To the other nodes.
     pub transport: Box<dyn Transport>,
-    /// To the replicas.
     pub publisher: Publisher,
-    /// Where the leader is made known.
+    /// Announces leader changes to the rest of the broker.
     pub leader: watch::Sender<Leader>,
-    /// Milliseconds of a tick.
+    /// The interval between Raft ticks.
     pub tick_ms: u64,
 }
 
@@ -105,22 +91,18 @@ pub struct Node {
 pub const DAMAGE_ADVICE: &str = "No data was deleted. Restore the data directory from a backup or, if other brokers \
     have replicas of its partitions, move it away and start with an empty one (see docs/recovery.md)";
 
-/// An error after which this node cannot take part any more.
+/// A fatal error of the metadata node.
 #[derive(Debug, thiserror::Error)]
 pub enum NodeError {
     /// The quorum's leader knows that the local log has lost entries.
     #[error("{0}. {DAMAGE_ADVICE}")]
     EntriesLost(StepError),
-    /// The metadata log cannot be written.
     #[error("the metadata log cannot be written: {0}")]
     Log(#[from] ottla_storage::MetadataLogError),
-    /// A committed entry cannot be read.
     #[error("a committed metadata entry cannot be read: {0}")]
     Codec(#[from] ottla_core::quorum::CodecError),
-    /// A committed batch cannot be read.
     #[error("a committed metadata batch cannot be read: {0}")]
     Decode(#[from] metadata::DecodeError),
-    /// Committed records that make no sense.
     #[error("a committed metadata record does not fit: {0}")]
     Replay(#[from] metadata::ReplayError),
 }
@@ -138,19 +120,15 @@ struct Running {
     controller: Option<Controller>,
     pending: VecDeque<PendingReply>,
     next_tick_ms: u64,
-    /// The other voters, which are connected to; nobody unless this node is a voter.
+    /// The other voters, to which connections are kept open. Empty unless this node is a voter.
     approached: BTreeSet<BrokerId>,
-    /// Who takes part in the quorum may have to change.
+    /// The quorum's membership has to be checked against the registered brokers.
     plan_due: bool,
-    /// What the disk had no room for. It is tried again at every tick; until it is there the quorum does nothing more,
-    /// as with a disk that is slow.
+    /// A write that failed for lack of space. It is retried at every tick, and Raft stalls until it succeeds.
     unwritten: Option<Persist>,
 }
 
-/// Runs the node until it is told to stop or cannot go on.
-///
-/// # Errors
-/// [`NodeError`]; the broker must stop then.
+/// Runs the node until [`Event::Stop`]. After an error the broker must exit.
 pub fn run(node: Node, events: &Receiver<Event>) -> Result<(), NodeError> {
     let next_tick_ms = node.clock.now_ms() + node.tick_ms;
     let mut running = Running {
@@ -187,7 +165,7 @@ impl Running {
         let ticks = self.node.quorum.needs_ticks() || self.unwritten.is_some();
         let tick = if ticks { self.next_tick_ms } else { u64::MAX };
         let controller = self.controller.as_ref().and_then(Controller::poll_timeout).unwrap_or(u64::MAX);
-        // A node that is alone and has nothing planned sleeps, but not for ever: the clock may be wrong.
+        // Even an idle single node wakes up once a minute, as a guard against clock errors.
         let now = self.node.clock.now_ms();
         tick.min(controller).min(now + 60_000)
     }
@@ -212,8 +190,8 @@ impl Running {
         Ok(())
     }
 
-    /// Followers only talk to their leader. When it dies they must reach each other at once, and their names may be
-    /// looked up no more.
+    /// Followers normally talk only to the leader. When it fails they must reach each other immediately, and
+    /// DNS may have failed with it, so they connect in advance.
     fn approach_voters(&mut self) {
         let voters = self.node.quorum.membership().voters;
         let mut voters: BTreeSet<BrokerId> = match voters.contains(&self.node.quorum.node()) {
@@ -227,12 +205,12 @@ impl Running {
         self.approached = voters;
     }
 
-    /// False if the thread must end.
+    /// Returns false if the loop must end.
     fn handle(&mut self, event: Event) -> Result<bool, NodeError> {
         match event {
             Event::Submit { request, reply } => self.submit(request, reply),
             Event::Status(reply) => {
-                // Whoever asked may have gone.
+                // The requester may have timed out.
                 let _ = reply.send(self.node.quorum.status());
             }
             Event::Message(bytes) => match self.node.quorum.step_checked(&bytes, is_metadata) {
@@ -258,8 +236,8 @@ impl Running {
         Ok(true)
     }
 
-    /// A broken connection is the first sign of a dead broker: the quorum looks for another leader, the controller
-    /// for other leaders of partitions, unless it is heard of again.
+    /// A broken connection is the first sign of a dead broker. Unless the peer proves to be alive, Raft
+    /// elects a new leader early and the controller moves the peer's partition leaderships.
     fn peer_lost(&mut self, peer: BrokerId) {
         let members = self.node.quorum.membership();
         for node in members.nodes().filter(|node| node.broker() == peer) {
@@ -279,7 +257,7 @@ impl Running {
         }
     }
 
-    /// The voters follow the registered brokers.
+    /// Proposes the next change that aligns the quorum's members with the registered brokers.
     fn plan_membership(&mut self) {
         if !std::mem::take(&mut self.plan_due) || self.controller.is_none() || !self.node.quorum.can_propose()
         {
@@ -294,7 +272,7 @@ impl Running {
         let Some(change) = membership::plan(&self.node.image, &members, &status) else {
             return;
         };
-        // A change that is not taken now is planned again at the next tick.
+        // A rejected proposal is planned again at the next tick.
         if self.node.quorum.propose_membership(change).is_ok() {
             let (what, node) = match change {
                 MembershipChange::AddVoter(node) => ("adding voter", node),
@@ -321,7 +299,6 @@ impl Running {
 
     fn submit(&mut self, request: Request, to: oneshot::Sender<Result<Reply, ErrorCode>>) {
         if !self.node.quorum.can_propose() {
-            // Whoever asked may have gone; so in every place below.
             let _ = to.send(Err(ErrorCode::NotController));
             return;
         }
@@ -343,7 +320,8 @@ impl Running {
         }
     }
 
-    /// Replies once a majority has confirmed that this controller is still the one: an entry of nothing is committed.
+    /// Replies once an empty entry has been committed, which proves that this controller is still the active
+    /// one.
     fn confirm(&mut self, reply: Reply, to: oneshot::Sender<Result<Reply, ErrorCode>>) {
         match self.node.quorum.propose(metadata::encode(&[])) {
             Ok(index) => self.pending.push_back(PendingReply { index, reply, awaits_publication: true, to }),
@@ -359,7 +337,8 @@ impl Running {
             return Ok(self.node.quorum.status().last_index);
         }
         let index = self.node.quorum.propose(metadata::encode(records)).map_err(|error| {
-            // The controller already counts on these records, so it has to end; its successor starts from what was committed.
+            // The controller has already applied these records to its own state, so it must be discarded. Its
+            // successor starts from the committed image.
             tracing::warn!(%error, "a decision of the controller could not be proposed");
             self.end_controller();
             error.code()
@@ -377,7 +356,7 @@ impl Running {
         }
     }
 
-    /// Does everything the quorum wants done, until it wants nothing more.
+    /// Runs the quorum's effects until none are left, then publishes the result.
     fn settle(&mut self) -> Result<(), NodeError> {
         let mut delta = ImageDelta::default();
         let is_decided_here = self.controller.is_some();

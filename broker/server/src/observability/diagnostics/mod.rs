@@ -1,6 +1,6 @@
-//! Logs what happens to the cluster, and keeps what `ottla cluster health` asks for.
+//! Logs cluster events and collects the data for `ottla cluster health`.
 //!
-//! Each event is logged by one broker: changes of the metadata by the active controller, rebalances by the group's
+//! Each event is logged by one broker: metadata changes by the active controller, rebalances by the group's
 //! coordinator, and slow followers by their leaders.
 
 pub mod quorum;
@@ -18,7 +18,7 @@ use std::time::Duration;
 /// The interval at which events are logged and followers are sampled.
 const INTERVAL_MS: u64 = 500;
 
-/// What the broker's threads report for the log and the metrics.
+/// Collects the events of other components and periodically logs them.
 #[derive(Debug, Default)]
 pub struct Diagnostics {
     /// The metadata changes that were committed while this broker was the active controller.
