@@ -1,8 +1,8 @@
-//! This client's part of the load of `tests/chaos`: `load BOOTSTRAP TOPIC PARTITIONS JOURNAL`.
+//! The workload that `tests/chaos` runs with this client: `load BOOTSTRAP TOPIC PARTITIONS JOURNAL`.
 //!
-//! An idempotent producer and a reader of everything note each attempt, answer and poll, one JSON object a line.
-//! `up` is said after the first acknowledgement. A line on standard input ends the producer (answered with `drained`),
-//! its end ends the reader.
+//! An idempotent producer and a consumer record every send, result and poll in the journal as JSON lines. The
+//! program prints `up` after the first acknowledgement. A line on standard input stops the producer,
+//! confirmed by `drained`; end of input stops the consumer.
 
 use ottla_client::{
     Client, ClientError, ClientOptions, Consumer, ConsumerOptions, Fetched, OutgoingRecord, Producer,
@@ -43,7 +43,7 @@ impl Job {
         self.phase.load(Ordering::SeqCst) < phase
     }
 
-    /// A client, however long it takes to get one; none once the phase has come.
+    /// Retries until connected. Returns `None` once phase `until` begins.
     async fn connect(&self, until: u8) -> Option<Client> {
         while self.is_before(until) {
             match Client::connect(&self.bootstrap, ClientOptions::default()).await {
@@ -96,11 +96,11 @@ async fn produce(job: Arc<Job>) {
         send_all(&job, &producer, &format!("{PRODUCER}.{session}")).await;
         producer.flush().await;
     }
-    // Outcomes are noted by tasks of their own, which are woken by now.
+    // Give the delivery tasks, which are already woken, time to write their results.
     tokio::time::sleep(Duration::from_millis(500)).await;
 }
 
-/// Sends to the partitions in turn until it is time to end.
+/// Sends to the partitions round-robin until draining begins.
 async fn send_all(job: &Arc<Job>, producer: &Producer, sender: &str) {
     job.note(PRODUCER, "open", &format!(",\"sender\":\"{sender}\",\"idempotent\":true"));
     let mut number: i32 = 0;

@@ -1,4 +1,4 @@
-//! A cluster as a client sees it: who its brokers are, who leads what, and a connection to each.
+//! The metadata cache and connection pool shared by the admin client, producer and consumer.
 
 use crate::connection::Connection;
 use crate::error::{ApiError, ClientError};
@@ -13,12 +13,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::Mutex;
 
-/// How long what is known about leaders is believed.
+/// How long cached partition leaders are used without a refresh.
 const FRESH: Duration = Duration::from_secs(60);
 const FIRST_BACKOFF: Duration = Duration::from_millis(20);
 const LAST_BACKOFF: Duration = Duration::from_secs(1);
 
-/// A client of one cluster. Clones share connections and what is known.
+/// A client of one cluster. Clones share connections and cached metadata.
 #[derive(Debug, Clone)]
 pub struct Client {
     inner: Arc<Inner>,
@@ -29,7 +29,7 @@ struct Inner {
     options: ClientOptions,
     bootstrap: Vec<String>,
     state: Mutex<State>,
-    /// Held while a first connection is made: the others wait for that one.
+    /// Held while bootstrapping, so that concurrent callers share one connection.
     dialing_first: Mutex<()>,
 }
 
@@ -38,7 +38,7 @@ struct State {
     first: Option<Connection>,
     brokers: BTreeMap<i32, String>,
     connections: BTreeMap<i32, Connection>,
-    /// Held while a broker is dialed. Nobody who asks for another broker waits for it.
+    /// One lock per broker, so that an unreachable broker does not delay connections to the others.
     dialing: BTreeMap<i32, Arc<Mutex<()>>>,
     topics: BTreeMap<String, Topic>,
 }
@@ -49,7 +49,6 @@ struct Topic {
     partitions: BTreeMap<i32, Leader>,
 }
 
-/// Who leads a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Leader {
     pub(crate) broker: i32,
@@ -57,10 +56,7 @@ pub(crate) struct Leader {
 }
 
 impl Client {
-    /// Connects to the first of `bootstrap` (`host:port`, separated by commas) that answers.
-    ///
-    /// # Errors
-    /// If none does.
+    /// Connects to the first reachable address in `bootstrap`, a comma-separated list of `host:port`.
     pub async fn connect(bootstrap: &str, options: ClientOptions) -> Result<Self, ClientError> {
         let addresses: Vec<String> = bootstrap
             .split(',')
@@ -69,7 +65,7 @@ impl Client {
             .map(|address| if has_port(address) { address.to_owned() } else { format!("{address}:9092") })
             .collect();
         if addresses.is_empty() {
-            return Err(ClientError::Misuse("no broker was named: give host:port".to_owned()));
+            return Err(ClientError::Misuse("no bootstrap server given: specify host:port".to_owned()));
         }
         let inner =
             Inner { options, bootstrap: addresses, state: Mutex::default(), dialing_first: Mutex::default() };
@@ -78,16 +74,12 @@ impl Client {
         Ok(client)
     }
 
-    /// What the client was told.
     #[must_use]
     pub fn options(&self) -> &ClientOptions {
         &self.inner.options
     }
 
-    /// A connection to some broker.
-    ///
-    /// # Errors
-    /// If none can be reached.
+    /// Returns any open connection, or else tries the bootstrap addresses and then the known brokers.
     pub async fn any(&self) -> Result<Connection, ClientError> {
         if let Some(open) = self.open_one().await {
             return Ok(open);
@@ -119,17 +111,14 @@ impl Client {
         })
     }
 
-    /// The connection made first, or else any that is open.
+    /// Prefers the bootstrap connection while it is open.
     async fn open_one(&self) -> Option<Connection> {
         let state = self.inner.state.lock().await;
         let mut all = state.first.iter().chain(state.connections.values());
         all.find(|connection| !connection.is_closed()).cloned()
     }
 
-    /// A connection to the broker of that id.
-    ///
-    /// # Errors
-    /// If the cluster has none, or it cannot be reached.
+    /// Returns a connection to broker `id`. Fails if that broker is not live or is unreachable.
     pub async fn broker(&self, id: i32) -> Result<Connection, ClientError> {
         if !self.inner.state.lock().await.brokers.contains_key(&id) {
             self.refresh(Some(&[])).await?;
@@ -163,10 +152,7 @@ impl Client {
         Ok(connection)
     }
 
-    /// A connection to the broker that takes changes of the cluster.
-    ///
-    /// # Errors
-    /// If it is not known or cannot be reached.
+    /// Returns a connection to the advertised controller, or to any broker if none is advertised.
     pub async fn controller(&self) -> Result<Connection, ClientError> {
         let response = self.refresh(Some(&[])).await?;
         match *response.controller_id {
@@ -175,19 +161,13 @@ impl Client {
         }
     }
 
-    /// Ids of the live brokers.
-    ///
-    /// # Errors
-    /// If none can be reached.
+    /// Fetches the ids of the live brokers.
     pub async fn broker_ids(&self) -> Result<Vec<i32>, ClientError> {
         let response = self.refresh(Some(&[])).await?;
         Ok(response.brokers.iter().map(|broker| *broker.node_id).collect())
     }
 
-    /// What the cluster says of `topics` (`None`: of all), unread. Errors of topics are in the answer.
-    ///
-    /// # Errors
-    /// If no broker can be reached.
+    /// Fetches and caches metadata for `topics` (`None` for all). Per-topic errors are left in the response.
     pub async fn refresh(&self, topics: Option<&[String]>) -> Result<MetadataResponse, ClientError> {
         self.ask(topics, false).await
     }
@@ -241,14 +221,14 @@ impl Client {
         }
     }
 
-    /// What the cluster says of one topic, created if `create` and the broker does that.
+    /// Fetches one topic's metadata. With `create`, allows auto-creation and waits for it.
     pub(crate) async fn topic(&self, name: &str, create: bool) -> Result<MetadataResponseTopic, ClientError> {
         let deadline = Instant::now() + self.inner.options.retry_timeout;
         let mut backoff = Backoff::default();
         loop {
             let response = self.ask(Some(&[name.to_owned()]), create).await?;
             let Some(topic) = response.topics.into_iter().next() else {
-                let reason = "the answer does not have the topic that was asked for".to_owned();
+                let reason = "the response omits the requested topic".to_owned();
                 return Err(ClientError::Protocol { what: format!("topic {name:?}"), reason });
             };
             let code = ErrorCode::from_code(topic.error_code);
@@ -262,7 +242,7 @@ impl Client {
         }
     }
 
-    /// Partitions of a topic, from what is known if that is fresh.
+    /// Returns a topic's partition indexes, from the cache if it is fresh.
     pub(crate) async fn partitions(&self, name: &str, create: bool) -> Result<Vec<i32>, ClientError> {
         if let Some(topic) = self.inner.state.lock().await.topics.get(name)
             && topic.at.elapsed() < FRESH
@@ -276,7 +256,7 @@ impl Client {
         Ok(partitions)
     }
 
-    /// Who leads a partition; `None` if nobody does now. Asks the cluster if nothing is known, or if `again`.
+    /// Returns the partition's leader, or `None` if it has none. `is_retry` bypasses the cache.
     pub(crate) async fn leader(
         &self,
         topic: &str,
@@ -304,7 +284,7 @@ impl Client {
         }
     }
 
-    /// Forgets who leads a topic's partitions.
+    /// Drops a topic from the metadata cache.
     pub(crate) async fn forget(&self, topic: &str) {
         self.inner.state.lock().await.topics.remove(topic);
     }
@@ -317,7 +297,7 @@ fn has_port(address: &str) -> bool {
     }
 }
 
-/// Waits twice as long each time, up to a second.
+/// Exponential backoff, capped at one second.
 #[derive(Debug)]
 pub(crate) struct Backoff {
     next: Duration,

@@ -1,24 +1,19 @@
-//! What can go wrong, in words that say what to do.
+//! Client errors. The CLI prints their messages unchanged.
 
 use ottla_protocol::ApiKey;
 use ottla_types::ErrorCode;
 use std::time::Duration;
 
-/// A broker's refusal.
+/// An error returned by a broker.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{}", self.describe())]
 pub struct ApiError {
-    /// Kafka's code.
     pub code: ErrorCode,
-    /// The broker's own words, if it sent any.
     pub message: Option<String>,
 }
 
 impl ApiError {
-    /// `Err` unless `code` is success.
-    ///
-    /// # Errors
-    /// If it is not.
+    /// Converts a response's error code and message into a `Result`.
     pub fn check(code: i16, message: Option<impl Into<String>>) -> Result<(), Self> {
         match ErrorCode::from_code(code) {
             ErrorCode::None => Ok(()),
@@ -26,10 +21,7 @@ impl ApiError {
         }
     }
 
-    /// As [`ApiError::check`], where the broker sends no words.
-    ///
-    /// # Errors
-    /// If `code` is not success.
+    /// Like [`ApiError::check`], for responses without a message field.
     pub fn check_code(code: i16) -> Result<(), Self> {
         Self::check(code, None::<String>)
     }
@@ -42,52 +34,46 @@ impl ApiError {
     }
 }
 
-/// The common refusals without Kafka's jargon.
+/// Describes common error codes when the broker sends no message.
 fn plain_words(code: ErrorCode) -> &'static str {
     match code {
         ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId => "no such topic or partition",
-        ErrorCode::TopicAlreadyExists => "the topic exists already",
-        ErrorCode::InvalidTopicException => "the name is not allowed for a topic",
-        ErrorCode::InvalidReplicationFactor => "there are not that many brokers for the replicas",
-        ErrorCode::InvalidPartitions => "that number of partitions is not possible",
-        ErrorCode::InvalidConfig => "a setting's value is not allowed",
+        ErrorCode::TopicAlreadyExists => "the topic already exists",
+        ErrorCode::InvalidTopicException => "invalid topic name",
+        ErrorCode::InvalidReplicationFactor => "the replication factor exceeds the number of brokers",
+        ErrorCode::InvalidPartitions => "invalid number of partitions",
+        ErrorCode::InvalidConfig => "invalid configuration value",
         ErrorCode::OffsetOutOfRange => "the offset is not in the log",
         ErrorCode::MessageTooLarge => "the batch is larger than max.message.bytes allows",
         ErrorCode::NotEnoughReplicas | ErrorCode::NotEnoughReplicasAfterAppend => {
-            "fewer replicas are in sync than min.insync.replicas asks for"
+            "fewer replicas are in sync than min.insync.replicas requires"
         }
         ErrorCode::NotLeaderOrFollower | ErrorCode::LeaderNotAvailable => {
-            "the partition has no leader there now"
+            "the partition has no leader, or its leader has changed"
         }
         ErrorCode::NotController => "this broker is not the controller",
         ErrorCode::TopicAuthorizationFailed
         | ErrorCode::GroupAuthorizationFailed
-        | ErrorCode::ClusterAuthorizationFailed => "you are not allowed to",
+        | ErrorCode::ClusterAuthorizationFailed => "not authorized",
         ErrorCode::KafkaStorageError => "the broker's disk failed",
-        ErrorCode::UnsupportedVersion => "the broker does not offer that",
+        ErrorCode::UnsupportedVersion => "the broker does not support this request",
         ErrorCode::NonEmptyGroup => "the group has members; stop them first",
         ErrorCode::GroupIdNotFound => "no such group",
         ErrorCode::CoordinatorNotAvailable | ErrorCode::CoordinatorLoadInProgress => {
             "the coordinator is not ready yet"
         }
-        ErrorCode::RequestTimedOut => "it took the broker too long",
-        _ => "the broker refused",
+        ErrorCode::RequestTimedOut => "the request timed out on the broker",
+        _ => "the broker rejected the request",
     }
 }
 
-/// A failed operation of a client.
+/// A failed client operation. Fields named `what` describe the operation for the user.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ClientError {
-    /// No connection.
     #[error(
         "cannot connect to {address}: {reason}; is a broker running there? (start one with `ottla broker`)"
     )]
-    Connect {
-        /// Whom to.
-        address: String,
-        /// Why not.
-        reason: String,
-    },
+    Connect { address: String, reason: String },
     /// The cluster was reached, but not the address that one of its brokers advertises.
     #[error(
         "cannot connect to broker {broker} at {address}: {reason}; the broker is down, or this address from its \
@@ -95,75 +81,43 @@ pub enum ClientError {
         if address.contains(".svc") { " (run the client inside Kubernetes: kubectl port-forward is not enough)" } else { "" }
     )]
     Advertised {
-        /// The `node.id` of the broker.
         broker: i32,
         /// The `host:port` from the cluster's metadata.
         address: String,
         /// The error of the name lookup or the connection.
         reason: String,
     },
-    /// None of the addresses given answers.
+    /// No bootstrap address or known broker is reachable.
     #[error("none of the brokers can be reached: {}", tried.join("; "))]
     NoBroker {
-        /// What each attempt said.
+        /// The error message of each attempt.
         tried: Vec<String>,
     },
-    /// The connection ended before the answer.
+    /// The connection closed before the response arrived.
     #[error("{address} closed the connection{}", reason.as_deref().map(|why| format!(": {why}")).unwrap_or_default())]
-    Closed {
-        /// Whose.
-        address: String,
-        /// Why, if known.
-        reason: Option<String>,
-    },
-    /// No answer in time.
+    Closed { address: String, reason: Option<String> },
     #[error("{address} did not answer {what} within {after:?}")]
-    TimedOut {
-        /// Who.
-        address: String,
-        /// Which request.
-        what: String,
-        /// How long it was given.
-        after: Duration,
-    },
-    /// The broker has no version of the API that this client knows.
+    TimedOut { address: String, what: String, after: Duration },
+    /// The broker and this client have no version of the API in common.
     #[error("{address} does not offer {key} in a version this client knows ({offered})")]
-    Unsupported {
-        /// Who.
-        address: String,
-        /// Which API.
-        key: ApiKey,
-        /// What it offers.
-        offered: String,
-    },
-    /// An answer that cannot be read, or a request that cannot be written.
+    Unsupported { address: String, key: ApiKey, offered: String },
+    /// A request could not be encoded, or a response could not be decoded.
     #[error("{what}: {reason}")]
-    Protocol {
-        /// Of what.
-        what: String,
-        /// What is wrong with it.
-        reason: String,
-    },
-    /// The broker refused.
+    Protocol { what: String, reason: String },
+    /// The broker responded with an error code.
     #[error("{what}: {error}")]
-    Refused {
-        /// What was asked for.
-        what: String,
-        /// Its answer.
-        error: ApiError,
-    },
-    /// The producer or consumer was closed, or asked for what it cannot do.
+    Refused { what: String, error: ApiError },
+    /// The caller passed invalid arguments or used a closed producer.
     #[error("{0}")]
     Misuse(String),
 }
 
 impl ClientError {
-    /// A refusal of `what`.
     pub fn refused(what: impl Into<String>, error: ApiError) -> Self {
         ClientError::Refused { what: what.into(), error }
     }
 
-    /// The broker's code, if it refused.
+    /// The broker's error code, if it returned one.
     #[must_use]
     pub fn code(&self) -> Option<ErrorCode> {
         match self {
@@ -172,7 +126,7 @@ impl ClientError {
         }
     }
 
-    /// True if trying again may help.
+    /// Whether a retry may succeed.
     #[must_use]
     pub fn is_retriable(&self) -> bool {
         match self {

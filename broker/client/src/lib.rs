@@ -1,8 +1,8 @@
-//! A client of Kafka's protocol for Ottla's own tools, its operator, and its brokers among themselves.
+//! The Kafka client used by Ottla's CLI, its operator and inter-broker traffic.
 //!
-//! [`Connection`] is one pipelined connection; [`Client`] knows a cluster and keeps one connection to each broker;
-//! [`Admin`], [`Producer`] and [`Consumer`] stand on it. All time-outs are in [`ClientOptions`]; nothing waits for ever
-//! and nothing is queued without a bound.
+//! [`Connection`] is one pipelined connection. [`Client`] caches cluster metadata and keeps a connection per
+//! broker. [`Admin`], [`Producer`] and [`Consumer`] build on it. Every wait has a timeout (see
+//! [`ClientOptions`]) and every queue is bounded.
 
 mod admin;
 mod client;
@@ -25,7 +25,6 @@ pub use connection::Connection;
 pub use consumer::{Consumer, ConsumerOptions, Fetched, FetchedRecord, Isolation, Start};
 pub use error::{ApiError, ClientError};
 pub use options::{ClientOptions, DelayListener};
-/// Words of [`Admin::cluster_status`], [`Admin::ask_permit`] and what goes with them.
 pub use ottla_protocol::cluster_admin::{
     AskPermit, AwaitedMember, BrokerReport, BrokerStatus, ClusterStatus, GroupReport, HeldPermit,
     MetadataState, PartitionCounts, Permit, Reason, ReasonKind, Reasons, SLOW_FOLLOWER_MS, SingleReplica,

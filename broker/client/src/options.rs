@@ -1,24 +1,21 @@
-//! What a client may be told.
+//! Options common to all clients.
 
 use ottla_types::limits;
 use std::fmt::Display;
 use std::time::Duration;
 
-/// Names and time-outs of a client.
 #[derive(Debug, Clone)]
 pub struct ClientOptions {
-    /// Name in the broker's logs and metrics.
+    /// Identifies the client in the broker's logs and metrics.
     pub client_id: String,
-    /// Time for a connection to be made.
     pub connect_timeout: Duration,
-    /// Time for an answer, beyond what the request itself lets the broker wait.
+    /// Time allowed for a response, in addition to any wait that the request itself specifies.
     pub request_timeout: Duration,
-    /// Time over which failed operations are tried again.
+    /// How long retriable failures are retried.
     pub retry_timeout: Duration,
-    /// A broker whose machine acknowledges nothing for so long is gone, see [`crate::notice_silence`]; if not given,
-    /// only time-outs of requests tell.
+    /// Closes the connection when the peer's TCP stack acknowledges nothing for this long. With `None`, only
+    /// request timeouts detect a dead peer.
     pub silence_timeout: Option<Duration>,
-    /// Largest answer that is accepted, in bytes.
     pub max_response_bytes: usize,
     /// Receives the cause when an operation has been waiting or retrying for three seconds.
     pub on_delay: DelayListener,

@@ -1,7 +1,7 @@
-//! Which partition a record goes to: by its key as Kafka's Java client does, or to one partition for a whole batch.
+//! Partition selection: by key hash, compatible with Kafka's Java client, or sticky for keyless records.
 
-/// Kafka's murmur2 with its seed, as signed as Java's. A key's partition is `(murmur2(key) & 0x7fff_ffff) % partitions`
-/// (`org.apache.kafka.common.utils.Utils`).
+/// The murmur2 hash of `org.apache.kafka.common.utils.Utils`. A key's partition is `(murmur2(key) &
+/// 0x7fff_ffff) % partitions`.
 #[must_use]
 pub fn murmur2(key: &[u8]) -> i32 {
     const SEED: u32 = 0x9747_b28c;
@@ -25,13 +25,11 @@ pub fn murmur2(key: &[u8]) -> i32 {
     (hash ^ (hash >> 15)) as i32
 }
 
-/// Index into `partitions` for a key.
 pub(crate) fn by_key(key: &[u8], partitions: usize) -> usize {
     (murmur2(key) & 0x7fff_ffff) as usize % partitions.max(1)
 }
 
-/// Stays with one partition until enough bytes went there, then goes on to the next (KIP-794 without its look at
-/// queue lengths).
+/// Switches to the next partition after a batch's worth of bytes (KIP-794, without adaptive partitioning).
 #[derive(Debug, Default, Clone)]
 pub(crate) struct Sticky {
     current: usize,

@@ -1,4 +1,4 @@
-//! Many topics in one request, for whoever looks after a thousand of them.
+//! Batched operations, for callers such as the operator that manage many topics.
 
 use super::configs::{entries, op_code};
 use super::{Admin, AlterOp, ConfigEntry, ConfigResource, outcome, text};
@@ -13,22 +13,18 @@ use kafka_protocol::messages::{
 };
 use std::collections::BTreeMap;
 
-/// A topic that is to have more partitions.
+/// A request to increase the partition count of a topic.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PartitionGrowth {
-    /// Its name.
     pub topic: String,
-    /// Partitions that it is to have.
+    /// The new total, including existing partitions.
     pub count: i32,
-    /// Brokers of each new one, preferred leader first; the controller's choice if not given.
+    /// Replicas of each new partition, preferred leader first. `None` leaves placement to the controller.
     pub assignments: Option<Vec<Vec<i32>>>,
 }
 
 impl Admin {
-    /// Raises the number of partitions of many topics.
-    ///
-    /// # Errors
-    /// If the cluster cannot be reached; refusals are told topic by topic.
+    /// Increases the partition count of several topics and returns a result for each.
     pub async fn create_partitions_of(
         &self,
         topics: &[PartitionGrowth],
@@ -58,10 +54,7 @@ impl Admin {
         Ok(each.collect())
     }
 
-    /// Settings of many topics.
-    ///
-    /// # Errors
-    /// If the cluster cannot be reached; what is unknown is told in its place.
+    /// Describes the configuration of several resources and returns a result for each.
     pub async fn describe_configs_of(
         &self,
         resources: &[ConfigResource],
@@ -79,10 +72,7 @@ impl Admin {
         Ok(results.collect())
     }
 
-    /// Changes settings of many topics.
-    ///
-    /// # Errors
-    /// If the cluster cannot be reached; refusals are told in their place, and then nothing of that one has changed.
+    /// Alters the configuration of several resources. The changes to one resource succeed or fail together.
     pub async fn alter_configs_of(
         &self,
         changes: &[(ConfigResource, Vec<(String, AlterOp)>)],
@@ -115,7 +105,7 @@ impl Admin {
     }
 }
 
-/// Asks for every setting of each: an empty list of keys would ask for none.
+/// Requests all keys with a null list; an empty list would select none.
 fn describe_request(resources: &[ConfigResource]) -> DescribeConfigsRequest {
     let each = resources.iter().map(|resource| {
         DescribeConfigsResource::default()

@@ -1,4 +1,4 @@
-//! The cluster, its brokers, and their directories.
+//! Describes the cluster, its metadata quorum and its log directories.
 
 use super::{Admin, missing, outcome, text};
 use crate::error::{ApiError, ClientError};
@@ -12,93 +12,72 @@ use kafka_protocol::messages::{
 };
 use ottla_types::{DirectoryId, ErrorCode};
 
-/// A cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClusterDescription {
-    /// Its id.
     pub cluster_id: String,
-    /// Broker that takes changes; -1 if none is known.
+    /// The broker to send admin requests to, or -1 if unknown.
     pub controller: i32,
-    /// Brokers that are alive, by id.
+    /// Live brokers, sorted by id.
     pub brokers: Vec<NodeDescription>,
 }
 
-/// A broker.
+/// A broker and its advertised address.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeDescription {
-    /// Id.
     pub id: i32,
-    /// Host it told clients to use.
     pub host: String,
-    /// Port it told clients to use.
     pub port: i32,
-    /// Rack, if it has one.
     pub rack: Option<String>,
 }
 
-/// A data directory of a broker.
+/// A log directory of a broker.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LogDir {
-    /// Path on the broker's machine.
     pub path: String,
-    /// What is wrong with it.
     pub error: ErrorCode,
-    /// Bytes of its volume; -1 if unknown.
+    /// Size of the volume, or -1 if unknown.
     pub total_bytes: i64,
-    /// Bytes left on its volume; -1 if unknown.
+    /// Free space on the volume, or -1 if unknown.
     pub usable_bytes: i64,
-    /// Replicas in it.
     pub replicas: Vec<ReplicaSize>,
 }
 
-/// A replica in a directory.
+/// Disk usage of one replica in a log directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReplicaSize {
-    /// Topic.
     pub topic: String,
-    /// Partition.
     pub partition: i32,
-    /// Bytes of its log.
     pub bytes: i64,
-    /// Records it is behind.
+    /// Offsets by which the log trails the high watermark or, for a future replica, the current log.
     pub lag: i64,
-    /// Whether it is being moved here.
+    /// Whether this is the destination of a move between directories (KIP-113).
     pub is_future: bool,
 }
 
-/// The metadata quorum.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QuorumDescription {
-    /// Broker that leads it; -1 if none is known.
+    /// The leader's broker id, or -1 if unknown.
     pub leader: i32,
-    /// Its epoch.
     pub leader_epoch: i32,
-    /// End of what is committed.
     pub high_watermark: i64,
-    /// Those that vote.
     pub voters: Vec<QuorumReplica>,
-    /// Those that only follow.
     pub observers: Vec<QuorumReplica>,
 }
 
-/// A broker's copy of the metadata log.
+/// Replication state of one broker's metadata log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QuorumReplica {
-    /// The broker.
     pub broker: i32,
-    /// The directory it is in; zero if unknown.
+    /// The directory that holds the log, or zero if unknown.
     pub directory: DirectoryId,
-    /// End of its log; -1 if unknown.
+    /// The log end offset, or -1 if unknown.
     pub log_end_offset: i64,
-    /// When it last had all there was, in milliseconds since the epoch; -1 if unknown.
+    /// When the replica was last caught up, in Unix milliseconds, or -1 if unknown.
     pub last_caught_up: i64,
 }
 
 impl Admin {
-    /// The metadata quorum, as its leader sees it.
-    ///
-    /// # Errors
-    /// If it cannot be reached or refuses.
+    /// Describes the metadata quorum as its leader sees it.
     pub async fn describe_quorum(&self) -> Result<QuorumDescription, ClientError> {
         let partition = QuorumPartition::default().with_partition_index(0);
         let topic = QuorumTopic::default()
@@ -131,10 +110,7 @@ impl Admin {
         })
     }
 
-    /// The cluster and its brokers.
-    ///
-    /// # Errors
-    /// If it cannot be reached.
+    /// Returns the cluster id and the live brokers.
     pub async fn describe_cluster(&self) -> Result<ClusterDescription, ClientError> {
         let connection = self.client.any().await?;
         let response = connection.send(DescribeClusterRequest::default()).await?;
@@ -159,10 +135,7 @@ impl Admin {
         })
     }
 
-    /// Directories of a broker, with the replicas of `topics` (`None`: of all).
-    ///
-    /// # Errors
-    /// If it cannot be reached or refuses.
+    /// Describes a broker's log directories, listing the replicas of `topics` (`None` for all).
     pub async fn describe_log_dirs(
         &self,
         broker: i32,

@@ -1,4 +1,4 @@
-//! Settings of topics, brokers and groups.
+//! Describes and alters the configuration of topics, brokers and groups.
 
 use super::{Admin, missing, outcome, text};
 use crate::connection::Connection;
@@ -9,23 +9,21 @@ use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsRe
 use kafka_protocol::messages::{DescribeConfigsRequest, IncrementalAlterConfigsRequest};
 use ottla_protocol::StrBytes;
 
-/// What a setting belongs to.
+/// The type of a [`ConfigResource`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum ResourceKind {
-    /// A topic, by name.
     Topic,
-    /// A broker, by id; without a name, the default of all brokers.
+    /// Named by broker id; the empty name is the cluster-wide default.
     Broker,
-    /// What a broker logs, by its id.
+    /// The log levels of a broker, named by its id.
     BrokerLogger,
-    /// What clients report, by name.
+    /// A client metrics subscription (KIP-714).
     ClientMetrics,
-    /// A group, by name.
     Group,
 }
 
 impl ResourceKind {
-    /// The code on the wire.
+    /// The `resource_type` value on the wire.
     #[must_use]
     pub const fn code(self) -> i8 {
         match self {
@@ -38,60 +36,51 @@ impl ResourceKind {
     }
 }
 
-/// What has settings.
+/// A topic, broker or other entity that has a configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConfigResource {
-    /// Of which kind.
     pub kind: ResourceKind,
-    /// Its name.
     pub name: String,
 }
 
-/// A setting as the cluster has it.
+/// The effective value of one setting.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConfigEntry {
-    /// Key.
     pub key: String,
-    /// Value; none if it has none, or must not be shown.
+    /// `None` if the setting has no value or is sensitive.
     pub value: Option<String>,
-    /// Where it comes from: `DYNAMIC_TOPIC_CONFIG`, `DEFAULT_CONFIG` and so on.
+    /// Origin of the value, such as `DYNAMIC_TOPIC_CONFIG` or `DEFAULT_CONFIG`.
     pub source: &'static str,
-    /// Whether it can only be set at start.
+    /// Whether changing the setting requires a restart.
     pub is_read_only: bool,
-    /// Whether it must not be shown.
     pub is_sensitive: bool,
-    /// All places it could come from, the first counts.
+    /// All values that apply, in order of precedence.
     pub synonyms: Vec<ConfigSynonym>,
-    /// What it means.
     pub documentation: Option<String>,
 }
 
-/// One of the places a setting may come from.
+/// The value of a setting at one level of the configuration hierarchy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConfigSynonym {
-    /// Key there.
     pub key: String,
-    /// Value there.
     pub value: Option<String>,
-    /// The place.
     pub source: &'static str,
 }
 
-/// A change of one setting.
+/// An incremental change to one setting (KIP-339).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AlterOp {
-    /// To this value.
     Set(String),
-    /// Back to what it would be if nobody had set it.
+    /// Removes the override, restoring the inherited value.
     Delete,
-    /// Adds elements to a list.
+    /// Adds elements to a list setting.
     Append(String),
-    /// Takes elements off a list.
+    /// Removes elements from a list setting.
     Subtract(String),
 }
 
 impl ConfigEntry {
-    /// True if somebody set it for this resource.
+    /// Whether the value is a dynamic override rather than a default or static value.
     #[must_use]
     pub fn is_set(&self) -> bool {
         self.source.starts_with("DYNAMIC") && !self.source.contains("DEFAULT")
@@ -114,10 +103,7 @@ fn source(code: i8) -> &'static str {
 }
 
 impl Admin {
-    /// Settings of `resource`: all, or those named.
-    ///
-    /// # Errors
-    /// If the cluster cannot be reached, or does not know the resource.
+    /// Returns the settings named in `keys` (`None` for all), sorted by key.
     pub async fn describe_configs(
         &self,
         resource: &ConfigResource,
@@ -143,10 +129,7 @@ impl Admin {
         Ok(entries(result))
     }
 
-    /// Changes settings of `resource`; with `validate_only` says whether it could.
-    ///
-    /// # Errors
-    /// If the cluster cannot be reached or refuses; then nothing has changed.
+    /// Applies `changes` atomically, or only checks them if `validate_only` is set.
     pub async fn alter_configs(
         &self,
         resource: &ConfigResource,
@@ -179,7 +162,7 @@ impl Admin {
             .map_err(|error| ClientError::refused(what, error))
     }
 
-    /// A broker's own settings are known to itself only.
+    /// Only a broker itself knows its static configuration; any broker can describe other resources.
     async fn who_knows(&self, resource: &ConfigResource) -> Result<Connection, ClientError> {
         match resource.broker_id() {
             Some(id) => self.client.broker(id).await,
@@ -189,7 +172,6 @@ impl Admin {
 }
 
 impl ConfigResource {
-    /// A topic's settings.
     pub fn topic(name: impl Into<String>) -> Self {
         Self { kind: ResourceKind::Topic, name: name.into() }
     }
@@ -206,14 +188,14 @@ impl ConfigResource {
             (ResourceKind::Topic, name) => format!("topic {name:?}"),
             (ResourceKind::Broker, "") => "all brokers".to_owned(),
             (ResourceKind::Broker, id) => format!("broker {id}"),
-            (ResourceKind::BrokerLogger, id) => format!("the log of broker {id}"),
+            (ResourceKind::BrokerLogger, id) => format!("the loggers of broker {id}"),
             (ResourceKind::ClientMetrics, name) => format!("client metrics {name:?}"),
             (ResourceKind::Group, name) => format!("group {name:?}"),
         }
     }
 }
 
-/// The code of a change on the wire, and its value.
+/// Returns the operation's wire code and its operand.
 pub(super) fn op_code(op: &AlterOp) -> (i8, Option<StrBytes>) {
     match op {
         AlterOp::Set(value) => (0, Some(text(value))),

@@ -1,7 +1,7 @@
-//! What Kafka's protocol has no words for: restart permits, cordoning, the state of each broker, leaving for good.
+//! Ottla's extensions to the admin API: restart permits, cordoning, broker status and decommissioning.
 //!
-//! Any broker is asked and asks the active controller; an answer says what a majority of the voters has confirmed. A
-//! time-out or an error is never a yes: ask again.
+//! Any broker accepts these requests and forwards them to the active controller. A response reflects state
+//! confirmed by a majority of the voters. A timeout or error never implies consent; callers must retry.
 
 use super::{Admin, outcome};
 use crate::client::Backoff;
@@ -15,14 +15,11 @@ use ottla_protocol::cluster_admin::{
 use ottla_types::ErrorCode;
 use std::time::{Duration, Instant};
 
-/// What the broker may take to find the active controller, on top of the usual time-out.
+/// Time allowed for the broker to find the active controller, on top of the request timeout.
 const LOOKS_FOR_CONTROLLER: Duration = Duration::from_secs(15);
 
 impl Admin {
-    /// Every registered broker, and how the partitions are.
-    ///
-    /// # Errors
-    /// If no broker can be reached or no controller answers.
+    /// Returns the status of every registered broker and a summary of partition health.
     pub async fn cluster_status(&self) -> Result<ClusterStatus, ClientError> {
         match self.control("the cluster's status", &Question::DescribeCluster {}).await? {
             Answer::Cluster(status) => Ok(status),
@@ -30,10 +27,8 @@ impl Admin {
         }
     }
 
-    /// Whether the metadata of the broker that [`crate::Client::any`] returns is current. Takes a few seconds at most.
-    ///
-    /// # Errors
-    /// If the broker cannot be reached, or is an Apache Kafka or an older Ottla.
+    /// Checks whether the broker returned by [`crate::Client::any`] has current metadata. Completes within a
+    /// few seconds. Apache Kafka and older Ottla versions do not support this request.
     pub async fn check_metadata(&self) -> Result<MetadataState, ClientError> {
         let what = "the state of the metadata";
         match exchange(&self.client().any().await?, what, &Question::CheckMetadata {}, LOOKS_FOR_CONTROLLER)
@@ -44,10 +39,8 @@ impl Admin {
         }
     }
 
-    /// The disks, followers and groups of one broker.
-    ///
-    /// # Errors
-    /// If the broker cannot be reached, or is an Apache Kafka or an older Ottla.
+    /// Reports on one broker's disks, followers and groups. Apache Kafka and older Ottla versions do not
+    /// support this request.
     pub async fn broker_report(&self, broker: i32) -> Result<BrokerReport, ClientError> {
         let (what, within) =
             (format!("the report of broker {broker}"), self.client().options().request_timeout);
@@ -59,10 +52,8 @@ impl Admin {
         }
     }
 
-    /// May a broker stop? If so it holds a permit from now on, unless `ask` is a dry run. Asking again holds on to it.
-    ///
-    /// # Errors
-    /// If no broker can be reached or no controller answers; a refusal is an answer.
+    /// Requests a restart permit. Unless this is a dry run, the broker holds a granted permit from now on,
+    /// and repeating the request renews it. A denial is returned as `Ok`.
     pub async fn ask_permit(&self, ask: AskPermit) -> Result<Permit, ClientError> {
         let what = format!("a permit to restart broker {}", ask.broker);
         match self.control(&what, &Question::AskPermit(ask)).await? {
@@ -71,44 +62,30 @@ impl Admin {
         }
     }
 
-    /// Lets every broker stop at once: for a cluster that is to stop as a whole.
-    ///
-    /// # Errors
-    /// If no broker can be reached or no controller answers.
+    /// Permits all brokers to stop at once, for a full cluster shutdown.
     pub async fn permit_all(&self, duration_ms: i64, reason: &str) -> Result<(), ClientError> {
         let question = Question::PermitAll { duration_ms, reason: reason.to_owned() };
         self.done("a permit for all brokers", &question).await
     }
 
-    /// Gives a permit back that is not needed after all.
-    ///
-    /// # Errors
-    /// If that permit is not out (any more), no broker can be reached or no controller answers.
+    /// Releases an unused permit. Fails if the permit is no longer held.
     pub async fn release_permit(&self, broker: i32, epoch: i64) -> Result<(), ClientError> {
         let what = format!("permit {epoch} of broker {broker}");
         self.done(&what, &Question::ReleasePermit { broker, epoch }).await
     }
 
-    /// Keeps new replicas away from a broker, or not any more. A cordoned broker that holds none stops voting.
-    ///
-    /// # Errors
-    /// If the broker is not registered, no broker can be reached or no controller answers.
+    /// Excludes a broker from replica placement, or readmits it. A cordoned broker without replicas also
+    /// leaves the voter set.
     pub async fn cordon(&self, broker: i32, cordoned: bool) -> Result<(), ClientError> {
         self.done(&format!("broker {broker}"), &Question::Cordon { broker, cordoned }).await
     }
 
-    /// Takes a broker out of the cluster for good; refused while it runs, holds replicas or votes.
-    ///
-    /// # Errors
-    /// If it is in use, not registered, no broker can be reached or no controller answers.
+    /// Permanently removes a broker. Fails while it is running, hosts replicas or is a voter.
     pub async fn unregister(&self, broker: i32) -> Result<(), ClientError> {
         self.done(&format!("broker {broker}"), &Question::Unregister { broker, force: false }).await
     }
 
-    /// Takes a broker out of the cluster whatever is on it, as Kafka's own tools do. One that runs registers again.
-    ///
-    /// # Errors
-    /// If it is not registered, no broker can be reached or no controller answers.
+    /// Removes a broker without safety checks, as Kafka's tools do. A running broker registers again.
     pub async fn unregister_whatever_is_on_it(&self, broker: i32) -> Result<(), ClientError> {
         let request = UnregisterBrokerRequest::default().with_broker_id(BrokerId(broker));
         let response = self.to_controller(request, |response| response.error_code).await?;
@@ -123,8 +100,8 @@ impl Admin {
         }
     }
 
-    /// Asks some broker, another one if the connection breaks or no controller is known yet. All questions can be put
-    /// twice.
+    /// Sends the request, retrying on another broker after a lost connection or while no controller is known.
+    /// Retrying is safe because all these requests are idempotent.
     async fn control(&self, what: &str, question: &Question) -> Result<Answer, ClientError> {
         let options = self.client().options();
         let within = options.request_timeout + LOOKS_FOR_CONTROLLER;
@@ -147,7 +124,7 @@ impl Admin {
         }
     }
 
-    /// A broker to ask, another one each turn: the one before may be cut off from the controller.
+    /// Rotates through the brokers, because the previous one may be cut off from the controller.
     async fn somebody(&self, turn: usize) -> Result<Connection, ClientError> {
         if turn > 0
             && let Ok(ids) = self.client().broker_ids().await
@@ -178,5 +155,5 @@ async fn exchange(
 }
 
 fn unexpected(what: &str, answer: &Answer) -> ClientError {
-    ClientError::Protocol { what: what.to_owned(), reason: format!("an unexpected answer: {answer:?}") }
+    ClientError::Protocol { what: what.to_owned(), reason: format!("unexpected response: {answer:?}") }
 }

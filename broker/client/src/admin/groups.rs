@@ -1,6 +1,6 @@
 //! Groups, their members and their committed offsets.
 //!
-//! Each group is asked of its coordinator, again while that moves or loads.
+//! Requests are sent to the group's coordinator and retried while it moves or loads.
 
 use super::{Admin, missing, outcome, text};
 use crate::client::Backoff;
@@ -24,69 +24,51 @@ use ottla_types::{ErrorCode, TopicPartition};
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-/// A group in a list.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupListing {
-    /// Its id.
     pub id: String,
-    /// `classic`, `consumer`, ...; empty if the broker did not say.
+    /// The group type, such as `classic` or `consumer`. Empty for brokers that do not report it.
     pub kind: String,
-    /// `Stable`, `Empty`, ...; empty if the broker did not say.
+    /// The group state, such as `Stable`. Empty for brokers that do not report it.
     pub state: String,
-    /// `consumer`, `connect`, ...
+    /// The embedded protocol, such as `consumer` or `connect`.
     pub protocol_type: String,
-    /// Broker that coordinates it.
     pub coordinator: i32,
 }
 
-/// A group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupDescription {
-    /// Its id.
     pub id: String,
-    /// `classic` or `consumer`.
+    /// The group type: `classic` or `consumer`.
     pub kind: &'static str,
-    /// `Stable`, `Empty`, ...
     pub state: String,
-    /// How partitions are assigned.
     pub assignor: String,
-    /// Broker that coordinates it.
     pub coordinator: i32,
-    /// Its members.
     pub members: Vec<GroupMember>,
 }
 
-/// A member of a group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupMember {
-    /// Id, given by the coordinator or by itself.
     pub id: String,
-    /// Static membership (KIP-345).
+    /// Set for static members (KIP-345).
     pub instance_id: Option<String>,
-    /// Name the client gave itself.
     pub client_id: String,
-    /// Where it is.
     pub host: String,
-    /// What it reads.
     pub assignment: Vec<TopicPartition>,
 }
 
-/// A committed offset.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CommittedOffset {
     /// Offset of the next record to read.
     pub offset: i64,
-    /// Leader epoch of the last record read; -1 if unknown.
+    /// Leader epoch of the last record read, or -1 if unknown.
     pub leader_epoch: i32,
-    /// What the consumer noted with it.
+    /// Opaque text that the consumer committed with the offset.
     pub metadata: String,
 }
 
 impl Admin {
-    /// Groups of all brokers, by id.
-    ///
-    /// # Errors
-    /// If a broker cannot be reached or refuses.
+    /// Lists the groups of all brokers, sorted by id. Fails if any broker does.
     pub async fn list_groups(&self) -> Result<Vec<GroupListing>, ClientError> {
         let mut groups = BTreeMap::new();
         for broker in self.client.broker_ids().await? {
@@ -107,10 +89,7 @@ impl Admin {
         Ok(groups.into_values().collect())
     }
 
-    /// A group and its members.
-    ///
-    /// # Errors
-    /// If there is no such group, or its coordinator cannot be reached.
+    /// Describes a group of either type. Fails with `GROUP_ID_NOT_FOUND` if it does not exist.
     pub async fn describe_group(&self, group: &str) -> Result<GroupDescription, ClientError> {
         self.of_coordinator(group, async |connection, broker| {
             if connection.offered(ApiKey::ConsumerGroupDescribe).is_some() {
@@ -124,10 +103,7 @@ impl Admin {
         .await
     }
 
-    /// Committed offsets of a group.
-    ///
-    /// # Errors
-    /// If its coordinator cannot be reached or refuses.
+    /// Returns all committed offsets of a group.
     pub async fn group_offsets(
         &self,
         group: &str,
@@ -163,10 +139,7 @@ impl Admin {
         .await
     }
 
-    /// Commits offsets for a group that has no members.
-    ///
-    /// # Errors
-    /// If the group has members, or its coordinator cannot be reached or refuses.
+    /// Commits offsets on behalf of a group. Fails if the group has members.
     pub async fn commit_group_offsets(
         &self,
         group: &str,
@@ -198,10 +171,7 @@ impl Admin {
         .await
     }
 
-    /// Forgets committed offsets of partitions that the group does not read now.
-    ///
-    /// # Errors
-    /// If the group reads one of them, or its coordinator cannot be reached or refuses.
+    /// Deletes committed offsets. Fails if the group is subscribed to one of the topics.
     pub async fn delete_group_offsets(
         &self,
         group: &str,
@@ -231,10 +201,7 @@ impl Admin {
         .await
     }
 
-    /// Deletes a group that has no members, with its offsets.
-    ///
-    /// # Errors
-    /// If the group has members or does not exist, or its coordinator cannot be reached or refuses.
+    /// Deletes a group and its offsets. Fails if the group has members or does not exist.
     pub async fn delete_group(&self, group: &str) -> Result<(), ClientError> {
         let what = || format!("deleting group {group:?}");
         self.of_coordinator(group, async |connection, _| {
@@ -246,7 +213,7 @@ impl Admin {
         .await
     }
 
-    /// Asks a group's coordinator, again while it moves or loads.
+    /// Runs `call` against the group's coordinator, retrying while it moves or loads.
     async fn of_coordinator<T>(
         &self,
         group: &str,
@@ -282,7 +249,8 @@ impl Admin {
     }
 }
 
-/// A commit from outside of a group with members is answered as from a member that is not known.
+/// The coordinator treats an admin commit to an active group as one from an unknown member. This replaces the
+/// misleading message.
 fn members_first(what: String, error: ApiError) -> ClientError {
     let message = match error.code {
         ErrorCode::UnknownMemberId | ErrorCode::RebalanceInProgress | ErrorCode::StaleMemberEpoch => {
@@ -342,7 +310,7 @@ async fn describe_classic(
     let found = response.groups.into_iter().next().ok_or_else(|| missing(&what))?;
     outcome(found.error_code, found.error_message.as_ref())
         .map_err(|error| ClientError::refused(what.clone(), error))?;
-    // Before version 6 an unknown group is one that is dead.
+    // Before version 6, an unknown group is reported as `Dead`.
     if found.group_state.as_str() == "Dead" {
         let error = ApiError { code: ErrorCode::GroupIdNotFound, message: None };
         return Err(ClientError::refused(what, error));
@@ -364,8 +332,7 @@ async fn describe_classic(
     })
 }
 
-/// Reads what a classic group's leader assigned to a member (`ConsumerProtocolAssignment`). Members of groups that are no
-/// consumers put other things there.
+/// Decodes a `ConsumerProtocolAssignment`. Other protocol types, such as Connect, use other formats.
 fn assignment(bytes: Bytes) -> Result<Vec<TopicPartition>, WireError> {
     let mut reader = Reader::new(bytes, false);
     reader.i16()?;

@@ -1,7 +1,4 @@
-//! Looking at and changing a cluster: topics, settings, offsets, directories.
-//!
-//! Calls that name several things answer for each of them. What the controller must decide is sent to it, and sent
-//! again if it moved.
+//! The admin client: topics, configuration, groups, offsets and log directories.
 
 mod batch;
 mod cluster;
@@ -29,26 +26,28 @@ use ottla_protocol::{RequestBody, StrBytes};
 use ottla_types::ErrorCode;
 use std::time::{Duration, Instant};
 
-/// Looks at and changes a cluster.
+/// Inspects and changes a cluster.
+///
+/// Every method fails with a [`ClientError`] if the cluster is unreachable or rejects the whole request.
+/// Methods that accept several resources also return a result for each.
 #[derive(Debug, Clone)]
 pub struct Admin {
     client: Client,
 }
 
 impl Admin {
-    /// On the connections of `client`.
+    /// Creates an admin client that shares the connections of `client`.
     #[must_use]
     pub fn new(client: Client) -> Self {
         Self { client }
     }
 
-    /// The client it stands on.
     #[must_use]
     pub fn client(&self) -> &Client {
         &self.client
     }
 
-    /// Sends to the controller, again if `code_of` says that it moved.
+    /// Sends to the controller, retrying after a disconnect or while `code_of` yields `NOT_CONTROLLER`.
     async fn to_controller<R>(
         &self,
         request: R,
@@ -90,6 +89,6 @@ fn outcome(code: i16, message: Option<&StrBytes>) -> Result<(), ApiError> {
 fn missing(what: &str) -> ClientError {
     ClientError::Protocol {
         what: what.to_owned(),
-        reason: "the answer does not have what was asked for".to_owned(),
+        reason: "the response omits the requested resource".to_owned(),
     }
 }

@@ -1,4 +1,4 @@
-//! Offsets of partitions.
+//! Looks up partition offsets and deletes records.
 
 use super::{Admin, missing, text};
 use crate::client::Backoff;
@@ -10,27 +10,26 @@ use kafka_protocol::messages::{BrokerId, DeleteRecordsRequest, ListOffsetsReques
 use ottla_types::ErrorCode;
 use std::time::{Duration, Instant};
 
-/// Which offset is asked for.
+/// The offset to look up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OffsetSpec {
-    /// The first there is.
+    /// The log start offset.
     Earliest,
-    /// That after the last.
+    /// The offset after the last readable record.
     Latest,
-    /// That of the record with the highest timestamp.
+    /// The record with the highest timestamp (KIP-734).
     MaxTimestamp,
-    /// The first of that time or later, in milliseconds since the epoch.
+    /// The first record at or after this time, in Unix milliseconds.
     Timestamp(i64),
 }
 
-/// An offset that was found.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ResolvedOffset {
-    /// The offset; -1 if there is none.
+    /// The offset, or -1 if no record matches.
     pub offset: i64,
-    /// Timestamp of its record; -1 if none was asked for.
+    /// The record's timestamp, or -1 unless the lookup was by timestamp.
     pub timestamp: i64,
-    /// Leader epoch; -1 if unknown.
+    /// The leader epoch, or -1 if unknown.
     pub leader_epoch: i32,
 }
 
@@ -46,10 +45,8 @@ impl OffsetSpec {
 }
 
 impl Admin {
-    /// An offset of a partition.
-    ///
-    /// # Errors
-    /// If the partition does not exist, or has no leader for longer than the client tries.
+    /// Looks up an offset on the partition's leader. Fails if the partition does not exist or stays
+    /// leaderless for the retry timeout.
     pub async fn offset(
         &self,
         topic: &str,
@@ -84,10 +81,7 @@ impl Admin {
         self.while_leaders_move(ask).await
     }
 
-    /// Deletes the records before `before` (-1: all that are replicated); returns the first offset that is left.
-    ///
-    /// # Errors
-    /// If the partition does not exist, the offset is not in the log, or the broker refuses.
+    /// Deletes the records below `before` (-1 for the high watermark) and returns the new log start offset.
     pub async fn delete_records(&self, topic: &str, partition: i32, before: i64) -> Result<i64, ClientError> {
         let what = || format!("deleting records of {topic}-{partition}");
         let ask = async |again: bool| {
@@ -119,7 +113,7 @@ impl Admin {
         Ok((self.client.broker(leader.broker).await?, leader.epoch))
     }
 
-    /// Tries again while the answer is that a leader moved.
+    /// Retries `call` on retriable errors, passing `true` so that it refreshes the metadata first.
     async fn while_leaders_move<T>(
         &self,
         ask: impl AsyncFn(bool) -> Result<T, ClientError>,

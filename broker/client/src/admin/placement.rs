@@ -1,4 +1,4 @@
-//! Where replicas are: moving them, and who leads.
+//! Partition reassignment and leader election.
 
 use super::{Admin, outcome, text};
 use crate::error::{ApiError, ClientError};
@@ -13,28 +13,23 @@ use kafka_protocol::messages::{
 use ottla_types::TopicPartition;
 use std::collections::BTreeMap;
 
-/// Kafka's number for the election of a replica that is in sync; 1 is for any.
+/// Wire values of Kafka's `ElectionType`.
 const PREFERRED: i8 = 0;
 const UNCLEAN: i8 = 1;
 
-/// A partition whose replicas are moving.
+/// A partition reassignment in progress.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Reassignment {
-    /// The partition.
     pub partition: TopicPartition,
-    /// Its replicas now, those that come and those that go among them.
+    /// The current replicas, including those being added and removed.
     pub replicas: Vec<i32>,
-    /// Those that come.
     pub adding: Vec<i32>,
-    /// Those that go.
     pub removing: Vec<i32>,
 }
 
 impl Admin {
-    /// Begins to move partitions to these replicas, preferred leader first; `None` cancels a move.
-    ///
-    /// # Errors
-    /// If the cluster cannot be reached or refuses all of it; refusals are told partition by partition.
+    /// Starts reassigning partitions to the given replicas, preferred leader first. `None` cancels a
+    /// reassignment.
     pub async fn reassign(
         &self,
         moves: &[(TopicPartition, Option<Vec<i32>>)],
@@ -54,7 +49,7 @@ impl Admin {
             .with_topics(topics.collect());
         let response = self.to_controller(request, |response| response.error_code).await?;
         outcome(response.error_code, response.error_message.as_ref())
-            .map_err(|error| ClientError::refused("moving partitions", error))?;
+            .map_err(|error| ClientError::refused("reassigning partitions", error))?;
         let mut outcomes = Vec::new();
         for topic in &response.responses {
             for partition in &topic.partitions {
@@ -65,15 +60,12 @@ impl Admin {
         Ok(outcomes)
     }
 
-    /// Partitions whose replicas are moving.
-    ///
-    /// # Errors
-    /// If the cluster cannot be reached or refuses.
+    /// Lists the reassignments in progress, sorted by partition.
     pub async fn reassignments(&self) -> Result<Vec<Reassignment>, ClientError> {
         let request = ListPartitionReassignmentsRequest::default().with_timeout_ms(30_000).with_topics(None);
         let response = self.to_controller(request, |response| response.error_code).await?;
         outcome(response.error_code, response.error_message.as_ref())
-            .map_err(|error| ClientError::refused("the moves under way", error))?;
+            .map_err(|error| ClientError::refused("listing reassignments", error))?;
         let ids = |ids: &[BrokerId]| ids.iter().map(|id| **id).collect();
         let mut moving = Vec::new();
         for topic in &response.topics {
@@ -90,12 +82,10 @@ impl Admin {
         Ok(moving)
     }
 
-    /// Makes preferred replicas leaders of `partitions` (`None`: of all). With `unclean`, gives those without a leader
-    /// any replica that is alive, at the price of records that only others had.
+    /// Elects the preferred leader of `partitions` (`None` for all). With `unclean`, elects any live replica
+    /// for leaderless partitions, which can lose records.
     ///
-    /// # Errors
-    /// If the cluster cannot be reached or refuses all of it; refusals are told partition by partition, and a partition
-    /// that has the right leader already is among them (`ELECTION_NOT_NEEDED`).
+    /// A partition that already has the right leader is reported with `ELECTION_NOT_NEEDED`.
     pub async fn elect_leaders(
         &self,
         partitions: Option<&[TopicPartition]>,

@@ -1,4 +1,4 @@
-//! Topics and their partitions.
+//! Creates, describes and deletes topics.
 
 use super::{Admin, missing, outcome, text};
 use crate::error::{ApiError, ClientError};
@@ -17,67 +17,51 @@ use ottla_types::TopicId;
 
 const TIMEOUT_MS: i32 = 30_000;
 
-/// A topic to be made.
+/// The specification of a topic to create.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct NewTopic {
-    /// Name.
     pub name: String,
-    /// Number of partitions; the broker's default if not given.
+    /// `None` uses the broker's `num.partitions`.
     pub partitions: Option<i32>,
-    /// Replicas of each; the broker's default if not given.
+    /// `None` uses the broker's `default.replication.factor`.
     pub replication_factor: Option<i16>,
-    /// Brokers of each partition, preferred leader first, instead of the two numbers.
+    /// Explicit replicas of each partition, preferred leader first. Replaces the two counts above.
     pub assignments: Vec<Vec<i32>>,
-    /// Settings.
     pub configs: Vec<(String, String)>,
 }
 
-/// A topic that was made.
+/// A newly created topic. The counts are -1 if the broker does not report them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CreatedTopic {
-    /// Its id.
     pub id: TopicId,
-    /// Number of partitions; -1 if the broker did not say.
     pub partitions: i32,
-    /// Replicas of each; -1 if the broker did not say.
     pub replication_factor: i16,
 }
 
-/// A topic as the cluster has it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TopicDescription {
-    /// Name.
     pub name: String,
-    /// Id; zero if the broker did not say.
+    /// Zero if the broker does not report topic ids.
     pub id: TopicId,
-    /// Whether it is the brokers' own.
     pub is_internal: bool,
-    /// By index.
+    /// Sorted by partition index.
     pub partitions: Vec<PartitionDescription>,
 }
 
-/// A partition as the cluster has it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PartitionDescription {
-    /// Index.
     pub index: i32,
-    /// Leader; -1 for none.
+    /// The leader's broker id, or -1 if there is none.
     pub leader: i32,
-    /// Its epoch.
     pub leader_epoch: i32,
     /// All replicas, preferred leader first.
     pub replicas: Vec<i32>,
-    /// Those in sync.
     pub isr: Vec<i32>,
-    /// Those that are down.
     pub offline: Vec<i32>,
 }
 
 impl Admin {
-    /// Makes topics; with `validate_only` says whether it could.
-    ///
-    /// # Errors
-    /// If the cluster cannot be reached; refusals are told topic by topic.
+    /// Creates topics, or only checks the request if `validate_only` is set.
     pub async fn create_topics(
         &self,
         topics: &[NewTopic],
@@ -102,10 +86,7 @@ impl Admin {
         Ok(each.collect())
     }
 
-    /// Deletes topics.
-    ///
-    /// # Errors
-    /// If the cluster cannot be reached; refusals are told topic by topic.
+    /// Deletes topics and returns a result for each.
     pub async fn delete_topics(
         &self,
         names: &[String],
@@ -132,10 +113,8 @@ impl Admin {
         Ok(each.collect())
     }
 
-    /// Raises a topic's number of partitions to `count`. `assignments` names the brokers of each new one.
-    ///
-    /// # Errors
-    /// If the cluster cannot be reached or refuses.
+    /// Increases a topic's partition count to `count`. `assignments` lists the replicas of each new
+    /// partition.
     pub async fn create_partitions(
         &self,
         topic: &str,
@@ -157,7 +136,7 @@ impl Admin {
         let response = self
             .to_controller(request, |response| response.results.first().map_or(0, |topic| topic.error_code))
             .await?;
-        let what = format!("more partitions for topic {topic:?}");
+        let what = format!("adding partitions to topic {topic:?}");
         let result = response.results.first().ok_or_else(|| missing(&what))?;
         outcome(result.error_code, result.error_message.as_ref())
             .map_err(|error| ClientError::refused(what, error))?;
@@ -165,10 +144,7 @@ impl Admin {
         Ok(())
     }
 
-    /// All topics, by name.
-    ///
-    /// # Errors
-    /// If the cluster cannot be reached.
+    /// Describes all topics, sorted by name.
     pub async fn list_topics(&self) -> Result<Vec<TopicDescription>, ClientError> {
         let response = self.client.refresh(None).await?;
         let mut topics: Vec<_> =
@@ -177,10 +153,7 @@ impl Admin {
         Ok(topics)
     }
 
-    /// These topics, in the order they were named.
-    ///
-    /// # Errors
-    /// If the cluster cannot be reached; an unknown one is told in its place.
+    /// Describes the named topics, in the order given.
     pub async fn describe_topics(
         &self,
         names: &[String],

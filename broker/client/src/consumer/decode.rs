@@ -1,4 +1,4 @@
-//! From fetched bytes to records.
+//! Decodes fetched batches into records.
 
 use super::FetchedRecord;
 use bytes::Bytes;
@@ -11,8 +11,8 @@ pub(super) struct Decoded {
     pub(super) next_offset: i64,
 }
 
-/// Records from `offset` on. Control batches and aborted transactions are passed over. The last batch may be cut
-/// off, as Kafka's brokers do; it comes whole with a later fetch.
+/// Decodes the records from `offset` on, skipping control batches and aborted transactions. Brokers may
+/// truncate the last batch; a later fetch returns it whole.
 pub(super) fn records(
     bytes: Bytes,
     offset: i64,

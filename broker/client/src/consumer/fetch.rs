@@ -1,4 +1,4 @@
-//! One fetch from one broker.
+//! Sends one Fetch request and decodes its response.
 
 use super::decode::{self, Decoded};
 use super::{ConsumerOptions, Fetched, Isolation, Partition};
@@ -10,14 +10,13 @@ use kafka_protocol::messages::{BrokerId, FetchRequest, FetchResponse, TopicName}
 use ottla_protocol::StrBytes;
 use std::collections::BTreeMap;
 
-/// Topics go by name up to this version.
+/// The last Fetch version that identifies topics by name.
 const BY_NAME: i16 = 12;
 
-/// What a broker said, or why it did not, of each partition that was asked for.
 #[derive(Debug)]
 pub(super) struct Answer {
     pub(super) broker: i32,
-    /// Partition, offset that was asked for, and the outcome.
+    /// Each requested partition with its fetch offset and result.
     pub(super) partitions: Vec<(Partition, i64, Result<PartitionAnswer, ClientError>)>,
 }
 
@@ -45,7 +44,7 @@ pub(super) async fn fetch(
             (Ok(_), Some(data)) => accept(options, &partition, offset, data),
             (Ok(_), None) => Err(ClientError::Closed {
                 address: format!("broker {broker}"),
-                reason: Some("its answer lacks a partition".to_owned()),
+                reason: Some("the response omits a requested partition".to_owned()),
             }),
         };
         (partition, offset, outcome)

@@ -1,8 +1,8 @@
-//! Reading partitions: assigned by hand, each from a place of the caller's choice.
+//! A consumer with manual partition assignment.
 //!
-//! At most one fetch is under way to each broker. A partition whose leader moved, or whose fetch failed in a way that
-//! passes, is asked for again after a short wait; what does not pass is returned by [`Consumer::poll`]. Offsets of a
-//! partition are returned in order and never twice, whatever happens between.
+//! At most one fetch is in flight per broker. Retriable errors, including leader changes, are retried after a
+//! backoff; [`Consumer::poll`] returns all others. Each partition's records are returned in offset order and
+//! without duplicates, also across failures.
 
 mod decode;
 mod fetch;
@@ -18,34 +18,28 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-/// How long a partition that failed is left alone.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Which records of transactions are seen.
+/// Visibility of transactional records (`isolation.level`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Isolation {
-    /// All.
     ReadUncommitted,
-    /// Those that are committed.
     ReadCommitted,
 }
 
-/// How a consumer reads.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConsumerOptions {
-    /// How long the broker may wait for records.
+    /// How long the broker may wait for `min_bytes` (`fetch.max.wait.ms`).
     pub max_wait: Duration,
-    /// Bytes the broker waits for.
     pub min_bytes: i32,
-    /// Bytes of one answer.
+    /// Limit on a whole response (`fetch.max.bytes`).
     pub max_bytes: i32,
-    /// Bytes of one answer for each partition.
+    /// Limit per partition and response (`max.partition.fetch.bytes`).
     pub max_partition_bytes: i32,
-    /// Which records of transactions are seen.
     pub isolation: Isolation,
-    /// Bytes that one batch may decompress to.
+    /// Limit on the decompressed size of one batch.
     pub max_decompressed_bytes: usize,
-    /// Rack of this reader: the broker may name a replica near it (KIP-392).
+    /// The consumer's rack, which lets the broker suggest a nearby replica (KIP-392).
     pub rack: String,
 }
 
@@ -63,44 +57,32 @@ impl Default for ConsumerOptions {
     }
 }
 
-/// Where reading begins.
+/// The initial position in a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Start {
-    /// At the first offset there is.
     Beginning,
-    /// After the last record there is.
     End,
-    /// At this offset.
     Offset(i64),
-    /// At the first record of that time or later, in milliseconds since the epoch; at the end if there is none.
+    /// The first record at or after this time (Unix milliseconds), or the end if there is none.
     Timestamp(i64),
 }
 
-/// A record that was read.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FetchedRecord {
-    /// Its offset.
     pub offset: i64,
-    /// Milliseconds since the epoch.
+    /// Milliseconds since the Unix epoch.
     pub timestamp: i64,
-    /// Key.
     pub key: Option<Bytes>,
-    /// Value.
     pub value: Option<Bytes>,
-    /// Headers, in order.
     pub headers: Vec<(String, Option<Bytes>)>,
 }
 
-/// Records of one partition.
+/// Records fetched from one partition, in offset order.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Fetched {
-    /// Topic.
     pub topic: String,
-    /// Partition.
     pub partition: i32,
-    /// End of what is replicated, exclusive.
     pub high_watermark: i64,
-    /// In order of their offsets. Empty if only the position moved.
     pub records: Vec<FetchedRecord>,
 }
 
@@ -127,7 +109,7 @@ impl Position {
     }
 }
 
-/// Reads partitions.
+/// Reads manually assigned partitions; it does not join a group.
 #[derive(Debug)]
 pub struct Consumer {
     client: Client,
@@ -139,7 +121,6 @@ pub struct Consumer {
 }
 
 impl Consumer {
-    /// A consumer of nothing yet.
     #[must_use]
     pub fn new(client: Client, options: ConsumerOptions) -> Self {
         Self {
@@ -152,10 +133,7 @@ impl Consumer {
         }
     }
 
-    /// Begins to read a partition, or goes on elsewhere.
-    ///
-    /// # Errors
-    /// If the partition does not exist or its offsets cannot be asked for.
+    /// Assigns a partition, or seeks if it is already assigned. Fails if `start` cannot be resolved.
     pub async fn assign(&mut self, topic: &str, partition: i32, start: Start) -> Result<(), ClientError> {
         let offset = self.resolve(topic, partition, start).await?;
         let key = (topic.to_owned(), partition);
@@ -167,10 +145,7 @@ impl Consumer {
         Ok(())
     }
 
-    /// Begins to read all partitions of a topic; returns which.
-    ///
-    /// # Errors
-    /// As [`Consumer::assign`].
+    /// Assigns all partitions of a topic and returns their indexes.
     pub async fn assign_topic(&mut self, topic: &str, start: Start) -> Result<Vec<i32>, ClientError> {
         let partitions = self.client.partitions(topic, false).await?;
         for &partition in &partitions {
@@ -179,29 +154,29 @@ impl Consumer {
         Ok(partitions)
     }
 
-    /// Stops reading a partition.
+    /// Stops fetching a partition and discards its buffered records.
     pub fn unassign(&mut self, topic: &str, partition: i32) {
         self.positions.remove(&(topic.to_owned(), partition));
         self.ready.retain(|fetched| fetched.topic != topic || fetched.partition != partition);
     }
 
-    /// Asks for no more of a partition; what came already is still returned.
+    /// Stops fetching a partition but still returns its buffered records.
     pub fn finish(&mut self, topic: &str, partition: i32) {
         self.positions.remove(&(topic.to_owned(), partition));
     }
 
-    /// True if nothing is read and nothing waits to be returned.
+    /// Whether no partition is assigned and no records are buffered.
     #[must_use]
     pub fn is_idle(&self) -> bool {
         self.positions.is_empty() && self.ready.is_empty()
     }
 
-    /// Offset of the next record of each partition.
+    /// Yields topic, partition and next fetch offset for each assigned partition.
     pub fn positions(&self) -> impl Iterator<Item = (&str, i32, i64)> {
         self.positions.iter().map(|((topic, partition), at)| (topic.as_str(), *partition, at.offset))
     }
 
-    /// True if every partition was read up to the end the broker named last.
+    /// Whether every partition has been consumed up to its last reported end offset.
     #[must_use]
     pub fn is_at_end(&self) -> bool {
         self.ready.is_empty() && self.positions.values().all(|at| at.end.is_some_and(|end| at.offset >= end))
@@ -223,11 +198,11 @@ impl Consumer {
         }
     }
 
-    /// Records of one partition, or `None` if none came within `timeout`.
+    /// Returns records of one partition, or `None` if none arrive within `timeout`.
     ///
     /// # Errors
-    /// For what does not pass by itself: an unknown partition, an offset that is not in the log, a corrupt batch.
-    /// Other partitions can still be read.
+    /// Returns non-retriable errors: an unknown partition, an offset out of range, a corrupt batch. The other
+    /// partitions remain readable.
     pub async fn poll(&mut self, timeout: Duration) -> Result<Option<Fetched>, ClientError> {
         let deadline = Instant::now() + timeout;
         loop {
@@ -256,7 +231,7 @@ impl Consumer {
         self.positions.values().filter_map(|position| position.not_before).min()
     }
 
-    /// Sends a fetch to every leader that has none under way.
+    /// Sends a fetch to every leader that has none in flight.
     async fn start_fetches(&mut self) -> Result<(), ClientError> {
         let now = Instant::now();
         let mut by_leader: BTreeMap<i32, Vec<(Partition, i64, i32)>> = BTreeMap::new();
@@ -324,7 +299,7 @@ impl Consumer {
                 _ => None,
             };
             if let Some(start) = restart {
-                // Retention overtook the reader: go on where it asked to begin.
+                // Retention overtook the consumer: reset the position, like `auto.offset.reset`.
                 let begin = if start == Start::End { Start::End } else { Start::Beginning };
                 let offset = self.resolve(&partition.0, partition.1, begin).await?;
                 if let Some(position) = self.positions.get_mut(&partition) {

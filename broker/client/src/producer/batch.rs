@@ -1,4 +1,4 @@
-//! The task that gathers records into batches and has them sent.
+//! The record accumulator: a task that builds batches and dispatches them.
 
 use super::sender::{self, Batch};
 use super::{Delivered, OutgoingRecord, ProducerOptions};
@@ -18,7 +18,7 @@ pub(super) enum Command {
     Flush(oneshot::Sender<()>),
 }
 
-/// A record and who waits for it.
+/// A buffered record and the channel for its delivery result.
 #[derive(Debug)]
 pub(super) struct Pending {
     pub(super) record: OutgoingRecord,
@@ -29,34 +29,35 @@ pub(super) struct Pending {
 
 type Partition = (String, i32);
 
-/// What became of a batch.
+/// The final state of a batch, which determines the next sequence number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Sent {
-    /// It is in the log.
     Done,
-    /// It is not in the log for sure, so that its sequence numbers are free again.
-    Refused { first_sequence: i32 },
-    /// It may be in the log, now or later: its sequence numbers can be neither used again nor left out, so what
-    /// follows needs an epoch of its own (as with KIP-360), which also keeps a late arrival out.
+    /// The batch is certainly not in the log, so its sequence numbers can be reused.
+    Refused {
+        first_sequence: i32,
+    },
+    /// The batch may be in the log, or may still arrive. Its sequence numbers can be neither reused nor
+    /// skipped, so the next batch bumps the epoch (as in KIP-360), which also fences a late arrival.
     Unsure,
 }
 
 impl Sent {
-    /// What an outcome says, after one attempt or (`again`) several.
+    /// Classifies the result of the last attempt.
     pub(super) fn by<T>(outcome: &Result<T, ClientError>, again: bool, first_sequence: i32) -> Self {
         let code = match outcome {
             Ok(_) => return Sent::Done,
             Err(error) => error.code(),
         };
         match code {
-            // What the broker knows of this producer is not what we think.
+            // The broker's producer state differs from ours, or no response arrived.
             Some(
                 ErrorCode::OutOfOrderSequenceNumber
                 | ErrorCode::UnknownProducerId
                 | ErrorCode::InvalidProducerEpoch,
             )
             | None => Sent::Unsure,
-            // An earlier attempt, or an answer like "timed out", may have left the batch in the leader's log.
+            // An earlier or timed-out attempt may have left the batch in the leader's log.
             Some(code) if again || code.is_retriable() => Sent::Unsure,
             Some(_) => Sent::Refused { first_sequence },
         }
@@ -70,7 +71,7 @@ struct Queue {
     since: Option<Instant>,
     under_way: bool,
     next_sequence: i32,
-    /// How many epochs after the producer's first this partition is.
+    /// Added to the producer's initial epoch for this partition.
     epochs: i16,
 }
 
@@ -113,7 +114,7 @@ impl Accumulator {
             self.dispatch();
             self.finish_flush();
         }
-        // The producer was dropped: what it took is still delivered.
+        // The producer was dropped; deliver the records it had accepted.
         self.flushing.push(oneshot::channel().0);
         while self.queues.values().any(|queue| !queue.waiting.is_empty()) || !self.sending.is_empty() {
             self.dispatch();
@@ -157,7 +158,7 @@ impl Accumulator {
         }
     }
 
-    /// When the oldest batch that still waits has waited long enough.
+    /// The earliest time at which a queue's linger expires.
     fn next_due(&self) -> Option<Instant> {
         let idle = self.queues.values().filter(|queue| !queue.under_way);
         idle.filter_map(|queue| queue.since).min().map(|since| since + self.options.linger)
@@ -187,7 +188,7 @@ impl Accumulator {
     }
 }
 
-/// Makes a batch of what waits, up to its limit. A record that no batch can hold is refused here.
+/// Drains up to `batch_bytes` from the queue into a batch. Records that cannot be encoded fail here.
 fn build(queue: &mut Queue, options: &ProducerOptions, producer_id: Option<(i64, i16)>) -> Option<Batch> {
     let mut builder = RecordBatchBuilder::new(BuilderOptions {
         compression: options.compression,

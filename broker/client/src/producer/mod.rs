@@ -1,8 +1,8 @@
-//! Sending records: batched by partition, compressed, idempotent if asked for.
+//! A producer with batching, compression and optional idempotence.
 //!
-//! One task holds the batches that fill. A partition has at most one batch under way, so that order and sequence
-//! numbers hold whatever fails; the next fills meanwhile. What waits is bounded in bytes: [`Producer::send`] waits
-//! when the bound is reached. A record counts as delivered when its [`Delivery`] says so, and not before.
+//! Each partition has at most one batch in flight, which preserves order and sequence numbers across
+//! failures; the next batch fills meanwhile. The buffer is bounded in bytes, and [`Producer::send`] waits
+//! while it is full. A record is delivered only once its [`Delivery`] succeeds.
 
 mod batch;
 mod sender;
@@ -19,14 +19,14 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
-/// Who must have a record before it counts as delivered.
+/// The acknowledgement that a record needs (`acks`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Acks {
-    /// Nobody: the broker does not even answer.
+    /// The broker sends no response.
     None,
-    /// The leader.
+    /// The leader has appended the record.
     Leader,
-    /// All in-sync replicas.
+    /// All in-sync replicas have the record.
     All,
 }
 
@@ -40,28 +40,25 @@ impl Acks {
     }
 }
 
-/// How a producer works.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ProducerOptions {
-    /// Who must have a record.
     pub acks: Acks,
-    /// Codec of batches.
     pub compression: Compression,
-    /// Level of the codec; its own default if not given.
+    /// The compression level; `None` uses the codec's default.
     pub level: Option<i32>,
     /// How long a batch waits for more records.
     pub linger: Duration,
-    /// Bytes after which a batch is full, before compression.
+    /// Target size of a batch before compression.
     pub batch_bytes: usize,
-    /// Bytes of all records that are not delivered yet.
+    /// Limit on the total size of undelivered records.
     pub buffer_bytes: usize,
-    /// Whether the broker tells a batch sent again from a new one. Needs [`Acks::All`].
+    /// Lets the broker deduplicate retried batches. Requires [`Acks::All`].
     pub idempotent: bool,
-    /// Time for a record to be delivered, with all attempts.
+    /// Time limit for delivering a batch, including retries.
     pub delivery_timeout: Duration,
-    /// Time the broker may wait for replicas.
+    /// How long the broker may wait for replication.
     pub request_timeout: Duration,
-    /// Whether topics may be created by sending to them.
+    /// Whether sending to an unknown topic may auto-create it.
     pub create_topics: bool,
 }
 
@@ -82,20 +79,16 @@ impl Default for ProducerOptions {
     }
 }
 
-/// A record to send.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct OutgoingRecord {
-    /// Topic.
     pub topic: String,
-    /// Partition; chosen by key, or one for a whole batch, if not given.
+    /// `None` partitions by key, or uses the sticky partitioner if there is no key.
     pub partition: Option<i32>,
-    /// Key.
     pub key: Option<Bytes>,
-    /// Value; none is a tombstone in a compacted topic.
+    /// `None` is a tombstone in a compacted topic.
     pub value: Option<Bytes>,
-    /// Headers, in order.
     pub headers: Vec<(String, Option<Bytes>)>,
-    /// Milliseconds since the epoch; now, if not given.
+    /// Unix milliseconds; `None` uses the current time.
     pub timestamp: Option<i64>,
 }
 
@@ -107,34 +100,30 @@ impl OutgoingRecord {
     }
 }
 
-/// Where a record went.
+/// The position of an acknowledged record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Delivered {
-    /// Partition.
     pub partition: i32,
-    /// Offset; -1 with [`Acks::None`].
+    /// The offset, or -1 if unknown, as with [`Acks::None`].
     pub offset: i64,
-    /// The broker's time for it if the topic says so, else the producer's.
+    /// The log append time if the topic uses it, otherwise the create time.
     pub timestamp: i64,
 }
 
-/// Tells whether a record was delivered.
+/// The pending result of [`Producer::send`].
 #[derive(Debug)]
 pub struct Delivery {
     outcome: oneshot::Receiver<Result<Delivered, ClientError>>,
 }
 
 impl Delivery {
-    /// Waits for the outcome.
-    ///
-    /// # Errors
-    /// If the record could not be delivered in time, or the broker refused it.
+    /// Waits until the record is acknowledged, is rejected or times out.
     pub async fn wait(self) -> Result<Delivered, ClientError> {
         self.outcome.await.unwrap_or_else(|_| Err(ClientError::Misuse("the producer was closed".to_owned())))
     }
 }
 
-/// Sends records to a cluster.
+/// Sends records to a cluster. Buffered records are still sent after it is dropped.
 #[derive(Debug)]
 pub struct Producer {
     client: Client,
@@ -145,10 +134,7 @@ pub struct Producer {
 }
 
 impl Producer {
-    /// A producer; asks for a producer id if it is to be idempotent.
-    ///
-    /// # Errors
-    /// If the broker cannot be reached or gives no producer id.
+    /// Creates a producer. An idempotent producer first obtains a producer id, which can fail.
     pub async fn new(client: Client, options: ProducerOptions) -> Result<Self, ClientError> {
         let producer_id = match options.idempotent && options.acks == Acks::All {
             true => Some(init_producer_id(&client).await?),
@@ -161,17 +147,17 @@ impl Producer {
         Ok(Self { client, options, commands, room, sticky: Mutex::default() })
     }
 
-    /// Takes a record; waits while too much is undelivered. The record is under way when this returns.
+    /// Queues a record, waiting while the buffer is full.
     ///
     /// # Errors
-    /// If the topic or partition does not exist, or the record is too large for the buffer.
+    /// Fails if the topic or partition does not exist, or the record is larger than the buffer.
     pub async fn send(&self, record: OutgoingRecord) -> Result<Delivery, ClientError> {
         let partition = self.partition_of(&record).await?;
         let bytes = record.bytes();
         if bytes > self.options.buffer_bytes {
             let limit = self.options.buffer_bytes;
             return Err(ClientError::Misuse(format!(
-                "a record of {bytes} bytes is above the buffer of {limit}"
+                "a record of {bytes} bytes exceeds the producer buffer of {limit} bytes"
             )));
         }
         let permits = u32::try_from(bytes).unwrap_or(u32::MAX);
@@ -184,7 +170,7 @@ impl Producer {
         Ok(Delivery { outcome: delivery })
     }
 
-    /// Sends what waits at once, and waits until all of it is delivered or given up.
+    /// Sends all buffered records without lingering and waits until each has succeeded or failed.
     pub async fn flush(&self) {
         let (done, flushed) = oneshot::channel();
         if self.commands.send(Command::Flush(done)).await.is_ok() {
@@ -198,7 +184,7 @@ impl Producer {
             if !partitions.contains(&asked) {
                 let (topic, count) = (&record.topic, partitions.len());
                 return Err(ClientError::Misuse(format!(
-                    "topic {topic:?} has {count} partitions, none is {asked}"
+                    "topic {topic:?} has {count} partitions; partition {asked} does not exist"
                 )));
             }
             return Ok(asked);

@@ -1,4 +1,4 @@
-//! Getting one batch to the leader of its partition.
+//! Delivers one batch to its partition's leader.
 
 use super::batch::{Pending, Sent};
 use super::{Acks, Delivered, ProducerOptions};
@@ -16,7 +16,7 @@ pub(super) struct Batch {
     pub(super) first_sequence: i32,
 }
 
-/// Sends until the batch is delivered, refused for good or out of time, and tells those who wait.
+/// Retries until the batch is acknowledged, fails permanently or times out, then completes its deliveries.
 pub(super) async fn deliver(
     client: &Client,
     options: &ProducerOptions,
@@ -31,7 +31,7 @@ pub(super) async fn deliver(
             Ok(placed) => break Ok(placed),
             Err(error) => error,
         };
-        // The broker has the batch from an attempt whose answer was lost.
+        // An earlier attempt succeeded, but its response was lost.
         if failed.code() == Some(ErrorCode::DuplicateSequenceNumber) {
             break Ok((-1, -1));
         }
@@ -56,7 +56,7 @@ pub(super) async fn deliver(
     sent
 }
 
-/// Base offset and log append time, -1 each if the broker did not say.
+/// Returns the base offset and log append time, each -1 if not reported.
 async fn attempt(
     client: &Client,
     options: &ProducerOptions,
@@ -82,13 +82,13 @@ async fn attempt(
         }],
     };
     let Some(response) = connection.produce(request).await? else {
-        debug_assert_eq!(options.acks, Acks::None, "only acks=0 goes unanswered");
+        debug_assert_eq!(options.acks, Acks::None, "only acks=0 has no response");
         return Ok((-1, -1));
     };
     let answer = response.responses.into_iter().flat_map(|topic| topic.partition_responses).next();
     let answer = answer.ok_or_else(|| ClientError::Protocol {
         what: what(),
-        reason: "the answer does not have the partition".to_owned(),
+        reason: "the response omits the requested partition".to_owned(),
     })?;
     let message = answer.error_message.as_ref().map(|text| text.as_str());
     ApiError::check(answer.error_code, message).map_err(|error| ClientError::refused(what(), error))?;
