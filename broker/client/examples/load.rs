@@ -32,7 +32,7 @@ struct Job {
 }
 
 impl Job {
-    fn note(&self, client: &str, op: &str, fields: &str) {
+    fn record(&self, client: &str, op: &str, fields: &str) {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs_f64();
         let mut journal = self.journal.lock().unwrap_or_else(PoisonError::into_inner);
         let line = writeln!(journal, "{{\"t\":{now:.4},\"client\":\"{client}\",\"op\":\"{op}\"{fields}}}");
@@ -102,12 +102,12 @@ async fn produce(job: Arc<Job>) {
 
 /// Sends to the partitions round-robin until draining begins.
 async fn send_all(job: &Arc<Job>, producer: &Producer, sender: &str) {
-    job.note(PRODUCER, "open", &format!(",\"sender\":\"{sender}\",\"idempotent\":true"));
+    job.record(PRODUCER, "open", &format!(",\"sender\":\"{sender}\",\"idempotent\":true"));
     let mut number: i32 = 0;
     while job.is_before(DRAINING) {
         let partition = number % job.partitions;
         let fields = format!(",\"s\":\"{sender}\",\"n\":{number},\"p\":{partition}");
-        job.note(PRODUCER, "send", &fields);
+        job.record(PRODUCER, "send", &fields);
         let record = OutgoingRecord {
             topic: job.topic.clone(),
             partition: Some(partition),
@@ -120,16 +120,16 @@ async fn send_all(job: &Arc<Job>, producer: &Producer, sender: &str) {
                 tokio::spawn(async move {
                     match delivery.wait().await {
                         Ok(delivered) => {
-                            job.note(PRODUCER, "ack", &format!("{fields},\"o\":{}", delivered.offset));
+                            job.record(PRODUCER, "ack", &format!("{fields},\"o\":{}", delivered.offset));
                             if !job.is_up.swap(true, Ordering::SeqCst) {
                                 println!("up");
                             }
                         }
-                        Err(error) => job.note(PRODUCER, "unknown", &format!("{fields}{}", quoted(&error))),
+                        Err(error) => job.record(PRODUCER, "unknown", &format!("{fields}{}", quoted(&error))),
                     }
                 });
             }
-            Err(error) => job.note(PRODUCER, "fail", &format!("{fields}{}", quoted(&error))),
+            Err(error) => job.record(PRODUCER, "fail", &format!("{fields}{}", quoted(&error))),
         }
         number += 1;
         tokio::time::sleep(PAUSE).await;
@@ -145,17 +145,17 @@ async fn read(job: Arc<Job>) {
     let mut consumer = Consumer::new(client, ConsumerOptions::default());
     for partition in 0..job.partitions {
         if let Err(error) = consumer.assign(&job.topic, partition, Start::Offset(0)).await {
-            job.note(READER, "trouble", &quoted(&error));
+            job.record(READER, "trouble", &quoted(&error));
         }
     }
     let all: Vec<_> = (0..job.partitions).collect();
-    job.note(READER, "assigned", &format!(",\"p\":{all:?}"));
+    job.record(READER, "assigned", &format!(",\"p\":{all:?}"));
     while job.is_before(STOPPING) {
         match consumer.poll(Duration::from_millis(500)).await {
-            Ok(Some(fetched)) => job.note(READER, "poll", &polled(&fetched)),
+            Ok(Some(fetched)) => job.record(READER, "poll", &polled(&fetched)),
             Ok(None) => {}
             Err(error) => {
-                job.note(READER, "trouble", &quoted(&error));
+                job.record(READER, "trouble", &quoted(&error));
                 tokio::time::sleep(Duration::from_millis(200)).await;
             }
         }

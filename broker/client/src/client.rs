@@ -14,9 +14,9 @@ use std::time::{Duration, Instant};
 use tokio::sync::Mutex;
 
 /// How long cached partition leaders are used without a refresh.
-const FRESH: Duration = Duration::from_secs(60);
-const FIRST_BACKOFF: Duration = Duration::from_millis(20);
-const LAST_BACKOFF: Duration = Duration::from_secs(1);
+const METADATA_MAX_AGE: Duration = Duration::from_secs(60);
+const INITIAL_BACKOFF: Duration = Duration::from_millis(20);
+const MAX_BACKOFF: Duration = Duration::from_secs(1);
 
 /// A client of one cluster. Clones share connections and cached metadata.
 #[derive(Debug, Clone)]
@@ -30,7 +30,7 @@ struct Inner {
     bootstrap: Vec<String>,
     state: Mutex<State>,
     /// Held while bootstrapping, so that concurrent callers share one connection.
-    dialing_first: Mutex<()>,
+    bootstrapping: Mutex<()>,
 }
 
 #[derive(Debug, Default)]
@@ -40,12 +40,12 @@ struct State {
     connections: BTreeMap<i32, Connection>,
     /// One lock per broker, so that an unreachable broker does not delay connections to the others.
     dialing: BTreeMap<i32, Arc<Mutex<()>>>,
-    topics: BTreeMap<String, Topic>,
+    topics: BTreeMap<String, CachedTopic>,
 }
 
 #[derive(Debug, Clone)]
-struct Topic {
-    at: Instant,
+struct CachedTopic {
+    fetched_at: Instant,
     partitions: BTreeMap<i32, Leader>,
 }
 
@@ -68,7 +68,7 @@ impl Client {
             return Err(ClientError::Misuse("no bootstrap server given: specify host:port".to_owned()));
         }
         let inner =
-            Inner { options, bootstrap: addresses, state: Mutex::default(), dialing_first: Mutex::default() };
+            Inner { options, bootstrap: addresses, state: Mutex::default(), bootstrapping: Mutex::default() };
         let client = Self { inner: Arc::new(inner) };
         client.any().await?;
         Ok(client)
@@ -81,11 +81,11 @@ impl Client {
 
     /// Returns any open connection, or else tries the bootstrap addresses and then the known brokers.
     pub async fn any(&self) -> Result<Connection, ClientError> {
-        if let Some(open) = self.open_one().await {
+        if let Some(open) = self.any_open().await {
             return Ok(open);
         }
-        let _dialing = self.inner.dialing_first.lock().await;
-        if let Some(open) = self.open_one().await {
+        let _dialing = self.inner.bootstrapping.lock().await;
+        if let Some(open) = self.any_open().await {
             return Ok(open);
         }
         let (mut tried, mut last) = (Vec::new(), None);
@@ -112,7 +112,7 @@ impl Client {
     }
 
     /// Prefers the bootstrap connection while it is open.
-    async fn open_one(&self) -> Option<Connection> {
+    async fn any_open(&self) -> Option<Connection> {
         let state = self.inner.state.lock().await;
         let mut all = state.first.iter().chain(state.connections.values());
         all.find(|connection| !connection.is_closed()).cloned()
@@ -169,10 +169,14 @@ impl Client {
 
     /// Fetches and caches metadata for `topics` (`None` for all). Per-topic errors are left in the response.
     pub async fn refresh(&self, topics: Option<&[String]>) -> Result<MetadataResponse, ClientError> {
-        self.ask(topics, false).await
+        self.fetch_metadata(topics, false).await
     }
 
-    async fn ask(&self, topics: Option<&[String]>, create: bool) -> Result<MetadataResponse, ClientError> {
+    async fn fetch_metadata(
+        &self,
+        topics: Option<&[String]>,
+        create: bool,
+    ) -> Result<MetadataResponse, ClientError> {
         let named = topics.map(|topics| {
             let named = |topic: &String| {
                 let name = TopicName(StrBytes::from_string(topic.clone()));
@@ -186,11 +190,11 @@ impl Client {
             Err(ClientError::Closed { .. }) => self.any().await?.send(request).await?,
             answered => answered?,
         };
-        self.learn(&response).await;
+        self.update_cache(&response).await;
         Ok(response)
     }
 
-    async fn learn(&self, response: &MetadataResponse) {
+    async fn update_cache(&self, response: &MetadataResponse) {
         let mut state = self.inner.state.lock().await;
         let address = |host: &str, port: i32| {
             if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
@@ -205,7 +209,7 @@ impl Client {
         });
         state.dialing.retain(|id, _| brokers.contains_key(id));
         state.brokers = brokers;
-        let at = Instant::now();
+        let fetched_at = Instant::now();
         for topic in &response.topics {
             let Some(name) = &topic.name else { continue };
             if topic.error_code != 0 {
@@ -217,7 +221,7 @@ impl Client {
                 (partition.partition_index, leader(partition.leader_id, partition.leader_epoch))
             });
             let partitions = partitions.collect();
-            state.topics.insert(name.as_str().to_owned(), Topic { at, partitions });
+            state.topics.insert(name.as_str().to_owned(), CachedTopic { fetched_at, partitions });
         }
     }
 
@@ -226,7 +230,7 @@ impl Client {
         let deadline = Instant::now() + self.inner.options.retry_timeout;
         let mut backoff = Backoff::default();
         loop {
-            let response = self.ask(Some(&[name.to_owned()]), create).await?;
+            let response = self.fetch_metadata(Some(&[name.to_owned()]), create).await?;
             let Some(topic) = response.topics.into_iter().next() else {
                 let reason = "the response omits the requested topic".to_owned();
                 return Err(ClientError::Protocol { what: format!("topic {name:?}"), reason });
@@ -245,7 +249,7 @@ impl Client {
     /// Returns a topic's partition indexes, from the cache if it is fresh.
     pub(crate) async fn partitions(&self, name: &str, create: bool) -> Result<Vec<i32>, ClientError> {
         if let Some(topic) = self.inner.state.lock().await.topics.get(name)
-            && topic.at.elapsed() < FRESH
+            && topic.fetched_at.elapsed() < METADATA_MAX_AGE
         {
             return Ok(topic.partitions.keys().copied().collect());
         }
@@ -261,16 +265,16 @@ impl Client {
         &self,
         topic: &str,
         partition: i32,
-        again: bool,
+        is_retry: bool,
     ) -> Result<Option<Leader>, ClientError> {
         let known = |state: &State| {
             state
                 .topics
                 .get(topic)
-                .filter(|known| known.at.elapsed() < FRESH)
+                .filter(|known| known.fetched_at.elapsed() < METADATA_MAX_AGE)
                 .and_then(|known| known.partitions.get(&partition).copied())
         };
-        if !again && let Some(leader) = known(&*self.inner.state.lock().await) {
+        if !is_retry && let Some(leader) = known(&*self.inner.state.lock().await) {
             return Ok(Some(leader).filter(|leader| leader.broker >= 0));
         }
         self.topic(topic, false).await?;
@@ -285,7 +289,7 @@ impl Client {
     }
 
     /// Drops a topic from the metadata cache.
-    pub(crate) async fn forget(&self, topic: &str) {
+    pub(crate) async fn invalidate(&self, topic: &str) {
         self.inner.state.lock().await.topics.remove(topic);
     }
 }
@@ -306,7 +310,7 @@ pub(crate) struct Backoff {
 
 impl Default for Backoff {
     fn default() -> Self {
-        Self { next: FIRST_BACKOFF, started: Instant::now() }
+        Self { next: INITIAL_BACKOFF, started: Instant::now() }
     }
 }
 
@@ -314,7 +318,7 @@ impl Backoff {
     pub(crate) async fn wait(&mut self, client: &Client, cause: impl std::fmt::Display) {
         client.options().on_delay.retrying(self.started.elapsed(), &cause);
         tokio::time::sleep(self.next).await;
-        self.next = (self.next * 2).min(LAST_BACKOFF);
+        self.next = (self.next * 2).min(MAX_BACKOFF);
     }
 }
 
@@ -323,7 +327,7 @@ mod tests {
     use super::has_port;
 
     #[test]
-    fn an_address_without_a_port_is_told_from_one_with() {
+    fn detects_whether_an_address_has_a_port() {
         assert!(has_port("localhost:9092"));
         assert!(has_port("[::1]:9092"));
         assert!(!has_port("localhost"));

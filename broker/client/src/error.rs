@@ -29,13 +29,13 @@ impl ApiError {
     fn describe(&self) -> String {
         match &self.message {
             Some(message) => format!("{message} ({})", self.code),
-            None => format!("{} ({})", plain_words(self.code), self.code),
+            None => format!("{} ({})", default_message(self.code), self.code),
         }
     }
 }
 
 /// Describes common error codes when the broker sends no message.
-fn plain_words(code: ErrorCode) -> &'static str {
+fn default_message(code: ErrorCode) -> &'static str {
     match code {
         ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId => "no such topic or partition",
         ErrorCode::TopicAlreadyExists => "the topic already exists",

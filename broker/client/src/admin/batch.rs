@@ -1,7 +1,7 @@
 //! Batched operations, for callers such as the operator that manage many topics.
 
 use super::configs::{entries, op_code};
-use super::{Admin, AlterOp, ConfigEntry, ConfigResource, outcome, text};
+use super::{Admin, AlterOp, ConfigEntry, ConfigResource, check_error, text};
 use crate::error::{ApiError, ClientError};
 use kafka_protocol::messages::create_partitions_request::{
     CreatePartitionsAssignment, CreatePartitionsTopic,
@@ -42,14 +42,16 @@ impl Admin {
         });
         let request = CreatePartitionsRequest::default().with_topics(each.collect()).with_timeout_ms(30_000);
         let response = self
-            .to_controller(request, |response| response.results.first().map_or(0, |topic| topic.error_code))
+            .send_to_controller(request, |response| {
+                response.results.first().map_or(0, |topic| topic.error_code)
+            })
             .await?;
         for growth in topics {
-            self.client.forget(&growth.topic).await;
+            self.client.invalidate(&growth.topic).await;
         }
         let results = response.results.iter();
         let each = results.map(|result| {
-            (result.name.as_str().to_owned(), outcome(result.error_code, result.error_message.as_ref()))
+            (result.name.as_str().to_owned(), check_error(result.error_code, result.error_message.as_ref()))
         });
         Ok(each.collect())
     }
@@ -66,7 +68,7 @@ impl Admin {
         );
         let results = response.results.iter().filter_map(|result| {
             let resource = known.get(&(result.resource_type, result.resource_name.as_str()))?;
-            let answer = outcome(result.error_code, result.error_message.as_ref());
+            let answer = check_error(result.error_code, result.error_message.as_ref());
             Some(((*resource).clone(), answer.map(|()| entries(result))))
         });
         Ok(results.collect())
@@ -89,7 +91,7 @@ impl Admin {
         });
         let request = IncrementalAlterConfigsRequest::default().with_resources(each.collect());
         let response = self
-            .to_controller(request, |response| {
+            .send_to_controller(request, |response| {
                 response.responses.first().map_or(0, |result| result.error_code)
             })
             .await?;
@@ -99,7 +101,7 @@ impl Admin {
         );
         let results = response.responses.iter().filter_map(|result| {
             let resource = known.get(&(result.resource_type, result.resource_name.as_str()))?;
-            Some(((*resource).clone(), outcome(result.error_code, result.error_message.as_ref())))
+            Some(((*resource).clone(), check_error(result.error_code, result.error_message.as_ref())))
         });
         Ok(results.collect())
     }
@@ -121,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_settings_of_many_are_asked_for_with_no_key_left_out() {
+    fn batched_describe_requests_all_keys() {
         let request = describe_request(&[ConfigResource::topic("a"), ConfigResource::topic("b")]);
         let keys = request.resources.iter().map(|resource| resource.configuration_keys.clone());
         assert_eq!(keys.collect::<Vec<_>>(), [None, None]);

@@ -1,6 +1,6 @@
 //! Describes the cluster, its metadata quorum and its log directories.
 
-use super::{Admin, missing, outcome, text};
+use super::{Admin, check_error, missing, text};
 use crate::error::{ApiError, ClientError};
 use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
 use kafka_protocol::messages::describe_quorum_request::{
@@ -84,13 +84,13 @@ impl Admin {
             .with_topic_name(TopicName(text("__cluster_metadata")))
             .with_partitions(vec![partition]);
         let request = DescribeQuorumRequest::default().with_topics(vec![topic]);
-        let response = self.to_controller(request, |response| response.error_code).await?;
+        let response = self.send_to_controller(request, |response| response.error_code).await?;
         let what = "the metadata quorum";
-        outcome(response.error_code, response.error_message.as_ref())
+        check_error(response.error_code, response.error_message.as_ref())
             .map_err(|error| ClientError::refused(what, error))?;
         let found = response.topics.iter().flat_map(|topic| &topic.partitions).next();
         let found = found.ok_or_else(|| missing(what))?;
-        outcome(found.error_code, found.error_message.as_ref())
+        check_error(found.error_code, found.error_message.as_ref())
             .map_err(|error| ClientError::refused(what, error))?;
         let replicas = |states: &[ReplicaState]| {
             let replica = |state: &ReplicaState| QuorumReplica {

@@ -1,6 +1,6 @@
 //! Describes and alters the configuration of topics, brokers and groups.
 
-use super::{Admin, missing, outcome, text};
+use super::{Admin, check_error, missing, text};
 use crate::connection::Connection;
 use crate::error::ClientError;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
@@ -111,20 +111,20 @@ impl Admin {
         documentation: bool,
     ) -> Result<Vec<ConfigEntry>, ClientError> {
         let keys = keys.map(|keys| keys.iter().map(|key| text(key)).collect());
-        let asked = DescribeConfigsResource::default()
+        let requested = DescribeConfigsResource::default()
             .with_resource_type(resource.kind.code())
             .with_resource_name(text(&resource.name))
             .with_configuration_keys(keys);
-        let connection = self.who_knows(resource).await?;
+        let connection = self.connection_for(resource).await?;
         let (_, offered) = connection.offered(ottla_protocol::ApiKey::DescribeConfigs).unwrap_or((0, 0));
         let request = DescribeConfigsRequest::default()
-            .with_resources(vec![asked])
+            .with_resources(vec![requested])
             .with_include_synonyms(true)
             .with_include_documentation(documentation && offered >= 3);
         let response = connection.send(request).await?;
         let what = format!("settings of {}", resource.describe());
         let result = response.results.first().ok_or_else(|| missing(&what))?;
-        outcome(result.error_code, result.error_message.as_ref())
+        check_error(result.error_code, result.error_message.as_ref())
             .map_err(|error| ClientError::refused(what, error))?;
         Ok(entries(result))
     }
@@ -153,17 +153,17 @@ impl Admin {
                 let code = |response: &kafka_protocol::messages::IncrementalAlterConfigsResponse| {
                     response.responses.first().map_or(0, |result| result.error_code)
                 };
-                self.to_controller(request, code).await?
+                self.send_to_controller(request, code).await?
             }
         };
         let what = format!("settings of {}", resource.describe());
         let result = response.responses.first().ok_or_else(|| missing(&what))?;
-        outcome(result.error_code, result.error_message.as_ref())
+        check_error(result.error_code, result.error_message.as_ref())
             .map_err(|error| ClientError::refused(what, error))
     }
 
     /// Only a broker itself knows its static configuration; any broker can describe other resources.
-    async fn who_knows(&self, resource: &ConfigResource) -> Result<Connection, ClientError> {
+    async fn connection_for(&self, resource: &ConfigResource) -> Result<Connection, ClientError> {
         match resource.broker_id() {
             Some(id) => self.client.broker(id).await,
             None => self.client.any().await,

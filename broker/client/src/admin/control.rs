@@ -3,7 +3,7 @@
 //! Any broker accepts these requests and forwards them to the active controller. A response reflects state
 //! confirmed by a majority of the voters. A timeout or error never implies consent; callers must retry.
 
-use super::{Admin, outcome};
+use super::{Admin, check_error};
 use crate::client::Backoff;
 use crate::connection::Connection;
 use crate::error::{ApiError, ClientError};
@@ -16,7 +16,7 @@ use ottla_types::ErrorCode;
 use std::time::{Duration, Instant};
 
 /// Time allowed for the broker to find the active controller, on top of the request timeout.
-const LOOKS_FOR_CONTROLLER: Duration = Duration::from_secs(15);
+const CONTROLLER_LOOKUP_TIMEOUT: Duration = Duration::from_secs(15);
 
 impl Admin {
     /// Returns the status of every registered broker and a summary of partition health.
@@ -31,8 +31,13 @@ impl Admin {
     /// few seconds. Apache Kafka and older Ottla versions do not support this request.
     pub async fn check_metadata(&self) -> Result<MetadataState, ClientError> {
         let what = "the state of the metadata";
-        match exchange(&self.client().any().await?, what, &Question::CheckMetadata {}, LOOKS_FOR_CONTROLLER)
-            .await?
+        match exchange(
+            &self.client().any().await?,
+            what,
+            &Question::CheckMetadata {},
+            CONTROLLER_LOOKUP_TIMEOUT,
+        )
+        .await?
         {
             Answer::Metadata(state) => Ok(state),
             other => Err(unexpected(what, &other)),
@@ -42,9 +47,9 @@ impl Admin {
     /// Reports on one broker's disks, followers and groups. Apache Kafka and older Ottla versions do not
     /// support this request.
     pub async fn broker_report(&self, broker: i32) -> Result<BrokerReport, ClientError> {
-        let (what, within) =
+        let (what, timeout) =
             (format!("the report of broker {broker}"), self.client().options().request_timeout);
-        match exchange(&self.client().broker(broker).await?, &what, &Question::DescribeBroker {}, within)
+        match exchange(&self.client().broker(broker).await?, &what, &Question::DescribeBroker {}, timeout)
             .await?
         {
             Answer::Broker(report) => Ok(report),
@@ -64,37 +69,37 @@ impl Admin {
 
     /// Permits all brokers to stop at once, for a full cluster shutdown.
     pub async fn permit_all(&self, duration_ms: i64, reason: &str) -> Result<(), ClientError> {
-        let question = Question::PermitAll { duration_ms, reason: reason.to_owned() };
-        self.done("a permit for all brokers", &question).await
+        let request = Question::PermitAll { duration_ms, reason: reason.to_owned() };
+        self.execute("a permit for all brokers", &request).await
     }
 
     /// Releases an unused permit. Fails if the permit is no longer held.
     pub async fn release_permit(&self, broker: i32, epoch: i64) -> Result<(), ClientError> {
         let what = format!("permit {epoch} of broker {broker}");
-        self.done(&what, &Question::ReleasePermit { broker, epoch }).await
+        self.execute(&what, &Question::ReleasePermit { broker, epoch }).await
     }
 
     /// Excludes a broker from replica placement, or readmits it. A cordoned broker without replicas also
     /// leaves the voter set.
     pub async fn cordon(&self, broker: i32, cordoned: bool) -> Result<(), ClientError> {
-        self.done(&format!("broker {broker}"), &Question::Cordon { broker, cordoned }).await
+        self.execute(&format!("broker {broker}"), &Question::Cordon { broker, cordoned }).await
     }
 
     /// Permanently removes a broker. Fails while it is running, hosts replicas or is a voter.
     pub async fn unregister(&self, broker: i32) -> Result<(), ClientError> {
-        self.done(&format!("broker {broker}"), &Question::Unregister { broker, force: false }).await
+        self.execute(&format!("broker {broker}"), &Question::Unregister { broker, force: false }).await
     }
 
     /// Removes a broker without safety checks, as Kafka's tools do. A running broker registers again.
-    pub async fn unregister_whatever_is_on_it(&self, broker: i32) -> Result<(), ClientError> {
+    pub async fn force_unregister(&self, broker: i32) -> Result<(), ClientError> {
         let request = UnregisterBrokerRequest::default().with_broker_id(BrokerId(broker));
-        let response = self.to_controller(request, |response| response.error_code).await?;
-        outcome(response.error_code, response.error_message.as_ref())
+        let response = self.send_to_controller(request, |response| response.error_code).await?;
+        check_error(response.error_code, response.error_message.as_ref())
             .map_err(|error| ClientError::refused(format!("unregistering broker {broker}"), error))
     }
 
-    async fn done(&self, what: &str, question: &Question) -> Result<(), ClientError> {
-        match self.control(what, question).await? {
+    async fn execute(&self, what: &str, request: &Question) -> Result<(), ClientError> {
+        match self.control(what, request).await? {
             Answer::Done {} => Ok(()),
             other => Err(unexpected(what, &other)),
         }
@@ -102,33 +107,35 @@ impl Admin {
 
     /// Sends the request, retrying on another broker after a lost connection or while no controller is known.
     /// Retrying is safe because all these requests are idempotent.
-    async fn control(&self, what: &str, question: &Question) -> Result<Answer, ClientError> {
+    async fn control(&self, what: &str, request: &Question) -> Result<Answer, ClientError> {
         let options = self.client().options();
-        let within = options.request_timeout + LOOKS_FOR_CONTROLLER;
+        let timeout = options.request_timeout + CONTROLLER_LOOKUP_TIMEOUT;
         let deadline = Instant::now() + options.retry_timeout;
         let mut backoff = Backoff::default();
-        let mut turn = 0;
+        let mut attempt = 0;
         loop {
-            let asked = async { exchange(&self.somebody(turn).await?, what, question, within).await };
-            let error = match asked.await {
-                Ok(answer) => return Ok(answer),
+            let call = async {
+                exchange(&self.connection_for_attempt(attempt).await?, what, request, timeout).await
+            };
+            let error = match call.await {
+                Ok(response) => return Ok(response),
                 Err(error) => error,
             };
-            let again = matches!(error, ClientError::Closed { .. } | ClientError::TimedOut { .. })
+            let retriable = matches!(error, ClientError::Closed { .. } | ClientError::TimedOut { .. })
                 || error.code() == Some(ErrorCode::NotController);
-            if !again || Instant::now() >= deadline {
+            if !retriable || Instant::now() >= deadline {
                 return Err(error);
             }
-            turn += 1;
+            attempt += 1;
             backoff.wait(self.client(), error).await;
         }
     }
 
     /// Rotates through the brokers, because the previous one may be cut off from the controller.
-    async fn somebody(&self, turn: usize) -> Result<Connection, ClientError> {
-        if turn > 0
+    async fn connection_for_attempt(&self, attempt: usize) -> Result<Connection, ClientError> {
+        if attempt > 0
             && let Ok(ids) = self.client().broker_ids().await
-            && let Some(id) = turn.checked_rem(ids.len()).and_then(|at| ids.get(at))
+            && let Some(id) = attempt.checked_rem(ids.len()).and_then(|at| ids.get(at))
             && let Ok(connection) = self.client().broker(*id).await
         {
             return Ok(connection);
@@ -140,20 +147,20 @@ impl Admin {
 async fn exchange(
     connection: &Connection,
     what: &str,
-    question: &Question,
-    within: Duration,
+    request: &Question,
+    timeout: Duration,
 ) -> Result<Answer, ClientError> {
-    let body = cluster_admin::to_bytes(question);
-    let bytes = connection.exchange_own(ApiKey::ClusterAdmin, cluster_admin::VERSION, &body, within).await?;
+    let body = cluster_admin::to_bytes(request);
+    let bytes = connection.exchange_own(ApiKey::ClusterAdmin, cluster_admin::VERSION, &body, timeout).await?;
     match cluster_admin::from_bytes(&bytes) {
         Ok(Answer::Failed { code, message }) => Err(ClientError::refused(
             what,
             ApiError { code: ErrorCode::from_code(code), message: Some(message) },
         )),
-        answer => answer.map_err(|reason| ClientError::Protocol { what: what.to_owned(), reason }),
+        response => response.map_err(|reason| ClientError::Protocol { what: what.to_owned(), reason }),
     }
 }
 
-fn unexpected(what: &str, answer: &Answer) -> ClientError {
-    ClientError::Protocol { what: what.to_owned(), reason: format!("unexpected response: {answer:?}") }
+fn unexpected(what: &str, response: &Answer) -> ClientError {
+    ClientError::Protocol { what: what.to_owned(), reason: format!("unexpected response: {response:?}") }
 }

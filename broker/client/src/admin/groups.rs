@@ -2,7 +2,7 @@
 //!
 //! Requests are sent to the group's coordinator and retried while it moves or loads.
 
-use super::{Admin, missing, outcome, text};
+use super::{Admin, check_error, missing, text};
 use crate::client::Backoff;
 use crate::connection::Connection;
 use crate::error::{ApiError, ClientError};
@@ -91,7 +91,7 @@ impl Admin {
 
     /// Describes a group of either type. Fails with `GROUP_ID_NOT_FOUND` if it does not exist.
     pub async fn describe_group(&self, group: &str) -> Result<GroupDescription, ClientError> {
-        self.of_coordinator(group, async |connection, broker| {
+        self.with_coordinator(group, async |connection, broker| {
             if connection.offered(ApiKey::ConsumerGroupDescribe).is_some() {
                 match describe_consumer(&connection, broker, group).await {
                     Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => {}
@@ -109,15 +109,15 @@ impl Admin {
         group: &str,
     ) -> Result<BTreeMap<TopicPartition, CommittedOffset>, ClientError> {
         let what = || format!("offsets of group {group:?}");
-        self.of_coordinator(group, async |connection, _| {
-            let asked =
+        self.with_coordinator(group, async |connection, _| {
+            let requested =
                 OffsetFetchRequestGroup::default().with_group_id(GroupId(text(group))).with_topics(None);
-            let request = OffsetFetchRequest::default().with_groups(vec![asked]);
+            let request = OffsetFetchRequest::default().with_groups(vec![requested]);
             let response = connection.send(request).await?;
-            let answer = response.groups.into_iter().next().ok_or_else(|| missing(&what()))?;
-            ApiError::check_code(answer.error_code).map_err(|error| ClientError::refused(what(), error))?;
+            let result = response.groups.into_iter().next().ok_or_else(|| missing(&what()))?;
+            ApiError::check_code(result.error_code).map_err(|error| ClientError::refused(what(), error))?;
             let mut offsets = BTreeMap::new();
-            for topic in &answer.topics {
+            for topic in &result.topics {
                 for partition in &topic.partitions {
                     ApiError::check_code(partition.error_code)
                         .map_err(|error| ClientError::refused(what(), error))?;
@@ -146,7 +146,7 @@ impl Admin {
         offsets: &BTreeMap<TopicPartition, i64>,
     ) -> Result<(), ClientError> {
         let what = || format!("committing offsets of group {group:?}");
-        self.of_coordinator(group, async |connection, _| {
+        self.with_coordinator(group, async |connection, _| {
             let mut topics: BTreeMap<&str, Vec<OffsetCommitRequestPartition>> = BTreeMap::new();
             for (at, offset) in offsets {
                 let partition = OffsetCommitRequestPartition::default()
@@ -166,7 +166,7 @@ impl Admin {
             let response = connection.send(request).await?;
             let codes = response.topics.iter().flat_map(|topic| &topic.partitions);
             let failed = codes.map(|partition| partition.error_code).find(|code| *code != 0);
-            ApiError::check_code(failed.unwrap_or(0)).map_err(|error| members_first(what(), error))
+            ApiError::check_code(failed.unwrap_or(0)).map_err(|error| explain_commit_error(what(), error))
         })
         .await
     }
@@ -178,7 +178,7 @@ impl Admin {
         partitions: &[TopicPartition],
     ) -> Result<(), ClientError> {
         let what = || format!("deleting offsets of group {group:?}");
-        self.of_coordinator(group, async |connection, _| {
+        self.with_coordinator(group, async |connection, _| {
             let mut topics: BTreeMap<&str, Vec<OffsetDeleteRequestPartition>> = BTreeMap::new();
             for at in partitions {
                 let partition = OffsetDeleteRequestPartition::default().with_partition_index(at.partition);
@@ -204,7 +204,7 @@ impl Admin {
     /// Deletes a group and its offsets. Fails if the group has members or does not exist.
     pub async fn delete_group(&self, group: &str) -> Result<(), ClientError> {
         let what = || format!("deleting group {group:?}");
-        self.of_coordinator(group, async |connection, _| {
+        self.with_coordinator(group, async |connection, _| {
             let request = DeleteGroupsRequest::default().with_groups_names(vec![GroupId(text(group))]);
             let response = connection.send(request).await?;
             let result = response.results.first().ok_or_else(|| missing(&what()))?;
@@ -214,22 +214,22 @@ impl Admin {
     }
 
     /// Runs `call` against the group's coordinator, retrying while it moves or loads.
-    async fn of_coordinator<T>(
+    async fn with_coordinator<T>(
         &self,
         group: &str,
-        ask: impl AsyncFn(Connection, i32) -> Result<T, ClientError>,
+        call: impl AsyncFn(Connection, i32) -> Result<T, ClientError>,
     ) -> Result<T, ClientError> {
         let deadline = Instant::now() + self.client.options().retry_timeout;
         let mut backoff = Backoff::default();
         loop {
-            let asked = match self.coordinator(group).await {
+            let requested = match self.coordinator(group).await {
                 Ok(broker) => match self.client.broker(broker).await {
-                    Ok(connection) => ask(connection, broker).await,
+                    Ok(connection) => call(connection, broker).await,
                     Err(error) => Err(error),
                 },
                 Err(error) => Err(error),
             };
-            match asked {
+            match requested {
                 Err(error) if error.is_retriable() && Instant::now() < deadline => {
                     backoff.wait(&self.client, error).await
                 }
@@ -243,7 +243,7 @@ impl Admin {
         let response = self.client.any().await?.send(request).await?;
         let what = || format!("the coordinator of group {group:?}");
         let found = response.coordinators.first().ok_or_else(|| missing(&what()))?;
-        outcome(found.error_code, found.error_message.as_ref())
+        check_error(found.error_code, found.error_message.as_ref())
             .map_err(|error| ClientError::refused(what(), error))?;
         Ok(*found.node_id)
     }
@@ -251,7 +251,7 @@ impl Admin {
 
 /// The coordinator treats an admin commit to an active group as one from an unknown member. This replaces the
 /// misleading message.
-fn members_first(what: String, error: ApiError) -> ClientError {
+fn explain_commit_error(what: String, error: ApiError) -> ClientError {
     let message = match error.code {
         ErrorCode::UnknownMemberId | ErrorCode::RebalanceInProgress | ErrorCode::StaleMemberEpoch => {
             Some("the group has members; stop them first".to_owned())
@@ -270,7 +270,7 @@ async fn describe_consumer(
     let response = connection.send(request).await?;
     let what = format!("group {group:?}");
     let found = response.groups.into_iter().next().ok_or_else(|| missing(&what))?;
-    outcome(found.error_code, found.error_message.as_ref())
+    check_error(found.error_code, found.error_message.as_ref())
         .map_err(|error| ClientError::refused(what, error))?;
     let members = found.members.iter().map(|member| GroupMember {
         id: member.member_id.as_str().to_owned(),
@@ -308,7 +308,7 @@ async fn describe_classic(
     let response = connection.send(request).await?;
     let what = format!("group {group:?}");
     let found = response.groups.into_iter().next().ok_or_else(|| missing(&what))?;
-    outcome(found.error_code, found.error_message.as_ref())
+    check_error(found.error_code, found.error_message.as_ref())
         .map_err(|error| ClientError::refused(what.clone(), error))?;
     // Before version 6, an unknown group is reported as `Dead`.
     if found.group_state.as_str() == "Dead" {

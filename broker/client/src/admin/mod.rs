@@ -48,7 +48,7 @@ impl Admin {
     }
 
     /// Sends to the controller, retrying after a disconnect or while `code_of` yields `NOT_CONTROLLER`.
-    async fn to_controller<R>(
+    async fn send_to_controller<R>(
         &self,
         request: R,
         code_of: impl Fn(&R::Response) -> i16,
@@ -82,7 +82,7 @@ fn text(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())
 }
 
-fn outcome(code: i16, message: Option<&StrBytes>) -> Result<(), ApiError> {
+fn check_error(code: i16, message: Option<&StrBytes>) -> Result<(), ApiError> {
     ApiError::check(code, message.map(|text| text.as_str()))
 }
 

@@ -55,58 +55,63 @@ impl Admin {
         isolation: Isolation,
     ) -> Result<ResolvedOffset, ClientError> {
         let what = || format!("offsets of {topic}-{partition}");
-        let ask = async |again: bool| {
-            let (connection, epoch) = self.leader_of(topic, partition, again).await?;
-            let asked = ListOffsetsPartition::default()
+        let call = async |is_retry: bool| {
+            let (connection, epoch) = self.leader_of(topic, partition, is_retry).await?;
+            let requested = ListOffsetsPartition::default()
                 .with_partition_index(partition)
                 .with_current_leader_epoch(epoch)
                 .with_timestamp(spec.code());
             let topics = vec![
-                ListOffsetsTopic::default().with_name(TopicName(text(topic))).with_partitions(vec![asked]),
+                ListOffsetsTopic::default()
+                    .with_name(TopicName(text(topic)))
+                    .with_partitions(vec![requested]),
             ];
             let request = ListOffsetsRequest::default()
                 .with_replica_id(BrokerId(-1))
                 .with_isolation_level(i8::from(isolation == Isolation::ReadCommitted))
                 .with_topics(topics);
             let response = connection.send(request).await?;
-            let answer = response.topics.into_iter().flat_map(|topic| topic.partitions).next();
-            let answer = answer.ok_or_else(|| missing(&what()))?;
-            ApiError::check_code(answer.error_code).map_err(|error| ClientError::refused(what(), error))?;
+            let result = response.topics.into_iter().flat_map(|topic| topic.partitions).next();
+            let result = result.ok_or_else(|| missing(&what()))?;
+            ApiError::check_code(result.error_code).map_err(|error| ClientError::refused(what(), error))?;
             Ok(ResolvedOffset {
-                offset: answer.offset,
-                timestamp: answer.timestamp,
-                leader_epoch: answer.leader_epoch,
+                offset: result.offset,
+                timestamp: result.timestamp,
+                leader_epoch: result.leader_epoch,
             })
         };
-        self.while_leaders_move(ask).await
+        self.with_leader_retries(call).await
     }
 
     /// Deletes the records below `before` (-1 for the high watermark) and returns the new log start offset.
     pub async fn delete_records(&self, topic: &str, partition: i32, before: i64) -> Result<i64, ClientError> {
         let what = || format!("deleting records of {topic}-{partition}");
-        let ask = async |again: bool| {
-            let (connection, _) = self.leader_of(topic, partition, again).await?;
-            let asked = DeleteRecordsPartition::default().with_partition_index(partition).with_offset(before);
+        let call = async |is_retry: bool| {
+            let (connection, _) = self.leader_of(topic, partition, is_retry).await?;
+            let requested =
+                DeleteRecordsPartition::default().with_partition_index(partition).with_offset(before);
             let topics = vec![
-                DeleteRecordsTopic::default().with_name(TopicName(text(topic))).with_partitions(vec![asked]),
+                DeleteRecordsTopic::default()
+                    .with_name(TopicName(text(topic)))
+                    .with_partitions(vec![requested]),
             ];
             let request = DeleteRecordsRequest::default().with_topics(topics).with_timeout_ms(30_000);
             let response = connection.send_with(request, i16::MAX, Duration::from_secs(30)).await?;
-            let answer = response.topics.into_iter().flat_map(|topic| topic.partitions).next();
-            let answer = answer.ok_or_else(|| missing(&what()))?;
-            ApiError::check_code(answer.error_code).map_err(|error| ClientError::refused(what(), error))?;
-            Ok(answer.low_watermark)
+            let result = response.topics.into_iter().flat_map(|topic| topic.partitions).next();
+            let result = result.ok_or_else(|| missing(&what()))?;
+            ApiError::check_code(result.error_code).map_err(|error| ClientError::refused(what(), error))?;
+            Ok(result.low_watermark)
         };
-        self.while_leaders_move(ask).await
+        self.with_leader_retries(call).await
     }
 
     async fn leader_of(
         &self,
         topic: &str,
         partition: i32,
-        again: bool,
+        is_retry: bool,
     ) -> Result<(crate::Connection, i32), ClientError> {
-        let Some(leader) = self.client.leader(topic, partition, again).await? else {
+        let Some(leader) = self.client.leader(topic, partition, is_retry).await? else {
             let error = ApiError { code: ErrorCode::LeaderNotAvailable, message: None };
             return Err(ClientError::refused(format!("partition {topic}-{partition}"), error));
         };
@@ -114,23 +119,23 @@ impl Admin {
     }
 
     /// Retries `call` on retriable errors, passing `true` so that it refreshes the metadata first.
-    async fn while_leaders_move<T>(
+    async fn with_leader_retries<T>(
         &self,
-        ask: impl AsyncFn(bool) -> Result<T, ClientError>,
+        call: impl AsyncFn(bool) -> Result<T, ClientError>,
     ) -> Result<T, ClientError> {
         let deadline = Instant::now() + self.client.options().retry_timeout;
         let mut backoff = Backoff::default();
-        let mut again = false;
+        let mut is_retry = false;
         loop {
-            let error = match ask(again).await {
-                Ok(answer) => return Ok(answer),
+            let error = match call(is_retry).await {
+                Ok(result) => return Ok(result),
                 Err(error) => error,
             };
             let unknown = error.code() == Some(ErrorCode::UnknownTopicOrPartition);
-            if !error.is_retriable() || unknown && again || Instant::now() >= deadline {
+            if !error.is_retriable() || unknown && is_retry || Instant::now() >= deadline {
                 return Err(error);
             }
-            again = true;
+            is_retry = true;
             backoff.wait(&self.client, error).await;
         }
     }

@@ -1,6 +1,6 @@
 //! Partition reassignment and leader election.
 
-use super::{Admin, outcome, text};
+use super::{Admin, check_error, text};
 use crate::error::{ApiError, ClientError};
 use kafka_protocol::messages::alter_partition_reassignments_request::{
     ReassignablePartition, ReassignableTopic,
@@ -47,14 +47,14 @@ impl Admin {
         let request = AlterPartitionReassignmentsRequest::default()
             .with_timeout_ms(30_000)
             .with_topics(topics.collect());
-        let response = self.to_controller(request, |response| response.error_code).await?;
-        outcome(response.error_code, response.error_message.as_ref())
+        let response = self.send_to_controller(request, |response| response.error_code).await?;
+        check_error(response.error_code, response.error_message.as_ref())
             .map_err(|error| ClientError::refused("reassigning partitions", error))?;
         let mut outcomes = Vec::new();
         for topic in &response.responses {
             for partition in &topic.partitions {
                 let at = TopicPartition::new(topic.name.as_str(), partition.partition_index);
-                outcomes.push((at, outcome(partition.error_code, partition.error_message.as_ref())));
+                outcomes.push((at, check_error(partition.error_code, partition.error_message.as_ref())));
             }
         }
         Ok(outcomes)
@@ -63,8 +63,8 @@ impl Admin {
     /// Lists the reassignments in progress, sorted by partition.
     pub async fn reassignments(&self) -> Result<Vec<Reassignment>, ClientError> {
         let request = ListPartitionReassignmentsRequest::default().with_timeout_ms(30_000).with_topics(None);
-        let response = self.to_controller(request, |response| response.error_code).await?;
-        outcome(response.error_code, response.error_message.as_ref())
+        let response = self.send_to_controller(request, |response| response.error_code).await?;
+        check_error(response.error_code, response.error_message.as_ref())
             .map_err(|error| ClientError::refused("listing reassignments", error))?;
         let ids = |ids: &[BrokerId]| ids.iter().map(|id| **id).collect();
         let mut moving = Vec::new();
@@ -105,14 +105,14 @@ impl Admin {
             .with_election_type(if unclean { UNCLEAN } else { PREFERRED })
             .with_topic_partitions(topics)
             .with_timeout_ms(30_000);
-        let response = self.to_controller(request, |response| response.error_code).await?;
+        let response = self.send_to_controller(request, |response| response.error_code).await?;
         ApiError::check_code(response.error_code)
             .map_err(|error| ClientError::refused("electing leaders", error))?;
         let mut outcomes = Vec::new();
         for topic in &response.replica_election_results {
             for partition in &topic.partition_result {
                 let at = TopicPartition::new(topic.topic.as_str(), partition.partition_id);
-                outcomes.push((at, outcome(partition.error_code, partition.error_message.as_ref())));
+                outcomes.push((at, check_error(partition.error_code, partition.error_message.as_ref())));
             }
         }
         Ok(outcomes)

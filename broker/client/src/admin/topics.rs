@@ -1,18 +1,13 @@
 //! Creates, describes and deletes topics.
 
-use super::{Admin, missing, outcome, text};
+use super::{Admin, PartitionGrowth, check_error, missing, text};
 use crate::error::{ApiError, ClientError};
-use kafka_protocol::messages::create_partitions_request::{
-    CreatePartitionsAssignment, CreatePartitionsTopic,
-};
 use kafka_protocol::messages::create_topics_request::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,
 };
 use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
-use kafka_protocol::messages::{
-    BrokerId, CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest, TopicName,
-};
+use kafka_protocol::messages::{BrokerId, CreateTopicsRequest, DeleteTopicsRequest, TopicName};
 use ottla_types::TopicId;
 
 const TIMEOUT_MS: i32 = 30_000;
@@ -72,7 +67,9 @@ impl Admin {
             .with_timeout_ms(TIMEOUT_MS)
             .with_validate_only(validate_only);
         let response = self
-            .to_controller(request, |response| response.topics.first().map_or(0, |topic| topic.error_code))
+            .send_to_controller(request, |response| {
+                response.topics.first().map_or(0, |topic| topic.error_code)
+            })
             .await?;
         let each = response.topics.iter().map(|topic| {
             let created = CreatedTopic {
@@ -81,7 +78,7 @@ impl Admin {
                 replication_factor: topic.replication_factor,
             };
             let name = topic.name.as_str().to_owned();
-            (name, outcome(topic.error_code, topic.error_message.as_ref()).map(|()| created))
+            (name, check_error(topic.error_code, topic.error_message.as_ref()).map(|()| created))
         });
         Ok(each.collect())
     }
@@ -101,14 +98,16 @@ impl Admin {
             request = request.with_topic_names(names.iter().map(|name| TopicName(text(name))).collect());
         }
         let response = self
-            .to_controller(request, |response| response.responses.first().map_or(0, |topic| topic.error_code))
+            .send_to_controller(request, |response| {
+                response.responses.first().map_or(0, |topic| topic.error_code)
+            })
             .await?;
         let each = response.responses.iter().map(|topic| {
             let name = topic.name.as_ref().map(|name| name.as_str().to_owned()).unwrap_or_default();
-            (name, outcome(topic.error_code, topic.error_message.as_ref()))
+            (name, check_error(topic.error_code, topic.error_message.as_ref()))
         });
         for name in names {
-            self.client.forget(name).await;
+            self.client.invalidate(name).await;
         }
         Ok(each.collect())
     }
@@ -121,27 +120,11 @@ impl Admin {
         count: i32,
         assignments: Option<&[Vec<i32>]>,
     ) -> Result<(), ClientError> {
-        let assignments = assignments.map(|assignments| {
-            let brokers = |ids: &Vec<i32>| ids.iter().copied().map(BrokerId).collect();
-            let each = assignments.iter().map(brokers);
-            each.map(|ids| CreatePartitionsAssignment::default().with_broker_ids(ids)).collect()
-        });
-        let topics = vec![
-            CreatePartitionsTopic::default()
-                .with_name(TopicName(text(topic)))
-                .with_count(count)
-                .with_assignments(assignments),
-        ];
-        let request = CreatePartitionsRequest::default().with_topics(topics).with_timeout_ms(TIMEOUT_MS);
-        let response = self
-            .to_controller(request, |response| response.results.first().map_or(0, |topic| topic.error_code))
-            .await?;
+        let growth =
+            PartitionGrowth { topic: topic.to_owned(), count, assignments: assignments.map(<[_]>::to_vec) };
         let what = format!("adding partitions to topic {topic:?}");
-        let result = response.results.first().ok_or_else(|| missing(&what))?;
-        outcome(result.error_code, result.error_message.as_ref())
-            .map_err(|error| ClientError::refused(what, error))?;
-        self.client.forget(topic).await;
-        Ok(())
+        let (_, result) = self.create_partitions_of(&[growth]).await?.pop().ok_or_else(|| missing(&what))?;
+        result.map_err(|error| ClientError::refused(what, error))
     }
 
     /// Describes all topics, sorted by name.

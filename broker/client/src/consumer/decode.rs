@@ -37,14 +37,14 @@ pub(super) fn records(
         if header.is_control() {
             open.remove(&header.producer_id);
         } else if !(header.is_transactional() && open.contains(&header.producer_id)) {
-            take(&batch, offset, max_decompressed_bytes, &mut decoded.records)?;
+            decode_batch(&batch, offset, max_decompressed_bytes, &mut decoded.records)?;
         }
         decoded.next_offset = decoded.next_offset.max(header.next_offset());
     }
     Ok(decoded)
 }
 
-fn take(
+fn decode_batch(
     batch: &RecordBatch,
     offset: i64,
     max_decompressed_bytes: usize,
@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn records_before_the_asked_offset_are_passed_over() {
+    fn records_below_the_fetch_offset_are_skipped() {
         let decoded = records(batch(10, &["a", "b", "c"], None), 11, Vec::new(), 1000).unwrap();
         assert_eq!(offsets(&decoded), [11, 12]);
         assert_eq!(decoded.next_offset, 13);
@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn aborted_transactions_are_passed_over_and_others_are_not() {
+    fn only_aborted_transactions_are_skipped() {
         let mut bytes = batch(0, &["lost"], Some((7, 0, 0))).to_vec();
         bytes.extend_from_slice(&batch(1, &["kept"], Some((8, 0, 0))));
         let decoded = records(bytes.into(), 0, vec![(7, 0)], 1000).unwrap();

@@ -11,17 +11,17 @@ use ottla_protocol::StrBytes;
 use std::collections::BTreeMap;
 
 /// The last Fetch version that identifies topics by name.
-const BY_NAME: i16 = 12;
+const LAST_VERSION_WITH_NAMES: i16 = 12;
 
 #[derive(Debug)]
-pub(super) struct Answer {
+pub(super) struct FetchResult {
     pub(super) broker: i32,
     /// Each requested partition with its fetch offset and result.
-    pub(super) partitions: Vec<(Partition, i64, Result<PartitionAnswer, ClientError>)>,
+    pub(super) partitions: Vec<(Partition, i64, Result<PartitionResult, ClientError>)>,
 }
 
 #[derive(Debug)]
-pub(super) struct PartitionAnswer {
+pub(super) struct PartitionResult {
     pub(super) fetched: Fetched,
     pub(super) next_offset: i64,
     pub(super) end: i64,
@@ -31,14 +31,14 @@ pub(super) async fn fetch(
     client: &Client,
     options: &ConsumerOptions,
     broker: i32,
-    asked: Vec<(Partition, i64, i32)>,
-) -> Answer {
-    let answered = request(client, options, broker, &asked).await;
+    requested: Vec<(Partition, i64, i32)>,
+) -> FetchResult {
+    let answered = request(client, options, broker, &requested).await;
     let mut answers: BTreeMap<Partition, PartitionData> = match &answered {
         Ok(response) => by_partition(response),
         Err(_) => BTreeMap::new(),
     };
-    let partitions = asked.into_iter().map(|(partition, offset, _)| {
+    let partitions = requested.into_iter().map(|(partition, offset, _)| {
         let outcome = match (&answered, answers.remove(&partition)) {
             (Err(error), _) => Err(error.clone()),
             (Ok(_), Some(data)) => accept(options, &partition, offset, data),
@@ -49,17 +49,17 @@ pub(super) async fn fetch(
         };
         (partition, offset, outcome)
     });
-    Answer { broker, partitions: partitions.collect() }
+    FetchResult { broker, partitions: partitions.collect() }
 }
 
 async fn request(
     client: &Client,
     options: &ConsumerOptions,
     broker: i32,
-    asked: &[(Partition, i64, i32)],
+    requested: &[(Partition, i64, i32)],
 ) -> Result<FetchResponse, ClientError> {
     let mut topics: BTreeMap<&str, Vec<FetchPartition>> = BTreeMap::new();
-    for ((topic, partition), offset, leader_epoch) in asked {
+    for ((topic, partition), offset, leader_epoch) in requested {
         let partition = FetchPartition::default()
             .with_partition(*partition)
             .with_current_leader_epoch(*leader_epoch)
@@ -82,7 +82,7 @@ async fn request(
         .with_rack_id(StrBytes::from_string(options.rack.clone()))
         .with_topics(topics.collect());
     let connection = client.broker(broker).await?;
-    let response = connection.send_with(request, BY_NAME, options.max_wait).await?;
+    let response = connection.send_with(request, LAST_VERSION_WITH_NAMES, options.max_wait).await?;
     ApiError::check_code(response.error_code)
         .map_err(|error| ClientError::refused(format!("fetching from broker {broker}"), error))?;
     Ok(response)
@@ -101,7 +101,7 @@ fn accept(
     (topic, partition): &Partition,
     offset: i64,
     data: PartitionData,
-) -> Result<PartitionAnswer, ClientError> {
+) -> Result<PartitionResult, ClientError> {
     let what = || format!("reading {topic}-{partition} at offset {offset}");
     ApiError::check_code(data.error_code).map_err(|error| ClientError::refused(what(), error))?;
     let aborted = match (options.isolation, &data.aborted_transactions) {
@@ -120,5 +120,5 @@ fn accept(
     };
     let fetched =
         Fetched { topic: topic.clone(), partition: *partition, high_watermark: data.high_watermark, records };
-    Ok(PartitionAnswer { fetched, next_offset, end })
+    Ok(PartitionResult { fetched, next_offset, end })
 }

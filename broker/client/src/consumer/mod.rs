@@ -11,14 +11,14 @@ use crate::admin::{Admin, OffsetSpec};
 use crate::client::Client;
 use crate::error::ClientError;
 use bytes::Bytes;
-use fetch::{Answer, PartitionAnswer};
+use fetch::{FetchResult, PartitionResult};
 use ottla_types::ErrorCode;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-const PAUSE: Duration = Duration::from_millis(100);
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
 /// Visibility of transactional records (`isolation.level`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -94,14 +94,14 @@ struct Position {
     end: Option<i64>,
     start: Start,
     not_before: Option<Instant>,
-    under_way: bool,
+    in_flight: bool,
     failing_since: Option<Instant>,
 }
 
 impl Position {
     /// Postpones the next fetch after a failure.
     fn back_off(&mut self, client: &Client, cause: &dyn std::fmt::Display) {
-        self.not_before = Some(Instant::now() + PAUSE);
+        self.not_before = Some(Instant::now() + RETRY_BACKOFF);
         client
             .options()
             .on_delay
@@ -116,7 +116,7 @@ pub struct Consumer {
     options: ConsumerOptions,
     positions: BTreeMap<Partition, Position>,
     busy: BTreeSet<i32>,
-    fetches: JoinSet<Answer>,
+    fetches: JoinSet<FetchResult>,
     ready: VecDeque<Fetched>,
 }
 
@@ -138,9 +138,9 @@ impl Consumer {
         let offset = self.resolve(topic, partition, start).await?;
         let key = (topic.to_owned(), partition);
         self.ready.retain(|fetched| fetched.topic != topic || fetched.partition != partition);
-        let under_way = self.positions.get(&key).is_some_and(|position| position.under_way);
+        let in_flight = self.positions.get(&key).is_some_and(|position| position.in_flight);
         let position =
-            Position { offset, end: None, start, not_before: None, under_way, failing_since: None };
+            Position { offset, end: None, start, not_before: None, in_flight, failing_since: None };
         self.positions.insert(key, position);
         Ok(())
     }
@@ -219,7 +219,7 @@ impl Consumer {
                 continue;
             }
             match tokio::time::timeout_at(wake, self.fetches.join_next()).await {
-                Ok(Some(Ok(answer))) => self.accept(answer).await?,
+                Ok(Some(Ok(result))) => self.accept(result).await?,
                 Ok(_) => {}
                 Err(_) if Instant::now() >= deadline => return Ok(None),
                 Err(_) => {}
@@ -235,16 +235,16 @@ impl Consumer {
     async fn start_fetches(&mut self) -> Result<(), ClientError> {
         let now = Instant::now();
         let mut by_leader: BTreeMap<i32, Vec<(Partition, i64, i32)>> = BTreeMap::new();
-        let idle = self.positions.iter_mut().filter(|(_, position)| !position.under_way);
+        let idle = self.positions.iter_mut().filter(|(_, position)| !position.in_flight);
         for (partition, position) in idle {
             if position.not_before.is_some_and(|when| when > now) {
                 continue;
             }
-            let again = position.not_before.take().is_some();
-            match self.client.leader(&partition.0, partition.1, again).await {
+            let is_retry = position.not_before.take().is_some();
+            match self.client.leader(&partition.0, partition.1, is_retry).await {
                 Ok(Some(leader)) if !self.busy.contains(&leader.broker) => {
-                    let asked = (partition.clone(), position.offset, leader.epoch);
-                    by_leader.entry(leader.broker).or_default().push(asked);
+                    let requested = (partition.clone(), position.offset, leader.epoch);
+                    by_leader.entry(leader.broker).or_default().push(requested);
                 }
                 Ok(Some(_)) => {}
                 Ok(None) => {
@@ -258,30 +258,30 @@ impl Consumer {
                 Err(error) => return Err(error),
             }
         }
-        for (broker, asked) in by_leader {
-            for (partition, _, _) in &asked {
+        for (broker, requested) in by_leader {
+            for (partition, _, _) in &requested {
                 if let Some(position) = self.positions.get_mut(partition) {
-                    position.under_way = true;
+                    position.in_flight = true;
                 }
             }
             self.busy.insert(broker);
             let (client, options) = (self.client.clone(), self.options.clone());
-            self.fetches.spawn(async move { fetch::fetch(&client, &options, broker, asked).await });
+            self.fetches.spawn(async move { fetch::fetch(&client, &options, broker, requested).await });
         }
         Ok(())
     }
 
-    async fn accept(&mut self, answer: Answer) -> Result<(), ClientError> {
-        self.busy.remove(&answer.broker);
+    async fn accept(&mut self, result: FetchResult) -> Result<(), ClientError> {
+        self.busy.remove(&result.broker);
         let mut first_error = None;
-        for (partition, asked, outcome) in answer.partitions {
+        for (partition, requested, outcome) in result.partitions {
             let Some(position) = self.positions.get_mut(&partition) else { continue };
-            position.under_way = false;
-            if position.offset != asked {
+            position.in_flight = false;
+            if position.offset != requested {
                 continue;
             }
             let failed = match outcome {
-                Ok(PartitionAnswer { fetched, next_offset, end }) => {
+                Ok(PartitionResult { fetched, next_offset, end }) => {
                     position.offset = next_offset;
                     position.end = Some(end);
                     position.failing_since = None;

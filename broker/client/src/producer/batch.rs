@@ -24,29 +24,29 @@ pub(super) struct Pending {
     pub(super) record: OutgoingRecord,
     pub(super) bytes: usize,
     pub(super) outcome: oneshot::Sender<Result<Delivered, ClientError>>,
-    pub(super) _room: OwnedSemaphorePermit,
+    pub(super) _buffer: OwnedSemaphorePermit,
 }
 
 type Partition = (String, i32);
 
 /// The final state of a batch, which determines the next sequence number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Sent {
-    Done,
+pub(super) enum BatchOutcome {
+    Appended,
     /// The batch is certainly not in the log, so its sequence numbers can be reused.
     Refused {
         first_sequence: i32,
     },
     /// The batch may be in the log, or may still arrive. Its sequence numbers can be neither reused nor
     /// skipped, so the next batch bumps the epoch (as in KIP-360), which also fences a late arrival.
-    Unsure,
+    Indeterminate,
 }
 
-impl Sent {
+impl BatchOutcome {
     /// Classifies the result of the last attempt.
-    pub(super) fn by<T>(outcome: &Result<T, ClientError>, again: bool, first_sequence: i32) -> Self {
+    pub(super) fn classify<T>(outcome: &Result<T, ClientError>, is_retry: bool, first_sequence: i32) -> Self {
         let code = match outcome {
-            Ok(_) => return Sent::Done,
+            Ok(_) => return BatchOutcome::Appended,
             Err(error) => error.code(),
         };
         match code {
@@ -56,10 +56,10 @@ impl Sent {
                 | ErrorCode::UnknownProducerId
                 | ErrorCode::InvalidProducerEpoch,
             )
-            | None => Sent::Unsure,
+            | None => BatchOutcome::Indeterminate,
             // An earlier or timed-out attempt may have left the batch in the leader's log.
-            Some(code) if again || code.is_retriable() => Sent::Unsure,
-            Some(_) => Sent::Refused { first_sequence },
+            Some(code) if is_retry || code.is_retriable() => BatchOutcome::Indeterminate,
+            Some(_) => BatchOutcome::Refused { first_sequence },
         }
     }
 }
@@ -69,10 +69,10 @@ struct Queue {
     waiting: VecDeque<Pending>,
     bytes: usize,
     since: Option<Instant>,
-    under_way: bool,
+    in_flight: bool,
     next_sequence: i32,
     /// Added to the producer's initial epoch for this partition.
-    epochs: i16,
+    epoch_bumps: i16,
 }
 
 pub(super) struct Accumulator {
@@ -80,7 +80,7 @@ pub(super) struct Accumulator {
     options: ProducerOptions,
     producer_id: Option<(i64, i16)>,
     queues: BTreeMap<Partition, Queue>,
-    sending: JoinSet<(Partition, Sent)>,
+    sending: JoinSet<(Partition, BatchOutcome)>,
     flushing: Vec<oneshot::Sender<()>>,
 }
 
@@ -106,7 +106,7 @@ impl Accumulator {
                     self.sent(done.ok());
                 }
                 command = commands.recv() => match command {
-                    Some(command) => self.take(command),
+                    Some(command) => self.handle_command(command),
                     None => break,
                 },
                 () = timer, if due.is_some() => {}
@@ -123,21 +123,21 @@ impl Accumulator {
         }
     }
 
-    fn sent(&mut self, done: Option<(Partition, Sent)>) {
+    fn sent(&mut self, done: Option<(Partition, BatchOutcome)>) {
         let Some((partition, sent)) = done else { return };
         let Some(queue) = self.queues.get_mut(&partition) else { return };
-        queue.under_way = false;
+        queue.in_flight = false;
         match sent {
-            Sent::Done => {}
-            Sent::Refused { first_sequence } => queue.next_sequence = first_sequence,
-            Sent::Unsure => {
-                queue.epochs = queue.epochs.saturating_add(1);
+            BatchOutcome::Appended => {}
+            BatchOutcome::Refused { first_sequence } => queue.next_sequence = first_sequence,
+            BatchOutcome::Indeterminate => {
+                queue.epoch_bumps = queue.epoch_bumps.saturating_add(1);
                 queue.next_sequence = 0;
             }
         }
     }
 
-    fn take(&mut self, command: Command) {
+    fn handle_command(&mut self, command: Command) {
         match command {
             Command::Flush(done) => self.flushing.push(done),
             Command::Send { topic, partition, pending } => {
@@ -160,7 +160,7 @@ impl Accumulator {
 
     /// The earliest time at which a queue's linger expires.
     fn next_due(&self) -> Option<Instant> {
-        let idle = self.queues.values().filter(|queue| !queue.under_way);
+        let idle = self.queues.values().filter(|queue| !queue.in_flight);
         idle.filter_map(|queue| queue.since).min().map(|since| since + self.options.linger)
     }
 
@@ -169,14 +169,14 @@ impl Accumulator {
         for (partition, queue) in &mut self.queues {
             let lingered = queue.since.is_some_and(|since| since + self.options.linger <= now);
             let full = queue.bytes >= self.options.batch_bytes;
-            if queue.under_way || queue.waiting.is_empty() {
+            if queue.in_flight || queue.waiting.is_empty() {
                 continue;
             }
             if !(lingered || full || !self.flushing.is_empty()) {
                 continue;
             }
             if let Some(batch) = build(queue, &self.options, self.producer_id) {
-                queue.under_way = true;
+                queue.in_flight = true;
                 let (client, options, partition) =
                     (self.client.clone(), self.options.clone(), partition.clone());
                 self.sending.spawn(async move {
@@ -196,7 +196,7 @@ fn build(queue: &mut Queue, options: &ProducerOptions, producer_id: Option<(i64,
         leader_epoch: -1,
         timestamp_type: TimestampType::CreateTime,
         producer: producer_id
-            .map(|(id, epoch)| (id, epoch.saturating_add(queue.epochs), queue.next_sequence)),
+            .map(|(id, epoch)| (id, epoch.saturating_add(queue.epoch_bumps), queue.next_sequence)),
         ..BuilderOptions::default()
     });
     let mut records: Vec<Pending> = Vec::new();
@@ -242,35 +242,42 @@ mod tests {
     }
 
     #[test]
-    fn sequences_are_used_again_only_after_a_sure_refusal() {
-        let first = Sent::Refused { first_sequence: 7 };
-        assert_eq!(Sent::by(&refused(ErrorCode::MessageTooLarge), false, 7), first);
-        assert_eq!(Sent::by(&refused(ErrorCode::MessageTooLarge), true, 7), Sent::Unsure);
-        assert_eq!(Sent::by(&Ok(()), true, 7), Sent::Done);
+    fn sequences_are_reused_only_after_a_definite_rejection() {
+        let first = BatchOutcome::Refused { first_sequence: 7 };
+        assert_eq!(BatchOutcome::classify(&refused(ErrorCode::MessageTooLarge), false, 7), first);
+        assert_eq!(
+            BatchOutcome::classify(&refused(ErrorCode::MessageTooLarge), true, 7),
+            BatchOutcome::Indeterminate
+        );
+        assert_eq!(BatchOutcome::classify(&Ok(()), true, 7), BatchOutcome::Appended);
     }
 
     #[test]
-    fn a_batch_given_up_that_may_be_in_the_log_ends_its_epoch() {
+    fn a_failed_batch_that_may_be_in_the_log_is_indeterminate() {
         for code in [
             ErrorCode::RequestTimedOut,
             ErrorCode::NotEnoughReplicasAfterAppend,
             ErrorCode::NotLeaderOrFollower,
             ErrorCode::OutOfOrderSequenceNumber,
         ] {
-            assert_eq!(Sent::by(&refused(code), false, 7), Sent::Unsure, "{code:?}");
+            assert_eq!(
+                BatchOutcome::classify(&refused(code), false, 7),
+                BatchOutcome::Indeterminate,
+                "{code:?}"
+            );
         }
         let closed = Err::<(), _>(ClientError::Closed { address: "a".to_owned(), reason: None });
-        assert_eq!(Sent::by(&closed, false, 7), Sent::Unsure);
+        assert_eq!(BatchOutcome::classify(&closed, false, 7), BatchOutcome::Indeterminate);
     }
 
     #[test]
-    fn the_epoch_after_an_unsure_batch_begins_with_sequence_zero() {
-        let mut queue = Queue { next_sequence: 5, epochs: 1, ..Queue::default() };
+    fn a_batch_carries_the_bumped_epoch() {
+        let mut queue = Queue { next_sequence: 5, epoch_bumps: 1, ..Queue::default() };
         let (outcome, _kept) = oneshot::channel();
-        let room = std::sync::Arc::new(tokio::sync::Semaphore::new(1)).try_acquire_owned().unwrap();
+        let buffer = std::sync::Arc::new(tokio::sync::Semaphore::new(1)).try_acquire_owned().unwrap();
         let record = OutgoingRecord { value: Some("x".into()), ..OutgoingRecord::default() };
         queue.bytes = record.bytes();
-        queue.waiting.push_back(Pending { bytes: queue.bytes, record, outcome, _room: room });
+        queue.waiting.push_back(Pending { bytes: queue.bytes, record, outcome, _buffer: buffer });
         let options = ProducerOptions { linger: Duration::ZERO, ..ProducerOptions::default() };
         let batch = build(&mut queue, &options, Some((9, 3))).unwrap();
         let header = ottla_records::BatchHeader::parse(&batch.bytes).unwrap();

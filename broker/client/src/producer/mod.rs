@@ -129,22 +129,20 @@ pub struct Producer {
     client: Client,
     options: ProducerOptions,
     commands: mpsc::Sender<Command>,
-    room: Arc<Semaphore>,
+    buffer: Arc<Semaphore>,
     sticky: Mutex<BTreeMap<String, Sticky>>,
 }
 
 impl Producer {
     /// Creates a producer. An idempotent producer first obtains a producer id, which can fail.
     pub async fn new(client: Client, options: ProducerOptions) -> Result<Self, ClientError> {
-        let producer_id = match options.idempotent && options.acks == Acks::All {
-            true => Some(init_producer_id(&client).await?),
-            false => None,
-        };
+        let idempotent = options.idempotent && options.acks == Acks::All;
+        let producer_id = if idempotent { Some(init_producer_id(&client).await?) } else { None };
         let (commands, queue) = mpsc::channel(1024);
         let accumulator = Accumulator::new(client.clone(), options.clone(), producer_id);
         tokio::spawn(accumulator.run(queue));
-        let room = Arc::new(Semaphore::new(options.buffer_bytes.min(u32::MAX as usize)));
-        Ok(Self { client, options, commands, room, sticky: Mutex::default() })
+        let buffer = Arc::new(Semaphore::new(options.buffer_bytes.min(u32::MAX as usize)));
+        Ok(Self { client, options, commands, buffer, sticky: Mutex::default() })
     }
 
     /// Queues a record, waiting while the buffer is full.
@@ -162,10 +160,10 @@ impl Producer {
         }
         let permits = u32::try_from(bytes).unwrap_or(u32::MAX);
         let closed = || ClientError::Misuse("the producer was closed".to_owned());
-        let room = Arc::clone(&self.room).acquire_many_owned(permits).await.map_err(|_| closed())?;
+        let buffer = Arc::clone(&self.buffer).acquire_many_owned(permits).await.map_err(|_| closed())?;
         let (outcome, delivery) = oneshot::channel();
         let topic = record.topic.clone();
-        let pending = Pending { record, bytes, outcome, _room: room };
+        let pending = Pending { record, bytes, outcome, _buffer: buffer };
         self.commands.send(Command::Send { topic, partition, pending }).await.map_err(|_| closed())?;
         Ok(Delivery { outcome: delivery })
     }
@@ -180,14 +178,14 @@ impl Producer {
 
     async fn partition_of(&self, record: &OutgoingRecord) -> Result<i32, ClientError> {
         let partitions = self.client.partitions(&record.topic, self.options.create_topics).await?;
-        if let Some(asked) = record.partition {
-            if !partitions.contains(&asked) {
+        if let Some(requested) = record.partition {
+            if !partitions.contains(&requested) {
                 let (topic, count) = (&record.topic, partitions.len());
                 return Err(ClientError::Misuse(format!(
-                    "topic {topic:?} has {count} partitions; partition {asked} does not exist"
+                    "topic {topic:?} has {count} partitions; partition {requested} does not exist"
                 )));
             }
-            return Ok(asked);
+            return Ok(requested);
         }
         let index = match &record.key {
             Some(key) => by_key(key, partitions.len()),

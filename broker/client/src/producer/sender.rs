@@ -1,6 +1,6 @@
 //! Delivers one batch to its partition's leader.
 
-use super::batch::{Pending, Sent};
+use super::batch::{BatchOutcome, Pending};
 use super::{Acks, Delivered, ProducerOptions};
 use crate::client::{Backoff, Client};
 use crate::error::{ApiError, ClientError};
@@ -22,12 +22,12 @@ pub(super) async fn deliver(
     options: &ProducerOptions,
     to: &(String, i32),
     batch: Batch,
-) -> Sent {
+) -> BatchOutcome {
     let deadline = Instant::now() + options.delivery_timeout;
     let mut backoff = Backoff::default();
-    let mut again = false;
+    let mut is_retry = false;
     let outcome = loop {
-        let failed = match attempt(client, options, to, &batch.bytes, again).await {
+        let failed = match attempt(client, options, to, &batch.bytes, is_retry).await {
             Ok(placed) => break Ok(placed),
             Err(error) => error,
         };
@@ -38,12 +38,12 @@ pub(super) async fn deliver(
         if !failed.is_retriable() || Instant::now() >= deadline {
             break Err(failed);
         }
-        again = true;
+        is_retry = true;
         backoff.wait(client, failed).await;
     };
-    let sent = Sent::by(&outcome, again, batch.first_sequence);
+    let sent = BatchOutcome::classify(&outcome, is_retry, batch.first_sequence);
     for (index, pending) in batch.records.into_iter().enumerate() {
-        let told = outcome.clone().map(|(base_offset, log_append_time)| Delivered {
+        let delivered = outcome.clone().map(|(base_offset, log_append_time)| Delivered {
             partition: to.1,
             offset: if base_offset < 0 { -1 } else { base_offset + index as i64 },
             timestamp: match log_append_time {
@@ -51,7 +51,7 @@ pub(super) async fn deliver(
                 time => time,
             },
         });
-        let _ = pending.outcome.send(told);
+        let _ = pending.outcome.send(delivered);
     }
     sent
 }
@@ -62,14 +62,14 @@ async fn attempt(
     options: &ProducerOptions,
     (topic, partition): &(String, i32),
     records: &Bytes,
-    again: bool,
+    is_retry: bool,
 ) -> Result<(i64, i64), ClientError> {
     let what = || format!("sending to {topic}-{partition}");
     let no_leader = || {
         let error = ApiError { code: ErrorCode::LeaderNotAvailable, message: None };
         ClientError::refused(what(), error)
     };
-    let leader = client.leader(topic, *partition, again).await?.ok_or_else(no_leader)?;
+    let leader = client.leader(topic, *partition, is_retry).await?.ok_or_else(no_leader)?;
     let connection = client.broker(leader.broker).await?;
     let request = ProduceRequest {
         transactional_id: None,
@@ -85,12 +85,12 @@ async fn attempt(
         debug_assert_eq!(options.acks, Acks::None, "only acks=0 has no response");
         return Ok((-1, -1));
     };
-    let answer = response.responses.into_iter().flat_map(|topic| topic.partition_responses).next();
-    let answer = answer.ok_or_else(|| ClientError::Protocol {
+    let result = response.responses.into_iter().flat_map(|topic| topic.partition_responses).next();
+    let result = result.ok_or_else(|| ClientError::Protocol {
         what: what(),
         reason: "the response omits the requested partition".to_owned(),
     })?;
-    let message = answer.error_message.as_ref().map(|text| text.as_str());
-    ApiError::check(answer.error_code, message).map_err(|error| ClientError::refused(what(), error))?;
-    Ok((answer.base_offset, answer.log_append_time_ms))
+    let message = result.error_message.as_ref().map(|text| text.as_str());
+    ApiError::check(result.error_code, message).map_err(|error| ClientError::refused(what(), error))?;
+    Ok((result.base_offset, result.log_append_time_ms))
 }

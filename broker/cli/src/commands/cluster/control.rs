@@ -298,7 +298,7 @@ pub(super) async fn unregister(broker: i32, force: bool, connect: &ConnectArgs) 
     let admin = Admin::new(connect.connect().await?);
     if force {
         eprintln!("FORCED: whatever is on broker {broker} is given up");
-        admin.unregister_whatever_is_on_it(broker).await?;
+        admin.force_unregister(broker).await?;
     } else {
         admin.unregister(broker).await?;
     }
