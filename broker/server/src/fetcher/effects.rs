@@ -1,7 +1,7 @@
-//! Carries out the decisions of followers on their logs.
+//! Applies the follower state machines' effects to their logs.
 //!
-//! The metadata may give a replica a new leader epoch at any moment. Each effect therefore carries the epoch in which
-//! it was decided, and touches neither the log nor the follower of another epoch.
+//! The metadata may give a replica a new leader epoch at any moment. Each effect therefore carries the epoch
+//! in which it was decided, and touches neither the log nor the follower of another epoch.
 
 use super::replica_fetcher::{FetchedPartition, Stream, follower_log};
 use super::requests;
@@ -21,7 +21,7 @@ pub(super) struct Target {
 }
 
 impl Stream {
-    /// Runs all pending effects but syncs, which are collected in `unflushed` so that a response needs one round of them.
+    /// Runs all pending effects except syncs, which are collected in `unflushed` and performed together.
     pub(super) async fn run_effects(
         &self,
         connection: Option<&Connection>,
@@ -83,7 +83,7 @@ impl Stream {
         Some(action(&mut log, high_watermark))
     }
 
-    /// Reports an outcome to the follower that asked for it; `None` is a failure, which the follower retries.
+    /// Reports an effect's outcome to its follower. `None` is a failure, which the follower retries.
     fn complete<T>(
         &self,
         target: &Target,

@@ -1,7 +1,7 @@
-//! Following: this broker's replicas copy from their leaders, over one stream of fetches for each leader broker.
+//! The follower side of replication, with one [`ReplicaFetcher`] task per leader broker.
 //!
-//! What to ask next is decided by [`ottla_core::replication::Fetcher`]; a [`replica_fetcher::Stream`] carries it out. Lock
-//! order: a replica, then a fetcher; no fetcher is locked while a replica's lock is taken.
+//! [`ottla_core::replication::Fetcher`] decides what to fetch; this module performs the I/O. Lock order:
+//! replica, then fetcher. Never lock a replica while holding a fetcher's lock.
 
 mod effects;
 pub mod replica_fetcher;
@@ -19,28 +19,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// What every stream needs.
+/// Dependencies and `replica.*` settings shared by all fetchers.
 #[derive(Debug)]
 pub struct Surroundings {
-    /// This broker.
     pub me: BrokerId,
-    /// Its clocks.
     pub clock: Clock,
-    /// Its replicas.
     pub replicas: Arc<Replicas>,
-    /// Its registration, and where the others are.
     pub cluster: Arc<Cluster>,
-    /// `replica.fetch.wait.max.ms`.
     pub wait_max_ms: i32,
-    /// `replica.fetch.min.bytes`.
     pub min_bytes: i32,
-    /// `replica.fetch.response.max.bytes`.
     pub response_max_bytes: i32,
-    /// `replica.socket.timeout.ms`.
     pub socket_timeout: Duration,
 }
 
-/// All that is followed from here.
+/// Assigns each followed partition to the fetcher for its leader, starting fetchers on demand.
 #[derive(Debug)]
 pub struct Replicator {
     surroundings: Arc<Surroundings>,
@@ -53,12 +45,12 @@ pub struct Replicator {
 struct Streams {
     by_leader: BTreeMap<BrokerId, Arc<Stream>>,
     leader_of: BTreeMap<TopicIdPartition, BrokerId>,
-    /// Under `follower.replication.throttled.replicas`.
+    /// Partitions listed in `follower.replication.throttled.replicas`.
     throttled: BTreeSet<TopicIdPartition>,
 }
 
 impl Replicator {
-    /// Follows nothing yet. Must be called on a tokio runtime.
+    /// Must be called within a tokio runtime, on which the fetchers will run.
     pub fn new(
         config: &BrokerConfig,
         clock: Clock,
@@ -88,7 +80,7 @@ impl Replicator {
         })
     }
 
-    /// Follows `partition` from `leader`, and from nobody else.
+    /// Starts fetching `partition` from `leader` and removes it from the previous leader's fetcher.
     pub fn follow(&self, leader: BrokerId, partition: TopicIdPartition, follow: Follow) {
         let mut streams = self.streams.lock();
         let before = streams.leader_of.insert(partition, leader);
@@ -105,7 +97,7 @@ impl Replicator {
         stream.follow(partition, follow);
     }
 
-    /// Whether a partition is throttled from now on.
+    /// Sets whether the follower replication quota applies to a partition.
     pub fn throttle(&self, partition: TopicIdPartition, is_throttled: bool) {
         let mut streams = self.streams.lock();
         let changed = match is_throttled {
@@ -130,7 +122,6 @@ impl Replicator {
         }
     }
 
-    /// Follows `partition` no longer.
     pub fn unfollow(&self, partition: &TopicIdPartition) {
         let mut streams = self.streams.lock();
         streams.throttled.remove(partition);
@@ -141,7 +132,7 @@ impl Replicator {
         }
     }
 
-    /// Ends all streams.
+    /// Signals all fetchers to stop, without waiting for them.
     pub fn stop(&self) {
         for stream in self.streams.lock().by_leader.values() {
             stream.stop();

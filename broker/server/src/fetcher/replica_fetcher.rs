@@ -1,4 +1,4 @@
-//! One stream of fetches from one leader broker.
+//! The fetch loop for one leader broker.
 
 use super::effects::Target;
 use super::{Surroundings, requests};
@@ -19,20 +19,20 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::sync::Notify;
 
-/// Before the broker is registered nobody lets it fetch.
+/// Leaders reject fetches without a broker epoch, so the loop waits for registration.
 const UNREGISTERED_PAUSE: Duration = Duration::from_millis(10);
 
-/// A rate may be raised at any time.
+/// Caps a throttle delay, so that a raised quota takes effect promptly.
 const LONGEST_HOLD: Duration = Duration::from_millis(500);
 
-/// One stream of fetches from one leader broker.
+/// Replicates all partitions that one broker leads, over one connection and one fetch session.
 #[derive(Debug)]
 pub struct Stream {
     pub(super) leader: BrokerId,
     pub(super) fetcher: Mutex<Fetcher>,
-    /// Something may be done now.
+    /// Interrupts the idle wait when partitions or settings change.
     wake: Notify,
-    /// A fetch waits at the leader.
+    /// Set while a fetch may be parked at the leader.
     waits: AtomicBool,
     outage: Outage,
     stopped: AtomicBool,
@@ -48,7 +48,7 @@ pub(super) struct FetchedPartition {
 }
 
 impl Stream {
-    /// A stream that follows nothing yet.
+    /// Spawns the fetch loop, initially without partitions.
     pub fn start(
         leader: BrokerId,
         config: FetcherConfig,
@@ -68,34 +68,30 @@ impl Stream {
         stream
     }
 
-    /// Follows a partition.
     pub fn follow(&self, partition: TopicIdPartition, follow: Follow) {
         self.fetcher.lock().follow(partition, follow);
         self.wake.notify_one();
         if self.waits.swap(false, Ordering::AcqRel) {
-            // The fetch that waits at the leader does not name this partition.
+            // The parked fetch omits this partition, so have the leader complete it now.
             self.around.cluster.peers.nudge(self.leader);
         }
     }
 
-    /// Whether it is throttled from now on.
     pub fn throttle(&self, partition: TopicIdPartition, is_throttled: bool) {
         self.fetcher.lock().set_throttled(partition, is_throttled);
         self.wake.notify_one();
     }
 
-    /// Whether the partition's records are synced before the next fetch.
+    /// Sets whether the partition's records are synced before the next fetch.
     pub fn set_flush_first(&self, partition: &TopicIdPartition, flush_first: bool) {
         self.fetcher.lock().set_flush_first(partition, flush_first);
         self.wake.notify_one();
     }
 
-    /// Follows it no longer.
     pub fn unfollow(&self, partition: &TopicIdPartition) {
         self.fetcher.lock().unfollow(partition);
     }
 
-    /// Ends it.
     pub fn stop(&self) {
         self.stopped.store(true, Ordering::Release);
         self.wake.notify_one();
@@ -152,7 +148,7 @@ impl Stream {
         let answer = match answer {
             Ok(answer) => answer,
             Err(reason) => {
-                tracing::debug!(leader = %self.leader, reason, "a fetch failed");
+                tracing::debug!(leader = %self.leader, reason, "replica fetch failed");
                 *connection = None;
                 return self.fetcher.lock().handle_failure(now_ms);
             }
@@ -190,7 +186,7 @@ impl Stream {
         Ok(answer)
     }
 
-    /// How long the leader may wait for records: not beyond the time when there is something else to ask it.
+    /// The fetch's `max_wait_ms`, shortened so that it returns when the next partition's backoff expires.
     fn wait_ms(&self) -> i32 {
         let most = self.around.wait_max_ms;
         let Some(at) = self.fetcher.lock().next_delay() else { return most };
@@ -211,7 +207,7 @@ impl Stream {
     }
 }
 
-/// A log's ends as a follower needs them.
+/// Captures the offsets and epoch that the follower state machine tracks.
 pub fn follower_log(log: &Log) -> FollowerLog {
     FollowerLog {
         log_start_offset: log.log_start_offset(),

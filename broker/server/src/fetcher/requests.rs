@@ -1,4 +1,4 @@
-//! Fetch and ListOffsets requests of a follower, and their answers in core's words.
+//! The Fetch and ListOffsets requests that a follower sends.
 
 use super::Surroundings;
 use crate::rpc::link::SILENCE_TIMEOUT;
@@ -16,16 +16,16 @@ use ottla_protocol::{RequestBody, StrBytes};
 use ottla_types::{BrokerId, ErrorCode, LeaderEpoch, Offset, TopicIdPartition};
 use std::time::Duration;
 
-/// Topic ids, the follower's registration, the leader's hints.
+/// Includes topic ids (KIP-516), the follower's broker epoch (KIP-903) and leader hints (KIP-951).
 const FETCH_VERSION: i16 = 17;
 const LIST_OFFSETS_VERSION: i16 = 7;
 const EARLIEST: i64 = -2;
 const LATEST: i64 = -1;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Connects to a leader.
+/// Connects to a leader and records the result in `outage`.
 pub async fn connect(around: &Surroundings, leader: BrokerId, outage: &Outage) -> Result<Connection, String> {
-    let address = around.cluster.peers.book().address(leader).ok_or("its address is not known")?;
+    let address = around.cluster.peers.book().address(leader).ok_or("the leader's address is unknown")?;
     let options = ClientOptions {
         client_id: format!("broker-{}-fetcher", around.me),
         connect_timeout: CONNECT_TIMEOUT,
@@ -42,7 +42,6 @@ pub async fn connect(around: &Surroundings, leader: BrokerId, outage: &Outage) -
     attempt
 }
 
-/// Fetches.
 pub async fn fetch(
     around: &Surroundings,
     connection: &Connection,
@@ -52,7 +51,7 @@ pub async fn fetch(
     let body = RequestBody::Fetch(fetch_request(around, request, wait_ms));
     let mut answer = connection.exchange(&body, FETCH_VERSION, around.socket_timeout).await?;
     FetchResponse::decode(&mut answer, FETCH_VERSION).map_err(|error| ClientError::Protocol {
-        what: "the answer to a fetch cannot be read".to_owned(),
+        what: "cannot decode the Fetch response".to_owned(),
         reason: error.to_string(),
     })
 }
@@ -101,7 +100,7 @@ fn fetch_request(
         .with_forgotten_topics_data(forgotten)
 }
 
-/// Asks for both ends of the leader's log.
+/// Looks up the leader's log start and log end offsets.
 pub async fn leader_offsets(
     around: &Surroundings,
     connection: &Connection,

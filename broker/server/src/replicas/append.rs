@@ -1,4 +1,4 @@
-//! Appending a producer's batches: checks, one write, and the condition for the answer.
+//! Appends a producer's batch on the leader and determines when it can be acknowledged.
 
 use super::partition::{Partition, Role, State, Wait, lock_log};
 use ottla_core::replication::{AckState, AppendRefused, Leader};
@@ -8,47 +8,38 @@ use ottla_storage::AppendError;
 use ottla_types::{ErrorCode, Offset, TimestampMs};
 use std::sync::Arc;
 
-/// When the clocks stood at the time of a request.
 #[derive(Debug, Clone, Copy)]
 pub struct Now {
-    /// Monotonic.
     pub ms: u64,
-    /// Wall clock.
     pub wall_ms: TimestampMs,
 }
 
-/// An append that took place, or was found to have taken place before.
+/// A successful append, or the original append of a duplicate batch.
 #[derive(Debug)]
 pub struct Produced {
-    /// Offset of the first record.
     pub base_offset: Offset,
-    /// The broker's time stamped into the records, -1 with CreateTime.
+    /// The timestamp assigned by the broker, or -1 with `CreateTime`.
     pub log_append_time: TimestampMs,
-    /// First offset of the log.
     pub log_start_offset: Offset,
-    /// What the answer must wait for.
     pub wait: Wait,
 }
 
-/// Why nothing was appended.
+/// The reason a batch was not appended.
 #[derive(Debug, thiserror::Error)]
 pub enum ProduceFailed {
-    /// The batch itself is refused.
     #[error(transparent)]
     Invalid(#[from] ProduceError),
-    /// The log refused.
     #[error(transparent)]
     Append(#[from] AppendError),
     /// A client tried to write to a coordinator's log.
     #[error("Cannot append to internal topic {0}: only its coordinator writes to it.")]
     InternalTopic(String),
-    /// This replica cannot take appends now.
+    /// The replica cannot accept appends in its current state.
     #[error("{0}")]
     Refused(ErrorCode),
 }
 
 impl ProduceFailed {
-    /// Kafka's error code.
     pub fn code(&self) -> ErrorCode {
         match self {
             Self::Invalid(error) => error.code(),
@@ -60,10 +51,7 @@ impl ProduceFailed {
 }
 
 impl Partition {
-    /// Appends one batch as leader.
-    ///
-    /// # Errors
-    /// If nothing was appended.
+    /// Appends one batch as leader. On error, nothing was appended.
     pub fn produce(
         self: &Arc<Self>,
         batch: &Validated,
@@ -98,7 +86,7 @@ impl Partition {
         })
     }
 
-    /// Refuses a batch before it comes to the log; its producer sends it again.
+    /// Rejects a batch with a retriable error and records the rejection in the log's producer state.
     pub fn refuse(&self, batch: &BatchHeader, code: ErrorCode, now: Now) -> ProduceFailed {
         if let Ok(mut log) = self.lock().log() {
             log.note_refused(batch, code, now.wall_ms);

@@ -1,4 +1,4 @@
-//! Reading many partitions at once, and waiting until there is enough.
+//! Multi-partition reads that wait for `min_bytes`, the counterpart of Kafka's `DelayedFetch`.
 
 use super::append::Now;
 use super::partition::Partition;
@@ -13,52 +13,47 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How long marks wait for records that they could go with.
+/// How long a high watermark update waits for records to share a response with.
 const MARKS_WAIT: Duration = Duration::from_millis(10);
 
-/// One partition that is to be read.
+/// One partition to read in a fetch.
 #[derive(Debug)]
 pub struct Target {
-    /// The replica, or why there is none to read.
+    /// The local replica, or the error to return for this partition.
     pub replica: Result<Arc<Partition>, ErrorCode>,
-    /// From where, and how much.
     pub request: ReadRequest,
-    /// The replica that the consumer is to read from instead, or `BrokerId::NONE`.
+    /// The preferred read replica (KIP-392), or `BrokerId::NONE`.
     pub preferred: BrokerId,
-    /// The follower is throttled here.
     pub throttle: Throttle,
 }
 
-/// What throttled replication says of a follower's fetch.
+/// How the leader replication quota applies to a partition in a follower's fetch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Throttle {
-    /// Nothing.
     #[default]
     Free,
-    /// Its bytes are counted.
+    /// The bytes read count against the quota.
     Counted,
-    /// There was too much lately: nothing now.
+    /// The quota is exceeded, so the partition is skipped.
     Held,
 }
 
-/// What a fetch is willing to take and to wait.
+/// Size and time limits of a whole fetch.
 #[derive(Debug, Clone, Copy)]
 pub struct Limits {
-    /// Wait until so many bytes are there.
     pub min_bytes: u64,
-    /// Take at most so many; the first batch is taken even if it alone is larger.
+    /// A soft limit: the first batch is returned even if it is larger (KIP-74).
     pub max_bytes: u64,
-    /// Wait until then at the longest.
     pub deadline: Instant,
 }
 
-/// Reads a consumer's `targets`, in order, until there is enough to answer or time is up.
+/// Reads `targets` in order for a consumer, waiting until `min_bytes` are available or the deadline passes.
 pub async fn fetch(targets: &[Target], limits: Limits, clock: Clock) -> Vec<ReadAnswer> {
     let answers = read_all(targets, limits, clock);
     if is_enough(answers.iter(), limits) || targets.is_empty() && Instant::now() >= limits.deadline {
         return answers;
     }
-    // Register first and look again after, so that nothing that arrives in between is missed.
+    // Register before reading again, so that an append in between is not missed.
     let signal = DataSignal::default();
     for target in targets {
         if let Ok(replica) = &target.replica {
@@ -78,21 +73,19 @@ pub async fn fetch(targets: &[Target], limits: Limits, clock: Clock) -> Vec<Read
     }
 }
 
-/// One stream of a follower's fetches.
+/// The leader's side of a follower's fetch session.
 pub struct Stream<'a, T> {
-    /// What is new for the follower.
     pub watch: &'a Arc<Watch>,
-    /// The stream's number.
+    /// Identifies this session in `ready`; a newer session supersedes it.
     pub number: u64,
-    /// What to read of a partition; none if the stream does not have it.
+    /// Resolves a partition to its read, or to `None` if it is not in the session.
     pub target: T,
-    /// Counts what is throttled.
     pub quota: &'a Quota,
 }
 
 impl<T: Fn(TopicIdPartition) -> Option<Target>> Stream<'_, T> {
-    /// Reads what is `named` and what is new, until there is enough to answer, time is up or the follower has something
-    /// else to ask.
+    /// Reads the `requested` partitions and those with new records. Waits until `min_bytes` are available,
+    /// the deadline passes or the follower interrupts the fetch.
     pub async fn fetch(
         &self,
         named: BTreeSet<TopicIdPartition>,
@@ -127,7 +120,7 @@ impl<T: Fn(TopicIdPartition) -> Option<Target>> Stream<'_, T> {
         answers
     }
 
-    /// Reads partitions into `answers`; true if one of them must be told at once.
+    /// Reads `partitions` into `results`. Returns whether one of them requires an immediate response.
     fn read(
         &self,
         turn: &[TopicIdPartition],
@@ -200,7 +193,7 @@ fn read_all(targets: &[Target], limits: Limits, clock: Clock) -> Vec<ReadAnswer>
         let answer = match &target.replica {
             Err(error) => ReadAnswer::failed(*error),
             Ok(replica) if !target.preferred.is_none() => {
-                // Only the marks; the records are to be fetched there.
+                // Return offsets only; the consumer fetches the records from the preferred replica.
                 let request = ReadRequest { max_bytes: 0, min_one_batch: false, ..target.request };
                 ReadAnswer { preferred: target.preferred, ..replica.read(&request, now) }
             }

@@ -1,6 +1,6 @@
-//! The replicas on this broker: a registry of topics and partitions, and what is done with them.
+//! The replicas hosted on this broker and the operations on them, like Kafka's `ReplicaManager`.
 //!
-//! Lock order: the registry, then nothing. A partition's lock is taken without the registry's.
+//! A partition's lock is never taken while the registry's lock is held.
 
 pub mod append;
 pub mod apply;
@@ -27,22 +27,18 @@ use parking_lot::RwLock;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-/// A topic of which this broker has replicas.
+/// A topic with at least one replica on this broker.
 #[derive(Debug)]
 pub struct Topic {
-    /// Its id.
     pub id: TopicId,
-    /// Its name.
     pub name: Arc<str>,
-    /// Its settings, resolved; replaced whole when they change.
+    /// The effective settings, replaced atomically on change.
     pub settings: ArcSwap<TopicSettings>,
-    /// Its counters.
     pub metrics: Arc<TopicMetrics>,
     partitions: RwLock<BTreeMap<i32, Arc<Partition>>>,
 }
 
 impl Topic {
-    /// A topic without replicas yet.
     pub fn new(
         id: TopicId,
         name: Arc<str>,
@@ -52,12 +48,11 @@ impl Topic {
         Self { id, name, settings: ArcSwap::new(settings), metrics, partitions: RwLock::default() }
     }
 
-    /// The replica of a partition, if it is here.
     pub fn partition(&self, index: i32) -> Option<Arc<Partition>> {
         self.partitions.read().get(&index).cloned()
     }
 
-    /// All replicas here, by index.
+    /// The local replicas, sorted by partition index.
     pub fn partitions(&self) -> Vec<Arc<Partition>> {
         self.partitions.read().values().cloned().collect()
     }
@@ -69,43 +64,39 @@ struct Registry {
     by_name: HashMap<Arc<str>, Arc<Topic>>,
 }
 
-/// All replicas on this broker.
+/// The registry of this broker's replicas.
 #[derive(Debug, Default)]
 pub struct Replicas {
     registry: RwLock<Registry>,
-    /// Of throttled replication.
     pub quotas: quota::Quotas,
 }
 
 impl Replicas {
-    /// The topic of that name.
     pub fn topic(&self, name: &str) -> Option<Arc<Topic>> {
         self.registry.read().by_name.get(name).cloned()
     }
 
-    /// The topic of that id.
     pub fn topic_by_id(&self, id: TopicId) -> Option<Arc<Topic>> {
         self.registry.read().by_id.get(&id).cloned()
     }
 
-    /// The replica of a partition.
     pub fn get(&self, id: TopicIdPartition) -> Option<Arc<Partition>> {
         self.topic_by_id(id.topic_id)?.partition(id.partition)
     }
 
-    /// All topics here, by name.
+    /// The hosted topics, sorted by name.
     pub fn topics(&self) -> Vec<Arc<Topic>> {
         let mut topics: Vec<_> = self.registry.read().by_id.values().cloned().collect();
         topics.sort_by(|a, b| a.name.cmp(&b.name));
         topics
     }
 
-    /// All replicas here, by topic and index.
+    /// All local replicas, sorted by topic name and partition index.
     pub fn partitions(&self) -> Vec<Arc<Partition>> {
         self.topics().iter().flat_map(|topic| topic.partitions()).collect()
     }
 
-    /// Adds a topic, or finds the one that is there.
+    /// Registers a topic, or returns the existing one with the same id.
     pub fn add_topic(&self, topic: Topic) -> Arc<Topic> {
         let mut registry = self.registry.write();
         if let Some(known) = registry.by_id.get(&topic.id) {
@@ -117,12 +108,11 @@ impl Replicas {
         topic
     }
 
-    /// Adds a replica to its topic.
     pub fn add(&self, topic: &Topic, partition: Arc<Partition>) {
         topic.partitions.write().insert(partition.id.partition, partition);
     }
 
-    /// Takes a replica out; the topic goes with its last one.
+    /// Removes a replica, and its topic if this was the last one.
     pub fn remove(&self, id: TopicIdPartition) -> Option<Arc<Partition>> {
         let mut registry = self.registry.write();
         let topic = registry.by_id.get(&id.topic_id)?.clone();

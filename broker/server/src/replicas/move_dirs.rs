@@ -1,4 +1,4 @@
-//! Moving replicas between the data directories of this broker, in the background and one step at a time.
+//! Moves replicas between this broker's log directories in the background (KIP-113).
 
 use super::{Partition, Placed};
 use crate::api::services::Broker;
@@ -8,15 +8,13 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Copied between two looks at the rate.
+/// Bytes copied between two quota checks.
 const STEP_BYTES: u64 = 1 << 20;
-/// A rate may be raised at any time.
+/// Caps a throttle delay, so that a raised quota takes effect promptly.
 const LONGEST_HOLD: Duration = Duration::from_millis(500);
 
-/// Begins to move a replica into the data directory at `to`, or cancels its move if it is there.
-///
-/// # Errors
-/// [`MoveError`]; it stays where it is.
+/// Starts moving a replica to the log directory `to`, or cancels its move if it is already in `to`. On error
+/// the replica stays in place.
 pub fn begin(broker: &Arc<Broker>, name: &TopicPartition, to: &Path) -> Result<(), MoveError> {
     if !broker.dirs.begin_move(name, to, broker.clock.wall_ms())? {
         return Ok(());
@@ -24,18 +22,18 @@ pub fn begin(broker: &Arc<Broker>, name: &TopicPartition, to: &Path) -> Result<(
     let (broker, name) = (broker.clone(), name.clone());
     tokio::spawn(async move {
         if let Err(error) = run(&broker, &name).await {
-            tracing::error!(%name, %error, "a replica could not be moved to another directory");
+            tracing::error!(%name, %error, "cannot move the replica to another log directory");
             broker.dirs.cancel_move(&name);
         }
     });
     Ok(())
 }
 
-/// Goes on with what was under way when the broker stopped.
+/// Resumes the moves that the last shutdown interrupted.
 pub fn resume(broker: &Arc<Broker>) {
     for (name, to) in broker.dirs.interrupted_moves() {
         if let Err(error) = begin(broker, &name, &to) {
-            tracing::warn!(%name, to = %to.display(), %error, "a move to another directory is not resumed");
+            tracing::warn!(%name, to = %to.display(), %error, "cannot resume the move to another log directory");
         }
     }
 }
@@ -51,7 +49,7 @@ async fn run(broker: &Arc<Broker>, name: &TopicPartition) -> Result<(), MoveErro
         let step = tokio::task::spawn_blocking(move || {
             here.dirs.copy_some(&partition, STEP_BYTES, here.clock.wall_ms())
         });
-        // A copy that panicked is an error of ours; the log in use is untouched.
+        // A panic while copying leaves the current log intact, so cancelling is safe.
         let Ok(copied) = step.await else {
             broker.dirs.cancel_move(name);
             return Ok(());
@@ -83,14 +81,14 @@ async fn change_places(broker: &Arc<Broker>, name: &TopicPartition) -> Result<bo
 }
 
 impl Partition {
-    /// Lets the copy take the log's place; false if it lacks something.
+    /// Replaces the log with its copy. Returns `false` if the copy has fallen behind again.
     fn change_log(&self, broker: &Broker, name: &TopicPartition) -> Result<bool, MoveError> {
         let mut state = self.lock();
         let Some((log, directory)) = broker.dirs.finish_move(name, broker.clock.wall_ms())? else {
             return Ok(false);
         };
         state.log = Ok(log);
-        // Whoever waits for the old one's disk asks again.
+        // Producers waiting for a sync of the old log must retry.
         state.flushed.fail_all(ErrorCode::KafkaStorageError);
         drop(state);
         tracing::info!(%name, "a replica moved to another directory");

@@ -1,11 +1,11 @@
-//! One replica on this broker: its log, its role, and who waits for it.
+//! A local replica: its log, its role and the requests waiting on it.
 //!
-//! The lock is held for the length of one append or one position look-up, never while bytes go to a socket,
-//! a disk sync runs or another broker is asked. Lock order: the replica, then its log; nothing else is taken
-//! while either is held.
+//! The lock is held for one append or one position lookup, never across a socket write, a disk sync or a
+//! request to another broker. Lock order: the replica, then its log.
 //!
-//! Invariants: a leader machine exists only while the metadata names this broker as leader; whoever waits for an
-//! offset is answered when the mark passes it or when the role ends, whichever is first.
+//! Invariants:
+//! - A [`Leader`] exists only while the metadata names this broker as leader.
+//! - Every offset waiter completes when its offset is reached or the role ends, whichever is first.
 
 use super::waiters::{DataSignal, DataWaiters, OffsetWaiters};
 use super::watch::{Watch, Watches};
@@ -18,34 +18,29 @@ use parking_lot::{Mutex, MutexGuard};
 use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot, watch};
 
-/// What this broker does with the replica.
 #[derive(Debug)]
 pub enum Role {
-    /// Takes appends and serves reads.
     Leader(Box<Leader>),
-    /// Copies from a leader. `high_watermark` is what that leader last told.
     Follower {
-        /// Who leads; `BrokerId::NONE` while nobody does.
+        /// `BrokerId::NONE` while the partition has no leader.
         leader: BrokerId,
-        /// The leader's epoch.
         leader_epoch: LeaderEpoch,
-        /// Everything below is committed.
+        /// The value last received from the leader.
         high_watermark: Offset,
     },
 }
 
-/// What is behind the lock.
+/// The mutable state of a replica, guarded by [`Partition::lock`].
 #[derive(Debug)]
 pub struct State {
-    /// The log; an error text if it could not be opened.
+    /// The log, or the reason the replica is offline.
     pub log: Result<LogHandle, String>,
-    /// What we do with it.
     pub role: Role,
-    /// What every replica has, as the leader said while we follow it.
+    /// The offset that all replicas have reached, as reported by the leader. Used only while following.
     pub replicated: Replicated,
     /// Producers waiting for the high watermark.
     pub committed: OffsetWaiters,
-    /// Coordinators waiting for the high watermark, however long it takes.
+    /// Coordinators waiting for the high watermark. Unlike producers, they keep waiting below min ISR.
     pub coordinated: OffsetWaiters,
     /// Producers waiting for a disk sync.
     pub flushed: OffsetWaiters,
@@ -53,43 +48,39 @@ pub struct State {
     pub low_watermark: OffsetWaiters,
     /// Consumers waiting for committed records.
     pub data: DataWaiters,
-    /// Followers, to be told of records and marks.
+    /// Followers to notify of new records and high watermarks.
     pub followers: Watches,
 }
 
-/// A request to the controller that a leader machine made.
+/// An ISR change that a leader proposes to the controller.
 #[derive(Debug)]
 pub struct IsrProposal {
-    /// The partition.
     pub partition: Arc<Partition>,
-    /// What it asks for.
     pub request: AlterPartition,
 }
 
-/// Where a replica is, for the controller.
+/// The directory of a replica's log, as reported to the controller (KIP-858).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Placed {
-    /// Its directory; [`LOST_DIRECTORY`] if its log is gone or damaged.
+    /// [`LOST_DIRECTORY`] if the log is missing or corrupt.
     pub directory: DirectoryId,
-    /// The log is as it was, though it counted as lost.
+    /// Whether an existing log was found intact, even if it had been reported lost.
     pub found: bool,
 }
 
 impl Placed {
-    /// The log is gone or damaged.
     pub const LOST: Self = Self { directory: LOST_DIRECTORY, found: false };
 }
 
-/// Work that a partition hands to the broker's background tasks.
+/// Channels from the partitions to the broker's background tasks.
 #[derive(Debug, Clone)]
 pub struct Outbox {
-    /// ISR changes for the controller.
     pub proposals: mpsc::UnboundedSender<IsrProposal>,
-    /// Replicas that are elsewhere than the controller knows.
+    /// Directory assignments that differ from the controller's.
     pub placed: mpsc::UnboundedSender<(TopicIdPartition, Placed)>,
-    /// Partitions whose log must be synced because somebody waits for it.
+    /// Partitions whose log needs a sync.
     pub flush: mpsc::UnboundedSender<Arc<Partition>>,
-    /// How many items of `placed` the controller has not confirmed yet.
+    /// The number of reported locations that the controller has not confirmed yet.
     pub unconfirmed_placements: watch::Sender<usize>,
 }
 
@@ -103,25 +94,22 @@ impl Outbox {
 }
 
 impl std::fmt::Display for Partition {
-    /// `topic-0`.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{}-{}", self.topic, self.id.partition)
     }
 }
 
-/// One replica.
+/// This broker's replica of a partition.
 #[derive(Debug)]
 pub struct Partition {
-    /// Topic id and index.
     pub id: TopicIdPartition,
-    /// The topic's name.
     pub topic: Arc<str>,
     state: Mutex<State>,
     pub(super) outbox: Outbox,
 }
 
 impl Partition {
-    /// A replica that follows nobody yet.
+    /// Creates a follower without a leader.
     pub fn new(
         id: TopicIdPartition,
         topic: Arc<str>,
@@ -144,12 +132,12 @@ impl Partition {
         Arc::new(Self { id, topic, state: Mutex::new(state), outbox })
     }
 
-    /// Locks the replica. See the module's rules.
+    /// Locks the replica; the module documentation gives the lock order.
     pub fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock()
     }
 
-    /// Carries out what the leader machine decided. Call after every event, before the lock is released.
+    /// Applies the leader state machine's effects. Call after every event, before releasing the lock.
     pub fn run_effects(self: &Arc<Self>, state: &mut State) {
         let Role::Leader(leader) = &mut state.role else { return };
         if !leader.has_effects() {
@@ -173,8 +161,8 @@ impl Partition {
         }
     }
 
-    /// What must happen before everything appended so far is committed.
-    /// Fails unless this replica has led without interruption since `since_epoch`.
+    /// Returns a wait for everything appended so far to be committed. Fails unless this replica has led
+    /// without interruption since `since_epoch`.
     pub fn wait_committed(&self, since_epoch: LeaderEpoch) -> Wait {
         let mut guard = self.lock();
         let state = &mut *guard;
@@ -189,7 +177,7 @@ impl Partition {
         Wait::Committed(state.coordinated.wait_for(end), ack)
     }
 
-    /// Brings the controller's answer to an ISR change, or why there is none.
+    /// Delivers the controller's response to an [`IsrProposal`].
     pub fn answer_proposal(self: &Arc<Self>, now_ms: u64, proposal: u64, answer: Result<Altered, ErrorCode>) {
         let mut state = self.lock();
         if let Role::Leader(leader) = &mut state.role {
@@ -198,15 +186,13 @@ impl Partition {
         }
     }
 
-    /// Asks for a disk sync of everything appended so far; whoever waits is answered after it.
+    /// Schedules a sync of everything appended so far.
     pub fn request_flush(self: &Arc<Self>) {
         let _ = self.outbox.flush.send(self.clone());
     }
 
-    /// Whether an append that waited for the high watermark may be acknowledged.
-    ///
-    /// # Errors
-    /// If too few replicas have it, or another leader has been in between.
+    /// Rechecks an append after its wait for the high watermark. Fails if too few replicas have it or the
+    /// leader changed in between.
     pub fn check_ack(&self, ack: Ack) -> Result<(), ErrorCode> {
         match self.lock().leader()?.check_ack(ack) {
             AckState::Done => Ok(()),
@@ -215,29 +201,28 @@ impl Partition {
         }
     }
 
-    /// True if this replica leads and another is in sync, which a controller may have made leader since.
+    /// Whether this replica leads and the ISR has another member, which the controller could have elected.
     pub fn others_may_lead(&self) -> bool {
         self.lock().leader().is_ok_and(|leader| leader.isr().len() > 1)
     }
 
-    /// Tells a follower of news from now on.
+    /// Subscribes a follower to this partition's new records and high watermarks.
     pub fn watch(&self, watch: &Arc<Watch>) {
         self.lock().followers.add(watch);
     }
 
-    /// Wakes `signal` when there is something new for a consumer to read.
+    /// Wakes `signal` whenever consumers have new data to read.
     pub fn register(&self, signal: &DataSignal) {
         self.lock().data.register(signal);
     }
 }
 
 impl State {
-    /// The log, locked, or the error a client gets.
+    /// Locks the log, or fails with `KAFKA_STORAGE_ERROR` if the replica is offline.
     pub fn log(&self) -> Result<MutexGuard<'_, Log>, ErrorCode> {
         lock_log(&self.log)
     }
 
-    /// The leader machine, or the error a client gets.
     pub fn leader(&self) -> Result<&Leader, ErrorCode> {
         match &self.role {
             Role::Leader(leader) => Ok(leader),
@@ -245,7 +230,6 @@ impl State {
         }
     }
 
-    /// Epoch of the leader this replica knows.
     pub fn leader_epoch(&self) -> LeaderEpoch {
         match &self.role {
             Role::Leader(leader) => leader.leader_epoch(),
@@ -253,7 +237,6 @@ impl State {
         }
     }
 
-    /// Everything below is committed.
     pub fn high_watermark(&self) -> Offset {
         match &self.role {
             Role::Leader(leader) => leader.high_watermark(),
@@ -261,7 +244,7 @@ impl State {
         }
     }
 
-    /// Every replica has what is below, as far as is known here.
+    /// A lower bound on the log end offsets of all replicas, in sync or not.
     pub fn replicated_offset(&self) -> Offset {
         match &self.role {
             Role::Leader(leader) => leader.replicated_offset(),
@@ -269,15 +252,15 @@ impl State {
         }
     }
 
-    /// The leader said what every replica has. Of an older registration of the partition it means nothing: there may be
-    /// replicas now that the leader did not know of.
+    /// Stores the replicated offset reported by the leader. A value from an older partition epoch is ignored,
+    /// because replicas may have been added since.
     pub fn handle_replicated(&mut self, replicated: Replicated) {
         if replicated.partition_epoch >= self.replicated.partition_epoch {
             self.replicated = replicated;
         }
     }
 
-    /// This replica stopped leading, or is going away: nobody can be answered any more.
+    /// Fails or wakes every waiting request, when the replica loses leadership or its log.
     pub fn fail_waiters(&mut self, id: TopicIdPartition, error: ErrorCode) {
         self.followers.tell_records(id);
         self.committed.fail_all(error);
@@ -288,20 +271,19 @@ impl State {
     }
 }
 
-/// A replica's log, locked, or the error a client gets.
+/// Like [`ReplicaState::log`], but borrows only the log, so that the role can be mutated meanwhile.
 pub fn lock_log(log: &Result<LogHandle, String>) -> Result<MutexGuard<'_, Log>, ErrorCode> {
     log.as_ref().map(|log| log.lock()).map_err(|_| ErrorCode::KafkaStorageError)
 }
 
-/// What still stands between an append and its answer.
+/// The condition that must hold before an append is acknowledged.
 #[derive(Debug)]
 pub enum Wait {
-    /// Nothing: answer now.
     Nothing,
-    /// The records were written and cannot be acknowledged: answer so now.
+    /// The records were written but cannot be acknowledged.
     Failed(ErrorCode),
-    /// For the leader's disk.
+    /// The leader's log must be synced.
     Flushed(oneshot::Receiver<Result<(), ErrorCode>>),
-    /// For the high watermark; then the condition must be checked once more.
+    /// The high watermark must pass the records; [`Partition::check_ack`] then decides.
     Committed(oneshot::Receiver<Result<(), ErrorCode>>, Ack),
 }

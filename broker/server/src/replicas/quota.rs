@@ -1,30 +1,28 @@
-//! Throttled replication: how many bytes a second may go to, or come from, the replicas that a setting names.
+//! Replication quotas (KIP-73) as token buckets.
 //!
-//! A bucket holds what one second allows. It may be overdrawn by one answer, and nothing throttled goes until it has
-//! filled up again, so the rate holds on average.
+//! A bucket holds one second's worth of bytes. One response may overdraw it; throttled traffic then pauses
+//! until the debt is repaid, so the rate holds on average.
 
 use ottla_types::BrokerId;
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// No limit (Kafka's default of the `...throttled.rate` settings).
+/// Kafka's default for the `*.throttled.rate` settings.
 pub const UNLIMITED: u64 = i64::MAX as u64;
 
-/// The replicas that `leader.` or `follower.replication.throttled.replicas` of a topic names.
+/// A parsed `leader.replication.throttled.replicas` or `follower.replication.throttled.replicas` value.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub enum Throttled {
-    /// None.
     #[default]
     Nothing,
-    /// All of the topic's (`*`).
     Everything,
-    /// These (`partition:broker`).
+    /// A list of `partition:broker` pairs.
     Replicas(BTreeSet<(i32, BrokerId)>),
 }
 
 impl Throttled {
-    /// Reads the setting. What is malformed was refused when it was set.
+    /// Skips malformed entries; the value was validated when it was set.
     pub fn parse(value: &str) -> Self {
         if value.trim() == "*" {
             return Self::Everything;
@@ -37,7 +35,6 @@ impl Throttled {
         if replicas.is_empty() { Self::Nothing } else { Self::Replicas(replicas) }
     }
 
-    /// Whether a partition's replica on this broker is one of them.
     pub fn contains(&self, partition: i32, broker: BrokerId) -> bool {
         match self {
             Self::Nothing => false,
@@ -47,7 +44,7 @@ impl Throttled {
     }
 }
 
-/// What may still go. Shared.
+/// A thread-safe byte rate limit, unlimited by default.
 #[derive(Debug)]
 pub struct Quota(Mutex<Bucket>);
 
@@ -59,7 +56,6 @@ struct Bucket {
 }
 
 impl Default for Quota {
-    /// Without a limit.
     fn default() -> Self {
         Self(Mutex::new(Bucket { bytes_per_s: UNLIMITED, left_bytes: i64::MAX, at_ms: 0 }))
     }
@@ -79,7 +75,7 @@ impl Bucket {
 }
 
 impl Quota {
-    /// Sets the rate; [`UNLIMITED`] for none.
+    /// Sets the rate. A changed rate starts with a full bucket.
     pub fn set(&self, now_ms: u64, bytes_per_s: u64) {
         let mut bucket = self.0.lock();
         if bucket.bytes_per_s != bytes_per_s {
@@ -88,7 +84,7 @@ impl Quota {
         }
     }
 
-    /// So much went.
+    /// Charges transferred bytes to the bucket.
     pub fn record(&self, now_ms: u64, bytes: u64) {
         let mut bucket = self.0.lock();
         if bucket.bytes_per_s < UNLIMITED {
@@ -97,7 +93,7 @@ impl Quota {
         }
     }
 
-    /// How long nothing may go; `None` if something may now.
+    /// How long traffic must pause, or `None` if it is within the quota.
     pub fn wait(&self, now_ms: u64) -> Option<Duration> {
         let mut bucket = self.0.lock();
         if bucket.bytes_per_s >= UNLIMITED {
@@ -113,14 +109,12 @@ impl Quota {
     }
 }
 
-/// Both directions of this broker.
+/// The broker-wide replication quotas.
 #[derive(Debug, Default)]
 pub struct Quotas {
-    /// `leader.replication.throttled.rate`.
     pub leader: Quota,
-    /// `follower.replication.throttled.rate`.
     pub follower: Quota,
-    /// `replica.alter.log.dirs.io.max.bytes.per.second`.
+    /// Limits copying between log directories (`replica.alter.log.dirs.io.max.bytes.per.second`).
     pub between_dirs: Quota,
 }
 

@@ -1,4 +1,4 @@
-//! Reading from a replica: which bytes, and what goes with them.
+//! Locates the records and offsets that a fetch returns for one partition.
 
 use super::append::Now;
 use super::partition::{Partition, Role, State, lock_log};
@@ -10,18 +10,17 @@ use ottla_storage::{Log, LogSlice, ReadError};
 use ottla_types::{BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Offset};
 use std::sync::Arc;
 
-/// Who reads, and so how far.
+/// The kind of fetcher, which determines the last visible offset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reader {
-    /// A consumer: up to the high watermark.
+    /// Reads up to the high watermark.
     Consumer,
-    /// A consumer that wants only what committed transactions wrote: up to the last stable offset.
+    /// Reads up to the last stable offset (`read_committed`).
     CommittedConsumer,
-    /// A replica: up to the end.
+    /// Reads up to the log end offset.
     Follower {
-        /// Whose.
         broker: BrokerId,
-        /// Its registration; `NONE` in old versions.
+        /// `NONE` in Fetch versions that predate KIP-903.
         epoch: BrokerEpoch,
     },
 }
@@ -29,49 +28,41 @@ pub enum Reader {
 /// One partition of a fetch.
 #[derive(Debug, Clone, Copy)]
 pub struct ReadRequest {
-    /// Who reads.
     pub reader: Reader,
-    /// From this offset.
     pub fetch_offset: Offset,
-    /// At most so many bytes.
     pub max_bytes: u64,
-    /// Return the first batch even if it alone is larger.
+    /// Returns the first batch even if it exceeds `max_bytes`.
     pub min_one_batch: bool,
-    /// The leader epoch the reader knows; `NONE` for no check.
+    /// The leader epoch known to the fetcher; `NONE` skips the fencing check.
     pub current_leader_epoch: LeaderEpoch,
-    /// The epoch of the last record the reader has; `NONE` for no check.
+    /// The epoch of the fetcher's last record; `NONE` skips the divergence check.
     pub last_fetched_epoch: LeaderEpoch,
-    /// First offset of a follower's log.
+    /// The follower's own log start offset.
     pub log_start_offset: Offset,
-    /// A consumer that can be sent to another replica (KIP-392) may read from one that follows.
+    /// Whether a follower may serve this read (KIP-392).
     pub any_replica: bool,
 }
 
-/// What was found.
+/// The result of reading one partition. After an error, unknown offsets are -1.
 #[derive(Debug)]
 pub struct ReadAnswer {
-    /// `None`, or why there are no records.
     pub error: ErrorCode,
-    /// Everything below is committed; -1 with an error.
     pub high_watermark: Offset,
-    /// Everything below is decided.
     pub last_stable_offset: Offset,
-    /// First offset of the log.
     pub log_start_offset: Offset,
-    /// The bytes; `None` if there are none.
+    /// The file range to send, or `None` if there are no records.
     pub slice: Option<LogSlice>,
-    /// There are records, but the first batch exceeds the limit.
+    /// Records are available, but the first batch exceeds `max_bytes`.
     pub is_passed_over: bool,
-    /// Where the reader's log leaves this one.
+    /// The point at which the fetcher's log diverges from this one.
     pub diverging: Option<EpochEnd>,
-    /// What every replica has.
+    /// The offset that all replicas have reached; only leaders report it.
     pub replicated: Option<Replicated>,
-    /// The replica that the consumer is to read from instead; `BrokerId::NONE` if there is none better.
+    /// The preferred read replica, or `BrokerId::NONE`.
     pub preferred: BrokerId,
 }
 
 impl ReadAnswer {
-    /// An answer without records.
     pub fn failed(error: ErrorCode) -> Self {
         Self {
             error,
@@ -86,20 +77,19 @@ impl ReadAnswer {
         }
     }
 
-    /// Bytes of records in it.
     pub fn bytes(&self) -> u64 {
         self.slice.as_ref().map_or(0, |slice| slice.bytes)
     }
 
-    /// Must be answered now, whatever the reader is willing to wait for.
+    /// Whether the fetch must complete now, regardless of `min_bytes`.
     pub fn is_urgent(&self) -> bool {
         self.error != ErrorCode::None || self.diverging.is_some() || !self.preferred.is_none()
     }
 }
 
 impl Partition {
-    /// The replica among `near` from which a consumer reads best at `offset`: one in sync that has it, the furthest of
-    /// those (Kafka's `RackAwareReplicaSelector`). None on a broker that does not lead.
+    /// Selects the most caught-up in-sync follower in `candidates` that has `offset`, like Kafka's
+    /// `RackAwareReplicaSelector`. Returns `None` unless this replica leads.
     pub fn preferred_reader(&self, near: &[BrokerId], offset: Offset) -> Option<BrokerId> {
         let state = self.lock();
         let leader = state.leader().ok()?;
@@ -115,7 +105,7 @@ impl Partition {
             .map(|best| best.broker)
     }
 
-    /// Finds what `request` asks for. A follower's fetch counts as its progress.
+    /// Locates the requested records. A follower's read also updates its replication progress.
     pub fn read(self: &Arc<Self>, request: &ReadRequest, now: Now) -> ReadAnswer {
         let mut guard = self.lock();
         let answer = guard.read(request, now).unwrap_or_else(|error| match error {
@@ -177,7 +167,7 @@ fn replicated(leader: &Leader) -> Replicated {
     Replicated { partition_epoch: leader.partition_epoch().0, offset: leader.replicated_offset() }
 }
 
-/// Reads as far as the reader may see.
+/// Reads up to the last offset visible to the fetcher.
 fn read_committed_part(
     log: &mut Log,
     request: &ReadRequest,
@@ -207,7 +197,7 @@ fn read_committed_part(
         Ok(slice) => Ok(answer(log, high_watermark, Some(slice), None)),
         Err(ReadError::OffsetOutOfRange { .. }) => Err(out_of_range),
         Err(error) => {
-            tracing::error!(%error, "a read failed");
+            tracing::error!(%error, "cannot read from the log");
             Err(error.code().into())
         }
     }

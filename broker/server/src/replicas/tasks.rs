@@ -1,4 +1,4 @@
-//! Periodic work on replicas: retention and timeouts. It may block, so it runs outside of the async workers.
+//! Periodic work on one replica: retention and timeouts. It may block, so it runs off the async workers.
 
 use super::append::Now;
 use super::partition::{Partition, Placed, Role, State, lock_log};
@@ -6,7 +6,7 @@ use ottla_types::ErrorCode;
 use std::sync::Arc;
 
 impl Partition {
-    /// Deletes what retention allows.
+    /// Deletes segments that exceed the retention limits and advances the log start offset.
     pub fn clean(self: &Arc<Self>, now: Now) {
         let mut guard = self.lock();
         let state = &mut *guard;
@@ -29,9 +29,9 @@ impl Partition {
         self.run_effects(state);
     }
 
-    /// Does what is due by time: a leader drops followers that lag from the ISR or proposes again, a log that was found to
-    /// be damaged goes out of use, and what `flush.ms` asks for is synced. Looks at everything under one lock: there may
-    /// be thousands of replicas, and mostly nothing is due.
+    /// Shrinks the ISR or retries a proposal, takes a corrupt log offline, and enforces `flush.ms`. The
+    /// checks share one lock acquisition, because there may be thousands of replicas and usually nothing is
+    /// due.
     pub fn tick(self: &Arc<Self>, now: Now) {
         let mut guard = self.lock();
         let state = &mut *guard;
@@ -51,7 +51,7 @@ impl Partition {
         }
     }
 
-    /// Takes a damaged log out of use, alone; the controller has others lead.
+    /// Takes only this replica offline and reports the loss, so that the controller elects another leader.
     fn lose(&self, state: &mut State, reason: String) {
         tracing::error!(replica = %self, reason, "a replica's log is damaged, the replica is offline");
         state.log = Err(reason);

@@ -1,8 +1,7 @@
-//! Who waits for what at one partition: producers for an offset to be safe, consumers and followers for data.
+//! Requests parked on one partition, the counterpart of Kafka's purgatory.
 //!
-//! Invariants: an offset waiter is answered exactly once, in offset order; a data waiter that nobody holds any
-//! more is forgotten the next time somebody registers or data arrives. Both lists are bounded by the number of
-//! requests in flight, which the network layer bounds.
+//! An offset waiter completes exactly once, in offset order. A dropped data waiter is removed at the next
+//! registration or wake-up. The network layer bounds both lists by limiting the requests in flight.
 
 use ottla_types::{ErrorCode, Offset};
 use std::collections::BTreeMap;
@@ -12,7 +11,7 @@ use tokio::sync::{Notify, oneshot};
 /// Wakes one waiting fetch request; shared by all partitions that it reads.
 pub type DataSignal = Arc<Notify>;
 
-/// Producers that wait until a mark (high watermark, or flushed offset) has passed their last record.
+/// Requests waiting for a watermark, such as the high watermark or the flushed offset, to advance.
 #[derive(Debug, Default)]
 pub struct OffsetWaiters {
     waiting: BTreeMap<(Offset, u64), oneshot::Sender<Result<(), ErrorCode>>>,
@@ -20,7 +19,7 @@ pub struct OffsetWaiters {
 }
 
 impl OffsetWaiters {
-    /// Waits until the mark is at `offset` (exclusive end) or beyond it.
+    /// Completes once the watermark is at least `offset`.
     pub fn wait_for(&mut self, offset: Offset) -> oneshot::Receiver<Result<(), ErrorCode>> {
         let (sender, receiver) = oneshot::channel();
         self.next_ticket += 1;
@@ -28,18 +27,17 @@ impl OffsetWaiters {
         receiver
     }
 
-    /// The mark stands at `mark` now.
+    /// Completes all waiters at or below `watermark`.
     pub fn reached(&mut self, mark: Offset) {
         while let Some(first) = self.waiting.first_entry() {
             if first.key().0 > mark {
                 break;
             }
-            // A producer that gave up in the meantime has dropped its end.
+            // The receiver is closed if the request timed out.
             let _ = first.remove().send(Ok(()));
         }
     }
 
-    /// None of the waiting can be answered any more, for instance because leadership moved.
     pub fn fail_all(&mut self, error: ErrorCode) {
         for (_, sender) in std::mem::take(&mut self.waiting) {
             let _ = sender.send(Err(error));
@@ -60,7 +58,7 @@ impl DataWaiters {
         self.waiting.push(Arc::downgrade(signal));
     }
 
-    /// There is something new to read, or a reason to answer with an error.
+    /// Makes every waiting fetch read again, to pick up new records or an error.
     pub fn wake_all(&mut self) {
         self.waiting.retain(|waiter| match waiter.upgrade() {
             Some(signal) => {

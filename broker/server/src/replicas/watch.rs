@@ -1,11 +1,12 @@
-//! What is new for one follower, over all partitions that it follows from here.
+//! Tracks which partitions have something new for a follower.
 //!
-//! A stream of thousands of partitions of which a few are written to costs what those few cost: a replica tells the
-//! watches of its followers when it has records or marks for them, and a fetch reads what was told and what it names
-//! itself. Everything is read now and then all the same, so that the leader knows that the follower is there.
+//! A follower may fetch thousands of mostly idle partitions. Replicas mark themselves ready when they have
+//! new records or a new high watermark, and a fetch reads only those and the ones in the request. A periodic
+//! full scan keeps the follower's last-caught-up time current on the idle partitions.
 //!
-//! Invariants: a partition that was told stays told until it was read; a watch belongs to one stream of fetches, and
-//! what a stream that was given up would take is left to the next.
+//! Invariants:
+//! - A partition stays ready until it has been read.
+//! - Only the current session drains the ready sets; a superseded session leaves them to its successor.
 
 use ottla_types::TopicIdPartition;
 use parking_lot::Mutex;
@@ -14,10 +15,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use tokio::sync::Notify;
 
-/// Between two reads of everything.
 const READ_ALL_MS: u64 = 5_000;
 
-/// News for one follower.
+/// The partitions with updates for one follower.
 #[derive(Debug, Default)]
 pub struct Watch {
     news: Mutex<News>,
@@ -30,52 +30,48 @@ struct News {
     stream: u64,
     records: BTreeSet<TopicIdPartition>,
     marks: BTreeSet<TopicIdPartition>,
-    /// The partition that is read first, where a batch may exceed the limits.
+    /// The partition to read first, the only position in which a batch may exceed the size limits.
     first: Option<TopicIdPartition>,
     read_all_at_ms: u64,
-    /// Marks are news even without records: consumers read from the follower.
+    /// Whether a new high watermark alone completes a fetch. Set when consumers read from followers.
     tells_marks: bool,
 }
 
 impl Watch {
-    /// A new stream of fetches begins; returns its number. With `tells_marks` an answer does not wait for records for
-    /// long when marks moved.
+    /// Starts a new fetch session and returns its generation.
     pub fn begin(&self, tells_marks: bool) -> u64 {
         let mut news = self.news.lock();
         *news = News { stream: news.stream + 1, tells_marks, ..News::default() };
-        // Whoever still waits for the one before has nothing to wait for.
+        // Release any fetch still parked for the previous session.
         self.wake.notify_waiters();
         news.stream
     }
 
-    /// The stream that goes on.
     pub fn stream(&self) -> u64 {
         self.news.lock().stream
     }
 
-    /// The follower has something else to ask: what waits for it waits no longer.
+    /// Completes the parked fetch early, because the follower has partitions to add.
     pub fn nudge(&self) {
         self.nudged.store(true, Ordering::Release);
         self.wake.notify_one();
     }
 
-    /// Waits until there may be something.
+    /// Waits for an update or an interrupt. Wake-ups may be spurious.
     pub async fn wait(&self) {
         self.wake.notified().await;
     }
 
-    /// Whether the follower had something else to ask since the last call.
+    /// Returns and clears the interrupt flag.
     pub fn was_nudged(&self) -> bool {
         self.nudged.swap(false, Ordering::AcqRel)
     }
 
-    /// There are records to read.
     fn tell_records(&self, partition: TopicIdPartition) {
         self.news.lock().records.insert(partition);
         self.wake.notify_one();
     }
 
-    /// The marks moved: worth saying with the next answer.
     fn tell_marks(&self, partition: TopicIdPartition) {
         let mut news = self.news.lock();
         let is_first = news.marks.is_empty();
@@ -85,13 +81,13 @@ impl Watch {
         }
     }
 
-    /// True if there are marks that are to be told soon.
+    /// Whether a high watermark should be sent without waiting for records.
     pub fn has_urgent_marks(&self) -> bool {
         let news = self.news.lock();
         news.tells_marks && !news.marks.is_empty()
     }
 
-    /// Is it time to read everything?
+    /// Returns whether a full scan is due and, if so, schedules the next one.
     pub fn must_read_all(&self, now_ms: u64) -> bool {
         let mut news = self.news.lock();
         let due = now_ms >= news.read_all_at_ms;
@@ -101,7 +97,7 @@ impl Watch {
         due
     }
 
-    /// Takes the partitions with records and adds them to `also`; all in the order of their turns.
+    /// Drains the partitions with new records and returns them with `requested`, in round-robin order.
     pub fn take_records(&self, stream: u64, mut also: BTreeSet<TopicIdPartition>) -> Vec<TopicIdPartition> {
         let mut news = self.news.lock();
         if news.stream == stream {
@@ -111,13 +107,13 @@ impl Watch {
         also.split_off(&first).into_iter().chain(also).collect()
     }
 
-    /// Takes the partitions of which only the marks moved.
+    /// Drains the partitions whose high watermark moved.
     pub fn take_marks(&self, stream: u64) -> BTreeSet<TopicIdPartition> {
         let mut news = self.news.lock();
         if news.stream == stream { std::mem::take(&mut news.marks) } else { BTreeSet::new() }
     }
 
-    /// The answer was full: these are read next time. The `first` that did not fit begins.
+    /// Marks unread partitions ready again. The next fetch starts at `first`, so that it cannot starve.
     pub fn put_back(&self, rest: &[TopicIdPartition], first: Option<TopicIdPartition>) {
         let mut news = self.news.lock();
         news.records.extend(rest);
@@ -125,12 +121,12 @@ impl Watch {
     }
 }
 
-/// The watches of a replica's followers.
+/// The followers subscribed to one replica.
 #[derive(Debug, Default)]
 pub struct Watches(Vec<Weak<Watch>>);
 
 impl Watches {
-    /// Tells this one too from now on.
+    /// Subscribes a follower, unless it is subscribed already.
     pub fn add(&mut self, watch: &Arc<Watch>) {
         let is_this = |known: &Weak<Watch>| std::ptr::eq(known.as_ptr(), Arc::as_ptr(watch));
         if !self.0.iter().any(is_this) {
@@ -139,12 +135,11 @@ impl Watches {
         }
     }
 
-    /// There are records to read, or an error to hear of.
+    /// Marks the partition ready for all followers, after an append or to deliver an error.
     pub fn tell_records(&self, partition: TopicIdPartition) {
         self.0.iter().filter_map(Weak::upgrade).for_each(|watch| watch.tell_records(partition));
     }
 
-    /// The marks moved.
     pub fn tell_marks(&self, partition: TopicIdPartition) {
         self.0.iter().filter_map(Weak::upgrade).for_each(|watch| watch.tell_marks(partition));
     }

@@ -1,7 +1,8 @@
-//! Makes the replicas what the metadata says: creates, deletes, promotes, demotes, and hands out settings.
+//! Applies metadata changes to the local replicas.
 //!
-//! Runs on the publisher's thread and touches only what changed. A replica whose log cannot be made or opened stays
-//! registered without a log and answers with `KAFKA_STORAGE_ERROR`: it never comes back empty in silence.
+//! Runs on the publisher's thread and touches only what changed. A replica whose log cannot be created or
+//! opened stays registered without a log and returns `KAFKA_STORAGE_ERROR`; it is never silently recreated
+//! empty.
 
 mod open;
 mod reconcile;
@@ -26,11 +27,11 @@ use ottla_types::{
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// Does it.
+/// Creates, deletes and reconfigures this broker's replicas, and switches them between leader and follower.
 #[derive(Debug)]
 pub struct ReplicaApplier {
     me: BrokerId,
-    /// This run of the broker.
+    /// Distinguishes this process's registration from those of earlier runs.
     incarnation_id: Uuid,
     config: Arc<BrokerConfig>,
     clock: Clock,
@@ -39,16 +40,15 @@ pub struct ReplicaApplier {
     metrics: Arc<Metrics>,
     outbox: Outbox,
     replicator: Arc<Replicator>,
-    /// As saved before the last stop; a replica takes its own once.
+    /// Checkpointed before the last shutdown. Each entry is consumed by its replica's first role change.
     high_watermarks: BTreeMap<TopicPartition, Offset>,
-    /// True once an image with this run's registration was applied.
+    /// Set once an image containing this incarnation's registration has been applied.
     is_caught_up: bool,
-    /// Replicas whose log could not be created for a reason that may pass.
+    /// Replicas whose log creation failed with a transient error.
     retries: BTreeSet<TopicIdPartition>,
 }
 
 impl ReplicaApplier {
-    /// An applier for the logs in `dirs`.
     pub fn new(
         (config, incarnation_id): (Arc<BrokerConfig>, Uuid),
         clock: Clock,
@@ -73,7 +73,7 @@ impl ReplicaApplier {
             is_caught_up: false,
             retries: BTreeSet::new(),
         };
-        // What the broker's file says, until the metadata say otherwise.
+        // Static quotas apply until the metadata overrides them.
         applier.apply_rates(&Image::default());
         applier
     }
@@ -84,8 +84,8 @@ impl Apply for ReplicaApplier {
         if self.is_caught_up {
             return self.apply_delta(image, delta);
         }
-        // Earlier images are history, and the logs on disk are newer than they are: acting on them could delete a
-        // replica that was assigned again later, or lead a partition that has another leader.
+        // Earlier images are older than the logs on disk. Acting on them could delete a replica that was
+        // assigned again later, or lead a partition that has another leader.
         if image.broker(self.me).is_some_and(|me| me.incarnation_id == self.incarnation_id) {
             self.is_caught_up = true;
             self.reconcile_logs(image);
@@ -109,7 +109,7 @@ impl ReplicaApplier {
         for topic in delta.topics_deleted.values() {
             self.delete_topic(topic);
         }
-        // A partition that changed takes its new settings and its new state in one step.
+        // Resolve settings first, so that a changed partition applies its new settings and state in one step.
         let reconfigured = self.resolve_settings(image, delta);
         for &id in &delta.partitions {
             self.apply_partition(image, id);
@@ -153,7 +153,7 @@ impl ReplicaApplier {
             self.dirs.delete(name, self.clock.wall_ms()).and_then(|_| self.dirs.give_up(name, topic_id));
         match given_up {
             Ok(()) => tracing::debug!(%name, "replica removed"),
-            Err(error) => tracing::error!(%error, %name, "a replica's files could not be removed"),
+            Err(error) => tracing::error!(%error, %name, "cannot delete the replica's log"),
         }
     }
 
@@ -351,12 +351,11 @@ fn begin_epoch(state: &State, partition: &PartitionState, replica: &Partition) {
     if let Ok(mut log) = state.log()
         && let Err(error) = log.begin_epoch(partition.leader_epoch)
     {
-        // The epoch is written with the first append at the latest.
-        tracing::warn!(%error, %replica, "a new leader epoch could not be noted");
+        // Not fatal: the first append also writes the epoch.
+        tracing::warn!(%error, %replica, "cannot write the leader epoch checkpoint");
     }
 }
 
-/// A partition's registration as replication sees it.
 pub fn partition_state(partition: &PartitionImage) -> PartitionState {
     PartitionState {
         leader: partition.leader,

@@ -1,7 +1,7 @@
-//! Where a replica's log is: found, made, or missing.
+//! Opens, creates or recreates the log of a replica.
 //!
-//! A replica whose log is gone never comes back as an empty one while it could be the last that had the records: the
-//! controller is told that it is lost, and only when somebody else leads is it made anew and filled again.
+//! A missing log is never recreated empty while it might have been the last copy. The broker reports the loss
+//! to the controller and recreates the log only once another replica leads.
 
 use super::ReplicaApplier;
 use crate::replicas::Topic;
@@ -33,7 +33,7 @@ impl ReplicaApplier {
         Partition::new(id, topic.name.clone(), log, self.outbox.clone())
     }
 
-    /// Gives a log to a replica that has none, if the error has passed or other replicas hold its records.
+    /// Retries an offline replica after a transient error, or once its log can safely be recreated.
     pub(super) fn try_again(
         &mut self,
         image: &Image,
@@ -75,7 +75,7 @@ impl ReplicaApplier {
         log.map_err(|error| error.to_string())
     }
 
-    /// This broker is registered now, or is so again: what it may do is decided by what the cluster is now.
+    /// Re-evaluates offline replicas after a broker registration changed.
     pub(super) fn retry_without_log(&mut self, image: &Image) {
         for replica in self.replicas.partitions() {
             if replica.lock().log.is_err() {
@@ -84,8 +84,8 @@ impl ReplicaApplier {
         }
     }
 
-    /// True if what this replica held is not here any more, and nothing is lost with it: somebody else leads, or an
-    /// administrator wants an empty one to lead. Only the present counts, not what the metadata said in the past.
+    /// Whether the log is lost and may be replaced by an empty one: either another replica leads, or an
+    /// unclean election chose this one. Images that predate this incarnation never qualify.
     fn may_begin_anew(&self, image: &Image, partition: &PartitionImage) -> bool {
         let directory = partition.directory(self.me);
         let is_gone = !directory.is_zero() && !self.dirs.directory_ids().contains(&directory);
@@ -93,7 +93,7 @@ impl ReplicaApplier {
         let others_lead =
             !partition.leader.is_none() && partition.leader != self.me && !partition.isr.contains(&self.me);
         let is_wanted = partition.leader == self.me && partition.recovering && directory == LOST_DIRECTORY;
-        // A disk that only failed may be back after the next start, with what is on it.
+        // A failed disk may return with its data after the next restart.
         let may_come_back = directory != LOST_DIRECTORY && !self.dirs.offline_dirs().is_empty();
         is_gone && is_present && (others_lead || is_wanted) && !may_come_back
     }
@@ -106,10 +106,10 @@ impl ReplicaApplier {
         partition: &PartitionImage,
     ) -> Result<LogHandle, CreateError> {
         if self.dirs.is_whole(name) {
-            // It was filled again before, and the controller does not know yet where it is.
+            // The log was already recreated, but the controller has not recorded its directory yet.
             return self.open_log(topic, name, (id, partition), None);
         }
-        tracing::warn!(%name, leader = %partition.leader, "a replica whose log is gone begins anew");
+        tracing::warn!(%name, leader = %partition.leader, "recreating a missing log; refetching from the leader");
         self.dirs.give_up(name, id.topic_id)?;
         self.open_log(topic, name, (id, partition), None)
     }
