@@ -48,12 +48,7 @@ pub enum DiscoverError {
         "this broker's data belongs to cluster {ours}, but broker {peer} at {address} is of cluster {theirs}: \
          give it the data directory of its cluster, or an empty one"
     )]
-    OtherCluster {
-        ours: String,
-        theirs: String,
-        peer: BrokerId,
-        address: String,
-    },
+    OtherCluster { ours: String, theirs: String, peer: BrokerId, address: String },
     #[error("founding.json: {0}")]
     Disk(#[from] std::io::Error),
 }

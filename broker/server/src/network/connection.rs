@@ -1,8 +1,8 @@
-//! The task of one connection: read, handle, write, in one poll as far as it goes.
+//! The task that serves one connection.
 //!
-//! Each poll first gives waiting answers their turn, then alternates between one read (with all the
-//! frames it brought) and writing, until neither moves. All requests of a connection are polled with the
-//! task's own waker; there are at most [`NetConfig::max_in_flight`](super::NetConfig) of them.
+//! Each poll first polls the pending handlers, then alternates between reading and writing until neither
+//! makes progress. Handlers share the task's waker instead of being spawned; [`NetConfig::max_in_flight`]
+//! bounds their number.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -27,14 +27,14 @@ use super::request::{BoxFuture, ConnectionInfo, Handler, Request, Response};
 use super::slot::{Slot, Timing};
 use super::writer::{ResponseWriter, WriteError};
 
-/// How long the end of a draining connection waits for the peer to close its side.
+/// How long a graceful close waits for the peer to close its side.
 const LINGER: Duration = Duration::from_millis(200);
 
-/// Bytes read after which other tasks get a turn.
+/// The task yields after reading this many bytes in one poll.
 const TURN_BYTES: u64 = 1024 * 1024;
-/// Time in handlers after which other tasks get a turn.
+/// The task yields after spending this long in handlers in one poll.
 const TURN_TIME: Duration = Duration::from_millis(2);
-/// A connection is not read while it holds more than one in this many bytes of [`NetConfig::backlog_bytes`].
+/// A connection is not read while it retains more than [`NetConfig::backlog_bytes`] divided by this.
 const BACKLOG_SHARES: usize = 16;
 /// A connection is not read while it has more bytes of unsent responses in memory than this.
 const UNSENT_BYTES: usize = 256 * 1024;
@@ -43,7 +43,7 @@ const UNSENT_BYTES: usize = 256 * 1024;
 /// partition, and only requests that were read can share a sync or a round of replication.
 const PIPELINED_PER_SLOT: usize = 32;
 
-/// What all connections of a server share.
+/// State shared by all connections of a server.
 pub(crate) struct Shared {
     pub(crate) config: NetConfig,
     pub(crate) handler: Arc<dyn Handler>,
@@ -54,7 +54,6 @@ pub(crate) struct Shared {
     pub(crate) registry: Arc<Registry>,
 }
 
-/// One connection.
 pub(crate) struct Connection {
     shared: Arc<Shared>,
     stream: TcpStream,
@@ -66,16 +65,16 @@ pub(crate) struct Connection {
     ready_bytes: usize,
     /// Time spent in handlers during this poll.
     busy: Duration,
-    /// The coarse time at which `due` or `marks` last changed.
+    /// The coarse time at which `timeout` or `progress` last changed.
     progress_ms: u64,
     slots: VecDeque<Slot>,
     /// How many of `slots` are pipelined, see [`PIPELINED_PER_SLOT`].
     pipelined: usize,
     writer: ResponseWriter,
     draining: bool,
-    /// No more requests are read: the handler closes after what is queued.
+    /// Set by [`Response::Close`]: stop reading, flush the queued responses, then close.
     closing: bool,
-    /// Reader's progress and writer's bytes when the due time was last set.
+    /// The reader's and writer's progress counters when the deadline was last set.
     marks: (u32, u64),
     due: Due,
 }
@@ -137,7 +136,7 @@ impl Connection {
         }
     }
 
-    /// Serves the connection until it ends.
+    /// Serves the connection until it closes.
     pub(crate) async fn run(mut self) {
         self.shared.observer.connection_opened(&self.info.listener);
         let end = poll_fn(|cx| self.poll(cx)).await;
@@ -146,8 +145,8 @@ impl Connection {
         self.shared.observer.connection_closed(&self.info.listener, end.reason());
         end.log(&self.info);
         if matches!(end, End::Drained | End::Handler) {
-            // Closing with unread bytes would reset the connection and could lose the last answers.
-            // Boxed, because every idle connection would carry its buffer and timer.
+            // Closing with unread input sends a reset, which could discard the last responses. The future is
+            // boxed so that idle connections do not carry its buffer and timer.
             drop((self.reader, self.charging));
             Box::pin(linger(self.stream)).await;
         }
@@ -169,7 +168,7 @@ impl Connection {
         }
     }
 
-    /// Works until nothing moves. `Err` is the end of the connection.
+    /// Reads and writes until neither progresses. An error closes the connection.
     fn poll_work(&mut self, cx: &mut Context<'_>) -> Result<(), End> {
         let turn = self.reader.received();
         loop {
@@ -200,7 +199,7 @@ impl Connection {
         }
     }
 
-    /// Handles the frames at hand, and after at most one read those it brought. `true` if any moved.
+    /// Dispatches buffered frames, reading from the socket at most once. Returns whether it made progress.
     fn poll_read_burst(&mut self, cx: &mut Context<'_>) -> Result<bool, End> {
         let mut may_read = true;
         let mut moved = false;
@@ -236,7 +235,7 @@ impl Connection {
             && !self.info.is_paused()
     }
 
-    /// Makes room for more of the current frame, as soon as the budget allows it.
+    /// Grows the current frame's buffer as soon as the budget allows.
     fn poll_grow(&mut self, length: usize, cx: &mut Context<'_>) -> Poll<()> {
         let Some(growth) = self.reader.plan_growth(length, &self.stream) else { return Poll::Ready(()) };
         let share = self.membership.share(self.info.is_broker());
@@ -255,7 +254,7 @@ impl Connection {
         Poll::Ready(())
     }
 
-    /// One read; `false` if there is nothing to read now.
+    /// Reads once. Returns `false` if the socket has no data.
     fn poll_fill(&mut self, cx: &mut Context<'_>) -> Result<bool, End> {
         loop {
             match self.stream.poll_read_ready(cx) {
@@ -271,7 +270,7 @@ impl Connection {
         }
     }
 
-    /// Hands a frame to the handler. Returns when the handler's first poll ended.
+    /// Starts the handler for a frame and returns the time at which its first poll ended.
     fn dispatch(&mut self, frame: Bytes, received: Instant, cx: &mut Context<'_>) -> Result<Instant, End> {
         let request_bytes = frame.len() as u64;
         let (header, body) = RequestHeader::decode(frame)?;
@@ -298,7 +297,7 @@ impl Connection {
         Ok(handled)
     }
 
-    /// Moves answers whose turn has come to the writer.
+    /// Moves completed responses to the writer, in request order.
     fn queue_ready(&mut self) {
         while !self.closing && self.slots.front().is_some_and(Slot::is_ready) {
             self.pipelined -= usize::from(self.slots[0].is_pipelined());
@@ -323,7 +322,7 @@ impl Connection {
         }
     }
 
-    /// Before waiting: gives back memory and says until when something must happen.
+    /// Frees spare memory and publishes the deadline and memory usage before the task sleeps.
     fn settle(&mut self) {
         let between_requests = self.slots.is_empty() && self.writer.is_empty();
         let unread_bytes = self.reader.rest();
@@ -371,7 +370,7 @@ impl Connection {
         let (after, reason) = match self.due {
             Due::Never | Due::Unset => (None, CloseReason::Idle),
             Due::SlowSender => (Some(config.slow_sender_timeout), CloseReason::SlowSender),
-            // A paused consumer leaves its answers unread as long as it likes, up to the idle time.
+            // A paused consumer may leave responses unread for up to the idle timeout.
             Due::SlowReceiver | Due::Idle => (config.idle_timeout, CloseReason::Idle),
         };
         let now = self.shared.registry.coarse_ms();
@@ -411,7 +410,7 @@ impl End {
     }
 }
 
-/// Ends the sending side and reads what the peer still sends, until it closes too.
+/// Shuts down the write side and discards input until the peer closes or [`LINGER`] expires.
 async fn linger(mut stream: TcpStream) {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     let drain = async {

@@ -1,4 +1,4 @@
-//! The number of files and sockets this process may have open.
+//! The process's file descriptor limit.
 
 use std::io;
 
@@ -8,13 +8,8 @@ pub fn connections_within(descriptors: u64) -> usize {
     usize::try_from(descriptors - (descriptors / 4).min(4096)).unwrap_or(usize::MAX)
 }
 
-/// Raises the soft limit to the hard one. Connections and log segments each hold a descriptor, and the
-/// usual soft limit of 1,024 is there for programs that use `select`.
-///
-/// Returns the limit now in force.
-///
-/// # Errors
-/// If the system refuses; the limit is as before.
+/// Raises the soft limit to the hard limit and returns it. Every connection and log segment needs a
+/// descriptor, and the usual soft limit of 1,024 exists only for programs that use `select`.
 pub fn raise_descriptor_limit() -> io::Result<u64> {
     let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
     // SAFETY: the pointer is to a live rlimit.
@@ -23,7 +18,7 @@ pub fn raise_descriptor_limit() -> io::Result<u64> {
     }
     if limit.rlim_cur < limit.rlim_max {
         limit.rlim_cur = limit.rlim_max;
-        // SAFETY: as above.
+        // SAFETY: the pointer is to a live rlimit.
         if unsafe { libc::setrlimit(libc::RLIMIT_NOFILE, &raw const limit) } != 0 {
             return Err(io::Error::last_os_error());
         }

@@ -14,7 +14,7 @@ pub(crate) const LARGEST_CLASS_BYTES: usize = 2 * 1024 * 1024;
 /// Bytes kept for reuse over all classes.
 const KEPT_BYTES: usize = 16 * 1024 * 1024;
 
-/// Free buffers.
+/// Free lists of frame buffers, one per size class.
 #[derive(Debug, Default)]
 pub(crate) struct FramePool {
     free: Mutex<Free>,
@@ -27,7 +27,7 @@ struct Free {
     bytes: usize,
 }
 
-/// A buffer being filled, later the owner of the frame's `Bytes`.
+/// Backs a frame's `Bytes` and returns to the pool when dropped.
 #[derive(Debug)]
 pub(crate) struct FrameBuffer {
     pub(crate) bytes: Vec<u8>,
@@ -53,7 +53,7 @@ impl FramePool {
         FrameBuffer { bytes, pool: Some(Arc::clone(self)) }
     }
 
-    /// Frees what is kept if nothing was taken since the last call.
+    /// Frees all pooled buffers if the pool was unused since the previous call.
     pub(crate) fn trim(&self) {
         if !self.used.swap(false, Relaxed) {
             *self.free.lock() = Free::default();

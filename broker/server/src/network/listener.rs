@@ -1,4 +1,4 @@
-//! Listeners and the server made of them: accept, count, hand each connection its task, drain.
+//! Binds listeners, accepts connections and drains them at shutdown.
 
 use std::io;
 use std::net::SocketAddr;
@@ -19,29 +19,27 @@ use super::registry::{Registry, Signal, sweep_interval};
 use super::request::{ConnectionInfo, Handler};
 use super::slot::PIPELINED_BYTES;
 
-/// Sweeps between two looks at the frame pool.
+/// The number of sweeps between attempts to trim the frame pool.
 const TRIM_EVERY: u32 = 20;
-/// Pause after a failed accept (out of descriptors, mostly).
+/// Backoff after a failed accept, usually caused by descriptor exhaustion.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 const KEEPALIVE: TcpKeepalive = TcpKeepalive::new()
     .with_time(Duration::from_secs(60))
     .with_interval(Duration::from_secs(15))
     .with_retries(4);
 
-/// Congestion control without pacing, for connections within the machine: there is nothing to share with others on the
-/// way, and pacing (BBR) programs a timer for each piece sent, which costs several times what sending does. Reno is in
-/// every kernel. Without it a connection is slower, not wrong.
+/// Congestion control for loopback connections. Pacing (BBR) arms a timer per segment, which costs several
+/// times the send itself and is pointless without a shared link. Every kernel has Reno, and a failure to
+/// select it affects only speed.
 const UNPACED: &[u8] = b"reno";
 
-/// Why a listener cannot be opened. One line for the user.
+/// A listener could not be bound.
 #[derive(Debug, thiserror::Error)]
 #[error("listener {name}: cannot listen on {address}: {}", describe(.cause))]
 pub struct BindError {
-    /// The listener's name.
     pub name: String,
-    /// The address asked for.
     pub address: String,
-    /// What the system says; already part of the line.
+    /// Included in the message, and therefore not exposed as the error's source.
     pub cause: io::Error,
 }
 
@@ -54,7 +52,7 @@ fn describe(error: &io::Error) -> String {
     }
 }
 
-/// A listening socket that nobody accepts from yet.
+/// A listening socket whose connections queue in the kernel until [`Server::start`].
 #[derive(Debug)]
 pub struct BoundListener {
     name: Arc<str>,
@@ -63,10 +61,7 @@ pub struct BoundListener {
 }
 
 impl BoundListener {
-    /// Listens on `host:port`; an empty host means all interfaces, port 0 any free port.
-    ///
-    /// # Errors
-    /// If the name cannot be resolved or the address cannot be listened on.
+    /// Listens on `host:port`. An empty host means all interfaces, and port 0 any free port.
     pub fn bind(name: &str, host: &str, port: u16, backlog: i32) -> Result<Self, BindError> {
         let failed = |cause| BindError { name: name.to_owned(), address: format!("{host}:{port}"), cause };
         let mut last = io::Error::new(io::ErrorKind::NotFound, "the host name has no address");
@@ -82,17 +77,16 @@ impl BoundListener {
         Err(failed(last))
     }
 
-    /// The name given to [`BoundListener::bind`].
     pub fn name(&self) -> &str {
         &self.name
     }
 
-    /// The socket itself, for another kind of server.
+    /// Releases the socket for use by the HTTP server.
     pub(crate) fn into_socket(self) -> std::net::TcpListener {
         self.socket
     }
 
-    /// Where it really listens.
+    /// The bound address, with port 0 resolved.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
@@ -114,7 +108,7 @@ fn listen(address: SocketAddr, backlog: i32) -> io::Result<std::net::TcpListener
         socket.set_only_v6(false)?;
     }
     if address.ip().is_loopback() {
-        // What is accepted has it from the beginning: a connection that was paced once stays so.
+        // Accepted sockets must inherit this, because pacing stays on once it has been enabled.
         let _ = socket.set_tcp_congestion(UNPACED);
     }
     socket.bind(&address.into())?;
@@ -122,7 +116,7 @@ fn listen(address: SocketAddr, backlog: i32) -> io::Result<std::net::TcpListener
     Ok(socket.into())
 }
 
-/// A running server; ends its connections when dropped.
+/// A running server. Dropping it closes all connections.
 pub struct Server {
     shared: Arc<Shared>,
     acceptors: Vec<JoinHandle<()>>,
@@ -130,10 +124,7 @@ pub struct Server {
 }
 
 impl Server {
-    /// Accepts on all `listeners` from now on. Must be called on a tokio runtime.
-    ///
-    /// # Errors
-    /// If the runtime cannot watch a socket.
+    /// Starts accepting on all `listeners`. Must be called within a tokio runtime.
     pub fn start(
         config: NetConfig,
         listeners: Vec<BoundListener>,
@@ -153,17 +144,16 @@ impl Server {
         Ok(Self { shared, acceptors, sweeper })
     }
 
-    /// Connections open now.
     pub fn open_connections(&self) -> usize {
         self.shared.registry.open_connections()
     }
 
-    /// Bytes of the request budget that are free now.
+    /// The unused part of the clients' request budget.
     pub fn available_request_bytes(&self) -> usize {
         self.shared.registry.budget.available_bytes()
     }
 
-    /// Shows the state of the request budget in `metrics` from now on.
+    /// Registers a gauge for the request budget.
     pub fn report_to(&self, metrics: &crate::observability::metrics::Metrics) {
         let shared = Arc::clone(&self.shared);
         metrics.add_gauge(
@@ -173,7 +163,7 @@ impl Server {
         );
     }
 
-    /// Stops accepting, lets requests in flight end, then closes all; after `deadline` without waiting.
+    /// Stops accepting and drains in-flight requests. Connections still open after `deadline` are closed.
     pub async fn shutdown(mut self, deadline: Duration) {
         self.stop_accepting();
         self.shared.registry.signal_all(Signal::Drain);
@@ -250,7 +240,7 @@ async fn wait_for_room(shared: &Shared) {
 fn admit(shared: &Arc<Shared>, stream: TcpStream, peer: SocketAddr, listener: &Arc<str>) {
     static LIMIT: LogLimit = LogLimit::new();
     if let Err(error) = set_options(&stream, peer, &shared.config) {
-        tracing::debug!(%peer, "connection ended before it began: {error}");
+        tracing::debug!(%peer, "cannot set socket options: {error}");
         return;
     }
     let Some(membership) = shared.registry.join(peer.ip().to_canonical()) else {
@@ -272,7 +262,8 @@ fn set_options(stream: &TcpStream, peer: SocketAddr, config: &NetConfig) -> io::
     let socket = SockRef::from(stream);
     socket.set_tcp_keepalive(&KEEPALIVE)?;
     if let Some(idle) = config.idle_timeout {
-        // Counts also while the peer's window is closed, so it must not undercut the idle time.
+        // `TCP_USER_TIMEOUT` also runs while the peer's window is closed, so it must not be shorter than the
+        // idle timeout.
         socket.set_tcp_user_timeout(Some(idle))?;
     }
     if let Some(bytes) = config.send_buffer_bytes {

@@ -1,11 +1,11 @@
-//! Log lines that a hostile peer can cause at will, limited in rate and with the number left out.
+//! Rate limits for log lines that a peer can trigger at will.
 
 use parking_lot::Mutex;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-/// Lets one line a second through.
+/// Allows one log line per second.
 #[derive(Debug, Default)]
 pub(crate) struct LogLimit {
     second: AtomicU64,
@@ -17,7 +17,7 @@ impl LogLimit {
         Self { second: AtomicU64::new(0), suppressed: AtomicU64::new(0) }
     }
 
-    /// `Some(lines left out since the last one)` if a line may be logged now.
+    /// Returns the number of lines suppressed since the last one, or `None` to suppress this line.
     pub(crate) fn pass(&self) -> Option<u64> {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs());
         if self.second.swap(now, Relaxed) == now {
@@ -28,7 +28,7 @@ impl LogLimit {
     }
 }
 
-/// Lets one line a minute through for each subject, so that a noisy client does not hide another.
+/// Allows one log line per minute and subject, so that a noisy client does not hide another.
 #[derive(Debug)]
 pub(crate) struct RepeatLimit(Mutex<Vec<Subject>>);
 
@@ -48,7 +48,7 @@ impl RepeatLimit {
         Self(Mutex::new(Vec::new()))
     }
 
-    /// Returns the number of lines left out for `subject`, if one may be logged now.
+    /// Like [`LogLimit::pass`], but counts each `subject` separately.
     pub(crate) fn pass(&self, subject: impl Hash) -> Option<u64> {
         self.pass_at(Instant::now(), BuildHasherDefault::<DefaultHasher>::new().hash_one(subject))
     }

@@ -1,19 +1,15 @@
-//! Sockets: from accepted connection to whole request frames, and from responses back to bytes.
+//! The network layer: accepts connections, reads request frames and writes responses.
 //!
-//! One task owns one connection: it reads frames, hands each to the [`Handler`] and polls the
-//! handler's future itself, then writes the answers in the order of the requests. A request whose
-//! future is ready at its first poll is answered without any task switch.
+//! One task owns each connection. It passes frames to the [`Handler`] and polls the handler's futures itself,
+//! so a request that completes on its first poll needs no task switch.
 //!
 //! Invariants:
-//! - bytes of a frame are copied once, from the socket into the buffer the handler sees;
-//! - an idle connection holds no buffer;
-//! - what waits in connections (partial frames, waiting requests, unsent responses) stays within
-//!   [`NetConfig::backlog_bytes`];
-//! - large frames in flight over all connections stay within one memory budget, plus at most one frame of
-//!   the largest allowed size (see [`budget`]);
-//! - at most [`NetConfig::max_in_flight`] requests of a connection are unanswered; beyond that its
-//!   socket is not read;
-//! - answers leave in request order, each whole or (when the connection dies) not at all.
+//! - A frame is copied once, from the socket into the buffer that the handler sees.
+//! - An idle connection holds no buffer.
+//! - Partial frames, parked requests and unsent responses stay within [`NetConfig::backlog_bytes`].
+//! - Large frames being received stay within one budget plus one maximum-size frame (see [`budget`]).
+//! - A connection with [`NetConfig::max_in_flight`] outstanding requests is not read.
+//! - Responses are sent in request order, and are cut short only if the connection closes.
 
 mod budget;
 mod connection;
@@ -42,7 +38,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
-/// Limits and socket options of the network layer. Every field is a bound that holds at all times.
+/// Limits and socket options of the network layer.
 #[derive(Debug, Clone)]
 pub struct NetConfig {
     /// Largest request frame without its length prefix (`socket.request.max.bytes`).
@@ -53,15 +49,15 @@ pub struct NetConfig {
     /// Memory for partial small frames, waiting requests and unsent responses of all connections. Beyond it, the
     /// connections that have held the most for the longest are closed.
     pub backlog_bytes: usize,
-    /// Unanswered requests of one connection.
+    /// Limit on outstanding requests per connection.
     pub max_in_flight: usize,
-    /// A connection without traffic is closed after this long (`connections.max.idle.ms`); `None`: never.
+    /// Closes connections without traffic (`connections.max.idle.ms`); `None` disables the timeout.
     pub idle_timeout: Option<Duration>,
-    /// A frame that has begun must go on arriving: [`reader::PROGRESS_BYTES`] or its end within this time.
+    /// A partial frame must complete or grow by [`reader::PROGRESS_BYTES`] within this time.
     pub slow_sender_timeout: Duration,
-    /// Open connections over all listeners (`max.connections`); more wait in the backlog.
+    /// Limit across all listeners (`max.connections`). Further connections wait in the accept queue.
     pub max_connections: usize,
-    /// Open connections of one address (`max.connections.per.ip`); more are closed at once.
+    /// Limit per client address (`max.connections.per.ip`). Further connections are closed immediately.
     pub max_connections_per_ip: usize,
     /// Exceptions from `max_connections_per_ip` (`max.connections.per.ip.overrides`).
     pub max_connections_per_ip_overrides: BTreeMap<IpAddr, usize>,

@@ -1,13 +1,11 @@
-//! What the network layer reports about connections and requests; the metrics implement it.
+//! The hooks through which the network layer reports metrics.
 
 use std::time::Duration;
 
-/// Times and sizes of one answered request, split as Kafka's `RequestChannel` does.
+/// Sizes and timings of a completed request, broken down as in Kafka's `RequestChannel`.
 #[derive(Debug, Clone, Copy)]
 pub struct RequestDone {
-    /// Which API.
     pub api_key: i16,
-    /// Which version of it.
     pub api_version: i16,
     /// Request frame without its length prefix.
     pub request_bytes: u64,
@@ -17,38 +15,35 @@ pub struct RequestDone {
     pub queue: Duration,
     /// The handler's first poll.
     pub local: Duration,
-    /// From there until the answer was there (other replicas, more data, other brokers).
+    /// Time spent waiting for replication, new records or other brokers.
     pub remote: Duration,
-    /// Waiting for the answers of earlier requests.
+    /// Time spent behind the responses to earlier requests.
     pub response_queue: Duration,
-    /// Writing it to the socket.
+    /// Time spent writing to the socket.
     pub send: Duration,
-    /// All of it.
     pub total: Duration,
 }
 
-/// Why a connection ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum CloseReason {
-    /// The peer closed or reset it.
+    /// The peer closed or reset the connection.
     Peer,
     /// No traffic for `connections.max.idle.ms`.
     Idle,
-    /// A frame began and did not go on.
+    /// A partial frame stopped making progress.
     SlowSender,
     /// A length that is negative or above `socket.request.max.bytes`.
     BadLength,
     /// A frame without a valid request header.
     BadHeader,
-    /// The handler asked for it.
+    /// The handler returned `Response::Close`.
     Handler,
     /// A log file was shorter than the range to send, or could not be read.
     File,
-    /// More than `max.connections.per.ip`.
+    /// The address exceeded `max.connections.per.ip`.
     TooMany,
-    /// It held memory that other connections needed.
+    /// The connection was evicted to free memory.
     Memory,
-    /// The broker stops.
     Shutdown,
 }
 
@@ -67,7 +62,7 @@ impl CloseReason {
         Self::Shutdown,
     ];
 
-    /// The word for it in metrics and logs.
+    /// The label used in metrics and logs.
     pub fn name(self) -> &'static str {
         match self {
             Self::Peer => "peer",
@@ -84,17 +79,15 @@ impl CloseReason {
     }
 }
 
-/// Receives the reports. Called on the connections' tasks: must not block.
+/// Receives network events. Methods run on the connection tasks and must not block.
 pub trait Observer: Send + Sync + 'static {
-    /// A connection was accepted.
     fn connection_opened(&self, listener: &str);
-    /// A connection ended.
     fn connection_closed(&self, listener: &str, reason: CloseReason);
-    /// A request was answered and the answer is with the kernel.
+    /// Called once the whole response has been handed to the kernel.
     fn request_done(&self, done: &RequestDone);
 }
 
-/// Drops every report.
+/// An observer that discards all events.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct NoObserver;
 

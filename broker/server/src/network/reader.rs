@@ -1,11 +1,13 @@
-//! Cuts a connection's bytes into frames with one copy, from the socket into the frame's buffer.
+//! Splits a connection's byte stream into frames, copying once from the socket.
 //!
-//! Small frames are slices of one chunk into which many may be read at once. A frame larger than
-//! [`OWN_BUFFER_BYTES`] gets a buffer of its own and the rest of it is received straight into that;
-//! after such a frame the next read is a short probe, so that at most [`PROBE_BYTES`] of the next one
-//! are copied twice.
-//! Invariants: a frame's buffer grows with the bytes that have arrived, not with the length that was announced; a frame
-//! that has arrived whole never waits for the budget; at a frame boundary without further bytes no memory is held.
+//! Small frames are slices of a shared chunk, so one read can return many. A frame larger than
+//! [`OWN_BUFFER_BYTES`] is received directly into a dedicated buffer. The read after such a frame is a short
+//! probe, so that at most [`PROBE_BYTES`] of the next large frame are copied twice.
+//!
+//! Invariants:
+//! - A buffer grows with the bytes received, not with the announced length.
+//! - A frame that has fully arrived never waits for the budget.
+//! - No memory is held between frames.
 
 use std::io;
 use std::mem::MaybeUninit;
@@ -21,18 +23,17 @@ use super::frame_pool::{FrameBuffer, FramePool, LARGEST_CLASS_BYTES, capacity_fo
 
 /// Capacity of the chunk that small frames share.
 const CHUNK_BYTES: usize = 32 * 1024;
-/// Largest frame that waits for its rest in the chunk.
+/// Incomplete frames above this size move to a dedicated buffer.
 pub(crate) const OWN_BUFFER_BYTES: usize = 16 * 1024;
-/// Bytes asked for where a large frame is expected to begin.
+/// The read size when the next frame is likely to be large.
 const PROBE_BYTES: usize = 512;
-/// A buffer is this many times as large as what has arrived, so that growing it copies little.
+/// Ratio of buffer capacity to bytes received; a high ratio keeps copying on growth low.
 const GROWTH: usize = 8;
 /// A large frame stays in the chunk until this much of it has arrived.
 const FIRST_BYTES: usize = 8 * 1024;
-/// A sender that delivers this much, or ends a frame, makes progress.
+/// Receiving this many bytes, or the end of a frame, resets the slow-sender timeout.
 pub(crate) const PROGRESS_BYTES: usize = 256 * 1024;
 
-/// Reads frames from one socket.
 pub(crate) struct FrameReader {
     max_request_bytes: usize,
     pool: Arc<FramePool>,
@@ -51,9 +52,9 @@ struct LargeFrame {
     permits: Vec<Permit>,
 }
 
-/// What has to happen next.
+/// The next step for the reader's caller.
 pub(crate) enum Advance {
-    /// A whole frame, without its length.
+    /// A complete frame without its length prefix, and the budget charged for it.
     Frame(Bytes, Vec<Permit>),
     /// A large frame of this length needs a larger buffer: see [`FrameReader::plan_growth`].
     Grow(usize),
@@ -66,19 +67,20 @@ pub(crate) enum Advance {
 pub(crate) struct Growth {
     length: usize,
     capacity: usize,
-    /// What the budget has to be charged for it, in bytes.
+    /// The additional bytes to charge to the budget.
     pub(crate) charge: usize,
 }
 
 impl Growth {
-    /// The growth to wait for when the budget is short. Ordinary frames then wait only once, and hold nothing meanwhile.
+    /// The growth to request when the budget is exhausted. Frames of ordinary size then wait only once, and
+    /// hold no budget while they do.
     pub(crate) fn widened(self) -> Self {
         let capacity = self.capacity.max(capacity_for(self.length.min(LARGEST_CLASS_BYTES)));
         Self { capacity, charge: self.charge + capacity - self.capacity, ..self }
     }
 }
 
-/// A length that no request has.
+/// A length prefix that is negative or exceeds the limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("frame length {length} is outside 0..={max}: {}", self.likely_cause())]
 pub(crate) struct BadLength {
@@ -118,7 +120,7 @@ impl FrameReader {
         }
     }
 
-    /// Looks at what has been read.
+    /// Returns the next buffered frame, or the step needed to complete it.
     pub(crate) fn advance(&mut self) -> Result<Advance, BadLength> {
         if let Some(large) = self.large.take() {
             return Ok(self.advance_large(large));
@@ -150,7 +152,7 @@ impl FrameReader {
         })
     }
 
-    /// Carries out a planned growth that `permit` pays for.
+    /// Performs a planned growth, holding `permit` until the frame is handled.
     pub(crate) fn grow(&mut self, Growth { length, capacity, .. }: Growth, permit: Option<Permit>) {
         let copy_of = |bytes: &[u8]| {
             let mut buffer = self.pool.take(capacity);
@@ -180,8 +182,8 @@ impl FrameReader {
         self.large.is_some()
     }
 
-    /// Receives once. `Ok(0)`: the peer sends nothing more. A read that gets less than asked for marks
-    /// the socket as drained, which saves the call that would say so.
+    /// Reads once; `Ok(0)` is end of stream. A short read clears the socket's readiness, which saves the
+    /// system call that would return `EAGAIN`.
     pub(crate) fn fill(&mut self, stream: &TcpStream) -> io::Result<usize> {
         let received = match &mut self.large {
             Some(large) => {
@@ -201,7 +203,7 @@ impl FrameReader {
                 let wanted = if self.probing { PROBE_BYTES } else { usize::MAX };
                 let had = self.chunk.len();
                 let received = receive(stream, self.chunk.spare_capacity_mut(), wanted)?;
-                // SAFETY: as above.
+                // SAFETY: `receive` has initialised this many bytes from the start of the spare capacity.
                 unsafe { self.chunk.set_len(had + received) };
                 received
             }
@@ -210,7 +212,7 @@ impl FrameReader {
         Ok(received)
     }
 
-    /// Bytes received so far.
+    /// Total bytes received on this connection.
     pub(crate) fn received(&self) -> u64 {
         self.received
     }
@@ -224,12 +226,12 @@ impl FrameReader {
         self.rested_bytes.unwrap_or(0)
     }
 
-    /// Whether a frame has begun and is not yet handed out.
+    /// Whether bytes of an undispatched frame are buffered.
     pub(crate) fn is_mid_frame(&self) -> bool {
         !self.chunk.is_empty() || self.large.is_some()
     }
 
-    /// Changes whenever the sender makes progress worth the name.
+    /// A wrapping counter of completed frames and [`PROGRESS_BYTES`] steps.
     pub(crate) fn progress(&self) -> u32 {
         self.progress
     }

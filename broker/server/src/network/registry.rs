@@ -1,7 +1,7 @@
-//! All open connections: their number, their limits, and the one timer that ends the overdue ones.
+//! Tracks open connections and enforces their count, memory and time limits.
 //!
-//! A connection keeps no timer of its own. It publishes the time by which something must happen, in
-//! milliseconds of a coarse clock, and the sweeper looks at all of them twice a second.
+//! Connections have no timers of their own. Each publishes a deadline on a coarse millisecond clock, and one
+//! sweeper checks all deadlines at least twice a second.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -24,29 +24,28 @@ const CLOSE: u8 = 2;
 /// While the request budget is overdrawn, a sender that holds a part of it has this long to make progress.
 const STALL_MS: u64 = 2_000;
 
-/// What a waiting connection holds.
+/// The memory held by a parked connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct Holding {
-    /// Its part of [`NetConfig::backlog_bytes`].
+    /// Bytes counted against [`NetConfig::backlog_bytes`].
     pub(crate) backlog_bytes: usize,
-    /// It holds a part of the request budget and waits for its peer to send more.
+    /// Whether the connection holds request budget while waiting for its peer to send more.
     pub(crate) awaits_sender: bool,
     pub(crate) awaits_budget: bool,
     pub(crate) is_broker: bool,
-    /// The coarse time of its last progress.
+    /// The coarse time of the connection's last progress.
     pub(crate) since_ms: u64,
 }
 
-/// What the rest of the process tells a connection.
+/// A command to a connection's task.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Signal {
-    /// Answer what is in flight, then end.
+    /// Finish the requests in flight, then close.
     Drain,
-    /// End now.
     Close(CloseReason),
 }
 
-/// The part of a connection that others see.
+/// The state that a connection shares with the sweeper.
 #[derive(Debug)]
 pub(crate) struct Entry {
     signal: AtomicU8,
@@ -58,14 +57,13 @@ pub(crate) struct Entry {
     holding: Mutex<Holding>,
 }
 
-/// Open connections of one server.
 pub(crate) struct Registry {
     entries: Mutex<Entries>,
     open: AtomicUsize,
     draining: AtomicU8,
     coarse_ms: AtomicU64,
     origin: Instant,
-    /// Told when a connection ends.
+    /// Notified whenever a connection closes.
     pub(crate) ended: Notify,
     pub(crate) budget: Budget,
     broker_budget: Budget,
@@ -93,7 +91,7 @@ struct Shares {
     as_broker: Share,
 }
 
-/// A connection's place in the registry; leaves it when dropped.
+/// Removes its connection from the registry when dropped.
 pub(crate) struct Membership {
     pub(crate) id: u64,
     pub(crate) entry: Arc<Entry>,
@@ -107,7 +105,7 @@ impl Membership {
         if is_broker { &self.shares.as_broker } else { &self.shares.as_client }
     }
 
-    /// Publishes what the connection holds; this may close it, or others.
+    /// Publishes the connection's memory usage, which may evict this or other connections.
     pub(crate) fn hold(&self, holding: Holding) {
         if self.registry.record(&self.entry, holding) {
             self.registry.shed_backlog();
@@ -137,7 +135,7 @@ impl Registry {
         }
     }
 
-    /// Adds a connection; `None` if its address has as many as it may have.
+    /// Registers a connection, or returns `None` if its address is at the connection limit.
     pub(crate) fn join(self: &Arc<Self>, ip: IpAddr) -> Option<Membership> {
         let limit = self.max_per_ip_overrides.get(&ip).copied().unwrap_or(self.max_per_ip);
         let mut entries = self.entries.lock();
@@ -174,7 +172,7 @@ impl Registry {
         self.coarse_ms.load(Relaxed)
     }
 
-    /// Signals every connection, also those that join later.
+    /// Signals every open connection. Connections that register later are drained.
     pub(crate) fn signal_all(&self, signal: Signal) {
         self.draining.store(DRAIN, SeqCst);
         let entries: Vec<_> = self.entries.lock().by_id.values().cloned().collect();
@@ -183,7 +181,7 @@ impl Registry {
         }
     }
 
-    /// Moves the coarse clock and closes what is overdue.
+    /// Advances the coarse clock and closes connections that are past their deadline.
     pub(crate) fn sweep(&self) {
         let now = self.origin.elapsed().as_millis() as u64;
         self.coarse_ms.store(now, Relaxed);
@@ -211,7 +209,7 @@ impl Registry {
             if holding.awaits_sender && budget.is_overdrawn() && now_ms >= holding.since_ms + STALL_MS {
                 entry.send(Signal::Close(CloseReason::SlowSender));
             } else if holding.awaits_budget {
-                // Its frame may have arrived whole by now, and then needs no budget.
+                // The frame may have fully arrived by now, in which case it needs no budget.
                 entry.wake();
             }
         }
@@ -227,7 +225,7 @@ impl Registry {
             && new.backlog_bytes > before
     }
 
-    /// Closes connections until an eighth of the backlog is free: by size times age, and brokers last.
+    /// Evicts connections until an eighth of the backlog is free, ordered by size times age, brokers last.
     fn shed_backlog(&self) {
         let (entries, now_ms) = (self.entries.lock(), self.coarse_ms());
         let mut holders: Vec<_> = entries
@@ -262,7 +260,7 @@ impl Entry {
         }
     }
 
-    /// Tells whom to wake. Must come before [`Entry::signal`] in every poll.
+    /// Stores the task's waker. Call before [`Entry::signal`] in every poll, or a signal can be missed.
     pub(crate) fn register(&self, waker: &Waker) {
         let mut slot = self.waker.lock();
         if !slot.as_ref().is_some_and(|known| known.will_wake(waker)) {
@@ -278,7 +276,7 @@ impl Entry {
         }
     }
 
-    /// Publishes when the connection will be overdue, and as what.
+    /// Sets the coarse time at which the sweeper closes the connection with `reason`.
     pub(crate) fn due(&self, at_ms: u64, reason: CloseReason) {
         self.due_reason.store(reason as u8, Relaxed);
         self.due_ms.store(at_ms, Relaxed);
@@ -321,7 +319,7 @@ impl Drop for Membership {
     }
 }
 
-/// How often to sweep so that the shortest of the time-outs is kept to about an eighth.
+/// A sweep interval that enforces the shortest timeout to within about an eighth.
 pub(crate) fn sweep_interval(config: &NetConfig) -> Duration {
     let shortest =
         config.idle_timeout.map_or(config.slow_sender_timeout, |idle| idle.min(config.slow_sender_timeout));

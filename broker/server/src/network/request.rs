@@ -1,4 +1,4 @@
-//! What the network layer hands to the handlers and takes back from them.
+//! The interface between the network layer and the request handlers.
 
 use parking_lot::Mutex;
 use std::future::Future;
@@ -14,32 +14,29 @@ use ottla_protocol::RequestHeader;
 use ottla_records::validate::Sampler;
 use ottla_storage::LogSlice;
 
-/// The future of one answer.
 pub type BoxFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
-/// Answers requests. One handler serves all connections.
+/// Handles the requests of all connections.
 pub trait Handler: Send + Sync + 'static {
-    /// Makes the future that answers `request`.
+    /// Returns the future that produces the response.
     ///
-    /// Called in the order in which a connection's requests arrived; the future is polled at once,
-    /// before the next request is looked at, so what it does before its first wait happens in
-    /// arrival order. The future is dropped when the peer goes away.
+    /// The future is polled once before the connection's next request is dispatched, so everything before its
+    /// first suspension runs in arrival order. It is dropped if the peer disconnects.
     fn handle(self: Arc<Self>, request: Request) -> BoxFuture<Response>;
 
-    /// The connection has ended; nothing more comes from it.
+    /// Called once per connection, after its pending futures have been dropped.
     fn connection_closed(&self, _connection: &ConnectionInfo) {}
 }
 
-/// Who is at the other end.
+/// Per-connection state that handlers can access.
 #[derive(Debug)]
 pub struct ConnectionInfo {
     /// Unique within this process.
     pub id: u64,
-    /// The client's address.
     pub peer: SocketAddr,
     /// The name of the listener that accepted the connection.
     pub listener: Arc<str>,
-    /// Name and version of the client's software, once it has told them (KIP-511).
+    /// The client software's name and version, from ApiVersions (KIP-511).
     pub software: OnceLock<(String, String)>,
     /// Selects the compressed batches of this client that are decompressed for validation.
     pub sampler: Mutex<Sampler>,
@@ -63,7 +60,7 @@ impl ConnectionInfo {
         }
     }
 
-    /// Moves the connection to the budget of the brokers, where it does not wait behind clients.
+    /// Moves the connection to the inter-broker budget, so that it does not wait behind clients.
     pub fn mark_as_broker(&self) {
         self.is_broker.store(true, Relaxed);
     }
@@ -73,7 +70,8 @@ impl ConnectionInfo {
         self.is_broker.load(Relaxed)
     }
 
-    /// Awaits `turn` without letting a later request of this connection overtake the caller.
+    /// Awaits `turn` with dispatching paused, so that no later request on this connection overtakes the
+    /// caller.
     pub async fn in_order<T>(&self, turn: impl Future<Output = T>) -> T {
         self.is_paused.store(true, Relaxed);
         let output = turn.await;
@@ -90,8 +88,7 @@ impl ConnectionInfo {
     }
 }
 
-/// The memory that a handler keeps while its request waits. It counts towards [`super::NetConfig::backlog_bytes`] until
-/// this is dropped.
+/// Counts a parked request's memory against [`super::NetConfig::backlog_bytes`] until dropped.
 #[derive(Debug)]
 pub struct Retained {
     connection: Arc<ConnectionInfo>,
@@ -99,14 +96,14 @@ pub struct Retained {
 }
 
 impl Retained {
-    /// Begins with the size of the request's body.
+    /// Uses the size of the request body as the initial estimate.
     pub fn of(request: &Request) -> Self {
         let retained = Self { connection: Arc::clone(&request.connection), bytes: AtomicUsize::new(0) };
         retained.set(request.body.len());
         retained
     }
 
-    /// Replaces the estimate. The handler's own state is added to it.
+    /// Replaces the estimate, adding a fixed allowance for the handler's own state.
     pub fn set(&self, bytes: usize) {
         const HANDLER_BYTES: usize = 1024;
         let before = self.bytes.swap(HANDLER_BYTES + bytes, Relaxed);
@@ -123,62 +120,55 @@ impl Drop for Retained {
 /// One request frame, its header already parsed.
 #[derive(Debug)]
 pub struct Request {
-    /// API, version, correlation id and client id.
     pub header: RequestHeader,
-    /// What follows the header; a slice of the frame's buffer. Keeping it keeps the whole buffer.
+    /// A slice of the frame's buffer; holding it keeps the whole buffer alive.
     pub body: Bytes,
-    /// The connection it came from.
     pub connection: Arc<ConnectionInfo>,
-    /// When the frame's last byte had arrived.
+    /// When the frame's last byte was read.
     pub received_at: Instant,
 }
 
 impl Request {
-    /// The client's address.
     pub fn peer(&self) -> SocketAddr {
         self.connection.peer
     }
 
-    /// The name of the listener that accepted the connection.
     pub fn listener(&self) -> &str {
         &self.connection.listener
     }
 
-    /// What follows the header; nothing else of the request keeps the buffer then.
+    /// Drops the header, leaving the body as the only reference to the frame's buffer.
     pub fn into_body(self) -> Bytes {
         self.body
     }
 }
 
-/// The answer to a request.
 #[derive(Debug)]
 pub enum Response {
     /// Nothing is sent (Produce with `acks=0`).
     None,
-    /// The connection is closed after the answers before this one have been sent.
+    /// Closes the connection after all earlier responses have been sent.
     Close,
-    /// A whole frame in pieces; the first begins with the 4-byte length and the response header.
+    /// A complete frame. The first part starts with the length prefix and the response header.
     Parts(Vec<Part>),
 }
 
 impl Response {
-    /// A response of one piece.
     pub fn bytes(bytes: Bytes) -> Self {
         Self::Parts(vec![Part::Bytes(bytes)])
     }
 }
 
-/// A piece of a response.
+/// A contiguous piece of a response frame.
 #[derive(Debug)]
 pub enum Part {
-    /// Bytes in memory.
     Bytes(Bytes),
-    /// A range of a log file, sent without passing through this process.
+    /// A range of a log segment, sent with `sendfile`.
     File(LogSlice),
 }
 
 impl Part {
-    /// Bytes this piece puts on the wire.
+    /// The size on the wire, in bytes.
     pub fn len(&self) -> u64 {
         match self {
             Self::Bytes(bytes) => bytes.len() as u64,
@@ -190,7 +180,6 @@ impl Part {
         size_of::<Self>() + if let Self::Bytes(bytes) = self { bytes.len() } else { 0 }
     }
 
-    /// Whether it puts nothing on the wire.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }

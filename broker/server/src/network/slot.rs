@@ -1,4 +1,4 @@
-//! One unanswered request of a connection: its future and its times.
+//! The state and timing of one in-flight request.
 
 use ottla_protocol::ApiKey;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use super::request::{BoxFuture, Part, Response};
 /// The largest Produce request that is pipelined.
 pub(crate) const PIPELINED_BYTES: usize = 8 << 10;
 
-/// A request between its arrival and the moment its answer is queued for sending.
+/// A request from its arrival until its response is queued for sending.
 pub(crate) struct Slot {
     state: State,
     timing: Timing,
@@ -24,7 +24,7 @@ enum State {
     Ready(Response),
 }
 
-/// When what happened, and what it was about.
+/// The measurements from which [`RequestDone`] is computed.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Timing {
     pub(crate) api_key: i16,
@@ -51,7 +51,6 @@ impl Slot {
         Self { state, timing, pipelined: None }
     }
 
-    /// Polls a future that is still waiting.
     pub(crate) fn poll(&mut self, cx: &mut Context<'_>) {
         if let State::Waiting(future) = &mut self.state
             && let Poll::Ready(response) = future.as_mut().poll(cx)
@@ -61,7 +60,7 @@ impl Slot {
         }
     }
 
-    /// Takes a place in `pipeline` if this is a small Produce request that waits; true if it did.
+    /// Acquires a `pipeline` permit if this is a small parked Produce request. Returns whether it did.
     pub(crate) fn try_pipeline(&mut self, pipeline: &Arc<Semaphore>) -> bool {
         if !self.is_ready()
             && self.timing.api_key == ApiKey::Produce.code()
@@ -72,7 +71,7 @@ impl Slot {
         self.is_pipelined()
     }
 
-    /// The memory of a response that waits for its turn.
+    /// The memory held by a completed response that is queued behind earlier requests.
     pub(crate) fn response_bytes(&self) -> usize {
         match &self.state {
             State::Ready(Response::Parts(parts)) => parts.iter().map(Part::memory_bytes).sum(),
@@ -88,8 +87,7 @@ impl Slot {
         matches!(self.state, State::Ready(_))
     }
 
-    /// Whether the answer is still to come and nothing is lost if it never does: the client asks again,
-    /// and it may well take minutes (Fetch, JoinGroup, SyncGroup, ShareFetch).
+    /// Whether this is a pending long poll, which shutdown need not wait for because the client retries it.
     pub(crate) fn may_be_abandoned(&self) -> bool {
         !self.is_ready() && matches!(self.timing.api_key, 1 | 11 | 14 | 78)
     }
@@ -99,7 +97,6 @@ impl Slot {
         self.timing.handled
     }
 
-    /// The answer, if it is there.
     pub(crate) fn into_response(self) -> Option<(Response, Timing)> {
         match self.state {
             State::Ready(response) => Some((response, self.timing)),

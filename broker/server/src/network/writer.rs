@@ -1,7 +1,7 @@
-//! Puts answers on the wire in order: bytes by vectored writes, file ranges by `sendfile`.
+//! Writes responses in order: buffers with vectored writes, file ranges with `sendfile`.
 //!
-//! The kernel is told (`MSG_MORE`) when a file range follows bytes, so that a response header does not
-//! travel in a packet of its own; a response with several file ranges is corked as a whole.
+//! Bytes that precede a file range are sent with `MSG_MORE`, so that a response header does not occupy its
+//! own packet. A response with several file ranges is corked as a whole.
 
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
@@ -20,16 +20,16 @@ use super::observer::Observer;
 use super::request::Part;
 use super::slot::Timing;
 
-/// Pieces of one vectored write.
+/// The maximum number of buffers in one vectored write.
 const MAX_SLICES: usize = 64;
-/// Most bytes of one `sendfile` call.
+/// The maximum length of one `sendfile` call.
 const SENDFILE_BYTES: u64 = 512 * 1024;
-/// Bytes after which other tasks get a turn.
+/// The task yields after writing this many bytes in one poll.
 const TURN_BYTES: u64 = 4 * 1024 * 1024;
-/// Read at once from a file that has no descriptor.
+/// The read size for files without a descriptor, which cannot use `sendfile`.
 const COPY_BYTES: u64 = 64 * 1024;
 
-/// The answers of one connection on their way out.
+/// The outgoing responses of one connection.
 #[derive(Default)]
 pub(crate) struct ResponseWriter {
     queue: VecDeque<Outgoing>,
@@ -51,7 +51,7 @@ enum Cork {
     Set,
 }
 
-/// Why nothing more can be sent.
+/// A failure that closes the connection.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum WriteError {
     #[error("{0}")]
@@ -79,7 +79,7 @@ impl ResponseWriter {
         self.memory_bytes
     }
 
-    /// Responses not yet wholly with the kernel.
+    /// The number of responses not yet fully written.
     pub(crate) fn len(&self) -> usize {
         self.queue.len()
     }
@@ -93,14 +93,14 @@ impl ResponseWriter {
         self.written
     }
 
-    /// Gives back memory that only a burst needed.
+    /// Frees the queue's allocation if it is empty.
     pub(crate) fn rest(&mut self) {
         if self.queue.is_empty() && self.queue.capacity() > 0 {
             self.queue = VecDeque::new();
         }
     }
 
-    /// Writes until all is sent or the socket takes no more.
+    /// Writes until the queue is empty, the socket is full or the task must yield.
     pub(crate) fn poll_flush(
         &mut self,
         stream: &TcpStream,
@@ -127,7 +127,7 @@ impl ResponseWriter {
             if let Some(response) = self.queue.pop_front() {
                 self.memory_bytes -= response.memory_bytes;
                 if response.cork == Cork::Set {
-                    // A failure shows in the next write.
+                    // A socket error will surface in the next write.
                     let _ = SockRef::from(stream).set_tcp_cork(false);
                 }
                 observer.request_done(&response.timing.done(Instant::now()));
@@ -153,7 +153,7 @@ impl ResponseWriter {
         }
     }
 
-    /// One vectored write of all bytes before the next file range, over several responses.
+    /// Writes the buffers before the next file range in one call, across responses.
     fn write_bytes(&mut self, stream: &TcpStream) -> Result<(), WriteError> {
         if let Some(first) = self.queue.front_mut()
             && first.cork == Cork::Wanted
@@ -199,7 +199,7 @@ impl ResponseWriter {
     }
 }
 
-/// 0 if the socket takes nothing now. A short write marks the socket as full.
+/// Returns 0 if the socket is full. A short write clears its readiness, which saves an `EAGAIN`.
 fn send_vectored(stream: &TcpStream, slices: &[IoSlice<'_>], more: bool) -> Result<usize, WriteError> {
     let flags = libc::MSG_NOSIGNAL | if more { libc::MSG_MORE } else { 0 };
     let wanted: usize = slices.iter().map(|slice| slice.len()).sum();
@@ -228,7 +228,7 @@ impl FileStep {
     }
 }
 
-/// Sends the next bytes of a range and shortens it by them.
+/// Sends a prefix of `slice` and advances the slice past it.
 fn send_file(stream: &TcpStream, slice: &mut LogSlice) -> Result<FileStep, WriteError> {
     let Some(fd) = slice.file.raw_fd() else { return copy_file(slice) };
     let wanted = slice.bytes.min(SENDFILE_BYTES);
@@ -238,6 +238,8 @@ fn send_file(stream: &TcpStream, slice: &mut LogSlice) -> Result<FileStep, Write
         SockRef::from(stream).sendfile(&Descriptor(fd), position, Some(length))
     });
     match outcome {
+        // The segment was truncated after the read. The frame's length is already sent, so the connection
+        // cannot be used any further.
         Ok(0) => Err(WriteError::FileTooShort { missing: slice.bytes }),
         Ok(sent) => {
             slice.position += sent as u64;

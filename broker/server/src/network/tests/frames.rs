@@ -1,4 +1,4 @@
-//! Requests in, in whatever pieces they come.
+//! Request framing under arbitrary fragmentation and pipelining.
 
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};

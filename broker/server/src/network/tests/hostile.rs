@@ -1,4 +1,4 @@
-//! Peers that mean harm or have died.
+//! Malicious, stalled and disconnected peers.
 
 use super::*;
 

@@ -1,8 +1,7 @@
-//! Connections that do nothing, and the end of all of them.
+//! Idle connections and server shutdown.
 
 use super::*;
 
-/// Memory of this process that is in RAM.
 pub(super) fn resident_bytes() -> usize {
     let statm = std::fs::read_to_string("/proc/self/statm").unwrap();
     statm.split(' ').nth(1).unwrap().parse::<usize>().unwrap() * 4096

@@ -1,4 +1,4 @@
-//! The network layer against real loopback sockets, with a handler whose answers the request spells out.
+//! Tests of the network layer over loopback sockets.
 
 mod frames;
 mod hostile;
@@ -19,7 +19,8 @@ use parking_lot::Mutex;
 
 use super::*;
 
-/// Answers as the first byte of the body says.
+/// Acts on the body's first byte: `w` waits, `p` stays pending, `n` sends nothing, `c` closes, `f` sends a
+/// file and `z` sends 8 MiB. Any other body is echoed.
 #[derive(Default)]
 struct Toy {
     file: Option<LogSlice>,
@@ -28,7 +29,7 @@ struct Toy {
     dropped: Arc<AtomicUsize>,
 }
 
-/// Counts when a future that never ends is dropped.
+/// Counts the pending futures that were dropped.
 struct CountDrop(Arc<AtomicUsize>);
 
 impl Drop for CountDrop {
@@ -232,7 +233,7 @@ impl DiskFile for TestFile {
     }
 }
 
-/// Bytes that differ at every position.
+/// Pseudo-random bytes, so that misplaced data is detected.
 fn pattern(bytes: usize) -> Vec<u8> {
     (0..bytes as u32).map(|at| (at.wrapping_mul(2_654_435_761) >> 13) as u8).collect()
 }

@@ -1,4 +1,4 @@
-//! Answers out, from memory and from files.
+//! Responses from memory and from files.
 
 use super::*;
 
@@ -51,7 +51,7 @@ async fn a_file_shorter_than_claimed_closes_the_connection() {
         let mut client = fixture.connect();
         client.request(1, b"f");
         let mut received = Vec::new();
-        // The close may come as a reset; what matters is that the answer never becomes whole.
+        // The close may be a reset; the response only has to be incomplete.
         let _ = client.stream.read_to_end(&mut received);
         assert!(received.len() < 2000);
         fixture.closed_with(CloseReason::File).await;

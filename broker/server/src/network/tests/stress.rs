@@ -1,5 +1,4 @@
-//! Many clients at once that come, go and break off, under a budget that is always short: afterwards
-//! every byte of it is free and every connection gone.
+//! Connection churn under an exhausted budget must leak neither budget nor connections.
 
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
@@ -33,7 +32,7 @@ async fn nothing_is_lost_or_left_over_when_many_clients_come_and_break_off() {
     assert_eq!(fixture.toy.closed.load(SeqCst), 8 * 30);
 }
 
-/// One connection: some requests with their answers, then perhaps a break-off inside a frame.
+/// Exchanges some requests, then disconnects, possibly in the middle of a frame.
 fn visit(address: SocketAddr, content: &[u8], random: &mut StdRng) {
     let stream = TcpStream::connect(address).unwrap();
     stream.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
