@@ -12,7 +12,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use ottla_protocol::frame::LENGTH_BYTES;
 use ottla_protocol::header::decode_response_header;
 use ottla_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse, ProduceResponse};
-use ottla_protocol::{ApiKey, ProduceRequest, RequestBody, RequestHeader, StrBytes, encode_request, extra};
+use ottla_protocol::{ApiKey, ProduceRequest, RequestBody, RequestHeader, StrBytes, api, encode_request};
 use ottla_types::ErrorCode;
 use ottla_types::limits::REQUESTS_IN_FLIGHT;
 use std::collections::BTreeMap;
@@ -228,7 +228,7 @@ impl Connection {
         let key = body.key();
         let version = self.version(key, most)?;
         let mut answer = self.exchange(&body, version, self.request_timeout + waits).await?;
-        R::Response::decode(&mut answer, extra::generated_version(key, version)).map_err(|error| {
+        R::Response::decode(&mut answer, api::generated_version(key, version)).map_err(|error| {
             ClientError::Protocol {
                 what: format!("the {key} answer of {} cannot be read", self.address()),
                 reason: error.to_string(),

@@ -1,28 +1,26 @@
-//! The one table of API keys: versions, header shapes, and what this broker answers.
+//! The table of API keys with their versions, header formats and support status.
 //!
-//! The ranges are those that Apache Kafka 4.3.1 advertises: clients derive features from both ends of
-//! a range, so a narrower one is a different broker to them. An API that does not work yet is
-//! `Planned` and not advertised; a handler that works turns its row to `Served`, nothing else.
-//! Produce is advertised from version 0 although 0-2 are refused: librdkafka reads the message
-//! format and codecs it may use off that range.
+//! The version ranges are those that Apache Kafka 4.3.1 advertises, because clients infer features from both
+//! ends of a range. An unimplemented API is `Planned` and not advertised; changing its row to `Served` is all
+//! that advertising it requires. Produce is advertised from version 0 although versions 0-2 are rejected:
+//! librdkafka infers the usable message format and codecs from that range.
 
-/// Where an API stands.
+/// The support status of an API.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Stage {
-    /// Answered to clients and advertised.
+    /// Implemented and advertised in ApiVersions.
     Served,
-    /// Known, and not answered yet: not advertised, refused with `UNSUPPORTED_VERSION`.
+    /// Not implemented yet: not advertised, and rejected with `UNSUPPORTED_VERSION`.
     Planned,
-    /// Kafka's brokers and controllers use it among themselves; ours do that in their own way.
+    /// Used only between brokers: Kafka's KRaft APIs, and the Ottla APIs that replace them.
     Internal,
-    /// Answered to Ottla's own tools and not advertised: no other client knows the key. See [`crate::cluster_admin`].
+    /// Served to Ottla's CLI and operator but not advertised. See [`crate::cluster_admin`].
     Own,
 }
 
 /// A row of [`TABLE`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Api {
-    /// The key.
     pub key: ApiKey,
     /// Kafka's name, as in logs and metrics: `OffsetForLeaderEpoch`.
     pub name: &'static str,
@@ -32,18 +30,17 @@ pub struct Api {
     pub max: i16,
     /// First version with compact lengths and tagged fields (KIP-482), in body and headers.
     pub flexible_from: i16,
-    /// Where it stands.
     pub stage: Stage,
 }
 
 const NEVER: i16 = i16::MAX;
 
-/// The first of the keys that brokers of this software use among themselves.
+/// The lowest key of Ottla's private APIs.
 const FIRST_OWN_KEY: i16 = 10_000;
-/// Where those stand in the index.
+/// The position of the private APIs in `INDEX`.
 const FIRST_OWN_SLOT: usize = 120;
 
-/// Where a key stands in the index; out of it for a key that nobody has.
+/// The position of `key` in `INDEX`; out of bounds for a key outside both ranges.
 const fn slot(key: i16) -> usize {
     match key {
         0..120 => key as usize,
@@ -54,10 +51,9 @@ const fn slot(key: i16) -> usize {
 
 macro_rules! apis {
     ($($name:ident = $key:literal, $min:literal ..= $max:literal, flexible $flexible:expr, $stage:ident;)*) => {
-        /// Every API of Kafka 4.3.1 by its key, and those that brokers use among themselves.
+        /// Every API of Kafka 4.3.1, followed by Ottla's private APIs.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
         #[repr(i16)]
-        #[allow(missing_docs, reason = "each variant is Kafka's API of the same name")]
         pub enum ApiKey {
             $($name = $key,)*
         }
@@ -186,7 +182,7 @@ apis! {
 }
 
 impl ApiKey {
-    /// Reads a key; `None` for one that nobody has.
+    /// Returns `None` for an unassigned key.
     #[must_use]
     pub fn from_code(code: i16) -> Option<Self> {
         let row = *INDEX.get(slot(code))?;
@@ -199,13 +195,13 @@ impl ApiKey {
         self as i16
     }
 
-    /// Its row of [`TABLE`].
+    /// The row of [`TABLE`] for this key.
     #[must_use]
     pub fn api(self) -> &'static Api {
         &TABLE[usize::from(INDEX[slot(self.code())])]
     }
 
-    /// Kafka's name: `ListOffsets`.
+    /// Kafka's name for the API, such as `ListOffsets`.
     #[must_use]
     pub fn name(self) -> &'static str {
         self.api().name
@@ -217,14 +213,13 @@ impl ApiKey {
         version >= self.api().flexible_from
     }
 
-    /// Version of the request header before a request of `version`.
     #[must_use]
     pub fn request_header_version(self, version: i16) -> i16 {
         if self.is_flexible(version) { 2 } else { 1 }
     }
 
-    /// Version of the response header. ApiVersions always answers with 0, so that a client that asked
-    /// with a version unknown here can still read the answer (KIP-511).
+    /// ApiVersions always uses response header version 0, so that a client that sent an unsupported version
+    /// can still parse the response (KIP-511).
     #[must_use]
     pub fn response_header_version(self, version: i16) -> i16 {
         if self != ApiKey::ApiVersions && self.is_flexible(version) { 1 } else { 0 }
@@ -237,12 +232,23 @@ impl std::fmt::Display for ApiKey {
     }
 }
 
-/// The APIs that are answered, in the order they are advertised.
+/// The version of the generated codec that has the same layout as `version` of `key`.
+#[must_use]
+pub fn generated_version(key: ApiKey, version: i16) -> i16 {
+    match key {
+        ApiKey::ListOffsets => version.min(10),
+        ApiKey::DescribeLogDirs => version.min(4),
+        ApiKey::AddRaftVoter => version.min(0),
+        _ => version,
+    }
+}
+
+/// The APIs that ApiVersions advertises, ordered by key.
 pub fn served() -> impl Iterator<Item = &'static Api> {
     TABLE.iter().filter(|api| api.stage == Stage::Served)
 }
 
-/// True if a request of `key` and `version` is answered.
+/// True if this version of the API is advertised.
 #[must_use]
 pub fn supported(key: ApiKey, version: i16) -> bool {
     let api = key.api();

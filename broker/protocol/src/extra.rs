@@ -1,8 +1,9 @@
-//! Versions that Kafka 4.3.1 has and the `kafka-protocol` crate does not.
+//! Codecs for API versions that Kafka 4.3.1 has and the `kafka-protocol` crate lacks.
 //!
-//! OffsetCommit 10 and OffsetFetch 10 name topics by id in their requests (KIP-848's follow-up);
-//! ListOffsets 11 has the bytes of version 10; DescribeLogDirs 5 says of each directory whether it is cordoned.
-//! AddRaftVoter 1 lets the sender choose to be answered before the change is committed; here it is always after.
+//! - OffsetCommit v10 and OffsetFetch v10 identify topics by id.
+//! - ListOffsets v11 has the same layout as v10.
+//! - DescribeLogDirs v5 reports whether each directory is cordoned.
+//! - AddRaftVoter v1 can request a response before the change commits. Ottla always waits for the commit.
 
 use crate::api::ApiKey;
 use crate::response::{EncodeError, frame_with_header};
@@ -18,21 +19,7 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::{Encodable, StrBytes};
 
-/// The version of the generated codec that reads and writes the bytes of `version` of `key`.
-#[must_use]
-pub fn generated_version(key: ApiKey, version: i16) -> i16 {
-    match key {
-        ApiKey::ListOffsets => version.min(10),
-        ApiKey::DescribeLogDirs => version.min(4),
-        ApiKey::AddRaftVoter => version.min(0),
-        _ => version,
-    }
-}
-
-/// Reads an OffsetCommit request of version 10.
-///
-/// # Errors
-/// For malformed bytes.
+/// Decodes an OffsetCommit v10 request.
 pub fn decode_offset_commit(body: Bytes) -> Result<OffsetCommitRequest, WireError> {
     let mut reader = Reader::new(body, true);
     let mut request = OffsetCommitRequest::default()
@@ -58,10 +45,7 @@ pub fn decode_offset_commit(body: Bytes) -> Result<OffsetCommitRequest, WireErro
     Ok(request)
 }
 
-/// Writes an OffsetCommit request of version 10.
-///
-/// # Errors
-/// If a topic has a name and no id.
+/// Encodes an OffsetCommit v10 request. Fails if a topic has no id.
 pub fn encode_offset_commit(request: &OffsetCommitRequest, out: &mut BytesMut) -> Result<(), String> {
     put_string(out, Some(&request.group_id));
     out.put_i32(request.generation_id_or_member_epoch);
@@ -87,10 +71,7 @@ pub fn encode_offset_commit(request: &OffsetCommitRequest, out: &mut BytesMut) -
     Ok(())
 }
 
-/// Reads an OffsetFetch request of version 10.
-///
-/// # Errors
-/// For malformed bytes.
+/// Decodes an OffsetFetch v10 request.
 pub fn decode_offset_fetch(body: Bytes) -> Result<OffsetFetchRequest, WireError> {
     let mut reader = Reader::new(body, true);
     let mut request = OffsetFetchRequest::default();
@@ -127,10 +108,7 @@ fn decode_offset_fetch_topics(
     Ok(topics)
 }
 
-/// Writes an OffsetFetch request of version 10.
-///
-/// # Errors
-/// If a topic has a name and no id.
+/// Encodes an OffsetFetch v10 request. Fails if a topic has no id.
 pub fn encode_offset_fetch(request: &OffsetFetchRequest, out: &mut BytesMut) -> Result<(), String> {
     put_unsigned_varint(out, request.groups.len() as u32 + 1);
     for group in &request.groups {
@@ -157,10 +135,7 @@ pub fn encode_offset_fetch(request: &OffsetFetchRequest, out: &mut BytesMut) -> 
     Ok(())
 }
 
-/// Reads an AddRaftVoter request of version 1.
-///
-/// # Errors
-/// For malformed bytes.
+/// Decodes an AddRaftVoter v1 request, ignoring `AckWhenCommitted`.
 pub fn decode_add_raft_voter(body: Bytes) -> Result<AddRaftVoterRequest, WireError> {
     let mut reader = Reader::new(body, true);
     let mut request = AddRaftVoterRequest::default()
@@ -181,25 +156,23 @@ pub fn decode_add_raft_voter(body: Bytes) -> Result<AddRaftVoterRequest, WireErr
     Ok(request)
 }
 
-/// Writes an AddRaftVoter request of version 1; it is to be answered after the change is committed.
-///
-/// # Errors
-/// If a field is set that the version does not have.
+/// Encodes an AddRaftVoter v1 request with `AckWhenCommitted` set.
 pub fn encode_add_raft_voter(request: &AddRaftVoterRequest, out: &mut BytesMut) -> Result<(), String> {
     let mut untagged = request.clone();
     untagged.unknown_tagged_fields.clear();
     untagged.encode(out, 0).map_err(|error| error.to_string())?;
-    // Version 0 ends with "no tagged fields"; the flag goes before that.
+    // Insert the flag before the empty tag buffer that ends v0.
     out.truncate(out.len() - 1);
     out.put_slice(&[1, 0]);
     Ok(())
 }
 
-/// Writes a whole DescribeLogDirs response frame. `cordoned` says of each of `body.results`, in the same order,
-/// whether its directory takes no new replicas; missing ones do. Seen from version 5 on.
+/// Encodes a DescribeLogDirs response frame. `cordoned` is parallel to `body.results`, defaults to false, and
+/// is sent from v5.
 ///
 /// # Errors
-/// If `body` sets a field that `version` does not have.
+///
+/// Fails if `body` sets a field that `version` does not have.
 pub fn encode_describe_log_dirs(
     version: i16,
     correlation_id: i32,
@@ -217,7 +190,7 @@ pub fn encode_describe_log_dirs(
     put_unsigned_varint(&mut out, body.results.len() as u32 + 1);
     for (index, result) in body.results.iter().enumerate() {
         result.encode(&mut out, 4).map_err(|error| fail(error.to_string()))?;
-        // Version 4 ends with "no tagged fields"; the new field goes before that.
+        // Insert the flag before the empty tag buffer that ends a v4 result.
         let end = out.len() - 1;
         out[end] = u8::from(cordoned.get(index).copied().unwrap_or(false));
         out.put_u8(0);
@@ -299,7 +272,7 @@ mod tests {
             .with_listeners(vec![listener]);
         let mut bytes = BytesMut::new();
         request.encode(&mut bytes, 0).unwrap();
-        // The flag goes before "no tagged fields".
+        // The flag precedes the empty tag buffer.
         let end = bytes.len() - 1;
         bytes[end] = 1;
         bytes.put_u8(0);
@@ -312,7 +285,7 @@ mod tests {
         let body = DescribeLogDirsResponse::default().with_results(vec![result.clone(), result]);
         let frame = encode_describe_log_dirs(5, 9, &body, &[true]).unwrap();
         let (_, rest) = decode_response_header(frame.slice(4..), ApiKey::DescribeLogDirs, 5).unwrap();
-        // Each result ends with the flag and "no tagged fields", the body with the latter.
+        // Each result ends with the flag and an empty tag buffer; the body ends with another tag buffer.
         let one_bytes = (rest.len() - 4 - 2 - 1 - 1) / 2;
         assert_eq!(&rest[7 + one_bytes - 2..7 + one_bytes], &[1, 0]);
         assert_eq!(&rest[rest.len() - 3..], &[0, 0, 0]);

@@ -1,7 +1,7 @@
-//! Fetch responses, versions 4-18, with holes where file contents go.
+//! A zero-copy encoder for Fetch responses, versions 4-18.
 //!
-//! The frame is sized first, by the same code that writes it, so that its length can stand in front although
-//! most of its bytes never pass through this process. Everything between two holes is one piece.
+//! Record data is left as holes, which the network layer fills with `sendfile`. The encoder runs twice, first
+//! to compute the length prefix and then to write. The bytes between two holes form one buffer.
 
 use crate::api::ApiKey;
 use crate::frame::LENGTH_BYTES;
@@ -21,61 +21,55 @@ const PREFERRED_REPLICA_FROM: i16 = 11;
 const TOPIC_ID_FROM: i16 = 13;
 const ENDPOINTS_FROM: i16 = 16;
 
-/// A Fetch response. Fields that a version does not have are left out when it is written.
+/// A Fetch response. The encoder omits fields that the requested version does not have.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct FetchResponse {
-    /// How long the client should wait before its next request, in milliseconds.
     pub throttle_time_ms: i32,
-    /// Error of the whole request (version 7 on).
+    /// The top-level error (v7+).
     pub error_code: i16,
-    /// Incremental fetch session, 0 for none (KIP-227, version 7 on).
+    /// The incremental fetch session, or 0 for none (KIP-227, v7+).
     pub session_id: i32,
-    /// Answers by topic.
     pub topics: Vec<TopicData>,
-    /// Where the leaders named in `current_leader` are (version 16 on).
+    /// The endpoints of the brokers named in `current_leader` (KIP-951, v16+).
     pub node_endpoints: Vec<NodeEndpoint>,
 }
 
 /// One topic of a Fetch response.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct TopicData {
-    /// Name, before version 13.
+    /// Identifies the topic before v13.
     pub name: StrBytes,
-    /// Id, from version 13.
+    /// Identifies the topic from v13.
     pub topic_id: Uuid,
-    /// Answers by partition.
     pub partitions: Vec<PartitionData>,
 }
 
 /// One partition of a Fetch response.
 #[derive(Debug, Clone, PartialEq)]
 pub struct PartitionData {
-    /// Partition index.
     pub index: i32,
-    /// Error of this partition.
     pub error_code: i16,
-    /// End of what is replicated, exclusive; -1 if unknown.
+    /// The exclusive end of the committed records, or -1 if unknown.
     pub high_watermark: i64,
-    /// End of what read-committed readers see, exclusive; -1 if unknown.
+    /// The exclusive end of the records visible to `read_committed` consumers, or -1 if unknown.
     pub last_stable_offset: i64,
-    /// First offset there is (version 5 on); -1 if unknown.
+    /// The first available offset, or -1 if unknown (v5+).
     pub log_start_offset: i64,
-    /// Aborted transactions in the records, by ascending first offset; `None` for read-uncommitted readers.
+    /// Ordered by first offset; `None` for `read_uncommitted` consumers.
     pub aborted_transactions: Option<Vec<AbortedTransaction>>,
-    /// Replica to read from instead (KIP-392, version 11 on), -1 for none.
+    /// The replica to fetch from instead, or -1 for none (KIP-392, v11+).
     pub preferred_read_replica: i32,
-    /// Where the reader's log parts from this one (KIP-595, version 12 on).
+    /// The point at which the fetcher's log diverges from the leader's (KIP-595, v12+).
     pub diverging_epoch: Option<EpochEnd>,
-    /// Who leads, if the reader asked the wrong broker (version 12 on).
+    /// Set if the request reached a broker that is not the leader (v12+).
     pub current_leader: Option<LeaderAndEpoch>,
-    /// For a follower: what every replica has (version 12 on).
+    /// Sent to followers only (v12+).
     pub replicated: Option<Replicated>,
-    /// The batches.
     pub records: Records,
 }
 
 impl PartitionData {
-    /// An answer without records: `error`, or nothing new.
+    /// A partition response with no records and unknown offsets.
     #[must_use]
     pub fn empty(index: i32, error: ErrorCode) -> Self {
         Self {
@@ -97,60 +91,51 @@ impl PartitionData {
 /// The batches of one partition.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub enum Records {
-    /// None. Written as no bytes, not as null: clients expect that of Kafka.
+    /// Encoded with length zero rather than as null, which is what clients expect from Kafka.
     #[default]
     Empty,
-    /// Batches in memory.
     Bytes(Bytes),
-    /// Batches that the sender puts between the parts.
+    /// A placeholder that the sender must fill with exactly this many bytes.
     Hole {
-        /// How many bytes it will put there, exactly.
         bytes: usize,
     },
 }
 
-/// A transaction of a producer that was aborted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AbortedTransaction {
-    /// The producer.
     pub producer_id: i64,
-    /// Its first offset.
     pub first_offset: i64,
 }
 
-/// The end of a leader epoch.
+/// A leader epoch and its exclusive end offset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct EpochEnd {
-    /// The epoch.
     pub epoch: i32,
-    /// Its end, exclusive.
     pub end_offset: i64,
 }
 
-/// Who leads a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LeaderAndEpoch {
-    /// The leader's broker id.
     pub leader_id: i32,
-    /// Its epoch.
     pub leader_epoch: i32,
 }
 
-/// What every replica of a partition has, for the followers' log cleaners. Not Kafka's: a tagged field of our own.
+/// The offset that every replica has reached, for the followers' log cleaners. This tagged field is an Ottla
+/// extension.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Replicated {
-    /// The partition epoch that says which replicas there are.
+    /// Identifies the replica set that `offset` was computed over.
     pub partition_epoch: i32,
-    /// All of them have what is below.
+    /// Every replica has all records below this offset.
     pub offset: i64,
 }
 
 impl Replicated {
-    /// The field's tag, far from those that Kafka gives out.
+    /// Chosen far above the tags that Kafka assigns.
     pub const TAG: i32 = 10_000;
     const BYTES: usize = 4 + 8;
 
-    /// Reads the field's content; `None` if it is something else.
+    /// Decodes the tagged field; returns `None` if it has the wrong length.
     #[must_use]
     pub fn decode(content: &[u8]) -> Option<Self> {
         let (epoch, offset) = content.split_first_chunk::<4>()?;
@@ -159,35 +144,29 @@ impl Replicated {
     }
 }
 
-/// Where a broker is.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeEndpoint {
-    /// Broker id.
     pub node_id: i32,
-    /// Host name or address.
     pub host: StrBytes,
-    /// Port.
     pub port: i32,
-    /// Rack, if known.
     pub rack: Option<StrBytes>,
 }
 
 /// A piece of a response frame.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Part {
-    /// These bytes.
     Bytes(Bytes),
-    /// The contents of the hole of this number: holes are numbered from 0 in the order they appear.
+    /// The contents of a [`Records::Hole`]. Holes are numbered from 0 in order of appearance.
     Hole {
-        /// The number.
         index: usize,
     },
 }
 
-/// Writes a whole response frame: length, header and body.
+/// Encodes a response frame, including the length prefix and the header.
 ///
 /// # Errors
-/// If the version is not known, or the frame would be above 2 GB.
+///
+/// Fails if the version is unsupported or the frame would exceed 2 GiB.
 pub fn encode(response: &FetchResponse, version: i16, correlation_id: i32) -> Result<Vec<Part>, EncodeError> {
     let fail = |reason: String| EncodeError { key: ApiKey::Fetch, version, reason };
     if !(OLDEST..=NEWEST).contains(&version) {
@@ -211,7 +190,7 @@ pub fn encode(response: &FetchResponse, version: i16, correlation_id: i32) -> Re
     Ok(pieces.finish())
 }
 
-/// Takes what is written: once to count it, once to keep it.
+/// The encoder's output: [`Size`] in the sizing pass, [`PartWriter`] in the writing pass.
 trait Sink {
     fn put(&mut self, bytes: &[u8]);
     fn hole(&mut self, bytes: usize);

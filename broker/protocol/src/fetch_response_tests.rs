@@ -1,4 +1,4 @@
-//! Our encoder against the generated decoder.
+//! Checks the Fetch encoder against the generated decoder.
 
 use super::*;
 use crate::header::decode_response_header;
@@ -30,7 +30,7 @@ fn partitions() -> impl Strategy<Value = PartitionData> {
             log_start_offset: offsets.2,
             aborted_transactions,
             preferred_read_replica: extras.2,
-            // A tagged field that equals Kafka's default is not told from one that is left out.
+            // A tagged field with Kafka's default value is indistinguishable from an omitted one.
             diverging_epoch: extras.0.map(|(epoch, end_offset)| EpochEnd { epoch, end_offset }),
             current_leader: extras
                 .1
@@ -65,7 +65,7 @@ fn responses() -> impl Strategy<Value = FetchResponse> {
     )
 }
 
-/// Fills each hole with its number and puts the pieces together.
+/// Concatenates the parts, filling each hole with its index.
 fn filled(response: &FetchResponse, parts: &[Part]) -> Bytes {
     let all = response.topics.iter().flat_map(|topic| &topic.partitions);
     let holes: Vec<usize> = all

@@ -1,33 +1,23 @@
-//! Frames: a 4-byte big-endian length, then that many bytes.
+//! Framing: a 4-byte big-endian length followed by that many bytes.
 //!
-//! The length is checked before anything is reserved for the frame: below zero or beyond
-//! `socket.request.max.bytes` the connection is closed, as Kafka does.
+//! The length is validated before any memory is reserved. As in Kafka, a length that is negative or exceeds
+//! `socket.request.max.bytes` closes the connection.
 
 use bytes::{Buf, Bytes, BytesMut};
 
-/// Bytes of the length in front of each frame.
+/// The size of the length prefix.
 pub const LENGTH_BYTES: usize = 4;
 
-/// A length no frame can have: what follows cannot be understood, so the connection ends.
+/// An invalid length prefix. The stream cannot be resynchronized, so the connection must be closed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum FrameError {
-    /// The length is below zero.
     #[error("a frame claims a negative length ({0})")]
     Negative(i32),
-    /// The length is above the limit.
     #[error("a frame of {claimed_bytes} bytes is above the limit of {max_bytes} (socket.request.max.bytes)")]
-    TooLarge {
-        /// Length claimed by the frame.
-        claimed_bytes: usize,
-        /// The limit.
-        max_bytes: usize,
-    },
+    TooLarge { claimed_bytes: usize, max_bytes: usize },
 }
 
-/// Reads a frame's length.
-///
-/// # Errors
-/// If it is negative or above `max_bytes`.
+/// Decodes a length prefix and checks it against `max_bytes`.
 pub fn length(prefix: [u8; LENGTH_BYTES], max_bytes: usize) -> Result<usize, FrameError> {
     let claimed = i32::from_be_bytes(prefix);
     let claimed_bytes = usize::try_from(claimed).map_err(|_| FrameError::Negative(claimed))?;
@@ -37,10 +27,7 @@ pub fn length(prefix: [u8; LENGTH_BYTES], max_bytes: usize) -> Result<usize, Fra
     Ok(claimed_bytes)
 }
 
-/// Takes the first whole frame off `buffer`, without its length. `None` if more bytes are needed.
-///
-/// # Errors
-/// If the length is impossible.
+/// Removes the first frame from `buffer` and returns it without the prefix, or `None` if it is incomplete.
 pub fn take(buffer: &mut BytesMut, max_bytes: usize) -> Result<Option<Bytes>, FrameError> {
     let Some(prefix) = buffer.first_chunk::<LENGTH_BYTES>() else { return Ok(None) };
     let frame_bytes = length(*prefix, max_bytes)?;

@@ -5,46 +5,35 @@ use crate::wire::{Reader, WireError, lossy_string, put_unsigned_varint};
 use bytes::{BufMut, Bytes};
 use kafka_protocol::protocol::StrBytes;
 
-/// A request's header. Its version follows from key and version, so it is not stored.
+/// A request header. The header version is implied by the API key and version.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RequestHeader {
-    /// Which API.
     pub api_key: ApiKey,
-    /// Version of the request, not checked against the supported range yet.
+    /// Not yet checked against the supported range.
     pub api_version: i16,
-    /// Comes back in the response.
     pub correlation_id: i32,
-    /// Name the client gave itself.
     pub client_id: Option<StrBytes>,
 }
 
-/// A header that cannot be read: nothing can be answered, the connection ends.
+/// An undecodable header. No response is possible, so the connection must be closed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum HeaderError {
-    /// A key that Kafka 4.3.1 does not have.
     #[error(
         "unknown API key {code} (version {version}, correlation id {correlation_id}) from client {client_id:?}"
     )]
     UnknownApi {
-        /// The key.
         code: i16,
-        /// The version asked for.
         version: i16,
-        /// The request's correlation id.
         correlation_id: i32,
         /// The first 200 characters of the client id; empty if the header has none.
         client_id: String,
     },
-    /// The bytes are no header.
     #[error("malformed request header: {0}")]
     Malformed(#[from] WireError),
 }
 
 impl RequestHeader {
-    /// Splits a frame (without its length) into header and body.
-    ///
-    /// # Errors
-    /// For an unknown key or malformed bytes.
+    /// Splits a frame, without its length prefix, into header and body.
     pub fn decode(frame: Bytes) -> Result<(Self, Bytes), HeaderError> {
         // The client id's length is never compact, not even in version 2.
         let mut reader = Reader::new(frame, false);
@@ -64,7 +53,8 @@ impl RequestHeader {
         let mut rest = reader.into_rest();
         if api_key.request_header_version(api_version) >= 2 {
             let mut tagged = Reader::new(rest, true);
-            // The layout of a future version is unknown. Such a request is refused by name, not as a malformed header.
+            // The layout of a future version is unknown, so report it as unsupported rather than as
+            // malformed.
             if let Err(error) = tagged.skip_tagged_fields()
                 && api_version <= api_key.api().max
             {
@@ -75,7 +65,7 @@ impl RequestHeader {
         Ok((Self { api_key, api_version, correlation_id, client_id }, rest))
     }
 
-    /// Writes the header. A client id above 32,767 bytes is cut off there.
+    /// Encodes the header, truncating the client id to 32,767 bytes.
     pub fn encode(&self, out: &mut impl BufMut) {
         out.put_i16(self.api_key.code());
         out.put_i16(self.api_version);
@@ -94,13 +84,11 @@ impl RequestHeader {
     }
 }
 
-/// Bytes of the response header of `version` of `key`.
 #[must_use]
 pub fn response_header_bytes(key: ApiKey, version: i16) -> usize {
     if key.response_header_version(version) >= 1 { 5 } else { 4 }
 }
 
-/// Writes a response header.
 pub fn put_response_header(out: &mut impl BufMut, key: ApiKey, version: i16, correlation_id: i32) {
     out.put_i32(correlation_id);
     if key.response_header_version(version) >= 1 {
@@ -108,10 +96,7 @@ pub fn put_response_header(out: &mut impl BufMut, key: ApiKey, version: i16, cor
     }
 }
 
-/// Splits a response frame (without its length) into correlation id and body.
-///
-/// # Errors
-/// If the frame is too short.
+/// Splits a response frame, without its length prefix, into correlation id and body.
 pub fn decode_response_header(frame: Bytes, key: ApiKey, version: i16) -> Result<(i32, Bytes), WireError> {
     let mut reader = Reader::new(frame, key.response_header_version(version) >= 1);
     let correlation_id = reader.i32()?;

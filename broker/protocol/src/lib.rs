@@ -1,11 +1,9 @@
-//! Kafka's wire protocol: frames, headers, the table of API versions, and request and response bodies.
+//! Kafka's wire protocol: frames, headers, API versions, and request and response bodies.
 //!
-//! Bodies come from the `kafka-protocol` crate, except where it is narrower than Kafka 4.3.1
-//! ([`extra`]) and on the hot path: Produce requests stay slices of their frame
-//! ([`produce_request`]), Fetch responses leave holes for file contents ([`fetch_response`]).
+//! Bodies use the codecs of the `kafka-protocol` crate, except for the versions it lacks ([`extra`]) and on
+//! the zero-copy paths ([`produce_request`], [`fetch_response`]).
 //!
-//! Invariant: no byte sequence makes a decoder panic or allocate more than a small multiple of the
-//! frame's own length.
+//! Invariant: no input makes a decoder panic or allocate more than a small multiple of the frame's length.
 
 pub mod api;
 pub mod cluster_admin;

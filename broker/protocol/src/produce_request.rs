@@ -1,4 +1,4 @@
-//! Produce requests, versions 3-13, read without copying: records stay slices of the frame.
+//! A zero-copy codec for Produce requests, versions 3-13. Decoded records are slices of the frame.
 
 use crate::wire::{Reader, WireError, put_unsigned_varint};
 use bytes::{BufMut, Bytes, BytesMut};
@@ -6,52 +6,45 @@ use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
 const FLEXIBLE_FROM: i16 = 9;
-/// From this version topics go by id instead of by name (KIP-516).
+/// The first version that identifies topics by id (KIP-516).
 const TOPIC_ID_FROM: i16 = 13;
 const OLDEST: i16 = 3;
 const NEWEST: i16 = 13;
 
-/// A Produce request.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ProduceRequest {
-    /// Set by transactional producers.
     pub transactional_id: Option<StrBytes>,
-    /// Who must have the records before the answer: 0 nobody (and no answer), 1 the leader, -1 the whole ISR.
+    /// The required acknowledgements: 0 for no response, 1 for the leader, -1 for the full ISR.
     pub acks: i16,
-    /// How long to wait for that, in milliseconds.
+    /// The maximum time to wait for the acknowledgements.
     pub timeout_ms: i32,
-    /// Records by topic.
     pub topics: Vec<TopicRecords>,
 }
 
 /// One topic of a Produce request.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct TopicRecords {
-    /// Name; empty from version 13.
+    /// Empty from version 13.
     pub name: StrBytes,
-    /// Id; zero before version 13.
+    /// Zero before version 13.
     pub topic_id: Uuid,
-    /// Records by partition.
     pub partitions: Vec<PartitionRecords>,
 }
 
 /// One partition of a Produce request.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct PartitionRecords {
-    /// Partition index.
     pub index: i32,
-    /// Record batches as they came, a slice of the frame.
+    /// The unvalidated record batches, as a slice of the frame.
     pub records: Option<Bytes>,
 }
 
 impl ProduceRequest {
-    /// Reads the body of a request.
-    ///
-    /// # Errors
-    /// If the bytes are not a request of `version`.
+    /// Decodes a request body.
     ///
     /// # Panics
-    /// If `version` is not between 3 and 13.
+    ///
+    /// Panics if `version` is not between 3 and 13.
     pub fn decode(body: Bytes, version: i16) -> Result<Self, WireError> {
         assert!((OLDEST..=NEWEST).contains(&version), "Produce version {version}");
         let mut reader = Reader::new(body, version >= FLEXIBLE_FROM);
@@ -67,10 +60,11 @@ impl ProduceRequest {
         Ok(Self { transactional_id, acks, timeout_ms, topics })
     }
 
-    /// Writes the body of a request.
+    /// Encodes a request body.
     ///
     /// # Panics
-    /// If `version` is not between 3 and 13.
+    ///
+    /// Panics if `version` is not between 3 and 13.
     pub fn encode(&self, out: &mut BytesMut, version: i16) {
         assert!((OLDEST..=NEWEST).contains(&version), "Produce version {version}");
         let mut writer = Writer { out, flexible: version >= FLEXIBLE_FROM };

@@ -1,6 +1,6 @@
-//! Request bodies: one struct for each API, whatever the version.
+//! Encoding and decoding of request bodies. One struct per API covers all versions.
 
-use crate::api::ApiKey;
+use crate::api::{ApiKey, generated_version};
 use crate::extra;
 use crate::produce_request::ProduceRequest;
 use crate::wire::WireError;
@@ -8,31 +8,16 @@ use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages as m;
 use kafka_protocol::protocol::{Decodable, Encodable};
 
-/// A request that cannot be read.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
-    /// The version is outside of what can be read.
     #[error("{key} version {version} is not supported")]
-    UnsupportedVersion {
-        /// The API.
-        key: ApiKey,
-        /// The version asked for.
-        version: i16,
-    },
-    /// The bytes are not a request of that version.
+    UnsupportedVersion { key: ApiKey, version: i16 },
     #[error("malformed {key} request of version {version}: {reason}")]
-    Malformed {
-        /// The API.
-        key: ApiKey,
-        /// Its version.
-        version: i16,
-        /// What is wrong with it.
-        reason: String,
-    },
+    Malformed { key: ApiKey, version: i16, reason: String },
 }
 
 impl DecodeError {
-    /// The error to answer with, where an answer is possible.
+    /// The error code for the response, if one can be sent.
     #[must_use]
     pub fn code(&self) -> ottla_types::ErrorCode {
         match self {
@@ -42,25 +27,21 @@ impl DecodeError {
     }
 }
 
-/// A request that cannot be written: a field is set that its version does not have.
+/// A request sets a field that the chosen version does not have.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("a {key} request cannot be written in version {version}: {reason}")]
 pub struct RequestEncodeError {
-    /// The API.
     pub key: ApiKey,
-    /// The version asked for.
     pub version: i16,
-    /// What does not fit.
     pub reason: String,
 }
 
 macro_rules! bodies {
     ($($name:ident($type:ident);)*) => {
-        /// A request's body.
+        /// The decoded body of a client request.
         #[derive(Debug, Clone, PartialEq)]
         #[non_exhaustive]
         #[allow(clippy::large_enum_variant, reason = "matched and taken apart at once, never stored")]
-        #[allow(missing_docs, reason = "each variant is Kafka's request of the same name")]
         pub enum RequestBody {
             Produce(ProduceRequest),
             $($name(m::$type),)*
@@ -73,7 +54,6 @@ macro_rules! bodies {
         })*
 
         impl RequestBody {
-            /// Which API it is for.
             #[must_use]
             pub fn key(&self) -> ApiKey {
                 match self {
@@ -102,7 +82,7 @@ macro_rules! bodies {
             }
         }
 
-        /// Versions that the generated codec of `key` reads, both ends inclusive.
+        /// The inclusive range of versions that the generated codec supports.
         #[cfg(test)]
         fn generated_versions(key: ApiKey) -> Option<(i16, i16)> {
             use kafka_protocol::protocol::Message;
@@ -177,11 +157,11 @@ bodies! {
     RemoveRaftVoter(RemoveRaftVoterRequest);
 }
 
-/// Reads a request's body. Trailing bytes are ignored, as Kafka does.
+/// Decodes a request body. Trailing bytes are ignored, as in Kafka.
 ///
 /// # Errors
-/// For a version outside of the API's range and for malformed bytes; never a panic, and no more memory
-/// than a small multiple of the body's length.
+///
+/// Fails for an unsupported version or malformed input.
 pub fn decode_request(key: ApiKey, version: i16, mut body: Bytes) -> Result<RequestBody, DecodeError> {
     let api = key.api();
     let unsupported = DecodeError::UnsupportedVersion { key, version };
@@ -207,17 +187,14 @@ pub fn decode_request(key: ApiKey, version: i16, mut body: Bytes) -> Result<Requ
         (ApiKey::AddRaftVoter, 1..) => {
             extra::decode_add_raft_voter(body).map(RequestBody::AddRaftVoter).map_err(refused)
         }
-        _ => match decode_generated(key, extra::generated_version(key, version), &mut body) {
+        _ => match decode_generated(key, generated_version(key, version), &mut body) {
             Some(decoded) => decoded.map_err(malformed),
             None => Err(unsupported),
         },
     }
 }
 
-/// Writes a request's body.
-///
-/// # Errors
-/// If a field is set that `version` does not have.
+/// Encodes a request body, without header or length prefix.
 pub fn encode_request(
     body: &RequestBody,
     version: i16,
@@ -229,7 +206,7 @@ pub fn encode_request(
         (RequestBody::OffsetCommit(request), 10..) => extra::encode_offset_commit(request, out).map_err(fail),
         (RequestBody::OffsetFetch(request), 10..) => extra::encode_offset_fetch(request, out).map_err(fail),
         (RequestBody::AddRaftVoter(request), 1..) => extra::encode_add_raft_voter(request, out).map_err(fail),
-        _ => encode_generated(body, extra::generated_version(key, version), out).map_err(fail),
+        _ => encode_generated(body, generated_version(key, version), out).map_err(fail),
     }
 }
 
@@ -239,7 +216,7 @@ mod tests {
     use crate::api::{Stage, TABLE};
     use proptest::prelude::*;
 
-    /// APIs of clients whose generated codec ends before Kafka 4.3.1's range, and how far `extra` goes.
+    /// APIs that `extra` extends beyond the generated codec, with the highest version it covers.
     const WIDENED: &[(ApiKey, i16)] = &[
         (ApiKey::ListOffsets, 11),
         (ApiKey::OffsetCommit, 10),
@@ -247,7 +224,7 @@ mod tests {
         (ApiKey::DescribeLogDirs, 5),
         (ApiKey::AddRaftVoter, 1),
     ];
-    /// APIs that cannot be served over their whole range until their codec is widened.
+    /// APIs that cannot be advertised until their codec covers the whole version range.
     const LACKING: &[ApiKey] = &[ApiKey::WriteTxnMarkers];
 
     #[test]
@@ -269,7 +246,7 @@ mod tests {
     }
 
     proptest! {
-        /// If shape and codec parted ways, a hostile length could hide from the check.
+        /// If schema and codec disagreed, a malicious length could bypass the check.
         #[test]
         fn the_shape_of_a_request_ends_where_its_codec_ends(
             mut bytes in proptest::collection::vec(0..4u8, 0..200),

@@ -1,7 +1,6 @@
-//! Response frames: length, header and body in one piece, sized before it is written.
+//! Encoding of response frames into a single, exactly sized buffer.
 
-use crate::api::{ApiKey, served};
-use crate::extra;
+use crate::api::{ApiKey, generated_version, served};
 use crate::frame::LENGTH_BYTES;
 use crate::header::{put_response_header, response_header_bytes};
 use bytes::{BufMut, Bytes, BytesMut};
@@ -10,23 +9,21 @@ use kafka_protocol::messages::api_versions_response::ApiVersion;
 use kafka_protocol::protocol::Encodable;
 use ottla_types::ErrorCode;
 
-/// A response that cannot be written: a programmer's mistake, such as a field set that the version
-/// does not have and must not be dropped silently.
+/// A response could not be encoded. This indicates a bug, such as setting a non-ignorable field that the
+/// version does not have.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("a {key} response cannot be written in version {version}: {reason}")]
 pub struct EncodeError {
-    /// The API.
     pub key: ApiKey,
-    /// The version asked for.
     pub version: i16,
-    /// What does not fit.
     pub reason: String,
 }
 
-/// Writes a whole response frame: 4-byte length, header and `body`.
+/// Encodes a response frame, including the length prefix and the header.
 ///
 /// # Errors
-/// If `body` sets a field that `version` does not have, or is above 2 GB.
+///
+/// Fails if `body` sets a field that `version` does not have, or exceeds 2 GiB.
 pub fn encode_response<T: Encodable>(
     key: ApiKey,
     version: i16,
@@ -37,7 +34,7 @@ pub fn encode_response<T: Encodable>(
     if key == ApiKey::DescribeLogDirs && version >= 5 {
         return Err(fail("extra::encode_describe_log_dirs writes it".to_owned()));
     }
-    let generated = extra::generated_version(key, version);
+    let generated = generated_version(key, version);
     let body_bytes = body.compute_size(generated).map_err(|error| fail(error.to_string()))?;
     let mut out = frame_with_header(key, version, correlation_id, body_bytes).map_err(fail)?;
     body.encode(&mut out, generated).map_err(|error| fail(error.to_string()))?;
@@ -59,10 +56,8 @@ pub(crate) fn frame_with_header(
     Ok(out)
 }
 
-/// The APIs that are advertised, and `error`. Features, if any, are the caller's to add.
-///
-/// A request in a version above what is known is answered with `UNSUPPORTED_VERSION` written in
-/// version 0 (KIP-511): see [`answer_version`].
+/// An ApiVersions response that lists the advertised APIs. The caller adds the features and encodes it in the
+/// version chosen by [`negotiate_api_versions`].
 #[must_use]
 pub fn api_versions_response(error: ErrorCode) -> ApiVersionsResponse {
     let keys = served().map(|api| {
@@ -71,8 +66,8 @@ pub fn api_versions_response(error: ErrorCode) -> ApiVersionsResponse {
     ApiVersionsResponse::default().with_error_code(error.code()).with_api_keys(keys.collect())
 }
 
-/// The version in which to answer an ApiVersions request of `version`, and with what error: 0 and
-/// `UNSUPPORTED_VERSION` for one that is not known, whose body must not be read.
+/// The response version and error code for an ApiVersions request. An unknown version gets
+/// `UNSUPPORTED_VERSION` in version 0 (KIP-511), and its body must not be decoded.
 #[must_use]
 pub fn answer_version(version: i16) -> (i16, ErrorCode) {
     let api = ApiKey::ApiVersions.api();

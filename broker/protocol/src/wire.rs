@@ -1,38 +1,31 @@
-//! Reading and writing Kafka's primitive types within bounds.
+//! Bounds-checked encoding and decoding of Kafka's primitive types.
 //!
-//! A reader hands out slices of its frame without copying. It refuses lengths beyond the frame before
-//! anything is allocated for them.
+//! A [`Reader`] returns slices of its frame without copying, and rejects a length that exceeds the frame
+//! before anything is allocated for it.
 
 use bytes::{Buf, BufMut, Bytes};
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
-/// Bytes that are not what the protocol says must be there.
+/// A violation of the wire format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum WireError {
-    /// The frame ends before the field does.
     #[error("the frame ends within a field")]
     Truncated,
-    /// A length below zero where null is not allowed, or below -1.
+    /// A length is below -1, or is -1 in a field that is not nullable.
     #[error("a length is negative")]
     NegativeLength,
-    /// A variable-length integer of more than five bytes.
+    /// A varint is longer than five bytes.
     #[error("a variable-length integer is too long")]
     LongVarint,
-    /// A string that is not UTF-8.
     #[error("a string is not UTF-8")]
     NotUtf8,
-    /// A claimed number of elements that cannot fit into what is left, or too many over all.
+    /// An element count exceeds the rest of the frame or the limit per request.
     #[error("an array claims {claimed} elements, of which at most {possible} are possible")]
-    TooManyElements {
-        /// What the frame claims.
-        claimed: usize,
-        /// What could be there.
-        possible: usize,
-    },
+    TooManyElements { claimed: usize, possible: usize },
 }
 
-/// Reads a frame from front to back.
+/// A cursor over a frame. Every read fails with [`WireError::Truncated`] if it would pass the end.
 #[derive(Debug, Clone)]
 pub struct Reader {
     bytes: Bytes,
@@ -40,12 +33,8 @@ pub struct Reader {
 }
 
 macro_rules! fixed {
-    ($(#[$doc:meta] $name:ident, $get:ident -> $type:ty;)*) => {
+    ($($name:ident, $get:ident -> $type:ty;)*) => {
         $(
-            #[$doc]
-            ///
-            /// # Errors
-            /// If the frame ends before.
             pub fn $name(&mut self) -> Result<$type, WireError> {
                 self.bytes.$get().map_err(|_| WireError::Truncated)
             }
@@ -54,55 +43,38 @@ macro_rules! fixed {
 }
 
 impl Reader {
-    /// Reads `bytes`; `flexible` says whether lengths are compact and structures end in tagged fields.
+    /// With `flexible`, lengths are compact and structures end in tagged fields (KIP-482).
     #[must_use]
     pub fn new(bytes: Bytes, flexible: bool) -> Self {
         Self { bytes, flexible }
     }
 
     fixed! {
-        /// An 8-bit integer.
         i8, try_get_i8 -> i8;
-        /// A 16-bit integer.
         i16, try_get_i16 -> i16;
-        /// A 32-bit integer.
         i32, try_get_i32 -> i32;
-        /// A 64-bit integer.
         i64, try_get_i64 -> i64;
     }
 
-    /// Bytes not read yet.
     #[must_use]
     pub fn remaining(&self) -> usize {
         self.bytes.len()
     }
 
-    /// What is left, unread.
+    /// Returns the unread part of the frame.
     #[must_use]
     pub fn into_rest(self) -> Bytes {
         self.bytes
     }
 
-    /// A boolean byte.
-    ///
-    /// # Errors
-    /// If the frame ends before.
     pub fn bool(&mut self) -> Result<bool, WireError> {
         Ok(self.i8()? != 0)
     }
 
-    /// A UUID.
-    ///
-    /// # Errors
-    /// If the frame ends before.
     pub fn uuid(&mut self) -> Result<Uuid, WireError> {
         self.bytes.try_get_u128().map(Uuid::from_u128).map_err(|_| WireError::Truncated)
     }
 
-    /// An unsigned variable-length integer of at most 32 bits.
-    ///
-    /// # Errors
-    /// If it is longer than five bytes or the frame ends before.
     pub fn unsigned_varint(&mut self) -> Result<u32, WireError> {
         let mut value: u32 = 0;
         for shift in (0..35).step_by(7) {
@@ -115,10 +87,7 @@ impl Reader {
         Err(WireError::LongVarint)
     }
 
-    /// The next `length` bytes, a slice of the frame.
-    ///
-    /// # Errors
-    /// If there are fewer.
+    /// Returns the next `length` bytes without copying them.
     pub fn take(&mut self, length: usize) -> Result<Bytes, WireError> {
         if length > self.bytes.len() {
             return Err(WireError::Truncated);
@@ -126,10 +95,6 @@ impl Reader {
         Ok(self.bytes.split_to(length))
     }
 
-    /// Passes over `length` bytes.
-    ///
-    /// # Errors
-    /// If there are fewer.
     pub fn skip(&mut self, length: usize) -> Result<(), WireError> {
         if length > self.bytes.len() {
             return Err(WireError::Truncated);
@@ -153,28 +118,16 @@ impl Reader {
         }
     }
 
-    /// A string or null.
-    ///
-    /// # Errors
-    /// If the frame ends before, the length is below -1 or it is not UTF-8.
     pub fn nullable_string(&mut self) -> Result<Option<StrBytes>, WireError> {
         let Some(length) = self.length(true)? else { return Ok(None) };
         let bytes = self.take(length)?;
         StrBytes::from_utf8(bytes).map(Some).map_err(|_| WireError::NotUtf8)
     }
 
-    /// A string.
-    ///
-    /// # Errors
-    /// As [`Reader::nullable_string`], and for null.
     pub fn string(&mut self) -> Result<StrBytes, WireError> {
         self.nullable_string()?.ok_or(WireError::NegativeLength)
     }
 
-    /// Bytes or null: a slice of the frame.
-    ///
-    /// # Errors
-    /// If the frame ends before or the length is below -1.
     pub fn nullable_bytes(&mut self) -> Result<Option<Bytes>, WireError> {
         match self.length(false)? {
             None => Ok(None),
@@ -182,10 +135,7 @@ impl Reader {
         }
     }
 
-    /// The bytes of a string or null, which need not be UTF-8. At most 32,767 are accepted, as by Kafka.
-    ///
-    /// # Errors
-    /// If the frame ends before or the length is below -1.
+    /// Reads a nullable string without validating UTF-8. As in Kafka, the limit is 32,767 bytes.
     pub fn raw_string(&mut self) -> Result<Option<Bytes>, WireError> {
         match self.length(true)? {
             Some(length) if length > STRING_BYTES => {
@@ -195,20 +145,14 @@ impl Reader {
         }
     }
 
-    /// Passes over bytes or null.
-    ///
-    /// # Errors
-    /// If the frame ends before or the length is below -1.
+    /// Skips a nullable bytes field.
     pub fn skip_bytes(&mut self) -> Result<(), WireError> {
         let length = self.length(false)?.unwrap_or(0);
         self.skip(length)
     }
 
-    /// The number of elements of an array or null, where one element takes at least
-    /// `element_bytes` (> 0): no more are accepted than can be in the rest of the frame.
-    ///
-    /// # Errors
-    /// If the frame ends before or more are claimed than can fit.
+    /// Reads the length of a nullable array whose elements occupy at least `element_bytes` (> 0) each. A
+    /// count that cannot fit in the rest of the frame is rejected.
     pub fn nullable_count(&mut self, element_bytes: usize) -> Result<Option<usize>, WireError> {
         let Some(claimed) = self.length(false)? else { return Ok(None) };
         let possible = self.remaining() / element_bytes;
@@ -218,18 +162,12 @@ impl Reader {
         Ok(Some(claimed))
     }
 
-    /// The number of elements of an array.
-    ///
-    /// # Errors
-    /// As [`Reader::nullable_count`], and for null.
+    /// Like [`Reader::nullable_count`], but rejects null.
     pub fn count(&mut self, element_bytes: usize) -> Result<usize, WireError> {
         self.nullable_count(element_bytes)?.ok_or(WireError::NegativeLength)
     }
 
-    /// Passes over the tagged fields at the end of a structure, if there are any; returns how many.
-    ///
-    /// # Errors
-    /// If the frame ends before.
+    /// Skips the tagged fields at the end of a structure and returns their number.
     pub fn skip_tagged_fields(&mut self) -> Result<usize, WireError> {
         if !self.flexible {
             return Ok(0);
@@ -244,7 +182,7 @@ impl Reader {
     }
 }
 
-/// Bytes that `value` takes as an unsigned variable-length integer.
+/// The encoded size of `value` as an unsigned varint.
 #[must_use]
 pub const fn unsigned_varint_bytes(value: u32) -> usize {
     match value {
@@ -256,7 +194,6 @@ pub const fn unsigned_varint_bytes(value: u32) -> usize {
     }
 }
 
-/// Writes an unsigned variable-length integer.
 pub fn put_unsigned_varint(out: &mut impl BufMut, mut value: u32) {
     while value >= 0x80 {
         out.put_u8((value & 0x7f) as u8 | 0x80);
@@ -265,7 +202,7 @@ pub fn put_unsigned_varint(out: &mut impl BufMut, mut value: u32) {
     out.put_u8(value as u8);
 }
 
-/// The longest string of the protocol, also where its length is a varint.
+/// The maximum string length, which applies to compact strings too.
 const STRING_BYTES: usize = i16::MAX as usize;
 
 /// Decodes a string as Java does, with U+FFFD in place of invalid UTF-8, cut to the longest allowed length.

@@ -1,4 +1,4 @@
-//! Shapes of requests. Topics, settings, the cluster and its quorum.
+//! Request schemas for topics, configs, the cluster and the metadata quorum.
 
 use super::{Field, I8, I8S, I16, I32, I32S, TEXT, TEXTS, UUID, always, since, structs, within};
 

@@ -1,4 +1,4 @@
-//! Shapes of requests. Groups and their offsets.
+//! Request schemas for groups and committed offsets.
 
 use super::{BLOB, Field, I8, I32, I32S, I64, TEXT, TEXTS, UUID, always, since, structs, within};
 

@@ -1,4 +1,4 @@
-//! Shapes of requests. Data: reading, offsets, producers and transactions.
+//! Request schemas for records, offsets, producers and transactions.
 
 use super::Kind::{OptionalStruct, Struct};
 use super::{

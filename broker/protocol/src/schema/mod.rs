@@ -1,8 +1,8 @@
-//! Shapes of request bodies, to check what a body claims before the generated codec believes it.
+//! Request schemas, used to validate array lengths before the generated codec trusts them.
 //!
-//! The generated codec reserves room for as many elements as an array claims. So a body is walked first, which
-//! reserves nothing: no array may claim more than the rest of the body can hold, and all arrays together not
-//! more than [`limits::REQUEST_ELEMENTS`]. The shapes are those of Apache Kafka 4.3.1, all versions of the table.
+//! The generated codec preallocates as many elements as an array declares. Each body is therefore traversed
+//! first without allocating: no array may declare more than the rest of the body can hold, and the total may
+//! not exceed [`limits::REQUEST_ELEMENTS`]. The schemas cover every advertised version of Apache Kafka 4.3.1.
 
 mod admin;
 mod groups;
@@ -14,20 +14,17 @@ use crate::wire::{Reader, WireError, lossy_string, put_unsigned_varint};
 use bytes::{BufMut, Bytes, BytesMut};
 use ottla_types::limits;
 
-/// What a field holds.
+/// The wire type of a field. Strings, bytes and arrays are nullable.
 #[derive(Debug)]
 pub(crate) enum Kind {
-    /// So many bytes.
+    /// A primitive of this many bytes.
     Fixed(usize),
-    /// A string or null.
     Text,
-    /// Bytes or null.
     Blob,
-    /// Elements or null.
     Array(&'static Kind),
-    /// Fields, then tagged fields where the version is flexible.
+    /// Fields, followed by tagged fields in flexible versions.
     Struct(&'static [Field]),
-    /// A byte that is 1 if the structure is there.
+    /// A marker byte, followed by the structure if the byte is 1.
     OptionalStruct(&'static [Field]),
     /// An array of structures.
     Structs(&'static [Field]),
@@ -36,7 +33,6 @@ pub(crate) enum Kind {
 /// A field and the versions that have it.
 #[derive(Debug)]
 pub(crate) struct Field {
-    /// Kafka's name for it, for errors and tests.
     #[allow(dead_code, reason = "names the row for the reader of the tables")]
     name: &'static str,
     since: i16,
@@ -77,7 +73,7 @@ const fn structs(fields: &'static [Field]) -> Kind {
     Kind::Structs(fields)
 }
 
-/// The shape of the body of `key`'s requests; empty for those that have a reader of their own.
+/// The request schema of `key`; empty for APIs that this crate does not decode.
 fn shape(key: ApiKey) -> &'static [Field] {
     match key {
         ApiKey::Produce => log::PRODUCE,
@@ -145,14 +141,15 @@ fn shape(key: ApiKey) -> &'static [Field] {
     }
 }
 
-/// What a walk over a well-formed body found.
+/// The result of traversing a well-formed body.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Checked {
     /// Bytes after the last field.
     pub(crate) trailing_bytes: usize,
-    /// The elements of all arrays together.
+    /// The total number of elements in all arrays.
     pub(crate) elements: usize,
-    /// The body with its invalid UTF-8 replaced, if it has any: the generated codec would refuse it, and Kafka does not.
+    /// A copy with invalid UTF-8 replaced, if there was any. Kafka accepts such strings, but the generated
+    /// codec does not.
     pub(crate) repaired: Option<Bytes>,
 }
 
@@ -164,10 +161,7 @@ pub fn count_elements(key: ApiKey, version: i16, body: &Bytes, max: usize) -> Re
     walk(key, version, body, max).map(|checked| checked.elements)
 }
 
-/// Walks `body` as a request of `key` and `version`.
-///
-/// # Errors
-/// For a body that ends early, or claims more elements than it can hold or than are allowed.
+/// Validates `body` against its schema. Fails if it is truncated or declares too many elements.
 pub(crate) fn check(key: ApiKey, version: i16, body: &Bytes) -> Result<Checked, WireError> {
     walk(key, version, body, limits::REQUEST_ELEMENTS)
 }
@@ -232,7 +226,7 @@ impl Walk {
             };
             let before = self.reader.remaining();
             self.value(known.kind)?;
-            // The generated codec does not look at the length of a tag it knows.
+            // The generated codec ignores the declared length of a known tag.
             if before - self.reader.remaining() != bytes {
                 return Err(WireError::Truncated);
             }
@@ -269,9 +263,10 @@ impl Walk {
             let text = lossy_string(&invalid);
             self.repaired
                 .put_slice(&self.uncopied.split_to(self.uncopied.len() - self.reader.remaining())[..start]);
-            match self.flexible {
-                true => put_unsigned_varint(&mut self.repaired, text.len() as u32 + 1),
-                false => self.repaired.put_i16(text.len() as i16),
+            if self.flexible {
+                put_unsigned_varint(&mut self.repaired, text.len() as u32 + 1);
+            } else {
+                self.repaired.put_i16(text.len() as i16);
             }
             self.repaired.put_slice(text.as_bytes());
         }
@@ -294,7 +289,7 @@ impl Walk {
         Ok(())
     }
 
-    /// The least that a value of `kind` takes in this version.
+    /// The minimum encoded size of `kind` in this version.
     fn least_bytes(&self, kind: &Kind) -> usize {
         match kind {
             Kind::Fixed(bytes) => *bytes,
@@ -320,11 +315,11 @@ mod tests {
 
     #[test]
     fn a_huge_claim_is_refused_at_every_depth() {
-        // Metadata 1: one topic, or two billion.
+        // Metadata v1 that holds one topic but declares two billion.
         let claim = Bytes::from_static(&[0x7f, 0xff, 0xff, 0xff, 0, 1, b'a']);
         let refused = WireError::TooManyElements { claimed: 0x7fff_ffff, possible: 1 };
         assert_eq!(check(ApiKey::Metadata, 1, &claim), Err(refused));
-        // CreatePartitions 0: one topic whose assignments claim too much.
+        // CreatePartitions v0 with one topic that declares too many assignments.
         let mut nested = vec![0, 0, 0, 1, 0, 1, b'a', 0, 0, 0, 9];
         nested.extend([0x00, 0xff, 0xff, 0xff, 0, 0, 0, 0, 0]);
         assert!(check(ApiKey::CreatePartitions, 0, &Bytes::from(nested)).is_err());
@@ -340,7 +335,7 @@ mod tests {
 
     #[test]
     fn a_known_tag_of_another_length_than_it_claims_is_refused() {
-        // Fetch 12 with nothing in it but tag 0 (cluster id), which claims no byte and has one.
+        // An empty Fetch v12 whose tag 0 (cluster id) declares zero bytes but holds one.
         let mut body = vec![0; 4 * 4 + 1 + 4 + 4];
         body.extend([1, 1, 1]);
         body.extend([1, 0, 0, 1]);

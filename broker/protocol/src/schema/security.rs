@@ -1,4 +1,4 @@
-//! Shapes of requests. Authentication, access and quotas.
+//! Request schemas for authentication, ACLs and quotas.
 
 use super::{BLOB, Field, I8, I32, I64, TEXT, always, since, structs};
 
