@@ -5,7 +5,6 @@
 #[serde(from = "i16", into = "i16")]
 #[repr(i16)]
 #[non_exhaustive]
-#[allow(missing_docs, reason = "each variant is Kafka's error of the same name")]
 pub enum ErrorCode {
     None = 0,
     UnknownServerError = -1,

@@ -1,4 +1,4 @@
-//! One type for each kind of id and epoch, so that they cannot be mixed up.
+//! Newtypes for ids and epochs, so that the compiler rejects mixing them up.
 
 use std::fmt;
 use uuid::Uuid;
@@ -10,14 +10,13 @@ macro_rules! number {
         pub struct $name(pub $inner);
 
         impl $name {
-            /// "No such thing", `-1` on the wire.
+            /// The sentinel for an absent value, `-1` on the wire.
             pub const NONE: Self = Self(-1);
-            /// True for the wire's `-1`.
+            /// True for any negative value, including [`Self::NONE`].
             #[must_use]
             pub const fn is_none(self) -> bool {
                 self.0 < 0
             }
-            /// The next one.
             #[must_use]
             pub const fn next(self) -> Self {
                 Self(self.0 + 1)
@@ -43,23 +42,23 @@ number! {
     BrokerId(i32)
 }
 number! {
-    /// Counts the leaders of a partition; stamped into every batch (KIP-101).
+    /// Incremented on every leader change of a partition and stamped into every batch (KIP-101).
     LeaderEpoch(i32)
 }
 number! {
-    /// Counts the changes of a partition's ISR, replicas and leader (KIP-497).
+    /// Incremented on every change to a partition's ISR, replicas or leader (KIP-497).
     PartitionEpoch(i32)
 }
 number! {
-    /// A broker's registration: the metadata offset at which it registered. A later one fences the earlier.
+    /// The metadata offset of a broker's registration. A higher epoch fences all lower ones.
     BrokerEpoch(i64)
 }
 number! {
-    /// An idempotent or transactional producer.
+    /// The id of an idempotent or transactional producer.
     ProducerId(i64)
 }
 number! {
-    /// Counts the incarnations of a producer with the same id.
+    /// Distinguishes incarnations of one producer id. A higher epoch fences all lower ones.
     ProducerEpoch(i16)
 }
 
@@ -76,9 +75,8 @@ macro_rules! uuid_id {
         pub struct $name(pub Uuid);
 
         impl $name {
-            /// The all-zero id: "none" on the wire.
+            /// The all-zero id, which the protocol uses for an absent value.
             pub const ZERO: Self = Self(Uuid::nil());
-            /// True for the all-zero id.
             #[must_use]
             pub fn is_zero(self) -> bool {
                 self.0.is_nil()
@@ -103,15 +101,15 @@ macro_rules! uuid_id {
 }
 
 uuid_id! {
-    /// A topic's identity over deletion and re-creation (KIP-516).
+    /// Distinguishes a topic from a deleted topic of the same name (KIP-516).
     TopicId
 }
 uuid_id! {
-    /// A data directory's identity, made when it is formatted: an emptied disk is a new one.
+    /// Assigned to a log directory when it is formatted, so a wiped disk has a new id (KIP-858).
     DirectoryId
 }
 
-/// A text that is not 22 characters of URL-safe base64.
+/// The error for a string that is not 22 characters of URL-safe base64.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is not an id: 22 characters of URL-safe base64 are expected")]
 pub struct InvalidUuid(pub String);
@@ -146,35 +144,30 @@ fn parse_base64_uuid(text: &str) -> Result<Uuid, InvalidUuid> {
     Ok(Uuid::from_u128(bits))
 }
 
-/// A partition of a topic, by name.
+/// A partition identified by topic name.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
 pub struct TopicPartition {
-    /// The topic's name.
     pub topic: String,
-    /// Index from 0.
     pub partition: i32,
 }
 
 impl TopicPartition {
-    /// A partition of `topic`.
     pub fn new(topic: impl Into<String>, partition: i32) -> Self {
         Self { topic: topic.into(), partition }
     }
 }
 
 impl fmt::Display for TopicPartition {
-    /// `topic-0`, the name of its directory too.
+    /// Formats as `topic-0`, which is also the name of the partition's directory.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}-{}", self.topic, self.partition)
     }
 }
 
-/// A partition by its topic's id: survives a topic of the same name.
+/// A partition identified by topic id, which stays unambiguous when a topic is recreated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
 pub struct TopicIdPartition {
-    /// The topic's id.
     pub topic_id: TopicId,
-    /// Index from 0.
     pub partition: i32,
 }
 

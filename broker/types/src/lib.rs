@@ -1,6 +1,6 @@
 //! Ids, epochs, error codes, settings and limits shared by every crate.
 //!
-//! Nothing here does anything: no clock, no files, no sockets.
+//! This crate performs no I/O and reads no clock.
 
 mod error_code;
 mod ids;

@@ -1,16 +1,15 @@
-//! Settings of a broker.
+//! Kafka's broker-level settings. Ottla's additions are in [`super::ottla`].
 
 use super::{InvalidSetting, Setting, cluster_rows, groups_rows, network_rows, security_rows, storage_rows};
 
 const TABLES: &[&[Setting]] =
     &[storage_rows::ROWS, network_rows::ROWS, groups_rows::ROWS, security_rows::ROWS, cluster_rows::ROWS];
 
-/// All of them, subject by subject, by key within each.
+/// Every broker setting, ordered by subject and then by key.
 pub fn all() -> impl Iterator<Item = &'static Setting> {
     TABLES.iter().flat_map(|rows| rows.iter())
 }
 
-/// The setting of that key.
 #[must_use]
 pub fn lookup(key: &str) -> Option<&'static Setting> {
     TABLES.iter().find_map(|rows| {
@@ -19,10 +18,7 @@ pub fn lookup(key: &str) -> Option<&'static Setting> {
     })
 }
 
-/// Checks a value.
-///
-/// # Errors
-/// If the key is unknown, or the value is not of its type or out of bounds.
+/// Checks that `key` is a broker setting and that `value` is valid for it.
 pub fn validate(key: &str, value: &str) -> Result<(), InvalidSetting> {
     lookup(key).ok_or_else(|| InvalidSetting::UnknownKey { key: key.to_owned() })?.validate(value)
 }

@@ -1,4 +1,4 @@
-//! Identity, the metadata quorum and replication.
+//! Broker settings for identity, the metadata quorum and replication.
 
 use super::Importance::{High, Low, Medium};
 use super::UpdateMode::{ClusterWide, ReadOnly};

@@ -1,26 +1,25 @@
-//! Settings of a single group, and the broker settings that are their defaults and bounds (KIP-848, KIP-932).
+//! Group-level settings, and the broker settings that provide their defaults and bounds (KIP-848, KIP-932).
 
 use super::{Setting, broker, group_rows};
 
-/// All of them, by key.
+/// Every group setting, ordered by key.
 pub fn all() -> impl Iterator<Item = &'static Setting> {
     group_rows::ROWS.iter()
 }
 
-/// The setting of that key.
 #[must_use]
 pub fn lookup(key: &str) -> Option<&'static Setting> {
     let found = group_rows::ROWS.binary_search_by(|row| row.key.cmp(key)).ok()?;
     group_rows::ROWS.get(found)
 }
 
-/// The broker setting that holds for groups without a value of their own: `group.` and the same key.
+/// The broker setting that applies to groups without an override: the same key prefixed with `group.`.
 #[must_use]
 pub fn synonym(key: &str) -> Option<&'static str> {
     broker::lookup(&format!("group.{key}")).map(|setting| setting.key)
 }
 
-/// The broker settings that bound a group's value, the least before the most.
+/// The broker settings that bound a group's override, as `[min, max]`.
 #[must_use]
 pub fn bounds(key: &str) -> [Option<&'static str>; 2] {
     let Some((kind, rest)) = key.split_once('.') else { return [None, None] };

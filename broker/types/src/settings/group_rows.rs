@@ -1,4 +1,4 @@
-//! Settings of a group.
+//! Settings that an individual group can override.
 
 use super::Importance::Medium;
 use super::UpdateMode::ClusterWide;

@@ -1,4 +1,4 @@
-//! Consumer, share and streams groups, their coordinators and transactions.
+//! Broker settings for the group, share and transaction coordinators.
 
 use super::Importance::{High, Low, Medium};
 use super::UpdateMode::{ClusterWide, ReadOnly};

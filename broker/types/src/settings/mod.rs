@@ -1,8 +1,10 @@
-//! Kafka's settings: the keys of Apache Kafka 4.3.1 with their types, defaults and bounds, and what Ottla makes of them.
+//! Definitions of all settings: those of Apache Kafka 4.3.1 in the scopes [`broker`], [`topic`] and
+//! [`group`], and Ottla's additions in [`ottla`].
 //!
-//! [`broker`], [`topic`] and [`group`] are the scopes. A topic's setting falls back to broker settings ([`topic::synonyms`]),
-//! then to its default. Values are text, as in files and on the wire; [`Setting::validate`] says whether a text
-//! can be a value. Every key of Kafka is known here, so that one that does nothing can be told from a misspelt one.
+//! Values are stored as text, as in properties files and on the wire. [`Setting::validate`] checks a value
+//! when it is set, and code reads it through a typed [`Key`]. A topic setting falls back to its broker-level
+//! [`topic::synonyms`] and then to its default. Unsupported Kafka settings are defined too, so that they can
+//! be distinguished from misspelt keys.
 
 pub mod broker;
 mod cluster_rows;
@@ -17,30 +19,23 @@ pub mod topic;
 mod topic_rows;
 mod validate;
 
-/// A setting.
+/// The definition of a setting (Kafka's `ConfigDef.ConfigKey`).
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Setting {
-    /// Kafka's key.
     pub key: &'static str,
-    /// Its type.
     pub kind: Kind,
-    /// Default as text; `None` if there is none (Kafka's null).
+    /// `None` corresponds to Kafka's null default.
     pub default: Option<&'static str>,
-    /// Which values of the type are allowed.
     pub valid: Valid,
-    /// How much it matters to most people, in Kafka's judgement.
     pub importance: Importance,
-    /// When and for whom it can be changed.
     pub update: UpdateMode,
-    /// What it does here.
     pub effect: Effect,
-    /// What it means, in a sentence.
+    /// The description shown by DescribeConfigs and `ottla config keys`.
     pub doc: &'static str,
 }
 
 /// The type of a value (`org.apache.kafka.common.config.ConfigDef.Type`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-#[allow(missing_docs, reason = "Kafka's types of the same names")]
 pub enum Kind {
     Boolean,
     String,
@@ -71,81 +66,70 @@ impl Kind {
     }
 }
 
-/// Which values of a type are allowed.
+/// A constraint on a value in addition to its type.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Valid {
-    /// All.
     Any,
-    /// Whole numbers, both ends inclusive.
+    /// An integer within these inclusive bounds.
     Between(i64, i64),
-    /// Numbers from 0 to 1.
+    /// A number from 0 to 1.
     Fraction,
-    /// These words; for a list, each element is one.
+    /// One of these strings. For a list, the constraint applies to each element.
     OneOf(&'static [&'static str]),
-    /// These words in any case of letters.
     OneOfAnyCase(&'static [&'static str]),
-    /// Text that is not empty.
     NonEmpty,
-    /// 1 to 9, or -1.
+    /// An integer from 1 to 9, or -1 for the codec's default.
     GzipLevel,
-    /// `partition:broker` elements, or `*` alone.
+    /// A list of `partition:broker` pairs, or `*` alone.
     ThrottledReplicas,
 }
 
-/// How much a setting matters.
+/// The importance that Kafka's documentation assigns to a setting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-#[allow(missing_docs, reason = "Kafka's levels of the same names")]
 pub enum Importance {
     High,
     Medium,
     Low,
 }
 
-/// When a broker's setting can change.
+/// The dynamic update mode of a broker setting (KIP-226).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum UpdateMode {
-    /// At start only.
+    /// A change requires a restart.
     ReadOnly,
-    /// While running, for one broker.
+    /// Can be changed at runtime for an individual broker.
     PerBroker,
-    /// While running, for one broker or as the default of all.
+    /// Can be changed at runtime, for an individual broker or as a cluster-wide default.
     ClusterWide,
 }
 
-/// What a setting does here.
+/// The extent to which Ottla supports a setting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Effect {
-    /// What Kafka's does.
+    /// The setting works as it does in Kafka.
     Applied,
-    /// Nothing yet: its subject is still to come.
+    /// The setting is accepted, but its feature is not implemented yet.
     Later,
-    /// Nothing: its subject does not exist here.
+    /// The setting is accepted, but does not apply to Ottla's design.
     Ignored,
 }
 
-/// A value that a setting cannot have, or a key that is no setting.
+/// The reason why a key or a value was rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidSetting {
-    /// No such key.
     #[error("unknown setting {key:?}")]
-    UnknownKey {
-        /// The key.
-        key: String,
-    },
-    /// A value that is not of the type or out of bounds.
+    UnknownKey { key: String },
+    /// The value has the wrong type or is out of bounds.
     #[error("invalid value {value:?} for {key}: it {reason}")]
     InvalidValue {
-        /// The key.
         key: &'static str,
-        /// The value.
         value: String,
-        /// What is wrong: a clause that follows "it".
+        /// A predicate such as "must be at least 1".
         reason: String,
     },
 }
 
 impl InvalidSetting {
-    /// Kafka's code for it.
     #[must_use]
     pub const fn code(&self) -> crate::ErrorCode {
         crate::ErrorCode::InvalidConfig
@@ -153,22 +137,18 @@ impl InvalidSetting {
 }
 
 impl Setting {
-    /// True if its value must not be shown.
+    /// True if the value must be redacted in logs and responses.
     #[must_use]
     pub fn is_sensitive(&self) -> bool {
         self.kind == Kind::Password
     }
 
-    /// True if setting it does nothing.
     #[must_use]
     pub fn has_no_effect(&self) -> bool {
         self.effect != Effect::Applied
     }
 
-    /// Checks a value.
-    ///
-    /// # Errors
-    /// If it is not of the type or out of bounds.
+    /// Checks the type and bounds of `value`. The error redacts sensitive values.
     pub fn validate(&self, value: &str) -> Result<(), InvalidSetting> {
         validate::reason_against(self, value).map_or(Ok(()), |reason| {
             let value = if self.is_sensitive() { "[hidden]".to_owned() } else { value.to_owned() };
@@ -176,7 +156,7 @@ impl Setting {
         })
     }
 
-    /// What is wrong with a value, as a clause that follows "it" (`must be at least 1`); `None` if nothing is.
+    /// Describes why `value` is invalid, as a predicate such as "must be at least 1".
     #[must_use]
     pub fn reason_against(&self, value: &str) -> Option<String> {
         validate::reason_against(self, value)

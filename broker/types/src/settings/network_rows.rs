@@ -1,4 +1,4 @@
-//! Listeners, sockets, connections, quotas and metrics.
+//! Broker settings for listeners, connections, quotas and metrics.
 
 use super::Importance::{High, Low, Medium};
 use super::UpdateMode::{ClusterWide, PerBroker, ReadOnly};

@@ -1,10 +1,9 @@
-//! How the rows of the tables are written.
+//! The setting definitions. Each table is sorted by key, because lookups use binary search.
 
 use super::{Effect, Importance, Kind, Setting, UpdateMode, Valid};
 
-/// No default.
+/// Marks a setting without a default.
 pub(super) const NONE: &str = "\0";
-/// Every value of the kind.
 pub(super) const ANY: Valid = Valid::Any;
 
 pub(super) const fn at_least(least: i64) -> Valid {
@@ -15,7 +14,7 @@ pub(super) const fn between(least: i64, most: i64) -> Valid {
     Valid::Between(least, most)
 }
 
-/// A row without its effect and doc.
+/// A definition that still lacks its [`Effect`] and description.
 pub(super) struct Row(Setting);
 
 pub(super) const fn row(

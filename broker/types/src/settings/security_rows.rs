@@ -1,4 +1,4 @@
-//! SASL and delegation tokens.
+//! Broker settings for authorization, SASL and delegation tokens.
 
 use super::Importance::{High, Low, Medium};
 use super::UpdateMode::{PerBroker, ReadOnly};

@@ -1,4 +1,4 @@
-//! The log: segments, retention, flushing, compaction and the timestamps of records.
+//! Broker settings for segments, retention, flushing, compaction and record timestamps.
 
 use super::Importance::{High, Low, Medium};
 use super::UpdateMode::{ClusterWide, PerBroker, ReadOnly};

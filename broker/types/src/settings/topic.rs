@@ -1,32 +1,27 @@
-//! Settings of a topic, and the broker settings behind them.
+//! Topic-level settings, and the broker settings that provide their defaults.
 
 use super::{InvalidSetting, Setting, topic_rows};
 
 /// A broker setting that a topic's setting falls back to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Synonym {
-    /// The broker's key.
     pub key: &'static str,
-    /// What its value is multiplied with: log.retention.hours is retention.ms times 3,600,000.
+    /// Converts the broker setting's unit to the topic setting's, for example hours to milliseconds.
     pub factor: i64,
 }
 
-/// All of them, by key.
+/// Every topic setting, ordered by key.
 pub fn all() -> impl Iterator<Item = &'static Setting> {
     topic_rows::ROWS.iter()
 }
 
-/// The setting of that key.
 #[must_use]
 pub fn lookup(key: &str) -> Option<&'static Setting> {
     let found = topic_rows::ROWS.binary_search_by(|row| row.key.cmp(key)).ok()?;
     topic_rows::ROWS.get(found)
 }
 
-/// Checks a value.
-///
-/// # Errors
-/// If the key is unknown, or the value is not of its type or out of bounds.
+/// Checks that `key` is a topic setting and that `value` is valid for it.
 pub fn validate(key: &str, value: &str) -> Result<(), InvalidSetting> {
     lookup(key).ok_or_else(|| InvalidSetting::UnknownKey { key: key.to_owned() })?.validate(value)
 }
@@ -78,8 +73,8 @@ const SYNONYMS: &[(&str, &[Synonym])] = &[
     ("unclean.leader.election.enable", &[same("unclean.leader.election.enable")]),
 ];
 
-/// The broker settings that stand in for a topic's, first one first; the first that is set counts
-/// (`org.apache.kafka.server.config.ServerTopicConfigSynonyms`). Empty for settings that only topics have.
+/// The broker settings that a topic setting falls back to, in order of precedence (Kafka's
+/// `ServerTopicConfigSynonyms`). Empty for settings that exist only at topic level.
 #[must_use]
 pub fn synonyms(key: &str) -> &'static [Synonym] {
     SYNONYMS.iter().find(|(topic, _)| *topic == key).map_or(&[], |(_, brokers)| brokers)

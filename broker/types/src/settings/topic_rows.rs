@@ -1,4 +1,4 @@
-//! Settings of a topic.
+//! Settings that an individual topic can override.
 
 use super::Importance::Medium;
 use super::UpdateMode::ClusterWide;

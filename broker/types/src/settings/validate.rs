@@ -1,4 +1,4 @@
-//! Whether a text can be a setting's value.
+//! Validation of a value against the definition of its setting.
 
 use super::{Kind, Setting, Valid};
 
@@ -50,7 +50,7 @@ fn fraction(valid: Valid, value: &str) -> Option<String> {
     }
 }
 
-/// The elements of a list: between commas, without white space around them.
+/// Splits a comma-separated list into its trimmed, non-empty elements.
 pub(super) fn elements(value: &str) -> impl Iterator<Item = &str> {
     value.split(',').map(str::trim).filter(|element| !element.is_empty())
 }
