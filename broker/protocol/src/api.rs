@@ -15,7 +15,7 @@ pub enum Stage {
     /// Used only between brokers: Kafka's KRaft APIs, and the Ottla APIs that replace them.
     Internal,
     /// Served to Ottla's CLI and operator but not advertised. See [`crate::cluster_admin`].
-    Own,
+    Extension,
 }
 
 /// A row of [`TABLE`].
@@ -36,15 +36,15 @@ pub struct Api {
 const NEVER: i16 = i16::MAX;
 
 /// The lowest key of Ottla's private APIs.
-const FIRST_OWN_KEY: i16 = 10_000;
+const FIRST_PRIVATE_KEY: i16 = 10_000;
 /// The position of the private APIs in `INDEX`.
-const FIRST_OWN_SLOT: usize = 120;
+const FIRST_PRIVATE_SLOT: usize = 120;
 
 /// The position of `key` in `INDEX`; out of bounds for a key outside both ranges.
 const fn slot(key: i16) -> usize {
     match key {
         0..120 => key as usize,
-        FIRST_OWN_KEY..10_008 => FIRST_OWN_SLOT + (key - FIRST_OWN_KEY) as usize,
+        FIRST_PRIVATE_KEY..10_008 => FIRST_PRIVATE_SLOT + (key - FIRST_PRIVATE_KEY) as usize,
         _ => usize::MAX,
     }
 }
@@ -178,7 +178,7 @@ apis! {
     PeerAsk = 10_002, 0..=0, flexible NEVER, Internal;
     PeerNudge = 10_003, 0..=0, flexible NEVER, Internal;
     PeerProgress = 10_004, 0..=0, flexible NEVER, Internal;
-    ClusterAdmin = 10_005, 0..=0, flexible NEVER, Own;
+    ClusterAdmin = 10_005, 0..=0, flexible NEVER, Extension;
 }
 
 impl ApiKey {
@@ -260,7 +260,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rows_ascend_and_read_back_by_key() {
+    fn rows_ascend_and_round_trip_by_key() {
         assert!(TABLE.windows(2).all(|pair| pair[0].key < pair[1].key));
         for api in TABLE {
             assert_eq!(ApiKey::from_code(api.key.code()), Some(api.key));
@@ -277,14 +277,14 @@ mod tests {
     }
 
     #[test]
-    fn an_api_versions_answer_never_has_tagged_fields_in_its_header() {
+    fn an_api_versions_response_never_has_tagged_fields_in_its_header() {
         assert_eq!(ApiKey::ApiVersions.response_header_version(4), 0);
         assert_eq!(ApiKey::ApiVersions.request_header_version(4), 2);
         assert_eq!(ApiKey::Metadata.response_header_version(9), 1);
     }
 
     #[test]
-    fn what_is_planned_is_not_supported() {
+    fn planned_apis_are_not_supported() {
         let planned = TABLE.iter().find(|api| api.stage != Stage::Served);
         assert!(planned.is_none_or(|api| !supported(api.key, api.max)));
         assert!(supported(ApiKey::ApiVersions, 4));

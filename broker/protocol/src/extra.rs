@@ -232,7 +232,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn offset_commits_read_back(group: String, id in 1u128.., offset: i64, metadata: Option<String>) {
+        fn offset_commits_round_trip(group: String, id in 1u128.., offset: i64, metadata: Option<String>) {
             let request = commit(group, id, offset, metadata);
             let mut out = BytesMut::new();
             encode_offset_commit(&request, &mut out).unwrap();
@@ -240,7 +240,7 @@ mod tests {
         }
 
         #[test]
-        fn offset_fetches_read_back(group: String, id in 1u128.., partitions: Option<Vec<i32>>, stable: bool) {
+        fn offset_fetches_round_trip(group: String, id in 1u128.., partitions: Option<Vec<i32>>, stable: bool) {
             let topics = partitions.map(|partitions| {
                 vec![OffsetFetchRequestTopics::default()
                     .with_topic_id(Uuid::from_u128(id))
@@ -280,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_dirs_answer_of_version_5_says_who_is_cordoned() {
+    fn a_log_dirs_response_of_version_5_reports_cordoned_directories() {
         let result = DescribeLogDirsResult::default().with_log_dir("/data".into()).with_total_bytes(7);
         let body = DescribeLogDirsResponse::default().with_results(vec![result.clone(), result]);
         let frame = encode_describe_log_dirs(5, 9, &body, &[true]).unwrap();

@@ -56,7 +56,7 @@ mod tests {
     }
 
     #[test]
-    fn a_frame_is_taken_once_it_is_whole() {
+    fn a_frame_is_returned_once_it_is_complete() {
         let mut buffer = BytesMut::from(&[0, 0, 0, 3, b'a', b'b'][..]);
         assert_eq!(take(&mut buffer, 10), Ok(None));
         buffer.extend_from_slice(b"cX");
@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn impossible_lengths_are_refused_before_the_bytes_arrive() {
+    fn impossible_lengths_are_rejected_before_the_bytes_arrive() {
         assert_eq!(length([0xff; 4], 10), Err(FrameError::Negative(-1)));
         let too_large = FrameError::TooLarge { claimed_bytes: 11, max_bytes: 10 };
         assert_eq!(length([0, 0, 0, 11], 10), Err(too_large));

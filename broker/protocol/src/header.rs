@@ -112,7 +112,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn headers_read_back(row in 0..TABLE.len(), version in 0..14i16, id: i32, name: Option<String>) {
+        fn headers_round_trip(row in 0..TABLE.len(), version in 0..14i16, id: i32, name: Option<String>) {
             let header = RequestHeader {
                 api_key: TABLE[row].key,
                 api_version: version,

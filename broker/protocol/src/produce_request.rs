@@ -8,8 +8,8 @@ use uuid::Uuid;
 const FLEXIBLE_FROM: i16 = 9;
 /// The first version that identifies topics by id (KIP-516).
 const TOPIC_ID_FROM: i16 = 13;
-const OLDEST: i16 = 3;
-const NEWEST: i16 = 13;
+const MIN_VERSION: i16 = 3;
+const MAX_VERSION: i16 = 13;
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ProduceRequest {
@@ -46,7 +46,7 @@ impl ProduceRequest {
     ///
     /// Panics if `version` is not between 3 and 13.
     pub fn decode(body: Bytes, version: i16) -> Result<Self, WireError> {
-        assert!((OLDEST..=NEWEST).contains(&version), "Produce version {version}");
+        assert!((MIN_VERSION..=MAX_VERSION).contains(&version), "Produce version {version}");
         let mut reader = Reader::new(body, version >= FLEXIBLE_FROM);
         let transactional_id = reader.nullable_string()?;
         let acks = reader.i16()?;
@@ -66,7 +66,7 @@ impl ProduceRequest {
     ///
     /// Panics if `version` is not between 3 and 13.
     pub fn encode(&self, out: &mut BytesMut, version: i16) {
-        assert!((OLDEST..=NEWEST).contains(&version), "Produce version {version}");
+        assert!((MIN_VERSION..=MAX_VERSION).contains(&version), "Produce version {version}");
         let mut writer = Writer { out, flexible: version >= FLEXIBLE_FROM };
         writer.nullable_string(self.transactional_id.as_deref());
         writer.out.put_i16(self.acks);
@@ -154,7 +154,7 @@ impl Writer<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use kafka_protocol::messages::produce_request as theirs;
+    use kafka_protocol::messages::produce_request as generated;
     use kafka_protocol::protocol::{Decodable, Encodable};
     use proptest::collection::vec;
     use proptest::option;
@@ -190,7 +190,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn requests_read_back(request in requests(), version in OLDEST..=NEWEST) {
+        fn requests_round_trip(request in requests(), version in MIN_VERSION..=MAX_VERSION) {
             let request = as_of(request, version);
             let mut out = BytesMut::new();
             request.encode(&mut out, version);
@@ -198,12 +198,12 @@ mod tests {
         }
 
         #[test]
-        fn the_generated_codec_agrees(request in requests(), version in OLDEST..=NEWEST) {
+        fn the_generated_codec_agrees(request in requests(), version in MIN_VERSION..=MAX_VERSION) {
             let request = as_of(request, version);
             let mut ours = BytesMut::new();
             request.encode(&mut ours, version);
             let mut frame = ours.clone().freeze();
-            let read = theirs::ProduceRequest::decode(&mut frame, version).unwrap();
+            let read = generated::ProduceRequest::decode(&mut frame, version).unwrap();
             prop_assert!(frame.is_empty());
             let mut again = BytesMut::new();
             read.encode(&mut again, version).unwrap();
@@ -211,12 +211,12 @@ mod tests {
         }
 
         #[test]
-        fn any_bytes_are_a_request_or_an_error(bytes: Vec<u8>, version in OLDEST..=NEWEST) {
+        fn any_bytes_are_a_request_or_an_error(bytes: Vec<u8>, version in MIN_VERSION..=MAX_VERSION) {
             let _ = ProduceRequest::decode(Bytes::from(bytes), version);
         }
 
         #[test]
-        fn a_cut_request_is_an_error(request in requests(), version in OLDEST..=NEWEST, cut in 0.0..1.0f64) {
+        fn a_truncated_request_is_an_error(request in requests(), version in MIN_VERSION..=MAX_VERSION, cut in 0.0..1.0f64) {
             let mut out = BytesMut::new();
             as_of(request, version).encode(&mut out, version);
             let shorter = (out.len() as f64 * cut) as usize;

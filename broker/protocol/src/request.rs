@@ -29,7 +29,7 @@ impl DecodeError {
 
 /// A request sets a field that the chosen version does not have.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("a {key} request cannot be written in version {version}: {reason}")]
+#[error("a {key} request cannot be encoded in version {version}: {reason}")]
 pub struct RequestEncodeError {
     pub key: ApiKey,
     pub version: i16,
@@ -217,7 +217,7 @@ mod tests {
     use proptest::prelude::*;
 
     /// APIs that `extra` extends beyond the generated codec, with the highest version it covers.
-    const WIDENED: &[(ApiKey, i16)] = &[
+    const EXTENDED: &[(ApiKey, i16)] = &[
         (ApiKey::ListOffsets, 11),
         (ApiKey::OffsetCommit, 10),
         (ApiKey::OffsetFetch, 10),
@@ -225,22 +225,22 @@ mod tests {
         (ApiKey::AddRaftVoter, 1),
     ];
     /// APIs that cannot be advertised until their codec covers the whole version range.
-    const LACKING: &[ApiKey] = &[ApiKey::WriteTxnMarkers];
+    const INCOMPLETE: &[ApiKey] = &[ApiKey::WriteTxnMarkers];
 
     #[test]
     fn every_version_of_every_api_can_be_read_or_is_known_to_be_lacking() {
         for api in TABLE {
             let Some((min, max)) = generated_versions(api.key) else { continue };
-            let widened = WIDENED.iter().find(|(key, _)| *key == api.key).map_or(max, |(_, to)| *to);
+            let widened = EXTENDED.iter().find(|(key, _)| *key == api.key).map_or(max, |(_, to)| *to);
             assert!(min <= api.min, "{} from {min}, must be {}", api.name, api.min);
-            let lacking = LACKING.contains(&api.key);
+            let lacking = INCOMPLETE.contains(&api.key);
             assert_eq!(widened < api.max, lacking, "{} to {widened}, must be {}", api.name, api.max);
             assert!(!lacking || api.stage != Stage::Served, "{} is advertised and lacking", api.name);
         }
     }
 
     #[test]
-    fn old_produce_versions_are_refused_although_advertised() {
+    fn old_produce_versions_are_rejected_although_advertised() {
         let refused = DecodeError::UnsupportedVersion { key: ApiKey::Produce, version: 2 };
         assert_eq!(decode_request(ApiKey::Produce, 2, Bytes::new()), Err(refused));
     }
@@ -248,7 +248,7 @@ mod tests {
     proptest! {
         /// If schema and codec disagreed, a malicious length could bypass the check.
         #[test]
-        fn the_shape_of_a_request_ends_where_its_codec_ends(
+        fn the_schema_of_a_request_ends_where_its_codec_ends(
             mut bytes in proptest::collection::vec(0..4u8, 0..200),
         ) {
             bytes.resize(400, 0);

@@ -12,7 +12,7 @@ use ottla_types::ErrorCode;
 /// A response could not be encoded. This indicates a bug, such as setting a non-ignorable field that the
 /// version does not have.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("a {key} response cannot be written in version {version}: {reason}")]
+#[error("a {key} response cannot be encoded in version {version}: {reason}")]
 pub struct EncodeError {
     pub key: ApiKey,
     pub version: i16,
@@ -32,7 +32,7 @@ pub fn encode_response<T: Encodable>(
 ) -> Result<Bytes, EncodeError> {
     let fail = |reason: String| EncodeError { key, version, reason };
     if key == ApiKey::DescribeLogDirs && version >= 5 {
-        return Err(fail("extra::encode_describe_log_dirs writes it".to_owned()));
+        return Err(fail("use extra::encode_describe_log_dirs".to_owned()));
     }
     let generated = generated_version(key, version);
     let body_bytes = body.compute_size(generated).map_err(|error| fail(error.to_string()))?;
@@ -49,7 +49,8 @@ pub(crate) fn frame_with_header(
     body_bytes: usize,
 ) -> Result<BytesMut, String> {
     let frame_bytes = response_header_bytes(key, version) + body_bytes;
-    let length = i32::try_from(frame_bytes).map_err(|_| format!("{frame_bytes} bytes are above 2 GB"))?;
+    let length =
+        i32::try_from(frame_bytes).map_err(|_| format!("a frame of {frame_bytes} bytes exceeds 2 GiB"))?;
     let mut out = BytesMut::with_capacity(LENGTH_BYTES + frame_bytes);
     out.put_i32(length);
     put_response_header(&mut out, key, version, correlation_id);
@@ -69,7 +70,7 @@ pub fn api_versions_response(error: ErrorCode) -> ApiVersionsResponse {
 /// The response version and error code for an ApiVersions request. An unknown version gets
 /// `UNSUPPORTED_VERSION` in version 0 (KIP-511), and its body must not be decoded.
 #[must_use]
-pub fn answer_version(version: i16) -> (i16, ErrorCode) {
+pub fn negotiate_api_versions(version: i16) -> (i16, ErrorCode) {
     let api = ApiKey::ApiVersions.api();
     if (api.min..=api.max).contains(&version) {
         (version, ErrorCode::None)
@@ -102,8 +103,8 @@ mod tests {
 
     #[test]
     fn a_too_new_api_versions_request_is_answered_in_version_0() {
-        assert_eq!(answer_version(5), (0, ErrorCode::UnsupportedVersion));
-        assert_eq!(answer_version(4), (4, ErrorCode::None));
+        assert_eq!(negotiate_api_versions(5), (0, ErrorCode::UnsupportedVersion));
+        assert_eq!(negotiate_api_versions(4), (4, ErrorCode::None));
         let body = api_versions_response(ErrorCode::UnsupportedVersion);
         let frame = encode_response(ApiKey::ApiVersions, 0, 1, &body).unwrap();
         let (_, mut rest) = decode_response_header(frame.slice(4..), ApiKey::ApiVersions, 0).unwrap();

@@ -220,7 +220,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn varints_read_back_and_take_what_they_say(value: u32) {
+        fn varints_round_trip_with_the_predicted_size(value: u32) {
             let mut out = Vec::new();
             put_unsigned_varint(&mut out, value);
             prop_assert_eq!(out.len(), unsigned_varint_bytes(value));
@@ -237,14 +237,14 @@ mod tests {
     }
 
     #[test]
-    fn a_count_beyond_the_frame_is_refused_before_anything_is_allocated() {
+    fn a_count_beyond_the_frame_is_rejected_before_anything_is_allocated() {
         let mut reader = Reader::new(Bytes::from_static(&[0x7f, 0xff, 0xff, 0xff, 0, 0]), false);
         let refused = WireError::TooManyElements { claimed: 0x7fff_ffff, possible: 1 };
         assert_eq!(reader.count(2), Err(refused));
     }
 
     #[test]
-    fn a_varint_of_six_bytes_is_refused() {
+    fn a_varint_of_six_bytes_is_rejected() {
         let mut reader = Reader::new(Bytes::from_static(&[0xff; 6]), true);
         assert_eq!(reader.unsigned_varint(), Err(WireError::LongVarint));
     }

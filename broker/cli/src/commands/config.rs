@@ -188,7 +188,7 @@ fn keys(args: &KeysArgs) -> anyhow::Result<()> {
         let list = rows.iter().map(|setting| {
             json!({"key": setting.key, "type": format!("{:?}", setting.kind).to_lowercase(),
                 "default": setting.default, "dynamic": setting.update != UpdateMode::ReadOnly,
-                "effect": format!("{:?}", setting.effect).to_lowercase(), "documentation": setting.doc})
+                "effect": setting.effect.name(), "documentation": setting.doc})
         });
         return Ok(output::json(&list.collect())?);
     }
@@ -196,7 +196,7 @@ fn keys(args: &KeysArgs) -> anyhow::Result<()> {
         let default = setting.default.map_or("no default".to_owned(), |value| format!("default {value:?}"));
         let effect = match setting.effect {
             Effect::Applied => "",
-            Effect::Later => ", not heeded yet",
+            Effect::NotImplemented => ", not heeded yet",
             Effect::Ignored => ", not heeded",
         };
         output::line(&format!("{} ({default}{effect})\n    {}", setting.key, setting.doc))?;

@@ -44,7 +44,7 @@ pub(super) fn check(kind: ConfigResourceKind, name: &str, key: &str, value: &str
 
 fn check_value(setting: &Setting, value: &str) -> Result<(), ApiError> {
     setting.validate(value).map_err(|error| {
-        let reason = setting.reason_against(value).unwrap_or_else(|| error.to_string());
+        let reason = setting.violation(value).unwrap_or_else(|| error.to_string());
         let shown = if setting.is_sensitive() { "[hidden]" } else { value };
         invalid(format!("Invalid value {shown} for configuration {}: It {reason}", setting.key))
     })

@@ -74,7 +74,7 @@ const fn structs(fields: &'static [Field]) -> Kind {
 }
 
 /// The request schema of `key`; empty for APIs that this crate does not decode.
-fn shape(key: ApiKey) -> &'static [Field] {
+fn schema(key: ApiKey) -> &'static [Field] {
     match key {
         ApiKey::Produce => log::PRODUCE,
         ApiKey::Fetch => log::FETCH,
@@ -143,7 +143,7 @@ fn shape(key: ApiKey) -> &'static [Field] {
 
 /// The result of traversing a well-formed body.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Checked {
+pub(crate) struct CheckedBody {
     /// Bytes after the last field.
     pub(crate) trailing_bytes: usize,
     /// The total number of elements in all arrays.
@@ -162,13 +162,13 @@ pub fn count_elements(key: ApiKey, version: i16, body: &Bytes, max: usize) -> Re
 }
 
 /// Validates `body` against its schema. Fails if it is truncated or declares too many elements.
-pub(crate) fn check(key: ApiKey, version: i16, body: &Bytes) -> Result<Checked, WireError> {
+pub(crate) fn check(key: ApiKey, version: i16, body: &Bytes) -> Result<CheckedBody, WireError> {
     walk(key, version, body, limits::REQUEST_ELEMENTS)
 }
 
-fn walk(key: ApiKey, version: i16, body: &Bytes, max_elements: usize) -> Result<Checked, WireError> {
+fn walk(key: ApiKey, version: i16, body: &Bytes, max_elements: usize) -> Result<CheckedBody, WireError> {
     let flexible = key.is_flexible(version);
-    let mut walk = Walk {
+    let mut walk = Validator {
         reader: Reader::new(body.clone(), flexible),
         version,
         flexible,
@@ -177,19 +177,19 @@ fn walk(key: ApiKey, version: i16, body: &Bytes, max_elements: usize) -> Result<
         repaired: BytesMut::new(),
         uncopied: body.clone(),
     };
-    walk.fields(shape(key))?;
+    walk.fields(schema(key))?;
     let repaired = (!walk.repaired.is_empty()).then(|| {
         walk.repaired.put(walk.uncopied);
         walk.repaired.freeze()
     });
-    Ok(Checked {
+    Ok(CheckedBody {
         trailing_bytes: walk.reader.remaining(),
         elements: max_elements - walk.elements_left,
         repaired,
     })
 }
 
-struct Walk {
+struct Validator {
     reader: Reader,
     version: i16,
     flexible: bool,
@@ -201,7 +201,7 @@ struct Walk {
     uncopied: Bytes,
 }
 
-impl Walk {
+impl Validator {
     fn fields(&mut self, fields: &'static [Field]) -> Result<(), WireError> {
         for field in fields.iter().filter(|field| field.tag.is_none()) {
             if field.since <= self.version && self.version <= field.until {
@@ -245,11 +245,11 @@ impl Walk {
                 _ => Ok(()),
             },
             Kind::Array(element) => {
-                let count = self.count(self.least_bytes(element))?;
+                let count = self.count(self.min_bytes(element))?;
                 (0..count).try_for_each(|_| self.value(element))
             }
             Kind::Structs(fields) => {
-                let count = self.count(self.least_bytes_of(fields))?;
+                let count = self.count(self.min_bytes_of(fields))?;
                 (0..count).try_for_each(|_| self.fields(fields))
             }
         }
@@ -290,10 +290,10 @@ impl Walk {
     }
 
     /// The minimum encoded size of `kind` in this version.
-    fn least_bytes(&self, kind: &Kind) -> usize {
+    fn min_bytes(&self, kind: &Kind) -> usize {
         match kind {
             Kind::Fixed(bytes) => *bytes,
-            Kind::Struct(fields) => self.least_bytes_of(fields),
+            Kind::Struct(fields) => self.min_bytes_of(fields),
             Kind::OptionalStruct(_) => 1,
             Kind::Text if !self.flexible => 2,
             Kind::Blob | Kind::Array(_) | Kind::Structs(_) if !self.flexible => 4,
@@ -301,11 +301,11 @@ impl Walk {
         }
     }
 
-    fn least_bytes_of(&self, fields: &[Field]) -> usize {
+    fn min_bytes_of(&self, fields: &[Field]) -> usize {
         let present = fields.iter().filter(|field| {
             field.tag.is_none() && field.since <= self.version && self.version <= field.until
         });
-        present.map(|field| self.least_bytes(field.kind)).sum::<usize>() + usize::from(self.flexible)
+        present.map(|field| self.min_bytes(field.kind)).sum::<usize>() + usize::from(self.flexible)
     }
 }
 
@@ -314,7 +314,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_huge_claim_is_refused_at_every_depth() {
+    fn a_huge_array_length_is_rejected_at_every_depth() {
         // Metadata v1 that holds one topic but declares two billion.
         let claim = Bytes::from_static(&[0x7f, 0xff, 0xff, 0xff, 0, 1, b'a']);
         let refused = WireError::TooManyElements { claimed: 0x7fff_ffff, possible: 1 };
@@ -334,7 +334,7 @@ mod tests {
     }
 
     #[test]
-    fn a_known_tag_of_another_length_than_it_claims_is_refused() {
+    fn a_known_tag_of_another_length_than_it_claims_is_rejected() {
         // An empty Fetch v12 whose tag 0 (cluster id) declares zero bytes but holds one.
         let mut body = vec![0; 4 * 4 + 1 + 4 + 4];
         body.extend([1, 1, 1]);

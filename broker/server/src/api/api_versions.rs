@@ -5,7 +5,7 @@ use crate::network::{Request, Response};
 use kafka_protocol::messages::ApiVersionsResponse;
 use kafka_protocol::messages::api_versions_response::{FinalizedFeatureKey, SupportedFeatureKey};
 use ottla_core::metadata::feature;
-use ottla_protocol::response::answer_version;
+use ottla_protocol::response::negotiate_api_versions;
 use ottla_protocol::{ApiKey, RequestBody, StrBytes, api_versions_response, decode_request};
 use ottla_types::ErrorCode;
 
@@ -15,7 +15,7 @@ const BODY_BYTES: usize = 1024;
 
 /// Answers the request, in version 0 if its own is not known.
 pub fn handle(context: Context, request: &Request) -> Response {
-    let (version, mut error) = answer_version(context.version);
+    let (version, mut error) = negotiate_api_versions(context.version);
     if error == ErrorCode::None && version >= FEATURES_FROM {
         if request.body.len() > BODY_BYTES {
             return Response::Close;

@@ -16,14 +16,14 @@ pub(super) fn default_of(key: &str) -> Option<&'static str> {
 
 /// What is wrong with a value, as a clause without a subject.
 pub(super) fn validate(key: &str, value: &str) -> Result<(), String> {
-    broker::lookup(key).and_then(|setting| setting.reason_against(value)).map_or(Ok(()), Err)
+    broker::lookup(key).and_then(|setting| setting.violation(value)).map_or(Ok(()), Err)
 }
 
 /// `Some(planned)` if setting it does nothing.
 pub(super) fn no_effect(key: &str) -> Option<bool> {
     match broker::lookup(key)?.effect {
         Effect::Applied => None,
-        Effect::Later => Some(true),
+        Effect::NotImplemented => Some(true),
         Effect::Ignored => Some(false),
     }
 }

@@ -1,9 +1,10 @@
 //! Kafka's broker-level settings. Ottla's additions are in [`super::ottla`].
 
-use super::{InvalidSetting, Setting, cluster_rows, groups_rows, network_rows, security_rows, storage_rows};
+use super::tables::{cluster, coordinators, network, security, storage};
+use super::{InvalidSetting, Setting};
 
 const TABLES: &[&[Setting]] =
-    &[storage_rows::ROWS, network_rows::ROWS, groups_rows::ROWS, security_rows::ROWS, cluster_rows::ROWS];
+    &[storage::ROWS, network::ROWS, coordinators::ROWS, security::ROWS, cluster::ROWS];
 
 /// Every broker setting, ordered by subject and then by key.
 pub fn all() -> impl Iterator<Item = &'static Setting> {

@@ -1,16 +1,16 @@
 //! Group-level settings, and the broker settings that provide their defaults and bounds (KIP-848, KIP-932).
 
-use super::{Setting, broker, group_rows};
+use super::{Setting, broker, tables};
 
 /// Every group setting, ordered by key.
 pub fn all() -> impl Iterator<Item = &'static Setting> {
-    group_rows::ROWS.iter()
+    tables::group::ROWS.iter()
 }
 
 #[must_use]
 pub fn lookup(key: &str) -> Option<&'static Setting> {
-    let found = group_rows::ROWS.binary_search_by(|row| row.key.cmp(key)).ok()?;
-    group_rows::ROWS.get(found)
+    let found = tables::group::ROWS.binary_search_by(|row| row.key.cmp(key)).ok()?;
+    tables::group::ROWS.get(found)
 }
 
 /// The broker setting that applies to groups without an override: the same key prefixed with `group.`.
@@ -39,7 +39,7 @@ mod tests {
         assert_eq!(all().count(), 17);
         for setting in all() {
             let default = setting.default.unwrap();
-            assert_eq!(setting.reason_against(default), None, "{}", setting.key);
+            assert_eq!(setting.violation(default), None, "{}", setting.key);
             assert_eq!(lookup(setting.key), Some(setting));
             if let Some(key) = synonym(setting.key) {
                 assert_eq!(broker::lookup(key).unwrap().default, setting.default, "{}", setting.key);

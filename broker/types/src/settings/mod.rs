@@ -7,16 +7,9 @@
 //! be distinguished from misspelt keys.
 
 pub mod broker;
-mod cluster_rows;
 pub mod group;
-mod group_rows;
-mod groups_rows;
-mod network_rows;
-mod row;
-mod security_rows;
-mod storage_rows;
+mod tables;
 pub mod topic;
-mod topic_rows;
 mod validate;
 
 /// The definition of a setting (Kafka's `ConfigDef.ConfigKey`).
@@ -109,9 +102,21 @@ pub enum Effect {
     /// The setting works as it does in Kafka.
     Applied,
     /// The setting is accepted, but its feature is not implemented yet.
-    Later,
+    NotImplemented,
     /// The setting is accepted, but does not apply to Ottla's design.
     Ignored,
+}
+
+impl Effect {
+    /// The stable name used in JSON output.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Applied => "applied",
+            Self::NotImplemented => "later",
+            Self::Ignored => "ignored",
+        }
+    }
 }
 
 /// The reason why a key or a value was rejected.
@@ -143,14 +148,9 @@ impl Setting {
         self.kind == Kind::Password
     }
 
-    #[must_use]
-    pub fn has_no_effect(&self) -> bool {
-        self.effect != Effect::Applied
-    }
-
     /// Checks the type and bounds of `value`. The error redacts sensitive values.
     pub fn validate(&self, value: &str) -> Result<(), InvalidSetting> {
-        validate::reason_against(self, value).map_or(Ok(()), |reason| {
+        validate::violation(self, value).map_or(Ok(()), |reason| {
             let value = if self.is_sensitive() { "[hidden]".to_owned() } else { value.to_owned() };
             Err(InvalidSetting::InvalidValue { key: self.key, value, reason })
         })
@@ -158,7 +158,7 @@ impl Setting {
 
     /// Describes why `value` is invalid, as a predicate such as "must be at least 1".
     #[must_use]
-    pub fn reason_against(&self, value: &str) -> Option<String> {
-        validate::reason_against(self, value)
+    pub fn violation(&self, value: &str) -> Option<String> {
+        validate::violation(self, value)
     }
 }

@@ -1,6 +1,6 @@
 //! Topic-level settings, and the broker settings that provide their defaults.
 
-use super::{InvalidSetting, Setting, topic_rows};
+use super::{InvalidSetting, Setting, tables};
 
 /// A broker setting that a topic's setting falls back to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -12,13 +12,13 @@ pub struct Synonym {
 
 /// Every topic setting, ordered by key.
 pub fn all() -> impl Iterator<Item = &'static Setting> {
-    topic_rows::ROWS.iter()
+    tables::topic::ROWS.iter()
 }
 
 #[must_use]
 pub fn lookup(key: &str) -> Option<&'static Setting> {
-    let found = topic_rows::ROWS.binary_search_by(|row| row.key.cmp(key)).ok()?;
-    topic_rows::ROWS.get(found)
+    let found = tables::topic::ROWS.binary_search_by(|row| row.key.cmp(key)).ok()?;
+    tables::topic::ROWS.get(found)
 }
 
 /// Checks that `key` is a topic setting and that `value` is valid for it.

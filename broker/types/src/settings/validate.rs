@@ -2,7 +2,7 @@
 
 use super::{Kind, Setting, Valid};
 
-pub(super) fn reason_against(setting: &Setting, value: &str) -> Option<String> {
+pub(super) fn violation(setting: &Setting, value: &str) -> Option<String> {
     match setting.kind {
         Kind::Boolean => boolean(value),
         Kind::Short => number(setting.valid, value, i16::MIN.into(), i16::MAX.into()),
@@ -19,24 +19,24 @@ fn boolean(value: &str) -> Option<String> {
     (!known).then(|| "must be true or false".to_owned())
 }
 
-fn number(valid: Valid, value: &str, kind_least: i64, kind_most: i64) -> Option<String> {
+fn number(valid: Valid, value: &str, kind_min: i64, kind_max: i64) -> Option<String> {
     let Ok(number) = value.trim().parse::<i64>() else {
         return Some("is not a whole number".to_owned());
     };
-    let (least, most) = match valid {
-        Valid::Between(least, most) => (least.max(kind_least), most.min(kind_most)),
+    let (min, max) = match valid {
+        Valid::Between(min, max) => (min.max(kind_min), max.min(kind_max)),
         Valid::GzipLevel if number == -1 => return None,
         Valid::GzipLevel => (1, 9),
-        _ => (kind_least, kind_most),
+        _ => (kind_min, kind_max),
     };
-    if (least..=most).contains(&number) {
+    if (min..=max).contains(&number) {
         None
     } else if valid == Valid::GzipLevel {
         Some("must be between 1 and 9, or -1".to_owned())
-    } else if most == kind_most && number < least {
-        Some(format!("must be at least {least}"))
+    } else if max == kind_max && number < min {
+        Some(format!("must be at least {min}"))
     } else {
-        Some(format!("must be between {least} and {most}"))
+        Some(format!("must be between {min} and {max}"))
     }
 }
 
@@ -93,10 +93,10 @@ mod tests {
     use crate::settings::{Effect, InvalidSetting, broker, topic};
 
     #[test]
-    fn every_default_is_valid_and_every_setting_has_a_sentence() {
+    fn every_default_is_valid_and_every_setting_has_a_description() {
         for setting in broker::all().chain(topic::all()) {
             if let Some(default) = setting.default {
-                assert_eq!(setting.reason_against(default), None, "{}", setting.key);
+                assert_eq!(setting.violation(default), None, "{}", setting.key);
             }
             assert!(setting.doc.ends_with('.'), "{}", setting.key);
         }
@@ -136,8 +136,8 @@ mod tests {
     #[test]
     fn a_password_is_not_repeated_in_an_error() {
         let setting = broker::all().find(|setting| setting.is_sensitive()).unwrap();
-        assert_eq!(setting.reason_against("secret"), None);
+        assert_eq!(setting.violation("secret"), None);
         assert!(broker::all().filter(|setting| setting.key.ends_with("password")).all(|s| s.is_sensitive()));
-        assert!(broker::all().any(|setting| setting.effect == Effect::Later));
+        assert!(broker::all().any(|setting| setting.effect == Effect::NotImplemented));
     }
 }

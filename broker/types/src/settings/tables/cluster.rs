@@ -1,11 +1,11 @@
 //! Broker settings for identity, the metadata quorum and replication.
 
-use super::Importance::{High, Low, Medium};
-use super::UpdateMode::{ClusterWide, ReadOnly};
-use super::row::{ANY, NONE, at_least, row};
-use super::{Kind, Setting, Valid};
+use super::{ANY, NONE, at_least, row};
+use crate::settings::Importance::{High, Low, Medium};
+use crate::settings::UpdateMode::{ClusterWide, ReadOnly};
+use crate::settings::{Kind, Setting, Valid};
 
-pub(super) const ROWS: &[Setting] = &[
+pub const ROWS: &[Setting] = &[
     row("alter.config.policy.class.name", Kind::Class, NONE, ANY, Low, ReadOnly)
         .ignored("Java class that may refuse changes of settings."),
     row("alter.log.dirs.replication.quota.window.num", Kind::Int, "11", at_least(1), Low, ReadOnly)
@@ -69,7 +69,7 @@ pub(super) const ROWS: &[Setting] = &[
     )
     .applied("Bytes per second that throttled followers may fetch, for this broker."),
     row("initial.broker.registration.timeout.ms", Kind::Int, "60000", ANY, Medium, ReadOnly)
-        .later("Time a starting broker tries to register before it gives up."),
+        .not_implemented("Time a starting broker tries to register before it gives up."),
     row("inter.broker.listener.name", Kind::String, NONE, ANY, Medium, ReadOnly)
         .applied("Listener that brokers use among themselves."),
     row("leader.imbalance.check.interval.seconds", Kind::Long, "300", at_least(1), High, ReadOnly)

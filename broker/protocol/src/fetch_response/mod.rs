@@ -13,8 +13,8 @@ use kafka_protocol::protocol::StrBytes;
 use ottla_types::ErrorCode;
 use uuid::Uuid;
 
-const OLDEST: i16 = 4;
-const NEWEST: i16 = 18;
+const MIN_VERSION: i16 = 4;
+const MAX_VERSION: i16 = 18;
 const LOG_START_OFFSET_FROM: i16 = 5;
 const SESSION_FROM: i16 = 7;
 const PREFERRED_REPLICA_FROM: i16 = 11;
@@ -169,25 +169,25 @@ pub enum Part {
 /// Fails if the version is unsupported or the frame would exceed 2 GiB.
 pub fn encode(response: &FetchResponse, version: i16, correlation_id: i32) -> Result<Vec<Part>, EncodeError> {
     let fail = |reason: String| EncodeError { key: ApiKey::Fetch, version, reason };
-    if !(OLDEST..=NEWEST).contains(&version) {
-        return Err(fail("not a version of Fetch".to_owned()));
+    if !(MIN_VERSION..=MAX_VERSION).contains(&version) {
+        return Err(fail("unsupported version".to_owned()));
     }
     let mut header = BytesMut::new();
     put_response_header(&mut header, ApiKey::Fetch, version, correlation_id);
     let mut size = Size::default();
     put_response(&mut size, response, version);
     let frame_bytes = header.len() + size.memory_bytes + size.hole_bytes;
-    let length =
-        i32::try_from(frame_bytes).map_err(|_| fail(format!("{frame_bytes} bytes are above 2 GB")))?;
-    let mut pieces = Pieces {
+    let length = i32::try_from(frame_bytes)
+        .map_err(|_| fail(format!("a frame of {frame_bytes} bytes exceeds 2 GiB")))?;
+    let mut writer = PartWriter {
         parts: Vec::with_capacity(size.holes * 2 + 1),
-        piece: BytesMut::with_capacity(LENGTH_BYTES + header.len() + size.memory_bytes),
+        buffer: BytesMut::with_capacity(LENGTH_BYTES + header.len() + size.memory_bytes),
         holes: 0,
     };
-    pieces.piece.put_i32(length);
-    pieces.piece.put_slice(&header);
-    put_response(&mut pieces, response, version);
-    Ok(pieces.finish())
+    writer.buffer.put_i32(length);
+    writer.buffer.put_slice(&header);
+    put_response(&mut writer, response, version);
+    Ok(writer.finish())
 }
 
 /// The encoder's output: [`Size`] in the sizing pass, [`PartWriter`] in the writing pass.
@@ -241,27 +241,27 @@ impl Sink for Size {
     }
 }
 
-struct Pieces {
+struct PartWriter {
     parts: Vec<Part>,
-    piece: BytesMut,
+    buffer: BytesMut,
     holes: usize,
 }
 
-impl Pieces {
+impl PartWriter {
     fn finish(mut self) -> Vec<Part> {
-        if !self.piece.is_empty() {
-            self.parts.push(Part::Bytes(self.piece.freeze()));
+        if !self.buffer.is_empty() {
+            self.parts.push(Part::Bytes(self.buffer.freeze()));
         }
         self.parts
     }
 }
 
-impl Sink for Pieces {
+impl Sink for PartWriter {
     fn put(&mut self, bytes: &[u8]) {
-        self.piece.put_slice(bytes);
+        self.buffer.put_slice(bytes);
     }
     fn hole(&mut self, _bytes: usize) {
-        let before = self.piece.split().freeze();
+        let before = self.buffer.split().freeze();
         self.parts.push(Part::Bytes(before));
         self.parts.push(Part::Hole { index: self.holes });
         self.holes += 1;
@@ -392,5 +392,4 @@ fn put_partition_tags(out: &mut impl Sink, partition: &PartitionData) {
 }
 
 #[cfg(test)]
-#[path = "fetch_response_tests.rs"]
 mod tests;

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::header::decode_response_header;
-use kafka_protocol::messages::FetchResponse as Theirs;
+use kafka_protocol::messages::FetchResponse as GeneratedResponse;
 use kafka_protocol::protocol::Decodable;
 use proptest::collection::vec;
 use proptest::option;
@@ -86,14 +86,14 @@ fn filled(response: &FetchResponse, parts: &[Part]) -> Bytes {
 
 proptest! {
     #[test]
-    fn the_generated_decoder_reads_what_was_written(response in responses(), version in OLDEST..=NEWEST) {
+    fn the_generated_decoder_reads_what_was_written(response in responses(), version in MIN_VERSION..=MAX_VERSION) {
         let parts = encode(&response, version, 77).unwrap();
         let frame = filled(&response, &parts);
         let length = i32::from_be_bytes(frame[..4].try_into().unwrap());
         prop_assert_eq!(length as usize, frame.len() - 4);
         let (id, mut body) = decode_response_header(frame.slice(4..), ApiKey::Fetch, version).unwrap();
         prop_assert_eq!(id, 77);
-        let read = Theirs::decode(&mut body, version).unwrap();
+        let read = GeneratedResponse::decode(&mut body, version).unwrap();
         prop_assert!(body.is_empty());
         prop_assert_eq!(read.throttle_time_ms, response.throttle_time_ms);
         let session = if version >= 7 { response.session_id } else { 0 };
@@ -102,19 +102,19 @@ proptest! {
         prop_assert_eq!(read.node_endpoints.len(), endpoints);
         prop_assert_eq!(read.responses.len(), response.topics.len());
         let mut hole = 0;
-        for (theirs, ours) in read.responses.iter().zip(&response.topics) {
+        for (generated, ours) in read.responses.iter().zip(&response.topics) {
             if version >= 13 {
-                prop_assert_eq!(theirs.topic_id, ours.topic_id);
+                prop_assert_eq!(generated.topic_id, ours.topic_id);
             } else {
-                prop_assert_eq!(&*theirs.topic, &ours.name);
+                prop_assert_eq!(&*generated.topic, &ours.name);
             }
-            for (theirs, ours) in theirs.partitions.iter().zip(&ours.partitions) {
-                prop_assert_eq!(theirs.partition_index, ours.index);
-                prop_assert_eq!(theirs.error_code, ours.error_code);
-                prop_assert_eq!(theirs.high_watermark, ours.high_watermark);
-                prop_assert_eq!(theirs.last_stable_offset, ours.last_stable_offset);
+            for (generated, ours) in generated.partitions.iter().zip(&ours.partitions) {
+                prop_assert_eq!(generated.partition_index, ours.index);
+                prop_assert_eq!(generated.error_code, ours.error_code);
+                prop_assert_eq!(generated.high_watermark, ours.high_watermark);
+                prop_assert_eq!(generated.last_stable_offset, ours.last_stable_offset);
                 let aborted = ours.aborted_transactions.as_ref().map(Vec::len);
-                prop_assert_eq!(theirs.aborted_transactions.as_ref().map(Vec::len), aborted);
+                prop_assert_eq!(generated.aborted_transactions.as_ref().map(Vec::len), aborted);
                 let expected = match &ours.records {
                     Records::Empty => Bytes::new(),
                     Records::Bytes(bytes) => bytes.clone(),
@@ -123,15 +123,15 @@ proptest! {
                         vec![hole as u8 - 1; *bytes].into()
                     }
                 };
-                prop_assert_eq!(theirs.records.clone(), Some(expected));
+                prop_assert_eq!(generated.records.clone(), Some(expected));
                 if version >= 12 {
                     let leader = ours.current_leader.map_or(-1, |leader| leader.leader_id);
-                    prop_assert_eq!(*theirs.current_leader.leader_id, leader);
+                    prop_assert_eq!(*generated.current_leader.leader_id, leader);
                     let end = ours.diverging_epoch.map_or(-1, |end| end.end_offset);
-                    prop_assert_eq!(theirs.diverging_epoch.end_offset, end);
+                    prop_assert_eq!(generated.diverging_epoch.end_offset, end);
                 }
                 if version >= 12 {
-                    let field = theirs.unknown_tagged_fields.get(&Replicated::TAG);
+                    let field = generated.unknown_tagged_fields.get(&Replicated::TAG);
                     prop_assert_eq!(field.and_then(|field| Replicated::decode(field)), ours.replicated);
                 }
             }
@@ -140,7 +140,7 @@ proptest! {
 }
 
 #[test]
-fn a_response_above_2_gb_is_refused() {
+fn a_response_above_2_gb_is_rejected() {
     let partition = PartitionData {
         records: Records::Hole { bytes: i32::MAX as usize },
         ..PartitionData::empty(0, ErrorCode::None)
@@ -151,7 +151,7 @@ fn a_response_above_2_gb_is_refused() {
 }
 
 #[test]
-fn unknown_versions_are_refused() {
+fn unknown_versions_are_rejected() {
     assert!(encode(&FetchResponse::default(), 3, 1).is_err());
     assert!(encode(&FetchResponse::default(), 19, 1).is_err());
 }

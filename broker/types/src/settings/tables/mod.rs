@@ -1,23 +1,31 @@
 //! The setting definitions. Each table is sorted by key, because lookups use binary search.
 
+pub mod cluster;
+pub mod coordinators;
+pub mod group;
+pub mod network;
+pub mod security;
+pub mod storage;
+pub mod topic;
+
 use super::{Effect, Importance, Kind, Setting, UpdateMode, Valid};
 
 /// Marks a setting without a default.
-pub(super) const NONE: &str = "\0";
-pub(super) const ANY: Valid = Valid::Any;
+const NONE: &str = "\0";
+const ANY: Valid = Valid::Any;
 
-pub(super) const fn at_least(least: i64) -> Valid {
-    Valid::Between(least, i64::MAX)
+const fn at_least(min: i64) -> Valid {
+    Valid::Between(min, i64::MAX)
 }
 
-pub(super) const fn between(least: i64, most: i64) -> Valid {
-    Valid::Between(least, most)
+const fn between(min: i64, max: i64) -> Valid {
+    Valid::Between(min, max)
 }
 
 /// A definition that still lacks its [`Effect`] and description.
-pub(super) struct Row(Setting);
+struct Row(Setting);
 
-pub(super) const fn row(
+const fn row(
     key: &'static str,
     kind: Kind,
     default: &'static str,
@@ -30,15 +38,15 @@ pub(super) const fn row(
 }
 
 impl Row {
-    pub(super) const fn applied(self, doc: &'static str) -> Setting {
+    const fn applied(self, doc: &'static str) -> Setting {
         Setting { effect: Effect::Applied, doc, ..self.0 }
     }
 
-    pub(super) const fn later(self, doc: &'static str) -> Setting {
-        Setting { effect: Effect::Later, doc, ..self.0 }
+    const fn not_implemented(self, doc: &'static str) -> Setting {
+        Setting { effect: Effect::NotImplemented, doc, ..self.0 }
     }
 
-    pub(super) const fn ignored(self, doc: &'static str) -> Setting {
+    const fn ignored(self, doc: &'static str) -> Setting {
         Setting { effect: Effect::Ignored, doc, ..self.0 }
     }
 }

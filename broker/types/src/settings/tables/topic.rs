@@ -1,11 +1,11 @@
 //! Settings that an individual topic can override.
 
-use super::Importance::Medium;
-use super::UpdateMode::ClusterWide;
-use super::row::{ANY, at_least, between, row};
-use super::{Kind, Setting, Valid};
+use super::{ANY, at_least, between, row};
+use crate::settings::Importance::Medium;
+use crate::settings::UpdateMode::ClusterWide;
+use crate::settings::{Kind, Setting, Valid};
 
-pub(super) const ROWS: &[Setting] = &[
+pub const ROWS: &[Setting] = &[
     row("cleanup.policy", Kind::List, "delete", Valid::OneOf(&["compact", "delete"]), Medium, ClusterWide)
         .applied("What happens to old records: deleted, compacted, or both."),
     row("compression.gzip.level", Kind::Int, "-1", Valid::GzipLevel, Medium, ClusterWide)
@@ -87,7 +87,7 @@ pub(super) const ROWS: &[Setting] = &[
     row("min.insync.replicas", Kind::Int, "1", at_least(1), Medium, ClusterWide)
         .applied("In-sync replicas that acks=all needs."),
     row("preallocate", Kind::Boolean, "false", ANY, Medium, ClusterWide)
-        .later("Whether segment files are given their full size when they are made."),
+        .not_implemented("Whether segment files are given their full size when they are made."),
     row("remote.log.copy.disable", Kind::Boolean, "false", ANY, Medium, ClusterWide)
         .ignored("Tiered storage; Ottla keeps all data on its own disks."),
     row("remote.log.delete.on.disable", Kind::Boolean, "false", ANY, Medium, ClusterWide)

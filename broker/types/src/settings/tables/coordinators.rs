@@ -1,15 +1,15 @@
 //! Broker settings for the group, share and transaction coordinators.
 
-use super::Importance::{High, Low, Medium};
-use super::UpdateMode::{ClusterWide, ReadOnly};
-use super::row::{ANY, at_least, between, row};
-use super::{Kind, Setting, Valid};
+use super::{ANY, at_least, between, row};
+use crate::settings::Importance::{High, Low, Medium};
+use crate::settings::UpdateMode::{ClusterWide, ReadOnly};
+use crate::settings::{Kind, Setting, Valid};
 
-pub(super) const ROWS: &[Setting] = &[
+pub const ROWS: &[Setting] = &[
     row("add.partitions.to.txn.retry.backoff.max.ms", Kind::Int, "100", at_least(0), High, ReadOnly)
-        .later("Longest wait before a partition is added to a transaction again, in milliseconds."),
+        .not_implemented("Longest wait before a partition is added to a transaction again, in milliseconds."),
     row("add.partitions.to.txn.retry.backoff.ms", Kind::Int, "20", at_least(1), High, ReadOnly)
-        .later("First wait before a partition is added to a transaction again, in milliseconds."),
+        .not_implemented("First wait before a partition is added to a transaction again, in milliseconds."),
     row("group.consumer.assignment.interval.ms", Kind::Int, "1000", at_least(0), Medium, ClusterWide)
         .applied("Least time between two computed assignments of a consumer group."),
     row("group.consumer.assignors", Kind::List, "uniform,range", ANY, Medium, ReadOnly)
@@ -74,19 +74,19 @@ pub(super) const ROWS: &[Setting] = &[
     row("group.min.session.timeout.ms", Kind::Int, "6000", ANY, Medium, ReadOnly)
         .applied("Smallest session time-out a classic member may ask for."),
     row("group.share.assignment.interval.ms", Kind::Int, "1000", at_least(0), Medium, ClusterWide)
-        .later("Limits and time-outs of share groups."),
+        .not_implemented("Limits and time-outs of share groups."),
     row("group.share.assignors", Kind::List, "simple", ANY, Medium, ReadOnly)
-        .later("Limits and time-outs of share groups."),
+        .not_implemented("Limits and time-outs of share groups."),
     row("group.share.delivery.count.limit", Kind::Int, "5", between(2, 10), Medium, ReadOnly)
-        .later("Limits and time-outs of share groups."),
+        .not_implemented("Limits and time-outs of share groups."),
     row("group.share.heartbeat.interval.ms", Kind::Int, "5000", at_least(1), Medium, ReadOnly)
-        .later("Limits and time-outs of share groups."),
+        .not_implemented("Limits and time-outs of share groups."),
     row("group.share.max.assignment.interval.ms", Kind::Int, "15000", at_least(0), Medium, ReadOnly)
-        .later("Limits and time-outs of share groups."),
+        .not_implemented("Limits and time-outs of share groups."),
     row("group.share.max.delivery.count.limit", Kind::Int, "10", between(5, 25), Medium, ReadOnly)
-        .later("Limits and time-outs of share groups."),
+        .not_implemented("Limits and time-outs of share groups."),
     row("group.share.max.heartbeat.interval.ms", Kind::Int, "15000", at_least(1), Medium, ReadOnly)
-        .later("Limits and time-outs of share groups."),
+        .not_implemented("Limits and time-outs of share groups."),
     row(
         "group.share.max.partition.max.record.locks",
         Kind::Int,
@@ -95,7 +95,7 @@ pub(super) const ROWS: &[Setting] = &[
         Medium,
         ReadOnly,
     )
-    .later("Limits and time-outs of share groups."),
+    .not_implemented("Limits and time-outs of share groups."),
     row(
         "group.share.max.record.lock.duration.ms",
         Kind::Int,
@@ -104,21 +104,21 @@ pub(super) const ROWS: &[Setting] = &[
         Medium,
         ReadOnly,
     )
-    .later("Limits and time-outs of share groups."),
+    .not_implemented("Limits and time-outs of share groups."),
     row("group.share.max.session.timeout.ms", Kind::Int, "60000", at_least(1), Medium, ReadOnly)
-        .later("Limits and time-outs of share groups."),
+        .not_implemented("Limits and time-outs of share groups."),
     row("group.share.max.share.sessions", Kind::Int, "2000", at_least(1), Medium, ReadOnly)
-        .later("Limits and time-outs of share groups."),
+        .not_implemented("Limits and time-outs of share groups."),
     row("group.share.max.size", Kind::Int, "200", between(1, 1000), Medium, ReadOnly)
-        .later("Limits and time-outs of share groups."),
+        .not_implemented("Limits and time-outs of share groups."),
     row("group.share.min.assignment.interval.ms", Kind::Int, "0", at_least(0), Medium, ReadOnly)
-        .later("Limits and time-outs of share groups."),
+        .not_implemented("Limits and time-outs of share groups."),
     row("group.share.min.delivery.count.limit", Kind::Int, "2", between(2, 5), Medium, ReadOnly)
-        .later("Limits and time-outs of share groups."),
+        .not_implemented("Limits and time-outs of share groups."),
     row("group.share.min.heartbeat.interval.ms", Kind::Int, "5000", at_least(1), Medium, ReadOnly)
-        .later("Limits and time-outs of share groups."),
+        .not_implemented("Limits and time-outs of share groups."),
     row("group.share.min.partition.max.record.locks", Kind::Int, "100", between(100, 2000), Medium, ReadOnly)
-        .later("Limits and time-outs of share groups."),
+        .not_implemented("Limits and time-outs of share groups."),
     row(
         "group.share.min.record.lock.duration.ms",
         Kind::Int,
@@ -127,43 +127,43 @@ pub(super) const ROWS: &[Setting] = &[
         Medium,
         ReadOnly,
     )
-    .later("Limits and time-outs of share groups."),
+    .not_implemented("Limits and time-outs of share groups."),
     row("group.share.min.session.timeout.ms", Kind::Int, "45000", at_least(1), Medium, ReadOnly)
-        .later("Limits and time-outs of share groups."),
+        .not_implemented("Limits and time-outs of share groups."),
     row("group.share.partition.max.record.locks", Kind::Int, "2000", between(100, 10000), Medium, ReadOnly)
-        .later("Limits and time-outs of share groups."),
+        .not_implemented("Limits and time-outs of share groups."),
     row("group.share.record.lock.duration.ms", Kind::Int, "30000", between(1000, 3600000), Medium, ReadOnly)
-        .later("Limits and time-outs of share groups."),
+        .not_implemented("Limits and time-outs of share groups."),
     row("group.share.session.timeout.ms", Kind::Int, "45000", at_least(1), Medium, ReadOnly)
-        .later("Limits and time-outs of share groups."),
+        .not_implemented("Limits and time-outs of share groups."),
     row("group.streams.assignment.interval.ms", Kind::Int, "1000", at_least(0), Medium, ClusterWide)
-        .later("Limits and time-outs of streams groups."),
+        .not_implemented("Limits and time-outs of streams groups."),
     row("group.streams.heartbeat.interval.ms", Kind::Int, "5000", at_least(1), Medium, ReadOnly)
-        .later("Limits and time-outs of streams groups."),
+        .not_implemented("Limits and time-outs of streams groups."),
     row("group.streams.initial.rebalance.delay.ms", Kind::Int, "3000", at_least(0), Medium, ReadOnly)
-        .later("Limits and time-outs of streams groups."),
+        .not_implemented("Limits and time-outs of streams groups."),
     row("group.streams.max.assignment.interval.ms", Kind::Int, "15000", at_least(0), Medium, ReadOnly)
-        .later("Limits and time-outs of streams groups."),
+        .not_implemented("Limits and time-outs of streams groups."),
     row("group.streams.max.heartbeat.interval.ms", Kind::Int, "15000", at_least(1), Medium, ReadOnly)
-        .later("Limits and time-outs of streams groups."),
+        .not_implemented("Limits and time-outs of streams groups."),
     row("group.streams.max.session.timeout.ms", Kind::Int, "60000", at_least(1), Medium, ReadOnly)
-        .later("Limits and time-outs of streams groups."),
+        .not_implemented("Limits and time-outs of streams groups."),
     row("group.streams.max.size", Kind::Int, "2147483647", at_least(1), Medium, ReadOnly)
-        .later("Limits and time-outs of streams groups."),
+        .not_implemented("Limits and time-outs of streams groups."),
     row("group.streams.max.standby.replicas", Kind::Int, "2", at_least(0), Medium, ReadOnly)
-        .later("Limits and time-outs of streams groups."),
+        .not_implemented("Limits and time-outs of streams groups."),
     row("group.streams.min.assignment.interval.ms", Kind::Int, "0", at_least(0), Medium, ReadOnly)
-        .later("Limits and time-outs of streams groups."),
+        .not_implemented("Limits and time-outs of streams groups."),
     row("group.streams.min.heartbeat.interval.ms", Kind::Int, "5000", at_least(1), Medium, ReadOnly)
-        .later("Limits and time-outs of streams groups."),
+        .not_implemented("Limits and time-outs of streams groups."),
     row("group.streams.min.session.timeout.ms", Kind::Int, "45000", at_least(1), Medium, ReadOnly)
-        .later("Limits and time-outs of streams groups."),
+        .not_implemented("Limits and time-outs of streams groups."),
     row("group.streams.num.standby.replicas", Kind::Int, "0", at_least(0), Medium, ReadOnly)
-        .later("Limits and time-outs of streams groups."),
+        .not_implemented("Limits and time-outs of streams groups."),
     row("group.streams.session.timeout.ms", Kind::Int, "45000", at_least(1), Medium, ReadOnly)
-        .later("Limits and time-outs of streams groups."),
+        .not_implemented("Limits and time-outs of streams groups."),
     row("share.coordinator.append.linger.ms", Kind::Int, "-1", at_least(-1), Medium, ReadOnly)
-        .later("The coordinator of share groups."),
+        .not_implemented("The coordinator of share groups."),
     row(
         "share.coordinator.cached.buffer.max.bytes",
         Kind::Int,
@@ -172,9 +172,9 @@ pub(super) const ROWS: &[Setting] = &[
         Medium,
         ClusterWide,
     )
-    .later("The coordinator of share groups."),
+    .not_implemented("The coordinator of share groups."),
     row("share.coordinator.load.buffer.size", Kind::Int, "5242880", at_least(1), High, ReadOnly)
-        .later("The coordinator of share groups."),
+        .not_implemented("The coordinator of share groups."),
     row(
         "share.coordinator.snapshot.update.records.per.snapshot",
         Kind::Int,
@@ -183,23 +183,23 @@ pub(super) const ROWS: &[Setting] = &[
         Medium,
         ReadOnly,
     )
-    .later("The coordinator of share groups."),
+    .not_implemented("The coordinator of share groups."),
     row("share.coordinator.state.topic.compression.codec", Kind::Int, "0", ANY, High, ReadOnly)
-        .later("The coordinator of share groups."),
+        .not_implemented("The coordinator of share groups."),
     row("share.coordinator.state.topic.min.isr", Kind::Short, "2", at_least(1), High, ReadOnly)
-        .later("The coordinator of share groups."),
+        .not_implemented("The coordinator of share groups."),
     row("share.coordinator.state.topic.num.partitions", Kind::Int, "50", at_least(1), High, ReadOnly)
-        .later("The coordinator of share groups."),
+        .not_implemented("The coordinator of share groups."),
     row("share.coordinator.state.topic.replication.factor", Kind::Short, "3", at_least(1), High, ReadOnly)
-        .later("The coordinator of share groups."),
+        .not_implemented("The coordinator of share groups."),
     row("share.coordinator.state.topic.segment.bytes", Kind::Int, "104857600", at_least(1), High, ReadOnly)
-        .later("The coordinator of share groups."),
+        .not_implemented("The coordinator of share groups."),
     row("share.coordinator.threads", Kind::Int, "1", at_least(1), Medium, ReadOnly)
-        .later("The coordinator of share groups."),
+        .not_implemented("The coordinator of share groups."),
     row("share.coordinator.write.timeout.ms", Kind::Int, "5000", at_least(1), High, ReadOnly)
-        .later("The coordinator of share groups."),
+        .not_implemented("The coordinator of share groups."),
     row("share.fetch.purgatory.purge.interval.requests", Kind::Int, "1000", ANY, Medium, ReadOnly)
-        .later("The coordinator of share groups."),
+        .not_implemented("The coordinator of share groups."),
     row(
         "transaction.abort.timed.out.transaction.cleanup.interval.ms",
         Kind::Int,
@@ -208,11 +208,11 @@ pub(super) const ROWS: &[Setting] = &[
         Low,
         ReadOnly,
     )
-    .later("The transaction coordinator."),
+    .not_implemented("The transaction coordinator."),
     row("transaction.max.timeout.ms", Kind::Int, "900000", at_least(1), High, ReadOnly)
-        .later("Longest time-out a transaction may ask for."),
+        .not_implemented("Longest time-out a transaction may ask for."),
     row("transaction.partition.verification.enable", Kind::Boolean, "true", ANY, Low, ClusterWide)
-        .later("The transaction coordinator."),
+        .not_implemented("The transaction coordinator."),
     row(
         "transaction.remove.expired.transaction.cleanup.interval.ms",
         Kind::Int,
@@ -221,19 +221,19 @@ pub(super) const ROWS: &[Setting] = &[
         Low,
         ReadOnly,
     )
-    .later("The transaction coordinator."),
+    .not_implemented("The transaction coordinator."),
     row("transaction.state.log.load.buffer.size", Kind::Int, "5242880", at_least(1), High, ReadOnly)
-        .later("The transaction coordinator."),
+        .not_implemented("The transaction coordinator."),
     row("transaction.state.log.min.isr", Kind::Int, "2", at_least(1), High, ReadOnly)
-        .later("The transaction coordinator."),
+        .not_implemented("The transaction coordinator."),
     row("transaction.state.log.num.partitions", Kind::Int, "50", at_least(1), High, ReadOnly)
-        .later("Partitions of the topic of transactions."),
+        .not_implemented("Partitions of the topic of transactions."),
     row("transaction.state.log.replication.factor", Kind::Short, "3", at_least(1), High, ReadOnly)
-        .later("Replicas of the topic of transactions."),
+        .not_implemented("Replicas of the topic of transactions."),
     row("transaction.state.log.segment.bytes", Kind::Int, "104857600", at_least(1), High, ReadOnly)
-        .later("The transaction coordinator."),
+        .not_implemented("The transaction coordinator."),
     row("transaction.two.phase.commit.enable", Kind::Boolean, "false", ANY, Low, ReadOnly)
-        .later("The transaction coordinator."),
+        .not_implemented("The transaction coordinator."),
     row("transactional.id.expiration.ms", Kind::Int, "604800000", at_least(1), High, ReadOnly)
-        .later("How long an unused transactional id is remembered."),
+        .not_implemented("How long an unused transactional id is remembered."),
 ];

@@ -1,11 +1,11 @@
 //! Broker settings for segments, retention, flushing, compaction and record timestamps.
 
-use super::Importance::{High, Low, Medium};
-use super::UpdateMode::{ClusterWide, PerBroker, ReadOnly};
-use super::row::{ANY, NONE, at_least, between, row};
-use super::{Kind, Setting, Valid};
+use super::{ANY, NONE, at_least, between, row};
+use crate::settings::Importance::{High, Low, Medium};
+use crate::settings::UpdateMode::{ClusterWide, PerBroker, ReadOnly};
+use crate::settings::{Kind, Setting, Valid};
 
-pub(super) const ROWS: &[Setting] = &[
+pub const ROWS: &[Setting] = &[
     row("compression.gzip.level", Kind::Int, "-1", Valid::GzipLevel, Medium, ClusterWide)
         .applied("Level used where the broker compresses with gzip; -1 is the codec's own default."),
     row("compression.lz4.level", Kind::Int, "9", between(1, 17), Medium, ClusterWide)
@@ -22,7 +22,7 @@ pub(super) const ROWS: &[Setting] = &[
     row("compression.zstd.level", Kind::Int, "3", between(-131072, 22), Medium, ClusterWide)
         .applied("Level used where the broker compresses with zstd."),
     row("cordoned.log.dirs", Kind::List, "", ANY, Medium, PerBroker)
-        .later("Directories that get no new replicas."),
+        .not_implemented("Directories that get no new replicas."),
     row("default.replication.factor", Kind::Int, "1", ANY, Medium, ReadOnly)
         .applied("Replicas of a topic for which none are given."),
     row("delete.records.purgatory.purge.interval.requests", Kind::Int, "1", ANY, Medium, ReadOnly)
@@ -79,7 +79,7 @@ pub(super) const ROWS: &[Setting] = &[
     row("log.dir", Kind::List, "/tmp/kafka-logs", ANY, High, ReadOnly)
         .applied("Data directories if log.dirs is not set."),
     row("log.dir.failure.timeout.ms", Kind::Long, "30000", at_least(1), Low, ReadOnly)
-        .later("Time a broker tries to report a failed directory before it stops."),
+        .not_implemented("Time a broker tries to report a failed directory before it stops."),
     row("log.dirs", Kind::List, NONE, ANY, High, ReadOnly).applied("Data directories, separated by commas."),
     row("log.flush.interval.messages", Kind::Long, "9223372036854775807", at_least(1), High, ClusterWide)
         .applied(
@@ -92,7 +92,7 @@ pub(super) const ROWS: &[Setting] = &[
     row("log.flush.scheduler.interval.ms", Kind::Long, "9223372036854775807", ANY, High, ReadOnly)
         .applied("How often logs are looked at for flushing; used where log.flush.interval.ms is not set."),
     row("log.flush.start.offset.checkpoint.interval.ms", Kind::Int, "60000", at_least(0), High, ReadOnly)
-        .later("How often log start offsets are saved."),
+        .not_implemented("How often log start offsets are saved."),
     row("log.index.interval.bytes", Kind::Int, "4096", at_least(0), Medium, ClusterWide)
         .applied("Bytes of log between two entries of its index."),
     row("log.index.size.max.bytes", Kind::Int, "10485760", at_least(4), Medium, ClusterWide)
@@ -122,7 +122,7 @@ pub(super) const ROWS: &[Setting] = &[
     )
     .applied("Whether records carry the producer's time or the broker's."),
     row("log.preallocate", Kind::Boolean, "false", ANY, Medium, ClusterWide)
-        .later("Whether segment files are given their full size when they are made."),
+        .not_implemented("Whether segment files are given their full size when they are made."),
     row("log.retention.bytes", Kind::Long, "-1", ANY, High, ClusterWide)
         .applied("Bytes a partition may keep; -1 for no limit."),
     row("log.retention.check.interval.ms", Kind::Long, "300000", at_least(1), Medium, ReadOnly)
@@ -148,7 +148,7 @@ pub(super) const ROWS: &[Setting] = &[
     row("message.max.bytes", Kind::Int, "1048588", at_least(0), High, ClusterWide)
         .applied("Most bytes of a record batch."),
     row("metadata.log.dir", Kind::String, NONE, ANY, High, ReadOnly)
-        .later("Directory of the metadata log; the first data directory if not set."),
+        .not_implemented("Directory of the metadata log; the first data directory if not set."),
     row(
         "metadata.log.max.record.bytes.between.snapshots",
         Kind::Long,
@@ -159,7 +159,7 @@ pub(super) const ROWS: &[Setting] = &[
     )
     .applied("Bytes of metadata records after which a snapshot is taken, 4 MiB at the most."),
     row("metadata.log.max.snapshot.interval.ms", Kind::Long, "3600000", at_least(0), High, ReadOnly)
-        .later("Time after which a snapshot of the metadata is taken."),
+        .not_implemented("Time after which a snapshot of the metadata is taken."),
     row("metadata.log.segment.bytes", Kind::Int, "1073741824", at_least(8388608), High, ReadOnly)
         .ignored("Most bytes of a segment of the metadata log."),
     row("metadata.log.segment.ms", Kind::Long, "604800000", ANY, High, ReadOnly)
@@ -175,7 +175,7 @@ pub(super) const ROWS: &[Setting] = &[
     row("num.partitions", Kind::Int, "1", at_least(1), Medium, ReadOnly)
         .applied("Partitions of a topic for which none are given."),
     row("num.recovery.threads.per.data.dir", Kind::Int, "2", at_least(1), High, ClusterWide)
-        .later("Threads that load the logs of one directory at start."),
+        .not_implemented("Threads that load the logs of one directory at start."),
     row("offset.metadata.max.bytes", Kind::Int, "4096", ANY, High, ReadOnly)
         .applied("Most bytes of the text that goes with a committed offset."),
     row("offsets.commit.timeout.ms", Kind::Int, "5000", at_least(1), High, ReadOnly)

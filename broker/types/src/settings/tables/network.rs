@@ -1,11 +1,11 @@
 //! Broker settings for listeners, connections, quotas and metrics.
 
-use super::Importance::{High, Low, Medium};
-use super::UpdateMode::{ClusterWide, PerBroker, ReadOnly};
-use super::row::{ANY, NONE, at_least, row};
-use super::{Kind, Setting, Valid};
+use super::{ANY, NONE, at_least, row};
+use crate::settings::Importance::{High, Low, Medium};
+use crate::settings::UpdateMode::{ClusterWide, PerBroker, ReadOnly};
+use crate::settings::{Kind, Setting, Valid};
 
-pub(super) const ROWS: &[Setting] = &[
+pub const ROWS: &[Setting] = &[
     row("advertised.listeners", Kind::List, NONE, ANY, High, ReadOnly)
         .applied("Addresses that clients are told to use, where they differ from the listeners."),
     row("background.threads", Kind::Int, "10", at_least(1), High, ClusterWide)
@@ -13,11 +13,11 @@ pub(super) const ROWS: &[Setting] = &[
     row("client.quota.callback.class", Kind::Class, NONE, ANY, Low, ReadOnly)
         .ignored("Java class that computes quotas."),
     row("connection.failed.authentication.delay.ms", Kind::Int, "100", at_least(0), Low, ReadOnly)
-        .later("Wait before a connection that failed to authenticate is closed."),
+        .not_implemented("Wait before a connection that failed to authenticate is closed."),
     row("connections.max.idle.ms", Kind::Long, "600000", ANY, Medium, ReadOnly)
         .applied("Time without a request after which a connection is closed."),
     row("connections.max.reauth.ms", Kind::Long, "0", ANY, Medium, ReadOnly)
-        .later("Time after which a client must authenticate again; 0 means never."),
+        .not_implemented("Time after which a client must authenticate again; 0 means never."),
     row("early.start.listeners", Kind::List, NONE, ANY, High, ReadOnly)
         .ignored("Listeners that accept before the broker is ready."),
     row("fetch.max.bytes", Kind::Int, "57671680", at_least(1024), Medium, ReadOnly)
@@ -50,7 +50,7 @@ pub(super) const ROWS: &[Setting] = &[
     row("max.incremental.fetch.session.cache.slots", Kind::Int, "1000", at_least(0), Medium, ReadOnly)
         .applied("Incremental fetch sessions kept at a time."),
     row("max.request.partition.size.limit", Kind::Int, "2000", at_least(1), Medium, ReadOnly)
-        .later("Most partitions in one answer to DescribeTopicPartitions."),
+        .not_implemented("Most partitions in one answer to DescribeTopicPartitions."),
     row("metric.reporters", Kind::List, "org.apache.kafka.common.metrics.JmxReporter", ANY, Low, ClusterWide)
         .ignored("Java classes that report metrics; Ottla serves Prometheus."),
     row("metrics.num.samples", Kind::Int, "2", at_least(1), Low, ReadOnly)
@@ -83,7 +83,7 @@ pub(super) const ROWS: &[Setting] = &[
     row("quota.window.size.seconds", Kind::Int, "1", at_least(1), Low, ReadOnly)
         .ignored("Length of a window in which clients are measured."),
     row("request.timeout.ms", Kind::Int, "30000", ANY, High, ReadOnly)
-        .later("Time a request between brokers may take."),
+        .not_implemented("Time a request between brokers may take."),
     row(
         "security.inter.broker.protocol",
         Kind::String,
@@ -92,13 +92,13 @@ pub(super) const ROWS: &[Setting] = &[
         Medium,
         ReadOnly,
     )
-    .later("Security protocol of brokers among themselves."),
+    .not_implemented("Security protocol of brokers among themselves."),
     row("security.providers", Kind::String, NONE, ANY, Low, ReadOnly)
         .ignored("Java classes that provide cryptography."),
     row("socket.connection.setup.timeout.max.ms", Kind::Long, "30000", ANY, Medium, ReadOnly)
-        .later("Longest time to wait for a connection to another broker."),
+        .not_implemented("Longest time to wait for a connection to another broker."),
     row("socket.connection.setup.timeout.ms", Kind::Long, "10000", ANY, Medium, ReadOnly)
-        .later("First time to wait for a connection to another broker."),
+        .not_implemented("First time to wait for a connection to another broker."),
     row("socket.listen.backlog.size", Kind::Int, "50", at_least(1), Medium, ReadOnly)
         .applied("Connections the system keeps waiting to be accepted."),
     row("socket.receive.buffer.bytes", Kind::Int, "102400", ANY, High, ReadOnly)
@@ -107,9 +107,11 @@ pub(super) const ROWS: &[Setting] = &[
         .applied("Most bytes of a request."),
     row("socket.send.buffer.bytes", Kind::Int, "102400", ANY, High, ReadOnly)
         .applied("Send buffer of a socket; -1 leaves it to the system."),
-    row("ssl.allow.dn.changes", Kind::Boolean, "false", ANY, Low, ReadOnly).later("TLS of listeners."),
-    row("ssl.allow.san.changes", Kind::Boolean, "false", ANY, Low, ReadOnly).later("TLS of listeners."),
-    row("ssl.cipher.suites", Kind::List, "", ANY, Medium, PerBroker).later("TLS of listeners."),
+    row("ssl.allow.dn.changes", Kind::Boolean, "false", ANY, Low, ReadOnly)
+        .not_implemented("TLS of listeners."),
+    row("ssl.allow.san.changes", Kind::Boolean, "false", ANY, Low, ReadOnly)
+        .not_implemented("TLS of listeners."),
+    row("ssl.cipher.suites", Kind::List, "", ANY, Medium, PerBroker).not_implemented("TLS of listeners."),
     row(
         "ssl.client.auth",
         Kind::String,
@@ -118,34 +120,43 @@ pub(super) const ROWS: &[Setting] = &[
         Medium,
         PerBroker,
     )
-    .later("TLS of listeners."),
+    .not_implemented("TLS of listeners."),
     row("ssl.enabled.protocols", Kind::List, "TLSv1.2,TLSv1.3", ANY, Medium, PerBroker)
-        .later("TLS of listeners."),
+        .not_implemented("TLS of listeners."),
     row("ssl.endpoint.identification.algorithm", Kind::String, "https", ANY, Low, PerBroker)
-        .later("TLS of listeners."),
-    row("ssl.engine.factory.class", Kind::Class, NONE, ANY, Low, PerBroker).later("TLS of listeners."),
-    row("ssl.key.password", Kind::Password, NONE, ANY, Medium, PerBroker).later("TLS of listeners."),
+        .not_implemented("TLS of listeners."),
+    row("ssl.engine.factory.class", Kind::Class, NONE, ANY, Low, PerBroker)
+        .not_implemented("TLS of listeners."),
+    row("ssl.key.password", Kind::Password, NONE, ANY, Medium, PerBroker)
+        .not_implemented("TLS of listeners."),
     row("ssl.keymanager.algorithm", Kind::String, "SunX509", ANY, Medium, PerBroker)
-        .later("TLS of listeners."),
+        .not_implemented("TLS of listeners."),
     row("ssl.keystore.certificate.chain", Kind::Password, NONE, ANY, Medium, PerBroker)
-        .later("TLS of listeners."),
-    row("ssl.keystore.key", Kind::Password, NONE, ANY, Medium, PerBroker).later("TLS of listeners."),
-    row("ssl.keystore.location", Kind::String, NONE, ANY, Medium, PerBroker).later("TLS of listeners."),
-    row("ssl.keystore.password", Kind::Password, NONE, ANY, Medium, PerBroker).later("TLS of listeners."),
-    row("ssl.keystore.type", Kind::String, "JKS", ANY, Medium, PerBroker).later("TLS of listeners."),
+        .not_implemented("TLS of listeners."),
+    row("ssl.keystore.key", Kind::Password, NONE, ANY, Medium, PerBroker)
+        .not_implemented("TLS of listeners."),
+    row("ssl.keystore.location", Kind::String, NONE, ANY, Medium, PerBroker)
+        .not_implemented("TLS of listeners."),
+    row("ssl.keystore.password", Kind::Password, NONE, ANY, Medium, PerBroker)
+        .not_implemented("TLS of listeners."),
+    row("ssl.keystore.type", Kind::String, "JKS", ANY, Medium, PerBroker)
+        .not_implemented("TLS of listeners."),
     row("ssl.principal.mapping.rules", Kind::String, "DEFAULT", ANY, Low, ReadOnly)
-        .later("TLS of listeners."),
-    row("ssl.protocol", Kind::String, "TLSv1.3", ANY, Medium, PerBroker).later("TLS of listeners."),
-    row("ssl.provider", Kind::String, NONE, ANY, Medium, PerBroker).later("TLS of listeners."),
+        .not_implemented("TLS of listeners."),
+    row("ssl.protocol", Kind::String, "TLSv1.3", ANY, Medium, PerBroker).not_implemented("TLS of listeners."),
+    row("ssl.provider", Kind::String, NONE, ANY, Medium, PerBroker).not_implemented("TLS of listeners."),
     row("ssl.secure.random.implementation", Kind::String, NONE, ANY, Low, PerBroker)
-        .later("TLS of listeners."),
+        .not_implemented("TLS of listeners."),
     row("ssl.trustmanager.algorithm", Kind::String, "PKIX", ANY, Medium, PerBroker)
-        .later("TLS of listeners."),
+        .not_implemented("TLS of listeners."),
     row("ssl.truststore.certificates", Kind::Password, NONE, ANY, Medium, PerBroker)
-        .later("TLS of listeners."),
-    row("ssl.truststore.location", Kind::String, NONE, ANY, Medium, PerBroker).later("TLS of listeners."),
-    row("ssl.truststore.password", Kind::Password, NONE, ANY, Medium, PerBroker).later("TLS of listeners."),
-    row("ssl.truststore.type", Kind::String, "JKS", ANY, Medium, PerBroker).later("TLS of listeners."),
+        .not_implemented("TLS of listeners."),
+    row("ssl.truststore.location", Kind::String, NONE, ANY, Medium, PerBroker)
+        .not_implemented("TLS of listeners."),
+    row("ssl.truststore.password", Kind::Password, NONE, ANY, Medium, PerBroker)
+        .not_implemented("TLS of listeners."),
+    row("ssl.truststore.type", Kind::String, "JKS", ANY, Medium, PerBroker)
+        .not_implemented("TLS of listeners."),
     row("telemetry.max.bytes", Kind::Int, "1048576", at_least(1), Low, ReadOnly)
         .ignored("Most bytes of metrics a client may push."),
 ];
