@@ -1,307 +1,191 @@
 //! Kafka's protocol error codes (`org.apache.kafka.common.protocol.Errors`).
 
-/// An error code as it goes over the wire. `None` is success.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
-#[serde(from = "i16", into = "i16")]
-#[repr(i16)]
-#[non_exhaustive]
-pub enum ErrorCode {
-    None = 0,
-    UnknownServerError = -1,
-    OffsetOutOfRange = 1,
-    CorruptMessage = 2,
-    UnknownTopicOrPartition = 3,
-    InvalidFetchSize = 4,
-    LeaderNotAvailable = 5,
-    NotLeaderOrFollower = 6,
-    RequestTimedOut = 7,
-    BrokerNotAvailable = 8,
-    ReplicaNotAvailable = 9,
-    MessageTooLarge = 10,
-    StaleControllerEpoch = 11,
-    OffsetMetadataTooLarge = 12,
-    NetworkException = 13,
-    CoordinatorLoadInProgress = 14,
-    CoordinatorNotAvailable = 15,
-    NotCoordinator = 16,
-    InvalidTopicException = 17,
-    RecordListTooLarge = 18,
-    NotEnoughReplicas = 19,
-    NotEnoughReplicasAfterAppend = 20,
-    InvalidRequiredAcks = 21,
-    IllegalGeneration = 22,
-    InconsistentGroupProtocol = 23,
-    InvalidGroupId = 24,
-    UnknownMemberId = 25,
-    InvalidSessionTimeout = 26,
-    RebalanceInProgress = 27,
-    InvalidCommitOffsetSize = 28,
-    TopicAuthorizationFailed = 29,
-    GroupAuthorizationFailed = 30,
-    ClusterAuthorizationFailed = 31,
-    InvalidTimestamp = 32,
-    UnsupportedSaslMechanism = 33,
-    IllegalSaslState = 34,
-    UnsupportedVersion = 35,
-    TopicAlreadyExists = 36,
-    InvalidPartitions = 37,
-    InvalidReplicationFactor = 38,
-    InvalidReplicaAssignment = 39,
-    InvalidConfig = 40,
-    NotController = 41,
-    InvalidRequest = 42,
-    UnsupportedForMessageFormat = 43,
-    PolicyViolation = 44,
-    OutOfOrderSequenceNumber = 45,
-    DuplicateSequenceNumber = 46,
-    InvalidProducerEpoch = 47,
-    InvalidTxnState = 48,
-    InvalidProducerIdMapping = 49,
-    InvalidTransactionTimeout = 50,
-    ConcurrentTransactions = 51,
-    TransactionCoordinatorFenced = 52,
-    TransactionalIdAuthorizationFailed = 53,
-    SecurityDisabled = 54,
-    OperationNotAttempted = 55,
-    KafkaStorageError = 56,
-    LogDirNotFound = 57,
-    SaslAuthenticationFailed = 58,
-    UnknownProducerId = 59,
-    ReassignmentInProgress = 60,
-    DelegationTokenAuthDisabled = 61,
-    DelegationTokenNotFound = 62,
-    DelegationTokenOwnerMismatch = 63,
-    DelegationTokenRequestNotAllowed = 64,
-    DelegationTokenAuthorizationFailed = 65,
-    DelegationTokenExpired = 66,
-    InvalidPrincipalType = 67,
-    NonEmptyGroup = 68,
-    GroupIdNotFound = 69,
-    FetchSessionIdNotFound = 70,
-    InvalidFetchSessionEpoch = 71,
-    ListenerNotFound = 72,
-    TopicDeletionDisabled = 73,
-    FencedLeaderEpoch = 74,
-    UnknownLeaderEpoch = 75,
-    UnsupportedCompressionType = 76,
-    StaleBrokerEpoch = 77,
-    OffsetNotAvailable = 78,
-    MemberIdRequired = 79,
-    PreferredLeaderNotAvailable = 80,
-    GroupMaxSizeReached = 81,
-    FencedInstanceId = 82,
-    EligibleLeadersNotAvailable = 83,
-    ElectionNotNeeded = 84,
-    NoReassignmentInProgress = 85,
-    GroupSubscribedToTopic = 86,
-    InvalidRecord = 87,
-    UnstableOffsetCommit = 88,
-    ThrottlingQuotaExceeded = 89,
-    ProducerFenced = 90,
-    ResourceNotFound = 91,
-    DuplicateResource = 92,
-    UnacceptableCredential = 93,
-    InconsistentVoterSet = 94,
-    InvalidUpdateVersion = 95,
-    FeatureUpdateFailed = 96,
-    PrincipalDeserializationFailure = 97,
-    SnapshotNotFound = 98,
-    PositionOutOfRange = 99,
-    UnknownTopicId = 100,
-    DuplicateBrokerRegistration = 101,
-    BrokerIdNotRegistered = 102,
-    InconsistentTopicId = 103,
-    InconsistentClusterId = 104,
-    TransactionalIdNotFound = 105,
-    FetchSessionTopicIdError = 106,
-    IneligibleReplica = 107,
-    NewLeaderElected = 108,
-    OffsetMovedToTieredStorage = 109,
-    FencedMemberEpoch = 110,
-    UnreleasedInstanceId = 111,
-    UnsupportedAssignor = 112,
-    StaleMemberEpoch = 113,
-    MismatchedEndpointType = 114,
-    UnsupportedEndpointType = 115,
-    UnknownControllerId = 116,
-    UnknownSubscriptionId = 117,
-    TelemetryTooLarge = 118,
-    InvalidRegistration = 119,
-    TransactionAbortable = 120,
-    InvalidRecordState = 121,
-    ShareSessionNotFound = 122,
-    InvalidShareSessionEpoch = 123,
-    FencedStateEpoch = 124,
-    InvalidVoterKey = 125,
-    DuplicateVoter = 126,
-    VoterNotFound = 127,
-    InvalidRegularExpression = 128,
-    RebootstrapRequired = 129,
-    StreamsInvalidTopology = 130,
-    StreamsInvalidTopologyEpoch = 131,
-    StreamsTopologyFenced = 132,
-    ShareSessionLimitReached = 133,
+macro_rules! error_codes {
+    ($($variant:ident = $code:literal, $name:literal;)*) => {
+        /// An error code of the wire protocol. `None` means success.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
+        #[derive(serde::Serialize, serde::Deserialize)]
+        #[serde(from = "i16", into = "i16")]
+        #[repr(i16)]
+        #[non_exhaustive]
+        pub enum ErrorCode {
+            $($variant = $code,)*
+        }
+
+        impl ErrorCode {
+            pub const ALL: &'static [Self] = &[$(Self::$variant,)*];
+
+            /// Maps an unknown code to `UnknownServerError`, as Kafka does.
+            #[must_use]
+            pub const fn from_code(code: i16) -> Self {
+                match code {
+                    $($code => Self::$variant,)*
+                    _ => Self::UnknownServerError,
+                }
+            }
+
+            /// The name that Kafka's tools and logs print, such as `NOT_LEADER_OR_FOLLOWER`.
+            #[must_use]
+            pub const fn name(self) -> &'static str {
+                match self {
+                    $(Self::$variant => $name,)*
+                }
+            }
+        }
+    };
+}
+
+error_codes! {
+    None = 0, "NONE";
+    UnknownServerError = -1, "UNKNOWN_SERVER_ERROR";
+    OffsetOutOfRange = 1, "OFFSET_OUT_OF_RANGE";
+    CorruptMessage = 2, "CORRUPT_MESSAGE";
+    UnknownTopicOrPartition = 3, "UNKNOWN_TOPIC_OR_PARTITION";
+    InvalidFetchSize = 4, "INVALID_FETCH_SIZE";
+    LeaderNotAvailable = 5, "LEADER_NOT_AVAILABLE";
+    NotLeaderOrFollower = 6, "NOT_LEADER_OR_FOLLOWER";
+    RequestTimedOut = 7, "REQUEST_TIMED_OUT";
+    BrokerNotAvailable = 8, "BROKER_NOT_AVAILABLE";
+    ReplicaNotAvailable = 9, "REPLICA_NOT_AVAILABLE";
+    MessageTooLarge = 10, "MESSAGE_TOO_LARGE";
+    StaleControllerEpoch = 11, "STALE_CONTROLLER_EPOCH";
+    OffsetMetadataTooLarge = 12, "OFFSET_METADATA_TOO_LARGE";
+    NetworkException = 13, "NETWORK_EXCEPTION";
+    CoordinatorLoadInProgress = 14, "COORDINATOR_LOAD_IN_PROGRESS";
+    CoordinatorNotAvailable = 15, "COORDINATOR_NOT_AVAILABLE";
+    NotCoordinator = 16, "NOT_COORDINATOR";
+    InvalidTopicException = 17, "INVALID_TOPIC_EXCEPTION";
+    RecordListTooLarge = 18, "RECORD_LIST_TOO_LARGE";
+    NotEnoughReplicas = 19, "NOT_ENOUGH_REPLICAS";
+    NotEnoughReplicasAfterAppend = 20, "NOT_ENOUGH_REPLICAS_AFTER_APPEND";
+    InvalidRequiredAcks = 21, "INVALID_REQUIRED_ACKS";
+    IllegalGeneration = 22, "ILLEGAL_GENERATION";
+    InconsistentGroupProtocol = 23, "INCONSISTENT_GROUP_PROTOCOL";
+    InvalidGroupId = 24, "INVALID_GROUP_ID";
+    UnknownMemberId = 25, "UNKNOWN_MEMBER_ID";
+    InvalidSessionTimeout = 26, "INVALID_SESSION_TIMEOUT";
+    RebalanceInProgress = 27, "REBALANCE_IN_PROGRESS";
+    InvalidCommitOffsetSize = 28, "INVALID_COMMIT_OFFSET_SIZE";
+    TopicAuthorizationFailed = 29, "TOPIC_AUTHORIZATION_FAILED";
+    GroupAuthorizationFailed = 30, "GROUP_AUTHORIZATION_FAILED";
+    ClusterAuthorizationFailed = 31, "CLUSTER_AUTHORIZATION_FAILED";
+    InvalidTimestamp = 32, "INVALID_TIMESTAMP";
+    UnsupportedSaslMechanism = 33, "UNSUPPORTED_SASL_MECHANISM";
+    IllegalSaslState = 34, "ILLEGAL_SASL_STATE";
+    UnsupportedVersion = 35, "UNSUPPORTED_VERSION";
+    TopicAlreadyExists = 36, "TOPIC_ALREADY_EXISTS";
+    InvalidPartitions = 37, "INVALID_PARTITIONS";
+    InvalidReplicationFactor = 38, "INVALID_REPLICATION_FACTOR";
+    InvalidReplicaAssignment = 39, "INVALID_REPLICA_ASSIGNMENT";
+    InvalidConfig = 40, "INVALID_CONFIG";
+    NotController = 41, "NOT_CONTROLLER";
+    InvalidRequest = 42, "INVALID_REQUEST";
+    UnsupportedForMessageFormat = 43, "UNSUPPORTED_FOR_MESSAGE_FORMAT";
+    PolicyViolation = 44, "POLICY_VIOLATION";
+    OutOfOrderSequenceNumber = 45, "OUT_OF_ORDER_SEQUENCE_NUMBER";
+    DuplicateSequenceNumber = 46, "DUPLICATE_SEQUENCE_NUMBER";
+    InvalidProducerEpoch = 47, "INVALID_PRODUCER_EPOCH";
+    InvalidTxnState = 48, "INVALID_TXN_STATE";
+    InvalidProducerIdMapping = 49, "INVALID_PRODUCER_ID_MAPPING";
+    InvalidTransactionTimeout = 50, "INVALID_TRANSACTION_TIMEOUT";
+    ConcurrentTransactions = 51, "CONCURRENT_TRANSACTIONS";
+    TransactionCoordinatorFenced = 52, "TRANSACTION_COORDINATOR_FENCED";
+    TransactionalIdAuthorizationFailed = 53, "TRANSACTIONAL_ID_AUTHORIZATION_FAILED";
+    SecurityDisabled = 54, "SECURITY_DISABLED";
+    OperationNotAttempted = 55, "OPERATION_NOT_ATTEMPTED";
+    KafkaStorageError = 56, "KAFKA_STORAGE_ERROR";
+    LogDirNotFound = 57, "LOG_DIR_NOT_FOUND";
+    SaslAuthenticationFailed = 58, "SASL_AUTHENTICATION_FAILED";
+    UnknownProducerId = 59, "UNKNOWN_PRODUCER_ID";
+    ReassignmentInProgress = 60, "REASSIGNMENT_IN_PROGRESS";
+    DelegationTokenAuthDisabled = 61, "DELEGATION_TOKEN_AUTH_DISABLED";
+    DelegationTokenNotFound = 62, "DELEGATION_TOKEN_NOT_FOUND";
+    DelegationTokenOwnerMismatch = 63, "DELEGATION_TOKEN_OWNER_MISMATCH";
+    DelegationTokenRequestNotAllowed = 64, "DELEGATION_TOKEN_REQUEST_NOT_ALLOWED";
+    DelegationTokenAuthorizationFailed = 65, "DELEGATION_TOKEN_AUTHORIZATION_FAILED";
+    DelegationTokenExpired = 66, "DELEGATION_TOKEN_EXPIRED";
+    InvalidPrincipalType = 67, "INVALID_PRINCIPAL_TYPE";
+    NonEmptyGroup = 68, "NON_EMPTY_GROUP";
+    GroupIdNotFound = 69, "GROUP_ID_NOT_FOUND";
+    FetchSessionIdNotFound = 70, "FETCH_SESSION_ID_NOT_FOUND";
+    InvalidFetchSessionEpoch = 71, "INVALID_FETCH_SESSION_EPOCH";
+    ListenerNotFound = 72, "LISTENER_NOT_FOUND";
+    TopicDeletionDisabled = 73, "TOPIC_DELETION_DISABLED";
+    FencedLeaderEpoch = 74, "FENCED_LEADER_EPOCH";
+    UnknownLeaderEpoch = 75, "UNKNOWN_LEADER_EPOCH";
+    UnsupportedCompressionType = 76, "UNSUPPORTED_COMPRESSION_TYPE";
+    StaleBrokerEpoch = 77, "STALE_BROKER_EPOCH";
+    OffsetNotAvailable = 78, "OFFSET_NOT_AVAILABLE";
+    MemberIdRequired = 79, "MEMBER_ID_REQUIRED";
+    PreferredLeaderNotAvailable = 80, "PREFERRED_LEADER_NOT_AVAILABLE";
+    GroupMaxSizeReached = 81, "GROUP_MAX_SIZE_REACHED";
+    FencedInstanceId = 82, "FENCED_INSTANCE_ID";
+    EligibleLeadersNotAvailable = 83, "ELIGIBLE_LEADERS_NOT_AVAILABLE";
+    ElectionNotNeeded = 84, "ELECTION_NOT_NEEDED";
+    NoReassignmentInProgress = 85, "NO_REASSIGNMENT_IN_PROGRESS";
+    GroupSubscribedToTopic = 86, "GROUP_SUBSCRIBED_TO_TOPIC";
+    InvalidRecord = 87, "INVALID_RECORD";
+    UnstableOffsetCommit = 88, "UNSTABLE_OFFSET_COMMIT";
+    ThrottlingQuotaExceeded = 89, "THROTTLING_QUOTA_EXCEEDED";
+    ProducerFenced = 90, "PRODUCER_FENCED";
+    ResourceNotFound = 91, "RESOURCE_NOT_FOUND";
+    DuplicateResource = 92, "DUPLICATE_RESOURCE";
+    UnacceptableCredential = 93, "UNACCEPTABLE_CREDENTIAL";
+    InconsistentVoterSet = 94, "INCONSISTENT_VOTER_SET";
+    InvalidUpdateVersion = 95, "INVALID_UPDATE_VERSION";
+    FeatureUpdateFailed = 96, "FEATURE_UPDATE_FAILED";
+    PrincipalDeserializationFailure = 97, "PRINCIPAL_DESERIALIZATION_FAILURE";
+    SnapshotNotFound = 98, "SNAPSHOT_NOT_FOUND";
+    PositionOutOfRange = 99, "POSITION_OUT_OF_RANGE";
+    UnknownTopicId = 100, "UNKNOWN_TOPIC_ID";
+    DuplicateBrokerRegistration = 101, "DUPLICATE_BROKER_REGISTRATION";
+    BrokerIdNotRegistered = 102, "BROKER_ID_NOT_REGISTERED";
+    InconsistentTopicId = 103, "INCONSISTENT_TOPIC_ID";
+    InconsistentClusterId = 104, "INCONSISTENT_CLUSTER_ID";
+    TransactionalIdNotFound = 105, "TRANSACTIONAL_ID_NOT_FOUND";
+    FetchSessionTopicIdError = 106, "FETCH_SESSION_TOPIC_ID_ERROR";
+    IneligibleReplica = 107, "INELIGIBLE_REPLICA";
+    NewLeaderElected = 108, "NEW_LEADER_ELECTED";
+    OffsetMovedToTieredStorage = 109, "OFFSET_MOVED_TO_TIERED_STORAGE";
+    FencedMemberEpoch = 110, "FENCED_MEMBER_EPOCH";
+    UnreleasedInstanceId = 111, "UNRELEASED_INSTANCE_ID";
+    UnsupportedAssignor = 112, "UNSUPPORTED_ASSIGNOR";
+    StaleMemberEpoch = 113, "STALE_MEMBER_EPOCH";
+    MismatchedEndpointType = 114, "MISMATCHED_ENDPOINT_TYPE";
+    UnsupportedEndpointType = 115, "UNSUPPORTED_ENDPOINT_TYPE";
+    UnknownControllerId = 116, "UNKNOWN_CONTROLLER_ID";
+    UnknownSubscriptionId = 117, "UNKNOWN_SUBSCRIPTION_ID";
+    TelemetryTooLarge = 118, "TELEMETRY_TOO_LARGE";
+    InvalidRegistration = 119, "INVALID_REGISTRATION";
+    TransactionAbortable = 120, "TRANSACTION_ABORTABLE";
+    InvalidRecordState = 121, "INVALID_RECORD_STATE";
+    ShareSessionNotFound = 122, "SHARE_SESSION_NOT_FOUND";
+    InvalidShareSessionEpoch = 123, "INVALID_SHARE_SESSION_EPOCH";
+    FencedStateEpoch = 124, "FENCED_STATE_EPOCH";
+    InvalidVoterKey = 125, "INVALID_VOTER_KEY";
+    DuplicateVoter = 126, "DUPLICATE_VOTER";
+    VoterNotFound = 127, "VOTER_NOT_FOUND";
+    InvalidRegularExpression = 128, "INVALID_REGULAR_EXPRESSION";
+    RebootstrapRequired = 129, "REBOOTSTRAP_REQUIRED";
+    StreamsInvalidTopology = 130, "STREAMS_INVALID_TOPOLOGY";
+    StreamsInvalidTopologyEpoch = 131, "STREAMS_INVALID_TOPOLOGY_EPOCH";
+    StreamsTopologyFenced = 132, "STREAMS_TOPOLOGY_FENCED";
+    ShareSessionLimitReached = 133, "SHARE_SESSION_LIMIT_REACHED";
 }
 
 impl ErrorCode {
-    /// Every known code.
-    pub const ALL: &'static [ErrorCode] = &[
-        ErrorCode::None,
-        ErrorCode::UnknownServerError,
-        ErrorCode::OffsetOutOfRange,
-        ErrorCode::CorruptMessage,
-        ErrorCode::UnknownTopicOrPartition,
-        ErrorCode::InvalidFetchSize,
-        ErrorCode::LeaderNotAvailable,
-        ErrorCode::NotLeaderOrFollower,
-        ErrorCode::RequestTimedOut,
-        ErrorCode::BrokerNotAvailable,
-        ErrorCode::ReplicaNotAvailable,
-        ErrorCode::MessageTooLarge,
-        ErrorCode::StaleControllerEpoch,
-        ErrorCode::OffsetMetadataTooLarge,
-        ErrorCode::NetworkException,
-        ErrorCode::CoordinatorLoadInProgress,
-        ErrorCode::CoordinatorNotAvailable,
-        ErrorCode::NotCoordinator,
-        ErrorCode::InvalidTopicException,
-        ErrorCode::RecordListTooLarge,
-        ErrorCode::NotEnoughReplicas,
-        ErrorCode::NotEnoughReplicasAfterAppend,
-        ErrorCode::InvalidRequiredAcks,
-        ErrorCode::IllegalGeneration,
-        ErrorCode::InconsistentGroupProtocol,
-        ErrorCode::InvalidGroupId,
-        ErrorCode::UnknownMemberId,
-        ErrorCode::InvalidSessionTimeout,
-        ErrorCode::RebalanceInProgress,
-        ErrorCode::InvalidCommitOffsetSize,
-        ErrorCode::TopicAuthorizationFailed,
-        ErrorCode::GroupAuthorizationFailed,
-        ErrorCode::ClusterAuthorizationFailed,
-        ErrorCode::InvalidTimestamp,
-        ErrorCode::UnsupportedSaslMechanism,
-        ErrorCode::IllegalSaslState,
-        ErrorCode::UnsupportedVersion,
-        ErrorCode::TopicAlreadyExists,
-        ErrorCode::InvalidPartitions,
-        ErrorCode::InvalidReplicationFactor,
-        ErrorCode::InvalidReplicaAssignment,
-        ErrorCode::InvalidConfig,
-        ErrorCode::NotController,
-        ErrorCode::InvalidRequest,
-        ErrorCode::UnsupportedForMessageFormat,
-        ErrorCode::PolicyViolation,
-        ErrorCode::OutOfOrderSequenceNumber,
-        ErrorCode::DuplicateSequenceNumber,
-        ErrorCode::InvalidProducerEpoch,
-        ErrorCode::InvalidTxnState,
-        ErrorCode::InvalidProducerIdMapping,
-        ErrorCode::InvalidTransactionTimeout,
-        ErrorCode::ConcurrentTransactions,
-        ErrorCode::TransactionCoordinatorFenced,
-        ErrorCode::TransactionalIdAuthorizationFailed,
-        ErrorCode::SecurityDisabled,
-        ErrorCode::OperationNotAttempted,
-        ErrorCode::KafkaStorageError,
-        ErrorCode::LogDirNotFound,
-        ErrorCode::SaslAuthenticationFailed,
-        ErrorCode::UnknownProducerId,
-        ErrorCode::ReassignmentInProgress,
-        ErrorCode::DelegationTokenAuthDisabled,
-        ErrorCode::DelegationTokenNotFound,
-        ErrorCode::DelegationTokenOwnerMismatch,
-        ErrorCode::DelegationTokenRequestNotAllowed,
-        ErrorCode::DelegationTokenAuthorizationFailed,
-        ErrorCode::DelegationTokenExpired,
-        ErrorCode::InvalidPrincipalType,
-        ErrorCode::NonEmptyGroup,
-        ErrorCode::GroupIdNotFound,
-        ErrorCode::FetchSessionIdNotFound,
-        ErrorCode::InvalidFetchSessionEpoch,
-        ErrorCode::ListenerNotFound,
-        ErrorCode::TopicDeletionDisabled,
-        ErrorCode::FencedLeaderEpoch,
-        ErrorCode::UnknownLeaderEpoch,
-        ErrorCode::UnsupportedCompressionType,
-        ErrorCode::StaleBrokerEpoch,
-        ErrorCode::OffsetNotAvailable,
-        ErrorCode::MemberIdRequired,
-        ErrorCode::PreferredLeaderNotAvailable,
-        ErrorCode::GroupMaxSizeReached,
-        ErrorCode::FencedInstanceId,
-        ErrorCode::EligibleLeadersNotAvailable,
-        ErrorCode::ElectionNotNeeded,
-        ErrorCode::NoReassignmentInProgress,
-        ErrorCode::GroupSubscribedToTopic,
-        ErrorCode::InvalidRecord,
-        ErrorCode::UnstableOffsetCommit,
-        ErrorCode::ThrottlingQuotaExceeded,
-        ErrorCode::ProducerFenced,
-        ErrorCode::ResourceNotFound,
-        ErrorCode::DuplicateResource,
-        ErrorCode::UnacceptableCredential,
-        ErrorCode::InconsistentVoterSet,
-        ErrorCode::InvalidUpdateVersion,
-        ErrorCode::FeatureUpdateFailed,
-        ErrorCode::PrincipalDeserializationFailure,
-        ErrorCode::SnapshotNotFound,
-        ErrorCode::PositionOutOfRange,
-        ErrorCode::UnknownTopicId,
-        ErrorCode::DuplicateBrokerRegistration,
-        ErrorCode::BrokerIdNotRegistered,
-        ErrorCode::InconsistentTopicId,
-        ErrorCode::InconsistentClusterId,
-        ErrorCode::TransactionalIdNotFound,
-        ErrorCode::FetchSessionTopicIdError,
-        ErrorCode::IneligibleReplica,
-        ErrorCode::NewLeaderElected,
-        ErrorCode::OffsetMovedToTieredStorage,
-        ErrorCode::FencedMemberEpoch,
-        ErrorCode::UnreleasedInstanceId,
-        ErrorCode::UnsupportedAssignor,
-        ErrorCode::StaleMemberEpoch,
-        ErrorCode::MismatchedEndpointType,
-        ErrorCode::UnsupportedEndpointType,
-        ErrorCode::UnknownControllerId,
-        ErrorCode::UnknownSubscriptionId,
-        ErrorCode::TelemetryTooLarge,
-        ErrorCode::InvalidRegistration,
-        ErrorCode::TransactionAbortable,
-        ErrorCode::InvalidRecordState,
-        ErrorCode::ShareSessionNotFound,
-        ErrorCode::InvalidShareSessionEpoch,
-        ErrorCode::FencedStateEpoch,
-        ErrorCode::InvalidVoterKey,
-        ErrorCode::DuplicateVoter,
-        ErrorCode::VoterNotFound,
-        ErrorCode::InvalidRegularExpression,
-        ErrorCode::RebootstrapRequired,
-        ErrorCode::StreamsInvalidTopology,
-        ErrorCode::StreamsInvalidTopologyEpoch,
-        ErrorCode::StreamsTopologyFenced,
-        ErrorCode::ShareSessionLimitReached,
-    ];
-
     /// The code on the wire.
     #[must_use]
     pub const fn code(self) -> i16 {
         self as i16
     }
 
-    /// Reads a code; a code this version does not know is `UnknownServerError`.
-    #[must_use]
-    pub fn from_code(code: i16) -> Self {
-        Self::ALL.iter().copied().find(|known| known.code() == code).unwrap_or(ErrorCode::UnknownServerError)
-    }
-
-    /// True for success.
     #[must_use]
     pub fn is_none(self) -> bool {
         self == ErrorCode::None
     }
 
-    /// True if a client may send the same request again and hope for better.
+    /// True if retrying the same request may succeed (Kafka's `RetriableException`).
     #[must_use]
     pub const fn is_retriable(self) -> bool {
         matches!(
@@ -338,148 +222,6 @@ impl ErrorCode {
                 | ErrorCode::InvalidShareSessionEpoch
                 | ErrorCode::ShareSessionLimitReached
         )
-    }
-
-    /// Kafka's upper-case name, as tools and logs print it: `NOT_LEADER_OR_FOLLOWER`.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            ErrorCode::None => "NONE",
-            ErrorCode::UnknownServerError => "UNKNOWN_SERVER_ERROR",
-            ErrorCode::OffsetOutOfRange => "OFFSET_OUT_OF_RANGE",
-            ErrorCode::CorruptMessage => "CORRUPT_MESSAGE",
-            ErrorCode::UnknownTopicOrPartition => "UNKNOWN_TOPIC_OR_PARTITION",
-            ErrorCode::InvalidFetchSize => "INVALID_FETCH_SIZE",
-            ErrorCode::LeaderNotAvailable => "LEADER_NOT_AVAILABLE",
-            ErrorCode::NotLeaderOrFollower => "NOT_LEADER_OR_FOLLOWER",
-            ErrorCode::RequestTimedOut => "REQUEST_TIMED_OUT",
-            ErrorCode::BrokerNotAvailable => "BROKER_NOT_AVAILABLE",
-            ErrorCode::ReplicaNotAvailable => "REPLICA_NOT_AVAILABLE",
-            ErrorCode::MessageTooLarge => "MESSAGE_TOO_LARGE",
-            ErrorCode::StaleControllerEpoch => "STALE_CONTROLLER_EPOCH",
-            ErrorCode::OffsetMetadataTooLarge => "OFFSET_METADATA_TOO_LARGE",
-            ErrorCode::NetworkException => "NETWORK_EXCEPTION",
-            ErrorCode::CoordinatorLoadInProgress => "COORDINATOR_LOAD_IN_PROGRESS",
-            ErrorCode::CoordinatorNotAvailable => "COORDINATOR_NOT_AVAILABLE",
-            ErrorCode::NotCoordinator => "NOT_COORDINATOR",
-            ErrorCode::InvalidTopicException => "INVALID_TOPIC_EXCEPTION",
-            ErrorCode::RecordListTooLarge => "RECORD_LIST_TOO_LARGE",
-            ErrorCode::NotEnoughReplicas => "NOT_ENOUGH_REPLICAS",
-            ErrorCode::NotEnoughReplicasAfterAppend => "NOT_ENOUGH_REPLICAS_AFTER_APPEND",
-            ErrorCode::InvalidRequiredAcks => "INVALID_REQUIRED_ACKS",
-            ErrorCode::IllegalGeneration => "ILLEGAL_GENERATION",
-            ErrorCode::InconsistentGroupProtocol => "INCONSISTENT_GROUP_PROTOCOL",
-            ErrorCode::InvalidGroupId => "INVALID_GROUP_ID",
-            ErrorCode::UnknownMemberId => "UNKNOWN_MEMBER_ID",
-            ErrorCode::InvalidSessionTimeout => "INVALID_SESSION_TIMEOUT",
-            ErrorCode::RebalanceInProgress => "REBALANCE_IN_PROGRESS",
-            ErrorCode::InvalidCommitOffsetSize => "INVALID_COMMIT_OFFSET_SIZE",
-            ErrorCode::TopicAuthorizationFailed => "TOPIC_AUTHORIZATION_FAILED",
-            ErrorCode::GroupAuthorizationFailed => "GROUP_AUTHORIZATION_FAILED",
-            ErrorCode::ClusterAuthorizationFailed => "CLUSTER_AUTHORIZATION_FAILED",
-            ErrorCode::InvalidTimestamp => "INVALID_TIMESTAMP",
-            ErrorCode::UnsupportedSaslMechanism => "UNSUPPORTED_SASL_MECHANISM",
-            ErrorCode::IllegalSaslState => "ILLEGAL_SASL_STATE",
-            ErrorCode::UnsupportedVersion => "UNSUPPORTED_VERSION",
-            ErrorCode::TopicAlreadyExists => "TOPIC_ALREADY_EXISTS",
-            ErrorCode::InvalidPartitions => "INVALID_PARTITIONS",
-            ErrorCode::InvalidReplicationFactor => "INVALID_REPLICATION_FACTOR",
-            ErrorCode::InvalidReplicaAssignment => "INVALID_REPLICA_ASSIGNMENT",
-            ErrorCode::InvalidConfig => "INVALID_CONFIG",
-            ErrorCode::NotController => "NOT_CONTROLLER",
-            ErrorCode::InvalidRequest => "INVALID_REQUEST",
-            ErrorCode::UnsupportedForMessageFormat => "UNSUPPORTED_FOR_MESSAGE_FORMAT",
-            ErrorCode::PolicyViolation => "POLICY_VIOLATION",
-            ErrorCode::OutOfOrderSequenceNumber => "OUT_OF_ORDER_SEQUENCE_NUMBER",
-            ErrorCode::DuplicateSequenceNumber => "DUPLICATE_SEQUENCE_NUMBER",
-            ErrorCode::InvalidProducerEpoch => "INVALID_PRODUCER_EPOCH",
-            ErrorCode::InvalidTxnState => "INVALID_TXN_STATE",
-            ErrorCode::InvalidProducerIdMapping => "INVALID_PRODUCER_ID_MAPPING",
-            ErrorCode::InvalidTransactionTimeout => "INVALID_TRANSACTION_TIMEOUT",
-            ErrorCode::ConcurrentTransactions => "CONCURRENT_TRANSACTIONS",
-            ErrorCode::TransactionCoordinatorFenced => "TRANSACTION_COORDINATOR_FENCED",
-            ErrorCode::TransactionalIdAuthorizationFailed => "TRANSACTIONAL_ID_AUTHORIZATION_FAILED",
-            ErrorCode::SecurityDisabled => "SECURITY_DISABLED",
-            ErrorCode::OperationNotAttempted => "OPERATION_NOT_ATTEMPTED",
-            ErrorCode::KafkaStorageError => "KAFKA_STORAGE_ERROR",
-            ErrorCode::LogDirNotFound => "LOG_DIR_NOT_FOUND",
-            ErrorCode::SaslAuthenticationFailed => "SASL_AUTHENTICATION_FAILED",
-            ErrorCode::UnknownProducerId => "UNKNOWN_PRODUCER_ID",
-            ErrorCode::ReassignmentInProgress => "REASSIGNMENT_IN_PROGRESS",
-            ErrorCode::DelegationTokenAuthDisabled => "DELEGATION_TOKEN_AUTH_DISABLED",
-            ErrorCode::DelegationTokenNotFound => "DELEGATION_TOKEN_NOT_FOUND",
-            ErrorCode::DelegationTokenOwnerMismatch => "DELEGATION_TOKEN_OWNER_MISMATCH",
-            ErrorCode::DelegationTokenRequestNotAllowed => "DELEGATION_TOKEN_REQUEST_NOT_ALLOWED",
-            ErrorCode::DelegationTokenAuthorizationFailed => "DELEGATION_TOKEN_AUTHORIZATION_FAILED",
-            ErrorCode::DelegationTokenExpired => "DELEGATION_TOKEN_EXPIRED",
-            ErrorCode::InvalidPrincipalType => "INVALID_PRINCIPAL_TYPE",
-            ErrorCode::NonEmptyGroup => "NON_EMPTY_GROUP",
-            ErrorCode::GroupIdNotFound => "GROUP_ID_NOT_FOUND",
-            ErrorCode::FetchSessionIdNotFound => "FETCH_SESSION_ID_NOT_FOUND",
-            ErrorCode::InvalidFetchSessionEpoch => "INVALID_FETCH_SESSION_EPOCH",
-            ErrorCode::ListenerNotFound => "LISTENER_NOT_FOUND",
-            ErrorCode::TopicDeletionDisabled => "TOPIC_DELETION_DISABLED",
-            ErrorCode::FencedLeaderEpoch => "FENCED_LEADER_EPOCH",
-            ErrorCode::UnknownLeaderEpoch => "UNKNOWN_LEADER_EPOCH",
-            ErrorCode::UnsupportedCompressionType => "UNSUPPORTED_COMPRESSION_TYPE",
-            ErrorCode::StaleBrokerEpoch => "STALE_BROKER_EPOCH",
-            ErrorCode::OffsetNotAvailable => "OFFSET_NOT_AVAILABLE",
-            ErrorCode::MemberIdRequired => "MEMBER_ID_REQUIRED",
-            ErrorCode::PreferredLeaderNotAvailable => "PREFERRED_LEADER_NOT_AVAILABLE",
-            ErrorCode::GroupMaxSizeReached => "GROUP_MAX_SIZE_REACHED",
-            ErrorCode::FencedInstanceId => "FENCED_INSTANCE_ID",
-            ErrorCode::EligibleLeadersNotAvailable => "ELIGIBLE_LEADERS_NOT_AVAILABLE",
-            ErrorCode::ElectionNotNeeded => "ELECTION_NOT_NEEDED",
-            ErrorCode::NoReassignmentInProgress => "NO_REASSIGNMENT_IN_PROGRESS",
-            ErrorCode::GroupSubscribedToTopic => "GROUP_SUBSCRIBED_TO_TOPIC",
-            ErrorCode::InvalidRecord => "INVALID_RECORD",
-            ErrorCode::UnstableOffsetCommit => "UNSTABLE_OFFSET_COMMIT",
-            ErrorCode::ThrottlingQuotaExceeded => "THROTTLING_QUOTA_EXCEEDED",
-            ErrorCode::ProducerFenced => "PRODUCER_FENCED",
-            ErrorCode::ResourceNotFound => "RESOURCE_NOT_FOUND",
-            ErrorCode::DuplicateResource => "DUPLICATE_RESOURCE",
-            ErrorCode::UnacceptableCredential => "UNACCEPTABLE_CREDENTIAL",
-            ErrorCode::InconsistentVoterSet => "INCONSISTENT_VOTER_SET",
-            ErrorCode::InvalidUpdateVersion => "INVALID_UPDATE_VERSION",
-            ErrorCode::FeatureUpdateFailed => "FEATURE_UPDATE_FAILED",
-            ErrorCode::PrincipalDeserializationFailure => "PRINCIPAL_DESERIALIZATION_FAILURE",
-            ErrorCode::SnapshotNotFound => "SNAPSHOT_NOT_FOUND",
-            ErrorCode::PositionOutOfRange => "POSITION_OUT_OF_RANGE",
-            ErrorCode::UnknownTopicId => "UNKNOWN_TOPIC_ID",
-            ErrorCode::DuplicateBrokerRegistration => "DUPLICATE_BROKER_REGISTRATION",
-            ErrorCode::BrokerIdNotRegistered => "BROKER_ID_NOT_REGISTERED",
-            ErrorCode::InconsistentTopicId => "INCONSISTENT_TOPIC_ID",
-            ErrorCode::InconsistentClusterId => "INCONSISTENT_CLUSTER_ID",
-            ErrorCode::TransactionalIdNotFound => "TRANSACTIONAL_ID_NOT_FOUND",
-            ErrorCode::FetchSessionTopicIdError => "FETCH_SESSION_TOPIC_ID_ERROR",
-            ErrorCode::IneligibleReplica => "INELIGIBLE_REPLICA",
-            ErrorCode::NewLeaderElected => "NEW_LEADER_ELECTED",
-            ErrorCode::OffsetMovedToTieredStorage => "OFFSET_MOVED_TO_TIERED_STORAGE",
-            ErrorCode::FencedMemberEpoch => "FENCED_MEMBER_EPOCH",
-            ErrorCode::UnreleasedInstanceId => "UNRELEASED_INSTANCE_ID",
-            ErrorCode::UnsupportedAssignor => "UNSUPPORTED_ASSIGNOR",
-            ErrorCode::StaleMemberEpoch => "STALE_MEMBER_EPOCH",
-            ErrorCode::MismatchedEndpointType => "MISMATCHED_ENDPOINT_TYPE",
-            ErrorCode::UnsupportedEndpointType => "UNSUPPORTED_ENDPOINT_TYPE",
-            ErrorCode::UnknownControllerId => "UNKNOWN_CONTROLLER_ID",
-            ErrorCode::UnknownSubscriptionId => "UNKNOWN_SUBSCRIPTION_ID",
-            ErrorCode::TelemetryTooLarge => "TELEMETRY_TOO_LARGE",
-            ErrorCode::InvalidRegistration => "INVALID_REGISTRATION",
-            ErrorCode::TransactionAbortable => "TRANSACTION_ABORTABLE",
-            ErrorCode::InvalidRecordState => "INVALID_RECORD_STATE",
-            ErrorCode::ShareSessionNotFound => "SHARE_SESSION_NOT_FOUND",
-            ErrorCode::InvalidShareSessionEpoch => "INVALID_SHARE_SESSION_EPOCH",
-            ErrorCode::FencedStateEpoch => "FENCED_STATE_EPOCH",
-            ErrorCode::InvalidVoterKey => "INVALID_VOTER_KEY",
-            ErrorCode::DuplicateVoter => "DUPLICATE_VOTER",
-            ErrorCode::VoterNotFound => "VOTER_NOT_FOUND",
-            ErrorCode::InvalidRegularExpression => "INVALID_REGULAR_EXPRESSION",
-            ErrorCode::RebootstrapRequired => "REBOOTSTRAP_REQUIRED",
-            ErrorCode::StreamsInvalidTopology => "STREAMS_INVALID_TOPOLOGY",
-            ErrorCode::StreamsInvalidTopologyEpoch => "STREAMS_INVALID_TOPOLOGY_EPOCH",
-            ErrorCode::StreamsTopologyFenced => "STREAMS_TOPOLOGY_FENCED",
-            ErrorCode::ShareSessionLimitReached => "SHARE_SESSION_LIMIT_REACHED",
-        }
     }
 }
 
