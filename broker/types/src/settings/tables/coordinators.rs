@@ -5,25 +5,30 @@ use crate::settings::Importance::{High, Low, Medium};
 use crate::settings::UpdateMode::{ClusterWide, ReadOnly};
 use crate::settings::{Kind, Setting, Valid};
 
+const SHARE: &str = "Configures share groups.";
+const STREAMS: &str = "Configures streams groups.";
+const SHARE_COORDINATOR: &str = "Configures the share coordinator.";
+const TRANSACTIONS: &str = "Configures the transaction coordinator.";
+
 pub const ROWS: &[Setting] = &[
     row("add.partitions.to.txn.retry.backoff.max.ms", Kind::Int, "100", at_least(0), High, ReadOnly)
-        .not_implemented("Longest wait before a partition is added to a transaction again, in milliseconds."),
+        .not_implemented("Maximum retry backoff for adding a partition to a transaction."),
     row("add.partitions.to.txn.retry.backoff.ms", Kind::Int, "20", at_least(1), High, ReadOnly)
-        .not_implemented("First wait before a partition is added to a transaction again, in milliseconds."),
+        .not_implemented("Initial retry backoff for adding a partition to a transaction."),
     row("group.consumer.assignment.interval.ms", Kind::Int, "1000", at_least(0), Medium, ClusterWide)
-        .applied("Least time between two computed assignments of a consumer group."),
+        .applied("Minimum interval between assignment computations for a consumer group."),
     row("group.consumer.assignors", Kind::List, "uniform,range", ANY, Medium, ReadOnly)
         .applied("Server-side assignors; the first is the default."),
     row("group.consumer.heartbeat.interval.ms", Kind::Int, "5000", at_least(1), Medium, ReadOnly)
-        .applied("Time between heartbeats told to members of consumer groups."),
+        .applied("Heartbeat interval that the coordinator sets for consumer group members."),
     row("group.consumer.max.assignment.interval.ms", Kind::Int, "15000", at_least(0), Medium, ReadOnly)
-        .applied("Largest assignment interval a group may set."),
+        .applied("Maximum assignment interval a group may set."),
     row("group.consumer.max.heartbeat.interval.ms", Kind::Int, "15000", at_least(1), Medium, ReadOnly)
-        .applied("Largest heartbeat interval a consumer group may set."),
+        .applied("Maximum heartbeat interval a consumer group may set."),
     row("group.consumer.max.session.timeout.ms", Kind::Int, "60000", at_least(1), Medium, ReadOnly)
-        .applied("Largest session time-out a consumer group may set."),
+        .applied("Maximum session timeout a consumer group may set."),
     row("group.consumer.max.size", Kind::Int, "2147483647", at_least(1), Medium, ReadOnly)
-        .applied("Most members of a consumer group."),
+        .applied("Maximum number of members of a consumer group."),
     row(
         "group.consumer.migration.policy",
         Kind::String,
@@ -32,19 +37,19 @@ pub const ROWS: &[Setting] = &[
         Medium,
         ReadOnly,
     )
-    .applied("Which way groups with members may change between the two protocols."),
+    .applied("Directions in which a live group may migrate between classic and consumer protocol."),
     row("group.consumer.min.assignment.interval.ms", Kind::Int, "0", at_least(0), Medium, ReadOnly)
-        .applied("Smallest assignment interval a group may set."),
+        .applied("Minimum assignment interval a group may set."),
     row("group.consumer.min.heartbeat.interval.ms", Kind::Int, "5000", at_least(1), Medium, ReadOnly)
-        .applied("Smallest heartbeat interval a consumer group may set."),
+        .applied("Minimum heartbeat interval a consumer group may set."),
     row("group.consumer.min.session.timeout.ms", Kind::Int, "45000", at_least(1), Medium, ReadOnly)
-        .applied("Smallest session time-out a consumer group may set."),
+        .applied("Minimum session timeout a consumer group may set."),
     row("group.consumer.session.timeout.ms", Kind::Int, "45000", at_least(1), Medium, ReadOnly)
-        .applied("Silence after which a member of a consumer group is removed."),
+        .applied("Time without a heartbeat after which a consumer group member is removed."),
     row("group.coordinator.append.linger.ms", Kind::Int, "-1", at_least(-1), Medium, ReadOnly)
-        .ignored("Time a group coordinator gathers records into one write."),
+        .ignored("Time the group coordinator waits to batch records into one write."),
     row("group.coordinator.background.threads", Kind::Int, "2", at_least(1), High, ReadOnly)
-        .ignored("Threads for assignments; Ottla computes them where it coordinates."),
+        .ignored("Number of threads that compute assignments; Ottla has no dedicated pool."),
     row(
         "group.coordinator.cached.buffer.max.bytes",
         Kind::Int,
@@ -53,7 +58,7 @@ pub const ROWS: &[Setting] = &[
         Medium,
         ClusterWide,
     )
-    .ignored("Bytes of a write buffer a coordinator keeps."),
+    .ignored("Maximum size of the write buffer that a coordinator reuses."),
     row(
         "group.coordinator.rebalance.protocols",
         Kind::List,
@@ -62,31 +67,30 @@ pub const ROWS: &[Setting] = &[
         Medium,
         ReadOnly,
     )
-    .applied("Group protocols that are served; share and streams groups are not, whatever is listed."),
+    .applied("Enabled group protocols. Share and streams groups are not supported, even if listed."),
     row("group.coordinator.threads", Kind::Int, "4", at_least(1), High, ReadOnly)
-        .ignored("Threads of Kafka's group coordinator."),
+        .ignored("Number of threads of Kafka's group coordinator."),
     row("group.initial.rebalance.delay.ms", Kind::Int, "3000", ANY, Medium, ReadOnly)
         .applied("Time a new classic group waits for more members before its first rebalance."),
     row("group.max.session.timeout.ms", Kind::Int, "1800000", ANY, Medium, ReadOnly)
-        .applied("Largest session time-out a classic member may ask for."),
+        .applied("Maximum session timeout a classic member may request."),
     row("group.max.size", Kind::Int, "2147483647", at_least(1), Medium, ReadOnly)
-        .applied("Most members of a classic group."),
+        .applied("Maximum number of members of a classic group."),
     row("group.min.session.timeout.ms", Kind::Int, "6000", ANY, Medium, ReadOnly)
-        .applied("Smallest session time-out a classic member may ask for."),
+        .applied("Minimum session timeout a classic member may request."),
     row("group.share.assignment.interval.ms", Kind::Int, "1000", at_least(0), Medium, ClusterWide)
-        .not_implemented("Limits and time-outs of share groups."),
-    row("group.share.assignors", Kind::List, "simple", ANY, Medium, ReadOnly)
-        .not_implemented("Limits and time-outs of share groups."),
+        .not_implemented(SHARE),
+    row("group.share.assignors", Kind::List, "simple", ANY, Medium, ReadOnly).not_implemented(SHARE),
     row("group.share.delivery.count.limit", Kind::Int, "5", between(2, 10), Medium, ReadOnly)
-        .not_implemented("Limits and time-outs of share groups."),
+        .not_implemented(SHARE),
     row("group.share.heartbeat.interval.ms", Kind::Int, "5000", at_least(1), Medium, ReadOnly)
-        .not_implemented("Limits and time-outs of share groups."),
+        .not_implemented(SHARE),
     row("group.share.max.assignment.interval.ms", Kind::Int, "15000", at_least(0), Medium, ReadOnly)
-        .not_implemented("Limits and time-outs of share groups."),
+        .not_implemented(SHARE),
     row("group.share.max.delivery.count.limit", Kind::Int, "10", between(5, 25), Medium, ReadOnly)
-        .not_implemented("Limits and time-outs of share groups."),
+        .not_implemented(SHARE),
     row("group.share.max.heartbeat.interval.ms", Kind::Int, "15000", at_least(1), Medium, ReadOnly)
-        .not_implemented("Limits and time-outs of share groups."),
+        .not_implemented(SHARE),
     row(
         "group.share.max.partition.max.record.locks",
         Kind::Int,
@@ -95,7 +99,7 @@ pub const ROWS: &[Setting] = &[
         Medium,
         ReadOnly,
     )
-    .not_implemented("Limits and time-outs of share groups."),
+    .not_implemented(SHARE),
     row(
         "group.share.max.record.lock.duration.ms",
         Kind::Int,
@@ -104,21 +108,20 @@ pub const ROWS: &[Setting] = &[
         Medium,
         ReadOnly,
     )
-    .not_implemented("Limits and time-outs of share groups."),
+    .not_implemented(SHARE),
     row("group.share.max.session.timeout.ms", Kind::Int, "60000", at_least(1), Medium, ReadOnly)
-        .not_implemented("Limits and time-outs of share groups."),
+        .not_implemented(SHARE),
     row("group.share.max.share.sessions", Kind::Int, "2000", at_least(1), Medium, ReadOnly)
-        .not_implemented("Limits and time-outs of share groups."),
-    row("group.share.max.size", Kind::Int, "200", between(1, 1000), Medium, ReadOnly)
-        .not_implemented("Limits and time-outs of share groups."),
+        .not_implemented(SHARE),
+    row("group.share.max.size", Kind::Int, "200", between(1, 1000), Medium, ReadOnly).not_implemented(SHARE),
     row("group.share.min.assignment.interval.ms", Kind::Int, "0", at_least(0), Medium, ReadOnly)
-        .not_implemented("Limits and time-outs of share groups."),
+        .not_implemented(SHARE),
     row("group.share.min.delivery.count.limit", Kind::Int, "2", between(2, 5), Medium, ReadOnly)
-        .not_implemented("Limits and time-outs of share groups."),
+        .not_implemented(SHARE),
     row("group.share.min.heartbeat.interval.ms", Kind::Int, "5000", at_least(1), Medium, ReadOnly)
-        .not_implemented("Limits and time-outs of share groups."),
+        .not_implemented(SHARE),
     row("group.share.min.partition.max.record.locks", Kind::Int, "100", between(100, 2000), Medium, ReadOnly)
-        .not_implemented("Limits and time-outs of share groups."),
+        .not_implemented(SHARE),
     row(
         "group.share.min.record.lock.duration.ms",
         Kind::Int,
@@ -127,43 +130,43 @@ pub const ROWS: &[Setting] = &[
         Medium,
         ReadOnly,
     )
-    .not_implemented("Limits and time-outs of share groups."),
+    .not_implemented(SHARE),
     row("group.share.min.session.timeout.ms", Kind::Int, "45000", at_least(1), Medium, ReadOnly)
-        .not_implemented("Limits and time-outs of share groups."),
+        .not_implemented(SHARE),
     row("group.share.partition.max.record.locks", Kind::Int, "2000", between(100, 10000), Medium, ReadOnly)
-        .not_implemented("Limits and time-outs of share groups."),
+        .not_implemented(SHARE),
     row("group.share.record.lock.duration.ms", Kind::Int, "30000", between(1000, 3600000), Medium, ReadOnly)
-        .not_implemented("Limits and time-outs of share groups."),
+        .not_implemented(SHARE),
     row("group.share.session.timeout.ms", Kind::Int, "45000", at_least(1), Medium, ReadOnly)
-        .not_implemented("Limits and time-outs of share groups."),
+        .not_implemented(SHARE),
     row("group.streams.assignment.interval.ms", Kind::Int, "1000", at_least(0), Medium, ClusterWide)
-        .not_implemented("Limits and time-outs of streams groups."),
+        .not_implemented(STREAMS),
     row("group.streams.heartbeat.interval.ms", Kind::Int, "5000", at_least(1), Medium, ReadOnly)
-        .not_implemented("Limits and time-outs of streams groups."),
+        .not_implemented(STREAMS),
     row("group.streams.initial.rebalance.delay.ms", Kind::Int, "3000", at_least(0), Medium, ReadOnly)
-        .not_implemented("Limits and time-outs of streams groups."),
+        .not_implemented(STREAMS),
     row("group.streams.max.assignment.interval.ms", Kind::Int, "15000", at_least(0), Medium, ReadOnly)
-        .not_implemented("Limits and time-outs of streams groups."),
+        .not_implemented(STREAMS),
     row("group.streams.max.heartbeat.interval.ms", Kind::Int, "15000", at_least(1), Medium, ReadOnly)
-        .not_implemented("Limits and time-outs of streams groups."),
+        .not_implemented(STREAMS),
     row("group.streams.max.session.timeout.ms", Kind::Int, "60000", at_least(1), Medium, ReadOnly)
-        .not_implemented("Limits and time-outs of streams groups."),
+        .not_implemented(STREAMS),
     row("group.streams.max.size", Kind::Int, "2147483647", at_least(1), Medium, ReadOnly)
-        .not_implemented("Limits and time-outs of streams groups."),
+        .not_implemented(STREAMS),
     row("group.streams.max.standby.replicas", Kind::Int, "2", at_least(0), Medium, ReadOnly)
-        .not_implemented("Limits and time-outs of streams groups."),
+        .not_implemented(STREAMS),
     row("group.streams.min.assignment.interval.ms", Kind::Int, "0", at_least(0), Medium, ReadOnly)
-        .not_implemented("Limits and time-outs of streams groups."),
+        .not_implemented(STREAMS),
     row("group.streams.min.heartbeat.interval.ms", Kind::Int, "5000", at_least(1), Medium, ReadOnly)
-        .not_implemented("Limits and time-outs of streams groups."),
+        .not_implemented(STREAMS),
     row("group.streams.min.session.timeout.ms", Kind::Int, "45000", at_least(1), Medium, ReadOnly)
-        .not_implemented("Limits and time-outs of streams groups."),
+        .not_implemented(STREAMS),
     row("group.streams.num.standby.replicas", Kind::Int, "0", at_least(0), Medium, ReadOnly)
-        .not_implemented("Limits and time-outs of streams groups."),
+        .not_implemented(STREAMS),
     row("group.streams.session.timeout.ms", Kind::Int, "45000", at_least(1), Medium, ReadOnly)
-        .not_implemented("Limits and time-outs of streams groups."),
+        .not_implemented(STREAMS),
     row("share.coordinator.append.linger.ms", Kind::Int, "-1", at_least(-1), Medium, ReadOnly)
-        .not_implemented("The coordinator of share groups."),
+        .not_implemented(SHARE_COORDINATOR),
     row(
         "share.coordinator.cached.buffer.max.bytes",
         Kind::Int,
@@ -172,9 +175,9 @@ pub const ROWS: &[Setting] = &[
         Medium,
         ClusterWide,
     )
-    .not_implemented("The coordinator of share groups."),
+    .not_implemented(SHARE_COORDINATOR),
     row("share.coordinator.load.buffer.size", Kind::Int, "5242880", at_least(1), High, ReadOnly)
-        .not_implemented("The coordinator of share groups."),
+        .not_implemented(SHARE_COORDINATOR),
     row(
         "share.coordinator.snapshot.update.records.per.snapshot",
         Kind::Int,
@@ -183,23 +186,23 @@ pub const ROWS: &[Setting] = &[
         Medium,
         ReadOnly,
     )
-    .not_implemented("The coordinator of share groups."),
+    .not_implemented(SHARE_COORDINATOR),
     row("share.coordinator.state.topic.compression.codec", Kind::Int, "0", ANY, High, ReadOnly)
-        .not_implemented("The coordinator of share groups."),
+        .not_implemented(SHARE_COORDINATOR),
     row("share.coordinator.state.topic.min.isr", Kind::Short, "2", at_least(1), High, ReadOnly)
-        .not_implemented("The coordinator of share groups."),
+        .not_implemented(SHARE_COORDINATOR),
     row("share.coordinator.state.topic.num.partitions", Kind::Int, "50", at_least(1), High, ReadOnly)
-        .not_implemented("The coordinator of share groups."),
+        .not_implemented(SHARE_COORDINATOR),
     row("share.coordinator.state.topic.replication.factor", Kind::Short, "3", at_least(1), High, ReadOnly)
-        .not_implemented("The coordinator of share groups."),
+        .not_implemented(SHARE_COORDINATOR),
     row("share.coordinator.state.topic.segment.bytes", Kind::Int, "104857600", at_least(1), High, ReadOnly)
-        .not_implemented("The coordinator of share groups."),
+        .not_implemented(SHARE_COORDINATOR),
     row("share.coordinator.threads", Kind::Int, "1", at_least(1), Medium, ReadOnly)
-        .not_implemented("The coordinator of share groups."),
+        .not_implemented(SHARE_COORDINATOR),
     row("share.coordinator.write.timeout.ms", Kind::Int, "5000", at_least(1), High, ReadOnly)
-        .not_implemented("The coordinator of share groups."),
+        .not_implemented(SHARE_COORDINATOR),
     row("share.fetch.purgatory.purge.interval.requests", Kind::Int, "1000", ANY, Medium, ReadOnly)
-        .not_implemented("The coordinator of share groups."),
+        .not_implemented(SHARE_COORDINATOR),
     row(
         "transaction.abort.timed.out.transaction.cleanup.interval.ms",
         Kind::Int,
@@ -208,11 +211,11 @@ pub const ROWS: &[Setting] = &[
         Low,
         ReadOnly,
     )
-    .not_implemented("The transaction coordinator."),
+    .not_implemented(TRANSACTIONS),
     row("transaction.max.timeout.ms", Kind::Int, "900000", at_least(1), High, ReadOnly)
-        .not_implemented("Longest time-out a transaction may ask for."),
+        .not_implemented("Maximum timeout a transaction may request."),
     row("transaction.partition.verification.enable", Kind::Boolean, "true", ANY, Low, ClusterWide)
-        .not_implemented("The transaction coordinator."),
+        .not_implemented(TRANSACTIONS),
     row(
         "transaction.remove.expired.transaction.cleanup.interval.ms",
         Kind::Int,
@@ -221,19 +224,19 @@ pub const ROWS: &[Setting] = &[
         Low,
         ReadOnly,
     )
-    .not_implemented("The transaction coordinator."),
+    .not_implemented(TRANSACTIONS),
     row("transaction.state.log.load.buffer.size", Kind::Int, "5242880", at_least(1), High, ReadOnly)
-        .not_implemented("The transaction coordinator."),
+        .not_implemented(TRANSACTIONS),
     row("transaction.state.log.min.isr", Kind::Int, "2", at_least(1), High, ReadOnly)
-        .not_implemented("The transaction coordinator."),
+        .not_implemented(TRANSACTIONS),
     row("transaction.state.log.num.partitions", Kind::Int, "50", at_least(1), High, ReadOnly)
-        .not_implemented("Partitions of the topic of transactions."),
+        .not_implemented("Partition count of the transaction state topic."),
     row("transaction.state.log.replication.factor", Kind::Short, "3", at_least(1), High, ReadOnly)
-        .not_implemented("Replicas of the topic of transactions."),
+        .not_implemented("Replication factor of the transaction state topic."),
     row("transaction.state.log.segment.bytes", Kind::Int, "104857600", at_least(1), High, ReadOnly)
-        .not_implemented("The transaction coordinator."),
+        .not_implemented(TRANSACTIONS),
     row("transaction.two.phase.commit.enable", Kind::Boolean, "false", ANY, Low, ReadOnly)
-        .not_implemented("The transaction coordinator."),
+        .not_implemented(TRANSACTIONS),
     row("transactional.id.expiration.ms", Kind::Int, "604800000", at_least(1), High, ReadOnly)
-        .not_implemented("How long an unused transactional id is remembered."),
+        .not_implemented("How long an unused transactional id is retained."),
 ];

@@ -5,16 +5,16 @@ use crate::settings::Importance::Medium;
 use crate::settings::UpdateMode::ClusterWide;
 use crate::settings::{Kind, Setting, Valid};
 
-const SHARE: &str = "Limits and time-outs of share groups.";
-const STREAMS: &str = "Limits and time-outs of streams groups.";
+const SHARE: &str = "Configures share groups.";
+const STREAMS: &str = "Configures streams groups.";
 
 pub const ROWS: &[Setting] = &[
     row("consumer.assignment.interval.ms", Kind::Int, "1000", at_least(0), Medium, ClusterWide)
-        .applied("Least time between two computed assignments of the group."),
+        .applied("Minimum interval between assignment computations for a consumer group."),
     row("consumer.heartbeat.interval.ms", Kind::Int, "5000", at_least(1), Medium, ClusterWide)
-        .applied("Time between heartbeats told to the group's members."),
+        .applied("Heartbeat interval that the coordinator sets for consumer group members."),
     row("consumer.session.timeout.ms", Kind::Int, "45000", at_least(1), Medium, ClusterWide)
-        .applied("Silence after which a member of the group is removed."),
+        .applied("Time without a heartbeat after which a consumer group member is removed."),
     row("share.assignment.interval.ms", Kind::Int, "1000", at_least(0), Medium, ClusterWide)
         .not_implemented(SHARE),
     row("share.auto.offset.reset", Kind::String, "latest", ANY, Medium, ClusterWide).not_implemented(SHARE),

@@ -5,29 +5,31 @@ use crate::settings::Importance::{High, Low, Medium};
 use crate::settings::UpdateMode::{ClusterWide, PerBroker, ReadOnly};
 use crate::settings::{Kind, Setting, Valid};
 
+const TLS: &str = "Configures TLS for listeners.";
+
 pub const ROWS: &[Setting] = &[
     row("advertised.listeners", Kind::List, NONE, ANY, High, ReadOnly)
-        .applied("Addresses that clients are told to use, where they differ from the listeners."),
+        .applied("Addresses advertised to clients, if they differ from listeners."),
     row("background.threads", Kind::Int, "10", at_least(1), High, ClusterWide)
-        .ignored("Threads for background work; Ottla sizes its own."),
+        .ignored("Number of threads for background work; Ottla sizes its own pools."),
     row("client.quota.callback.class", Kind::Class, NONE, ANY, Low, ReadOnly)
         .ignored("Java class that computes quotas."),
     row("connection.failed.authentication.delay.ms", Kind::Int, "100", at_least(0), Low, ReadOnly)
-        .not_implemented("Wait before a connection that failed to authenticate is closed."),
+        .not_implemented("Delay before closing a connection that failed to authenticate."),
     row("connections.max.idle.ms", Kind::Long, "600000", ANY, Medium, ReadOnly)
         .applied("Time without a request after which a connection is closed."),
     row("connections.max.reauth.ms", Kind::Long, "0", ANY, Medium, ReadOnly)
         .not_implemented("Time after which a client must authenticate again; 0 means never."),
     row("early.start.listeners", Kind::List, NONE, ANY, High, ReadOnly)
-        .ignored("Listeners that accept before the broker is ready."),
+        .ignored("Listeners that accept connections before the broker is ready."),
     row("fetch.max.bytes", Kind::Int, "57671680", at_least(1024), Medium, ReadOnly)
-        .applied("Most bytes of one answer to a consumer, unless its first batch alone is larger."),
+        .applied("Maximum size of a consumer's fetch response, unless its first batch is larger."),
     row("fetch.purgatory.purge.interval.requests", Kind::Int, "1000", ANY, Medium, ReadOnly)
-        .ignored("How often Kafka's list of waiting Fetch requests is cleaned; Ottla's needs none."),
+        .ignored("Purge interval of a request purgatory; Ottla needs no purging."),
     row("kafka.metrics.polling.interval.secs", Kind::Int, "10", at_least(1), Low, ReadOnly)
-        .ignored("How often Kafka's own metrics reporters are asked."),
+        .ignored("Polling interval of Kafka's metrics reporters."),
     row("kafka.metrics.reporters", Kind::List, "", ANY, Low, ReadOnly)
-        .ignored("Java classes that report metrics; Ottla serves Prometheus."),
+        .ignored("Java classes that report metrics; Ottla exports Prometheus metrics."),
     row(
         "listener.security.protocol.map",
         Kind::String,
@@ -40,29 +42,29 @@ pub const ROWS: &[Setting] = &[
     row("listeners", Kind::List, "PLAINTEXT://:9092", ANY, High, PerBroker)
         .applied("Addresses to listen on, each as NAME://host:port."),
     row("max.connection.creation.rate", Kind::Int, "2147483647", at_least(0), Medium, ClusterWide)
-        .ignored("Most new connections in a second."),
+        .ignored("Maximum number of new connections per second."),
     row("max.connections", Kind::Int, "2147483647", at_least(0), Medium, ClusterWide)
-        .applied("Most connections at a time."),
+        .applied("Maximum number of open connections."),
     row("max.connections.per.ip", Kind::Int, "2147483647", at_least(0), Medium, ClusterWide)
-        .applied("Most connections from one address."),
+        .applied("Maximum number of connections from one address."),
     row("max.connections.per.ip.overrides", Kind::String, "", ANY, Medium, ClusterWide)
-        .applied("Most connections from certain addresses, as address:number."),
+        .applied("Per-address overrides of max.connections.per.ip, each as address:limit."),
     row("max.incremental.fetch.session.cache.slots", Kind::Int, "1000", at_least(0), Medium, ReadOnly)
-        .applied("Incremental fetch sessions kept at a time."),
+        .applied("Maximum number of cached incremental fetch sessions."),
     row("max.request.partition.size.limit", Kind::Int, "2000", at_least(1), Medium, ReadOnly)
-        .not_implemented("Most partitions in one answer to DescribeTopicPartitions."),
+        .not_implemented("Maximum number of partitions in a DescribeTopicPartitions response."),
     row("metric.reporters", Kind::List, "org.apache.kafka.common.metrics.JmxReporter", ANY, Low, ClusterWide)
-        .ignored("Java classes that report metrics; Ottla serves Prometheus."),
+        .ignored("Java classes that report metrics; Ottla exports Prometheus metrics."),
     row("metrics.num.samples", Kind::Int, "2", at_least(1), Low, ReadOnly)
         .ignored("Samples kept for Kafka's metrics."),
     row("metrics.recording.level", Kind::String, "INFO", ANY, Low, ReadOnly)
-        .ignored("Which of Kafka's metrics are recorded."),
+        .ignored("Level of detail of Kafka's metrics."),
     row("metrics.sample.window.ms", Kind::Long, "30000", at_least(1), Low, ReadOnly)
         .ignored("Length of a sample of Kafka's metrics."),
     row("num.io.threads", Kind::Int, "8", at_least(1), High, ClusterWide)
-        .ignored("Threads for requests; Ottla sizes its own, see ottla.worker.threads."),
+        .ignored("Number of threads for requests; Ottla sizes its own pools, see ottla.worker.threads."),
     row("num.network.threads", Kind::Int, "3", at_least(1), High, ClusterWide)
-        .ignored("Threads for sockets; Ottla sizes its own, see ottla.worker.threads."),
+        .ignored("Number of threads for sockets; Ottla sizes its own pools, see ottla.worker.threads."),
     row(
         "principal.builder.class",
         Kind::Class,
@@ -71,19 +73,19 @@ pub const ROWS: &[Setting] = &[
         Medium,
         PerBroker,
     )
-    .ignored("Java class that names who is connected."),
+    .ignored("Java class that derives the principal of a connection."),
     row("producer.purgatory.purge.interval.requests", Kind::Int, "1000", ANY, Medium, ReadOnly)
-        .ignored("How often Kafka's list of waiting Produce requests is cleaned; Ottla's needs none."),
+        .ignored("Purge interval of a request purgatory; Ottla needs no purging."),
     row("queued.max.request.bytes", Kind::Long, "-1", ANY, Medium, ReadOnly)
-        .applied("Memory for requests that are being read or wait."),
+        .applied("Maximum memory for requests that are being read or are queued."),
     row("queued.max.requests", Kind::Int, "500", at_least(1), High, ReadOnly)
-        .ignored("Requests waiting for Kafka's threads; Ottla bounds each connection and the memory of all."),
+        .ignored("Length of Kafka's request queue; Ottla limits in-flight requests and their memory."),
     row("quota.window.num", Kind::Int, "11", at_least(1), Low, ReadOnly)
-        .ignored("Windows kept to measure clients against their quotas."),
+        .ignored("Number of samples retained for client quotas."),
     row("quota.window.size.seconds", Kind::Int, "1", at_least(1), Low, ReadOnly)
-        .ignored("Length of a window in which clients are measured."),
+        .ignored("Duration of a sample for client quotas."),
     row("request.timeout.ms", Kind::Int, "30000", ANY, High, ReadOnly)
-        .not_implemented("Time a request between brokers may take."),
+        .not_implemented("Timeout of inter-broker requests."),
     row(
         "security.inter.broker.protocol",
         Kind::String,
@@ -92,26 +94,24 @@ pub const ROWS: &[Setting] = &[
         Medium,
         ReadOnly,
     )
-    .not_implemented("Security protocol of brokers among themselves."),
+    .not_implemented("Security protocol for inter-broker traffic."),
     row("security.providers", Kind::String, NONE, ANY, Low, ReadOnly)
         .ignored("Java classes that provide cryptography."),
     row("socket.connection.setup.timeout.max.ms", Kind::Long, "30000", ANY, Medium, ReadOnly)
-        .not_implemented("Longest time to wait for a connection to another broker."),
+        .not_implemented("Maximum timeout for connecting to another broker."),
     row("socket.connection.setup.timeout.ms", Kind::Long, "10000", ANY, Medium, ReadOnly)
-        .not_implemented("First time to wait for a connection to another broker."),
+        .not_implemented("Initial timeout for connecting to another broker."),
     row("socket.listen.backlog.size", Kind::Int, "50", at_least(1), Medium, ReadOnly)
-        .applied("Connections the system keeps waiting to be accepted."),
+        .applied("Length of the kernel's queue of connections waiting to be accepted."),
     row("socket.receive.buffer.bytes", Kind::Int, "102400", ANY, High, ReadOnly)
-        .applied("Receive buffer of a socket; -1 leaves it to the system."),
+        .applied("Socket receive buffer size; -1 lets the kernel choose."),
     row("socket.request.max.bytes", Kind::Int, "104857600", at_least(1), High, ReadOnly)
-        .applied("Most bytes of a request."),
+        .applied("Maximum size of a request."),
     row("socket.send.buffer.bytes", Kind::Int, "102400", ANY, High, ReadOnly)
-        .applied("Send buffer of a socket; -1 leaves it to the system."),
-    row("ssl.allow.dn.changes", Kind::Boolean, "false", ANY, Low, ReadOnly)
-        .not_implemented("TLS of listeners."),
-    row("ssl.allow.san.changes", Kind::Boolean, "false", ANY, Low, ReadOnly)
-        .not_implemented("TLS of listeners."),
-    row("ssl.cipher.suites", Kind::List, "", ANY, Medium, PerBroker).not_implemented("TLS of listeners."),
+        .applied("Socket send buffer size; -1 lets the kernel choose."),
+    row("ssl.allow.dn.changes", Kind::Boolean, "false", ANY, Low, ReadOnly).not_implemented(TLS),
+    row("ssl.allow.san.changes", Kind::Boolean, "false", ANY, Low, ReadOnly).not_implemented(TLS),
+    row("ssl.cipher.suites", Kind::List, "", ANY, Medium, PerBroker).not_implemented(TLS),
     row(
         "ssl.client.auth",
         Kind::String,
@@ -120,43 +120,27 @@ pub const ROWS: &[Setting] = &[
         Medium,
         PerBroker,
     )
-    .not_implemented("TLS of listeners."),
-    row("ssl.enabled.protocols", Kind::List, "TLSv1.2,TLSv1.3", ANY, Medium, PerBroker)
-        .not_implemented("TLS of listeners."),
+    .not_implemented(TLS),
+    row("ssl.enabled.protocols", Kind::List, "TLSv1.2,TLSv1.3", ANY, Medium, PerBroker).not_implemented(TLS),
     row("ssl.endpoint.identification.algorithm", Kind::String, "https", ANY, Low, PerBroker)
-        .not_implemented("TLS of listeners."),
-    row("ssl.engine.factory.class", Kind::Class, NONE, ANY, Low, PerBroker)
-        .not_implemented("TLS of listeners."),
-    row("ssl.key.password", Kind::Password, NONE, ANY, Medium, PerBroker)
-        .not_implemented("TLS of listeners."),
-    row("ssl.keymanager.algorithm", Kind::String, "SunX509", ANY, Medium, PerBroker)
-        .not_implemented("TLS of listeners."),
-    row("ssl.keystore.certificate.chain", Kind::Password, NONE, ANY, Medium, PerBroker)
-        .not_implemented("TLS of listeners."),
-    row("ssl.keystore.key", Kind::Password, NONE, ANY, Medium, PerBroker)
-        .not_implemented("TLS of listeners."),
-    row("ssl.keystore.location", Kind::String, NONE, ANY, Medium, PerBroker)
-        .not_implemented("TLS of listeners."),
-    row("ssl.keystore.password", Kind::Password, NONE, ANY, Medium, PerBroker)
-        .not_implemented("TLS of listeners."),
-    row("ssl.keystore.type", Kind::String, "JKS", ANY, Medium, PerBroker)
-        .not_implemented("TLS of listeners."),
-    row("ssl.principal.mapping.rules", Kind::String, "DEFAULT", ANY, Low, ReadOnly)
-        .not_implemented("TLS of listeners."),
-    row("ssl.protocol", Kind::String, "TLSv1.3", ANY, Medium, PerBroker).not_implemented("TLS of listeners."),
-    row("ssl.provider", Kind::String, NONE, ANY, Medium, PerBroker).not_implemented("TLS of listeners."),
-    row("ssl.secure.random.implementation", Kind::String, NONE, ANY, Low, PerBroker)
-        .not_implemented("TLS of listeners."),
-    row("ssl.trustmanager.algorithm", Kind::String, "PKIX", ANY, Medium, PerBroker)
-        .not_implemented("TLS of listeners."),
-    row("ssl.truststore.certificates", Kind::Password, NONE, ANY, Medium, PerBroker)
-        .not_implemented("TLS of listeners."),
-    row("ssl.truststore.location", Kind::String, NONE, ANY, Medium, PerBroker)
-        .not_implemented("TLS of listeners."),
-    row("ssl.truststore.password", Kind::Password, NONE, ANY, Medium, PerBroker)
-        .not_implemented("TLS of listeners."),
-    row("ssl.truststore.type", Kind::String, "JKS", ANY, Medium, PerBroker)
-        .not_implemented("TLS of listeners."),
+        .not_implemented(TLS),
+    row("ssl.engine.factory.class", Kind::Class, NONE, ANY, Low, PerBroker).not_implemented(TLS),
+    row("ssl.key.password", Kind::Password, NONE, ANY, Medium, PerBroker).not_implemented(TLS),
+    row("ssl.keymanager.algorithm", Kind::String, "SunX509", ANY, Medium, PerBroker).not_implemented(TLS),
+    row("ssl.keystore.certificate.chain", Kind::Password, NONE, ANY, Medium, PerBroker).not_implemented(TLS),
+    row("ssl.keystore.key", Kind::Password, NONE, ANY, Medium, PerBroker).not_implemented(TLS),
+    row("ssl.keystore.location", Kind::String, NONE, ANY, Medium, PerBroker).not_implemented(TLS),
+    row("ssl.keystore.password", Kind::Password, NONE, ANY, Medium, PerBroker).not_implemented(TLS),
+    row("ssl.keystore.type", Kind::String, "JKS", ANY, Medium, PerBroker).not_implemented(TLS),
+    row("ssl.principal.mapping.rules", Kind::String, "DEFAULT", ANY, Low, ReadOnly).not_implemented(TLS),
+    row("ssl.protocol", Kind::String, "TLSv1.3", ANY, Medium, PerBroker).not_implemented(TLS),
+    row("ssl.provider", Kind::String, NONE, ANY, Medium, PerBroker).not_implemented(TLS),
+    row("ssl.secure.random.implementation", Kind::String, NONE, ANY, Low, PerBroker).not_implemented(TLS),
+    row("ssl.trustmanager.algorithm", Kind::String, "PKIX", ANY, Medium, PerBroker).not_implemented(TLS),
+    row("ssl.truststore.certificates", Kind::Password, NONE, ANY, Medium, PerBroker).not_implemented(TLS),
+    row("ssl.truststore.location", Kind::String, NONE, ANY, Medium, PerBroker).not_implemented(TLS),
+    row("ssl.truststore.password", Kind::Password, NONE, ANY, Medium, PerBroker).not_implemented(TLS),
+    row("ssl.truststore.type", Kind::String, "JKS", ANY, Medium, PerBroker).not_implemented(TLS),
     row("telemetry.max.bytes", Kind::Int, "1048576", at_least(1), Low, ReadOnly)
-        .ignored("Most bytes of metrics a client may push."),
+        .ignored("Maximum size of metrics a client may push."),
 ];

@@ -5,13 +5,15 @@ use crate::settings::Importance::Medium;
 use crate::settings::UpdateMode::ClusterWide;
 use crate::settings::{Kind, Setting, Valid};
 
+const TIERED: &str = "Configures tiered storage; Ottla keeps all data on local disks.";
+
 pub const ROWS: &[Setting] = &[
     row("cleanup.policy", Kind::List, "delete", Valid::OneOf(&["compact", "delete"]), Medium, ClusterWide)
-        .applied("What happens to old records: deleted, compacted, or both."),
+        .applied("Whether old records are deleted, compacted, or both."),
     row("compression.gzip.level", Kind::Int, "-1", Valid::GzipLevel, Medium, ClusterWide)
-        .applied("Level where compression.type is gzip; -1 is the codec's own default."),
+        .applied("Compression level if compression.type is gzip; -1 selects the codec's default."),
     row("compression.lz4.level", Kind::Int, "9", between(1, 17), Medium, ClusterWide)
-        .applied("Level where compression.type is lz4."),
+        .applied("Compression level if compression.type is lz4."),
     row(
         "compression.type",
         Kind::String,
@@ -20,18 +22,17 @@ pub const ROWS: &[Setting] = &[
         Medium,
         ClusterWide,
     )
-    .applied("How batches are stored: as the producer sent them, or compressed again with this codec."),
+    .applied("Codec of stored batches; 'producer' stores them as the producer compressed them."),
     row("compression.zstd.level", Kind::Int, "3", between(-131072, 22), Medium, ClusterWide)
-        .applied("Level where compression.type is zstd."),
+        .applied("Compression level if compression.type is zstd."),
     row("delete.retention.ms", Kind::Long, "86400000", at_least(0), Medium, ClusterWide)
-        .applied("How long tombstones stay after compaction could remove them."),
+        .applied("Time a tombstone is retained after it is first compacted."),
     row("file.delete.delay.ms", Kind::Long, "60000", at_least(0), Medium, ClusterWide)
-        .applied("Time between the renaming of a file and its deletion."),
-    row("flush.messages", Kind::Long, "9223372036854775807", at_least(1), Medium, ClusterWide).applied(
-        "Records after which the log is written through to disk; 1 acknowledges only what is on disk.",
-    ),
+        .applied("Delay before the files of a deleted segment are removed from disk."),
+    row("flush.messages", Kind::Long, "9223372036854775807", at_least(1), Medium, ClusterWide)
+        .applied("Number of records between fsyncs; with 1, only records on disk are acknowledged."),
     row("flush.ms", Kind::Long, "9223372036854775807", at_least(0), Medium, ClusterWide)
-        .applied("Time after which the log is written through to disk."),
+        .applied("Maximum time before appended records are fsynced."),
     row(
         "follower.replication.throttled.replicas",
         Kind::List,
@@ -40,9 +41,9 @@ pub const ROWS: &[Setting] = &[
         Medium,
         ClusterWide,
     )
-    .applied("Replicas whose fetching is throttled, as partition:broker, or * for all."),
+    .applied("Replicas that are throttled as followers, each as partition:broker, or * for all."),
     row("index.interval.bytes", Kind::Int, "4096", at_least(0), Medium, ClusterWide)
-        .applied("Bytes of log between two entries of its index."),
+        .applied("Number of log bytes between two offset index entries."),
     row(
         "leader.replication.throttled.replicas",
         Kind::List,
@@ -51,17 +52,15 @@ pub const ROWS: &[Setting] = &[
         Medium,
         ClusterWide,
     )
-    .applied("Replicas whose sending to followers is throttled, as partition:broker, or * for all."),
-    row("local.retention.bytes", Kind::Long, "-2", at_least(-2), Medium, ClusterWide)
-        .ignored("Tiered storage; Ottla keeps all data on its own disks."),
-    row("local.retention.ms", Kind::Long, "-2", at_least(-2), Medium, ClusterWide)
-        .ignored("Tiered storage; Ottla keeps all data on its own disks."),
+    .applied("Replicas that are throttled as leaders, each as partition:broker, or * for all."),
+    row("local.retention.bytes", Kind::Long, "-2", at_least(-2), Medium, ClusterWide).ignored(TIERED),
+    row("local.retention.ms", Kind::Long, "-2", at_least(-2), Medium, ClusterWide).ignored(TIERED),
     row("max.compaction.lag.ms", Kind::Long, "9223372036854775807", at_least(1), Medium, ClusterWide)
-        .applied("Longest time a record may stay uncompacted."),
+        .applied("Maximum time before a record becomes eligible for compaction."),
     row("max.message.bytes", Kind::Int, "1048588", at_least(0), Medium, ClusterWide)
-        .applied("Most bytes of a record batch."),
+        .applied("Maximum size of a record batch."),
     row("message.timestamp.after.max.ms", Kind::Long, "3600000", at_least(0), Medium, ClusterWide)
-        .applied("How far a record's timestamp may lie in the future."),
+        .applied("How far a record's timestamp may be in the future."),
     row(
         "message.timestamp.before.max.ms",
         Kind::Long,
@@ -70,7 +69,7 @@ pub const ROWS: &[Setting] = &[
         Medium,
         ClusterWide,
     )
-    .applied("How far a record's timestamp may lie in the past."),
+    .applied("How far a record's timestamp may be in the past."),
     row(
         "message.timestamp.type",
         Kind::String,
@@ -79,33 +78,30 @@ pub const ROWS: &[Setting] = &[
         Medium,
         ClusterWide,
     )
-    .applied("Whether records carry the producer's time or the broker's."),
+    .applied("Whether records carry the producer's timestamp or the broker's append time."),
     row("min.cleanable.dirty.ratio", Kind::Double, "0.5", Valid::Fraction, Medium, ClusterWide)
-        .applied("Share of the log that must be uncleaned before it is compacted."),
+        .applied("Fraction of a log that must be dirty before the log is compacted."),
     row("min.compaction.lag.ms", Kind::Long, "0", at_least(0), Medium, ClusterWide)
-        .applied("Shortest time a record stays as it is."),
+        .applied("Minimum time before a record becomes eligible for compaction."),
     row("min.insync.replicas", Kind::Int, "1", at_least(1), Medium, ClusterWide)
-        .applied("In-sync replicas that acks=all needs."),
+        .applied("Minimum ISR size required to accept a write with acks=all."),
     row("preallocate", Kind::Boolean, "false", ANY, Medium, ClusterWide)
-        .not_implemented("Whether segment files are given their full size when they are made."),
-    row("remote.log.copy.disable", Kind::Boolean, "false", ANY, Medium, ClusterWide)
-        .ignored("Tiered storage; Ottla keeps all data on its own disks."),
-    row("remote.log.delete.on.disable", Kind::Boolean, "false", ANY, Medium, ClusterWide)
-        .ignored("Tiered storage; Ottla keeps all data on its own disks."),
-    row("remote.storage.enable", Kind::Boolean, "false", ANY, Medium, ClusterWide)
-        .ignored("Tiered storage; Ottla keeps all data on its own disks."),
+        .not_implemented("Whether new segment files are preallocated to their full size."),
+    row("remote.log.copy.disable", Kind::Boolean, "false", ANY, Medium, ClusterWide).ignored(TIERED),
+    row("remote.log.delete.on.disable", Kind::Boolean, "false", ANY, Medium, ClusterWide).ignored(TIERED),
+    row("remote.storage.enable", Kind::Boolean, "false", ANY, Medium, ClusterWide).ignored(TIERED),
     row("retention.bytes", Kind::Long, "-1", ANY, Medium, ClusterWide)
-        .applied("Bytes a partition may keep; -1 for no limit."),
+        .applied("Partition size above which the oldest segments are deleted; -1 means no limit."),
     row("retention.ms", Kind::Long, "604800000", at_least(-1), Medium, ClusterWide)
-        .applied("Milliseconds a segment is kept; -1 for ever."),
+        .applied("Time a segment is retained; -1 means no limit."),
     row("segment.bytes", Kind::Int, "1073741824", at_least(1048576), Medium, ClusterWide)
-        .applied("Most bytes of a segment file."),
+        .applied("Maximum size of a segment file."),
     row("segment.index.bytes", Kind::Int, "10485760", at_least(4), Medium, ClusterWide)
-        .applied("Most bytes of an index file."),
+        .applied("Maximum size of an index file."),
     row("segment.jitter.ms", Kind::Long, "0", at_least(0), Medium, ClusterWide)
-        .applied("Milliseconds of random shortening of segment.ms."),
+        .applied("Maximum random jitter subtracted from segment.ms."),
     row("segment.ms", Kind::Long, "604800000", at_least(1), Medium, ClusterWide)
-        .applied("Milliseconds after which a new segment is begun."),
+        .applied("Time after which the active segment is rolled."),
     row("unclean.leader.election.enable", Kind::Boolean, "false", ANY, Medium, ClusterWide)
-        .applied("Whether a replica out of sync may lead, at the price of lost records."),
+        .applied("Whether an out-of-sync replica may be elected leader, which can lose records."),
 ];
