@@ -1,4 +1,4 @@
-//! The configuration as the broker uses it: settings that shape the process, checked against each other.
+//! The static broker configuration, parsed into typed fields and validated as a whole.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -18,76 +18,66 @@ const DEFAULT_NODE_ID: i64 = 1;
 const DEFAULT_LISTENERS: &str = "PLAINTEXT://127.0.0.1:9092";
 const DEFAULT_DATA_DIRECTORY: &str = "./ottla-data";
 
-/// Form of the log.
+/// The output format of the broker's log (`ottla.log.format`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LogFormat {
-    /// For people.
     Text,
-    /// One object a line.
+    /// One JSON object per line.
     Json,
 }
 
-/// Everything the process needs to know before it starts. What can change while it runs, and what topics
-/// inherit, is in [`BrokerConfig::settings`].
+/// The configuration that is fixed for the lifetime of the process.
+///
+/// Every static setting that is read more than once has a field here. Dynamic settings are resolved from the
+/// metadata image, with [`BrokerConfig::static_settings`] as the fallback.
 #[derive(Debug, Clone)]
 pub struct BrokerConfig {
-    /// This broker (`node.id`, `broker.id`).
+    /// Set by `node.id` or its alias `broker.id`.
     pub node_id: BrokerId,
-    /// Where it stands (`broker.rack`).
     pub rack: Option<String>,
-    /// File that names the rack, where the settings do not (`ottla.rack.file`).
+    /// A file to read the rack from if `broker.rack` is not set.
     pub rack_file: Option<PathBuf>,
-    /// Where it listens; never empty.
+    /// The addresses to bind; never empty.
     pub listeners: Vec<Endpoint>,
-    /// What clients are told, one for each listener that clients may use, in the order of `listeners`.
+    /// One endpoint per non-controller listener, in the order of `listeners`.
     pub advertised_listeners: Vec<Endpoint>,
-    /// The listener over which brokers talk to each other (`inter.broker.listener.name`).
     pub inter_broker_listener: String,
-    /// Where the other brokers are (`controller.quorum.voters`, `controller.quorum.bootstrap.servers`).
+    /// The seed addresses from `controller.quorum.voters` and `controller.quorum.bootstrap.servers`.
     pub quorum: Targets,
-    /// Data directories; never empty, none twice.
+    /// Never empty, and free of duplicates.
     pub log_dirs: Vec<PathBuf>,
-    /// Cluster id for directories that have none.
+    /// The cluster id to format new log directories with.
     pub cluster_id: Option<String>,
-    /// Where metrics and health are served.
+    /// The address of the metrics and health endpoints; `None` disables them.
     pub http: Option<Endpoint>,
-    /// Limits of the network layer.
     pub net: NetConfig,
-    /// Shares of the memory limit.
     pub memory: MemoryBudget,
-    /// Form of the log.
     pub log_format: LogFormat,
-    /// Level or directives of the log.
+    /// A log level or a list of `tracing` filter directives.
     pub log_level: String,
-    /// Threads that serve connections; `None`: one for each processor.
+    /// The size of the runtime's thread pool; `None` means one thread per CPU.
     pub worker_threads: Option<usize>,
-    /// How long a stop waits for requests in flight.
+    /// The maximum time that shutdown waits for in-flight requests.
     pub shutdown_timeout: Duration,
-    /// Whether metrics have series for each partition.
+    /// Enables the per-partition metric series.
     pub partition_metrics: bool,
     /// Every compressed batch is decompressed for validation (`ottla.produce.validation`).
     pub validates_all_batches: bool,
-    /// Topics with series of their own.
+    /// The maximum number of topics with their own metric series.
     pub metrics_topics_max: usize,
-    /// Everything that was set, and the defaults.
+    /// The unparsed values and their origins, for components that read a setting once at startup.
     pub settings: Settings,
-    /// What was set, as the metadata's settings want it.
+    /// The explicitly configured values (Kafka's `STATIC_BROKER_CONFIG` source).
     pub static_settings: BTreeMap<String, String>,
 }
 
 impl BrokerConfig {
-    /// Reads all sources and checks them.
-    ///
-    /// # Errors
-    /// One line about the first mistake found.
+    /// Loads and validates all sources, and fails on the first error.
     pub fn load(sources: &Sources) -> Result<Self, ConfigError> {
         Self::from_settings(Settings::load(sources)?)
     }
 
-    /// Checks settings against each other.
-    ///
-    /// # Errors
-    /// One line about the first contradiction found.
+    /// Parses `settings`, and fails if they contradict each other.
     pub fn from_settings(settings: Settings) -> Result<Self, ConfigError> {
         let listeners = listeners(&settings)?;
         let advertised_listeners = advertised_listeners(&settings, &listeners)?;
@@ -126,7 +116,7 @@ impl BrokerConfig {
         })
     }
 
-    /// The same, with the ports really listened on in place of port 0.
+    /// Returns a copy in which port 0 is replaced by the port that was actually bound.
     pub fn with_bound_ports(&self, bound: &[BoundListener]) -> Self {
         let mut config = self.clone();
         for endpoint in config.listeners.iter_mut().chain(&mut config.advertised_listeners) {
@@ -144,7 +134,7 @@ fn non_empty(value: Option<&str>) -> Option<String> {
     value.filter(|value| !value.is_empty()).map(str::to_owned)
 }
 
-/// As Kafka, Ottla always serves the classic protocol.
+/// As in Kafka, the classic group protocol cannot be disabled.
 fn classic_groups(settings: &Settings) -> Result<(), ConfigError> {
     const KEY: &str = "group.coordinator.rebalance.protocols";
     let has_classic = settings.list(KEY).contains(&"classic");
@@ -183,7 +173,7 @@ fn listeners(settings: &Settings) -> Result<Vec<Endpoint>, ConfigError> {
     Ok(listeners)
 }
 
-/// Controllers' listeners are for brokers only: they are not told to clients.
+/// Controller listeners are never advertised to clients.
 fn advertised_listeners(settings: &Settings, listeners: &[Endpoint]) -> Result<Vec<Endpoint>, ConfigError> {
     const KEY: &str = "advertised.listeners";
     let controllers: BTreeSet<String> =
@@ -215,7 +205,7 @@ fn inter_broker_listener(settings: &Settings, advertised: &[Endpoint]) -> Result
     }
 }
 
-/// A malformed entry is refused: leaving it out would shrink the majority that may found a cluster.
+/// A malformed entry is an error, because skipping it would shrink the majority needed to found a cluster.
 fn quorum(settings: &Settings, advertised: &[Endpoint]) -> Result<Targets, ConfigError> {
     const VOTERS: &str = "controller.quorum.voters";
     const SERVERS: &str = "controller.quorum.bootstrap.servers";
@@ -314,7 +304,7 @@ fn net(settings: &Settings, memory: MemoryBudget) -> Result<NetConfig, ConfigErr
     })
 }
 
-/// `address:limit,...`; host names are looked up once, at start.
+/// Parses `address:limit` pairs. Host names are resolved once, at startup.
 fn per_ip_overrides(settings: &Settings) -> Result<BTreeMap<IpAddr, usize>, ConfigError> {
     use std::net::ToSocketAddrs;
     const KEY: &str = "max.connections.per.ip.overrides";

@@ -1,19 +1,18 @@
-//! Settings in environment variables.
+//! Maps the names of environment variables to setting keys.
 
 use super::settings;
 
-/// What a variable's name says.
+/// The meaning of an environment variable's name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum EnvironmentName {
-    /// It sets this key.
+    /// The variable sets this key.
     Setting(String),
-    /// It looks like a setting of ours and is none; the key it would be.
+    /// The variable has the `OTTLA_` prefix, but maps to this undefined key.
     Unknown(String),
-    /// It has nothing to do with settings.
     Unrelated,
 }
 
-/// Variables of the tools, the build and the tests.
+/// Variables that belong to the CLI, the build and the tests.
 const RESERVED: [&str; 7] = [
     "OTTLA_BIN",
     "OTTLA_BOOTSTRAP",
@@ -24,10 +23,9 @@ const RESERVED: [&str; 7] = [
     "OTTLA_PROFILE",
 ];
 
-/// Beginnings of variables of the tests and benchmarks.
+/// Prefixes that belong to the tests and benchmarks.
 const RESERVED_PREFIXES: [&str; 3] = ["OTTLA_BENCH_", "OTTLA_FUZZ_", "OTTLA_TEST_"];
 
-/// Which setting a variable sets.
 pub fn setting_of_variable(variable: &str) -> EnvironmentName {
     let is_reserved =
         RESERVED.contains(&variable) || RESERVED_PREFIXES.iter().any(|prefix| variable.starts_with(prefix));
@@ -54,12 +52,12 @@ pub fn setting_of_variable(variable: &str) -> EnvironmentName {
     EnvironmentName::Unrelated
 }
 
-/// The naming of Kafka's container images: `_` dot, `__` underscore, `___` dash.
+/// Applies the convention of Kafka's container images: `_` is a dot, `__` an underscore, `___` a dash.
 fn kafka_key(name: &str) -> String {
     name.to_ascii_lowercase().replace("___", "-").replace("__", "\0").replace('_', ".").replace('\0', "_")
 }
 
-/// Kubernetes tells pods about services by variables like `OTTLA_PORT_9092_TCP_ADDR`.
+/// True for the variables that Kubernetes injects for each Service, such as `OTTLA_PORT_9092_TCP_ADDR`.
 fn is_service_link(variable: &str) -> bool {
     let after = |part: &str| variable.rsplit_once(part).map(|(_, rest)| rest);
     variable.ends_with("_SERVICE_HOST")

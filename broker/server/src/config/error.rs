@@ -1,26 +1,21 @@
-//! What can be wrong with a configuration, and where it stands.
+//! Configuration errors, each with the location of the offending value.
 
 use std::fmt;
 use std::path::PathBuf;
 
-/// Where a value comes from.
+/// The source of a setting's value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Origin {
-    /// Nobody set it.
     Default,
-    /// A line of the properties file.
     File {
-        /// The file as named by the user.
         path: PathBuf,
-        /// Line on which the property begins, from 1.
+        /// The 1-based line on which the property starts.
         line: usize,
     },
-    /// An environment variable.
     Environment {
-        /// Its name.
         variable: String,
     },
-    /// A `key=value` flag.
+    /// A `key=value` argument on the command line.
     Flag,
 }
 
@@ -35,53 +30,39 @@ impl fmt::Display for Origin {
     }
 }
 
-/// A configuration that cannot be used. One line, with its place.
+/// An invalid configuration. Displays as a single line that starts with the location.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{origin}: {problem}")]
 pub struct ConfigError {
-    /// Where the mistake stands.
     pub origin: Origin,
-    /// What the mistake is.
     pub problem: Problem,
 }
 
-/// What is wrong.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Problem {
-    /// The file cannot be read.
     #[error("cannot read the file: {reason}")]
     Unreadable {
-        /// What the system says.
         reason: String,
     },
-    /// The file is no properties file.
+    /// The file is not in Java properties format.
     #[error("{reason}")]
     Syntax {
-        /// What is malformed.
         reason: String,
     },
-    /// No such setting.
     #[error("unknown setting {key:?}{}", hint(.key, .suggestion))]
     UnknownKey {
-        /// The key found.
         key: String,
-        /// The known key nearest to it.
+        /// The most similar defined key, if one is close.
         suggestion: Option<String>,
     },
-    /// A value outside what the setting allows.
     #[error("{key}={value}: {reason}")]
     BadValue {
-        /// The setting.
         key: String,
-        /// The value found.
         value: String,
-        /// Why it cannot be.
         reason: String,
     },
-    /// A flag without `=`.
     #[error("{flag:?} is not of the form key=value")]
     NotKeyValue {
-        /// The flag.
         flag: String,
     },
 }
@@ -94,7 +75,6 @@ fn hint(key: &str, suggestion: &Option<String>) -> String {
 }
 
 impl Problem {
-    /// Places the problem.
     pub(crate) fn at(self, origin: &Origin) -> ConfigError {
         ConfigError { origin: origin.clone(), problem: self }
     }

@@ -1,15 +1,15 @@
-//! `listeners` and `advertised.listeners`: `NAME://host:port`, separated by commas.
+//! Parses `listeners` and `advertised.listeners`, which are comma-separated lists of `NAME://host:port`.
 
 use std::fmt;
 
-/// A named address.
+/// The name and address of a listener.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Endpoint {
-    /// Listener name, upper case.
+    /// Normalized to upper case.
     pub name: String,
-    /// Host name or address; empty for all interfaces. IPv6 without brackets.
+    /// A host name or IP address (IPv6 without brackets); empty for all interfaces.
     pub host: String,
-    /// Port; 0 for any free one.
+    /// Port 0 lets the kernel choose.
     pub port: u16,
 }
 
@@ -22,10 +22,7 @@ impl fmt::Display for Endpoint {
     }
 }
 
-/// Reads one `NAME://host:port`.
-///
-/// # Errors
-/// A sentence about what is malformed.
+/// Parses `NAME://host:port`. The error is a message for the user.
 pub fn parse_endpoint(text: &str) -> Result<Endpoint, String> {
     let malformed = || format!("{text:?} is not of the form NAME://host:port");
     let (name, address) = text.trim().split_once("://").ok_or_else(malformed)?;
@@ -44,7 +41,7 @@ pub fn parse_endpoint(text: &str) -> Result<Endpoint, String> {
     Ok(Endpoint { name: name.to_ascii_uppercase(), host: host.to_owned(), port })
 }
 
-/// The endpoints of `listeners`: no name and no port twice.
+/// Parses `listeners`, whose names and ports must be unique.
 pub(crate) fn parse_listeners(value: &str) -> Result<Vec<Endpoint>, String> {
     let endpoints = parse_list(value)?;
     if endpoints.is_empty() {
@@ -63,7 +60,7 @@ pub(crate) fn parse_listeners(value: &str) -> Result<Vec<Endpoint>, String> {
     Ok(endpoints)
 }
 
-/// The endpoints of `advertised.listeners`: each of a listener, each with a host clients can use.
+/// Parses `advertised.listeners`. Each entry must name a listener and a host that is not a wildcard.
 pub(crate) fn parse_advertised(value: &str, listeners: &[Endpoint]) -> Result<Vec<Endpoint>, String> {
     let endpoints = parse_list(value)?;
     for endpoint in &endpoints {
@@ -89,8 +86,8 @@ fn parse_list(value: &str) -> Result<Vec<Endpoint>, String> {
     Ok(endpoints)
 }
 
-/// What is advertised for listeners that `advertised.listeners` leaves out: the listener itself, with
-/// this machine's name for a wildcard.
+/// The endpoint for a listener missing from `advertised.listeners`: its bind address, with the host name in
+/// place of a wildcard.
 pub(crate) fn advertise_by_default(listener: &Endpoint) -> Endpoint {
     let host = if listener.host.is_empty() || is_wildcard(&listener.host) {
         machine_name()
@@ -110,8 +107,8 @@ fn is_wildcard(host: &str) -> bool {
     host.parse::<std::net::IpAddr>().is_ok_and(|ip| ip.is_unspecified())
 }
 
-/// The security protocol of a listener by `listener.security.protocol.map`; names that are protocols
-/// stand for themselves.
+/// Looks a listener up in `listener.security.protocol.map`. A listener named after a protocol defaults to
+/// that protocol.
 pub(crate) fn protocol_of<'a>(name: &'a str, map: &'a str) -> Option<&'a str> {
     map.split(',')
         .filter_map(|entry| entry.trim().split_once(':'))

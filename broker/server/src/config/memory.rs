@@ -1,4 +1,4 @@
-//! How much memory there is, and who may have how much of it.
+//! Detects the memory limit and divides it among the broker's buffers and caches.
 
 use ottla_types::limits;
 use std::fs;
@@ -6,18 +6,18 @@ use std::path::Path;
 
 const MIB: u64 = 1024 * 1024;
 
-/// The shares of the memory limit.
+/// Upper bounds derived from the memory limit (see `docs/limits.md`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MemoryBudget {
-    /// What this process may use at all.
+    /// The memory limit of the whole process.
     pub limit_bytes: u64,
-    /// Request frames in flight.
+    /// The budget for in-flight request frames.
     pub request_bytes: u64,
 }
 
 impl MemoryBudget {
-    /// An eighth for requests, between 8 and 256 MiB. Responses come from the page cache, which is not
-    /// counted here.
+    /// Gives requests an eighth of the limit, between 8 and 256 MiB. Fetched records are served from the page
+    /// cache and are not counted.
     pub fn of_limit(limit_bytes: u64) -> Self {
         Self { limit_bytes, request_bytes: (limit_bytes / 8).clamp(8 * MIB, 256 * MIB) }
     }
@@ -31,43 +31,44 @@ impl MemoryBudget {
         self.part(8)
     }
 
-    /// Waiting requests and unsent responses of all connections.
+    /// The budget for delayed requests and unsent responses across all connections.
     pub fn backlog_bytes(&self) -> usize {
         self.part(5)
     }
 
-    /// Array elements of one request, and partitions of all fetch sessions. Each costs up to 512 bytes.
+    /// The maximum number of array elements in a request, and of partitions in all fetch sessions. Each costs
+    /// up to 512 bytes.
     pub fn elements(&self) -> usize {
         self.part(4096).min(limits::REQUEST_ELEMENTS)
     }
 
-    /// The records of one batch after decompression.
+    /// The maximum size of a batch after decompression.
     pub fn decompressed_bytes(&self) -> usize {
         self.part(8).min(limits::DECOMPRESSED_BATCH_BYTES)
     }
 
-    /// Members of the groups that this broker coordinates.
+    /// The budget for the members of the groups that this broker coordinates.
     pub fn group_member_bytes(&self) -> usize {
         self.part(4)
     }
 
-    /// Committed offsets of the groups that this broker coordinates.
+    /// The budget for the committed offsets of the groups that this broker coordinates.
     pub fn group_offset_bytes(&self) -> usize {
         self.part(6)
     }
 
-    /// The replicas of one broker plus the topics of the cluster.
+    /// The maximum sum of a broker's replicas and the cluster's topics.
     pub fn replicas(&self) -> usize {
         self.part(12 << 10)
     }
 
-    /// Idempotent producers, summed over all partitions.
+    /// The maximum number of producer state entries across all partitions.
     pub fn producers(&self) -> usize {
         self.part(1536)
     }
 }
 
-/// The least of the control group's limit (version 2 or 1) and the machine's memory.
+/// The smaller of the cgroup limit (v1 or v2) and the physical memory.
 pub fn memory_limit_bytes() -> u64 {
     memory_limit_under(Path::new("/"))
 }
@@ -79,8 +80,8 @@ fn memory_limit_under(root: &Path) -> u64 {
     limits.chain(machine).min().unwrap_or(1024 * MIB)
 }
 
-/// Limits of the group named by a line of `/proc/self/cgroup` and of all groups above it. Inside a
-/// container the named path may not exist; its group is then mounted as the root.
+/// The limits of the cgroup in a line of `/proc/self/cgroup` and of its ancestors. In a container the path
+/// may not exist, because the container's cgroup is mounted as the root.
 fn group_limits(root: &Path, line: &str) -> Vec<u64> {
     let mut fields = line.splitn(3, ':').skip(1);
     let (Some(controllers), Some(path)) = (fields.next(), fields.next()) else { return Vec::new() };

@@ -1,14 +1,12 @@
-//! The broker's configuration: Kafka's `server.properties`, the environment and flags, made one.
+//! Loads the broker's static configuration.
 //!
-//! Sources, strongest first: flags (`key=value`), `OTTLA_...` variables, `KAFKA_...` variables, the file,
-//! the defaults. Every key and value is checked before anything starts; the first mistake is reported as
-//! one line that names where it stands.
+//! In order of precedence, the sources are `key=value` flags, `OTTLA_*` variables, `KAFKA_*` variables, the
+//! properties file and the defaults. Every key and value is validated before startup, and the first error is
+//! reported with its location.
 //!
-//! Keys are Kafka's. The broker's own begin with `ottla.` (see [`own`]). Environment variables:
-//! `OTTLA_LOG_SEGMENT_BYTES` is `log.segment.bytes`, `OTTLA_HTTP_LISTENER` is `ottla.http.listener`.
-//! `KAFKA_...` follows Kafka's container images: `_` is a dot, `__` an underscore, `___` a dash;
-//! of these, unknown ones are left alone, because those images and Kubernetes set many that are no
-//! settings.
+//! Keys are defined in [`ottla_types::settings`]. `OTTLA_LOG_SEGMENT_BYTES` sets `log.segment.bytes`, and
+//! `OTTLA_HTTP_LISTENER` sets `ottla.http.listener`. Unknown `KAFKA_*` variables are ignored, because Kafka's
+//! container images and Kubernetes define many that are not settings.
 
 mod accessors;
 mod broker;

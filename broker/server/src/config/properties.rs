@@ -1,37 +1,35 @@
-//! The syntax of Java properties files (`java.util.Properties.load`), in UTF-8.
+//! A parser for Java properties files (`java.util.Properties.load`) in UTF-8.
 //!
-//! Logical lines end at an unescaped line end; a backslash before it continues the line, whose leading
-//! blanks are dropped. `#` and `!` begin comments. Key and value are parted by the first unescaped
-//! `=`, `:` or blank. Escapes: `\t \n \r \f \uXXXX`; any other escaped character stands for itself.
+//! A trailing backslash continues a line, and the continuation's leading whitespace is dropped. `#` and `!`
+//! start comments. The first unescaped `=`, `:` or whitespace separates key and value. Java's escapes for
+//! control characters and Unicode are supported; any other escaped character is literal.
 
 use std::iter::Peekable;
 use std::str::Chars;
 
-/// One key with its value.
+/// A key and its value, both unescaped.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Property {
-    /// Unescaped key.
     pub key: String,
-    /// Unescaped value; blanks at its end belong to it in Java, here they are cut off.
+    /// Unlike in Java, trailing whitespace is trimmed.
     pub value: String,
-    /// Line on which it begins, from 1.
+    /// The 1-based line on which the property starts.
     pub line: usize,
 }
 
-/// A malformed line.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("line {line}: {reason}")]
 pub struct PropertyError {
-    /// Line on which the property begins, from 1.
+    /// The 1-based line on which the property starts.
     pub line: usize,
-    /// What is malformed.
     pub reason: &'static str,
 }
 
-/// Reads all properties, in their order; a key may occur twice.
+/// Returns the properties in file order, including duplicate keys.
 ///
 /// # Errors
-/// For a malformed `\u` escape or a value without a key.
+///
+/// Fails on a malformed Unicode escape or a value without a key.
 pub fn parse_properties(text: &str) -> Result<Vec<Property>, PropertyError> {
     let mut properties = Vec::new();
     let mut lines = text.lines().enumerate();

@@ -1,4 +1,4 @@
-//! All settings with their values and where each came from.
+//! Merges the configuration sources into validated values, and records the origin of each.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,19 +9,18 @@ use super::error::{ConfigError, Origin, Problem};
 use super::properties::parse_properties;
 use super::{own, suggest, table};
 
-/// Where settings are looked for.
+/// The inputs from which the configuration is loaded.
 #[derive(Debug, Clone, Default)]
 pub struct Sources {
-    /// A properties file.
     pub file: Option<PathBuf>,
-    /// Environment variables, name and value.
+    /// Environment variables as name-value pairs.
     pub variables: Vec<(String, String)>,
-    /// `key=value` flags; of two for one key the later counts.
+    /// `key=value` flags. The last occurrence of a key wins.
     pub flags: Vec<String>,
 }
 
 impl Sources {
-    /// The process's environment, with a file and flags.
+    /// Combines `file` and `flags` with the environment of this process.
     pub fn of_process(file: Option<PathBuf>, flags: Vec<String>) -> Self {
         let text = |value: std::ffi::OsString| value.into_string().ok();
         let variables =
@@ -38,28 +37,23 @@ impl fmt::Display for NoEffect {
     }
 }
 
-/// What was set, and the defaults behind it.
+/// The explicitly configured values, each valid for its setting.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Settings {
     explicit: BTreeMap<String, (String, Origin)>,
 }
 
-/// A setting that was set and does nothing.
+/// A configured setting that Ottla accepts but does not apply.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NoEffect {
-    /// The setting.
     pub key: String,
-    /// Where it was set.
     pub origin: Origin,
-    /// Whether a later version will heed it.
+    /// True if support for the setting is planned.
     pub planned: bool,
 }
 
 impl Settings {
-    /// Reads and checks all sources.
-    ///
-    /// # Errors
-    /// For the first unknown key, bad value or malformed line: flags are looked at first, the file last.
+    /// Loads flags, then variables, then the file, and fails on the first invalid entry.
     pub fn load(sources: &Sources) -> Result<Self, ConfigError> {
         let mut settings = Self::default();
         for flag in &sources.flags {
@@ -97,7 +91,7 @@ impl Settings {
             .map_err(|error| Problem::Unreadable { reason: error.to_string() }.at(&at(1)))?;
         let properties = parse_properties(&text)
             .map_err(|error| Problem::Syntax { reason: error.reason.to_owned() }.at(&at(error.line)))?;
-        // As in Java the later of two lines counts; all are checked.
+        // As in Java, the last occurrence of a key wins. Earlier ones are still validated.
         let mut file = Self::default();
         for property in properties {
             file.set(&property.key, &property.value, at(property.line), true)?;
@@ -124,22 +118,19 @@ impl Settings {
         Ok(())
     }
 
-    /// What was set, by key.
+    /// The configured keys with their values and origins, ordered by key.
     pub fn explicit(&self) -> impl Iterator<Item = (&str, &str, &Origin)> {
         self.explicit.iter().map(|(key, (value, origin))| (key.as_str(), value.as_str(), origin))
     }
 
-    /// The value somebody set.
     pub fn explicit_value(&self, key: &str) -> Option<&str> {
         self.explicit.get(key).map(|(value, _)| value.as_str())
     }
 
-    /// Where the value comes from.
     pub fn origin(&self, key: &str) -> &Origin {
         self.explicit.get(key).map_or(&Origin::Default, |(_, origin)| origin)
     }
 
-    /// The value set or the default; `None` if there is neither, or the key is unknown.
     pub fn get(&self, key: &str) -> Option<&str> {
         self.explicit_value(key).or_else(|| match own::lookup(key) {
             Some(setting) => Some(setting.default),
@@ -147,20 +138,14 @@ impl Settings {
         })
     }
 
-    /// The value as text, empty if there is none.
     pub fn text(&self, key: &str) -> &str {
         self.get(key).unwrap_or_default()
     }
 
-    /// The value as a number; `None` if there is none.
     pub fn optional_number(&self, key: &str) -> Option<i64> {
         self.get(key).and_then(|value| value.parse().ok())
     }
 
-    /// The value of a number that has a default.
-    ///
-    /// # Panics
-    /// If the setting has no number: a mistake in the program, values are checked when they are loaded.
     pub fn number(&self, key: &str) -> i64 {
         match self.optional_number(key) {
             Some(number) => number,
@@ -168,28 +153,24 @@ impl Settings {
         }
     }
 
-    /// The value of a number that fits 32 bits; larger ones become the largest.
     pub fn int(&self, key: &str) -> i32 {
         let number = self.number(key);
         i32::try_from(number).unwrap_or(if number < 0 { i32::MIN } else { i32::MAX })
     }
 
-    /// A number of bytes, milliseconds or things: below zero is taken as zero.
     pub fn count(&self, key: &str) -> u64 {
         self.number(key).try_into().unwrap_or(0)
     }
 
-    /// The value of a switch.
     pub fn boolean(&self, key: &str) -> bool {
         self.get(key).is_some_and(|value| value.eq_ignore_ascii_case("true"))
     }
 
-    /// The values of a list, without blanks.
     pub fn list(&self, key: &str) -> Vec<&str> {
         self.text(key).split(',').map(str::trim).filter(|item| !item.is_empty()).collect()
     }
 
-    /// What was set and does nothing, for the start log.
+    /// The configured settings that have no effect, to be logged at startup.
     pub fn without_effect(&self) -> Vec<NoEffect> {
         let effect = |key: &str| if own::lookup(key).is_some() { None } else { table::no_effect(key) };
         self.explicit()
@@ -200,13 +181,12 @@ impl Settings {
             .collect()
     }
 
-    /// A problem with the value of `key`, placed where it was set.
+    /// An error for the value of `key`, located where that value was set.
     pub(crate) fn problem(&self, key: &str, reason: impl Into<String>) -> ConfigError {
         Problem::bad_value(key, self.text(key), reason).at(self.origin(key))
     }
 }
 
-/// Whether there is such a setting.
 pub(crate) fn is_known(key: &str) -> bool {
     own::lookup(key).is_some() || table::is_known(key)
 }
