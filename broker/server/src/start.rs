@@ -33,7 +33,7 @@ use crate::rpc::wire::Hello;
 use crate::rpc::{Peers, handshake};
 use ottla_core::fetch_session::{self, Cache};
 use ottla_storage::{DirsError, DirsOptions, FsDisk, LogDirs};
-use ottla_types::BrokerId;
+use ottla_types::{BrokerId, broker_key};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -193,7 +193,7 @@ pub async fn start(config: BrokerConfig, levels: Levels) -> Result<Running, Star
     tokio::spawn(report_broken(broken, cluster.clone(), node.metadata.clone()));
     tokio::spawn(look_around(config.node_id, targets, cluster.clone(), node.metadata.clone()));
     let limits = fetch_session::CacheLimits {
-        slots: config.settings.count("max.incremental.fetch.session.cache.slots") as usize,
+        slots: config.settings.get(broker_key!("max.incremental.fetch.session.cache.slots")),
         partitions: config.memory.elements(),
         eviction_ms: SESSION_EVICTION_MS,
     };

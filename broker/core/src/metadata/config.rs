@@ -8,7 +8,7 @@ use super::image::Image;
 use super::record::Config;
 use super::replay::ReplayError;
 use ottla_types::BrokerId;
-use ottla_types::settings::{self, group, topic};
+use ottla_types::settings::{self, BrokerKey, TopicKey, Value, group, topic};
 use std::collections::BTreeMap;
 
 /// The key of the setting that leaders and the controller must agree on (KIP-966). Its value is always taken from
@@ -203,6 +203,24 @@ impl Image {
     #[must_use]
     pub fn broker_value(&self, key: &str, broker: BrokerId, file: &StaticSettings) -> Option<String> {
         self.broker_setting(key, broker, file).into_iter().next().map(|winner| winner.value)
+    }
+
+    /// The effective value of a topic setting, parsed as `T`.
+    #[must_use]
+    pub fn topic_config<T: Value>(
+        &self,
+        topic: &str,
+        key: TopicKey<T>,
+        broker: BrokerId,
+        file: &StaticSettings,
+    ) -> T {
+        key.parse(self.topic_value(topic, key.name(), broker, file).as_deref())
+    }
+
+    /// The effective value of a broker setting, parsed as `T`.
+    #[must_use]
+    pub fn broker_config<T: Value>(&self, key: BrokerKey<T>, broker: BrokerId, file: &StaticSettings) -> T {
+        key.parse(self.broker_value(key.name(), broker, file).as_deref())
     }
 
     /// The `min.insync.replicas` of the brokers' configuration files, once a controller has recorded it.

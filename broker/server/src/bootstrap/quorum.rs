@@ -20,8 +20,8 @@ use bytes::Bytes;
 use ottla_core::metadata::{Image, ImageDelta, NodeId};
 use ottla_core::quorum::{Config as QuorumConfig, Quorum, SNAPSHOT_AFTER_BYTES};
 use ottla_storage::{LogDir, LogDirs, MetadataLog, MetadataLogError, OpenError};
-use ottla_types::BrokerId;
 use ottla_types::DirectoryId;
+use ottla_types::{BrokerId, broker_key};
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 use tokio::sync::watch;
@@ -184,13 +184,13 @@ fn open_error(error: MetadataLogError) -> StartError {
 /// What the settings say of the metadata quorum. Snapshots: never more than is worth holding in memory. Times: Kafka's
 /// defaults are not ours, so they count where they are set.
 fn quorum_config(config: &BrokerConfig, me: NodeId) -> QuorumConfig {
-    let wanted = config.settings.count("metadata.log.max.record.bytes.between.snapshots");
-    let set = |key| config.settings.explicit_value(key).map(|_| config.settings.count(key));
+    let wanted: usize = config.settings.get(broker_key!("metadata.log.max.record.bytes.between.snapshots"));
+    let set = |key| config.settings.get_explicit(key);
     QuorumConfig {
-        snapshot_after_bytes: usize::try_from(wanted).unwrap_or(usize::MAX).min(SNAPSHOT_AFTER_BYTES),
+        snapshot_after_bytes: wanted.min(SNAPSHOT_AFTER_BYTES),
         ..QuorumConfig::new(me, rand::random()).with_times(
-            set("controller.quorum.fetch.timeout.ms"),
-            set("controller.quorum.election.timeout.ms"),
+            set(broker_key!("controller.quorum.fetch.timeout.ms")),
+            set(broker_key!("controller.quorum.election.timeout.ms")),
         )
     }
 }

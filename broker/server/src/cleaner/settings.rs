@@ -1,11 +1,12 @@
 //! The cleaner's settings. All except `log.cleaner.enable` are dynamic.
 
 use crate::api::services::Broker;
+use ottla_types::broker_key;
 use std::time::Duration;
 
 /// The minimum size of a thread's offset map.
-const LEAST_KEY_BYTES: u64 = 1 << 20;
-const LEAST_BACKOFF: Duration = Duration::from_millis(100);
+const MIN_KEY_BYTES: u64 = 1 << 20;
+const MIN_BACKOFF: Duration = Duration::from_millis(100);
 
 /// The resource limits of the cleaner.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -29,26 +30,25 @@ impl CleanerSettings {
     /// Resolves the dynamic settings in `image` over the static ones.
     pub fn of(broker: &Broker) -> Self {
         let image = broker.metadata.image();
-        let value = |key: &str| {
-            image.broker_value(key, broker.id(), broker.config.file_settings()).unwrap_or_default()
-        };
-        let count = |key: &str| value(key).parse::<u64>().unwrap_or_default();
-        let real = |key: &str, default: f64| value(key).parse::<f64>().unwrap_or(default);
-        let enabled = broker.config.settings.boolean("log.cleaner.enable");
-        let wanted = usize::try_from(count("log.cleaner.threads")).unwrap_or(usize::MAX);
-        let threads = if enabled { wanted.min(MOST_THREADS) } else { 0 };
+        let config = &broker.config;
+        let count = |key| image.broker_config::<u64>(key, config.node_id, &config.static_settings);
+        let real = |key| image.broker_config::<f64>(key, config.node_id, &config.static_settings);
+        let enabled = config.settings.get(broker_key!("log.cleaner.enable"));
+        let wanted = usize::try_from(count(broker_key!("log.cleaner.threads"))).unwrap_or(usize::MAX);
+        let threads = if enabled { wanted.min(MAX_THREADS) } else { 0 };
         let share = |bytes: u64| bytes / threads.max(1) as u64;
-        let key_bytes = count("log.cleaner.dedupe.buffer.size").min(broker.config.memory.limit_bytes / 4);
+        let key_bytes =
+            count(broker_key!("log.cleaner.dedupe.buffer.size")).min(config.memory.limit_bytes / 4);
         Self {
             threads,
-            key_bytes: share(key_bytes).max(LEAST_KEY_BYTES) as usize,
-            load_factor: real("log.cleaner.io.buffer.load.factor", 0.9),
-            buffer_bytes: (share(count("log.cleaner.io.buffer.size")) / 2) as usize,
-            bytes_per_second: real("log.cleaner.io.max.bytes.per.second", f64::MAX),
-            backoff: Duration::from_millis(count("log.cleaner.backoff.ms")).max(LEAST_BACKOFF),
+            key_bytes: share(key_bytes).max(MIN_KEY_BYTES) as usize,
+            load_factor: real(broker_key!("log.cleaner.io.buffer.load.factor")),
+            buffer_bytes: (share(count(broker_key!("log.cleaner.io.buffer.size"))) / 2) as usize,
+            bytes_per_second: real(broker_key!("log.cleaner.io.max.bytes.per.second")),
+            backoff: Duration::from_millis(count(broker_key!("log.cleaner.backoff.ms"))).max(MIN_BACKOFF),
         }
     }
 }
 
 /// Additional threads would only contend with each other.
-const MOST_THREADS: usize = 64;
+const MAX_THREADS: usize = 64;

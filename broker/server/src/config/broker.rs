@@ -5,12 +5,12 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use ottla_types::BrokerId;
+use ottla_types::{BrokerId, broker_key};
 
 use super::error::ConfigError;
 use super::listener::{self, Endpoint};
 use super::memory::{MemoryBudget, memory_limit_bytes};
-use super::settings::{Settings, Sources};
+use super::settings::{RawSettings, Sources};
 use crate::bootstrap::seeds::Targets;
 use crate::network::{BoundListener, NetConfig};
 
@@ -65,8 +65,23 @@ pub struct BrokerConfig {
     pub validates_all_batches: bool,
     /// The maximum number of topics with their own metric series.
     pub metrics_topics_max: usize,
+    /// The maximum number of groups with their own metric series.
+    pub metrics_groups_max: usize,
+    /// The maximum number of partitions, over all groups, with lag metrics.
+    pub metrics_group_partitions_max: usize,
+    pub auto_create_topics: bool,
+    pub delete_topics: bool,
+    pub fetch_max_bytes: u64,
+    /// Redirects consumers to a replica in their rack (`replica.selector.class`, KIP-392).
+    pub selects_replicas_by_rack: bool,
+    pub offsets_commit_timeout: Duration,
+    pub broker_session_timeout: Duration,
+    /// The value that this broker reports to the controller. The effective one is in the metadata.
+    pub static_min_insync_replicas: usize,
+    pub replica_lag_time_max_ms: u64,
+    pub producer_id_expiration_ms: i64,
     /// The unparsed values and their origins, for components that read a setting once at startup.
-    pub settings: Settings,
+    pub settings: RawSettings,
     /// The explicitly configured values (Kafka's `STATIC_BROKER_CONFIG` source).
     pub static_settings: BTreeMap<String, String>,
 }
@@ -74,25 +89,25 @@ pub struct BrokerConfig {
 impl BrokerConfig {
     /// Loads and validates all sources, and fails on the first error.
     pub fn load(sources: &Sources) -> Result<Self, ConfigError> {
-        Self::from_settings(Settings::load(sources)?)
+        Self::from_settings(RawSettings::load(sources)?)
     }
 
     /// Parses `settings`, and fails if they contradict each other.
-    pub fn from_settings(settings: Settings) -> Result<Self, ConfigError> {
+    pub fn from_settings(settings: RawSettings) -> Result<Self, ConfigError> {
         let listeners = listeners(&settings)?;
         let advertised_listeners = advertised_listeners(&settings, &listeners)?;
         let memory = memory(&settings);
-        classic_groups(&settings)?;
-        let worker_threads = settings.count("ottla.worker.threads") as usize;
+        require_classic_protocol(&settings)?;
+        let worker_threads = settings.get(broker_key!("ottla.worker.threads"));
         Ok(Self {
             node_id: node_id(&settings)?,
-            rack: non_empty(settings.get("broker.rack")),
-            rack_file: non_empty(settings.get("ottla.rack.file")).map(PathBuf::from),
+            rack: non_empty(settings.explicit_value("broker.rack")),
+            rack_file: non_empty(settings.explicit_value("ottla.rack.file")).map(PathBuf::from),
             inter_broker_listener: inter_broker_listener(&settings, &advertised_listeners)?,
             quorum: quorum(&settings, &advertised_listeners)?,
             log_dirs: log_dirs(&settings)?,
-            cluster_id: non_empty(settings.get("ottla.cluster.id")),
-            http: http(&settings),
+            cluster_id: non_empty(settings.explicit_value("ottla.cluster.id")),
+            http: http(&settings)?,
             net: net(&settings, memory)?,
             memory,
             log_format: if settings.text("ottla.log.format") == "json" {
@@ -102,10 +117,23 @@ impl BrokerConfig {
             },
             log_level: settings.text("ottla.log.level").to_owned(),
             worker_threads: (worker_threads > 0).then_some(worker_threads),
-            shutdown_timeout: Duration::from_millis(settings.count("ottla.shutdown.timeout.ms")),
-            partition_metrics: settings.boolean("ottla.metrics.partitions"),
+            shutdown_timeout: settings.get(broker_key!("ottla.shutdown.timeout.ms")),
+            partition_metrics: settings.get(broker_key!("ottla.metrics.partitions")),
             validates_all_batches: settings.text("ottla.produce.validation") == "full",
-            metrics_topics_max: settings.count("ottla.metrics.topics.max") as usize,
+            metrics_topics_max: settings.get(broker_key!("ottla.metrics.topics.max")),
+            metrics_groups_max: settings.get(broker_key!("ottla.metrics.groups.max")),
+            metrics_group_partitions_max: settings.get(broker_key!("ottla.metrics.group.partitions.max")),
+            auto_create_topics: settings.get(broker_key!("auto.create.topics.enable")),
+            delete_topics: settings.get(broker_key!("delete.topic.enable")),
+            fetch_max_bytes: settings.get(broker_key!("fetch.max.bytes")),
+            selects_replicas_by_rack: settings
+                .text("replica.selector.class")
+                .ends_with("RackAwareReplicaSelector"),
+            offsets_commit_timeout: settings.get(broker_key!("offsets.commit.timeout.ms")),
+            broker_session_timeout: settings.get(broker_key!("broker.session.timeout.ms")),
+            static_min_insync_replicas: settings.get(broker_key!("min.insync.replicas")),
+            replica_lag_time_max_ms: settings.get(broker_key!("replica.lag.time.max.ms")),
+            producer_id_expiration_ms: settings.get(broker_key!("producer.id.expiration.ms")),
             listeners,
             advertised_listeners,
             static_settings: settings
@@ -135,13 +163,13 @@ fn non_empty(value: Option<&str>) -> Option<String> {
 }
 
 /// As in Kafka, the classic group protocol cannot be disabled.
-fn classic_groups(settings: &Settings) -> Result<(), ConfigError> {
+fn require_classic_protocol(settings: &RawSettings) -> Result<(), ConfigError> {
     const KEY: &str = "group.coordinator.rebalance.protocols";
     let has_classic = settings.list(KEY).contains(&"classic");
     if has_classic { Ok(()) } else { Err(settings.problem(KEY, "classic cannot be left out")) }
 }
 
-fn node_id(settings: &Settings) -> Result<BrokerId, ConfigError> {
+fn node_id(settings: &RawSettings) -> Result<BrokerId, ConfigError> {
     let id = |key| settings.explicit_value(key).and_then(|value| value.parse::<i64>().ok());
     let (node, broker) = (id("node.id"), id("broker.id"));
     if let (Some(node), Some(broker)) = (node, broker)
@@ -157,7 +185,7 @@ fn node_id(settings: &Settings) -> Result<BrokerId, ConfigError> {
         .ok_or_else(|| settings.problem(key, "must be between 0 and 2147483647"))
 }
 
-fn listeners(settings: &Settings) -> Result<Vec<Endpoint>, ConfigError> {
+fn listeners(settings: &RawSettings) -> Result<Vec<Endpoint>, ConfigError> {
     let value = settings.explicit_value("listeners").unwrap_or(DEFAULT_LISTENERS);
     let listeners =
         listener::parse_listeners(value).map_err(|reason| settings.problem("listeners", reason))?;
@@ -174,7 +202,10 @@ fn listeners(settings: &Settings) -> Result<Vec<Endpoint>, ConfigError> {
 }
 
 /// Controller listeners are never advertised to clients.
-fn advertised_listeners(settings: &Settings, listeners: &[Endpoint]) -> Result<Vec<Endpoint>, ConfigError> {
+fn advertised_listeners(
+    settings: &RawSettings,
+    listeners: &[Endpoint],
+) -> Result<Vec<Endpoint>, ConfigError> {
     const KEY: &str = "advertised.listeners";
     let controllers: BTreeSet<String> =
         settings.list("controller.listener.names").into_iter().map(str::to_ascii_uppercase).collect();
@@ -187,18 +218,17 @@ fn advertised_listeners(settings: &Settings, listeners: &[Endpoint]) -> Result<V
             None => listener::advertise_by_default(listener),
         })
         .collect();
-    match advertised.is_empty() {
-        true => {
-            Err(settings
-                .problem("listeners", "every listener is in controller.listener.names; clients need one"))
-        }
-        false => Ok(advertised),
+    if advertised.is_empty() {
+        return Err(
+            settings.problem("listeners", "every listener is in controller.listener.names; clients need one")
+        );
     }
+    Ok(advertised)
 }
 
-fn inter_broker_listener(settings: &Settings, advertised: &[Endpoint]) -> Result<String, ConfigError> {
+fn inter_broker_listener(settings: &RawSettings, advertised: &[Endpoint]) -> Result<String, ConfigError> {
     const KEY: &str = "inter.broker.listener.name";
-    match non_empty(settings.get(KEY)).map(|name| name.to_ascii_uppercase()) {
+    match non_empty(settings.explicit_value(KEY)).map(|name| name.to_ascii_uppercase()) {
         None => Ok(advertised.first().map(|endpoint| endpoint.name.clone()).unwrap_or_default()),
         Some(name) if advertised.iter().any(|endpoint| endpoint.name == name) => Ok(name),
         Some(_) => Err(settings.problem(KEY, "is not the name of a listener that is advertised")),
@@ -206,7 +236,7 @@ fn inter_broker_listener(settings: &Settings, advertised: &[Endpoint]) -> Result
 }
 
 /// A malformed entry is an error, because skipping it would shrink the majority needed to found a cluster.
-fn quorum(settings: &Settings, advertised: &[Endpoint]) -> Result<Targets, ConfigError> {
+fn quorum(settings: &RawSettings, advertised: &[Endpoint]) -> Result<Targets, ConfigError> {
     const VOTERS: &str = "controller.quorum.voters";
     const SERVERS: &str = "controller.quorum.bootstrap.servers";
     let host_of = |address: &str| {
@@ -215,7 +245,7 @@ fn quorum(settings: &Settings, advertised: &[Endpoint]) -> Result<Targets, Confi
             .then_some(endpoint.host)
     };
     let mut targets =
-        Targets { founders: settings.count("ottla.founding.brokers") as usize, ..Targets::default() };
+        Targets { founders: settings.get(broker_key!("ottla.founding.brokers")), ..Targets::default() };
     for entry in settings.list(VOTERS) {
         let voter =
             entry.split_once('@').and_then(|(id, at)| Some((BrokerId(id.trim().parse().ok()?), at.trim())));
@@ -241,7 +271,7 @@ fn quorum(settings: &Settings, advertised: &[Endpoint]) -> Result<Targets, Confi
     Ok(targets)
 }
 
-fn log_dirs(settings: &Settings) -> Result<Vec<PathBuf>, ConfigError> {
+fn log_dirs(settings: &RawSettings) -> Result<Vec<PathBuf>, ConfigError> {
     let key = if settings.explicit_value("log.dirs").is_some() { "log.dirs" } else { "log.dir" };
     let value = settings.explicit_value(key).unwrap_or(DEFAULT_DATA_DIRECTORY);
     let mut dirs = Vec::new();
@@ -251,61 +281,62 @@ fn log_dirs(settings: &Settings) -> Result<Vec<PathBuf>, ConfigError> {
         }
         dirs.push(dir);
     }
-    match dirs.is_empty() {
-        true => Err(settings.problem(key, "at least one data directory is needed")),
-        false => Ok(dirs),
+    if dirs.is_empty() {
+        return Err(settings.problem(key, "at least one data directory is needed"));
+    }
+    Ok(dirs)
+}
+
+fn http(settings: &RawSettings) -> Result<Option<Endpoint>, ConfigError> {
+    const KEY: &str = "ottla.http.listener";
+    match settings.text(KEY) {
+        "" => Ok(None),
+        address => listener::parse_endpoint(&format!("HTTP://{address}"))
+            .map(Some)
+            .map_err(|_| settings.problem(KEY, "is not of the form host:port")),
     }
 }
 
-fn http(settings: &Settings) -> Option<Endpoint> {
-    let address = settings.text("ottla.http.listener");
-    listener::parse_endpoint(&format!("HTTP://{address}")).ok()
-}
-
-fn memory(settings: &Settings) -> MemoryBudget {
-    let limit = match settings.count("ottla.memory.bytes") {
+fn memory(settings: &RawSettings) -> MemoryBudget {
+    let limit = match settings.get(broker_key!("ottla.memory.bytes")) {
         0 => memory_limit_bytes(),
         bytes => bytes,
     };
     let mut memory = MemoryBudget::of_limit(limit);
-    if let Ok(bytes @ 1..) = u64::try_from(settings.number("queued.max.request.bytes")) {
+    if let bytes @ 1.. = settings.get::<u64>(broker_key!("queued.max.request.bytes")) {
         memory.request_bytes = bytes;
     }
     memory
 }
 
-fn net(settings: &Settings, memory: MemoryBudget) -> Result<NetConfig, ConfigError> {
-    let size = |key: &str| usize::try_from(settings.number(key)).unwrap_or(0);
+fn net(settings: &RawSettings, memory: MemoryBudget) -> Result<NetConfig, ConfigError> {
+    let size = |key| settings.get::<usize>(key);
     // Unset means that the kernel tunes the buffer, which beats Kafka's fixed default.
-    let buffer = |key: &str| {
-        let bytes = settings.explicit_value(key)?.parse::<usize>().ok()?;
-        (bytes > 0).then_some(bytes)
-    };
-    let idle_ms = settings.number("connections.max.idle.ms");
+    let buffer = |key| settings.get_explicit::<usize>(key).filter(|bytes| *bytes > 0);
+    let request_limit = broker_key!("socket.request.max.bytes");
+    let idle_ms: i64 = settings.get(broker_key!("connections.max.idle.ms"));
     Ok(NetConfig {
-        max_request_bytes: match settings.explicit_value("socket.request.max.bytes") {
-            Some(_) => size("socket.request.max.bytes"),
-            None => size("socket.request.max.bytes").min(memory.frame_bytes()),
-        },
+        max_request_bytes: settings
+            .get_explicit(request_limit)
+            .unwrap_or_else(|| size(request_limit).min(memory.frame_bytes())),
         backlog_bytes: memory.backlog_bytes(),
         request_memory_bytes: memory.request_bytes as usize,
-        max_in_flight: size("ottla.network.in.flight.max"),
+        max_in_flight: size(broker_key!("ottla.network.in.flight.max")),
         idle_timeout: u64::try_from(idle_ms).ok().map(Duration::from_millis),
-        slow_sender_timeout: Duration::from_millis(settings.count("ottla.network.slow.sender.ms")),
-        max_connections: size("max.connections").max(1),
-        max_connections_per_ip: size("max.connections.per.ip"),
+        slow_sender_timeout: settings.get(broker_key!("ottla.network.slow.sender.ms")),
+        max_connections: size(broker_key!("max.connections")).max(1),
+        max_connections_per_ip: size(broker_key!("max.connections.per.ip")),
         max_connections_per_ip_overrides: per_ip_overrides(settings)?,
-        send_buffer_bytes: buffer("socket.send.buffer.bytes"),
-        receive_buffer_bytes: buffer("socket.receive.buffer.bytes"),
+        send_buffer_bytes: buffer(broker_key!("socket.send.buffer.bytes")),
+        receive_buffer_bytes: buffer(broker_key!("socket.receive.buffer.bytes")),
         backlog: settings
-            .explicit_value("socket.listen.backlog.size")
-            .and_then(|value| value.parse().ok())
+            .get_explicit(broker_key!("socket.listen.backlog.size"))
             .unwrap_or(NetConfig::default().backlog),
     })
 }
 
 /// Parses `address:limit` pairs. Host names are resolved once, at startup.
-fn per_ip_overrides(settings: &Settings) -> Result<BTreeMap<IpAddr, usize>, ConfigError> {
+fn per_ip_overrides(settings: &RawSettings) -> Result<BTreeMap<IpAddr, usize>, ConfigError> {
     use std::net::ToSocketAddrs;
     const KEY: &str = "max.connections.per.ip.overrides";
     let mut overrides = BTreeMap::new();

@@ -1,6 +1,6 @@
 //! Maps the names of environment variables to setting keys.
 
-use super::settings;
+use super::keys;
 
 /// The meaning of an environment variable's name.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,10 +34,10 @@ pub fn setting_of_variable(variable: &str) -> EnvironmentName {
     }
     if let Some(name) = variable.strip_prefix("OTTLA_") {
         let key = name.to_ascii_lowercase().replace('_', ".");
-        let own = format!("ottla.{key}");
-        return if settings::is_known(&own) {
-            EnvironmentName::Setting(own)
-        } else if settings::is_known(&key) {
+        let ottla_key = format!("ottla.{key}");
+        return if keys::lookup(&ottla_key).is_some() {
+            EnvironmentName::Setting(ottla_key)
+        } else if keys::lookup(&key).is_some() {
             EnvironmentName::Setting(key)
         } else {
             EnvironmentName::Unknown(key)
@@ -45,7 +45,7 @@ pub fn setting_of_variable(variable: &str) -> EnvironmentName {
     }
     if let Some(name) = variable.strip_prefix("KAFKA_") {
         let key = kafka_key(name);
-        if settings::is_known(&key) {
+        if keys::lookup(&key).is_some() {
             return EnvironmentName::Setting(key);
         }
     }
@@ -77,12 +77,12 @@ mod tests {
         let key = EnvironmentName::Setting("log.segment.bytes".to_owned());
         assert_eq!(setting_of_variable("OTTLA_LOG_SEGMENT_BYTES"), key);
         assert_eq!(setting_of_variable("KAFKA_LOG_SEGMENT_BYTES"), key);
-        let own = EnvironmentName::Setting("ottla.http.listener".to_owned());
-        assert_eq!(setting_of_variable("OTTLA_HTTP_LISTENER"), own);
+        let ottla_key = EnvironmentName::Setting("ottla.http.listener".to_owned());
+        assert_eq!(setting_of_variable("OTTLA_HTTP_LISTENER"), ottla_key);
     }
 
     #[test]
-    fn service_links_and_unknown_kafka_variables_are_left_alone() {
+    fn service_links_and_unknown_kafka_variables_are_ignored() {
         for variable in [
             "OTTLA_PORT",
             "OTTLA_PORT_9092_TCP_ADDR",
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mistyped_variable_of_ours_is_reported() {
+    fn a_misspelt_ottla_variable_is_reported() {
         assert_eq!(
             setting_of_variable("OTTLA_NUM_PARTITION"),
             EnvironmentName::Unknown("num.partition".to_owned())

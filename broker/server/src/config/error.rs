@@ -35,20 +35,16 @@ impl fmt::Display for Origin {
 #[error("{origin}: {problem}")]
 pub struct ConfigError {
     pub origin: Origin,
-    pub problem: Problem,
+    pub problem: ConfigProblem,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Problem {
+pub enum ConfigProblem {
     #[error("cannot read the file: {reason}")]
-    Unreadable {
-        reason: String,
-    },
+    Unreadable { reason: String },
     /// The file is not in Java properties format.
     #[error("{reason}")]
-    Syntax {
-        reason: String,
-    },
+    Syntax { reason: String },
     #[error("unknown setting {key:?}{}", hint(.key, .suggestion))]
     UnknownKey {
         key: String,
@@ -56,15 +52,9 @@ pub enum Problem {
         suggestion: Option<String>,
     },
     #[error("{key}={value}: {reason}")]
-    BadValue {
-        key: String,
-        value: String,
-        reason: String,
-    },
+    BadValue { key: String, value: String, reason: String },
     #[error("{flag:?} is not of the form key=value")]
-    NotKeyValue {
-        flag: String,
-    },
+    NotKeyValue { flag: String },
 }
 
 fn hint(key: &str, suggestion: &Option<String>) -> String {
@@ -74,7 +64,7 @@ fn hint(key: &str, suggestion: &Option<String>) -> String {
     suggestion.as_ref().map(|key| format!("; did you mean {key:?}?")).unwrap_or_default()
 }
 
-impl Problem {
+impl ConfigProblem {
     pub(crate) fn at(self, origin: &Origin) -> ConfigError {
         ConfigError { origin: origin.clone(), problem: self }
     }

@@ -15,9 +15,11 @@ pub struct Endpoint {
 
 impl fmt::Display for Endpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.host.contains(':') {
-            true => write!(f, "{}://[{}]:{}", self.name, self.host, self.port),
-            false => write!(f, "{}://{}:{}", self.name, self.host, self.port),
+        let Self { name, host, port } = self;
+        if host.contains(':') {
+            write!(f, "{name}://[{host}]:{port}")
+        } else {
+            write!(f, "{name}://{host}:{port}")
         }
     }
 }
@@ -68,7 +70,7 @@ pub(crate) fn parse_advertised(value: &str, listeners: &[Endpoint]) -> Result<Ve
             return Err(format!("{} is not the name of a listener", endpoint.name));
         }
         if endpoint.host.is_empty() || is_wildcard(&endpoint.host) {
-            return Err(format!("{endpoint} is no address that a client can connect to"));
+            return Err(format!("{endpoint} is not an address that a client can connect to"));
         }
     }
     Ok(endpoints)
@@ -157,7 +159,7 @@ mod tests {
     fn advertised_listeners_must_exist_and_be_reachable() {
         let listeners = parse_listeners("A://:1,B://h:2").unwrap();
         assert!(parse_advertised("C://h:1", &listeners).unwrap_err().contains("not the name"));
-        assert!(parse_advertised("A://0.0.0.0:1", &listeners).unwrap_err().contains("no address"));
+        assert!(parse_advertised("A://0.0.0.0:1", &listeners).unwrap_err().contains("not an address"));
         assert_eq!(parse_advertised("A://h:9", &listeners).unwrap()[0].port, 9);
         assert_eq!(advertise_by_default(&listeners[1]).host, "h");
         assert!(!advertise_by_default(&listeners[0]).host.is_empty());

@@ -76,13 +76,13 @@ pub fn memory_limit_bytes() -> u64 {
 fn memory_limit_under(root: &Path) -> u64 {
     let groups = fs::read_to_string(root.join("proc/self/cgroup")).unwrap_or_default();
     let machine = machine_bytes(&fs::read_to_string(root.join("proc/meminfo")).unwrap_or_default());
-    let limits = groups.lines().flat_map(|line| group_limits(root, line));
+    let limits = groups.lines().flat_map(|line| cgroup_limits(root, line));
     limits.chain(machine).min().unwrap_or(1024 * MIB)
 }
 
 /// The limits of the cgroup in a line of `/proc/self/cgroup` and of its ancestors. In a container the path
 /// may not exist, because the container's cgroup is mounted as the root.
-fn group_limits(root: &Path, line: &str) -> Vec<u64> {
+fn cgroup_limits(root: &Path, line: &str) -> Vec<u64> {
     let mut fields = line.splitn(3, ':').skip(1);
     let (Some(controllers), Some(path)) = (fields.next(), fields.next()) else { return Vec::new() };
     let (mount, file) = match controllers {
@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn the_tightest_limit_of_all_groups_counts() {
+    fn the_tightest_limit_of_all_cgroups_applies() {
         let root = root(&[
             ("proc/self/cgroup", "0::/pods/mine\n"),
             ("proc/meminfo", "MemTotal:  8000 kB\n"),
@@ -126,13 +126,13 @@ mod tests {
     }
 
     #[test]
-    fn without_a_group_the_machine_counts() {
+    fn physical_memory_applies_without_a_cgroup_limit() {
         let root = root(&[("proc/self/cgroup", "0::/\n"), ("proc/meminfo", "MemTotal:  8000 kB\n")]);
         assert_eq!(memory_limit_under(root.path()), 8_192_000);
     }
 
     #[test]
-    fn the_old_hierarchy_is_read_too() {
+    fn cgroup_v1_is_supported() {
         let root = root(&[
             ("proc/self/cgroup", "5:cpu:/x\n4:memory:/docker/1\n"),
             ("sys/fs/cgroup/memory/memory.limit_in_bytes", "500\n"),

@@ -8,25 +8,19 @@
 //! `OTTLA_HTTP_LISTENER` sets `ottla.http.listener`. Unknown `KAFKA_*` variables are ignored, because Kafka's
 //! container images and Kubernetes define many that are not settings.
 
-mod accessors;
 mod broker;
 mod environment;
 mod error;
+mod keys;
 mod listener;
 mod memory;
-mod own;
 mod properties;
 mod settings;
-mod suggest;
-mod table;
 #[cfg(test)]
 mod tests;
 
 pub use broker::{BrokerConfig, LogFormat};
-pub use environment::{EnvironmentName, setting_of_variable};
-pub use error::{ConfigError, Origin, Problem};
+pub use error::{ConfigError, ConfigProblem, Origin};
 pub use listener::{Endpoint, parse_endpoint};
 pub use memory::{MemoryBudget, memory_limit_bytes};
-pub use own::{OwnSetting, own_settings};
-pub use properties::{Property, PropertyError, parse_properties};
-pub use settings::{NoEffect, Settings, Sources};
+pub use settings::{RawSettings, Sources, UnusedSetting};

@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_name_their_line() {
+    fn errors_name_their_line() {
         let error = parse_properties("a=1\n\nb=\\u00g1").unwrap_err();
         assert_eq!(error, PropertyError { line: 3, reason: "malformed \\uXXXX escape" });
         assert_eq!(parse_properties("=x").unwrap_err().reason, "a value without a key");

@@ -4,10 +4,12 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
+use ottla_types::settings::{BrokerKey, Effect, Value};
+
 use super::environment::{EnvironmentName, setting_of_variable};
-use super::error::{ConfigError, Origin, Problem};
+use super::error::{ConfigError, ConfigProblem, Origin};
+use super::keys;
 use super::properties::parse_properties;
-use super::{own, suggest, table};
 
 /// The inputs from which the configuration is loaded.
 #[derive(Debug, Clone, Default)]
@@ -29,7 +31,7 @@ impl Sources {
     }
 }
 
-impl fmt::Display for NoEffect {
+impl fmt::Display for UnusedSetting {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { key, origin, planned } = self;
         let when = if *planned { "has no effect yet" } else { "has no effect here" };
@@ -39,26 +41,26 @@ impl fmt::Display for NoEffect {
 
 /// The explicitly configured values, each valid for its setting.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Settings {
+pub struct RawSettings {
     explicit: BTreeMap<String, (String, Origin)>,
 }
 
 /// A configured setting that Ottla accepts but does not apply.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct NoEffect {
+pub struct UnusedSetting {
     pub key: String,
     pub origin: Origin,
     /// True if support for the setting is planned.
     pub planned: bool,
 }
 
-impl Settings {
+impl RawSettings {
     /// Loads flags, then variables, then the file, and fails on the first invalid entry.
     pub fn load(sources: &Sources) -> Result<Self, ConfigError> {
         let mut settings = Self::default();
         for flag in &sources.flags {
             let Some((key, value)) = flag.split_once('=') else {
-                return Err(Problem::NotKeyValue { flag: flag.clone() }.at(&Origin::Flag));
+                return Err(ConfigProblem::NotKeyValue { flag: flag.clone() }.at(&Origin::Flag));
             };
             settings.set(key.trim(), value.trim(), Origin::Flag, true)?;
         }
@@ -70,11 +72,11 @@ impl Settings {
     }
 
     fn load_variables(&mut self, variables: &[(String, String)]) -> Result<(), ConfigError> {
-        let (mut ours, mut kafkas): (Vec<_>, Vec<_>) =
+        let (mut ottla, mut kafka): (Vec<_>, Vec<_>) =
             variables.iter().partition(|(name, _)| name.starts_with("OTTLA_"));
-        ours.sort();
-        kafkas.sort();
-        for (name, value) in ours.into_iter().chain(kafkas) {
+        ottla.sort();
+        kafka.sort();
+        for (name, value) in ottla.into_iter().chain(kafka) {
             let origin = Origin::Environment { variable: name.clone() };
             match setting_of_variable(name) {
                 EnvironmentName::Setting(key) => self.set(&key, value.trim(), origin, false)?,
@@ -88,9 +90,9 @@ impl Settings {
     fn load_file(&mut self, path: &Path) -> Result<(), ConfigError> {
         let at = |line| Origin::File { path: path.to_owned(), line };
         let text = std::fs::read_to_string(path)
-            .map_err(|error| Problem::Unreadable { reason: error.to_string() }.at(&at(1)))?;
+            .map_err(|error| ConfigProblem::Unreadable { reason: error.to_string() }.at(&at(1)))?;
         let properties = parse_properties(&text)
-            .map_err(|error| Problem::Syntax { reason: error.reason.to_owned() }.at(&at(error.line)))?;
+            .map_err(|error| ConfigProblem::Syntax { reason: error.reason.to_owned() }.at(&at(error.line)))?;
         // As in Java, the last occurrence of a key wins. Earlier ones are still validated.
         let mut file = Self::default();
         for property in properties {
@@ -103,15 +105,11 @@ impl Settings {
     }
 
     fn set(&mut self, key: &str, value: &str, origin: Origin, replace: bool) -> Result<(), ConfigError> {
-        if !is_known(key) {
-            return Err(unknown(key).at(&origin));
+        let setting = keys::lookup(key).ok_or_else(|| unknown(key).at(&origin))?;
+        if let Some(reason) = setting.violation(value) {
+            let shown = if setting.is_sensitive() { "[hidden]" } else { value };
+            return Err(ConfigProblem::bad_value(key, shown, reason).at(&origin));
         }
-        let checked = match own::lookup(key) {
-            Some(setting) => setting.validate(value),
-            None => table::validate(key, value),
-        };
-        let shown = if table::is_secret(key) { "[hidden]" } else { value };
-        checked.map_err(|reason| Problem::bad_value(key, shown, reason).at(&origin))?;
         if replace || !self.explicit.contains_key(key) {
             self.explicit.insert(key.to_owned(), (value.to_owned(), origin));
         }
@@ -123,7 +121,19 @@ impl Settings {
         self.explicit.iter().map(|(key, (value, origin))| (key.as_str(), value.as_str(), origin))
     }
 
-    pub fn explicit_value(&self, key: &str) -> Option<&str> {
+    /// The configured value, or the default.
+    pub fn get<T: Value>(&self, key: BrokerKey<T>) -> T {
+        key.parse(self.explicit_value(key.name()))
+    }
+
+    /// The configured value, for settings where Ottla does not use Kafka's default.
+    pub fn get_explicit<T: Value>(&self, key: BrokerKey<T>) -> Option<T> {
+        self.explicit_value(key.name()).map(|value| key.parse(Some(value)))
+    }
+
+    /// The configured text, for settings that have their own syntax.
+    pub(super) fn explicit_value(&self, key: &str) -> Option<&str> {
+        assert!(keys::lookup(key).is_some(), "no setting has the key {key}");
         self.explicit.get(key).map(|(value, _)| value.as_str())
     }
 
@@ -131,68 +141,35 @@ impl Settings {
         self.explicit.get(key).map_or(&Origin::Default, |(_, origin)| origin)
     }
 
-    pub fn get(&self, key: &str) -> Option<&str> {
-        self.explicit_value(key).or_else(|| match own::lookup(key) {
-            Some(setting) => Some(setting.default),
-            None => table::default_of(key),
-        })
+    /// The configured text or the default; empty if there is neither.
+    pub(super) fn text(&self, key: &str) -> &str {
+        self.explicit_value(key).or_else(|| keys::lookup(key)?.default).unwrap_or_default()
     }
 
-    pub fn text(&self, key: &str) -> &str {
-        self.get(key).unwrap_or_default()
-    }
-
-    pub fn optional_number(&self, key: &str) -> Option<i64> {
-        self.get(key).and_then(|value| value.parse().ok())
-    }
-
-    pub fn number(&self, key: &str) -> i64 {
-        match self.optional_number(key) {
-            Some(number) => number,
-            None => panic!("the setting {key} has no number"),
-        }
-    }
-
-    pub fn int(&self, key: &str) -> i32 {
-        let number = self.number(key);
-        i32::try_from(number).unwrap_or(if number < 0 { i32::MIN } else { i32::MAX })
-    }
-
-    pub fn count(&self, key: &str) -> u64 {
-        self.number(key).try_into().unwrap_or(0)
-    }
-
-    pub fn boolean(&self, key: &str) -> bool {
-        self.get(key).is_some_and(|value| value.eq_ignore_ascii_case("true"))
-    }
-
-    pub fn list(&self, key: &str) -> Vec<&str> {
+    pub(super) fn list(&self, key: &str) -> Vec<&str> {
         self.text(key).split(',').map(str::trim).filter(|item| !item.is_empty()).collect()
     }
 
     /// The configured settings that have no effect, to be logged at startup.
-    pub fn without_effect(&self) -> Vec<NoEffect> {
-        let effect = |key: &str| if own::lookup(key).is_some() { None } else { table::no_effect(key) };
+    pub fn without_effect(&self) -> Vec<UnusedSetting> {
         self.explicit()
             .filter_map(|(key, _, origin)| {
-                let planned = effect(key)?;
-                Some(NoEffect { key: key.to_owned(), origin: origin.clone(), planned })
+                let planned = match keys::lookup(key)?.effect {
+                    Effect::Applied => return None,
+                    Effect::NotImplemented => true,
+                    Effect::Ignored => false,
+                };
+                Some(UnusedSetting { key: key.to_owned(), origin: origin.clone(), planned })
             })
             .collect()
     }
 
     /// An error for the value of `key`, located where that value was set.
     pub(crate) fn problem(&self, key: &str, reason: impl Into<String>) -> ConfigError {
-        Problem::bad_value(key, self.text(key), reason).at(self.origin(key))
+        ConfigProblem::bad_value(key, self.text(key), reason).at(self.origin(key))
     }
 }
 
-pub(crate) fn is_known(key: &str) -> bool {
-    own::lookup(key).is_some() || table::is_known(key)
-}
-
-fn unknown(key: &str) -> Problem {
-    let known = own::OWN.iter().map(|setting| setting.key).chain(table::keys());
-    let suggestion = table::broker_synonym(key).or_else(|| suggest::nearest(key, known)).map(str::to_owned);
-    Problem::UnknownKey { key: key.to_owned(), suggestion }
+fn unknown(key: &str) -> ConfigProblem {
+    ConfigProblem::UnknownKey { key: key.to_owned(), suggestion: keys::suggest(key).map(str::to_owned) }
 }

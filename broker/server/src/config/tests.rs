@@ -2,12 +2,12 @@ use std::io::Write;
 
 use super::*;
 
-struct Given {
+struct Fixture {
     sources: Sources,
     _file: Option<tempfile::NamedTempFile>,
 }
 
-fn given(file: &str, variables: &[(&str, &str)], flags: &[&str]) -> Given {
+fn fixture(file: &str, variables: &[(&str, &str)], flags: &[&str]) -> Fixture {
     let temporary = (!file.is_empty()).then(|| {
         let mut temporary = tempfile::NamedTempFile::with_suffix(".properties").unwrap();
         temporary.write_all(file.as_bytes()).unwrap();
@@ -18,11 +18,11 @@ fn given(file: &str, variables: &[(&str, &str)], flags: &[&str]) -> Given {
         variables: variables.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect(),
         flags: flags.iter().map(|flag| (*flag).to_owned()).collect(),
     };
-    Given { sources, _file: temporary }
+    Fixture { sources, _file: temporary }
 }
 
 fn load(file: &str, variables: &[(&str, &str)], flags: &[&str]) -> Result<BrokerConfig, String> {
-    BrokerConfig::load(&given(file, variables, flags).sources).map_err(|error| error.to_string())
+    BrokerConfig::load(&fixture(file, variables, flags).sources).map_err(|error| error.to_string())
 }
 
 #[test]
@@ -39,7 +39,7 @@ fn with_nothing_set_the_broker_is_local() {
 }
 
 #[test]
-fn flags_beat_our_variables_beat_kafkas_beat_the_file() {
+fn precedence_is_flags_ottla_variables_kafka_variables_file() {
     let file = "num.partitions=1\nmin.insync.replicas=1\nmessage.max.bytes=1\ndefault.replication.factor=1\n";
     let variables = [
         ("KAFKA_MIN_INSYNC_REPLICAS", "2"),
@@ -50,7 +50,7 @@ fn flags_beat_our_variables_beat_kafkas_beat_the_file() {
     ];
     let config = load(file, &variables, &["default.replication.factor=4"]).unwrap();
     let keys = ["num.partitions", "min.insync.replicas", "message.max.bytes", "default.replication.factor"];
-    assert_eq!(keys.map(|key| config.settings.number(key)), [1, 2, 3, 4]);
+    assert_eq!(keys.map(|key| config.settings.text(key)), ["1", "2", "3", "4"]);
     assert_eq!(*config.settings.origin("default.replication.factor"), Origin::Flag);
     assert_eq!(
         config.settings.origin("message.max.bytes").to_string(),
@@ -59,17 +59,17 @@ fn flags_beat_our_variables_beat_kafkas_beat_the_file() {
 }
 
 #[test]
-fn a_mistake_in_the_file_names_file_and_line() {
-    let given = given("# comment\n\nnum.partitons=3\n", &[], &[]);
-    let path = given.sources.file.clone().unwrap();
-    let error = BrokerConfig::load(&given.sources).unwrap_err().to_string();
+fn an_error_in_the_file_names_file_and_line() {
+    let fixture = fixture("# comment\n\nnum.partitons=3\n", &[], &[]);
+    let path = fixture.sources.file.clone().unwrap();
+    let error = BrokerConfig::load(&fixture.sources).unwrap_err().to_string();
     let expected =
         format!("{}:3: unknown setting \"num.partitons\"; did you mean \"num.partitions\"?", path.display());
     assert_eq!(error, expected);
 }
 
 #[test]
-fn bad_values_say_where_they_stand() {
+fn bad_values_report_their_origin() {
     assert_eq!(load("", &[], &["num.partitions=many"]).unwrap_err().split(": ").next(), Some("command line"));
     let error = load("", &[("OTTLA_NODE_ID", "-3")], &[]).unwrap_err();
     assert!(error.starts_with("environment variable OTTLA_NODE_ID: node.id=-3: "), "{error}");
@@ -83,30 +83,24 @@ fn bad_values_say_where_they_stand() {
 }
 
 #[test]
-fn a_topics_setting_is_answered_with_the_brokers_name_for_it() {
+fn a_topic_setting_suggests_its_broker_synonym() {
     let error = load("", &[], &["segment.bytes=1048576"]).unwrap_err();
     assert_eq!(error, "command line: unknown setting \"segment.bytes\"; did you mean \"log.segment.bytes\"?");
 }
 
 #[test]
-fn every_number_the_broker_asks_for_has_a_default() {
-    let config = load("", &[], &[]).unwrap();
-    config.num_partitions();
-    config.default_replication_factor();
-    config.replica_lag_time_max_ms();
-    config.producer_id_expiration_ms();
-    config.fetch_max_bytes();
-    config.fetch_session_slots();
-    config.retention_check_interval_ms();
-    config.broker_heartbeat_interval_ms();
-    config.broker_session_timeout_ms();
+fn typed_fields_hold_the_configured_value_or_the_default() {
+    let config = load("", &[], &["offsets.commit.timeout.ms=70", "delete.topic.enable=FALSE"]).unwrap();
+    assert_eq!(config.offsets_commit_timeout.as_millis(), 70);
+    assert!(!config.delete_topics && config.auto_create_topics);
+    assert_eq!(config.fetch_max_bytes, 57_671_680);
 }
 
 #[test]
-fn of_two_lines_for_one_key_the_later_counts() {
+fn the_last_duplicate_key_wins() {
     assert_eq!(
-        load("num.partitions=1\nnum.partitions=2\n", &[], &[]).unwrap().settings.number("num.partitions"),
-        2
+        load("num.partitions=1\nnum.partitions=2\n", &[], &[]).unwrap().settings.text("num.partitions"),
+        "2"
     );
 }
 
@@ -128,7 +122,7 @@ fn a_usual_single_node_file_of_kafka_is_understood() {
 }
 
 #[test]
-fn contradictions_are_refused() {
+fn invalid_configurations_are_rejected() {
     for (flags, reason) in [
         (&["node.id=1", "broker.id=2"][..], "must be the same as node.id"),
         (&["listeners=SSL://:1"], "only PLAINTEXT is supported"),
@@ -138,6 +132,9 @@ fn contradictions_are_refused() {
         (&["inter.broker.listener.name=X"], "is not the name"),
         (&["log.dirs=/a,/a"], "occurs twice"),
         (&["max.connections.per.ip.overrides=127.0.0.1"], "address:limit"),
+        (&["ottla.log.format=xml"], "must be one of text, json"),
+        (&["ottla.network.in.flight.max=0"], "must be between 1 and 10000"),
+        (&["ottla.http.listener=9644"], "is not of the form host:port"),
     ] {
         let error = load("", &[], flags).unwrap_err();
         assert!(error.contains(reason), "{flags:?}: {error}");
@@ -156,7 +153,7 @@ fn port_zero_becomes_the_port_listened_on() {
 }
 
 #[test]
-fn what_has_no_effect_is_one_line_with_its_place() {
+fn an_unused_setting_is_reported_with_its_origin() {
     let config = load("", &[], &["num.io.threads=8"]).unwrap();
     assert_eq!(
         config.settings.without_effect()[0].to_string(),

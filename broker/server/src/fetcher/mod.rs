@@ -12,7 +12,7 @@ use crate::config::BrokerConfig;
 use crate::process::clock::Clock;
 use crate::replicas::Replicas;
 use ottla_core::replication::{FetcherConfig, Follow};
-use ottla_types::{BrokerId, TopicIdPartition};
+use ottla_types::{BrokerId, TopicIdPartition, broker_key};
 use parking_lot::Mutex;
 use replica_fetcher::Stream;
 use std::collections::{BTreeMap, BTreeSet};
@@ -57,20 +57,22 @@ impl Replicator {
         replicas: Arc<Replicas>,
         cluster: Arc<Cluster>,
     ) -> Arc<Self> {
-        let int = |key: &str| i32::try_from(config.settings.number(key)).unwrap_or(i32::MAX);
+        let int = |key| config.settings.get::<i32>(key);
         let surroundings = Surroundings {
             me: config.node_id,
             clock,
             replicas,
             cluster,
-            wait_max_ms: int("replica.fetch.wait.max.ms"),
-            min_bytes: int("replica.fetch.min.bytes"),
-            response_max_bytes: int("replica.fetch.response.max.bytes"),
-            socket_timeout: Duration::from_millis(config.settings.count("replica.socket.timeout.ms").max(1)),
+            wait_max_ms: int(broker_key!("replica.fetch.wait.max.ms")),
+            min_bytes: int(broker_key!("replica.fetch.min.bytes")),
+            response_max_bytes: int(broker_key!("replica.fetch.response.max.bytes")),
+            socket_timeout: Duration::from_millis(
+                config.settings.get::<u64>(broker_key!("replica.socket.timeout.ms")).max(1),
+            ),
         };
         let fetcher = FetcherConfig {
-            partition_max_bytes: int("replica.fetch.max.bytes"),
-            backoff_ms: config.settings.count("replica.fetch.backoff.ms"),
+            partition_max_bytes: int(broker_key!("replica.fetch.max.bytes")),
+            backoff_ms: config.settings.get(broker_key!("replica.fetch.backoff.ms")),
         };
         Arc::new(Self {
             surroundings: Arc::new(surroundings),

@@ -22,7 +22,7 @@ use ottla_core::controller::{CreateTopic, Reply, Request};
 use ottla_core::group::coordinator::{MemoryQuota, PROGRESS_INTERVAL_MS};
 use ottla_core::group::{Counters, GroupSettings, partition_for};
 use ottla_core::metadata::Image;
-use ottla_types::{BrokerId, ErrorCode, LeaderEpoch, OFFSETS_TOPIC, TopicId};
+use ottla_types::{BrokerId, ErrorCode, LeaderEpoch, OFFSETS_TOPIC, TopicId, broker_key};
 use parking_lot::{Mutex, RwLock};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -51,8 +51,11 @@ impl Groups {
     pub fn new(config: &crate::config::BrokerConfig) -> Self {
         let settings = ArcSwap::from_pointee(settings::of(config, &Image::default()));
         let (shards, clock_moved) = (RwLock::default(), Arc::new(Notify::new()));
-        let serves_consumer =
-            config.settings.list("group.coordinator.rebalance.protocols").contains(&"consumer");
+        let serves_consumer = config
+            .settings
+            .get::<Vec<String>>(broker_key!("group.coordinator.rebalance.protocols"))
+            .iter()
+            .any(|protocol| protocol == "consumer");
         let (retired, last_view) = (Mutex::default(), LastView::default());
         let quota = Arc::new(MemoryQuota::new(
             config.memory.group_member_bytes(),

@@ -171,9 +171,8 @@ async fn refresh(broker: &Arc<Broker>) {
 }
 
 async fn collect(broker: &Broker) -> View {
-    let settings = &broker.config.settings;
-    let groups_max = settings.count("ottla.metrics.groups.max") as usize;
-    let mut room = settings.count("ottla.metrics.group.partitions.max") as usize;
+    let groups_max = broker.config.metrics_groups_max;
+    let mut room = broker.config.metrics_group_partitions_max;
     let image = broker.metadata.image();
     let mut view = View::default();
     view.totals.counters = *broker.groups.retired.lock();

@@ -3,8 +3,8 @@
 use crate::config::BrokerConfig;
 use ottla_core::group::{AssignorName, CoordinatorConfig, GroupSettings, MigrationPolicy, Overrides};
 use ottla_core::metadata::{ConfigResource, ConfigResourceKind, Image};
-use ottla_types::BrokerId;
 use ottla_types::settings::group;
+use ottla_types::{BrokerId, broker_key};
 
 const MINUTE_MS: i64 = 60_000;
 
@@ -16,14 +16,7 @@ pub fn of(config: &BrokerConfig, image: &Image) -> GroupSettings {
     let overrides =
         groups.map(|(resource, _)| (resource.name.clone(), overrides(config, image, &resource.name)));
     let overrides = overrides.filter(|(_, found)| *found != Overrides::default()).collect();
-    let mut broker = of_broker(config);
-    // This is the only dynamic broker setting for groups.
-    const INTERVAL: &str = "group.consumer.assignment.interval.ms";
-    let interval = image.broker_value(INTERVAL, config.node_id, &config.static_settings);
-    if let Some(ms) = interval.and_then(|value| value.trim().parse().ok()) {
-        broker.group_consumer_assignment_interval_ms = ms;
-    }
-    GroupSettings { broker, overrides }
+    GroupSettings { broker: coordinator_config(config, image), overrides }
 }
 
 /// A group's overrides, clamped to the brokers' bounds, which may have changed since they were validated.
@@ -34,8 +27,9 @@ fn overrides(config: &BrokerConfig, image: &Image, group_id: &str) -> Overrides 
         image.broker_value(key?, BrokerId::NONE, &config.static_settings)?.trim().parse::<i32>().ok()
     };
     let bounded = |key: &str| {
-        let [least, most] = group::bounds(key).map(bound);
-        Some(number(key)?.min(most.unwrap_or(i32::MAX)).max(least.unwrap_or(0)))
+        debug_assert!(group::lookup(key).is_some(), "no group setting has the key {key}");
+        let [min, max] = group::bounds(key).map(bound);
+        Some(number(key)?.min(max.unwrap_or(i32::MAX)).max(min.unwrap_or(0)))
     };
     Overrides {
         consumer_session_timeout_ms: bounded("consumer.session.timeout.ms"),
@@ -44,54 +38,40 @@ fn overrides(config: &BrokerConfig, image: &Image, group_id: &str) -> Overrides 
     }
 }
 
-fn of_broker(config: &BrokerConfig) -> CoordinatorConfig {
+fn coordinator_config(config: &BrokerConfig, image: &Image) -> CoordinatorConfig {
     let settings = &config.settings;
     let default = CoordinatorConfig::default();
-    let int = |key: &str, default: i32| {
-        settings.optional_number(key).and_then(|value| i32::try_from(value).ok()).unwrap_or(default)
-    };
-    let size = |key: &str, default: usize| {
-        settings.optional_number(key).and_then(|value| usize::try_from(value).ok()).unwrap_or(default)
-    };
-    let assignors: Vec<AssignorName> =
-        settings.list("group.consumer.assignors").into_iter().filter_map(assignor).collect();
+    let assignors: Vec<String> = settings.get(broker_key!("group.consumer.assignors"));
+    let assignors: Vec<_> = assignors.iter().filter_map(|name| assignor(name)).collect();
+    let migration_policy: String = settings.get(broker_key!("group.consumer.migration.policy"));
+    let metadata_max_bytes: i64 = settings.get(broker_key!("offset.metadata.max.bytes"));
+    let retention_minutes: i64 = settings.get(broker_key!("offsets.retention.minutes"));
     CoordinatorConfig {
-        group_min_session_timeout_ms: int(
-            "group.min.session.timeout.ms",
-            default.group_min_session_timeout_ms,
-        ),
-        group_max_session_timeout_ms: int(
-            "group.max.session.timeout.ms",
-            default.group_max_session_timeout_ms,
-        ),
-        group_initial_rebalance_delay_ms: int(
-            "group.initial.rebalance.delay.ms",
-            default.group_initial_rebalance_delay_ms,
-        ),
-        group_max_size: size("group.max.size", default.group_max_size),
-        group_consumer_max_size: size("group.consumer.max.size", default.group_consumer_max_size),
-        group_consumer_session_timeout_ms: int(
-            "group.consumer.session.timeout.ms",
-            default.group_consumer_session_timeout_ms,
-        ),
-        group_consumer_heartbeat_interval_ms: int(
-            "group.consumer.heartbeat.interval.ms",
-            default.group_consumer_heartbeat_interval_ms,
-        ),
+        group_min_session_timeout_ms: settings.get(broker_key!("group.min.session.timeout.ms")),
+        group_max_session_timeout_ms: settings.get(broker_key!("group.max.session.timeout.ms")),
+        group_initial_rebalance_delay_ms: settings.get(broker_key!("group.initial.rebalance.delay.ms")),
+        group_max_size: settings.get(broker_key!("group.max.size")),
+        group_consumer_max_size: settings.get(broker_key!("group.consumer.max.size")),
+        group_consumer_session_timeout_ms: settings.get(broker_key!("group.consumer.session.timeout.ms")),
+        group_consumer_heartbeat_interval_ms: settings
+            .get(broker_key!("group.consumer.heartbeat.interval.ms")),
         group_consumer_assignors: if assignors.is_empty() {
             default.group_consumer_assignors
         } else {
             assignors
         },
-        group_consumer_migration_policy: MigrationPolicy::from_name(
-            settings.text("group.consumer.migration.policy"),
-        )
-        .unwrap_or(default.group_consumer_migration_policy),
-        offset_metadata_max_bytes: size("offset.metadata.max.bytes", default.offset_metadata_max_bytes),
-        offsets_retention_ms: settings
-            .optional_number("offsets.retention.minutes")
-            .map_or(default.offsets_retention_ms, |minutes| minutes.saturating_mul(MINUTE_MS)),
-        offsets_retention_check_interval_ms: settings.count("offsets.retention.check.interval.ms"),
+        group_consumer_migration_policy: MigrationPolicy::from_name(&migration_policy)
+            .unwrap_or(default.group_consumer_migration_policy),
+        offset_metadata_max_bytes: usize::try_from(metadata_max_bytes)
+            .unwrap_or(default.offset_metadata_max_bytes),
+        offsets_retention_ms: retention_minutes.saturating_mul(MINUTE_MS),
+        offsets_retention_check_interval_ms: settings.get(broker_key!("offsets.retention.check.interval.ms")),
+        // This is the coordinator's only dynamic setting.
+        group_consumer_assignment_interval_ms: image.broker_config(
+            broker_key!("group.consumer.assignment.interval.ms"),
+            config.node_id,
+            &config.static_settings,
+        ),
         ..default
     }
 }

@@ -17,7 +17,6 @@ use ottla_types::{ErrorCode, LeaderEpoch, Offset, ProducerId, TopicId};
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::sync::{Mutex, MutexGuard, Notify, oneshot};
 
 /// A parked JoinGroup or SyncGroup request.
@@ -354,7 +353,7 @@ impl Shard {
         if matches!(commit, Wait::Nothing) {
             return Ok(());
         }
-        let within = Duration::from_millis(broker.config.settings.count("offsets.commit.timeout.ms"));
+        let within = broker.config.offsets_commit_timeout;
         let committed = tokio::time::timeout(within, self.committed(commit)).await;
         committed.unwrap_or(Err(append_error(ErrorCode::RequestTimedOut)))
     }

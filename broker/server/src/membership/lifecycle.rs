@@ -12,9 +12,11 @@ use ottla_core::controller::{
     ApiError, AskPermit, BrokerHeartbeat, PermitAnswer, RegisterBroker, ReplicaLogInfo, Reply, Request,
 };
 use ottla_core::metadata::record::Endpoint;
-use ottla_core::metadata::{Image, MIN_INSYNC_REPLICAS, feature};
+use ottla_core::metadata::{Image, feature};
 use ottla_storage::LogDirs;
-use ottla_types::{BrokerEpoch, DirectoryId, ErrorCode, TopicIdPartition, Uuid, is_internal_topic};
+use ottla_types::{
+    BrokerEpoch, DirectoryId, ErrorCode, TopicIdPartition, Uuid, broker_key, is_internal_topic,
+};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -104,7 +106,7 @@ pub async fn register(broker: &Arc<Broker>, identity: Identity, outbox: &Outbox)
 }
 
 fn static_min_insync_replicas(broker: &Broker) -> usize {
-    broker.config.settings.count(MIN_INSYNC_REPLICAS) as usize
+    broker.config.static_min_insync_replicas
 }
 
 async fn register_once(broker: &Broker, identity: &Identity) -> Result<(), ApiError> {
@@ -153,7 +155,9 @@ fn registration(broker: &Broker, identity: &Identity) -> RegisterBroker {
 }
 
 async fn heartbeats(broker: Arc<Broker>, identity: Identity) {
-    let interval = Duration::from_millis(broker.config.settings.count("broker.heartbeat.interval.ms").max(1));
+    let interval = Duration::from_millis(
+        broker.config.settings.get::<u64>(broker_key!("broker.heartbeat.interval.ms")).max(1),
+    );
     let mut controller = broker.metadata.watch_controller();
     let mut published = broker.metadata.watch_published();
     controller.mark_unchanged();
@@ -204,7 +208,7 @@ async fn heartbeat(broker: &Broker, identity: &Identity, request: BrokerHeartbea
         Ok(_) => {}
         Err(error) => tracing::debug!(%error, "heartbeat not answered"),
     }
-    let session = Duration::from_millis(broker.config.broker_session_timeout_ms());
+    let session = broker.config.broker_session_timeout;
     if broker.cluster.isolation.check(Instant::now().into_std(), session) {
         send_producers_away(broker);
     }
@@ -276,7 +280,7 @@ pub async fn leave(broker: &Broker, now: impl Future<Output = ()>) {
 
 async fn leave_in_order(broker: &Broker) {
     await_permit(broker).await;
-    if !broker.config.settings.boolean("controlled.shutdown.enable") {
+    if !broker.config.settings.get(broker_key!("controlled.shutdown.enable")) {
         return;
     }
     broker.cluster.leaving.store(true, Ordering::Release);
@@ -305,7 +309,7 @@ async fn leave_in_order(broker: &Broker) {
 }
 
 async fn await_permit(broker: &Broker) {
-    let patience = broker.config.settings.count("ottla.shutdown.permit.timeout.ms");
+    let patience = broker.config.settings.get(broker_key!("ottla.shutdown.permit.timeout.ms"));
     let deadline = Instant::now() + Duration::from_millis(patience);
     let mut told = false;
     // Once everybody may go there may soon be no controller to ask.

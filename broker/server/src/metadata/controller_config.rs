@@ -3,23 +3,29 @@
 use crate::config::BrokerConfig;
 use ottla_core::controller::Rules;
 use ottla_core::permit::{Policy, Unsparable};
+use ottla_types::broker_key;
 
 /// How long a broker whose connection broke has to prove with a heartbeat that it is alive.
 const SUSPECT_TIMEOUT_MS: u64 = 200;
 
 pub fn of(config: &BrokerConfig) -> Rules {
     let settings = &config.settings;
-    let balance = settings.boolean("auto.leader.rebalance.enable");
+    let balance: bool = settings.get(broker_key!("auto.leader.rebalance.enable"));
     Rules {
-        session_timeout_ms: settings.count("broker.session.timeout.ms"),
-        default_partitions: i32::try_from(settings.number("num.partitions")).unwrap_or(1),
-        default_replication_factor: i16::try_from(settings.number("default.replication.factor")).unwrap_or(1),
-        balance_interval_ms: balance
-            .then(|| settings.count("leader.imbalance.check.interval.seconds").saturating_mul(1000)),
+        session_timeout_ms: settings.get(broker_key!("broker.session.timeout.ms")),
+        default_partitions: settings.get(broker_key!("num.partitions")),
+        default_replication_factor: i16::try_from(
+            settings.get::<i32>(broker_key!("default.replication.factor")),
+        )
+        .unwrap_or(1),
+        balance_interval_ms: balance.then(|| {
+            settings.get::<u64>(broker_key!("leader.imbalance.check.interval.seconds")).saturating_mul(1000)
+        }),
         suspect_timeout_ms: SUSPECT_TIMEOUT_MS,
-        unclean_recovery_timeout_ms: settings.count("ottla.unclean.recovery.timeout.ms"),
+        unclean_recovery_timeout_ms: settings.get(broker_key!("ottla.unclean.recovery.timeout.ms")),
         permit_policy: Policy {
-            single_replica: match settings.text("ottla.permit.single.replica") {
+            single_replica: match settings.get::<String>(broker_key!("ottla.permit.single.replica")).as_str()
+            {
                 "refuse" => Unsparable::Refuse,
                 "move-away" => Unsparable::MoveAwayFirst,
                 _ => Unsparable::Allow,

@@ -6,7 +6,8 @@ use crate::groups;
 use crate::replicas::{IsrProposal, Now, Outbox, Partition, Placed, flush};
 use ottla_core::controller::{AlteredPartitions, AssignReplicas, IsrChange, Reply, Request};
 use ottla_core::replication::Altered;
-use ottla_types::{ErrorCode, TopicId, TopicIdPartition, TopicPartition};
+use ottla_types::settings::BrokerKey;
+use ottla_types::{ErrorCode, TopicId, TopicIdPartition, TopicPartition, broker_key};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -66,12 +67,12 @@ impl Tasks {
 
 /// Starts them on the current runtime.
 pub fn start(broker: &Arc<Broker>, inbox: Inbox) -> Tasks {
-    let retention = setting_ms(broker, "log.retention.check.interval.ms");
-    let checkpoint =
-        setting_ms(broker, "log.flush.offset.checkpoint.interval.ms").min(Duration::from_secs(5));
-    let high_watermarks = setting_ms(broker, "replica.high.watermark.checkpoint.interval.ms");
-    let producers =
-        (setting_ms(broker, "producer.id.expiration.ms") / 10).clamp(TICK, PRODUCER_EXPIRATION_CHECK);
+    let retention = setting_ms(broker, broker_key!("log.retention.check.interval.ms"));
+    let checkpoint = setting_ms(broker, broker_key!("log.flush.offset.checkpoint.interval.ms"))
+        .min(Duration::from_secs(5));
+    let high_watermarks = setting_ms(broker, broker_key!("replica.high.watermark.checkpoint.interval.ms"));
+    let producers = (setting_ms(broker, broker_key!("producer.id.expiration.ms")) / 10)
+        .clamp(TICK, PRODUCER_EXPIRATION_CHECK);
     Tasks(vec![
         tokio::spawn(flush_on_demand(broker.clone(), inbox.flush)),
         tokio::spawn(propose(broker.clone(), inbox.proposals)),
@@ -108,8 +109,8 @@ pub fn start(broker: &Arc<Broker>, inbox: Inbox) -> Tasks {
     ])
 }
 
-fn setting_ms(broker: &Broker, key: &str) -> Duration {
-    Duration::from_millis(broker.config.settings.count(key).max(1))
+fn setting_ms(broker: &Broker, key: BrokerKey<u64>) -> Duration {
+    Duration::from_millis(broker.config.settings.get(key).max(1))
 }
 
 fn now(broker: &Broker) -> Now {

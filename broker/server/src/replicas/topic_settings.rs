@@ -1,4 +1,4 @@
-//! A topic's settings as the hot path wants them: read once from the metadata, replaced whole when they change.
+//! Typed topic settings. They are parsed once per metadata change and replaced atomically.
 
 use crate::config::BrokerConfig;
 use crate::replicas::quota::Throttled;
@@ -7,100 +7,107 @@ use ottla_core::replication;
 use ottla_records::validate::{ProduceRules, TargetCompression};
 use ottla_records::{Compression, TimestampType};
 use ottla_storage::LogConfig;
-use ottla_types::{BrokerId, TimestampMs};
+use ottla_types::settings::{TopicKey, Value};
+use ottla_types::{BrokerId, TimestampMs, topic_key};
 use std::sync::Arc;
 
-/// A topic's settings, resolved.
+/// The effective settings of one topic on this broker.
 #[derive(Debug, Clone)]
 pub struct TopicSettings {
-    /// For its logs.
     pub log: Arc<LogConfig>,
-    /// For its leaders.
     pub replication: replication::Config,
-    /// Replicas that send to throttled followers, and replicas that are throttled themselves.
-    pub throttled: (Throttled, Throttled),
-    /// For its producers; `now` is filled in for each request.
+    pub throttled_leaders: Throttled,
+    pub throttled_followers: Throttled,
+    /// A template whose `now` is set for each request.
     rules: ProduceRules,
 }
 
+struct Resolver<'a> {
+    image: &'a Image,
+    topic: &'a str,
+    broker: BrokerId,
+    config: &'a BrokerConfig,
+}
+
+impl Resolver<'_> {
+    fn get<T: Value>(&self, key: TopicKey<T>) -> T {
+        self.image.topic_config(self.topic, key, self.broker, &self.config.static_settings)
+    }
+}
+
 impl TopicSettings {
-    /// The settings of `topic` as they stand.
+    /// Resolves each setting from the topic's overrides, the broker's settings and the defaults.
     pub fn resolve(image: &Image, topic: &str, broker: BrokerId, config: &BrokerConfig) -> Self {
-        let get = |key: &str| {
-            image
-                .topic_value(topic, key, broker, &config.static_settings)
-                .unwrap_or_default()
-                .trim()
-                .to_owned()
-        };
-        let number = |key: &str| get(key).parse::<i64>().unwrap_or_default();
-        let positive = |key: &str| u64::try_from(number(key)).unwrap_or(u64::MAX);
-        let policies = get("cleanup.policy");
-        let has_policy = |wanted: &str| policies.split(',').any(|policy| policy.trim() == wanted);
-        let log_append_time = get("message.timestamp.type") == "LogAppendTime";
+        let settings = Resolver { image, topic, broker, config };
+        let policies: Vec<String> = settings.get(topic_key!("cleanup.policy"));
+        let has_policy = |wanted: &str| policies.iter().any(|policy| policy == wanted);
+        let log_append_time = settings.get::<String>(topic_key!("message.timestamp.type")) == "LogAppendTime";
         let timestamp_type =
             if log_append_time { TimestampType::LogAppendTime } else { TimestampType::CreateTime };
-        let flush_messages = positive("flush.messages");
+        let flush_messages = settings.get(topic_key!("flush.messages"));
         let log = LogConfig {
-            segment_bytes: positive("segment.bytes"),
-            segment_ms: number("segment.ms"),
-            segment_jitter_ms: number("segment.jitter.ms"),
-            segment_index_bytes: u32::try_from(number("segment.index.bytes")).unwrap_or(u32::MAX),
-            index_interval_bytes: u32::try_from(number("index.interval.bytes")).unwrap_or(u32::MAX),
-            retention_ms: number("retention.ms"),
-            retention_bytes: number("retention.bytes"),
+            segment_bytes: settings.get(topic_key!("segment.bytes")),
+            segment_ms: settings.get(topic_key!("segment.ms")),
+            segment_jitter_ms: settings.get(topic_key!("segment.jitter.ms")),
+            segment_index_bytes: settings.get(topic_key!("segment.index.bytes")),
+            index_interval_bytes: settings.get(topic_key!("index.interval.bytes")),
+            retention_ms: settings.get(topic_key!("retention.ms")),
+            retention_bytes: settings.get(topic_key!("retention.bytes")),
             delete: has_policy("delete"),
             compact: has_policy("compact"),
-            delete_retention_ms: number("delete.retention.ms"),
-            min_compaction_lag_ms: number("min.compaction.lag.ms"),
-            max_compaction_lag_ms: number("max.compaction.lag.ms"),
-            min_cleanable_ratio: get("min.cleanable.dirty.ratio").parse().unwrap_or(0.5),
-            file_delete_delay_ms: number("file.delete.delay.ms"),
+            delete_retention_ms: settings.get(topic_key!("delete.retention.ms")),
+            min_compaction_lag_ms: settings.get(topic_key!("min.compaction.lag.ms")),
+            max_compaction_lag_ms: settings.get(topic_key!("max.compaction.lag.ms")),
+            min_cleanable_ratio: settings.get(topic_key!("min.cleanable.dirty.ratio")),
+            file_delete_delay_ms: settings.get(topic_key!("file.delete.delay.ms")),
             flush_messages,
-            flush_ms: positive("flush.ms"),
+            // The broker-level synonyms accept negative values, which disable the timer.
+            flush_ms: u64::try_from(settings.get::<i64>(topic_key!("flush.ms"))).unwrap_or(u64::MAX),
             timestamp_type,
-            producer_expiration_ms: config.settings.number("producer.id.expiration.ms"),
+            producer_expiration_ms: config.producer_id_expiration_ms,
         };
         let rules = ProduceRules {
-            max_message_bytes: usize::try_from(number("max.message.bytes")).unwrap_or(0),
+            max_message_bytes: settings.get(topic_key!("max.message.bytes")),
             timestamp_type,
-            before_max_ms: number("message.timestamp.before.max.ms"),
-            after_max_ms: number("message.timestamp.after.max.ms"),
-            compression: target_compression(&get("compression.type"), number),
+            before_max_ms: settings.get(topic_key!("message.timestamp.before.max.ms")),
+            after_max_ms: settings.get(topic_key!("message.timestamp.after.max.ms")),
+            compression: target_compression(&settings),
             compacted: log.compact,
             max_decompressed_bytes: config.memory.decompressed_bytes(),
             now: 0,
         };
         let replication = replication::Config {
-            min_insync_replicas: usize::try_from(number("min.insync.replicas")).unwrap_or(1),
-            replica_lag_time_max_ms: config.settings.count("replica.lag.time.max.ms"),
+            min_insync_replicas: settings.get(topic_key!("min.insync.replicas")),
+            replica_lag_time_max_ms: config.replica_lag_time_max_ms,
             count_flushed_only: flush_messages == 1,
         };
-        let throttled = |key: &str| Throttled::parse(&get(key));
-        let throttled = (
-            throttled("leader.replication.throttled.replicas"),
-            throttled("follower.replication.throttled.replicas"),
-        );
-        Self { log: Arc::new(log), replication, throttled, rules }
+        let throttled = |key| Throttled::parse(&settings.get::<String>(key));
+        Self {
+            log: Arc::new(log),
+            replication,
+            throttled_leaders: throttled(topic_key!("leader.replication.throttled.replicas")),
+            throttled_followers: throttled(topic_key!("follower.replication.throttled.replicas")),
+            rules,
+        }
     }
 
-    /// What a produced batch must be like at `now`.
+    /// The validation rules for a batch that is produced at `now`.
     pub fn produce_rules(&self, now: TimestampMs) -> ProduceRules {
         ProduceRules { now, ..self.rules }
     }
 }
 
-fn target_compression(name: &str, level: impl Fn(&str) -> i64) -> TargetCompression {
-    let leveled = |codec: Compression, key: &str| TargetCompression::Codec {
+fn target_compression(settings: &Resolver<'_>) -> TargetCompression {
+    let leveled = |codec, key| TargetCompression::Codec {
         codec,
-        level: i32::try_from(level(key)).ok().filter(|level| *level != -1),
+        level: Some(settings.get::<i32>(key)).filter(|level| *level != -1),
     };
-    match name {
+    match settings.get::<String>(topic_key!("compression.type")).as_str() {
         "uncompressed" => TargetCompression::Codec { codec: Compression::None, level: None },
-        "gzip" => leveled(Compression::Gzip, "compression.gzip.level"),
+        "gzip" => leveled(Compression::Gzip, topic_key!("compression.gzip.level")),
         "snappy" => TargetCompression::Codec { codec: Compression::Snappy, level: None },
-        "lz4" => leveled(Compression::Lz4, "compression.lz4.level"),
-        "zstd" => leveled(Compression::Zstd, "compression.zstd.level"),
+        "lz4" => leveled(Compression::Lz4, topic_key!("compression.lz4.level")),
+        "zstd" => leveled(Compression::Zstd, topic_key!("compression.zstd.level")),
         _ => TargetCompression::Producer,
     }
 }

@@ -3,7 +3,7 @@
 use super::tables::{cluster, coordinators, network, security, storage};
 use super::{InvalidSetting, Setting};
 
-const TABLES: &[&[Setting]] =
+pub(super) const TABLES: &[&[Setting]] =
     &[storage::ROWS, network::ROWS, coordinators::ROWS, security::ROWS, cluster::ROWS];
 
 /// Every broker setting, ordered by subject and then by key.

@@ -8,9 +8,13 @@
 
 pub mod broker;
 pub mod group;
+mod key;
+pub mod ottla;
 mod tables;
 pub mod topic;
 mod validate;
+
+pub use key::{BrokerKey, Key, TopicKey, Value};
 
 /// The definition of a setting (Kafka's `ConfigDef.ConfigKey`).
 #[derive(Debug, Clone, Copy, PartialEq)]

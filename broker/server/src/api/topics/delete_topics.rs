@@ -35,7 +35,7 @@ async fn delete(context: &Context, request: DeleteTopicsRequest) -> DeleteTopics
     } else {
         request.topic_names.iter().map(|name| TopicRef::Name(name.to_string())).collect()
     };
-    if !context.broker.config.settings.boolean("delete.topic.enable") {
+    if !context.broker.config.delete_topics {
         let refused =
             topics.iter().map(|topic| result(context, topic, ErrorCode::TopicDeletionDisabled, None));
         return DeleteTopicsResponse::default().with_responses(refused.collect());

@@ -31,7 +31,7 @@ pub async fn handle(context: &Context, mut request: MetadataRequest) -> Metadata
     let may_create = context.version < 4 || request.allow_auto_topic_creation;
     if let Some(topics) = &wanted
         && may_create
-        && context.broker.config.settings.boolean("auto.create.topics.enable")
+        && context.broker.config.auto_create_topics
     {
         let names = topics.iter().filter_map(|topic| topic.name.as_ref());
         let missing: Vec<String> =

@@ -8,7 +8,6 @@ mod open;
 mod reconcile;
 
 use super::partition::{Partition, Role, State, lock_log};
-use super::quota::UNLIMITED;
 use super::{Outbox, Replicas, Topic};
 use crate::config::BrokerConfig;
 use crate::fetcher::Replicator;
@@ -22,7 +21,7 @@ use ottla_core::replication::{BrokerStatus, Follow, Leader, LogPosition, Partiti
 use ottla_protocol::fetch_response::Replicated;
 use ottla_storage::LogDirs;
 use ottla_types::{
-    BrokerEpoch, BrokerId, ErrorCode, Offset, TopicId, TopicIdPartition, TopicPartition, Uuid,
+    BrokerEpoch, BrokerId, ErrorCode, Offset, TopicId, TopicIdPartition, TopicPartition, Uuid, broker_key,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -235,7 +234,8 @@ impl ReplicaApplier {
         let settings = topic.settings.load();
         let flush_first = settings.replication.count_flushed_only;
         let follow = Follow { leader_epoch, log, high_watermark, flush_first };
-        self.replicator.throttle(replica.id, settings.throttled.1.contains(replica.id.partition, self.me));
+        self.replicator
+            .throttle(replica.id, settings.throttled_followers.contains(replica.id.partition, self.me));
         self.replicator.follow(leader, replica.id, follow);
     }
 
@@ -301,14 +301,11 @@ impl ReplicaApplier {
     }
 
     fn apply_rates(&self, image: &Image) {
-        let rate = |key| {
-            let value = image.broker_value(key, self.me, &self.config.static_settings);
-            value.and_then(|value| value.trim().parse().ok()).unwrap_or(UNLIMITED)
-        };
+        let rate = |key| image.broker_config(key, self.me, &self.config.static_settings);
         let (now_ms, quotas) = (self.clock.now_ms(), &self.replicas.quotas);
-        quotas.leader.set(now_ms, rate("leader.replication.throttled.rate"));
-        quotas.follower.set(now_ms, rate("follower.replication.throttled.rate"));
-        quotas.between_dirs.set(now_ms, rate("replica.alter.log.dirs.io.max.bytes.per.second"));
+        quotas.leader.set(now_ms, rate(broker_key!("leader.replication.throttled.rate")));
+        quotas.follower.set(now_ms, rate(broker_key!("follower.replication.throttled.rate")));
+        quotas.between_dirs.set(now_ms, rate(broker_key!("replica.alter.log.dirs.io.max.bytes.per.second")));
     }
 
     fn apply_settings(&self, topic: &Topic) {
@@ -330,7 +327,7 @@ impl ReplicaApplier {
             drop(state);
             self.replicator.set_flush_first(&replica.id, flush_first);
             self.replicator
-                .throttle(replica.id, settings.throttled.1.contains(replica.id.partition, self.me));
+                .throttle(replica.id, settings.throttled_followers.contains(replica.id.partition, self.me));
         }
     }
 

@@ -4,6 +4,7 @@ pub mod cluster;
 pub mod coordinators;
 pub mod group;
 pub mod network;
+pub mod ottla;
 pub mod security;
 pub mod storage;
 pub mod topic;

@@ -67,7 +67,7 @@ pub(super) async fn read(
     let clock = context.broker.clock;
     let watch = context.broker.cluster.watch_of(broker);
     let number =
-        if is_all { watch.begin(context.broker.config.selects_replicas_by_rack()) } else { watch.stream() };
+        if is_all { watch.begin(context.broker.config.selects_replicas_by_rack) } else { watch.stream() };
     if watch.must_read_all(clock.now_ms()) {
         named.extend(session.partitions().filter_map(|(_, key, _)| id_of(key)));
     }
@@ -97,7 +97,7 @@ pub(super) async fn read(
 /// A follower that is in sync is never held back.
 fn throttle(context: &Context, replica: &Partition, follower: BrokerId) -> Throttle {
     let Some(topic) = context.broker.replicas.topic_by_id(replica.id.topic_id) else { return Throttle::Free };
-    if !topic.settings.load().throttled.0.contains(replica.id.partition, context.broker.id()) {
+    if !topic.settings.load().throttled_leaders.contains(replica.id.partition, context.broker.id()) {
         return Throttle::Free;
     }
     let is_over = context.broker.replicas.quotas.leader.wait(context.broker.clock.now_ms()).is_some();

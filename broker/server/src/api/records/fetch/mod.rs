@@ -192,7 +192,7 @@ fn targets(
 /// The brokers of a consumer's rack, if it is to read from one of them rather than from here (KIP-392).
 fn near(context: &Context, image: &Image, rack: &str) -> Vec<BrokerId> {
     let config = &context.broker.config;
-    if rack.is_empty() || config.rack.as_deref() == Some(rack) || !config.selects_replicas_by_rack() {
+    if rack.is_empty() || config.rack.as_deref() == Some(rack) || !config.selects_replicas_by_rack {
         return Vec::new();
     }
     let in_rack =
@@ -201,7 +201,7 @@ fn near(context: &Context, image: &Image, rack: &str) -> Vec<BrokerId> {
 }
 
 fn limits(context: &Context, request: &FetchRequest, nothing_to_read: bool) -> Limits {
-    let broker_max = context.broker.config.settings.count("fetch.max.bytes");
+    let broker_max = context.broker.config.fetch_max_bytes;
     let wait = u64::try_from(request.max_wait_ms).unwrap_or(0);
     // With nothing to wait for, an answer at once would make the client ask in a tight loop.
     let min_bytes = if nothing_to_read { 1 } else { u64::try_from(request.min_bytes).unwrap_or(0) };

@@ -1,0 +1,13 @@
+//! Broker settings that Kafka does not have. All are static and start with `ottla.`.
+
+use super::{Setting, tables};
+
+/// Every Ottla setting, ordered by key.
+pub fn all() -> impl Iterator<Item = &'static Setting> {
+    tables::ottla::ROWS.iter()
+}
+
+#[must_use]
+pub fn lookup(key: &str) -> Option<&'static Setting> {
+    all().find(|setting| setting.key == key)
+}

@@ -1,0 +1,64 @@
+//! Broker settings that exist only in Ottla.
+
+use super::{ANY, at_least, between, row};
+use crate::settings::Importance::Medium;
+use crate::settings::UpdateMode::ReadOnly;
+use crate::settings::{Kind, Setting, Valid};
+
+pub const ROWS: &[Setting] = &[
+    row("ottla.cluster.id", Kind::String, "", ANY, Medium, ReadOnly)
+        .applied("Cluster id to format new log directories with; generated if empty."),
+    row("ottla.founding.brokers", Kind::Long, "0", between(0, 1000), Medium, ReadOnly).applied(
+        "Initial cluster size, of which a majority can found the cluster; 0 means all configured brokers.",
+    ),
+    row("ottla.http.listener", Kind::String, "127.0.0.1:9644", ANY, Medium, ReadOnly)
+        .applied("Address of the metrics and health endpoints; empty disables them."),
+    row("ottla.log.format", Kind::String, "text", Valid::OneOf(&["text", "json"]), Medium, ReadOnly)
+        .applied("Format of the log on stderr: text or json."),
+    row("ottla.log.level", Kind::String, "info", ANY, Medium, ReadOnly)
+        .applied("Log level, or filter directives such as info,ottla_server::network=debug."),
+    row("ottla.memory.bytes", Kind::Long, "0", at_least(0), Medium, ReadOnly)
+        .applied("Memory limit from which all budgets are derived; 0 uses the cgroup limit."),
+    row("ottla.metrics.group.partitions.max", Kind::Long, "10000", between(0, 10_000_000), Medium, ReadOnly)
+        .applied("Maximum number of group partitions with lag metrics; groups that do not fit have none."),
+    row("ottla.metrics.groups.max", Kind::Long, "1000", between(0, 1_000_000), Medium, ReadOnly)
+        .applied("Maximum number of groups with their own metric series; the rest are only counted."),
+    row("ottla.metrics.partitions", Kind::Boolean, "true", ANY, Medium, ReadOnly)
+        .applied("Whether per-partition metric series are exported."),
+    row("ottla.metrics.topics.max", Kind::Long, "1000", between(0, 1_000_000), Medium, ReadOnly)
+        .applied("Maximum number of topics with their own metric series; the rest share one label."),
+    row("ottla.network.in.flight.max", Kind::Long, "32", between(1, 10_000), Medium, ReadOnly).applied(
+        "Maximum in-flight requests per connection; 32 Produce requests of up to 8 KiB count as one.",
+    ),
+    row("ottla.network.slow.sender.ms", Kind::Long, "30000", between(100, 3_600_000), Medium, ReadOnly)
+        .applied("Time without progress after which a partly received request times out."),
+    row(
+        "ottla.permit.single.replica",
+        Kind::String,
+        "allow",
+        Valid::OneOf(&["allow", "refuse", "move-away"]),
+        Medium,
+        ReadOnly,
+    )
+    .applied("How a restart permit treats partitions whose only replica is on the broker."),
+    row(
+        "ottla.produce.validation",
+        Kind::String,
+        "adaptive",
+        Valid::OneOf(&["adaptive", "full"]),
+        Medium,
+        ReadOnly,
+    )
+    .applied("Whether compressed batches of fast, well-behaved producers are sampled or all decompressed."),
+    row("ottla.rack.file", Kind::String, "", ANY, Medium, ReadOnly)
+        .applied("File to read the rack from at startup if broker.rack is not set; the rack is persisted."),
+    row("ottla.shutdown.permit.timeout.ms", Kind::Long, "60000", between(0, 86_400_000), Medium, ReadOnly)
+        .applied("Maximum time shutdown waits for a restart permit before it proceeds without one."),
+    row("ottla.shutdown.timeout.ms", Kind::Long, "10000", between(0, 3_600_000), Medium, ReadOnly)
+        .applied("Maximum time shutdown waits for in-flight requests."),
+    row("ottla.unclean.recovery.timeout.ms", Kind::Long, "5000", at_least(0), Medium, ReadOnly).applied(
+        "Time a majority of a partition's last ISR waits for the other replicas after a power loss.",
+    ),
+    row("ottla.worker.threads", Kind::Long, "0", between(0, 1024), Medium, ReadOnly)
+        .applied("Number of threads that serve connections; 0 means one per CPU."),
+];
