@@ -1,8 +1,8 @@
-//! The broker's sessions: which exist, which one gives way (`max.incremental.fetch.session.cache.slots`).
+//! The broker's fetch sessions and their eviction (KIP-227, Kafka's `FetchSessionCache`).
 //!
-//! A new session takes a free slot, or the slot of one unused for `eviction_ms`; or, if there is none, of one that
-//! is worth less: followers' sessions are worth more than consumers', larger more than smaller, and one younger
-//! than `eviction_ms` gives way to followers only (KIP-227, Kafka's `FetchSessionCache`).
+//! When the cache is full, a new session evicts one that has been idle for `eviction_ms`, or else one of
+//! lower priority. Followers rank above consumers, and larger sessions above smaller ones. A session younger
+//! than `eviction_ms` can only be evicted by a follower.
 
 use super::context::{Context, Kind};
 use super::session::{FetchPartition, PartitionKey, Partitions};
@@ -10,43 +10,41 @@ use super::{FINAL_EPOCH, FULL_EPOCH, FetchClient, NO_SESSION, SessionHeader, nex
 use ottla_types::ErrorCode;
 use std::collections::{BTreeSet, HashMap};
 
-/// How much the sessions may hold.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CacheLimits {
-    /// Sessions, `max.incremental.fetch.session.cache.slots`.
+    /// The maximum number of sessions (`max.incremental.fetch.session.cache.slots`).
     pub slots: usize,
-    /// Partitions in all sessions together.
+    /// The maximum number of partitions across all sessions.
     pub partitions: usize,
-    /// A session unused for so long may be given up for any other.
+    /// A session that is idle for longer than this can be evicted by any new session.
     pub eviction_ms: u64,
 }
 
-/// What becomes of a request.
 #[derive(Debug)]
 pub enum OpenResult {
-    /// Read these partitions, then give the context back.
+    /// The caller reads the context's partitions and then passes it to [`Cache::finish`].
     Context(Context),
-    /// Answer with this error, session id 0 and no partitions.
+    /// The caller responds with this error, session id 0 and no partitions.
     Refused(ErrorCode),
 }
 
-/// Worth: privileged, size, id.
+/// Orders sessions by (privileged, size, id). The lowest key is evicted first.
 type Worth = (bool, usize, i32);
 
 #[derive(Debug)]
 struct Slot {
-    /// The epoch the next request must name.
+    /// The epoch expected in the next request.
     epoch: i32,
     uses_topic_ids: bool,
     privileged: bool,
     created_ms: u64,
     last_used_ms: u64,
     size: usize,
-    /// `None` while a request works on it.
+    /// `None` while a request holds the partitions in its [`Context`].
     partitions: Option<Partitions>,
 }
 
-/// The sessions of one broker (or of one shard of it).
+/// The fetch sessions of one broker.
 #[derive(Debug)]
 pub struct Cache {
     limits: CacheLimits,
@@ -60,7 +58,7 @@ pub struct Cache {
 }
 
 impl Cache {
-    /// An empty one; session ids are drawn from `seed`.
+    /// Creates an empty cache that derives its session ids from `seed`.
     #[must_use]
     pub fn new(limits: CacheLimits, seed: u64) -> Self {
         Self {
@@ -75,8 +73,7 @@ impl Cache {
         }
     }
 
-    /// A Fetch request arrived. `uses_topic_ids` is true from version 13 on; the partitions are those it names,
-    /// `forgotten` those it drops from its session.
+    /// Validates the session of a Fetch request, adds or updates `partitions` and removes `forgotten`.
     pub fn open(
         &mut self,
         now_ms: u64,
@@ -108,7 +105,8 @@ impl Cache {
         let room = self.limits.partitions - self.partitions;
         let mut held = slot.partitions.take().unwrap_or_default();
         if partitions.iter().filter(|(key, _)| !held.contains(key)).count() > room {
-            // The client starts over with a full request, and without a session if there is still no room.
+            // The client retries with a full request, which is served without a session if the cache is still
+            // full.
             self.remove(header.id);
             return OpenResult::Refused(ErrorCode::FetchSessionIdNotFound);
         }
@@ -122,7 +120,8 @@ impl Cache {
         OpenResult::Context(Context::new(Kind::Incremental { id: header.id }, held))
     }
 
-    /// Changes the session's partitions; returns the named ones only if the session is empty afterwards.
+    /// Updates the session's partitions. If that empties the session, returns the request's partitions so
+    /// that they can be served without one.
     fn update(
         held: &mut Partitions,
         partitions: Vec<(PartitionKey, FetchPartition)>,
@@ -138,7 +137,7 @@ impl Cache {
         if held.len() == 0 { named } else { Vec::new() }
     }
 
-    /// The answer is made: returns the session id to put in it, [`NO_SESSION`] if there is no session.
+    /// Completes a request and returns the session id for its response, or [`NO_SESSION`].
     pub fn finish(&mut self, now_ms: u64, context: Context) -> i32 {
         match context.kind {
             Kind::Sessionless => NO_SESSION,
@@ -163,7 +162,7 @@ impl Cache {
         }
     }
 
-    /// There will be no answer (the connection is gone): its session ends.
+    /// Closes the session of a request that will get no response, for example after a disconnect.
     pub fn abandon(&mut self, context: Context) {
         if let Kind::Incremental { id } = context.kind {
             self.remove(id);
@@ -249,13 +248,11 @@ impl Cache {
         }
     }
 
-    /// The number of sessions.
     #[must_use]
     pub fn len(&self) -> usize {
         self.sessions.len()
     }
 
-    /// True without sessions.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.sessions.is_empty()
@@ -267,7 +264,7 @@ impl Cache {
         self.partitions
     }
 
-    /// Sessions given up for others so far.
+    /// The number of sessions evicted since the cache was created.
     #[must_use]
     pub fn evictions(&self) -> u64 {
         self.evictions

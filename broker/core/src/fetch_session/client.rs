@@ -1,4 +1,4 @@
-//! The fetching side of a session: what to name in the next request (Kafka's `FetchSessionHandler`).
+//! The client side of a fetch session, which builds incremental requests (Kafka's `FetchSessionHandler`).
 
 use super::session::FetchPartition;
 use super::{FULL_EPOCH, NO_SESSION, SessionHeader, next_epoch};
@@ -8,40 +8,35 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The session part of a Fetch request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SessionRequest<K> {
-    /// Session id and epoch.
     pub header: SessionHeader,
-    /// The partitions to name: all in a full request, the new and changed ones in an incremental one.
+    /// All partitions in a full request; only new and changed ones in an incremental request.
     pub partitions: Vec<(K, FetchPartition)>,
     /// The partitions to drop from the session.
     pub forgotten: Vec<K>,
 }
 
-/// A response cannot be used; the next request is a full one.
+/// The reason why a response must be discarded. The next request is a full fetch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum SessionFailure {
-    /// The broker refused it.
     #[error("the broker refused the fetch session: {0}")]
     Refused(ErrorCode),
-    /// It is of another session.
     #[error("the response is of session {got} instead of {expected}")]
     OtherSession {
-        /// The session asked with.
         expected: i32,
-        /// The session in the response.
         got: i32,
     },
 }
 
-/// A session with one broker, over partitions named by `K`. At most one request is under way.
+/// A session with one broker, with partitions keyed by `K`. At most one request is in flight.
 #[derive(Debug)]
 pub struct ClientSession<K> {
     next: SessionHeader,
     wanted: BTreeMap<K, FetchPartition>,
-    /// Wanted ones whose state the broker does not know yet.
+    /// Partitions that were added or updated since the last request.
     changed: BTreeSet<K>,
-    /// In the broker's session, but not wanted any more.
+    /// Partitions that the next request must remove from the broker's session.
     dropped: BTreeSet<K>,
-    /// In the broker's session.
+    /// Partitions in the broker's copy of the session.
     known: BTreeSet<K>,
 }
 
@@ -52,7 +47,6 @@ impl<K: Ord + Clone> Default for ClientSession<K> {
 }
 
 impl<K: Ord + Clone> ClientSession<K> {
-    /// No session yet.
     #[must_use]
     pub fn new() -> Self {
         Self {
@@ -64,7 +58,7 @@ impl<K: Ord + Clone> ClientSession<K> {
         }
     }
 
-    /// Wants `key` from now on, or in another way than before.
+    /// Adds a partition or updates its fetch parameters.
     pub fn set(&mut self, key: K, want: FetchPartition) {
         if self.wanted.get(&key) == Some(&want) {
             return;
@@ -74,7 +68,6 @@ impl<K: Ord + Clone> ClientSession<K> {
         self.wanted.insert(key, want);
     }
 
-    /// Does not want `key` any more.
     pub fn remove(&mut self, key: &K) {
         if self.wanted.remove(key).is_some() {
             self.changed.remove(key);
@@ -84,25 +77,22 @@ impl<K: Ord + Clone> ClientSession<K> {
         }
     }
 
-    /// The partitions wanted now.
     pub fn wanted(&self) -> impl Iterator<Item = (&K, &FetchPartition)> {
         self.wanted.iter()
     }
 
-    /// How many partitions are wanted.
     #[must_use]
     pub fn len(&self) -> usize {
         self.wanted.len()
     }
 
-    /// True if no partition is wanted.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.wanted.is_empty()
     }
 
-    /// The next request. Its outcome must be told by [`handle_response`](Self::handle_response) or
-    /// [`handle_error`](Self::handle_error) before another one is built.
+    /// Builds the next request. The caller must call [`Self::handle_response`] or [`Self::handle_error`]
+    /// before it builds another.
     pub fn request(&mut self) -> SessionRequest<K> {
         let header = self.next;
         let changed = std::mem::take(&mut self.changed);
@@ -125,11 +115,10 @@ impl<K: Ord + Clone> ClientSession<K> {
         SessionRequest { header, partitions, forgotten: dropped.into_iter().collect() }
     }
 
-    /// The response to the last request, with its top-level error and session id. If it is `Ok`, its partitions
-    /// may be used.
+    /// Advances the session with the top-level error and session id of a response.
     ///
     /// # Errors
-    /// If the response cannot be used.
+    /// Fails if the response's partitions must be discarded.
     pub fn handle_response(&mut self, error: ErrorCode, session_id: i32) -> Result<(), SessionFailure> {
         if error != ErrorCode::None {
             self.next = match error {
@@ -151,7 +140,7 @@ impl<K: Ord + Clone> ClientSession<K> {
         Ok(())
     }
 
-    /// No response came: whether the broker has seen the request is not known.
+    /// Falls back to a full request after a lost response, because the broker's epoch is now unknown.
     pub fn handle_error(&mut self) {
         self.next.epoch = FULL_EPOCH;
     }

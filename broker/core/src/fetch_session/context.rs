@@ -1,28 +1,26 @@
-//! One Fetch request in work.
+//! The session state of one Fetch request while it is being served.
 
 use super::session::{FetchPartition, PartitionKey, PartitionResponse, Partitions};
 
 /// How the request relates to a session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// Without one: everything is answered.
+    /// The request has no session, so the response includes every partition.
     Sessionless,
-    /// It names all its partitions and may get a session with the answer: everything is answered.
+    /// The request asks for a new session. The response includes every partition.
     Full {
-        /// From a follower.
+        /// True if the request is from a follower.
         privileged: bool,
-        /// It names topics by id.
         uses_topic_ids: bool,
     },
-    /// Of this session: only news are answered.
+    /// The request continues a session. The response includes only partitions that changed.
     Incremental {
-        /// The session.
         id: i32,
     },
 }
 
-/// The partitions a Fetch request reads. It holds its session, if any, until it is given back to
-/// [`Cache::finish`](super::Cache::finish) (or [`Cache::abandon`](super::Cache::abandon) if there will be no answer).
+/// The partitions that a Fetch request reads. The context holds its session exclusively until it is passed to
+/// [`Cache::finish`](super::Cache::finish) or [`Cache::abandon`](super::Cache::abandon).
 #[derive(Debug)]
 #[must_use]
 pub struct Context {
@@ -36,19 +34,16 @@ impl Context {
         Self { kind, partitions }
     }
 
-    /// How it relates to a session.
     #[must_use]
     pub fn kind(&self) -> Kind {
         self.kind
     }
 
-    /// The number of partitions.
     #[must_use]
     pub fn len(&self) -> usize {
         self.partitions.len()
     }
 
-    /// True if there is nothing to read.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.partitions.len() == 0
@@ -59,14 +54,14 @@ impl Context {
         self.partitions.iter()
     }
 
-    /// One partition's index and what to read of it.
+    /// Returns a partition's index and fetch parameters.
     #[must_use]
     pub fn get(&self, key: &PartitionKey) -> Option<(usize, &FetchPartition)> {
         self.partitions.get(key)
     }
 
-    /// Must this partition be in the answer? Call once for each partition when the answer is final: it is taken
-    /// as told.
+    /// Returns whether the response must include this partition, and records its state as sent. Call this
+    /// once per partition, when the response is final.
     pub fn must_respond(&mut self, index: usize, answer: &PartitionResponse) -> bool {
         let news = self.partitions.tell(index, answer);
         news || !matches!(self.kind, Kind::Incremental { .. })

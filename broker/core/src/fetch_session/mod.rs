@@ -1,12 +1,14 @@
-//! Incremental fetch sessions (KIP-227): a client names its partitions once, then only what changes.
+//! Incremental fetch sessions (KIP-227): a client lists its partitions once and then sends only changes.
 //!
-//! [`Cache`] is the broker's side: a bounded number of sessions, which one to give up for a new one, and the checks
-//! of session id and epoch. [`Context`] is one Fetch request in work: the partitions to read, and which of the
-//! answers are worth sending. [`ClientSession`] is the fetching side, used by followers.
+//! [`Cache`] holds the broker's sessions and validates session ids and epochs. [`Context`] holds the
+//! partitions of one request and decides which of them the response includes. [`ClientSession`] is the client
+//! side, which followers use.
 //!
-//! Invariants: a session is worked on by one request at a time (it moves into the [`Context`] and back); a session
-//! holds each partition once; sessions and their partitions together are bounded; a request is never answered from
-//! a session whose epoch it does not name.
+//! Invariants:
+//! - A session serves one request at a time, because it moves into the [`Context`] and back.
+//! - A session contains each partition at most once.
+//! - The number of sessions and their total number of partitions are bounded.
+//! - A session only serves a request that carries its current epoch.
 
 mod cache;
 mod client;
@@ -18,36 +20,33 @@ pub use client::{ClientSession, SessionFailure, SessionRequest};
 pub use context::{Context, Kind};
 pub use session::{FetchPartition, PartitionKey, PartitionResponse, TopicRef};
 
-/// No session.
 pub const NO_SESSION: i32 = 0;
-/// The epoch of a request that names all its partitions and would like a session.
+/// The epoch of a full request that asks for a new session.
 pub const FULL_EPOCH: i32 = 0;
-/// The epoch of a request that names all its partitions and wants no session.
+/// The epoch of a full request that closes its session, if any, and creates none.
 pub const FINAL_EPOCH: i32 = -1;
 
-/// Session id and epoch as a Fetch request names them.
+/// The session id and epoch of a Fetch request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SessionHeader {
-    /// The session, or [`NO_SESSION`].
     pub id: i32,
     /// [`FULL_EPOCH`], [`FINAL_EPOCH`], or the epoch of an incremental request.
     pub epoch: i32,
 }
 
 impl SessionHeader {
-    /// Asks for a first session.
     pub const INITIAL: Self = Self { id: NO_SESSION, epoch: FULL_EPOCH };
-    /// No session and none wanted: requests before version 7.
+    /// The implied header of requests before version 7, which have no sessions.
     pub const LEGACY: Self = Self { id: NO_SESSION, epoch: FINAL_EPOCH };
 
-    /// The request names all its partitions.
+    /// True if the request lists all of its partitions.
     #[must_use]
     pub fn is_full(self) -> bool {
         self.epoch == FULL_EPOCH || self.epoch == FINAL_EPOCH
     }
 }
 
-/// The epoch after `epoch`: from 1 up, wrapping to 1.
+/// Increments a session epoch. Overflow wraps to 1, because 0 and -1 are reserved.
 #[must_use]
 pub fn next_epoch(epoch: i32) -> i32 {
     match epoch {

@@ -1,67 +1,54 @@
-//! One session's partitions, in an order that lets each have its turn.
+//! The partitions of one session. The read order rotates so that no partition starves.
 
 use ottla_types::{ErrorCode, LeaderEpoch, Offset, TopicId};
 use std::collections::HashMap;
 use std::sync::Arc;
 
-/// A topic as the client names it: by id from Fetch version 13 on, by name before.
+/// Fetch identifies a topic by id from version 13 on, and by name before.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum TopicRef {
-    /// By id.
     Id(TopicId),
-    /// By name.
     Name(Arc<str>),
 }
 
-/// A partition as the client names it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct PartitionKey {
-    /// The topic.
     pub topic: TopicRef,
-    /// Index from 0.
     pub partition: i32,
 }
 
 impl PartitionKey {
-    /// A partition of the topic with this id.
     #[must_use]
     pub fn by_id(topic: TopicId, partition: i32) -> Self {
         Self { topic: TopicRef::Id(topic), partition }
     }
 
-    /// A partition of the topic with this name.
     pub fn by_name(topic: impl Into<Arc<str>>, partition: i32) -> Self {
         Self { topic: TopicRef::Name(topic.into()), partition }
     }
 }
 
-/// What is wanted of one partition.
+/// The fetch parameters of one partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FetchPartition {
-    /// From this offset on.
     pub fetch_offset: Offset,
     /// The first offset of the fetching replica's log; -1 from consumers.
     pub log_start_offset: Offset,
-    /// At most so many bytes.
     pub max_bytes: i32,
-    /// The leader epoch the client knows, or `LeaderEpoch::NONE`.
+    /// The leader epoch known to the client, or `LeaderEpoch::NONE`.
     pub current_leader_epoch: LeaderEpoch,
-    /// The epoch of the last record it has, or `LeaderEpoch::NONE`.
+    /// The epoch of the last record that the client fetched, or `LeaderEpoch::NONE`.
     pub last_fetched_epoch: LeaderEpoch,
 }
 
-/// What the broker would answer for one partition, as far as it decides whether the answer must be sent.
+/// The fields of a partition's response that decide whether an incremental response includes it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PartitionResponse {
-    /// There are records in it.
     pub has_records: bool,
-    /// The high watermark in it.
     pub high_watermark: Offset,
-    /// The log's first offset in it.
     pub log_start_offset: Offset,
-    /// It names a preferred read replica, a diverging epoch or a new leader.
+    /// The response carries a preferred read replica, a diverging epoch or a new leader.
     pub has_redirect: bool,
-    /// Its error.
     pub error: ErrorCode,
 }
 
@@ -69,28 +56,27 @@ pub struct PartitionResponse {
 struct Entry {
     key: PartitionKey,
     want: FetchPartition,
-    /// As last told to the client; -1 if not told.
+    /// The last value sent to the client, or -1 if none was sent.
     high_watermark: Offset,
     log_start_offset: Offset,
 }
 
-/// The partitions of a session.
 #[derive(Debug, Default)]
 pub(super) struct Partitions {
     entries: Vec<Entry>,
     by_key: HashMap<PartitionKey, usize>,
-    /// Where the next request begins to read.
+    /// The index at which the next request starts reading.
     first: usize,
     round: Round,
 }
 
-/// What has happened so far in the response that is being built.
+/// The progress of the response that is being built.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 enum Round {
     #[default]
     Empty,
     HasRecords,
-    /// A partition had records that did not fit behind those of others.
+    /// A partition had records that no longer fit into the response.
     PassedOver,
 }
 
@@ -121,7 +107,6 @@ impl Partitions {
         self.round = Round::Empty;
     }
 
-    /// Adds or changes one.
     pub(super) fn set(&mut self, key: PartitionKey, want: FetchPartition) {
         match self.by_key.get(&key) {
             Some(&index) => self.entries[index].want = want,
@@ -143,7 +128,7 @@ impl Partitions {
         }
     }
 
-    /// All, from the one whose turn it is, with their indexes.
+    /// Iterates over all partitions and their indexes, starting at `first`.
     pub(super) fn iter(&self) -> impl Iterator<Item = (usize, &PartitionKey, &FetchPartition)> {
         let (before, from) = self.entries.split_at(self.first);
         let from = from.iter().enumerate().map(|(index, entry)| (index + self.first, entry));
@@ -172,7 +157,7 @@ impl Partitions {
             news = true;
         }
         if answer.error != ErrorCode::None {
-            // The next answer without an error must be sent.
+            // Forces the partition into the next response, so the client sees that the error has cleared.
             entry.high_watermark = -1;
             news = true;
         }

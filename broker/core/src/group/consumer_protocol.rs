@@ -1,29 +1,26 @@
-//! The consumer's embedded protocol: what classic members put into their metadata and get as assignment
+//! The embedded consumer protocol, which encodes the metadata and assignments of classic members
 //! (`ConsumerProtocolSubscription` and `ConsumerProtocolAssignment`, versions 0 to 3).
 
 use super::records::{Reader, RecordError, Writer};
 use bytes::Bytes;
 use std::sync::Arc;
 
-/// The protocol type of consumers.
 pub const PROTOCOL_TYPE: &str = "consumer";
 /// The newest version that is understood; later ones only append fields.
 const MAX_VERSION: i16 = 3;
 
-/// What a consumer subscribes to and owns.
+/// The metadata that a consumer sends in JoinGroup.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Subscription {
-    /// The version it was written in.
     pub version: i16,
-    /// Topic names.
     pub topics: Vec<Arc<str>>,
-    /// What the client's assignor added; such a group cannot be assigned by the server.
+    /// Opaque data of the client-side assignor.
     pub user_data: Option<Bytes>,
-    /// Partitions it still owns, by topic (from version 1).
+    /// The partitions that the consumer still owns, by topic (from version 1).
     pub owned_partitions: Vec<(Arc<str>, Vec<i32>)>,
-    /// The generation in which it got them (from version 2).
+    /// The generation in which those partitions were assigned (from version 2).
     pub generation_id: i32,
-    /// Its rack (from version 3).
+    /// The consumer's `client.rack` (from version 3).
     pub rack_id: Option<Arc<str>>,
 }
 
@@ -31,7 +28,7 @@ pub struct Subscription {
 pub type Assignment = Vec<(Arc<str>, Vec<i32>)>;
 
 fn nullable_bytes(reader: &mut Reader<'_>) -> Result<Option<Bytes>, RecordError> {
-    // The old form's bytes are a list of single bytes with a four-byte length; -1 is null.
+    // The field has a four-byte length prefix, where -1 means null.
     let length = reader.i32("user data")?;
     if length < 0 {
         return Ok(None);
@@ -48,10 +45,6 @@ fn topic_partitions(reader: &mut Reader<'_>) -> Result<(Arc<str>, Vec<i32>), Rec
 }
 
 impl Subscription {
-    /// Reads a member's metadata.
-    ///
-    /// # Errors
-    /// [`RecordError`] for bytes that are not a consumer's subscription.
     pub fn decode(bytes: &[u8]) -> Result<Self, RecordError> {
         let mut reader = Reader::untrusted(bytes);
         let version = reader.i16("version")?;
@@ -69,7 +62,6 @@ impl Subscription {
         })
     }
 
-    /// Writes a member's metadata (tests and conversions).
     #[must_use]
     pub fn encode(&self) -> Bytes {
         let mut writer = Writer::new(self.version, false, 64);
@@ -94,10 +86,7 @@ impl Subscription {
     }
 }
 
-/// The topics of a member's metadata, in any version.
-///
-/// # Errors
-/// [`RecordError`] for bytes that are not a consumer's subscription.
+/// Decodes only the topic names of a subscription, which all versions begin with.
 pub fn subscribed_topics(bytes: &[u8]) -> Result<Vec<Arc<str>>, RecordError> {
     let mut reader = Reader::untrusted(bytes);
     let version = reader.i16("version")?;
@@ -107,7 +96,7 @@ pub fn subscribed_topics(bytes: &[u8]) -> Result<Vec<Arc<str>>, RecordError> {
     reader.list("topics", |reader| reader.str("topic"))
 }
 
-/// Writes an assignment as a member of that version reads it.
+/// Encodes an assignment in `version`, or in the closest supported version.
 #[must_use]
 pub fn encode_assignment(version: i16, topics: &[(Arc<str>, Vec<i32>)]) -> Bytes {
     let mut writer = Writer::new(version.clamp(0, MAX_VERSION), false, 64);
@@ -119,10 +108,7 @@ pub fn encode_assignment(version: i16, topics: &[(Arc<str>, Vec<i32>)]) -> Bytes
     writer.finish()
 }
 
-/// Reads an assignment: partitions by topic, and whether the client's assignor added data of its own.
-///
-/// # Errors
-/// [`RecordError`] for bytes that are not a consumer's assignment.
+/// Decodes an assignment. Also returns whether it carries user data of a client-side assignor.
 pub fn decode_assignment(bytes: &[u8]) -> Result<(Assignment, bool), RecordError> {
     let mut reader = Reader::untrusted(bytes);
     reader.i16("version")?;

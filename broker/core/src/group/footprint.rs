@@ -1,4 +1,5 @@
-//! Estimates of the memory that group state takes, in bytes, including map nodes and timers but not variable text.
+//! Memory estimates for group state, in bytes. They include map nodes and timers but not variable-length
+//! text.
 
 pub(super) const GROUP_BYTES: usize = 1_024;
 /// The first member of a group allocates the nodes of several maps.

@@ -1,4 +1,4 @@
-//! A shard with the loop that its module asks for, in memory: every record goes through its bytes.
+//! An in-memory driver for a shard. Every record is encoded and decoded on its way into the log.
 
 use super::classic::{
     Client, HeartbeatRequest, JoinReply, JoinRequest, LeaveRequest, LeaveResult, LeavingMember, SyncReply,
@@ -14,11 +14,11 @@ use ottla_types::{ErrorCode, ProducerId, TopicId, Uuid};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// Topics by name; ids are made from the names.
+/// Topics by name, with ids derived from the names.
 #[derive(Debug, Clone, Default)]
 pub struct FixedTopics {
     pub topics: BTreeMap<Arc<str>, Topic>,
-    /// Names of topics that were deleted; all others are taken to be there where only that is asked.
+    /// `has` reports every topic as existing unless it is listed here.
     pub gone: BTreeSet<&'static str>,
     pub version: i64,
 }
@@ -70,7 +70,7 @@ pub struct Harness {
     pub syncs: BTreeMap<Token, SyncReply>,
     /// Appends fail while set.
     pub broken: Option<ErrorCode>,
-    /// `stored` is held back while set.
+    /// Calls to `stored` are delayed while set.
     pub lagging: bool,
     pub unstored: Vec<AppendId>,
     next: u64,
@@ -110,7 +110,7 @@ impl Harness {
         Token(self.next)
     }
 
-    /// One step of the loop; an append that fails gives the error.
+    /// Runs a handler and appends its records. Returns the error of a failed append.
     pub fn try_call<R>(
         &mut self,
         handler: impl FnOnce(&mut Shard, RequestContext<'_>) -> CoordinatorResult<R>,
@@ -177,7 +177,7 @@ impl Harness {
         }
     }
 
-    /// Time passes; everything due on the way happens at its moment.
+    /// Advances the clock and fires each timer at its deadline.
     pub fn pass(&mut self, ms: u64) {
         let end = self.now_ms + ms;
         while let Some(due) = self.shard.poll_timeout().filter(|due| *due <= end) {
@@ -187,7 +187,7 @@ impl Harness {
         self.now_ms = end;
     }
 
-    /// The coordinator moves: a new shard is loaded from the log's bytes.
+    /// Simulates a coordinator failover by loading a new shard from the log.
     pub fn reload(&mut self) {
         let at = self.at();
         let old = std::mem::replace(&mut self.shard, Shard::new(self.settings.clone().into()));
@@ -205,7 +205,6 @@ impl Harness {
         self.call(|shard, call| shard.loaded(call));
     }
 
-    // Requests of the classic protocol.
 
     pub fn join(&mut self, who: Who<'_>) -> (Token, Option<JoinReply>) {
         let token = self.token();
@@ -223,7 +222,7 @@ impl Harness {
             supports_skipping_assignment: true,
             fresh_id: Uuid::from_u128(token.0.into()),
         };
-        // Where the reply comes later the machine answers, also for an append that fails.
+        // The shard itself answers a deferred request, even if the append fails.
         let mut later = false;
         let reply = self.try_call(|shard, call| {
             let outcome = shard.join(call, &request);
@@ -238,7 +237,7 @@ impl Harness {
         (token, reply)
     }
 
-    /// Joins and waits for nothing: the member is alone or completes the group.
+    /// Joins and expects a reply without delay, because the member is alone or the last to join.
     pub fn joined(&mut self, who: Who<'_>) -> JoinReply {
         let (token, reply) = self.join(who);
         let reply = reply.or_else(|| {
@@ -298,7 +297,6 @@ impl Harness {
         self.try_call(|shard, call| shard.leave(call, &request).unwrap())
     }
 
-    // The consumer protocol.
 
     pub fn beat(&mut self, member: &Beat<'_>) -> Result<consumer::HeartbeatReply, ErrorCode> {
         let request = consumer::HeartbeatRequest {
@@ -334,7 +332,6 @@ impl Harness {
         }
     }
 
-    // Offsets.
 
     pub fn commit(&mut self, group: &str, member: &str, generation: i32, offset: i64) -> ErrorCode {
         let from = Committer {
@@ -381,7 +378,7 @@ impl Harness {
     }
 }
 
-/// A member about to join.
+/// The parameters of a JoinGroup request.
 #[derive(Debug, Clone)]
 pub struct Who<'a> {
     pub group: &'a str,
@@ -421,7 +418,7 @@ impl<'a> Who<'a> {
     }
 }
 
-/// A consumer member's heartbeat.
+/// The parameters of a ConsumerGroupHeartbeat request.
 #[derive(Debug, Clone, Default)]
 pub struct Beat<'a> {
     pub member: &'a str,
@@ -431,7 +428,7 @@ pub struct Beat<'a> {
     pub regex: Option<&'a str>,
     pub assignor: Option<&'a str>,
     pub owned: Option<consumer::Partitions>,
-    /// As clients do after an answer that did not come: the time-out is named, so that all is told again.
+    /// Includes the rebalance timeout, as clients do after a lost response, so that the assignment is resent.
     pub says_everything: bool,
 }
 

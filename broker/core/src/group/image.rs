@@ -1,11 +1,11 @@
-//! The cluster's metadata as group coordination sees it.
+//! Implements [`Topics`] for the metadata image.
 
 use super::topics::{Topic, Topics};
 use crate::metadata::{Image, TopicImage};
 use ottla_types::TopicId;
 use std::sync::Arc;
 
-/// The racks of each partition's replicas; empty if no broker of the topic has one.
+/// The racks of each partition's replicas; empty if no broker has a rack.
 fn racks(image: &Image, topic: &TopicImage) -> Vec<Vec<Arc<str>>> {
     if image.brokers().values().all(|broker| broker.rack.is_none()) {
         return Vec::new();

@@ -1,11 +1,12 @@
-//! Consumer groups and committed offsets: [`Shard`] is the machine for one partition of `__consumer_offsets`.
+//! Group coordination and committed offsets. [`Shard`] is the state machine for one partition of
+//! `__consumer_offsets`.
 //!
-//! The module decides who is a member, who leads or owns what, when members must rebalance and which offsets are
-//! committed. It touches nothing: handlers return records and replies, [`Shard::replay`] changes the state that
-//! lasts, time-outs are data. How a loop drives it is written at [`coordinator`].
+//! The module decides membership, partition ownership, when to rebalance and which offsets are committed.
+//! There is no I/O: handlers return records and replies, and time, topic metadata and random ids are
+//! arguments. [`coordinator`] documents how to drive a shard.
 //!
-//! Subjects: [`classic`] groups, [`consumer`] groups (KIP-848), [`offsets`], and [`records`], the bytes of the log. Time, topics and fresh ids
-//! are arguments.
+//! [`classic`] and [`consumer`] (KIP-848) implement the two rebalance protocols, [`offsets`] manages
+//! committed offsets, and [`records`] defines the log format.
 
 pub mod classic;
 pub mod consumer;
@@ -29,15 +30,15 @@ pub use settings::{AssignorName, CoordinatorConfig, GroupSettings, MigrationPoli
 pub use topics::{NoTopics, Topic, Topics};
 pub use turn::{AppendId, CoordinatorResult, Counters, Effect, Refusal, Timestamps, Token};
 
-/// The partition of `__consumer_offsets` that keeps a group: Java's string hash, as Kafka partitions it.
+/// Maps a group to its partition of `__consumer_offsets` with Java's `String.hashCode`, as Kafka does.
 ///
 /// # Panics
-/// Never for a positive number of partitions; zero is a programmer's mistake.
+/// Panics if `partitions` is not positive.
 #[must_use]
 pub fn partition_for(group_id: &str, partitions: i32) -> i32 {
     assert!(partitions > 0, "__consumer_offsets has no partitions");
     let hash =
         group_id.encode_utf16().fold(0_i32, |hash, unit| hash.wrapping_mul(31).wrapping_add(i32::from(unit)));
-    // Kafka's Utils.abs: the least value counts as zero.
+    // Kafka's `Utils.abs` maps `i32::MIN` to zero.
     hash.checked_abs().unwrap_or(0) % partitions
 }

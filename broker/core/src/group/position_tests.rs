@@ -1,4 +1,4 @@
-//! A group keeps its members and its offsets, in both protocols, whatever its coordinator misses.
+//! Groups of both protocols keep their members and offsets through coordinator stalls, reloads and failures.
 
 use super::coordinator::tests::{consumer_group, is_consumer_group};
 use super::coordinator::{PROGRESS_INTERVAL_MS, Progress};

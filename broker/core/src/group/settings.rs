@@ -1,13 +1,12 @@
-//! The settings that group coordination obeys, under Kafka's names, and what a single group may override.
+//! The group coordinator's settings and their per-group overrides.
 
 use std::collections::BTreeMap;
 
-/// Which server-side assignor.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum AssignorName {
-    /// Spreads partitions evenly and keeps what members have.
+    /// Spreads partitions evenly with as few moves as possible.
     Uniform,
-    /// Gives every member a range of each topic, so that equal partitions of topics meet.
+    /// Assigns contiguous ranges, which co-partitions topics of equal size.
     Range,
 }
 
@@ -21,28 +20,25 @@ impl AssignorName {
         }
     }
 
-    /// The assignor of that name.
     #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
         [Self::Uniform, Self::Range].into_iter().find(|assignor| assignor.name() == name)
     }
 }
 
-/// `group.consumer.migration.policy`: which way a group may change its protocol while it has members.
+/// The directions in which a non-empty group may change its protocol (`group.consumer.migration.policy`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MigrationPolicy {
-    /// Both ways.
     Bidirectional,
-    /// From classic to consumer.
+    /// Only from the classic to the consumer protocol.
     Upgrade,
-    /// From consumer to classic.
+    /// Only from the consumer to the classic protocol.
     Downgrade,
-    /// Not at all.
     Disabled,
 }
 
 impl MigrationPolicy {
-    /// The policy of that name, in any case of letters.
+    /// Parses a policy name, ignoring case.
     #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
         match name.to_ascii_lowercase().as_str() {
@@ -54,54 +50,45 @@ impl MigrationPolicy {
         }
     }
 
-    /// May a classic group with members become a consumer group?
     #[must_use]
     pub const fn upgrades(self) -> bool {
         matches!(self, Self::Bidirectional | Self::Upgrade)
     }
 
-    /// May a consumer group with members become a classic group?
     #[must_use]
     pub const fn downgrades(self) -> bool {
         matches!(self, Self::Bidirectional | Self::Downgrade)
     }
 }
 
-/// The broker's settings for groups. Field names are the keys with dots as underscores.
+/// The broker-wide settings. Field names are Kafka's keys with underscores instead of dots.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CoordinatorConfig {
-    /// `group.min.session.timeout.ms`.
     pub group_min_session_timeout_ms: i32,
-    /// `group.max.session.timeout.ms`.
     pub group_max_session_timeout_ms: i32,
-    /// `group.initial.rebalance.delay.ms`: how long a new group waits for more members.
+    /// The time that an empty group waits for more members before its first rebalance.
     pub group_initial_rebalance_delay_ms: i32,
-    /// `group.max.size`, members of a classic group.
+    /// The member limit of a classic group.
     pub group_max_size: usize,
-    /// `group.consumer.max.size`, members of a consumer group.
+    /// The member limit of a consumer group.
     pub group_consumer_max_size: usize,
-    /// `group.consumer.session.timeout.ms`.
     pub group_consumer_session_timeout_ms: i32,
-    /// `group.consumer.heartbeat.interval.ms`.
     pub group_consumer_heartbeat_interval_ms: i32,
-    /// `group.consumer.assignors`; the first is the default.
+    /// The first assignor is the default.
     pub group_consumer_assignors: Vec<AssignorName>,
-    /// `group.consumer.migration.policy`.
     pub group_consumer_migration_policy: MigrationPolicy,
-    /// `group.consumer.assignment.interval.ms`: the least time between two assignments of a group (KIP-1263).
+    /// The minimum time between two target assignments of a group (KIP-1263).
     pub group_consumer_assignment_interval_ms: i32,
-    /// `group.consumer.regex.refresh.interval.ms`: how often expressions are matched again (KIP-848).
     pub group_consumer_regex_refresh_interval_ms: i32,
-    /// `offset.metadata.max.bytes`, counted as Java counts characters.
+    /// Counted in UTF-16 code units, as in Kafka.
     pub offset_metadata_max_bytes: usize,
-    /// `offsets.retention.minutes`, in milliseconds.
+    /// The value of `offsets.retention.minutes` in milliseconds.
     pub offsets_retention_ms: i64,
-    /// `offsets.retention.check.interval.ms`.
     pub offsets_retention_check_interval_ms: u64,
 }
 
 impl Default for CoordinatorConfig {
-    /// Kafka 4.3's defaults.
+    /// Returns the defaults of Kafka 4.3.
     fn default() -> Self {
         Self {
             group_min_session_timeout_ms: 6_000,
@@ -122,23 +109,18 @@ impl Default for CoordinatorConfig {
     }
 }
 
-/// What one group overrides (the `group` config resource); already validated against the broker's bounds.
+/// The settings of one `group` config resource, already validated against the broker's bounds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Overrides {
-    /// `consumer.session.timeout.ms`.
     pub consumer_session_timeout_ms: Option<i32>,
-    /// `consumer.heartbeat.interval.ms`.
     pub consumer_heartbeat_interval_ms: Option<i32>,
-    /// `consumer.assignment.interval.ms`.
     pub consumer_assignment_interval_ms: Option<i32>,
 }
 
-/// The broker's settings and the overrides of single groups.
+/// The broker-wide settings, and overrides keyed by group id.
 #[derive(Debug, Clone, Default)]
 pub struct GroupSettings {
-    /// The broker's.
     pub broker: CoordinatorConfig,
-    /// By group id.
     pub overrides: BTreeMap<String, Overrides>,
 }
 
@@ -147,21 +129,18 @@ impl GroupSettings {
         self.overrides.get(group_id).copied().unwrap_or_default()
     }
 
-    /// How long a member of the group may be silent.
     #[must_use]
     pub fn consumer_session_timeout_ms(&self, group_id: &str) -> i32 {
         let own = self.overrides(group_id).consumer_session_timeout_ms;
         own.unwrap_or(self.broker.group_consumer_session_timeout_ms)
     }
 
-    /// How often a member of the group should speak.
     #[must_use]
     pub fn consumer_heartbeat_interval_ms(&self, group_id: &str) -> i32 {
         let own = self.overrides(group_id).consumer_heartbeat_interval_ms;
         own.unwrap_or(self.broker.group_consumer_heartbeat_interval_ms)
     }
 
-    /// The least time between two assignments of the group.
     #[must_use]
     pub fn consumer_assignment_interval_ms(&self, group_id: &str) -> i32 {
         let own = self.overrides(group_id).consumer_assignment_interval_ms;

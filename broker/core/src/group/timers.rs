@@ -1,55 +1,52 @@
-//! Time-outs as data: what is due, and when the machine wants to be woken.
+//! The coordinator's timers. They are plain data, and the driver supplies the time.
 //!
-//! Invariants: at most one timer per key; timers due at the same moment fire in the order they were set.
-//! Extending a timer (every heartbeat does) only notes the later moment: the queue is touched when the earlier
-//! one comes, so that a commit or heartbeat costs one hash look-up.
+//! There is at most one timer per key, and timers with equal deadlines fire in the order they were set.
+//! Extending a timer only updates its deadline; the timer is requeued when the old deadline is reached. A
+//! heartbeat or commit therefore costs a single hash lookup.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-/// What a timer is for.
+/// Identifies a timer. The fields are the group id and, where present, the member id.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Key {
-    /// A classic member's session, or a pending member's time to come back.
+    /// The session timeout of a classic member or pending member.
     ClassicSession(Arc<str>, Arc<str>),
-    /// A classic group's wait for members to join.
+    /// The deadline of a classic group's join phase.
     ClassicJoin(Arc<str>),
-    /// A classic group's wait for members to sync.
+    /// The deadline for all members of a classic group to send SyncGroup.
     ClassicSync(Arc<str>),
-    /// A consumer member's session.
+    /// The session timeout of a consumer group member.
     ConsumerSession(Arc<str>, Arc<str>),
-    /// A consumer member's time to give partitions up.
+    /// The deadline for a member to revoke its partitions.
     ConsumerRebalance(Arc<str>, Arc<str>),
-    /// A classic member of a consumer group must join.
+    /// The deadline for a classic member of a consumer group to send JoinGroup.
     ConsumerJoin(Arc<str>, Arc<str>),
-    /// A classic member of a consumer group must sync.
+    /// The deadline for a classic member of a consumer group to send SyncGroup.
     ConsumerSync(Arc<str>, Arc<str>),
-    /// A consumer group's next target assignment may be computed.
+    /// The end of a consumer group's assignment interval.
     ConsumerAssign(Arc<str>),
-    /// The next look at expired offsets.
+    /// The next scan for expired offsets.
     OffsetExpiry,
 }
 
-/// What a timer needs to know when it fires.
+/// Extra data for the handler of an expired timer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
-    /// The key says it all.
     Plain,
-    /// A new group's first rebalance: the step now taken and the time that may still be waited after it.
+    /// One step of the initial rebalance delay, and the part of the rebalance timeout that remains after it.
     InitialRebalance {
-        /// The length of this step.
         delay_ms: u64,
-        /// What is left of the rebalance time-out after it.
         remaining_ms: u64,
     },
-    /// Only if the group or member is still at this generation or epoch.
+    /// The timer applies only if the group or member is still at this generation or epoch.
     AtEpoch(i32),
 }
 
 #[derive(Debug)]
 struct Timer {
     due_ms: u64,
-    /// Its place in the queue; never later than `due_ms`.
+    /// The timer's queue key as (time, sequence). That time is never later than `due_ms`.
     queued: (u64, u64),
     purpose: Purpose,
 }
@@ -96,32 +93,30 @@ impl Timers {
         }
     }
 
-    /// Forgets a timer.
     pub fn cancel(&mut self, key: &Key) {
         if let Some(timer) = self.by_key.remove(key) {
             self.queue.remove(&timer.queued);
         }
     }
 
-    /// Is there such a timer?
     #[must_use]
     pub fn contains(&self, key: &Key) -> bool {
         self.by_key.contains_key(key)
     }
 
-    /// When the timer is due, and what for.
+    /// Returns a timer's deadline and payload.
     #[must_use]
     pub fn get(&self, key: &Key) -> Option<(u64, Purpose)> {
         self.by_key.get(key).map(|timer| (timer.due_ms, timer.purpose))
     }
 
-    /// When to look again; may be early, never late.
+    /// A lower bound for the earliest deadline.
     #[must_use]
     pub fn next_ms(&self) -> Option<u64> {
         self.queue.first_key_value().map(|((due_ms, _), _)| *due_ms)
     }
 
-    /// Takes out one timer that is due.
+    /// Removes and returns one expired timer.
     pub fn pop_due(&mut self, now_ms: u64) -> Option<(Key, Purpose)> {
         while let Some(first) = self.queue.first_entry() {
             if first.key().0 > now_ms {

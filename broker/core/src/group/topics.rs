@@ -1,36 +1,30 @@
-//! What the machines must know of the cluster's topics.
+//! The topic metadata that group coordination needs.
 
 use ottla_types::TopicId;
 use std::sync::Arc;
 
-/// A topic as group coordination sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Topic {
-    /// Its id.
     pub id: TopicId,
-    /// Its name.
     pub name: Arc<str>,
-    /// How many partitions it has.
     pub partitions: i32,
     /// The racks of each partition's replicas, by partition; empty where racks are not known.
     pub racks: Vec<Vec<Arc<str>>>,
 }
 
-/// The cluster's topics at one moment.
+/// A snapshot of the cluster's topics.
 pub trait Topics {
-    /// The topic of that name.
     fn by_name(&self, name: &str) -> Option<Topic>;
-    /// The topic of that id.
     fn by_id(&self, id: TopicId) -> Option<Topic>;
-    /// Is there this topic? An id of zero is any.
+    /// True if the topic exists with this id. A zero id matches any.
     fn has(&self, name: &str, id: TopicId) -> bool;
-    /// All names, ascending.
+    /// All topic names in ascending order.
     fn names(&self) -> Vec<Arc<str>>;
-    /// Grows with every change of topics, partitions or racks: the offset of the metadata log will do.
+    /// Increases with every change of topics, partitions or racks. The metadata log offset is sufficient.
     fn version(&self) -> i64;
 }
 
-/// No topics at all.
+/// A cluster without any topics.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct NoTopics;
 

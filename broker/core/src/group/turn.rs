@@ -1,4 +1,4 @@
-//! What every handler is given and gives back.
+//! The inputs and outputs that all coordinator handlers share.
 
 use super::classic;
 use super::records::Record;
@@ -10,24 +10,24 @@ use ottla_types::{ErrorCode, TimestampMs};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-/// The time of a call.
+/// The monotonic and wall-clock times of one event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Timestamps {
-    /// Monotonic milliseconds: time-outs.
+    /// Monotonic milliseconds, used for timeouts.
     pub now_ms: u64,
-    /// Wall clock: what is stored.
+    /// Unix milliseconds, used in records.
     pub wall_ms: TimestampMs,
 }
 
-/// The caller's name for a request whose reply may come later; unique per shard while it waits.
+/// Identifies a request whose reply may be deferred. Must be unique among a shard's deferred requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Token(pub u64);
 
-/// Names the records of one outcome whose fate the machine wants to hear.
+/// Identifies an append whose result the driver must report to [`Shard::stored`](super::Shard::stored).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct AppendId(pub u64);
 
-/// Why a request was refused.
+/// An error code with a message for the client.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message} ({})", code.name())]
 pub struct Refusal {
@@ -36,18 +36,15 @@ pub struct Refusal {
 }
 
 impl Refusal {
-    /// A refusal in words a user can read.
     pub fn new(code: ErrorCode, message: impl Into<Cow<'static, str>>) -> Self {
         Self { code, message: message.into() }
     }
 
-    /// Kafka's error code.
     #[must_use]
     pub const fn code(&self) -> ErrorCode {
         self.code
     }
 
-    /// The words.
     #[must_use]
     pub fn message(&self) -> &str {
         &self.message
@@ -60,17 +57,16 @@ impl From<Refusal> for ErrorCode {
     }
 }
 
-/// What a handler decided: append these records as one batch, replay them, then answer.
+/// A handler's output. The driver appends the records, replays them and then sends the reply.
 #[derive(Debug, PartialEq, Eq)]
 #[must_use]
 pub struct CoordinatorResult<R> {
-    /// To append, in this order, all or none; may be empty.
     pub records: Vec<Record>,
-    /// Report the fate of `records` with this name.
+    /// Set if the shard needs the result of the append.
     pub append: Option<AppendId>,
-    /// False if the records may be appended as several batches, in order (deletions of any number).
+    /// False if the records may be split into several batches, as for bulk deletions.
     pub atomic: bool,
-    /// The answer, to be sent when the high watermark has passed everything replayed so far.
+    /// Must not be sent until all records replayed so far are committed.
     pub reply: R,
 }
 
@@ -80,44 +76,38 @@ impl<R> CoordinatorResult<R> {
     }
 }
 
-/// A reply to a request that had to wait. It is sent at once: an assignment is in it only after it was stored.
+/// A reply to a deferred request. The driver can send it immediately, because any assignment in it is already
+/// committed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Effect {
-    /// Answer a JoinGroup.
     Join {
-        /// The request.
         token: Token,
-        /// Its answer.
         reply: classic::JoinReply,
     },
-    /// Answer a SyncGroup.
     Sync {
-        /// The request.
         token: Token,
-        /// Its answer.
         reply: classic::SyncReply,
     },
 }
 
-/// What to do when the fate of appended records is known.
+/// The work that remains once an append has succeeded or failed.
 #[derive(Debug)]
 pub(super) enum Completion {
-    /// A leader's assignment was stored or not.
+    /// Distributes the leader's assignment, or rebalances on failure.
     ClassicSync(classic::StoredAssignment),
-    /// A static member's new id was stored or not.
+    /// Confirms a static member's new id, or restores the old one on failure.
     ClassicStaticJoin(Box<classic::StoredReplacement>),
-    /// A new group with its first joining member was stored or not.
-    /// The last field is the empty consumer group that it replaces.
+    /// On failure, rejects a new group's first join and restores the empty consumer group that it replaced.
     ClassicJoin(std::sync::Arc<str>, Token, Option<super::coordinator::Group>),
-    /// What a classic member of a consumer group said as it joined was stored or not; with the timers that it had.
+    /// On failure, restores the timers of a classic member that joined a consumer group.
     ConsumerJoin([(Option<(u64, Purpose)>, Key); 2]),
-    /// A timer's records were not stored: try again.
+    /// On failure, reschedules the timer that produced the records.
     Retry(Key, Purpose),
-    /// A consumer group became a classic one, or did not; after a timer, which is then tried again.
+    /// On failure, discards the downgraded group and reschedules the triggering timer, if any.
     Downgrade(std::sync::Arc<str>, Option<(Key, Purpose)>),
 }
 
-/// Completions that wait; as many as there are appends under way.
+/// The completions of all appends in flight.
 #[derive(Debug, Default)]
 pub(super) struct Completions {
     waiting: BTreeMap<AppendId, Completion>,
@@ -137,25 +127,22 @@ impl Completions {
     }
 }
 
-/// What happened since the shard was made, for metrics; soft.
+/// Metric counters since the shard was created. They are not persisted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Counters {
-    /// Offsets committed.
     pub offset_commits: u64,
-    /// Offsets deleted by request.
+    /// Offsets removed by OffsetDelete requests.
     pub offset_deletions: u64,
-    /// Offsets that became too old.
     pub offset_expirations: u64,
     /// Generations of classic groups that became stable.
     pub classic_rebalances: u64,
-    /// Epochs of consumer groups.
+    /// Epoch bumps of consumer groups.
     pub consumer_rebalances: u64,
-    /// Members that were silent, or slow, for too long.
+    /// Members removed by a session or rebalance timeout.
     pub expired_members: u64,
 }
 
 impl Counters {
-    /// Adds what happened elsewhere.
     pub const fn add(&mut self, other: &Self) {
         self.offset_commits += other.offset_commits;
         self.offset_deletions += other.offset_deletions;
@@ -166,7 +153,7 @@ impl Counters {
     }
 }
 
-/// One turn of the machine: what a handler may read and touch besides its group.
+/// Gives a handler access to the shard's shared state, and collects its output for one event.
 pub(super) struct Turn<'a> {
     pub(super) at: Timestamps,
     pub(super) settings: &'a GroupSettings,
@@ -182,7 +169,7 @@ pub(super) struct Turn<'a> {
 }
 
 impl Turn<'_> {
-    /// Sets a timer `delay_ms` from now; a negative delay is none.
+    /// Sets a timer `delay_ms` from now. A negative delay counts as zero.
     pub(super) fn set_timer(&mut self, key: Key, delay_ms: i32, purpose: Purpose) {
         let delay_ms = u64::try_from(delay_ms).unwrap_or(0);
         self.timers.set(key, self.at.now_ms.saturating_add(delay_ms), purpose);
@@ -195,7 +182,7 @@ impl Turn<'_> {
         self.events.push(GroupEvent { group: group.clone(), kind, member });
     }
 
-    /// Wants to hear of the fate of this turn's records.
+    /// Registers work to run when the append of this event's records has finished.
     pub(super) fn on_stored(&mut self, completion: Completion) {
         debug_assert!(self.append.is_none(), "one completion a turn");
         self.append = Some(self.completions.add(completion));
@@ -209,7 +196,6 @@ impl Turn<'_> {
         self.effects.push(Effect::Sync { token, reply });
     }
 
-    /// Ends the turn with its answer.
     pub(super) fn outcome<R>(self, reply: R) -> CoordinatorResult<R> {
         CoordinatorResult { records: self.records, append: self.append, atomic: self.atomic, reply }
     }

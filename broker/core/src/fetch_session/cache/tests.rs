@@ -57,7 +57,7 @@ fn refused(opened: OpenResult) -> ErrorCode {
     }
 }
 
-/// A new session of `size` partitions; 0 if it got none.
+/// Creates a session of `size` partitions and returns its id, or 0 if the cache refused it.
 fn session(cache: &mut Cache, now_ms: u64, who: FetchClient, size: i32) -> i32 {
     let context = context(cache.open(now_ms, SessionHeader::INITIAL, who, wants(0..size), &[]));
     cache.finish(now_ms, context)

@@ -1,42 +1,35 @@
-//! What tools see of a classic group.
+//! The DescribeGroups view and the memory estimate of a classic group.
 
 use super::state::{Group, State};
 use crate::group::footprint::{FIRST_MEMBER_BYTES, MEMBER_BYTES, NAME_BYTES};
 use bytes::Bytes;
 use std::sync::Arc;
 
-/// A group as DescribeGroups shows it.
+/// One group of a DescribeGroups response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupDescription {
-    /// The state's name; `Dead` for a group that is not there.
+    /// Kafka's name of the state, or `Dead` for an unknown group.
     pub state: &'static str,
     /// Empty for a group that only commits offsets.
     pub protocol_type: Arc<str>,
-    /// The assignor, while the group is stable.
+    /// The selected assignor; empty unless the group is stable.
     pub protocol: Arc<str>,
-    /// Its members.
     pub members: Vec<DescribedMember>,
 }
 
-/// A member as DescribeGroups shows it.
+/// A member in a DescribeGroups response. Metadata and assignment are empty unless the group is stable.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DescribedMember {
-    /// Its id.
     pub member_id: Arc<str>,
-    /// The static member's name.
     pub group_instance_id: Option<Arc<str>>,
-    /// `client.id`.
     pub client_id: Arc<str>,
-    /// Where it came from.
     pub client_host: Arc<str>,
-    /// Its metadata, while the group is stable.
     pub metadata: Bytes,
-    /// Its assignment, while the group is stable.
     pub assignment: Bytes,
 }
 
 impl GroupDescription {
-    /// What is shown of a group that does not exist.
+    /// The description of a group that does not exist.
     #[must_use]
     pub fn dead() -> Self {
         Self { state: "Dead", protocol_type: Arc::from(""), protocol: Arc::from(""), members: Vec::new() }
@@ -44,7 +37,7 @@ impl GroupDescription {
 }
 
 impl Group {
-    /// The estimated memory of its members, including the pending ones.
+    /// Estimates the memory of all members, including pending ones.
     pub(in crate::group) fn memory_bytes(&self) -> usize {
         self.members.len().min(1) * FIRST_MEMBER_BYTES
             + self.members.values().map(super::Member::memory_bytes).sum::<usize>()
@@ -53,7 +46,6 @@ impl Group {
             + self.protocol_type().map_or(0, str::len)
     }
 
-    /// The group as tools see it.
     #[must_use]
     pub fn describe(&self) -> GroupDescription {
         let stable = self.state == State::Stable;

@@ -1,4 +1,4 @@
-//! Time-outs of a classic group: sessions, joins and syncs.
+//! Session, join and sync timeouts of a classic group.
 
 use super::state::{Group, State};
 use crate::diagnostics::GroupEventKind;
@@ -6,7 +6,7 @@ use crate::group::turn::Turn;
 use std::sync::Arc;
 
 impl Group {
-    /// A member was silent for too long, or a pending one did not come back.
+    /// Removes a member that missed its heartbeats, or a pending member that did not rejoin.
     pub(in crate::group) fn session_expired(&mut self, turn: &mut Turn<'_>, member_id: &str) {
         let alive = self.members.get(member_id).is_none_or(super::member::Member::satisfies_heartbeat);
         if alive && !self.pending_join.contains(member_id) {
@@ -17,21 +17,20 @@ impl Group {
         match self.state {
             State::Stable | State::CompletingRebalance if !alive => self.rebalance_or_complete_join(turn),
             State::PreparingRebalance if self.has_all_members_joined() => {
-                // Not maybe_complete_join: nobody may be left to wait out the initial delay for.
+                // Unlike `maybe_complete_join`, this skips the initial delay, as the group may now be empty.
                 self.complete_join(turn);
             }
             _ => {}
         }
     }
 
-    /// The rebalance time-out passed: go on without those who are missing.
+    /// Completes the join phase without the members that missed the rebalance timeout.
     pub(in crate::group) fn join_expired(&mut self, turn: &mut Turn<'_>) {
         if self.state == State::PreparingRebalance {
             self.complete_join(turn);
         }
     }
 
-    /// One step of a new group's delay passed.
     pub(in crate::group) fn initial_delay_expired(
         &mut self,
         turn: &mut Turn<'_>,
@@ -43,7 +42,7 @@ impl Group {
         }
     }
 
-    /// Members that joined but never asked for their assignment are out (the leader may be among them).
+    /// Removes the members that joined but sent no SyncGroup, which may include the leader.
     pub(in crate::group) fn sync_expired(&mut self, turn: &mut Turn<'_>, generation_id: i32) {
         let waits = matches!(self.state, State::CompletingRebalance | State::Stable);
         if !waits || generation_id != self.generation_id || self.pending_sync.is_empty() {

@@ -1,4 +1,4 @@
-//! Heartbeat: the member lives, and learns whether it must rejoin.
+//! Handles Heartbeat, which extends a member's session and signals when it must rejoin.
 
 use super::request::HeartbeatRequest;
 use super::state::{Group, State};
@@ -6,7 +6,6 @@ use crate::group::turn::Turn;
 use ottla_types::ErrorCode;
 
 impl Group {
-    /// Handles a Heartbeat.
     pub(in crate::group) fn heartbeat(
         &mut self,
         turn: &mut Turn<'_>,

@@ -1,4 +1,4 @@
-//! JoinGroup: who may join, under which id, and whether that needs a new generation.
+//! Handles JoinGroup: admits the member, assigns its id and starts a rebalance if needed.
 
 use super::member::Member;
 use super::request::{JoinReply, JoinRequest};
@@ -10,12 +10,12 @@ use bytes::Bytes;
 use ottla_types::ErrorCode;
 use std::sync::Arc;
 
-/// How long a member that was never part of a generation may wait for its first one.
+/// The maximum time that a new member waits for its first generation.
 const NEW_MEMBER_JOIN_TIMEOUT_MS: i32 = 5 * 60 * 1_000;
-/// Ids given out and not claimed yet; beyond it newcomers are refused, whatever `group.max.size` says.
+/// Limits member ids that were issued but not yet used, independently of `group.max.size`.
 const MAX_PENDING_MEMBERS: usize = 10_000;
 
-/// A static member that came back while the group was stable: how to undo it if it cannot be stored.
+/// The state needed to roll back the replacement of a static member if its record cannot be written.
 #[derive(Debug)]
 pub struct StoredReplacement {
     pub(super) group: Arc<str>,
@@ -33,7 +33,7 @@ impl StoredReplacement {
 }
 
 impl Group {
-    /// Handles a JoinGroup. `None`: the reply comes later.
+    /// Handles a JoinGroup request. Returns `None` if the reply is deferred.
     pub(in crate::group) fn join(
         &mut self,
         turn: &mut Turn<'_>,
@@ -54,7 +54,8 @@ impl Group {
         }
     }
 
-    /// Kafka's capacity rule: during a rebalance those who have joined count, so that the first to come stay.
+    /// Enforces `group.max.size`. As in Kafka, only members that have rejoined count during a rebalance, so
+    /// an oversized group keeps those that rejoin first.
     fn has_room_for(&self, turn: &Turn<'_>, member_id: &str) -> bool {
         let max = turn.settings.broker.group_max_size;
         match self.state {
@@ -114,9 +115,9 @@ impl Group {
         let unchanged = member.matches(&request.protocols);
         let leads = self.is_leader(&member_id);
         match self.state {
-            // The answer to its JoinGroup was lost: give it again.
+            // The member lost its JoinGroup response, so resend it.
             State::CompletingRebalance if unchanged => Some(self.join_reply(&member_id, leads)),
-            // A follower that comes back with nothing new learns where the group stands; a leader wants a rebalance.
+            // An unchanged follower gets the current generation. A rejoining leader triggers a rebalance.
             State::Stable if unchanged && !leads => Some(self.join_reply(&member_id, false)),
             State::Empty => Some(JoinReply::refused(ErrorCode::UnknownMemberId, member_id)),
             _ => {
@@ -153,7 +154,8 @@ impl Group {
         self.rebalance_or_complete_join(turn);
     }
 
-    /// A static member restarted (KIP-345). In a stable group whose protocol stays the same nobody else notices.
+    /// Replaces a static member that restarted (KIP-345). A stable group only rebalances if its selected
+    /// protocol changes.
     fn join_replacing(
         &mut self,
         turn: &mut Turn<'_>,
@@ -184,7 +186,7 @@ impl Group {
         }
     }
 
-    /// The group with its first member could not be stored: the member must try again.
+    /// Fails the first JoinGroup of a new group whose record could not be written.
     pub(in crate::group) fn join_not_stored(&mut self, turn: &mut Turn<'_>, token: Token, error: ErrorCode) {
         let waits = self.members.values().find(|member| member.awaiting_join == Some(token));
         let Some(member_id) = waits.map(|member| Arc::clone(&member.id)) else { return };
@@ -195,7 +197,7 @@ impl Group {
         self.remove(turn, &member_id);
     }
 
-    /// The static member's new id is stored, or must be forgotten.
+    /// Completes or rolls back the replacement of a static member once the append has finished.
     pub(in crate::group) fn replacement_stored(
         &mut self,
         turn: &mut Turn<'_>,
@@ -204,7 +206,7 @@ impl Group {
     ) {
         let StoredReplacement { old_id, new_id, mut before, leader_before, .. } = replacement;
         match stored {
-            // Meanwhile a rebalance may have answered, or the member may be gone.
+            // In the meantime a rebalance may have answered the request or removed the member.
             Ok(()) if self.state == State::Stable => {
                 let Some(token) = self.take_join(&new_id) else { return };
                 let leads = self.is_leader(&new_id);
@@ -212,7 +214,7 @@ impl Group {
                 if replacement.supports_skipping_assignment {
                     reply.skip_assignment = leads;
                 } else {
-                    // A client that cannot skip would assign anew if it were told that it leads.
+                    // Report the old leader id, or a client without KIP-814 would compute a new assignment.
                     reply.leader = leader_before.unwrap_or_default();
                 }
                 turn.join_reply(token, reply);
@@ -240,7 +242,7 @@ impl Group {
     }
 }
 
-/// The prefix is shortened because it may already be as long as a string of the protocol can be.
+/// Truncates the prefix, which may already have the maximum length of a protocol string.
 fn new_member_id(prefix: &str, request: &JoinRequest<'_>) -> Arc<str> {
     Arc::from(format!("{prefix:.1024}-{}", request.fresh_id))
 }

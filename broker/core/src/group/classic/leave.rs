@@ -1,4 +1,4 @@
-//! LeaveGroup: members go, the rest rebalances once.
+//! Handles LeaveGroup: removes the listed members and triggers a single rebalance.
 
 use super::request::{LeaveResult, LeavingMember};
 use super::state::{Group, State};
@@ -8,7 +8,6 @@ use ottla_types::ErrorCode;
 use std::sync::Arc;
 
 impl Group {
-    /// Handles a LeaveGroup; each member has its own verdict.
     pub(in crate::group) fn leave(
         &mut self,
         turn: &mut Turn<'_>,
@@ -34,7 +33,7 @@ impl Group {
         replies
     }
 
-    /// The id of the member or pending member meant.
+    /// Resolves an entry of the request to the id of a member or pending member.
     fn find_leaver(&self, leaver: &LeavingMember<'_>) -> Result<Arc<str>, ErrorCode> {
         if leaver.member_id.is_empty() {
             let named = leaver.group_instance_id.and_then(|name| self.static_member_id(name));

@@ -1,4 +1,4 @@
-//! A classic group to and from its record.
+//! Converts a classic group to and from its record, and handles loading and unloading.
 
 use super::member::Member;
 use super::request::{JoinReply, SyncReply};
@@ -11,7 +11,7 @@ use ottla_types::{ErrorCode, TimestampMs};
 use std::sync::Arc;
 
 impl Group {
-    /// The group as its record says: stable, or empty.
+    /// Restores a group from its record. The result is either stable or empty.
     #[must_use]
     pub(in crate::group) fn from_record(id: Arc<str>, value: &ClassicGroupValue) -> Self {
         let mut group = Self::new(id, value.state_timestamp_ms);
@@ -33,7 +33,6 @@ impl Group {
         group
     }
 
-    /// The group as it is stored, with these assignments.
     pub(in crate::group) fn to_record(&self, assignment: impl Fn(&Member) -> Bytes) -> Record {
         let protocol = self.protocol_name.as_deref().unwrap_or_default();
         let members = self.members.values().map(|member| member.to_record(protocol, assignment(member)));
@@ -48,7 +47,7 @@ impl Group {
         Record::ClassicGroup(Arc::clone(&self.id), Some(value))
     }
 
-    /// The group as it is stored before its first member is in.
+    /// Builds the record of a newly created group, before its first generation.
     pub(in crate::group) fn to_empty_record(&self) -> Record {
         let value = ClassicGroupValue {
             protocol_type: Arc::from(""),
@@ -61,7 +60,7 @@ impl Group {
         Record::ClassicGroup(Arc::clone(&self.id), Some(value))
     }
 
-    /// This broker now coordinates the group: sessions begin, and a group that has become too large rebalances.
+    /// Starts the session timers, and rebalances the group if it exceeds `group.max.size`.
     pub(in crate::group) fn loaded(&mut self, turn: &mut Turn<'_>) {
         for member_id in self.members.keys().cloned().collect::<Vec<_>>() {
             self.extend_session(turn, &member_id);
@@ -71,7 +70,7 @@ impl Group {
         }
     }
 
-    /// Whoever waits is answered with the error: the coordinator moves, or the group changes its protocol.
+    /// Fails all deferred JoinGroup and SyncGroup requests, on unload or on a protocol upgrade.
     pub(in crate::group) fn dismiss_all(&mut self, turn: &mut Turn<'_>, error: ErrorCode) {
         for member in self.members.values_mut() {
             if let Some(token) = member.awaiting_join.take() {
@@ -84,19 +83,19 @@ impl Group {
         self.joining = 0;
     }
 
-    /// A member's metadata for the protocol in use, or for its first one before there is any.
+    /// Returns a member's metadata for the selected protocol, or for its preferred one if none is selected.
     pub(in crate::group) fn metadata_of(&self, member: &Member) -> Bytes {
         let first = member.protocols.first().map(|(name, _)| Arc::clone(name));
         let protocol = self.protocol_name.clone().or(first).unwrap_or_default();
         member.metadata(&protocol)
     }
 
-    /// Takes a member over from a consumer group.
+    /// Adds a member of the consumer group that is being downgraded.
     pub(in crate::group) fn adopt(&mut self, member: Member) {
         self.add(member, consumer_protocol::PROTOCOL_TYPE);
     }
 
-    /// All members were taken over: the group is stable, at the consumer group's epoch.
+    /// Marks a downgraded group stable, with the consumer group's epoch as its generation.
     pub(in crate::group) fn adopted(&mut self, generation_id: i32, at: TimestampMs) {
         self.generation_id = generation_id;
         self.protocol_name = self.select_protocol();
@@ -104,7 +103,6 @@ impl Group {
         self.read_subscriptions();
     }
 
-    /// The group goes: nothing of it may fire any more.
     pub(in crate::group) fn cancel_timers(&self, turn: &mut Turn<'_>) {
         turn.timers.cancel(&self.join_key());
         turn.timers.cancel(&self.sync_key());

@@ -7,31 +7,25 @@ use crate::group::turn::Token;
 use bytes::Bytes;
 use std::sync::Arc;
 
-/// A member of a classic group.
 #[derive(Debug, Clone)]
 pub struct Member {
-    /// Its id.
     pub id: Arc<str>,
-    /// The static member's name.
+    /// The `group.instance.id` of a static member.
     pub instance_id: Option<Arc<str>>,
-    /// `client.id`.
     pub client_id: Arc<str>,
-    /// Where it came from.
     pub client_host: Arc<str>,
-    /// How long it may take to rejoin.
     pub rebalance_timeout_ms: i32,
-    /// How long it may be silent.
     pub session_timeout_ms: i32,
-    /// Its protocols in the order it prefers them; after a reload only the chosen one.
+    /// Supported protocols with their metadata, in order of preference. A reload keeps only the selected one.
     pub protocols: Vec<(Arc<str>, Bytes)>,
-    /// What the leader gave it.
+    /// The opaque assignment from the group leader.
     pub assignment: Bytes,
-    /// A JoinGroup of it that waits.
+    /// The member's deferred JoinGroup request.
     pub(super) awaiting_join: Option<Token>,
-    /// A SyncGroup of it that waits.
+    /// The member's deferred SyncGroup request.
     pub(super) awaiting_sync: Option<Token>,
-    /// It has not yet been part of a generation: it may be given up even while its JoinGroup waits, as its
-    /// connection may be gone.
+    /// True until the member's first generation. A new member can expire while its JoinGroup is deferred,
+    /// because the client may have disconnected.
     pub(super) is_new: bool,
 }
 
@@ -60,13 +54,13 @@ impl Member {
         found.map(|(_, metadata)| metadata.clone()).unwrap_or_default()
     }
 
-    /// Is what it brings now what it brought before?
+    /// True if the protocols and their metadata are unchanged.
     pub(super) fn matches(&self, protocols: &[(&str, Bytes)]) -> bool {
         self.protocols.len() == protocols.len()
             && self.protocols.iter().zip(protocols).all(|(own, other)| *own.0 == *other.0 && own.1 == other.1)
     }
 
-    /// Waiting for the group is as good as a heartbeat.
+    /// A member cannot send heartbeats while it waits for a response, so the wait keeps it alive.
     pub(super) const fn satisfies_heartbeat(&self) -> bool {
         !self.is_new && (self.awaiting_join.is_some() || self.awaiting_sync.is_some())
     }
@@ -91,7 +85,6 @@ impl Member {
         }
     }
 
-    /// A member that comes from a consumer group.
     pub(in crate::group) fn adopted(
         id: &Arc<str>,
         about: &MemberValue,

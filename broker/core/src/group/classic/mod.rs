@@ -1,13 +1,15 @@
-//! Groups of the classic protocol: members join, one of them leads and assigns, all sync.
+//! Classic groups: members join, the leader computes the assignment, and all members fetch it with SyncGroup.
 //!
-//! What lasts (the generation with its members and assignments) is one record, written when the leader's
-//! assignment arrives, when the group becomes empty and when a static member is replaced; the group is rebuilt
-//! from it. Everything else (who waits, who is pending, votes) is soft: handlers change it at once, and a reload
-//! forgets it, after which members rejoin as they do when a coordinator moves.
+//! The durable state is one record with the generation, members and assignments. The record is written when
+//! the leader's assignment arrives, when the group becomes empty and when a static member is replaced.
+//! Deferred requests, pending members and protocol votes exist only in memory: handlers change them directly,
+//! and members rejoin after a reload.
 //!
-//! Invariants: those of [`Group`]; a generation has one leader and one assignment; a request waits in exactly
-//! one place and is answered exactly once. Rules: Kafka's `GroupMetadataManager` and `ClassicGroup`, KIP-134
-//! (initial delay), KIP-345 (static members), KIP-394 (known member ids), KIP-389 (`group.max.size`).
+//! Invariants: a generation has one leader and one assignment, and a deferred request is answered exactly
+//! once. `Group::check` asserts the structural ones.
+//!
+//! Sources: Kafka's `GroupMetadataManager` and `ClassicGroup`, KIP-134 (initial delay), KIP-345 (static
+//! members), KIP-389 (`group.max.size`) and KIP-394 (required member ids).
 
 mod describe;
 mod expiry;

@@ -1,4 +1,4 @@
-//! Whether a member of a classic group may commit or delete offsets.
+//! Validates offset commits and deletions against a classic group's membership.
 
 use super::state::{Group, State};
 use crate::group::offsets::{Committer, ExpiryBase};
@@ -7,7 +7,7 @@ use crate::planted::{self, Bug};
 use ottla_types::ErrorCode;
 
 impl Group {
-    /// May these offsets be committed? Commits without member and generation are for groups without members.
+    /// Fences stale committers. Only an empty group accepts a plain commit without member id and generation.
     pub(in crate::group) fn validate_commit(&self, from: &Committer<'_>) -> Result<(), ErrorCode> {
         if from.generation_id_or_member_epoch < 0 && self.state == State::Empty {
             return Ok(());
@@ -25,7 +25,7 @@ impl Group {
             return Err(ErrorCode::UnknownMemberId);
         }
         if !from.transactional && self.state == State::CompletingRebalance {
-            // Its partitions may already be someone else's.
+            // The member's partitions may already have been reassigned.
             return Err(ErrorCode::RebalanceInProgress);
         }
         Ok(())
@@ -38,7 +38,7 @@ impl Group {
         }
     }
 
-    /// May offsets be deleted? In a live group only where subscriptions can be read.
+    /// A non-empty group allows deletion only if its subscriptions can be parsed.
     pub(in crate::group) fn validate_offset_delete(&self) -> Result<(), ErrorCode> {
         if self.state == State::Empty || self.uses_consumer_protocol() {
             Ok(())
@@ -47,14 +47,15 @@ impl Group {
         }
     }
 
-    /// Since when the offsets of topics without a subscriber age (KIP-211); `None` while subscriptions are unknown.
+    /// The start of retention for offsets of unsubscribed topics (KIP-211); `None` while subscriptions are
+    /// unknown.
     pub(in crate::group) fn expiry_base(&self) -> Option<ExpiryBase> {
         let is_settled =
             self.state == State::Empty || (self.state == State::Stable && self.subscribed_topics.is_some());
         is_settled.then(|| self.state_timestamp_ms.map_or(ExpiryBase::Commit, ExpiryBase::Since))
     }
 
-    /// Empty, and nobody is about to join.
+    /// True if the group has neither members nor pending members.
     pub(in crate::group) fn is_abandoned(&self) -> bool {
         self.state == State::Empty && self.pending_join.is_empty()
     }

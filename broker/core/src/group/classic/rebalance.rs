@@ -1,4 +1,4 @@
-//! From one generation to the next: who is waited for, for how long, and what ends the waiting.
+//! The state transitions of a rebalance, from one generation to the next.
 
 use super::request::SyncReply;
 use super::state::{Group, State};
@@ -22,7 +22,7 @@ impl Group {
         Key::ClassicSession(Arc::clone(&self.id), Arc::clone(member_id))
     }
 
-    /// Reports an event of a member. A pending member has none.
+    /// Reports a membership event. Pending members are not reported.
     pub(super) fn report(&self, turn: &mut Turn<'_>, member_id: &str, kind: GroupEventKind) {
         if let Some(member) = self.members.get(member_id) {
             turn.report(&self.id, kind, member.name());
@@ -39,14 +39,13 @@ impl Group {
         awaited.map(|member| (member.name(), self.generation_id)).collect()
     }
 
-    /// The member was heard of: its session begins anew.
     pub(super) fn extend_session(&self, turn: &mut Turn<'_>, member_id: &str) {
         if let Some(member) = self.members.get(member_id) {
             turn.set_timer(self.session_key(&member.id), member.session_timeout_ms, Purpose::Plain);
         }
     }
 
-    /// Something changed that needs a new generation; while one is being made, it may just have become complete.
+    /// Starts a rebalance, or completes the join phase of the current one if all members have joined.
     pub(super) fn rebalance_or_complete_join(&mut self, turn: &mut Turn<'_>) {
         match self.state {
             State::PreparingRebalance => self.maybe_complete_join(turn),
@@ -54,7 +53,7 @@ impl Group {
         }
     }
 
-    /// Starts to wait for all members to join. A new group first waits for more of them to appear.
+    /// Starts the join phase. An empty group first waits `group.initial.rebalance.delay.ms` for more members.
     pub(in crate::group) fn prepare_rebalance(&mut self, turn: &mut Turn<'_>) {
         if self.state == State::CompletingRebalance {
             self.propagate_assignments(turn, Err(ErrorCode::RebalanceInProgress));
@@ -78,7 +77,7 @@ impl Group {
         }
     }
 
-    /// Ends the waiting if nobody is missing. The initial delay is always waited for.
+    /// Completes the join phase if all members have joined, except during the initial delay.
     pub(super) fn maybe_complete_join(&mut self, turn: &mut Turn<'_>) {
         let initial = self.previous_state == State::Empty;
         if self.state == State::PreparingRebalance && !initial && self.has_all_members_joined() {
@@ -86,8 +85,8 @@ impl Group {
         }
     }
 
-    /// One step of the initial delay passed: as long as members keep appearing, another one is taken, up to the
-    /// rebalance time-out in all.
+    /// Extends the initial delay while new members keep joining, up to the rebalance timeout in total
+    /// (KIP-134).
     pub(super) fn initial_delay_passed(&mut self, turn: &mut Turn<'_>, delay_ms: u64, remaining_ms: u64) {
         if !self.new_member_added || remaining_ms == 0 {
             return self.complete_join(turn);
@@ -102,8 +101,8 @@ impl Group {
         turn.timers.set(self.join_key(), turn.at.now_ms.saturating_add(step_ms), purpose);
     }
 
-    /// The next generation begins with those who joined. Dynamic members that did not are out; static ones keep
-    /// their place until their session ends.
+    /// Starts the next generation. Dynamic members that did not rejoin are removed; static members remain
+    /// until their session expires.
     pub(super) fn complete_join(&mut self, turn: &mut Turn<'_>) {
         turn.timers.cancel(&self.join_key());
         let late = self.members.values().filter(|member| member.awaiting_join.is_none());
@@ -119,7 +118,7 @@ impl Group {
         } else if self.elect_joined_leader() {
             self.begin_generation(turn);
         } else {
-            // Only static members that are away are left: wait for one of them, or for their sessions to end.
+            // Only absent static members remain. Wait until one rejoins or their sessions expire.
             turn.set_timer(self.join_key(), self.rebalance_timeout_ms(), Purpose::Plain);
         }
     }
@@ -154,7 +153,7 @@ impl Group {
         turn.set_timer(self.sync_key(), self.rebalance_timeout_ms(), purpose);
     }
 
-    /// The leader must be someone who is here. False if nobody is.
+    /// Ensures that the leader is a member that has rejoined. Returns false if there is no such member.
     fn elect_joined_leader(&mut self) -> bool {
         let joined =
             |id: &Arc<str>| self.members.get(id).is_some_and(|member| member.awaiting_join.is_some());
@@ -171,7 +170,7 @@ impl Group {
         }
     }
 
-    /// Answers every waiting SyncGroup: with the member's assignment, or with an error that voids all of them.
+    /// Answers all deferred SyncGroup requests. An error also clears every member's assignment.
     pub(super) fn propagate_assignments(&mut self, turn: &mut Turn<'_>, verdict: Result<(), ErrorCode>) {
         for member_id in self.members.keys().cloned().collect::<Vec<_>>() {
             let Some(member) = self.members.get_mut(&member_id) else { continue };

@@ -1,7 +1,4 @@
-//! A classic group's members, votes and waiting requests, and the changes that keep them consistent.
-//!
-//! Invariants: `votes` counts the members that support a protocol; `joining` counts the members whose JoinGroup
-//! waits; the leader is a member; a static name maps to a member; a pending id is not a member.
+//! The state of a classic group, and the mutations that keep its counters and indexes consistent.
 
 use super::member::Member;
 use super::request::{JoinReply, JoinRequest, JoinedMember, SyncReply};
@@ -12,10 +9,9 @@ use ottla_types::{ErrorCode, TimestampMs};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// Where a group stands between two generations.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum State {
-    /// No members; perhaps offsets.
+    /// The group has no members but may have committed offsets.
     Empty,
     /// Waiting for members to (re)join.
     PreparingRebalance,
@@ -26,7 +22,7 @@ pub enum State {
 }
 
 impl State {
-    /// The name that tools show.
+    /// The name used in DescribeGroups and ListGroups responses.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -44,31 +40,30 @@ pub struct Group {
     pub(super) id: Arc<str>,
     pub(super) state: State,
     pub(super) previous_state: State,
-    /// When it entered its state.
+    /// The time of the last state transition, if known.
     pub(super) state_timestamp_ms: Option<TimestampMs>,
     pub(super) generation_id: i32,
     pub(super) protocol_type: Option<Arc<str>>,
     pub(super) protocol_name: Option<Arc<str>>,
     pub(super) leader: Option<Arc<str>>,
     pub(super) members: BTreeMap<Arc<str>, Member>,
-    /// Member ids by static name.
+    /// Maps instance ids to member ids.
     pub(super) static_members: BTreeMap<Arc<str>, Arc<str>>,
-    /// Ids given out that have not come back yet.
+    /// Member ids that were issued but have not rejoined yet (KIP-394).
     pub(super) pending_join: BTreeSet<Arc<str>>,
-    /// Members of the new generation that have not asked for their assignment yet.
+    /// Members of the current generation that have not sent SyncGroup yet.
     pub(super) pending_sync: BTreeSet<Arc<str>>,
-    /// Members whose JoinGroup waits.
+    /// The number of members with a deferred JoinGroup.
     pub(super) joining: usize,
-    /// How many members support each protocol.
+    /// The number of members that support each protocol.
     votes: BTreeMap<Arc<str>, usize>,
-    /// Someone joined during the initial delay, which is then taken again.
+    /// Set when a member joins during the initial delay, which extends the delay.
     pub(super) new_member_added: bool,
-    /// Topics the members consume; `None` when that is not known.
+    /// `None` if the subscriptions are unknown or cannot be parsed.
     pub(super) subscribed_topics: Option<BTreeSet<Arc<str>>>,
 }
 
 impl Group {
-    /// An empty group.
     #[must_use]
     pub fn new(id: Arc<str>, at: TimestampMs) -> Self {
         Self {
@@ -91,43 +86,39 @@ impl Group {
         }
     }
 
-    /// Its id.
     #[must_use]
     pub const fn id(&self) -> &Arc<str> {
         &self.id
     }
 
-    /// Its state.
     #[must_use]
     pub const fn state(&self) -> State {
         self.state
     }
 
-    /// Its generation.
     #[must_use]
     pub const fn generation_id(&self) -> i32 {
         self.generation_id
     }
 
-    /// Its members by id.
     #[must_use]
     pub const fn members(&self) -> &BTreeMap<Arc<str>, Member> {
         &self.members
     }
 
-    /// `consumer`, `connect` ...; `None` for a group that only commits offsets.
+    /// For example `consumer` or `connect`; `None` for a group that only commits offsets.
     #[must_use]
     pub fn protocol_type(&self) -> Option<&str> {
         self.protocol_type.as_deref()
     }
 
-    /// Does the group use the consumer's embedded protocol, so that its subscriptions can be read?
+    /// True if member metadata uses the embedded consumer protocol, so subscriptions can be parsed.
     #[must_use]
     pub fn uses_consumer_protocol(&self) -> bool {
         self.protocol_type() == Some(consumer_protocol::PROTOCOL_TYPE)
     }
 
-    /// Is the topic consumed? A group whose subscriptions cannot be read counts as consuming everything.
+    /// A group of consumers with unknown subscriptions counts as subscribed to every topic.
     #[must_use]
     pub fn is_subscribed_to(&self, topic: &str) -> bool {
         match &self.subscribed_topics {
@@ -158,7 +149,7 @@ impl Group {
         self.members.values().map(|member| member.rebalance_timeout_ms).max().unwrap_or(0)
     }
 
-    /// Is the request from the member it claims to be?
+    /// Checks that the member exists and, if static, has not been fenced.
     pub(super) fn validate_member(
         &self,
         member_id: &str,
@@ -174,7 +165,7 @@ impl Group {
         if self.members.contains_key(member_id) { Ok(()) } else { Err(ErrorCode::UnknownMemberId) }
     }
 
-    /// Could a member with these protocols live in the group?
+    /// True if the protocol type matches and all members support at least one of `protocols`.
     pub(super) fn supports(&self, protocol_type: &str, protocols: &[(&str, Bytes)]) -> bool {
         if self.state == State::Empty {
             return !protocol_type.is_empty() && !protocols.is_empty();
@@ -183,7 +174,7 @@ impl Group {
         self.protocol_type() == Some(protocol_type) && protocols.iter().any(|(name, _)| everyone(name))
     }
 
-    /// The protocol with the most first votes among those that all members support; ties go to the first name.
+    /// Selects the most preferred protocol among those that all members support. The lowest name wins a tie.
     pub(super) fn select_protocol(&self) -> Option<Arc<str>> {
         let candidate = |name: &Arc<str>| self.votes.get(name).copied() == Some(self.members.len());
         let mut ballot: BTreeMap<&Arc<str>, usize> = BTreeMap::new();
@@ -206,7 +197,7 @@ impl Group {
         }
     }
 
-    /// Adds a member; the first one decides the protocol type and leads.
+    /// Adds a member. The first member sets the protocol type and becomes the leader.
     pub(super) fn add(&mut self, member: Member, protocol_type: &str) {
         if self.members.is_empty() {
             self.protocol_type = Some(Arc::from(protocol_type));
@@ -223,7 +214,7 @@ impl Group {
         self.members.insert(Arc::clone(&member.id), member);
     }
 
-    /// Removes a member or a pending id; requests of it that wait are answered `UNKNOWN_MEMBER_ID`.
+    /// Removes a member or pending member, and fails its deferred requests with `UNKNOWN_MEMBER_ID`.
     pub(super) fn remove(&mut self, turn: &mut Turn<'_>, member_id: &str) {
         if let Some(member) = self.members.remove(member_id) {
             self.count_votes(&member.protocols, false);
@@ -240,7 +231,7 @@ impl Group {
         self.pending_sync.remove(member_id);
     }
 
-    /// A static member came back under a new id: it takes the old one's place, whose requests are fenced.
+    /// Moves a static member to a new id and fences the deferred requests of the old id.
     pub(super) fn replace_static(&mut self, turn: &mut Turn<'_>, old_id: &str, new_id: &Arc<str>) {
         let Some(mut member) = self.members.remove(old_id) else { return };
         self.joining -= usize::from(member.awaiting_join.is_some());
@@ -259,7 +250,7 @@ impl Group {
         self.members.insert(Arc::clone(new_id), member);
     }
 
-    /// Takes over what a JoinGroup brings; the request itself waits from now on.
+    /// Updates a member from its JoinGroup request and defers the reply.
     pub(super) fn update_member(&mut self, turn: &mut Turn<'_>, member_id: &str, request: &JoinRequest<'_>) {
         let protocols = intern(&request.protocols);
         let Some(member) = self.members.get_mut(member_id) else { return };
@@ -267,7 +258,7 @@ impl Group {
         member.rebalance_timeout_ms = request.rebalance_timeout_ms();
         member.session_timeout_ms = request.session_timeout_ms;
         match member.awaiting_join.replace(request.token) {
-            // The client asked again without waiting: the earlier request must not hang.
+            // The client retried. Answer the superseded request so that it does not hang.
             Some(earlier) => {
                 turn.join_reply(earlier, JoinReply::refused(ErrorCode::RebalanceInProgress, member_id));
             }
@@ -277,14 +268,12 @@ impl Group {
         self.count_votes(&protocols, true);
     }
 
-    /// The JoinGroup of a member that waits, if one does.
     pub(super) fn take_join(&mut self, member_id: &str) -> Option<Token> {
         let token = self.members.get_mut(member_id)?.awaiting_join.take()?;
         self.joining -= 1;
         Some(token)
     }
 
-    /// What a JoinGroup of this member is answered now.
     pub(super) fn join_reply(&self, member_id: &Arc<str>, with_members: bool) -> JoinReply {
         JoinReply {
             error: ErrorCode::None,
@@ -308,7 +297,7 @@ impl Group {
         joined.collect()
     }
 
-    /// Reads the topics from the members' metadata, where the protocol is the consumer's.
+    /// Recomputes `subscribed_topics` from the members' metadata.
     pub(super) fn read_subscriptions(&mut self) {
         self.subscribed_topics = self.subscriptions();
     }
@@ -331,7 +320,6 @@ impl Group {
         Some(topics)
     }
 
-    /// The invariants of the module's comment.
     #[cfg(test)]
     pub(in crate::group) fn assert_consistent(&self) {
         let joining = self.members.values().filter(|member| member.awaiting_join.is_some()).count();
@@ -355,19 +343,18 @@ impl Group {
     }
 }
 
-/// Protocols as they are kept; a name given twice counts once.
+/// Copies the protocols out of a request, dropping duplicate names.
 pub(super) fn intern(protocols: &[(&str, Bytes)]) -> Vec<(Arc<str>, Bytes)> {
     let mut kept: Vec<(Arc<str>, Bytes)> = Vec::with_capacity(protocols.len());
     for (name, metadata) in protocols {
         if !kept.iter().any(|(known, _)| **known == **name) {
-            // A copy: a slice would keep the whole request in memory.
+            // A slice would keep the whole request buffer in memory.
             kept.push((Arc::from(*name), Bytes::copy_from_slice(metadata)));
         }
     }
     kept
 }
 
-/// Answers whatever of this member waits.
 fn dismiss(turn: &mut Turn<'_>, member: &Member, member_id: &str, error: ErrorCode) {
     if let Some(token) = member.awaiting_join {
         turn.join_reply(token, JoinReply::refused(error, member_id));

@@ -1,4 +1,4 @@
-//! SyncGroup: the leader's assignment is stored, then everyone gets their part.
+//! Handles SyncGroup: persists the leader's assignment and then distributes it to the members.
 
 use super::request::{SyncReply, SyncRequest};
 use super::state::{Group, State};
@@ -9,7 +9,7 @@ use ottla_types::ErrorCode;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// An assignment on its way into the log.
+/// An assignment whose record is not committed yet.
 #[derive(Debug)]
 pub struct StoredAssignment {
     group: Arc<str>,
@@ -24,7 +24,7 @@ impl StoredAssignment {
 }
 
 impl Group {
-    /// Handles a SyncGroup. `None`: the reply comes later.
+    /// Handles a SyncGroup request. Returns `None` if the reply is deferred.
     pub(in crate::group) fn sync(
         &mut self,
         turn: &mut Turn<'_>,
@@ -69,14 +69,14 @@ impl Group {
         if let Some(member) = self.members.get_mut(request.member_id)
             && let Some(earlier) = member.awaiting_sync.replace(request.token)
         {
-            // The client asked again without waiting: the earlier request must not hang.
+            // The client retried. Answer the superseded request so that it does not hang.
             turn.sync_reply(earlier, SyncReply::refused(ErrorCode::RebalanceInProgress));
         }
         self.synced(turn, request.member_id);
         if !self.is_leader(request.member_id) {
             return;
         }
-        // Members the leader forgot get nothing; assignments to strangers are dropped.
+        // Omitted members get an empty assignment, and assignments for unknown members are dropped.
         let mut assignments: BTreeMap<Arc<str>, Bytes> =
             self.members.keys().map(|id| (Arc::clone(id), Bytes::new())).collect();
         for (member_id, assignment) in &request.assignments {
@@ -92,7 +92,8 @@ impl Group {
         }));
     }
 
-    /// The assignment is in the log, or could not be put there. Ignored if the group has moved on since.
+    /// Distributes a committed assignment, or rebalances if the append failed. Does nothing if another
+    /// rebalance has started in the meantime.
     pub(in crate::group) fn assignment_stored(
         &mut self,
         turn: &mut Turn<'_>,

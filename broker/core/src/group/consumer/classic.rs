@@ -1,7 +1,8 @@
-//! Members of a consumer group that still speak the classic protocol, while the group moves from one to the other.
+//! Serves classic-protocol members of a consumer group during an online migration.
 //!
-//! The group's assignor serves them: a JoinGroup reports what they subscribe to and own and takes a step towards
-//! the target, a SyncGroup fetches it, a Heartbeat tells them when the next step waits. Nobody leads.
+//! There is no leader, because the server-side assignor computes the target. JoinGroup reports the
+//! subscription and owned partitions and runs one reconciliation step. SyncGroup fetches the result, and
+//! Heartbeat requests a rejoin when the next step is ready.
 
 use super::draft::Draft;
 use super::heartbeat::{bump_epoch, check_room, reconcile, replace_static, set_session_timer};
@@ -23,10 +24,7 @@ use bytes::Bytes;
 use ottla_types::{ErrorCode, base64_uuid};
 use std::sync::Arc;
 
-/// Handles a JoinGroup to a consumer group that has members.
-///
-/// # Errors
-/// Kafka's error codes for the member.
+/// Handles a JoinGroup request for a non-empty consumer group.
 pub(in crate::group) fn join(
     draft: &mut Draft<'_>,
     turn: &mut Turn<'_>,
@@ -48,7 +46,7 @@ pub(in crate::group) fn join(
     let subscription = Subscription::decode(&metadata).map_err(|_| ErrorCode::InconsistentGroupProtocol)?;
     let (before, is_new) = find_joining(draft, request, &member_id)?;
     if is_new && !subscription.owned_partitions.iter().all(|(_, partitions)| partitions.is_empty()) {
-        // It was a member once, and others may own by now what it believes to own: it must start over.
+        // This is a former member whose partitions may have been reassigned, so it must reset its state.
         return Err(ErrorCode::UnknownMemberId);
     }
     let about = describe(&before, request, &subscription);
@@ -139,7 +137,7 @@ fn protocol_name(member: &Member) -> Option<Arc<str>> {
     member.about.classic.as_ref()?.protocols.first().map(|(name, _)| Arc::clone(name))
 }
 
-/// What the member owns, in the version of its own metadata.
+/// Encodes the member's assignment in the version of its subscription.
 pub(super) fn assignment_of(member: &Member, topics: &dyn Topics) -> Bytes {
     let metadata = member.about.classic.as_ref().and_then(|classic| classic.protocols.first());
     let version =
@@ -150,10 +148,6 @@ pub(super) fn assignment_of(member: &Member, topics: &dyn Topics) -> Bytes {
     encode_assignment(version, &assigned.collect::<Vec<_>>())
 }
 
-/// Handles a SyncGroup of a classic member.
-///
-/// # Errors
-/// Kafka's error codes for the member.
 pub(in crate::group) fn sync(
     group: &Group,
     turn: &mut Turn<'_>,
@@ -182,10 +176,7 @@ pub(in crate::group) fn sync(
     })
 }
 
-/// Handles a Heartbeat of a classic member.
-///
-/// # Errors
-/// `REBALANCE_IN_PROGRESS` while a step waits for it; Kafka's error codes for strangers.
+/// Returns `REBALANCE_IN_PROGRESS` when the member must rejoin to continue its reconciliation.
 pub(in crate::group) fn heartbeat(
     group: &Group,
     turn: &mut Turn<'_>,
@@ -208,7 +199,6 @@ pub(in crate::group) fn heartbeat(
     Ok(())
 }
 
-/// Handles a LeaveGroup; each member has its own verdict.
 pub(in crate::group) fn leave(
     draft: &mut Draft<'_>,
     turn: &mut Turn<'_>,
@@ -242,7 +232,7 @@ fn find_leaver(group: &Group, leaver: &LeavingMember<'_>) -> Result<Arc<str>, Er
 }
 
 impl Group {
-    /// The member that the request claims to come from, if it speaks the classic protocol.
+    /// Looks up the sender of a request, which must use the classic protocol.
     fn classic_member(&self, member_id: &str, instance_id: Option<&str>) -> Result<&Member, ErrorCode> {
         Some(self.named_member(member_id, instance_id)?)
             .filter(|member| member.is_classic())
@@ -270,7 +260,7 @@ impl Group {
         }
     }
 
-    /// Is something of its target still held by others?
+    /// True if another member still owns a partition of this member's target.
     fn waits_for_others(&self, member: &Member) -> bool {
         let target = self.target(&member.id);
         let mut missing =
@@ -281,7 +271,7 @@ impl Group {
         })
     }
 
-    /// Could a classic member with these protocols live in the group?
+    /// True if `protocols` is compatible with the group's classic members.
     fn supports_classic(&self, protocol_type: &str, protocols: &[(&str, Bytes)]) -> bool {
         let mut classic = self.members.values().filter_map(|member| member.about.classic.as_ref());
         protocol_type == PROTOCOL_TYPE

@@ -1,4 +1,4 @@
-//! What tools see of a consumer group.
+//! Describes a consumer group for ConsumerGroupDescribe and for diagnostics.
 
 use super::member::{Member, MemberState};
 use super::request::{DescribedMember, GroupDescription, plain};
@@ -8,7 +8,8 @@ use crate::group::settings::AssignorName;
 use std::sync::Arc;
 
 impl Group {
-    /// While any member waits for partitions: those that are revoking theirs or have not seen the new assignment.
+    /// The members that block others, because they are still revoking partitions or have not seen the new
+    /// target.
     pub(in crate::group) fn awaited_members(&self) -> Vec<(MemberName, i32)> {
         let waiting =
             self.members.values().filter(|member| member.state == MemberState::UnreleasedPartitions);
@@ -24,7 +25,6 @@ impl Group {
             .collect()
     }
 
-    /// The group as tools see it.
     #[must_use]
     pub fn describe(&self, assignors: &[AssignorName]) -> GroupDescription {
         let members = self.members.values().map(|member| DescribedMember {

@@ -1,4 +1,4 @@
-//! ConsumerGroupHeartbeat: join, tell, reconcile.
+//! Handles ConsumerGroupHeartbeat: updates the member, bumps the group epoch and reconciles the assignment.
 
 use super::draft::Draft;
 use super::member::{Member, MemberState};
@@ -16,10 +16,7 @@ use crate::group::turn::{Refusal, Turn};
 use ottla_types::{ErrorCode, base64_uuid};
 use std::sync::Arc;
 
-/// Is the request well formed?
-///
-/// # Errors
-/// `INVALID_REQUEST` or `UNSUPPORTED_ASSIGNOR`, in words.
+/// Rejects a malformed request with `INVALID_REQUEST` or `UNSUPPORTED_ASSIGNOR`.
 pub(in crate::group) fn validate(
     request: &HeartbeatRequest<'_>,
     known: &[AssignorName],
@@ -68,12 +65,12 @@ pub(in crate::group) fn validate(
     }
 }
 
-/// Handles a heartbeat that does not leave. The second value says that the group is up to date with the topics'
-/// version.
+/// Handles a joining or regular heartbeat. Also returns whether the group is up to date with the topic
+/// metadata.
 ///
 /// # Errors
 /// `UNKNOWN_MEMBER_ID`, `FENCED_MEMBER_EPOCH`, `FENCED_INSTANCE_ID`, `UNRELEASED_INSTANCE_ID`,
-/// `GROUP_MAX_SIZE_REACHED`, `INVALID_REGULAR_EXPRESSION`.
+/// `GROUP_MAX_SIZE_REACHED` or `INVALID_REGULAR_EXPRESSION`.
 pub(in crate::group) fn heartbeat(
     draft: &mut Draft<'_>,
     turn: &mut Turn<'_>,
@@ -109,7 +106,7 @@ pub(in crate::group) fn heartbeat(
     Ok((reply, current))
 }
 
-/// Is there room for the member?
+/// Enforces `group.consumer.max.size` for new members.
 pub(super) fn check_room(
     group: &Group,
     turn: &Turn<'_>,
@@ -130,8 +127,8 @@ fn unknown(what: &str) -> Refusal {
     Refusal::new(ErrorCode::UnknownMemberId, format!("{what} is not a member of the group."))
 }
 
-/// The member as it was, and whether the group must rebalance for it. A static member that comes back takes the
-/// place of its former self in the draft.
+/// Returns the member's state before this request, and whether it is new. A restarted static member replaces
+/// its previous incarnation in the draft.
 fn find_member(
     draft: &mut Draft<'_>,
     request: &HeartbeatRequest<'_>,
@@ -180,7 +177,7 @@ fn find_member(
     }
 }
 
-/// The member is at its epoch, or lost the answer that raised it; one that joins anew owns nothing and may always.
+/// Accepts the current epoch, the join epoch, and the previous epoch of a member that lost a response.
 fn check_epoch(member: &Member, request: &HeartbeatRequest<'_>) -> Result<(), Refusal> {
     let received = request.member_epoch;
     if received == JOIN_EPOCH || received == member.epoch {
@@ -207,7 +204,7 @@ fn check_epoch(member: &Member, request: &HeartbeatRequest<'_>) -> Result<(), Re
     Err(Refusal::new(ErrorCode::FencedMemberEpoch, why))
 }
 
-/// The new incarnation has what the old one had, and starts at epoch 0.
+/// Transfers a static member's assignment to its new id, starting at epoch 0.
 pub(super) fn replace_static(draft: &mut Draft<'_>, old: &Member, new_id: &Arc<str>) -> Member {
     let group = Arc::clone(&draft.group().id);
     let target = draft.group().target(&old.id);
@@ -219,7 +216,7 @@ pub(super) fn replace_static(draft: &mut Draft<'_>, old: &Member, new_id: &Arc<s
     new
 }
 
-/// Plans the removal of a member alone.
+/// Adds a member's tombstones without bumping the group epoch.
 pub(super) fn push_removal(draft: &mut Draft<'_>, member_id: &Arc<str>) {
     let key = draft.group().member_key(member_id);
     draft.push(Record::Current(key.clone(), None));
@@ -252,8 +249,8 @@ fn update_about(about: &mut crate::group::records::MemberValue, request: &Heartb
     about.classic = None;
 }
 
-/// Brings expressions and the digest of topics up to date; a change raises the group's epoch. True if nothing more
-/// is to do for the topics' version.
+/// Refreshes the regular expressions and the metadata hash, and bumps the group epoch on any change. Returns
+/// true if no further refresh is needed until the topic metadata changes.
 pub(super) fn bump_epoch(
     draft: &mut Draft<'_>,
     turn: &mut Turn<'_>,
@@ -274,7 +271,7 @@ pub(super) fn bump_epoch(
     Ok(current && !bump)
 }
 
-/// Brings the target up to date and takes the member's next step towards it.
+/// Updates the target assignment and moves the member one step towards it.
 pub(super) fn reconcile(
     draft: &mut Draft<'_>,
     turn: &mut Turn<'_>,
@@ -337,10 +334,10 @@ pub(super) fn set_session_timer(turn: &mut Turn<'_>, group: &Arc<str>, member: &
 }
 
 impl Group {
-    /// This broker now coordinates the group, or it became a consumer group: sessions begin, and revocations must end.
+    /// Starts the session and revocation timers, after a load or an upgrade from a classic group.
     pub(in crate::group) fn loaded(&self, turn: &mut Turn<'_>) {
         for member in self.members.values() {
-            // From a time before it was a classic group.
+            // These timers may be left over from before an earlier downgrade.
             for of in [Key::ConsumerJoin, Key::ConsumerSync] {
                 turn.timers.cancel(&of(Arc::clone(&self.id), Arc::clone(&member.id)));
             }

@@ -1,4 +1,4 @@
-//! Members go: they leave, are silent for too long, or do not give partitions up.
+//! Removes members that leave, whose session expires or that fail to revoke partitions in time.
 
 use super::draft::Draft;
 use super::heartbeat::push_removal;
@@ -11,10 +11,7 @@ use crate::group::turn::{Refusal, Turn};
 use ottla_types::ErrorCode;
 use std::sync::Arc;
 
-/// The member that wants to leave.
-///
-/// # Errors
-/// `UNKNOWN_MEMBER_ID`, `FENCED_INSTANCE_ID`.
+/// Looks up the leaving member, or fails with `UNKNOWN_MEMBER_ID` or `FENCED_INSTANCE_ID`.
 pub(in crate::group) fn find_leaver(
     draft: &Draft<'_>,
     request: &HeartbeatRequest<'_>,
@@ -38,12 +35,12 @@ pub(in crate::group) fn find_leaver(
     Ok(Arc::clone(member))
 }
 
-/// A static member goes to come back: it keeps its partitions until its session ends.
+/// Handles the temporary leave of a static member, which keeps its partitions until its session expires.
 pub(in crate::group) fn leave_static(draft: &mut Draft<'_>, member: &Member) -> HeartbeatReply {
     let mut gone = member.clone();
     gone.epoch = LEAVE_STATIC_EPOCH;
     gone.pending_revocation.clear();
-    // Its next incarnation starts at epoch 0 and may commit what it is given at once.
+    // The next incarnation starts at epoch 0 and must be able to commit these partitions immediately.
     gone.assigned.values_mut().flat_map(|partitions| partitions.values_mut()).for_each(|epoch| *epoch = 0);
     let record = gone.current_record(&Arc::clone(&draft.group().id));
     draft.push(record);
@@ -59,15 +56,15 @@ pub(in crate::group) fn reply(member: &Member, member_epoch: i32) -> HeartbeatRe
     }
 }
 
-/// Plans the removal of members and one new group epoch; the others get the partitions with the next target.
+/// Removes members and bumps the group epoch once. The next target reassigns their partitions.
 pub(in crate::group) fn remove_members(draft: &mut Draft<'_>, turn: &mut Turn<'_>, ids: &[Arc<str>]) {
     let group = Arc::clone(&draft.group().id);
-    // Their timers stay, in case this cannot be stored; for members that are gone they mean nothing.
+    // The timers keep running in case the append fails. They are ignored once the member is removed.
     ids.iter().for_each(|id| push_removal(draft, id));
     if ids.is_empty() {
         return;
     }
-    // Only expressions that compiled once are in use; what cannot be matched now stays as it was.
+    // Every expression in use has compiled before. If one fails now, it keeps its previous matches.
     let _ = refresh_regexes(draft, turn);
     turn.counters.consumer_rebalances += 1;
     let metadata_hash = metadata_hash(draft.group(), turn.topics);

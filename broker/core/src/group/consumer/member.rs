@@ -1,4 +1,4 @@
-//! A member of a consumer group and its record forms.
+//! A member of a consumer group, and its conversion to and from records.
 
 use super::request::Partitions;
 use crate::diagnostics::MemberName;
@@ -8,19 +8,19 @@ use ottla_types::TopicId;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Partitions by topic, each with the member epoch at which it was given.
+/// Partitions by topic, each with the member epoch at which it was assigned.
 pub type Owned = BTreeMap<TopicId, BTreeMap<i32, i32>>;
 
-/// Where a member is on its way to the target assignment.
+/// A member's progress towards the target assignment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MemberState {
-    /// It has what it should have at its epoch.
+    /// The member owns exactly its target for its epoch.
     Stable,
-    /// It must give partitions up first.
+    /// The member must revoke partitions before it can advance.
     UnrevokedPartitions,
-    /// Others must give partitions up that it will get.
+    /// The member waits for partitions that other members have not revoked yet.
     UnreleasedPartitions,
-    /// A state that a newer coordinator wrote: the member must start over.
+    /// A newer coordinator wrote an unknown state, so the member must rejoin.
     Unknown,
 }
 
@@ -44,27 +44,22 @@ impl MemberState {
     }
 }
 
-/// A member of a consumer group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Member {
-    /// Its id.
     pub id: Arc<str>,
-    /// What it said of itself.
+    /// The subscription and client details from the member's requests.
     pub about: MemberValue,
-    /// The epoch expected from it.
+    /// The epoch expected in the member's next request.
     pub epoch: i32,
-    /// The one before, for a member that lost the answer.
+    /// Still accepted from a member that lost the response with its new epoch.
     pub previous_epoch: i32,
-    /// Where it is.
     pub state: MemberState,
-    /// What it owns.
     pub assigned: Owned,
-    /// What it must give up before it goes on.
+    /// Partitions that the member owns until it acknowledges their revocation.
     pub pending_revocation: Owned,
 }
 
 impl Member {
-    /// Someone new.
     #[must_use]
     pub fn new(id: Arc<str>) -> Self {
         let about = MemberValue { rebalance_timeout_ms: -1, ..MemberValue::default() };
@@ -87,7 +82,7 @@ impl Member {
         }
     }
 
-    /// The estimated memory without its subscription, which it may share with other members.
+    /// Estimates the member's memory without its subscription, which may be shared.
     pub(in crate::group) fn memory_bytes(&self) -> usize {
         let about = &self.about;
         let names = [&about.instance_id, &about.rack_id, &about.subscribed_regex]
@@ -102,19 +97,17 @@ impl Member {
                 .sum::<usize>()
     }
 
-    /// Has it arrived at that target?
     #[must_use]
     pub fn is_reconciled_to(&self, target_epoch: i32) -> bool {
         self.state == MemberState::Stable && self.epoch == target_epoch
     }
 
-    /// Does it speak the classic protocol?
     #[must_use]
     pub const fn is_classic(&self) -> bool {
         self.about.classic.is_some()
     }
 
-    /// Owns it the partition, or must it still give it up?
+    /// The epoch at which a partition was assigned, if the member owns it or is still revoking it.
     pub(super) fn epoch_of(&self, topic: TopicId, partition: i32) -> Option<i32> {
         let of = |owned: &Owned| owned.get(&topic)?.get(&partition).copied();
         of(&self.assigned).or_else(|| of(&self.pending_revocation))
@@ -155,7 +148,6 @@ impl Member {
         self.pending_revocation = owned_from_record(&value.pending_revocation, value.member_epoch);
     }
 
-    /// How long a member of the classic protocol may be silent.
     pub(super) fn classic_session_timeout_ms(&self) -> Option<i32> {
         self.about.classic.as_ref().map(|classic: &ClassicMetadata| classic.session_timeout_ms)
     }
@@ -170,7 +162,7 @@ fn owned_to_record(owned: &Owned) -> Vec<TopicPartitions> {
     topics.collect()
 }
 
-/// Records of before 4.3 have no epochs: the member's own is the best guess.
+/// Records from before Kafka 4.3 have no assignment epochs, so the member epoch is used instead.
 fn owned_from_record(topics: &[TopicPartitions], member_epoch: i32) -> Owned {
     let mut owned = Owned::new();
     for topic in topics {

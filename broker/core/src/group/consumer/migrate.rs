@@ -1,4 +1,4 @@
-//! A group changes its protocol while it has members (KIP-848, online migration).
+//! Online migration of a non-empty group between the classic and consumer protocols (KIP-848).
 
 use super::classic::assignment_of;
 use super::draft::Draft;
@@ -14,12 +14,12 @@ use ottla_types::{ErrorCode, TopicId};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// The consumer group that a classic group becomes when the first consumer member joins; its records begin with
-/// the classic group's tombstone.
+/// Converts a classic group when its first consumer-protocol member joins. The draft's first record is the
+/// classic group's tombstone.
 ///
 /// # Errors
-/// `GROUP_ID_NOT_FOUND` where the settings or the group's size forbid it or its metadata cannot be read,
-/// `UNSUPPORTED_VERSION` where a client's assignor keeps its own data.
+/// `GROUP_ID_NOT_FOUND` if the migration policy or size limit forbids the upgrade, or the metadata is
+/// malformed. `UNSUPPORTED_VERSION` if a client-side assignor uses user data.
 pub(in crate::group) fn upgrade(from: &classic::Group, turn: &Turn<'_>) -> Result<Draft<'static>, Refusal> {
     let settings = &turn.settings.broker;
     let allowed = settings.group_consumer_migration_policy.upgrades()
@@ -104,9 +104,9 @@ fn convert(
     })
 }
 
-/// A cooperative member owns what it said as it joined until it joins again without it: before the leader's assignment
-/// came, and while it gives up what that took away. Of two that claim a partition the one has it that joined with the
-/// later generation.
+/// Adds the partitions that cooperative members reported as owned in their last JoinGroup. They own those
+/// until they rejoin without them, both before the leader's assignment arrives and while they revoke. If two
+/// members claim a partition, the later generation wins.
 fn keep_claims(
     from: &classic::Group,
     members: &mut [Member],
@@ -125,7 +125,7 @@ fn keep_claims(
     }
 }
 
-/// What of these partitions nobody had; a client's assignor that gave one twice must not break the one-owner rule.
+/// Claims the partitions that have no owner yet. A client-side assignor may have assigned one twice.
 fn take(partitions: &Assignment, epoch: i32, turn: &Turn<'_>, taken: &mut BTreeSet<(TopicId, i32)>) -> Owned {
     let mut owned = Owned::new();
     for (name, partitions) in partitions {
@@ -137,7 +137,7 @@ fn take(partitions: &Assignment, epoch: i32, turn: &Turn<'_>, taken: &mut BTreeS
     owned
 }
 
-/// Would the group without this member (which is gone, or replaced by a classic one) be a classic group?
+/// True if the group can be downgraded once member `without` is removed, or `replaced` by a classic member.
 pub(in crate::group) fn may_downgrade(group: &Group, turn: &Turn<'_>, without: &str, replaced: bool) -> bool {
     let mut others = group.members.values().filter(|member| *member.id != *without);
     let count = group.members.len() - usize::from(!replaced);
@@ -148,13 +148,13 @@ pub(in crate::group) fn may_downgrade(group: &Group, turn: &Turn<'_>, without: &
         && count <= settings.group_max_size
 }
 
-/// The classic group that a consumer group becomes, all of whose members speak the classic protocol.
+/// Converts a consumer group whose members all use the classic protocol.
 pub(in crate::group) fn downgrade(group: &Group, turn: &Turn<'_>) -> classic::Group {
     let mut to = classic::Group::new(Arc::clone(&group.id), turn.at.wall_ms);
     for member in group.members.values() {
         let Some(metadata) = &member.about.classic else { continue };
-        // What it was to give up it may still own; should the group become a consumer group again before the member
-        // has joined, nobody else may have it.
+        // The member may still consume partitions that are pending revocation. Keep them in its assignment,
+        // so that an upgrade before its next JoinGroup does not reassign them.
         let mut held = Member::clone(member);
         for (topic, partitions) in &member.pending_revocation {
             held.assigned.entry(*topic).or_default().extend(partitions);

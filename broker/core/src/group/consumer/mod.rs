@@ -1,12 +1,14 @@
-//! Groups of the consumer protocol (KIP-848): the coordinator assigns, members only heartbeat.
+//! Consumer groups (KIP-848): the coordinator computes the assignment and members only send heartbeats.
 //!
-//! Three epochs: the group's counts changes of members, subscriptions and topics; the target's says for which of
-//! them it was computed; a member's says how far it has come. A member is given a partition only when nobody
-//! holds it any more, and gives up before it is given, so that every partition has at most one owner at any time
-//! and nobody waits who need not. All of it is in records; only timers are soft.
+//! The group epoch counts changes of members, subscriptions and topics. The assignment epoch is the group
+//! epoch for which the target was computed. A member epoch tracks that member's progress towards the target.
+//! All of this state is persisted; only timers exist solely in memory.
 //!
-//! Rules: Kafka's `GroupMetadataManager`, `CurrentAssignmentBuilder`, `TargetAssignmentBuilder`; KIP-848,
-//! KIP-1101 (digest of topics), KIP-1263 (assignment interval).
+//! Invariant: a partition has at most one owner, because it is assigned only after its previous owner has
+//! revoked it. Members that are unaffected by a rebalance keep consuming.
+//!
+//! Sources: Kafka's `GroupMetadataManager`, `CurrentAssignmentBuilder` and `TargetAssignmentBuilder`,
+//! KIP-1101 (metadata hash) and KIP-1263 (assignment interval).
 
 pub mod assignor;
 mod classic;

@@ -1,4 +1,4 @@
-//! Whether a member of a consumer group may commit, fetch or delete offsets.
+//! Validates offset commits and fetches against a consumer group's membership.
 
 use super::member::Member;
 use super::state::Group;
@@ -8,8 +8,8 @@ use crate::planted::{self, Bug};
 use ottla_types::ErrorCode;
 
 impl Group {
-    /// May these offsets be committed? A member whose epoch was just raised may still commit partitions that it
-    /// has had since its former epoch.
+    /// Fences stale committers. An older epoch is accepted for partitions that the member has owned since
+    /// that epoch.
     pub(in crate::group) fn validate_commit(
         &self,
         from: &Committer<'_>,
@@ -37,7 +37,8 @@ impl Group {
         Ok(())
     }
 
-    /// May offsets be fetched? A client that does not say who it is may.
+    /// Checks the member epoch. Requests without a member, such as those of admin clients, are always
+    /// accepted.
     pub(in crate::group) fn validate_fetch(&self, request: &FetchGroup<'_>) -> Result<(), ErrorCode> {
         let member_id = request.member_id.unwrap_or_default();
         if member_id.is_empty() && request.member_epoch < 0 {
@@ -51,7 +52,7 @@ impl Group {
         }
     }
 
-    /// Since when the offsets of topics without a subscriber age (KIP-211); `None` during a rebalance.
+    /// The start of retention for offsets of unsubscribed topics (KIP-211); `None` during a rebalance.
     #[must_use]
     pub(in crate::group) fn expiry_base(&self) -> Option<ExpiryBase> {
         (self.members.is_empty() || !self.needs_target())
@@ -59,7 +60,7 @@ impl Group {
     }
 }
 
-/// Has the member had all these partitions since that epoch or before?
+/// True if all of these partitions were assigned to the member at or before `epoch`.
 fn has_all_since(member: &Member, epoch: i32, topics: &[CommitTopic<'_>], cluster: &dyn Topics) -> bool {
     topics.iter().all(|topic| {
         let named = || cluster.by_name(topic.name).map(|known| known.id);

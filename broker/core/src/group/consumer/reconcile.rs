@@ -1,7 +1,7 @@
-//! One member's next step towards the target assignment (Kafka's `CurrentAssignmentBuilder`).
+//! Moves one member towards its target assignment (Kafka's `CurrentAssignmentBuilder`).
 //!
-//! Invariant: a partition is given only when nobody holds it; a partition that must go is taken off the member
-//! only when the member says that it no longer owns it.
+//! Invariants: a partition is assigned only if it has no owner, and it is released only after the member has
+//! acknowledged the revocation.
 
 use super::member::{Member, MemberState, Owned};
 use super::request::Partitions;
@@ -9,23 +9,19 @@ use crate::group::turn::Refusal;
 use ottla_types::{ErrorCode, TopicId};
 use std::collections::BTreeSet;
 
-/// What the step depends on besides the member.
 pub(super) struct Reconciliation<'a> {
     pub(super) target_epoch: i32,
     pub(super) target: &'a Partitions,
-    /// While a newer target is being waited for, partitions of topics that are no longer subscribed go at once.
+    /// Set while the target is outdated, so that partitions of unsubscribed topics are revoked immediately.
     pub(super) subscribed: Option<&'a BTreeSet<TopicId>>,
-    /// What the member says that it owns; `None` if it did not say.
+    /// The partitions that the member reported as owned; `None` if the request omits them.
     pub(super) owned: Option<&'a Partitions>,
-    /// Does someone (else) hold the partition?
+    /// Returns true if another member owns the partition.
     pub(super) is_held: &'a dyn Fn(TopicId, i32) -> bool,
 }
 
 impl Reconciliation<'_> {
-    /// Takes the next step.
-    ///
-    /// # Errors
-    /// `FENCED_MEMBER_EPOCH` for a member in a state that this coordinator does not know.
+    /// Runs one reconciliation step. A member in an unknown state is fenced until it owns no partitions.
     pub(super) fn step(&self, member: &mut Member) -> Result<(), Refusal> {
         match member.state {
             MemberState::Stable if member.epoch == self.target_epoch && self.subscribed.is_none() => {}
@@ -82,7 +78,7 @@ impl Reconciliation<'_> {
         member.pending_revocation = Owned::new();
     }
 
-    /// Adds what is free of the target; true if something is still held by another member.
+    /// Assigns the target's unowned partitions. Returns true if another member still owns any of the rest.
     fn give_free(&self, kept: &mut Owned, member: &Member) -> bool {
         let mut unreleased = false;
         for (topic, partitions) in self.target {
@@ -91,7 +87,7 @@ impl Reconciliation<'_> {
                 if has || !self.wants(*topic, *partition) {
                     continue;
                 }
-                // What the member itself gave up a moment ago is free for it.
+                // A partition that this member has just revoked can be reassigned to it immediately.
                 if member.epoch_of(*topic, *partition).is_none() && (self.is_held)(*topic, *partition) {
                     unreleased = true;
                 } else {

@@ -1,8 +1,4 @@
-//! A consumer group as its records say, and nothing else that lasts.
-//!
-//! Invariants: changed by [`Group::apply`] alone (but for the soft fields at its end); `owners` has every
-//! partition that a member owns or must still give up, so that nobody else gets it before; a static name maps to
-//! a member.
+//! The state of a consumer group. Persistent fields change only in [`Group::apply`].
 
 use super::member::{Member, MemberState, target_from_record};
 use super::request::Partitions;
@@ -14,21 +10,20 @@ use ottla_types::{TimestampMs, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// Where a group stands.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum State {
-    /// No members; perhaps offsets.
+    /// The group has no members but may have committed offsets.
     Empty,
     /// The target assignment is older than the group.
     Assigning,
-    /// Members are on their way to the target.
+    /// At least one member has not reached its target.
     Reconciling,
-    /// Everyone has arrived.
+    /// All members have reached their targets.
     Stable,
 }
 
 impl State {
-    /// The name that tools show.
+    /// The name used in ConsumerGroupDescribe and ListGroups responses.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -52,19 +47,18 @@ pub struct Group {
     pub(super) static_members: BTreeMap<Arc<str>, Arc<str>>,
     pub(super) targets: BTreeMap<Arc<str>, Arc<Partitions>>,
     pub(super) regexes: BTreeMap<Arc<str>, RegexValue>,
-    /// Who owns, or still holds, a partition.
+    /// The owner of every partition that is assigned or pending revocation.
     owners: imbl::HashMap<(TopicId, i32), Arc<str>>,
     subscribed: SubscribedTopics,
-    /// Kafka 4.0 left a record of this group's topics, which goes with the group.
+    /// True if Kafka 4.0 wrote a partition metadata record, which must be deleted with the group.
     has_partition_metadata: bool,
-    /// Soft: the version of the topics against which the group was last checked.
+    /// The topic metadata version that the group was last checked against. Not persisted.
     pub(super) checked_version: Option<i64>,
-    /// Soft: when that was, in milliseconds of the wall clock.
+    /// The wall-clock time of that check. Not persisted.
     pub(super) checked_at_ms: TimestampMs,
 }
 
 impl Group {
-    /// A group without members.
     #[must_use]
     pub fn new(id: Arc<str>) -> Self {
         Self {
@@ -85,19 +79,16 @@ impl Group {
         }
     }
 
-    /// Its epoch.
     #[must_use]
     pub const fn epoch(&self) -> i32 {
         self.epoch
     }
 
-    /// Its members by id.
     #[must_use]
     pub const fn members(&self) -> &BTreeMap<Arc<str>, Arc<Member>> {
         &self.members
     }
 
-    /// Where it stands.
     #[must_use]
     pub fn state(&self) -> State {
         if self.members.is_empty() {
@@ -111,24 +102,22 @@ impl Group {
         }
     }
 
-    /// Is the target older than the group?
     pub(in crate::group) const fn needs_target(&self) -> bool {
         self.epoch > self.assignment_epoch
     }
 
-    /// Nothing is to do for this version of the topics.
+    /// Records that the group is up to date with this version of the topic metadata.
     pub(in crate::group) const fn topics_checked(&mut self, version: i64, at_ms: TimestampMs) {
         self.checked_version = Some(version);
         self.checked_at_ms = at_ms;
     }
 
-    /// Who owns a partition, or still holds one it must give up.
+    /// Returns the id of the member that owns the partition or is still revoking it.
     #[must_use]
     pub fn owner(&self, topic: TopicId, partition: i32) -> Option<&Arc<str>> {
         self.owners.get(&(topic, partition))
     }
 
-    /// A member's target.
     #[must_use]
     pub fn target(&self, member_id: &str) -> Arc<Partitions> {
         self.targets.get(member_id).cloned().unwrap_or_default()
@@ -138,13 +127,12 @@ impl Group {
         self.members.get(self.static_members.get(instance_id)?).map(AsRef::as_ref)
     }
 
-    /// The names that a member's subscription stands for.
+    /// The topics that a member subscribes to, by name or by regular expression.
     pub(super) fn topics_of<'a>(&'a self, about: &'a MemberValue) -> impl Iterator<Item = &'a Arc<str>> {
         let regex = about.subscribed_regex.as_ref().and_then(|regex| self.regexes.get(regex));
         about.subscribed_topics.iter().chain(regex.into_iter().flat_map(|regex| &regex.topics))
     }
 
-    /// Does any member consume the topic?
     #[must_use]
     pub fn is_subscribed_to(&self, topic: &str) -> bool {
         self.subscribed.contains(topic) || self.matched_topics().any(|name| **name == *topic)
@@ -154,7 +142,7 @@ impl Group {
         self.regexes.values().flat_map(|regex| &regex.topics)
     }
 
-    /// The estimated memory of its members, subscriptions and assignments.
+    /// Estimates the memory of members, subscriptions and assignments.
     pub(in crate::group) fn memory_bytes(&self) -> usize {
         FIRST_MEMBER_BYTES
             + self.members.values().map(|member| member.memory_bytes()).sum::<usize>()
@@ -163,17 +151,16 @@ impl Group {
             + self.owners.len() * PARTITION_BYTES
     }
 
-    /// How many partitions the members own together.
     pub(in crate::group) fn owned_partitions(&self) -> usize {
         self.owners.len()
     }
 
-    /// The names that all members together subscribe to.
+    /// The union of all members' subscriptions.
     pub(super) fn subscribed_topics(&self) -> BTreeSet<&Arc<str>> {
         self.subscribed.names().chain(self.matched_topics()).collect()
     }
 
-    /// The assignor that most members ask for; ties and silence go to the broker's first.
+    /// The assignor that most members request, or the first configured one if none is requested.
     pub(super) fn preferred_assignor(&self, known: &[AssignorName]) -> AssignorName {
         let asked = self.members.values().filter_map(|member| member.about.server_assignor.as_deref());
         let mut votes: BTreeMap<AssignorName, usize> = BTreeMap::new();
@@ -184,7 +171,7 @@ impl Group {
         votes.into_iter().rev().max_by_key(|(_, count)| *count).map_or(default, |(name, _)| name)
     }
 
-    /// Replays a record of this group. Tombstones of what is not there are nothing.
+    /// Replays a record of this group. Tombstones for unknown keys are ignored.
     pub(in crate::group) fn apply(&mut self, record: &Record) {
         match record {
             Record::ConsumerGroup(_, Some(value)) => {
@@ -274,7 +261,7 @@ impl Group {
         }
     }
 
-    /// What removes the group from the log; offsets are not touched.
+    /// The records that delete the group, excluding its offsets.
     pub(in crate::group) fn tombstones(&self) -> Vec<Record> {
         let keys: Vec<_> = self.members.keys().map(|member| self.member_key(member)).collect();
         let mut records: Vec<Record> = keys.iter().map(|key| Record::Current(key.clone(), None)).collect();
@@ -297,7 +284,6 @@ impl Group {
         Record::Regex { group: Arc::clone(&self.id), regex: Arc::clone(regex), value: None }
     }
 
-    /// The invariants of the module's comment, and that nobody owns what another holds.
     #[cfg(test)]
     pub(in crate::group) fn assert_consistent(&self) {
         let mut held = BTreeMap::new();

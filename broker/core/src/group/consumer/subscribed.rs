@@ -1,6 +1,6 @@
-//! The topics that the members of a group name, maintained as members change.
+//! An incrementally maintained index of the topics that members subscribe to by name.
 //!
-//! Members with equal subscriptions share one list, so the cost of a join does not depend on the size of the group.
+//! Members with equal subscriptions share one list, so the cost of a join does not depend on the group size.
 
 use crate::group::footprint::NAME_BYTES;
 use crate::group::records::TopicNames;

@@ -1,4 +1,4 @@
-//! What members subscribe to: names, expressions (RE2 syntax, whole names), and the digest of the topics behind.
+//! Resolves regular expression subscriptions and hashes the metadata of subscribed topics.
 
 use super::draft::Draft;
 use super::state::Group;
@@ -10,17 +10,13 @@ use regex::{Regex, RegexBuilder};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// The least time between two rounds of matching expressions against changed topics.
+/// The minimum interval between re-evaluations of expressions after topics have changed.
 const REGEX_MIN_REFRESH_MS: TimestampMs = 10_000;
-/// The most memory a compiled expression may take.
+/// The memory limit of one compiled expression.
 const REGEX_MAX_BYTES: usize = 1 << 20;
-/// The longest expression.
 const REGEX_MAX_LENGTH: usize = 4_096;
 
-/// Compiles an expression that must match whole names.
-///
-/// # Errors
-/// `INVALID_REGULAR_EXPRESSION` with the reason.
+/// Compiles an RE2 expression that matches entire topic names, or fails with `INVALID_REGULAR_EXPRESSION`.
 pub(super) fn compile(regex: &str) -> Result<Regex, Refusal> {
     let refuse = |why: String| Refusal::new(ErrorCode::InvalidRegularExpression, why);
     if regex.len() > REGEX_MAX_LENGTH {
@@ -47,11 +43,8 @@ fn resolve(turn: &Turn<'_>, regex: &str) -> Result<RegexValue, Refusal> {
     Ok(RegexValue { topics, version: turn.topics.version(), timestamp_ms: turn.at.wall_ms })
 }
 
-/// Resolves the expressions in use that are new or whose topics may have changed, and forgets the others. True if
-/// every expression is up to date with the topics' version.
-///
-/// # Errors
-/// `INVALID_REGULAR_EXPRESSION`.
+/// Resolves new and outdated expressions and deletes unused ones. Returns true if all expressions are up to
+/// date with the topic metadata.
 pub(super) fn refresh_regexes(draft: &mut Draft<'_>, turn: &Turn<'_>) -> Result<bool, Refusal> {
     let about = draft.group().members.values().map(|member| &member.about);
     let used: BTreeSet<Arc<str>> = about.filter_map(|about| about.subscribed_regex.clone()).collect();
@@ -89,8 +82,8 @@ pub(super) fn refresh_regexes(draft: &mut Draft<'_>, turn: &Turn<'_>) -> Result<
     Ok(current)
 }
 
-/// A digest of the subscribed topics that exist: it changes when one comes or goes, grows or moves (KIP-1101).
-/// 0 without any.
+/// Hashes the ids, names, partition counts and racks of the subscribed topics (KIP-1101). Returns 0 if none
+/// of them exists.
 pub(super) fn metadata_hash(group: &Group, topics: &dyn Topics) -> i64 {
     let mut hash = Fnv::new();
     let mut any = false;
@@ -109,7 +102,7 @@ pub(super) fn metadata_hash(group: &Group, topics: &dyn Topics) -> i64 {
     if any { hash.finish() } else { 0 }
 }
 
-/// FNV-1a: small, and the same on every broker.
+/// An FNV-1a hasher. The hash is persisted, so every broker must compute the same value.
 struct Fnv(u64);
 
 impl Fnv {
@@ -118,7 +111,7 @@ impl Fnv {
     }
 
     fn add(&mut self, bytes: &[u8]) {
-        // A length in front, so that parts cannot run into each other.
+        // The length prefix keeps field boundaries unambiguous.
         for byte in bytes.len().to_be_bytes().iter().chain(bytes) {
             self.0 = (self.0 ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3);
         }

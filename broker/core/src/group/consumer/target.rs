@@ -1,4 +1,4 @@
-//! The target assignment: when it is computed, and what of it is written.
+//! Schedules and computes the target assignment.
 
 use super::assignor::{MemberSpec, TopicSpec, TopicSpecs, assign};
 use super::draft::Draft;
@@ -9,8 +9,8 @@ use ottla_types::{TimestampMs, TopicId};
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
-/// Computes a new target if the group has changed since the last one and enough time has passed (KIP-1263). False
-/// if it must wait; a timer is set then.
+/// Recomputes an outdated target, at most once per assignment interval (KIP-1263). Returns false and sets a
+/// timer if the computation is delayed.
 pub(super) fn update_target(draft: &mut Draft<'_>, turn: &mut Turn<'_>) -> bool {
     let group = draft.group();
     if group.epoch <= group.assignment_epoch {
@@ -19,7 +19,7 @@ pub(super) fn update_target(draft: &mut Draft<'_>, turn: &mut Turn<'_>) -> bool 
     let interval_ms = turn.settings.consumer_assignment_interval_ms(&group.id);
     let last = group.assignment_timestamp_ms;
     let left_ms = last.saturating_add(TimestampMs::from(interval_ms)).saturating_sub(turn.at.wall_ms);
-    // A clock that went back must not delay by more than the interval.
+    // If the wall clock jumped backwards, compute now rather than wait longer than the interval.
     if last > 0 && left_ms > 0 && last <= turn.at.wall_ms && !group.targets.is_empty() {
         let left_ms = i32::try_from(left_ms).unwrap_or(interval_ms);
         turn.set_timer(Key::ConsumerAssign(Arc::clone(&group.id)), left_ms, Purpose::Plain);
@@ -29,7 +29,7 @@ pub(super) fn update_target(draft: &mut Draft<'_>, turn: &mut Turn<'_>) -> bool 
     true
 }
 
-/// Computes the target and plans what changed of it.
+/// Runs the assignor and writes records for the members whose target changed.
 pub(in crate::group) fn compute_target(draft: &mut Draft<'_>, turn: &Turn<'_>) {
     let group = draft.group();
     let (topics, ids) = topic_specs(draft, turn);
@@ -78,7 +78,7 @@ fn topic_specs(draft: &Draft<'_>, turn: &Turn<'_>) -> (TopicSpecs, HashMap<Arc<s
     (specs, ids)
 }
 
-/// Of the topics that a member owns or is meant to own, the ids of those that it still subscribes to.
+/// The topics in a member's current or target assignment that it still subscribes to.
 pub(super) fn subscribed_ids(draft: &Draft<'_>, turn: &Turn<'_>, member_id: &str) -> BTreeSet<TopicId> {
     let group = draft.group();
     let Some(member) = group.members.get(member_id) else { return BTreeSet::new() };

@@ -1,4 +1,4 @@
-//! The classic protocol's requests: find the group, let it decide.
+//! Validates classic-protocol requests and routes them to their group.
 
 use super::{Group, RequestContext, Shard};
 use crate::group::classic::{
@@ -13,7 +13,8 @@ use std::sync::Arc;
 const MAX_PROTOCOLS: usize = 128;
 
 impl Shard {
-    /// JoinGroup. A reply of `None` comes later as an effect with the request's token.
+    /// Handles JoinGroup. If the reply is `None`, it is delivered later as an effect with the request's
+    /// token.
     pub fn join(
         &mut self,
         call: RequestContext<'_>,
@@ -50,7 +51,7 @@ impl Shard {
         };
         let reply = group.join(&mut turn, request);
         if !known {
-            // So that the log knows of the group before anything else is said about it.
+            // The group's record must precede any other record that refers to the group.
             turn.records.push(group.to_empty_record());
             if reply.is_none() || replaced.is_some() {
                 turn.on_stored(Completion::ClassicJoin(Arc::from(request.group_id), request.token, replaced));
@@ -76,7 +77,8 @@ impl Shard {
         }
     }
 
-    /// SyncGroup. A reply of `None` comes later as an effect with the request's token.
+    /// Handles SyncGroup. If the reply is `None`, it is delivered later as an effect with the request's
+    /// token.
     pub fn sync(
         &mut self,
         call: RequestContext<'_>,
@@ -101,11 +103,11 @@ impl Shard {
         if group_id.is_empty() { Err(ErrorCode::InvalidGroupId) } else { Ok(()) }
     }
 
-    /// Heartbeat.
+    /// Handles Heartbeat. Every heartbeat succeeds while the shard is loading.
     ///
     /// # Errors
-    /// `REBALANCE_IN_PROGRESS` asks the member to rejoin, `UNKNOWN_MEMBER_ID`, `ILLEGAL_GENERATION` and
-    /// `FENCED_INSTANCE_ID` tell it that it is out. While loading every heartbeat is good.
+    /// `REBALANCE_IN_PROGRESS` if the member must rejoin. `UNKNOWN_MEMBER_ID`, `ILLEGAL_GENERATION` or
+    /// `FENCED_INSTANCE_ID` if it is not part of the current generation.
     pub fn heartbeat(
         &mut self,
         call: RequestContext<'_>,
@@ -124,10 +126,10 @@ impl Shard {
         Ok(turn.outcome(()))
     }
 
-    /// LeaveGroup.
+    /// Handles LeaveGroup, with one result per member.
     ///
     /// # Errors
-    /// For the whole request while loading or without a group id; each member has its own verdict.
+    /// The whole request fails if the shard is loading or the group id is empty.
     pub fn leave(
         &mut self,
         call: RequestContext<'_>,

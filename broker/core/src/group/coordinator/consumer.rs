@@ -1,4 +1,4 @@
-//! The consumer protocol's requests and time-outs: find or make the group, plan, migrate where due.
+//! Routes requests and timeouts to consumer groups, creating or migrating a group where needed.
 
 use super::{Group, Parts, RequestContext, Shard};
 use crate::diagnostics::GroupEventKind;
@@ -13,10 +13,7 @@ use ottla_types::ErrorCode;
 use std::sync::Arc;
 
 impl Shard {
-    /// ConsumerGroupHeartbeat: join, heartbeat and leave.
-    ///
-    /// # Errors
-    /// Kafka's error codes, with a message for the client.
+    /// Handles ConsumerGroupHeartbeat, which members also use to join and leave.
     pub fn consumer_heartbeat(
         &mut self,
         call: RequestContext<'_>,
@@ -106,7 +103,7 @@ impl Parts<'_> {
         Ok(consumer::leave_reply(&member, request.member_epoch))
     }
 
-    /// Removes a member; a group all of whose other members speak the classic protocol becomes a classic one.
+    /// Removes a member, and downgrades the group if only classic members remain.
     fn remove_consumer(
         &mut self,
         turn: &mut Turn<'_>,
@@ -141,7 +138,7 @@ impl Parts<'_> {
         turn.on_stored(Completion::Downgrade(id, retry));
     }
 
-    /// A member was silent, or did not do what it was asked to in time.
+    /// Removes a member whose session, revocation, join or sync timer has expired.
     pub(super) fn member_expired(
         &mut self,
         turn: &mut Turn<'_>,
@@ -161,7 +158,7 @@ impl Parts<'_> {
         self.remove_consumer(turn, group_id, member_id, Some(timer));
     }
 
-    /// The time between two target assignments has passed.
+    /// Computes a target that was delayed by the assignment interval.
     pub(super) fn assign(&mut self, turn: &mut Turn<'_>, group_id: &Arc<str>) {
         let Some(Group::Consumer(group)) = self.groups.get(group_id) else { return };
         if group.needs_target() {
@@ -171,7 +168,7 @@ impl Parts<'_> {
         }
     }
 
-    /// A classic client joins a consumer group that has members.
+    /// Handles a JoinGroup request for a non-empty consumer group.
     pub(super) fn join_consumer(&mut self, turn: &mut Turn<'_>, request: &JoinRequest<'_>) -> JoinReply {
         let Some(Group::Consumer(group)) = self.groups.get(request.group_id) else {
             return JoinReply::refused(ErrorCode::UnknownMemberId, request.member_id);
@@ -185,7 +182,7 @@ impl Parts<'_> {
             Ok(reply) => reply,
             Err(error) => return JoinReply::refused(error, request.member_id),
         };
-        // It may have taken the place of the last member of the consumer protocol.
+        // A static member may have replaced the last consumer-protocol member.
         let replaces =
             request.group_instance_id.is_some() && draft.group().members().len() == group.members().len();
         let was_mixed = group.members().values().any(|member| !member.is_classic());

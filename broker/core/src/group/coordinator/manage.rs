@@ -1,4 +1,4 @@
-//! What tools ask: list, describe, delete.
+//! Admin requests that list, describe and delete groups.
 
 use super::{Group, RequestContext, Shard};
 use crate::group::classic::{self, GroupDescription};
@@ -9,12 +9,10 @@ use crate::group::turn::{CoordinatorResult, Turn};
 use ottla_types::ErrorCode;
 use std::sync::Arc;
 
-/// Which protocol a group follows.
+/// The rebalance protocol of a group: classic or KIP-848.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum GroupType {
-    /// Classic.
     Classic,
-    /// Consumer (KIP-848).
     Consumer,
 }
 
@@ -29,7 +27,7 @@ impl GroupType {
     }
 }
 
-/// What ListGroups asks for; names in any case of letters, nothing means everything.
+/// The filters of ListGroups. Names are case-insensitive, and an empty list matches all groups.
 #[derive(Debug, Clone, Default)]
 pub struct ListFilter<'a> {
     /// State names (from version 4).
@@ -38,32 +36,26 @@ pub struct ListFilter<'a> {
     pub types: Vec<&'a str>,
 }
 
-/// A line of ListGroups.
+/// One group of a ListGroups response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupListing {
-    /// The group.
     pub group_id: Arc<str>,
-    /// `consumer`, `connect` ...; empty for a group that only commits offsets.
+    /// For example `consumer` or `connect`; empty for a group that only commits offsets.
     pub protocol_type: Arc<str>,
-    /// The state's name.
     pub state: &'static str,
-    /// Which protocol.
     pub group_type: GroupType,
 }
 
-/// Why a group cannot be described as asked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum DescribeError {
     /// There is no such group, or it follows the other protocol.
     #[error("there is no such group of this protocol")]
     NotFound,
-    /// The shard is not loaded yet.
     #[error("the group's coordinator is loading")]
     Loading,
 }
 
 impl DescribeError {
-    /// Kafka's error code.
     #[must_use]
     pub const fn code(self) -> ErrorCode {
         match self {
@@ -108,7 +100,7 @@ impl Group {
         }
     }
 
-    /// What deletes the group itself from the log.
+    /// Adds the records that delete the group, excluding its offsets.
     pub(super) fn push_tombstones(&self, turn: &mut Turn<'_>, group_id: &Arc<str>) {
         match self {
             Self::Classic(_) => turn.records.push(Record::ClassicGroup(Arc::clone(group_id), None)),
@@ -127,21 +119,15 @@ impl ListFilter<'_> {
 }
 
 impl Shard {
-    /// ListGroups.
-    ///
-    /// # Errors
-    /// While loading: the list would be incomplete.
+    /// Handles ListGroups. Fails while the shard is loading, because the list would be incomplete.
     pub fn list_groups(&self, filter: &ListFilter<'_>) -> Result<Vec<GroupListing>, ErrorCode> {
         self.check_active()?;
         let listed = self.groups.iter().map(|(id, group)| group.listed(id));
         Ok(listed.filter(|group| filter.admits(group)).collect())
     }
 
-    /// DescribeGroups for one group. The caller shows a missing one as [`GroupDescription::dead`] (with
-    /// `GROUP_ID_NOT_FOUND` from version 6 on).
-    ///
-    /// # Errors
-    /// [`DescribeError`].
+    /// Handles DescribeGroups for one group. The caller reports an unknown group as
+    /// [`GroupDescription::dead`], with `GROUP_ID_NOT_FOUND` from version 6 on.
     pub fn describe_group(&self, group_id: &str) -> Result<GroupDescription, DescribeError> {
         self.check_active().map_err(|_| DescribeError::Loading)?;
         match self.groups.get(group_id) {
@@ -150,10 +136,7 @@ impl Shard {
         }
     }
 
-    /// ConsumerGroupDescribe for one group.
-    ///
-    /// # Errors
-    /// [`DescribeError`].
+    /// Handles ConsumerGroupDescribe for one group.
     pub fn describe_consumer_group(
         &self,
         group_id: &str,
@@ -167,7 +150,7 @@ impl Shard {
         }
     }
 
-    /// DeleteGroups: one verdict for each group, in order.
+    /// Handles DeleteGroups, with one error code per group in request order.
     pub fn delete_groups(
         &mut self,
         call: RequestContext<'_>,

@@ -16,7 +16,7 @@ use ottla_types::ErrorCode;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
-/// The two kinds of state have separate limits, because offsets stay for days and must not keep members out.
+/// The pools have separate limits, because offsets are retained for days and must not crowd out members.
 #[derive(Debug, Clone, Copy)]
 enum Pool {
     Members,
@@ -107,7 +107,7 @@ impl Drop for Account {
 }
 
 impl Shard {
-    /// Makes an empty shard share `quota` with the other shards of its broker.
+    /// Attaches an empty shard to the quota of its broker.
     #[must_use]
     pub fn with_quota(mut self, quota: Arc<MemoryQuota>) -> Self {
         self.memory = Account { quota, charged: [0; 2], is_estimate: true };
@@ -134,7 +134,8 @@ impl Shard {
         self.memory.set(Pool::Offsets, offsets);
     }
 
-    /// Reserves the growth from `before`, which is `None` unless a known member asks, to `after`.
+    /// Reserves the growth from `before` to `after` bytes. `before` is `None` unless the member already
+    /// exists.
     fn reserve(
         &mut self,
         pool: Pool,

@@ -1,30 +1,31 @@
-//! The groups and offsets of one partition of `__consumer_offsets`.
+//! The group coordinator for one partition of `__consumer_offsets`.
 //!
-//! # What the loop around it must do
+//! # Contract with the driver
 //!
-//! One loop owns a shard and nothing else touches it.
+//! A single driver has exclusive access to a shard and follows these steps.
 //!
-//! 1. **Load**: [`Shard::new`], then [`Shard::replay`] for every record of the partition up to the high watermark
-//!    (and [`Shard::end_transaction`] for every control batch), then [`Shard::loaded`]. Until then handlers refuse
+//! 1. **Load.** Call [`Shard::new`], then [`Shard::replay`] for every record up to the high watermark and
+//!    [`Shard::end_transaction`] for every control batch, then [`Shard::loaded`]. Until then, handlers fail
 //!    with `COORDINATOR_LOAD_IN_PROGRESS`.
-//! 2. **Handle**: a handler gives an [`CoordinatorResult`]. Append its records as one batch (with the producer's id and
-//!    epoch for a transactional commit; outcomes that are not `atomic` may be split over several batches), then
-//!    `replay` each of them with its offset, before anything else is handled.
-//! 3. **Answer**: what [`Shard::drain_effects`] gives is sent at once. The reply is sent once the high
-//!    watermark has reached the end that the partition had after step 2; also where there were no records, as
-//!    the answer may speak of earlier ones. Only a heartbeat that reports nothing new need not wait.
-//!    Then, if the outcome names an `append`, call [`Shard::stored`] with
-//!    `Ok` and treat what it gives like any other outcome.
-//! 4. **Fail**: if the append is refused, replay nothing, call `stored` with the error (if there is an `append`)
-//!    and answer the request with [`append_error`] of it, unless its reply was to come later: then it does, as
-//!    an effect. Nothing that lasts has changed: handlers look, only
-//!    `replay` changes. If leadership is lost, or records below the high watermark vanish, call
-//!    [`Shard::unloaded`], send its effects and drop the shard; the next leader loads it anew.
-//! 5. **Time**: when [`Shard::poll_timeout`] is reached call [`Shard::handle_timeout`] until it lies ahead again,
-//!    treating each outcome as above. Call [`Shard::observe_progress`] first.
+//! 2. **Handle.** A handler returns a [`CoordinatorResult`]. Append its records as one batch, or as several
+//!    if it is not `atomic`. A transactional commit needs the producer id and epoch. Then `replay` each
+//!    record with its offset before handling the next event.
+//! 3. **Respond.** Send the output of [`Shard::drain_effects`] immediately. Send the reply once the high
+//!    watermark reaches the log end offset after step 2. This also applies to results without records,
+//!    because the reply may expose earlier ones; only a heartbeat that changes nothing need not wait. Then,
+//!    if the result has an `append`, call [`Shard::stored`] with `Ok` and process its result likewise.
+//! 4. **Fail.** If the append fails, replay nothing and pass the error to `stored` if there is an `append`.
+//!    Respond with [`append_error`], unless the reply is deferred and therefore delivered as an effect.
+//!    Durable state is unaffected, because only `replay` changes it. If leadership or committed records are
+//!    lost, call [`Shard::unloaded`] and send its effects. The next leader reloads the shard from the log.
+//! 5. **Expire timers.** Call [`Shard::observe_progress`], then [`Shard::handle_timeout`] for as long as
+//!    [`Shard::poll_timeout`] is due, and process each result as above.
 //!
-//! Invariants: a group id is one group; replaying the log gives the groups and offsets that last, whatever was
-//! soft; a waiting request is answered exactly once; everything that waits has a timer that ends the waiting.
+//! # Invariants
+//!
+//! - A group id identifies at most one group, of either protocol.
+//! - Replaying the log restores all durable state, regardless of what existed only in memory.
+//! - A deferred request is answered exactly once, and a timer bounds its wait.
 
 mod classic;
 mod consumer;
@@ -53,27 +54,24 @@ use ottla_types::ErrorCode;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// A group of either protocol.
 #[derive(Debug)]
 pub(in crate::group) enum Group {
-    /// Of the classic protocol, or without members.
+    /// Also represents a group that only commits offsets.
     Classic(Box<classic_group::Group>),
-    /// Of the consumer protocol.
     Consumer(Box<consumer_group::Group>),
 }
 
 pub(in crate::group) type Groups = BTreeMap<Arc<str>, Group>;
 
-/// What a call may look at besides the shard.
+/// The current time and topic metadata, which the driver passes with every event.
 #[derive(Clone, Copy)]
 pub struct RequestContext<'a> {
-    /// The time.
     pub at: Timestamps,
-    /// The cluster's topics now.
     pub topics: &'a dyn Topics,
 }
 
-/// The groups and offsets of one partition of `__consumer_offsets`. See the module's comment for its use.
+/// The groups and offsets of one partition of `__consumer_offsets`. The module documentation explains how to
+/// drive a shard.
 #[derive(Debug, Default)]
 pub struct Shard {
     settings: Arc<GroupSettings>,
@@ -87,20 +85,20 @@ pub struct Shard {
     active: bool,
     memory: memory::Account,
     progress: Option<Progress>,
-    /// Where the current round of looking for expired offsets goes on; `None` between rounds.
+    /// The group at which the scan for expired offsets resumes; `None` between scans.
     expiry_cursor: Option<Arc<str>>,
-    /// Classic groups that take a consumer group's place when their record is replayed.
+    /// Downgraded groups, each of which replaces its consumer group when its record is replayed.
     prepared: BTreeMap<Arc<str>, classic_group::Group>,
 }
 
-/// The parts of a shard that a handler works on, beside its turn.
+/// The shard's state, borrowed separately from the handler context.
 struct Parts<'a> {
     groups: &'a mut Groups,
     offsets: &'a offset_store::Store,
     prepared: &'a mut BTreeMap<Arc<str>, classic_group::Group>,
 }
 
-/// Kafka's translation of a failed append into what a group's client may be told.
+/// Maps an append error to the error that Kafka's coordinator returns to clients.
 #[must_use]
 pub const fn append_error(error: ErrorCode) -> ErrorCode {
     match error {
@@ -117,19 +115,19 @@ pub const fn append_error(error: ErrorCode) -> ErrorCode {
 }
 
 impl Shard {
-    /// An empty shard that must be loaded.
+    /// Creates an empty shard in the loading state.
     #[must_use]
     pub fn new(settings: Arc<GroupSettings>) -> Self {
         Self { settings, ..Self::default() }
     }
 
-    /// Other settings from now on (dynamic broker settings, a group's overrides).
+    /// Applies changed broker settings or group overrides.
     pub fn set_settings(&mut self, settings: Arc<GroupSettings>) {
         self.settings = settings;
     }
 
     fn turn<'a>(&'a mut self, call: RequestContext<'a>) -> (Parts<'a>, Turn<'a>) {
-        // Events that were not drained belong to a request that was refused.
+        // Undrained events belong to a request that was rejected.
         self.events.clear();
         let parts = Parts { groups: &mut self.groups, offsets: &self.offsets, prepared: &mut self.prepared };
         let turn = Turn {
@@ -152,7 +150,7 @@ impl Shard {
         if self.active { Ok(()) } else { Err(ErrorCode::CoordinatorLoadInProgress) }
     }
 
-    /// Everything was replayed: this broker coordinates these groups from now on.
+    /// Finishes loading: starts the timers and begins to accept requests.
     pub fn loaded(&mut self, call: RequestContext<'_>) -> CoordinatorResult<()> {
         self.active = true;
         self.memory.is_estimate = true;
@@ -172,7 +170,7 @@ impl Shard {
         turn.outcome(())
     }
 
-    /// This broker no longer coordinates these groups: send the effects, drop the shard.
+    /// Consumes the shard and returns `NOT_COORDINATOR` replies for all deferred requests.
     pub fn unloaded(mut self, call: RequestContext<'_>) -> Vec<Effect> {
         let (parts, mut turn) = self.turn(call);
         for group in parts.groups.values_mut() {
@@ -183,7 +181,7 @@ impl Shard {
         self.effects
     }
 
-    /// Replies to requests that waited; they need not wait for the high watermark.
+    /// Returns replies to deferred requests, which need not wait for the high watermark.
     pub fn drain_effects(&mut self) -> Vec<Effect> {
         std::mem::take(&mut self.effects)
     }
@@ -193,7 +191,7 @@ impl Shard {
         std::mem::take(&mut self.events)
     }
 
-    /// The records named `append` have passed the high watermark, or could not be appended.
+    /// Reports that the records of `append` are committed, or that appending them failed.
     pub fn stored(
         &mut self,
         call: RequestContext<'_>,
@@ -218,13 +216,14 @@ impl Shard {
                 if let (Some(Group::Classic(group)), Err(error)) = (parts.groups.get_mut(&id), stored) {
                     group.join_not_stored(&mut turn, token, error);
                     if let Some(replaced) = replaced.filter(|_| group.members().is_empty()) {
-                        // Its tombstones were not stored either, and the next join has to write them.
+                        // The consumer group's tombstones were not written either, so the next join must
+                        // write them.
                         parts.groups.insert(id, replaced);
                     }
                 }
             }
             Some(Completion::ConsumerJoin(before)) if stored.is_err() => {
-                // It did not join: nothing is expected of it that was not before.
+                // The join did not take effect, so restore the member's previous timers.
                 for (timer, key) in before {
                     match timer {
                         Some((due_ms, purpose)) => turn.timers.set(key, due_ms, purpose),

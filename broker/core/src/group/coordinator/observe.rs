@@ -1,4 +1,4 @@
-//! What metrics show.
+//! Read-only views of a shard for metrics and diagnostics.
 
 use super::{Group, GroupType, Shard};
 use crate::diagnostics::MemberName;
@@ -15,11 +15,9 @@ const LARGE_GROUP_PARTITIONS: usize = 512;
 pub struct Stats {
     /// Groups by type and state.
     pub groups: BTreeMap<(GroupType, &'static str), usize>,
-    /// Committed offsets.
+    /// The number of committed offsets.
     pub offsets: usize,
-    /// Members of all groups.
     pub members: usize,
-    /// What happened since the shard was made.
     pub counters: Counters,
 }
 
@@ -35,23 +33,17 @@ impl Stats {
     }
 }
 
-/// One group.
+/// The data behind one group's metrics.
 #[derive(Debug, Clone, Copy)]
 pub struct GroupSummary<'a> {
-    /// Its id.
     pub group_id: &'a Arc<str>,
-    /// Which protocol it follows.
     pub group_type: GroupType,
-    /// Its state's name.
     pub state: &'static str,
-    /// How many members it has.
     pub members: usize,
-    /// What it has committed.
     pub offsets: Option<&'a Topics>,
 }
 
 impl Shard {
-    /// Counts over all groups.
     #[must_use]
     pub fn stats(&self) -> Stats {
         let mut stats = Stats { offsets: self.offsets.count(), counters: self.counters, ..Stats::default() };
@@ -71,7 +63,7 @@ impl Shard {
         }
     }
 
-    /// The members that rebalances are waiting for, each with its group and the generation or epoch that it is at.
+    /// The members that block a rebalance, each with its group id and its generation or member epoch.
     pub fn awaited_members(&self) -> impl Iterator<Item = (&Arc<str>, MemberName, i32)> {
         self.groups.iter().filter(|_| self.active).flat_map(|(id, group)| {
             let awaited = match group {
@@ -82,7 +74,7 @@ impl Shard {
         })
     }
 
-    /// Every group, by id; none while loading.
+    /// Iterates over the groups in id order. Yields nothing while the shard is loading.
     pub fn observe(&self) -> impl Iterator<Item = GroupSummary<'_>> {
         self.groups.iter().filter(|_| self.active).map(|(group_id, group)| GroupSummary {
             group_id,

@@ -1,4 +1,4 @@
-//! OffsetCommit, TxnOffsetCommit, OffsetFetch and OffsetDelete: the group agrees, then offsets are planned.
+//! Validates offset requests against their group and passes them to the `offsets` module.
 
 use super::{Group, RequestContext, Shard};
 use crate::group::Topics;
@@ -11,11 +11,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 impl Shard {
-    /// OffsetCommit and TxnOffsetCommit. The records of the latter are appended with the producer's id and epoch
-    /// in a transactional batch.
+    /// Handles OffsetCommit and TxnOffsetCommit. The driver appends the latter's records as a transactional
+    /// batch.
     ///
     /// # Errors
-    /// For the whole request if the group does not accept the committer.
+    /// The whole request fails if the group rejects the committer.
     pub fn commit_offsets(
         &mut self,
         call: RequestContext<'_>,
@@ -36,7 +36,7 @@ impl Shard {
                 group.validate_commit(&request.from, &request.topics, turn.topics)?;
                 Arc::clone(id)
             }
-            // The group comes to be when the record is replayed.
+            // Replaying the offset record creates the group.
             None if request.from.generation_id_or_member_epoch < 0 => Arc::from(request.group_id),
             None if request.from.knows_member_epochs && !request.from.transactional => {
                 return Err(ErrorCode::GroupIdNotFound);
@@ -47,10 +47,11 @@ impl Shard {
         Ok(turn.outcome(reply))
     }
 
-    /// OffsetFetch for one group.
+    /// Handles OffsetFetch for one group.
     ///
     /// # Errors
-    /// `UNKNOWN_MEMBER_ID` or `STALE_MEMBER_EPOCH` for a member of a consumer group that is not what it says.
+    /// `UNKNOWN_MEMBER_ID` or `STALE_MEMBER_EPOCH` if a consumer group does not recognize the member or its
+    /// epoch.
     pub fn fetch_offsets(
         &self,
         topics: &dyn Topics,
@@ -63,10 +64,10 @@ impl Shard {
         Ok(offsets::fetch(&self.offsets, topics, request))
     }
 
-    /// OffsetDelete.
+    /// Handles an OffsetDelete request.
     ///
     /// # Errors
-    /// `GROUP_ID_NOT_FOUND`, or `NON_EMPTY_GROUP` for a live group whose subscriptions cannot be read.
+    /// `GROUP_ID_NOT_FOUND`, or `NON_EMPTY_GROUP` for an active group whose subscriptions cannot be parsed.
     pub fn delete_offsets(
         &mut self,
         call: RequestContext<'_>,
@@ -80,8 +81,8 @@ impl Shard {
         Ok(turn.outcome(reply))
     }
 
-    /// Topics are gone: so are the offsets of them. The reply is the number of offsets that go. While the shard is
-    /// loading none go yet; [`Shard::loaded`] finds them.
+    /// Deletes the offsets of deleted topics and replies with their number. A loading shard does nothing,
+    /// because [`Shard::loaded`] detects such offsets.
     pub fn topics_deleted(
         &mut self,
         call: RequestContext<'_>,
@@ -95,7 +96,7 @@ impl Shard {
         for group in parts.offsets.groups_with_topics(gone) {
             for (topic, partition) in parts.offsets.all_keys(&group) {
                 let Some(&id) = gone.get(&*topic) else { continue };
-                // A topic of the same name that came after it keeps its own.
+                // Keep the offsets of a topic that was recreated under the same name.
                 let known = parts.offsets.get(&group, &topic, partition).map(|known| known.value.topic_id);
                 if known.is_none_or(|known| known.is_zero() || known == id) {
                     let key = OffsetKey { group: Arc::clone(&group), topic, partition };

@@ -1,4 +1,4 @@
-//! From the log to the state that lasts; the only place that changes it.
+//! Applies records from the log. No other code changes the shard's durable state.
 
 use super::{Group, Shard};
 use crate::group::records::{ClassicGroupValue, OffsetKey, OffsetValue, Record};
@@ -7,8 +7,8 @@ use ottla_types::{Offset, ProducerId};
 use std::sync::Arc;
 
 impl Shard {
-    /// Replays a record that is in the log at `record_offset`, written by `producer` if by a transaction (else
-    /// [`ProducerId::NONE`]).
+    /// Replays the record at `record_offset`. `producer` is [`ProducerId::NONE`] unless the record is
+    /// transactional.
     pub fn replay(&mut self, record: &Record, record_offset: Offset, producer: ProducerId) {
         self.memory.replayed(record);
         match record {
@@ -29,7 +29,7 @@ impl Shard {
         }
     }
 
-    /// Records of a consumer group make it, in place of an empty classic one; tombstones do not.
+    /// Any record but a tombstone creates the consumer group, replacing an empty classic group.
     fn replay_consumer(&mut self, id: &Arc<str>, record: &Record, makes: bool) {
         if makes && !matches!(self.groups.get(id), Some(Group::Consumer(_))) {
             let group = consumer::Group::new(Arc::clone(id));
@@ -55,7 +55,8 @@ impl Shard {
         self.offsets.replay(key, value, record_offset, producer);
     }
 
-    /// A live group is ahead of its record and stays as it is; the record is for those who load it.
+    /// An active classic group is already ahead of its record, so the record only matters for loads and
+    /// downgrades.
     fn replay_classic(&mut self, id: &Arc<str>, value: Option<&ClassicGroupValue>) {
         let live = matches!(self.groups.get(id), Some(Group::Classic(_)));
         let Some(value) = value else {

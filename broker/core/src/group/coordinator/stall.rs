@@ -1,7 +1,7 @@
-//! Keeps members from paying for the coordinator's delays.
+//! Prevents coordinator stalls from expiring members.
 //!
-//! While the process is suspended, or its partition does not replicate, members get no responses and send no further
-//! heartbeats. That time is added to their deadlines.
+//! While the process is suspended or its partition does not replicate, members get no responses and so send
+//! no further heartbeats. That time is added to their deadlines.
 
 use super::Shard;
 use ottla_types::Offset;

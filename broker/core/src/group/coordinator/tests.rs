@@ -1,4 +1,4 @@
-//! Helpers that look inside a shard, and a log that Apache Kafka wrote.
+//! Accessors for a shard's internals, and tests that load a log written by Apache Kafka.
 
 use super::{Group, Shard};
 use crate::group::harness::Harness;
@@ -29,7 +29,7 @@ pub(in crate::group) fn is_consumer_group(shard: &Shard, id: &str) -> bool {
     matches!(shard.groups.get(id), Some(Group::Consumer(_)))
 }
 
-/// Everything that Apache Kafka 4.3.1 knew when its log was taken.
+/// The expected values are the state of Apache Kafka 4.3.1 when the log was captured.
 #[test]
 fn a_log_that_kafka_wrote_is_loaded() {
     let mut harness = Harness::new(|_| {});
@@ -63,7 +63,7 @@ fn a_log_that_kafka_wrote_is_loaded() {
     assert_eq!(consumer_group(&harness.shard, "new-group").epoch(), 6);
 }
 
-/// Wherever a coordinator stops reading, the groups are consistent: a broker may die between any two batches.
+/// A broker can crash between any two batches, so every prefix must load consistently.
 #[test]
 fn every_prefix_of_a_log_that_kafka_wrote_is_loaded() {
     let records = kafka_records();

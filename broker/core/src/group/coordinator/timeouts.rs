@@ -1,4 +1,4 @@
-//! Time-outs: one at a time, as the next may depend on the records of the one before.
+//! Handles expired timers one at a time, because each may depend on the records of the previous one.
 
 use super::{Group, RequestContext, Shard};
 use crate::group::offsets::{ExpiryOf, ExpiryRules, expired};
@@ -7,14 +7,14 @@ use crate::group::turn::{Completion, CoordinatorResult, Turn};
 use std::ops::Bound;
 use std::sync::Arc;
 
-/// How soon a time-out whose records could not be appended is tried again, in milliseconds.
+/// The backoff before retrying a timeout whose records could not be appended.
 const RETRY_MS: i32 = 500;
-/// Tombstones of expired offsets in one outcome.
+/// Limits the offset tombstones in one result.
 const MAX_TOMBSTONES: usize = 1_000;
-/// Groups looked at for expired offsets in one outcome.
+/// Limits the groups that one call scans for expired offsets.
 const MAX_GROUPS_LOOKED_AT: usize = 1_000;
 
-/// Tries a time-out again whose records could not be stored, unless its member was heard since then and has a new timer.
+/// Reschedules a timeout after a failed append, unless a heartbeat has set a new timer in the meantime.
 pub(super) fn retry(turn: &mut Turn<'_>, key: Key, purpose: Purpose) {
     if key == Key::OffsetExpiry || !turn.timers.contains(&key) {
         turn.set_timer(key, RETRY_MS, purpose);
@@ -22,13 +22,13 @@ pub(super) fn retry(turn: &mut Turn<'_>, key: Key, purpose: Purpose) {
 }
 
 impl Shard {
-    /// When [`Shard::handle_timeout`] wants to be called, in the milliseconds of [`super::Timestamps::now_ms`].
+    /// The monotonic time in milliseconds at which [`Shard::handle_timeout`] must be called next.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<u64> {
         self.timers.next_ms()
     }
 
-    /// Handles one time-out that is due, if any.
+    /// Handles at most one expired timer.
     pub fn handle_timeout(&mut self, call: RequestContext<'_>) -> CoordinatorResult<()> {
         let Some((key, purpose)) = self.timers.pop_due(call.at.now_ms) else {
             return CoordinatorResult::without_records(());
@@ -76,7 +76,7 @@ impl Shard {
         turn.outcome(())
     }
 
-    /// Looks at the next groups for offsets that are too old; a group of which nothing is left goes too.
+    /// Scans the next groups for expired offsets, and deletes empty groups that have no offsets left.
     fn expire_offsets(&mut self, call: RequestContext<'_>) -> CoordinatorResult<()> {
         let retention_ms = self.settings.broker.offsets_retention_ms;
         let interval_ms = self.settings.broker.offsets_retention_check_interval_ms;
@@ -127,7 +127,7 @@ impl Group {
         }
     }
 
-    /// An empty group without offsets is forgotten, unless someone is about to join.
+    /// True if the group can be deleted once its last offset has expired.
     fn may_vanish(&self) -> bool {
         match self {
             Self::Classic(group) => group.is_abandoned(),

@@ -1,27 +1,23 @@
-//! Which offsets have become too old (KIP-211).
+//! Retention of committed offsets (KIP-211).
 
 use super::store::{Committed, Store};
 use crate::group::records::{OffsetKey, Record};
 use ottla_types::TimestampMs;
 use std::sync::Arc;
 
-/// Since when an offset ages.
+/// The start of an offset's retention period.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ExpiryBase {
-    /// Since it was committed.
+    /// The offset's own commit timestamp.
     Commit,
-    /// Since the group's last rebalance, which may have left it empty.
+    /// The group's last rebalance, which may have left it empty.
     Since(TimestampMs),
 }
 
-/// How old is too old.
 #[derive(Debug, Clone, Copy)]
 pub struct ExpiryRules {
-    /// The wall clock.
     pub wall_ms: TimestampMs,
-    /// `offsets.retention.minutes`.
     pub retention_ms: i64,
-    /// Since when the group's offsets age.
     pub base: ExpiryBase,
 }
 
@@ -32,24 +28,24 @@ impl ExpiryRules {
         }
         let since = match self.base {
             ExpiryBase::Commit => committed.value.commit_timestamp_ms,
-            // A commit after the group became empty (by a tool) is kept its full time.
+            // An offset that a tool commits to an empty group gets the full retention period.
             ExpiryBase::Since(empty) => empty.max(committed.value.commit_timestamp_ms),
         };
         self.wall_ms.saturating_sub(since) >= self.retention_ms
     }
 }
 
-/// What decides over the offsets of one group.
+/// The inputs that decide which offsets of one group expire.
 pub struct ExpiryOf<'a> {
-    /// How old is too old; `None` while the group's offsets do not age.
+    /// `None` while retention is suspended for the group.
     pub rules: Option<ExpiryRules>,
-    /// Whether the group reads a topic: then what it committed there does not age.
+    /// Offsets of subscribed topics are exempt from retention.
     pub is_subscribed_to: &'a dyn Fn(&str) -> bool,
-    /// Offsets of a topic that there is not are always too old.
+    /// Offsets of deleted topics expire immediately.
     pub topics: &'a dyn crate::group::Topics,
 }
 
-/// Tombstones for the group's expired offsets, `room` at the most, and whether nothing of the group stays.
+/// Returns up to `limit` tombstones for expired offsets, and whether they cover all of the group's offsets.
 pub fn expired(store: &Store, group: &Arc<str>, of: &ExpiryOf<'_>, room: usize) -> (Vec<Record>, bool) {
     let mut tombstones = Vec::new();
     let mut all = !store.has_open_transactions(group);

@@ -1,8 +1,10 @@
-//! Committed offsets: commit, fetch, delete, expire.
+//! Commits, fetches, deletes and expires consumer offsets.
 //!
-//! Offsets change by replay alone. A commit is checked against the group (is this member, in this generation,
-//! still the one that reads?) and becomes one record per partition. Rules: Kafka's `OffsetMetadataManager`,
-//! KIP-211 (retention), KIP-447 (stable offsets), KIP-709 (several groups).
+//! A commit is validated against the group's membership and produces one record per partition. Stored offsets
+//! change only when such records are replayed.
+//!
+//! Sources: Kafka's `OffsetMetadataManager`, KIP-211 (retention), KIP-447 (stable offsets) and KIP-709
+//! (batched fetches).
 
 mod expiry;
 mod plan;

@@ -1,4 +1,4 @@
-//! From requests to records and answers; the group has agreed already.
+//! Builds the records and replies for offset requests that the group has already validated.
 
 use super::request::{CommitReply, CommitRequest, DeleteRequest, FetchGroup, FetchedPartition, FetchedTopic};
 use super::store::{Committed, Store};
@@ -7,7 +7,7 @@ use crate::group::turn::Turn;
 use ottla_types::ErrorCode;
 use std::sync::Arc;
 
-/// One record per partition whose metadata is not too large.
+/// Writes one record per partition, except where the metadata is too large.
 pub fn commit(
     turn: &mut Turn<'_>,
     store: &Store,
@@ -49,13 +49,13 @@ pub fn commit(
     reply
 }
 
-/// Kafka's limit counts the units of Java's strings, whatever its name says.
+/// Despite its name, Kafka's `offset.metadata.max.bytes` counts UTF-16 code units.
 fn is_longer(metadata: &str, most: usize) -> bool {
     metadata.len() > most && metadata.encode_utf16().nth(most).is_some()
 }
 
-/// What is committed; nothing committed is offset -1 without an error.
-/// An offset that was committed for a deleted topic counts as nothing, even before its tombstone is written.
+/// Returns the committed offsets, with -1 and no error for a partition that has none. Offsets of a deleted
+/// topic are hidden even before their tombstones are written.
 pub fn fetch(
     store: &Store,
     cluster: &dyn crate::group::Topics,
@@ -115,7 +115,7 @@ fn found(partition: i32, known: &Committed) -> FetchedPartition {
     }
 }
 
-/// Tombstones for what is there, except for topics that the group consumes.
+/// Writes tombstones for existing offsets, except for topics that the group subscribes to.
 pub fn delete(
     turn: &mut Turn<'_>,
     store: &Store,

@@ -1,7 +1,7 @@
-//! Committed offsets, and those of transactions that are still open.
+//! Stores committed offsets and the pending offsets of open transactions.
 //!
-//! Invariants: changed by replay alone; a topic's or group's name is kept once per group; `count` is the number
-//! of committed offsets; a transaction's offset replaces a committed one only if its record came later.
+//! The store changes only by replay, and keeps one copy of each name per group. A transactional offset
+//! replaces a committed one only if its record is later in the log.
 
 use crate::group::footprint::{OFFSET_BYTES, OFFSET_TOPIC_BYTES};
 use crate::group::records::{OffsetKey, OffsetValue};
@@ -9,10 +9,8 @@ use ottla_types::{Offset, ProducerId, TopicId};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
-/// A committed offset and where its record is in the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Committed {
-    /// What was committed.
     pub value: OffsetValue,
     /// The record's offset in `__consumer_offsets`.
     pub record_offset: Offset,
@@ -46,7 +44,7 @@ fn remove(topics: &mut Topics, topic: &str, partition: i32) -> bool {
 }
 
 impl Store {
-    /// How many offsets are committed.
+    /// The number of committed offsets across all groups.
     #[must_use]
     pub const fn count(&self) -> usize {
         self.count
@@ -61,25 +59,22 @@ impl Store {
             .sum()
     }
 
-    /// A group's committed offsets.
     #[must_use]
     pub fn group(&self, group: &str) -> Option<&Topics> {
         self.groups.get(group)
     }
 
-    /// A committed offset.
     #[must_use]
     pub fn get(&self, group: &str, topic: &str, partition: i32) -> Option<&Committed> {
         self.groups.get(group)?.get(topic)?.get(&partition)
     }
 
-    /// Has the group a transaction that is not finished?
     #[must_use]
     pub fn has_open_transactions(&self, group: &str) -> bool {
         self.open_by_group.contains_key(group)
     }
 
-    /// Will an open transaction perhaps change this offset?
+    /// True if an open transaction has written an offset for this partition.
     #[must_use]
     pub fn is_pending(&self, group: &str, topic: &str, partition: i32) -> bool {
         let Some(producers) = self.open_by_group.get(group) else { return false };
@@ -102,7 +97,7 @@ impl Store {
         keys
     }
 
-    /// Groups that have offsets of one of these topics, ascending.
+    /// The groups that have committed or pending offsets for any of these topics.
     #[must_use]
     pub fn groups_with_topics(&self, names: &BTreeMap<&str, TopicId>) -> BTreeSet<Arc<str>> {
         let concerned = |topics: &Topics| topics.keys().any(|topic| names.contains_key(&**topic));
@@ -119,14 +114,13 @@ impl Store {
         })
     }
 
-    /// The topic's name as the group keeps it.
+    /// Returns the group's shared copy of a topic name, allocating only if there is none.
     #[must_use]
     pub fn topic_name(&self, group: &str, topic: &str) -> Arc<str> {
         let known = self.groups.get(group).and_then(|topics| topics.get_key_value(topic));
         known.map_or_else(|| Arc::from(topic), |(name, _)| Arc::clone(name))
     }
 
-    /// Replays a record of an offset.
     pub(in crate::group) fn replay(
         &mut self,
         key: &OffsetKey,

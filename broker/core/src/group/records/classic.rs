@@ -10,41 +10,32 @@ pub const KEY_TYPE: i16 = 2;
 /// The version that Kafka 4.3 writes.
 const VERSION: i16 = 3;
 
-/// A classic group as it was when its last rebalance ended.
+/// A classic group at the end of its last rebalance.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClassicGroupValue {
-    /// `consumer`, `connect` ...; empty for a group that only commits offsets.
+    /// For example `consumer` or `connect`; empty for a group that only commits offsets.
     pub protocol_type: Arc<str>,
-    /// The generation.
     pub generation_id: i32,
-    /// The assignor chosen by votes.
+    /// The protocol (assignor) that the members selected.
     pub protocol: Option<Arc<str>>,
     /// The leader's member id.
     pub leader: Option<Arc<str>>,
-    /// When the group entered its state; -1 is unknown.
+    /// The time of the last state transition; -1 if unknown.
     pub state_timestamp_ms: TimestampMs,
-    /// The members with their assignments.
     pub members: Vec<ClassicMemberValue>,
 }
 
-/// A member of a classic group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClassicMemberValue {
-    /// The member's id.
     pub member_id: Arc<str>,
-    /// The static member's name.
     pub group_instance_id: Option<Arc<str>>,
-    /// `client.id` of the member.
     pub client_id: Arc<str>,
-    /// Where it came from.
     pub client_host: Arc<str>,
-    /// How long it may take to rejoin; -1 means as long as the session.
+    /// A value of -1 means that the session timeout applies.
     pub rebalance_timeout_ms: i32,
-    /// How long it may be silent.
     pub session_timeout_ms: i32,
-    /// Its metadata for the chosen protocol.
+    /// The member's metadata for the selected protocol.
     pub subscription: Bytes,
-    /// What the leader gave it.
     pub assignment: Bytes,
 }
 

@@ -1,41 +1,34 @@
-//! Kafka's primitive encodings, in the old form and in the flexible one (KIP-482), over byte slices.
+//! Kafka's primitive encodings, both non-flexible and flexible (KIP-482).
 //!
-//! Reading is bounded by the bytes at hand: a length that reaches beyond them is an error before anything is
-//! allocated, and hostile bytes never panic.
+//! Every length is checked against the remaining input before anything is allocated, and malformed input
+//! never causes a panic.
 
 use bytes::{BufMut, Bytes};
 use ottla_types::Uuid;
 use std::sync::Arc;
 
-/// Why bytes of `__consumer_offsets` could not be read.
+/// A decoding error in a `__consumer_offsets` record or in the embedded consumer protocol.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {
-    /// The bytes end inside a field.
     #[error("the record ends inside {field}")]
     Truncated {
-        /// The field that was being read.
         field: &'static str,
     },
-    /// A length is negative or longer than what is left.
+    /// A length is negative or exceeds the remaining input.
     #[error("{field} claims {length} bytes or elements")]
     Length {
-        /// The field that was being read.
         field: &'static str,
-        /// The length as read.
         length: i64,
     },
-    /// Text that is not UTF-8.
     #[error("{field} is not UTF-8")]
     Text {
-        /// The field that was being read.
         field: &'static str,
     },
-    /// A version of a value that is newer than this code.
+    /// The value has an unsupported version.
     #[error("version {version} of {record} is not known")]
     Version {
         /// The record's name in Kafka.
         record: &'static str,
-        /// The version as read.
         version: i16,
     },
 }
@@ -49,19 +42,20 @@ pub struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    /// Reads `bytes` in the old form; [`Reader::set_flexible`] switches.
+    /// Starts in the non-flexible encoding; see [`Reader::set_flexible`].
     #[must_use]
     pub const fn new(bytes: &'a [u8]) -> Self {
         Self { rest: bytes, flexible: false, elements_left: usize::MAX }
     }
 
-    /// Reads bytes that a client chose. Their lists may have 200,000 elements in all, since two bytes decode to fifty.
+    /// Reads client-supplied bytes. The total number of array elements is limited, because two bytes of input
+    /// can decode to fifty in memory.
     #[must_use]
     pub const fn untrusted(bytes: &'a [u8]) -> Self {
         Self { elements_left: 200_000, ..Self::new(bytes) }
     }
 
-    /// Compact lengths and tagged fields from here on, or not.
+    /// Switches compact lengths and tagged fields on or off.
     pub const fn set_flexible(&mut self, flexible: bool) {
         self.flexible = flexible;
     }
@@ -78,27 +72,22 @@ impl<'a> Reader<'a> {
         Ok(*taken)
     }
 
-    /// One signed byte.
     pub fn i8(&mut self, field: &'static str) -> Result<i8, RecordError> {
         self.array(field).map(i8::from_be_bytes)
     }
 
-    /// Two bytes, big-endian.
     pub fn i16(&mut self, field: &'static str) -> Result<i16, RecordError> {
         self.array(field).map(i16::from_be_bytes)
     }
 
-    /// Four bytes, big-endian.
     pub fn i32(&mut self, field: &'static str) -> Result<i32, RecordError> {
         self.array(field).map(i32::from_be_bytes)
     }
 
-    /// Eight bytes, big-endian.
     pub fn i64(&mut self, field: &'static str) -> Result<i64, RecordError> {
         self.array(field).map(i64::from_be_bytes)
     }
 
-    /// Sixteen bytes.
     pub fn uuid(&mut self, field: &'static str) -> Result<Uuid, RecordError> {
         self.array(field).map(Uuid::from_bytes)
     }
@@ -115,7 +104,7 @@ impl<'a> Reader<'a> {
         Err(RecordError::Length { field, length: -1 })
     }
 
-    /// The length of what follows; `None` is null. Never more than the bytes left.
+    /// Reads a length prefix, which cannot exceed the remaining input. Returns `None` for null.
     fn length(&mut self, wide: bool, field: &'static str) -> Result<Option<usize>, RecordError> {
         let length = match (self.flexible, wide) {
             (true, _) => i64::from(self.unsigned_varint(field)?) - 1,
@@ -130,25 +119,22 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Text, or null.
     pub fn nullable_str(&mut self, field: &'static str) -> Result<Option<Arc<str>>, RecordError> {
         let Some(count) = self.length(false, field)? else { return Ok(None) };
         let text = std::str::from_utf8(self.take(count, field)?).map_err(|_| RecordError::Text { field })?;
         Ok(Some(Arc::from(text)))
     }
 
-    /// Text.
     pub fn str(&mut self, field: &'static str) -> Result<Arc<str>, RecordError> {
         self.nullable_str(field)?.ok_or(RecordError::Length { field, length: -1 })
     }
 
-    /// Bytes, copied out.
     pub fn bytes(&mut self, field: &'static str) -> Result<Bytes, RecordError> {
         let count = self.length(true, field)?.ok_or(RecordError::Length { field, length: -1 })?;
         self.take(count, field).map(Bytes::copy_from_slice)
     }
 
-    /// An array of elements of at least one byte each; null reads as empty.
+    /// Reads an array whose elements occupy at least one byte each. Null decodes as empty.
     pub fn list<T>(
         &mut self,
         field: &'static str,
@@ -166,7 +152,7 @@ impl<'a> Reader<'a> {
         Ok(elements)
     }
 
-    /// The tagged fields of a flexible struct; unknown tags are skipped.
+    /// Calls `known` for each tagged field of a flexible struct. Unread fields are skipped.
     pub fn tags(
         &mut self,
         mut known: impl FnMut(u32, &mut Self) -> Result<(), RecordError>,
@@ -183,13 +169,13 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    /// The presence byte of a nullable struct in a tagged field: 0 is null there.
+    /// Reads the presence byte of a nullable struct in a tagged field, where 0 means null.
     pub fn present(&mut self, field: &'static str) -> Result<bool, RecordError> {
         self.i8(field).map(|marker| marker > 0)
     }
 }
 
-/// Writes fields to the end of a buffer.
+/// Appends encoded fields to a buffer.
 #[derive(Debug, Default)]
 pub struct Writer {
     bytes: Vec<u8>,
@@ -197,7 +183,7 @@ pub struct Writer {
 }
 
 impl Writer {
-    /// A buffer that begins with a key's type or a value's version.
+    /// Starts a buffer with a key's type or a value's version.
     #[must_use]
     pub fn new(version: i16, flexible: bool, capacity: usize) -> Self {
         let mut bytes = Vec::with_capacity(capacity + 2);
@@ -205,28 +191,23 @@ impl Writer {
         Self { bytes, flexible }
     }
 
-    /// What was written.
     #[must_use]
     pub fn finish(self) -> Bytes {
         Bytes::from(self.bytes)
     }
 
-    /// One signed byte.
     pub fn i8(&mut self, value: i8) {
         self.bytes.put_i8(value);
     }
 
-    /// Four bytes, big-endian.
     pub fn i32(&mut self, value: i32) {
         self.bytes.put_i32(value);
     }
 
-    /// Eight bytes, big-endian.
     pub fn i64(&mut self, value: i64) {
         self.bytes.put_i64(value);
     }
 
-    /// Sixteen bytes.
     pub fn uuid(&mut self, value: Uuid) {
         self.bytes.put_slice(value.as_bytes());
     }
@@ -239,7 +220,7 @@ impl Writer {
         self.bytes.push(value as u8);
     }
 
-    /// Lengths come from requests, which are bounded far below two gigabytes.
+    /// The casts are safe because request sizes are limited to far less than 2 GiB.
     fn length(&mut self, length: usize, wide: bool) {
         match (self.flexible, wide) {
             (true, _) => self.unsigned_varint(length as u32 + 1),
@@ -248,7 +229,6 @@ impl Writer {
         }
     }
 
-    /// Text, or null.
     pub fn nullable_str(&mut self, text: Option<&str>) {
         match (text, self.flexible) {
             (Some(text), _) => self.str(text),
@@ -257,19 +237,16 @@ impl Writer {
         }
     }
 
-    /// Text.
     pub fn str(&mut self, text: &str) {
         self.length(text.len(), false);
         self.bytes.put_slice(text.as_bytes());
     }
 
-    /// Bytes.
     pub fn bytes(&mut self, bytes: &[u8]) {
         self.length(bytes.len(), true);
         self.bytes.put_slice(bytes);
     }
 
-    /// An array.
     pub fn list<T>(
         &mut self,
         elements: impl ExactSizeIterator<Item = T>,
@@ -281,14 +258,14 @@ impl Writer {
         }
     }
 
-    /// No tagged fields; nothing in the old form.
+    /// Writes an empty set of tagged fields if the encoding is flexible.
     pub fn no_tags(&mut self) {
         if self.flexible {
             self.bytes.push(0);
         }
     }
 
-    /// At most one tagged field, which is all that these records have.
+    /// Writes zero or one tagged field. None of these records has more.
     pub fn tag(&mut self, tag: u32, body: Option<impl FnOnce(&mut Self)>) {
         let Some(body) = body else { return self.no_tags() };
         let mut inner = Self { bytes: Vec::new(), flexible: true };

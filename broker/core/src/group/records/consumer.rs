@@ -8,14 +8,12 @@ use std::sync::Arc;
 /// The topic names of a subscription, shared between the members that have it.
 pub type TopicNames = Arc<[Arc<str>]>;
 
-/// The partitions of one topic.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TopicPartitions {
-    /// The topic.
     pub topic_id: TopicId,
-    /// Partition indexes, ascending.
+    /// Partition indexes in ascending order.
     pub partitions: Vec<i32>,
-    /// The member epoch at which each partition was given, in the order of `partitions`; empty when not kept.
+    /// The member epoch at which each of `partitions` was assigned; empty if not recorded.
     pub assignment_epochs: Vec<i32>,
 }
 
@@ -24,74 +22,63 @@ pub struct TopicPartitions {
 pub struct GroupValue {
     /// Counts the changes of members, subscriptions and subscribed topics.
     pub epoch: i32,
-    /// A digest of the subscribed topics (KIP-1101); 0 is "not computed".
+    /// A hash of the subscribed topics (KIP-1101); 0 if not computed.
     pub metadata_hash: i64,
 }
 
-/// Key type 5: a member as it described itself.
+/// Key type 5: a member's subscription and client details.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct MemberValue {
-    /// The static member's name.
     pub instance_id: Option<Arc<str>>,
-    /// The member's rack.
     pub rack_id: Option<Arc<str>>,
-    /// Its `client.id`.
     pub client_id: Arc<str>,
-    /// Where it came from.
     pub client_host: Arc<str>,
-    /// Topics it named, ascending.
+    /// Topic names in ascending order.
     pub subscribed_topics: TopicNames,
-    /// The expression it subscribed to.
     pub subscribed_regex: Option<Arc<str>>,
-    /// How long it may take to give partitions up.
+    /// The time allowed for revoking partitions.
     pub rebalance_timeout_ms: i32,
-    /// The assignor it asks for.
     pub server_assignor: Option<Arc<str>>,
-    /// Set while the member speaks the classic protocol.
+    /// Set if the member uses the classic protocol.
     pub classic: Option<ClassicMetadata>,
 }
 
-/// What a member of the classic protocol brought along.
+/// The JoinGroup data of a classic-protocol member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClassicMetadata {
-    /// How long it may be silent.
     pub session_timeout_ms: i32,
-    /// Its protocols in the order it prefers them, with its metadata for each.
+    /// Supported protocols with their metadata, in order of preference.
     pub protocols: Vec<(Arc<str>, Bytes)>,
 }
 
-/// Key type 6: the target assignment as a whole.
+/// Key type 6: the metadata of the target assignment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TargetValue {
-    /// The group epoch it was computed for.
+    /// The group epoch for which the target was computed.
     pub assignment_epoch: i32,
-    /// When it was computed; 0 is unknown.
+    /// The time of the computation; 0 if unknown.
     pub assignment_timestamp_ms: TimestampMs,
 }
 
-/// Key type 8: where a member is on its way to the target.
+/// Key type 8: a member's current assignment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CurrentValue {
-    /// The epoch expected from the member.
     pub member_epoch: i32,
-    /// The epoch before, for a member that lost the answer.
+    /// Still accepted from a member that lost the response with its new epoch.
     pub previous_member_epoch: i32,
     /// Kafka's MemberState: 0 stable, 1 unrevoked partitions, 2 unreleased partitions.
     pub state: i8,
-    /// The partitions it owns.
     pub assigned: Vec<TopicPartitions>,
-    /// The partitions it must give up.
     pub pending_revocation: Vec<TopicPartitions>,
 }
 
-/// Key type 16: what an expression matched.
+/// Key type 16: the topics that a regular expression matched.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RegexValue {
-    /// Topic names, ascending.
+    /// Topic names in ascending order.
     pub topics: Vec<Arc<str>>,
     /// The version of the metadata that was matched.
     pub version: i64,
-    /// When it was matched.
     pub timestamp_ms: TimestampMs,
 }
 
@@ -157,7 +144,7 @@ impl MemberValue {
         writer.str(&self.client_id);
         writer.str(&self.client_host);
         writer.list(self.subscribed_topics.iter(), |writer, topic| writer.str(topic));
-        // Kafka writes the empty text for none.
+        // Kafka writes an empty string instead of null.
         writer.str(self.subscribed_regex.as_deref().unwrap_or_default());
         writer.i32(self.rebalance_timeout_ms);
         writer.nullable_str(self.server_assignor.as_deref());

@@ -1,9 +1,9 @@
-//! The records of `__consumer_offsets`, byte for byte as Apache Kafka 4.3 writes them, so that its tools decode
-//! them and a log written by either is read by the other.
+//! The records of `__consumer_offsets`. They are byte-compatible with Apache Kafka 4.3, so Kafka's tools can
+//! decode them and either broker can read the other's log.
 //!
-//! Keys begin with their type (two bytes), values with their version. Invariant: what [`Record::encode`] gives,
-//! [`Record::decode`] reads back to an equal record. Types this code does not use (share and streams groups)
-//! are [`Decoded::Unknown`]: they are left alone.
+//! A key starts with its two-byte type and a value with its version. Records round-trip through
+//! [`Record::encode`] and [`Record::decode`]. Unsupported types, such as those of share and streams groups,
+//! decode as [`Decoded::Unknown`].
 
 mod classic;
 mod codec;
@@ -23,12 +23,9 @@ pub use offset::{OffsetKey, OffsetValue};
 use bytes::Bytes;
 use std::sync::Arc;
 
-/// A member of a consumer group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberKey {
-    /// The group.
     pub group: Arc<str>,
-    /// The member's id.
     pub member: Arc<str>,
 }
 
@@ -41,7 +38,7 @@ pub enum Record {
     ClassicGroup(Arc<str>, Option<ClassicGroupValue>),
     /// A consumer group's epoch (type 3).
     ConsumerGroup(Arc<str>, Option<GroupValue>),
-    /// The subscribed topics as Kafka 4.0 kept them (type 4); only their tombstone is written.
+    /// Kafka 4.0's metadata of the subscribed topics (type 4). Ottla only writes the tombstone.
     PartitionMetadata(Arc<str>, Option<Bytes>),
     /// A consumer group's member (type 5).
     Member(MemberKey, Option<MemberValue>),
@@ -49,25 +46,20 @@ pub enum Record {
     Target(Arc<str>, Option<TargetValue>),
     /// A member's target (type 7).
     TargetMember(MemberKey, Option<Vec<TopicPartitions>>),
-    /// A member's progress (type 8).
+    /// A member's current assignment (type 8).
     Current(MemberKey, Option<CurrentValue>),
-    /// What a regular expression of a group matched (type 16).
+    /// The topics that a regular expression matched (type 16).
     Regex {
-        /// The group.
         group: Arc<str>,
-        /// The expression.
         regex: Arc<str>,
-        /// What it matched.
         value: Option<RegexValue>,
     },
 }
 
-/// What bytes of the log turned out to be.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Decoded {
-    /// A record of this code's.
     Known(Record),
-    /// A key of another type, left alone.
+    /// An unsupported key type, which the coordinator skips.
     Unknown(i16),
 }
 
@@ -80,7 +72,7 @@ fn name_key(key_type: i16, names: &[&str]) -> Bytes {
 }
 
 impl Record {
-    /// Key and value as bytes of the log.
+    /// Returns the encoded key and value.
     #[must_use]
     pub fn encode(&self) -> (Bytes, Option<Bytes>) {
         let member_key = |key_type, key: &MemberKey| name_key(key_type, &[&key.group, &key.member]);
@@ -105,10 +97,7 @@ impl Record {
         }
     }
 
-    /// Reads a record of the log.
-    ///
-    /// # Errors
-    /// [`RecordError`] for bytes that Kafka would not have written.
+    /// Decodes a record, or fails if it is malformed or has an unsupported version.
     pub fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Decoded, RecordError> {
         let mut reader = Reader::new(key);
         let key_type = reader.i16("key type")?;

@@ -5,39 +5,32 @@ use bytes::Bytes;
 use ottla_types::{Offset, TimestampMs, TopicId};
 use std::sync::Arc;
 
-/// The type of an offset commit's key as it is written; 0 is the same with an older value.
+/// The key type that is written. Legacy type 0 has the same layout.
 pub const KEY_TYPE: i16 = 1;
 
-/// Which committed offset.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OffsetKey {
-    /// The group.
     pub group: Arc<str>,
-    /// The topic's name.
     pub topic: Arc<str>,
-    /// The partition's index.
     pub partition: i32,
 }
 
-/// A committed offset.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OffsetValue {
-    /// The next offset that the group wants to read.
+    /// The next offset that the group will consume.
     pub offset: Offset,
-    /// The leader epoch of the last record read; -1 is unknown.
+    /// The leader epoch of the last consumed record; -1 if unknown.
     pub leader_epoch: i32,
-    /// What the client wants to keep with it; `None` is the empty text.
+    /// Opaque client data; `None` stands for the empty string.
     pub metadata: Option<Arc<str>>,
-    /// When it was committed.
     pub commit_timestamp_ms: TimestampMs,
-    /// When it expires, for commits that named their own retention (OffsetCommit below version 5).
+    /// Set if the commit specified its own retention (OffsetCommit before version 5).
     pub expire_timestamp_ms: Option<TimestampMs>,
-    /// The topic's id; zero is unknown.
+    /// Zero if the id is unknown.
     pub topic_id: TopicId,
 }
 
 impl OffsetValue {
-    /// The metadata as text.
     #[must_use]
     pub fn metadata(&self) -> &str {
         self.metadata.as_deref().unwrap_or("")
@@ -63,7 +56,7 @@ impl OffsetKey {
 }
 
 impl OffsetValue {
-    /// Version 1 when it names its own expiry, 4 when the topic's id is known, else 3, as Kafka chooses.
+    /// Like Kafka, writes version 1 if there is an expiry time, 4 if the topic id is known and 3 otherwise.
     pub(super) fn encode(&self) -> Bytes {
         let version = match self.expire_timestamp_ms {
             Some(_) => 1,

@@ -16,7 +16,7 @@ fn state(harness: &Harness) -> State {
     classic_group(&harness.shard, "g").state()
 }
 
-/// A stable group of `count` dynamic members; the leader comes first.
+/// Creates a stable group of `count` dynamic members and returns them with the leader first.
 fn stable_group(harness: &mut Harness, count: usize) -> Vec<JoinReply> {
     let mut ids: Vec<String> = Vec::new();
     let mut tokens = Vec::new();

@@ -1,7 +1,7 @@
-//! Random schedules: members join, sync, commit, leave, crash; time passes; appends fail; the coordinator moves.
+//! Random schedules of joins, syncs, commits, leaves, crashes, timeouts, failed appends and reloads.
 //!
-//! Checked all along: the group's own invariants, one owner per partition and generation, and that committed
-//! offsets are what was committed last, whatever happens.
+//! After every step, the group's invariants must hold, each partition must have one owner per generation, and
+//! the last committed offset must be readable.
 
 use crate::group::Token;
 use crate::group::classic::{JoinReply, SyncReply};
@@ -222,7 +222,7 @@ impl World {
         }
     }
 
-    /// Without faults everyone who joins becomes stable.
+    /// Stops all faults and checks that the group becomes stable with every client.
     fn settle(&mut self) {
         self.harness.broken = None;
         self.harness.lagging = false;

@@ -1,5 +1,5 @@
-//! The range assignor: members that share a topic get consecutive partitions of it, in the order of their names
-//! (static) or ids, so that equal partitions of topics with the same subscribers and sizes go to the same member.
+//! The range assignor gives each subscriber a contiguous range of a topic's partitions, ordered by instance
+//! id or member id. Topics with the same subscribers and partition count are therefore co-partitioned.
 
 use super::{MemberSpec, Partitions, TopicSpecs};
 

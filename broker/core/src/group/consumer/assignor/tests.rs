@@ -28,7 +28,7 @@ fn count(target: &Partitions) -> usize {
     target.values().map(BTreeSet::len).sum()
 }
 
-/// Every partition of a subscribed topic has one owner, who subscribes to it.
+/// Asserts that every partition of a subscribed topic is assigned to exactly one subscriber.
 fn assert_covered(members: &[MemberSpec], topics: &TopicSpecs, targets: &[Partitions]) {
     let mut owners = BTreeMap::new();
     for (member, target) in members.iter().zip(targets) {
@@ -45,7 +45,7 @@ fn assert_covered(members: &[MemberSpec], topics: &TopicSpecs, targets: &[Partit
     assert_eq!(owners.len(), all, "nothing is left over");
 }
 
-/// No partition can be handed to a member that then still has less.
+/// Asserts that no single move would improve the balance.
 fn assert_balanced(members: &[MemberSpec], targets: &[Partitions]) {
     for (giver, target) in targets.iter().enumerate() {
         for topic in target.keys() {
@@ -178,7 +178,7 @@ proptest! {
 
 #[test]
 fn a_chain_of_members_evens_out() {
-    // m0 can only take t0, m2 only t2; m1 stands between them over t0 and t2.
+    // Member m0 subscribes to t0, m2 to t2, and m1 to both.
     let topics = topics(&[3, 0, 3]);
     let mut members = vec![
         member(0, &BTreeSet::from([0])),

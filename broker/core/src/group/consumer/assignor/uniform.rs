@@ -1,9 +1,11 @@
-//! The uniform assignor: as even as the subscriptions allow, moving as little as possible, and near the member's
-//! rack where that costs neither.
+//! The uniform assignor optimizes for balance first, stickiness second and rack locality third.
 //!
-//! Members keep what they have (and still subscribe to); what nobody has goes to whoever has least, in its rack
-//! first. Then the balance is repaired: as long as a member can hand a partition on, perhaps over others, to one
-//! that ends with at least two less, it does. With equal subscriptions all counts differ by one at most.
+//! 1. Members retain their partitions of topics that they still subscribe to.
+//! 2. Each remaining partition is assigned to the least loaded subscriber, preferably in a replica's rack.
+//! 3. If subscriptions differ, partitions move along chains of members towards any member that has at least
+//!    two fewer.
+//!
+//! With homogeneous subscriptions, partition counts differ by at most one.
 
 use super::{MemberSpec, Partitions, TopicSpecs};
 use ottla_types::TopicId;
@@ -11,7 +13,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-/// Hand-overs (from, to, topic), the last receiver first.
+/// Partition moves as (from, to, topic), starting with the final receiver.
 type Chain = Vec<(usize, usize, TopicId)>;
 
 struct Plan<'a> {
@@ -41,7 +43,8 @@ impl Plan<'_> {
         self.counts[member] += 1;
     }
 
-    /// Members keep what they have, with equal subscriptions no more than their share; gives back what is free.
+    /// Retains existing assignments, capped at the quota if subscriptions are homogeneous. Returns the
+    /// unassigned partitions.
     fn keep(&mut self, topics: &TopicSpecs, equal: bool) -> Vec<(TopicId, i32)> {
         let of_topic = |topic: &TopicId| topics.get(topic).map_or(0, |topic| topic.partitions);
         let mut free: BTreeSet<(TopicId, i32)> = BTreeSet::new();
@@ -52,14 +55,14 @@ impl Plan<'_> {
             (true, count) if count > 0 => (free.len() / count, free.len() % count),
             _ => (usize::MAX, 0),
         };
-        // Those with most come first, so that the larger shares go to whom they spare a move.
+        // The most loaded members get the larger quotas, where each extra partition saves a move.
         let mut order: Vec<usize> = (0..self.members.len()).collect();
         let has = |at: &usize| self.members[*at].current.values().map(BTreeSet::len).sum::<usize>();
         order.sort_by_key(|at| Reverse(has(at)));
         for at in order {
             let member = &self.members[at];
             let mut room = share;
-            // Partitions in the member's rack are the last to go.
+            // Rack-local partitions sort first, so they are revoked last.
             let mut current: Vec<(bool, TopicId, i32)> = Vec::new();
             for (topic, partitions) in
                 member.current.iter().filter(|(topic, _)| member.topics.contains(topic))
@@ -89,15 +92,15 @@ impl Plan<'_> {
         free.into_iter().collect()
     }
 
-    /// Hands out what is free: first to members in the partition's rack, up to their share, then to whoever has
-    /// least.
+    /// Assigns partitions to rack-local members up to their quota, and the rest to the least loaded
+    /// subscriber.
     fn give(&mut self, topics: &TopicSpecs, mut free: Vec<(TopicId, i32)>) {
         if topics.values().any(|topic| !topic.racks.is_empty()) {
             free = self.give_near(topics, free);
         }
-        // Topics with few subscribers first: they have the least choice.
+        // Topics with few subscribers are the most constrained, so assign them first.
         free.sort_by_key(|(topic, partition)| (self.subscribers[topic].len(), *topic, *partition));
-        // Topics with the same subscribers share a queue of them, ordered by what they have.
+        // Consecutive topics with the same subscribers reuse one queue, which is ordered by load.
         let mut queue: BTreeSet<(usize, usize)> = BTreeSet::new();
         let mut queue_of = None;
         for (topic, partition) in free {
@@ -113,7 +116,7 @@ impl Plan<'_> {
         }
     }
 
-    /// What the members in the partitions' racks take without getting more than their share; gives back the rest.
+    /// Assigns partitions to rack-local members that are below their quota. Returns the remaining partitions.
     fn give_near(&mut self, topics: &TopicSpecs, free: Vec<(TopicId, i32)>) -> Vec<(TopicId, i32)> {
         let share = (free.len() + self.counts.iter().sum::<usize>()) / self.members.len().max(1);
         let mut rest = Vec::new();
@@ -132,8 +135,8 @@ impl Plan<'_> {
         rest
     }
 
-    /// Moves partitions along chains of members until no chain evens anything out. Every round lowers the sum of
-    /// the squared counts, so it ends.
+    /// Moves partitions along chains of members until no chain improves the balance. The loop terminates
+    /// because every round lowers the sum of the squared counts.
     fn balance(&mut self) {
         while let Some(chain) = self.find_chain() {
             for (from, to, topic) in chain {
@@ -144,7 +147,7 @@ impl Plan<'_> {
 
     fn hand_on(&mut self, from: usize, to: usize, topic: TopicId) {
         let Some(partitions) = self.targets[from].get_mut(&topic) else { return };
-        // What the receiver had before comes back to it, if possible; what the giver never had goes first.
+        // Prefer a partition that the receiver owned before, then one that the donor never owned.
         let had = |at: usize, partition: &i32| {
             self.members[at].current.get(&topic).is_some_and(|current| current.contains(partition))
         };
@@ -161,12 +164,12 @@ impl Plan<'_> {
         self.add(to, topic, partition);
     }
 
-    /// The shortest chain from a member with much to one with at least two less.
+    /// Finds the shortest chain from a heavily loaded member to one with at least two fewer partitions.
     fn find_chain(&self) -> Option<Chain> {
         let mut starts: Vec<usize> = (0..self.members.len()).collect();
         starts.sort_by_key(|at| (Reverse(self.counts[*at]), *at));
         let least = self.counts.iter().copied().min()?;
-        // A member that the search from a larger one reached without success cannot do better itself.
+        // A search cannot succeed from a member that a failed search from a more loaded member has visited.
         let mut hopeless = vec![false; self.members.len()];
         for start in starts {
             if self.counts[start] < least + 2 {
@@ -222,6 +225,6 @@ fn unwind(came_by: &BTreeMap<usize, (usize, TopicId)>, start: usize, end: usize)
         chain.push((*from, at, *topic));
         at = *from;
     }
-    // From the end: each member hands on before it receives, so that it never gives what it just got.
+    // In reverse order each member donates before it receives, so no partition moves twice.
     chain
 }

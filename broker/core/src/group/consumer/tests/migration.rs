@@ -53,7 +53,7 @@ fn a_classic_group_becomes_a_consumer_group_with_its_first_consumer_member() {
     assert_eq!(new.assignment, Some(Partitions::new()), "the classic member still holds everything");
     assert!(is_consumer_group(&harness.shard, "g"));
     assert_eq!(harness.committed("g"), 5);
-    // The classic member is told to rejoin, gives three up, and goes on.
+    // The classic member is asked to rejoin and revokes three partitions.
     assert_eq!(harness.heartbeat("g", &old.member_id, 1), ErrorCode::RebalanceInProgress);
     let again = harness.joined(classic(&old.member_id, &[0, 1, 2, 3, 4, 5]));
     assert_eq!(again.error, ErrorCode::None);

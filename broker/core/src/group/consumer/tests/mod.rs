@@ -30,7 +30,7 @@ fn refused(harness: &mut Harness, beat: &Beat<'_>) -> ErrorCode {
     harness.beat(beat).unwrap_err()
 }
 
-/// `a` and `b` share the topic: `a` has 0, 1, 2 (it came first), `b` the rest, both at epoch 2.
+/// Creates a stable group at epoch 2 in which `a` owns partitions 0 to 2 and `b` owns the rest.
 fn two_members(harness: &mut Harness) {
     let a = beat(harness, &joins("a", &["topic"]));
     assert_eq!(a.assignment, Some(partitions(&[("topic", &[0, 1, 2, 3, 4, 5])])));

@@ -1,9 +1,9 @@
-//! Random schedules of consumer and classic members in one group: joins, heartbeats, leaves, crashes, lost answers,
-//! changed subscriptions, growing topics, time, failing appends, reloads.
+//! Random schedules for a group with members of both protocols: joins, heartbeats, leaves, crashes, lost
+//! responses, subscription changes, new partitions, timeouts, failed appends and reloads.
 //!
-//! Clients behave as Kafka's: they own what they were told and give up before they say so. Checked all along: the
-//! group's own invariants, that no two clients own a partition at the same time, and that offsets committed are
-//! what was committed last. In the end, without faults, everyone arrives and everything is owned.
+//! Like Kafka's clients, the model clients revoke partitions before they acknowledge the revocation. After
+//! every step, the group's invariants must hold, no two clients may own a partition, and the last committed
+//! offset must be readable. Once the faults stop, the group must converge.
 
 use crate::group::classic::JoinReply;
 use crate::group::consumer::{HeartbeatReply, LEAVE_EPOCH, LEAVE_STATIC_EPOCH, Partitions, State};
@@ -15,9 +15,9 @@ use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// `group.consumer.session.timeout.ms`.
+/// The default of `group.consumer.session.timeout.ms`.
 const SESSION_MS: u64 = 45_000;
-/// The time in which the harness's members say that they give partitions up.
+/// The rebalance timeout that the harness sends.
 const REBALANCE_MS: u64 = 60_000;
 const NAMES: [&str; 4] = ["m0", "m1", "m2", "m3"];
 
@@ -67,10 +67,10 @@ struct Client {
     epoch: i32,
     owned: Partitions,
     both: bool,
-    /// It waits for an answer still, or got an error: it will say everything again.
+    /// Set after an error or a lost response, when a client resends all fields.
     says_everything: bool,
     told_at_ms: u64,
-    /// Until when the coordinator will think it alive: what it owns after that is not its any more.
+    /// After this time the coordinator may expire the client and reassign its partitions.
     alive_until_ms: u64,
     left_to_come_back: bool,
 }
@@ -82,7 +82,7 @@ struct Classic {
     joined: Option<JoinReply>,
     owned: Vec<(Arc<str>, Vec<i32>)>,
     alive_until_ms: u64,
-    /// Until when it must have synced, or joined again.
+    /// The deadline for the next SyncGroup or JoinGroup.
     must_act_by_ms: Option<u64>,
 }
 
@@ -164,7 +164,7 @@ impl World {
             assignment.get(topic).is_some_and(|assigned| assigned.is_superset(owned))
         };
         if !client.owned.iter().all(keeps) {
-            // A lost answer may have said so before; the time to give partitions up runs since then.
+            // A lost response may already have requested the revocation and started its timeout.
             client.alive_until_ms = client.alive_until_ms.min(told_before_ms + REBALANCE_MS);
         }
         client.owned = assignment;
@@ -178,7 +178,7 @@ impl World {
         let name = self.name(index);
         let instance = Self::instance(index);
         let epoch = if instance.is_some() { LEAVE_STATIC_EPOCH } else { LEAVE_EPOCH };
-        // Whether or not the coordinator could store it, the client is gone.
+        // The client exits even if the coordinator could not write the leave.
         let left = self.harness.beat(&Beat { member: &name, epoch, instance, ..Beat::default() });
         self.crash(index);
         self.clients[index].left_to_come_back = left.is_ok() && instance.is_some();
@@ -341,7 +341,7 @@ impl World {
         self.harness.committed("g")
     }
 
-    /// Without faults all consumer members arrive, own everything and nothing moves any more.
+    /// Stops all faults and checks that the group becomes stable with every partition assigned.
     fn settle(&mut self) {
         self.harness.broken = None;
         self.classic_leave();
@@ -373,7 +373,7 @@ fn run(steps: &[Step]) {
     world.settle();
 }
 
-/// The time to give up ended while nothing could be stored: the member goes although it was heard again since.
+/// The revocation timeout expires while appends fail. The member is removed despite a later heartbeat.
 #[test]
 fn a_member_that_did_not_hear_what_to_give_up_does_not_count_on_it_for_ever() {
     use Step::{Beat, Break, LoseAnswer, Pass};
