@@ -1,4 +1,4 @@
-//! What every command understands, and the list of commands.
+//! Arguments that several commands share.
 
 use crate::commands;
 use clap::{Args, Parser, Subcommand, ValueEnum};
@@ -16,7 +16,7 @@ Any Kafka client works too: kcat -b 127.0.0.1:9092 -L
 
 Exit codes: 0 success, 1 failed, refused or unhealthy, 2 wrong usage, 3 no broker reachable.";
 
-/// Ottla, a replicated log that Kafka's clients take for Kafka.
+/// Ottla: a Kafka-compatible broker and its command-line tools.
 #[derive(Debug, Parser)]
 #[command(name = "ottla", version, after_help = EXAMPLES, propagate_version = true, max_term_width = 110)]
 pub(crate) struct Cli {
@@ -26,36 +26,35 @@ pub(crate) struct Cli {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Run a broker.
+    /// Run a broker in the foreground.
     Broker(commands::broker::BrokerArgs),
     /// Create, list, describe, alter and delete topics.
     #[command(visible_alias = "topics")]
     Topic(commands::topic::TopicArgs),
     /// Send records to a topic.
     Produce(commands::produce::ProduceArgs),
-    /// Read records of topics.
+    /// Read records from topics.
     Consume(Box<commands::consume::ConsumeArgs>),
-    /// Look at consumer groups, and move or delete their offsets.
+    /// Inspect consumer groups, and reset or delete their offsets.
     #[command(visible_alias = "groups")]
     Group(commands::group::GroupArgs),
-    /// Look at and change settings of topics and brokers.
+    /// View and change the settings of topics, brokers and groups.
     Config(commands::config::ConfigArgs),
-    /// Look into the files of a data directory.
+    /// Inspect the log files in a data directory.
     Log(commands::log_dump::LogArgs),
-    /// Look at the cluster.
+    /// Inspect and administer the cluster.
     Cluster(commands::cluster::ClusterArgs),
-    /// Show what is wrong with the cluster. The same as `cluster health`.
+    /// Report cluster problems (same as `cluster health`).
     Status(commands::cluster::health::HealthArgs),
-    /// Send records steadily and prove that none is lost, whatever happens meanwhile.
+    /// Produce at a steady rate, then verify that no acknowledged record was lost.
     Soak(commands::soak::SoakArgs),
     /// Print a completion script for your shell.
     Completions(commands::completions::CompletionsArgs),
 }
 
-/// Which cluster.
 #[derive(Debug, Args)]
 pub(crate) struct ConnectArgs {
-    /// Brokers to ask first, as host:port, separated by commas.
+    /// Comma-separated list of bootstrap brokers.
     #[arg(
         short,
         long,
@@ -66,7 +65,7 @@ pub(crate) struct ConnectArgs {
         help_heading = "Connection"
     )]
     bootstrap: String,
-    /// Seconds to wait for a broker's answer.
+    /// Seconds to wait for a response from a broker.
     #[arg(long, default_value_t = 30, value_name = "SECONDS", help_heading = "Connection")]
     request_timeout: u64,
 }
@@ -76,12 +75,12 @@ impl ConnectArgs {
         self.connect_with(Duration::MAX, DelayListener(Some(crate::progress::report_delay))).await
     }
 
-    /// Connects for a command that shows metadata, and warns if that may be stale.
+    /// Connects for a command that shows metadata, and warns if the metadata may be stale.
     pub(crate) async fn admin(&self) -> Result<Admin, ClientError> {
         Ok(self.checked_admin().await?.0)
     }
 
-    /// As [`Self::admin`], for a command that needs the controller: it fails at once if there is no quorum.
+    /// Like [`Self::admin`], but fails immediately if the cluster has no active controller.
     pub(crate) async fn admin_with_quorum(&self) -> anyhow::Result<Admin> {
         match self.checked_admin().await? {
             (_, MetadataState::NoQuorum(_)) => {
@@ -120,18 +119,17 @@ impl ConnectArgs {
     }
 }
 
-/// How results are printed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Output {
-    /// For people.
+    /// Human-readable text and tables.
     Text,
-    /// For programs.
+    /// JSON for use in scripts.
     Json,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct OutputArgs {
-    /// How to print the result.
+    /// Format of the output.
     #[arg(short, long, value_enum, default_value_t = Output::Text)]
     pub(crate) output: Output,
 }
@@ -142,7 +140,7 @@ impl OutputArgs {
     }
 }
 
-/// Reads `key=value`.
+/// Parses a `key=value` argument.
 pub(crate) fn key_value(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((key, value)) if !key.trim().is_empty() => Ok((key.trim().to_owned(), value.to_owned())),

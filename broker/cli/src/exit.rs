@@ -1,4 +1,4 @@
-//! From an outcome to a line on stderr and an exit code.
+//! Maps a command's result to an error message and an exit code.
 
 use ottla_client::ClientError;
 use ottla_server::process::signals::StopSignals;
@@ -7,7 +7,7 @@ use std::process::ExitCode;
 const FAILED: u8 = 1;
 const UNREACHABLE: u8 = 3;
 
-/// Says what went wrong, if anything did. A reader that went away (`| head`) is no failure.
+/// Prints the error, if any. A closed pipe, as with `| head`, counts as success.
 pub(crate) fn code_of(done: anyhow::Result<()>) -> ExitCode {
     let Err(error) = done else { return ExitCode::SUCCESS };
     if is_broken_pipe(&error) {

@@ -1,8 +1,6 @@
-//! The `ottla` binary: the broker, and the tools to work with one.
+//! The `ottla` binary: the broker and its command-line tools.
 //!
-//! Each command has a file under `commands`. A command writes its result to stdout and everything else (progress,
-//! hints, errors) to stderr, so that results can be piped. Exit codes: 0 done, 1 failed or refused, 2 wrong usage,
-//! 3 no broker could be reached.
+//! Commands write results to stdout, and progress, hints and errors to stderr, so that results can be piped.
 
 mod args;
 mod commands;
@@ -33,7 +31,7 @@ fn main() -> ExitCode {
     exit::code_of(done)
 }
 
-/// Runs a command until it is done or a signal stops it. As PID 1 of a container, it would ignore signals otherwise.
+/// Runs a client command. PID 1 of a container ignores signals by default, so it needs explicit handlers.
 fn client(command: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result<()> {
     // Elsewhere the default action is better, because it also interrupts a prompt or a blocked write.
     if std::process::id() != 1 {

@@ -3,7 +3,7 @@
 use serde_json::Value;
 use std::io::Write;
 
-/// Rows under headings, as wide as they need to be.
+/// A text table whose columns are sized to their contents.
 #[derive(Debug)]
 pub(crate) struct Table {
     headings: Vec<&'static str>,
@@ -53,29 +53,27 @@ impl Table {
     }
 }
 
-/// Prints one line of text.
 pub(crate) fn line(text: &str) -> std::io::Result<()> {
     writeln!(std::io::stdout().lock(), "{text}")
 }
 
-/// Prints a JSON value over several lines.
+/// Pretty-prints a JSON value to stdout.
 pub(crate) fn json(value: &Value) -> std::io::Result<()> {
     let mut out = std::io::stdout().lock();
     serde_json::to_writer_pretty(&mut out, value)?;
     writeln!(out)
 }
 
-/// `1,2,3`, or `-` for nothing.
+/// Formats ids as `1,2,3`, or as `-` if there are none.
 pub(crate) fn ids(ids: &[i32]) -> String {
     if ids.is_empty() { "-".to_owned() } else { ids.iter().map(i32::to_string).collect::<Vec<_>>().join(",") }
 }
 
-/// `3 topics`, `1 topic`.
+/// Formats a count with its noun, such as `1 topic` or `3 topics`.
 pub(crate) fn count(number: usize, thing: &str) -> String {
     if number == 1 { format!("1 {thing}") } else { format!("{number} {thing}s") }
 }
 
-/// A UTC time to milliseconds, as in RFC 3339.
 pub(crate) fn time(timestamp_ms: i64) -> String {
     let (days, ms) = (timestamp_ms.div_euclid(86_400_000), timestamp_ms.rem_euclid(86_400_000));
     let (year, month, day) = date(days);
@@ -83,9 +81,7 @@ pub(crate) fn time(timestamp_ms: i64) -> String {
     format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{:03}Z", ms % 1000)
 }
 
-/// Year, month and day of a day counted from 1 January 1970, in the Gregorian calendar.
 fn date(days: i64) -> (i64, i64, i64) {
-    // Years begin in March here, so that a leap day is the last of its year.
     let shifted = days + 719_468;
     let era = shifted.div_euclid(146_097);
     let day_of_era = shifted.rem_euclid(146_097);
@@ -97,7 +93,6 @@ fn date(days: i64) -> (i64, i64, i64) {
     (year_of_era + era * 400 + i64::from(month <= 2), month, day)
 }
 
-/// Milliseconds since the epoch of `2026-11-22`, `2026-11-22T20:15:00`, with or without `Z`; UTC.
 pub(crate) fn parse_time(text: &str) -> Option<i64> {
     let text = text.strip_suffix('Z').unwrap_or(text);
     let (date_text, time_text) = text.split_once(['T', ' ']).unwrap_or((text, "00:00:00"));

@@ -1,11 +1,11 @@
-//! How far long work is: a line on stderr that is written over, only where a person looks at it.
+//! A progress line on stderr, which is updated in place and shown only on a terminal.
 
 use std::io::{IsTerminal, Write};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 const EVERY: Duration = Duration::from_millis(200);
-/// Work that is done sooner needs no line.
+/// Commands that finish sooner show no progress line.
 const FIRST_AFTER: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
@@ -21,7 +21,7 @@ impl Progress {
         Self { shown: false, visible, next: Instant::now() + FIRST_AFTER }
     }
 
-    /// Shows what `text` makes, if it is time to.
+    /// Updates the line, at most once per refresh interval.
     pub(crate) fn show(&mut self, text: impl FnOnce() -> String) {
         let now = Instant::now();
         if !self.visible || now < self.next {
@@ -33,7 +33,6 @@ impl Progress {
         let _ = std::io::stderr().flush();
     }
 
-    /// Takes the line away.
     pub(crate) fn clear(&mut self) {
         if std::mem::take(&mut self.shown) {
             eprint!("\r\x1b[K");
@@ -58,7 +57,7 @@ pub(crate) fn report_delay(cause: &dyn std::fmt::Display) {
     }
 }
 
-/// `1.5 GB`, in powers of a thousand.
+/// Formats a size in decimal units, such as `1.5 GB`.
 pub(crate) fn bytes(bytes: u64) -> String {
     let units = ["B", "kB", "MB", "GB", "TB"];
     let mut value = bytes as f64;

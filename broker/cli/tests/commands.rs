@@ -1,4 +1,4 @@
-//! The commands against a broker of their own, as somebody at a terminal would use them.
+//! End-to-end tests of the commands, each against its own broker process.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on says where")]
 
@@ -7,10 +7,10 @@ use std::process::{Child, ChildStdout, Command, Output, Stdio};
 
 const OTTLA: &str = env!("CARGO_BIN_EXE_ottla");
 
-/// A broker on a free port, gone with its data when this is dropped.
+/// A broker on a free port. Dropping it kills the process and deletes its data.
 struct Broker {
     process: Child,
-    /// Closed only when the broker is gone: it may have more to say.
+    /// Keeps the pipe open, because the broker may write more output.
     _stdout: BufReader<ChildStdout>,
     address: String,
     data: tempfile::TempDir,
@@ -58,7 +58,7 @@ impl Broker {
         process.wait_with_output().unwrap()
     }
 
-    /// What a command prints, which must succeed.
+    /// Runs a command that must succeed and returns its stdout.
     fn ok_with(&self, args: &[&str], input: &str) -> String {
         let output = self.run_with(args, input);
         let (out, error) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
@@ -70,7 +70,7 @@ impl Broker {
         self.ok_with(args, "")
     }
 
-    /// What a command says when it fails, which it must.
+    /// Runs a command that must fail and returns its stderr.
     fn refused(&self, args: &[&str]) -> String {
         let output = self.run_with(args, "");
         assert_eq!(output.status.code(), Some(1), "ottla {}", args.join(" "));

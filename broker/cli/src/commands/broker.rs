@@ -1,4 +1,4 @@
-//! `ottla broker`: runs a broker until it is told to stop.
+//! `ottla broker` runs a broker until it receives a stop signal.
 
 use clap::Args;
 use ottla_server::config::{BrokerConfig, Sources};
@@ -17,25 +17,25 @@ flags go before the environment, the environment before the file. `ottla config 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct BrokerArgs {
-    /// File of settings, in the form of Kafka's server.properties.
+    /// Configuration file in Kafka's server.properties format.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// A setting, by Kafka's key. Can be given several times.
+    /// Override a broker setting. Can be repeated.
     #[arg(long = "set", value_name = "KEY=VALUE")]
     settings: Vec<String>,
-    /// Where data is kept (log.dirs); several separated by commas.
+    /// Comma-separated list of data directories (log.dirs).
     #[arg(long, value_name = "DIR")]
     data_dir: Option<String>,
-    /// Where clients connect (listeners), as host:port or NAME://host:port.
+    /// Address for client connections, as host:port or NAME://host:port (listeners).
     #[arg(long, value_name = "HOST:PORT")]
     listen: Option<String>,
-    /// Where metrics and health are served; `none` for nowhere.
+    /// Address of the metrics and health endpoints, or `none` to disable them.
     #[arg(long, value_name = "HOST:PORT")]
     http: Option<String>,
-    /// Id of this broker (node.id).
+    /// ID of this broker (node.id).
     #[arg(long, value_name = "ID")]
     node_id: Option<u32>,
-    /// Form of the log on stderr.
+    /// Format of the log messages on stderr.
     #[arg(long, value_parser = ["text", "json"])]
     log_format: Option<String>,
     /// What is logged: error, warn, info, debug, trace, or directives such as info,ottla_server::network=debug.
@@ -45,13 +45,13 @@ pub(crate) struct BrokerArgs {
 
 pub(crate) fn run(args: BrokerArgs) -> anyhow::Result<()> {
     let mut sources = Sources::of_process(args.config.clone(), flags(args));
-    // That one is for the tools.
+    // This variable configures the client commands and is not a broker setting.
     sources.variables.retain(|(name, _)| name != "OTTLA_BOOTSTRAP");
     ottla_server::run(BrokerConfig::load(&sources)?)?;
     Ok(())
 }
 
-/// All flags as settings; of two for one key the later counts, so that `--set` goes before the short forms.
+/// Converts the flags to settings. The last value of a key wins, so `--set` overrides the shorthand flags.
 fn flags(args: BrokerArgs) -> Vec<String> {
     let listeners = args.listen.map(|listen| {
         let named =

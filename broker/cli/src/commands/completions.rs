@@ -1,4 +1,4 @@
-//! `ottla completions`: a script that completes commands in a shell.
+//! `ottla completions` generates shell completion scripts.
 
 use crate::args::Cli;
 use clap::{Args, CommandFactory};
@@ -7,7 +7,7 @@ use clap_complete::Shell;
 /// For bash: `ottla completions bash > /etc/bash_completion.d/ottla`
 #[derive(Debug, Args)]
 pub(crate) struct CompletionsArgs {
-    /// Which shell.
+    /// Shell to generate the script for.
     #[arg(value_enum)]
     shell: Shell,
 }

@@ -27,13 +27,13 @@ pub(crate) struct ConfigArgs {
 
 #[derive(Debug, Subcommand)]
 enum ConfigCommand {
-    /// Show settings.
+    /// Show the settings of a resource.
     Get(GetArgs),
-    /// Change settings.
+    /// Change the settings of a resource.
     Set(SetArgs),
-    /// Take settings back to what they would be if nobody had set them.
+    /// Remove overrides, restoring the inherited or default values.
     Delete(DeleteArgs),
-    /// List the settings there are and what they mean. Needs no broker.
+    /// List and describe the available settings. Works without a broker.
     Keys(KeysArgs),
 }
 
@@ -44,10 +44,10 @@ const RESOURCE: &str =
 struct GetArgs {
     #[arg(help = RESOURCE, value_name = "RESOURCE", value_parser = resource)]
     resource: ConfigResource,
-    /// Only these keys.
+    /// Show only these keys.
     #[arg(value_name = "KEY")]
     keys: Vec<String>,
-    /// Also what is inherited or a default.
+    /// Include inherited and default values.
     #[arg(long)]
     all: bool,
     #[command(flatten)]
@@ -60,10 +60,10 @@ struct GetArgs {
 struct SetArgs {
     #[arg(help = RESOURCE, value_name = "RESOURCE", value_parser = resource)]
     resource: ConfigResource,
-    /// Settings.
+    /// One or more settings to apply.
     #[arg(required = true, value_name = "KEY=VALUE", value_parser = key_value)]
     settings: Vec<(String, String)>,
-    /// Only say whether it could be done.
+    /// Validate the change without applying it.
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -74,10 +74,10 @@ struct SetArgs {
 struct DeleteArgs {
     #[arg(help = RESOURCE, value_name = "RESOURCE", value_parser = resource)]
     resource: ConfigResource,
-    /// Keys.
+    /// Keys of the overrides to remove.
     #[arg(required = true, value_name = "KEY")]
     keys: Vec<String>,
-    /// Only say whether it could be done.
+    /// Validate the change without applying it.
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -86,10 +86,10 @@ struct DeleteArgs {
 
 #[derive(Debug, Args)]
 struct KeysArgs {
-    /// Only keys that contain this.
+    /// Show only keys that contain this text.
     #[arg(value_name = "TEXT")]
     filter: Option<String>,
-    /// Settings of topics, not of brokers.
+    /// List topic settings instead of broker settings.
     #[arg(long)]
     topic: bool,
     #[command(flatten)]
@@ -111,7 +111,7 @@ pub(crate) async fn run(args: ConfigArgs) -> anyhow::Result<()> {
     }
 }
 
-/// Reads `topic/orders` and the like.
+/// Parses a resource name such as `topic/orders`.
 fn resource(text: &str) -> Result<ConfigResource, String> {
     let named = |kind, name: &str| ConfigResource { kind, name: name.to_owned() };
     match text.split_once('/') {

@@ -1,4 +1,4 @@
-//! `ottla produce`: records from arguments, lines or a file.
+//! `ottla produce` sends records from arguments, stdin or a file.
 
 mod input;
 
@@ -28,17 +28,17 @@ Examples:
 In JSON each line is an object with value or value_base64, and key or key_base64, headers, partition and
 timestamp if wanted, as `ottla consume --format json` prints them.";
 
-/// Records under way before the oldest is waited for.
+/// Beyond this many unacknowledged records, the command waits for the oldest one.
 const UNDER_WAY: usize = 100_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum AcksArg {
-    /// All in-sync replicas have the record.
+    /// Wait for all in-sync replicas.
     All,
-    /// The leader has it.
+    /// Wait for the leader only.
     #[value(name = "1", alias = "leader")]
     Leader,
-    /// Nobody is asked.
+    /// Do not wait for an acknowledgement.
     #[value(name = "0", alias = "none")]
     None,
 }
@@ -46,57 +46,57 @@ enum AcksArg {
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct ProduceArgs {
-    /// Name of the topic.
+    /// Topic to write to.
     topic: String,
-    /// Values of records; lines of stdin if there are none.
+    /// Record values. If omitted, each line of stdin is a record.
     #[arg(value_name = "VALUE", conflicts_with_all = ["file", "tombstone"])]
     values: Vec<String>,
-    /// Key of every record that does not bring one.
+    /// Key for records that do not specify their own.
     #[arg(short, long)]
     key: Option<String>,
-    /// A header of every record. Can be given several times.
+    /// Add a header to every record. Can be repeated.
     #[arg(short = 'H', long = "header", value_name = "NAME=VALUE", value_parser = crate::args::key_value)]
     headers: Vec<(String, String)>,
-    /// Partition of every record; chosen by the key if not given.
+    /// Write to this partition [default: chosen by key].
     #[arg(short, long)]
     partition: Option<i32>,
-    /// Timestamp of every record, in milliseconds since 1970 or as 2026-11-22T20:15:00Z; now if not given.
+    /// Record timestamp, in Unix milliseconds or as 2026-11-22T20:15:00Z [default: now].
     #[arg(long, value_parser = timestamp)]
     timestamp: Option<i64>,
-    /// What each line is.
+    /// Format of each input line.
     #[arg(short, long, value_enum, default_value_t = Format::Text)]
     format: Format,
-    /// What stands between key and value in a line.
+    /// Split each line into key and value at this separator.
     #[arg(long, value_name = "TEXT", conflicts_with = "key")]
     key_separator: Option<String>,
-    /// A value that stands for none (a tombstone).
+    /// Treat this value as null (a tombstone).
     #[arg(long, value_name = "TEXT")]
     null: Option<String>,
-    /// One record of a whole file.
+    /// Send the contents of this file as a single record.
     #[arg(long)]
     file: Option<PathBuf>,
-    /// One record without a value: deletes its key from a compacted topic.
+    /// Send a record with a null value, which deletes its key from a compacted topic.
     #[arg(long, requires = "key", conflicts_with = "file")]
     tombstone: bool,
-    /// Who must have a record before it counts.
+    /// Acknowledgements required for each write.
     #[arg(long, value_enum, default_value_t = AcksArg::All, help_heading = "Delivery")]
     acks: AcksArg,
-    /// Codec: none, gzip, snappy, lz4 or zstd.
+    /// Compression codec: none, gzip, snappy, lz4 or zstd.
     #[arg(short = 'z', long, default_value = "none", value_parser = compression, help_heading = "Delivery")]
     compression: Compression,
-    /// Level of the codec.
+    /// Compression level; the valid range depends on the codec.
     #[arg(long, help_heading = "Delivery", allow_negative_numbers = true)]
     compression_level: Option<i32>,
-    /// Milliseconds a batch waits for more records.
+    /// Milliseconds to wait for more records before sending a batch.
     #[arg(long, default_value_t = 5, value_name = "MS", help_heading = "Delivery")]
     linger: u64,
-    /// Bytes of a batch before compression.
+    /// Maximum batch size in bytes, before compression.
     #[arg(long, default_value_t = 262_144, help_heading = "Delivery")]
     batch_bytes: usize,
-    /// A record sent twice after a lost answer may be stored twice.
+    /// Disable idempotence. Retries may then write duplicates.
     #[arg(long, help_heading = "Delivery")]
     no_idempotence: bool,
-    /// Say nothing but errors.
+    /// Suppress progress and summary messages.
     #[arg(short, long)]
     quiet: bool,
     #[command(flatten)]
@@ -185,7 +185,7 @@ fn template(args: &ProduceArgs) -> OutgoingRecord {
     }
 }
 
-/// Records under way, oldest first, and where the others went.
+/// Tracks in-flight records, oldest first, and the offset ranges of delivered ones.
 struct Sending<'a> {
     producer: &'a Producer,
     under_way: VecDeque<Delivery>,
@@ -219,7 +219,7 @@ impl<'a> Sending<'a> {
         Ok(())
     }
 
-    /// Waits for everything that is under way; the first failure is returned, with how many there were.
+    /// Waits for all in-flight records. An error reports the first failure and the number of failures.
     async fn settle(&mut self) -> anyhow::Result<()> {
         self.producer.flush().await;
         let (mut failed, mut first) = (0u64, None);

@@ -8,17 +8,16 @@ use ottla_client::{Admin, AskPermit, BrokerStatus, ClusterStatus, Permit, Reason
 use serde_json::json;
 use std::time::{Duration, Instant};
 
-/// Between two questions for a permit that was refused.
 const ASK_AGAIN: Duration = Duration::from_millis(500);
 
-/// What to do about partitions whose only replica is on the broker.
+/// The policy for partitions whose only replica is on the restarting broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(super) enum SingleReplicaArg {
-    /// They are away as long as the broker is.
+    /// Restart anyway; the partitions are offline until the broker returns.
     Allow,
-    /// The broker may not stop.
+    /// Do not allow the restart.
     Refuse,
-    /// They move to other brokers before it may.
+    /// Reassign the partitions to other brokers first.
     MoveAway,
 }
 
@@ -34,10 +33,10 @@ impl From<SingleReplicaArg> for SingleReplica {
 
 #[derive(Debug, Args)]
 pub(super) struct CanRestartArgs {
-    /// Id of the broker.
+    /// ID of the broker to check.
     #[arg(value_name = "BROKER")]
     broker: i32,
-    /// What to do about partitions whose only replica is there [default: what the brokers are set to].
+    /// Policy for partitions whose only replica is on this broker [default: the cluster's setting].
     #[arg(long, value_enum, value_name = "RULE")]
     single_replica: Option<SingleReplicaArg>,
     #[command(flatten)]
@@ -48,27 +47,28 @@ pub(super) struct CanRestartArgs {
 
 #[derive(Debug, Subcommand)]
 pub(super) enum PermitCommand {
-    /// Ask for the permit, or hold on to it for longer. Exits with 1 if it is refused.
+    /// Request or renew a restart permit. Exits with 1 if the permit is refused.
     Ask {
-        /// Id of the broker that is to restart.
+        /// ID of the broker to restart.
         #[arg(value_name = "BROKER")]
         broker: i32,
-        /// The registration that is meant (see `ottla cluster brokers`); any if left out.
+        /// Require this broker epoch, as shown by `ottla cluster brokers` [default: any].
         #[arg(long, value_name = "EPOCH")]
         epoch: Option<i64>,
-        /// Seconds the permit holds unless the broker is back before.
+        /// Seconds until the permit expires, unless the broker returns earlier.
         #[arg(long = "for", default_value_t = 300, value_name = "SECONDS", value_parser = clap::value_parser!(i64).range(1..=86_400))]
         seconds: i64,
-        /// Seconds to wait for it while it is refused.
+        /// Seconds to keep retrying while the permit is refused.
         #[arg(long, default_value_t = 0, value_name = "SECONDS")]
         wait: u64,
-        /// Take it although partitions or the quorum suffer. Never overrides another broker's permit.
+        /// Grant the permit even if partitions or the quorum lose availability. Never overrides another
+        /// broker's permit.
         #[arg(long)]
         force: bool,
-        /// What to do about partitions whose only replica is there [default: what the brokers are set to].
+        /// Policy for partitions whose only replica is on this broker [default: the cluster's setting].
         #[arg(long, value_enum, value_name = "RULE")]
         single_replica: Option<SingleReplicaArg>,
-        /// Why, for others who look.
+        /// Reason to show in `ottla cluster brokers`.
         #[arg(long, default_value = "ottla cluster permit", value_name = "TEXT")]
         reason: String,
         #[command(flatten)]
@@ -76,23 +76,23 @@ pub(super) enum PermitCommand {
         #[command(flatten)]
         connect: ConnectArgs,
     },
-    /// Let every broker stop at once, before the whole cluster is stopped: none waits for another any more.
+    /// Allow all brokers to stop at the same time, for a full cluster shutdown.
     All {
-        /// Seconds the permits hold.
+        /// Seconds until the permits expire.
         #[arg(long = "for", default_value_t = 300, value_name = "SECONDS", value_parser = clap::value_parser!(i64).range(1..=86_400))]
         seconds: i64,
-        /// Why, for others who look.
+        /// Reason to show in `ottla cluster brokers`.
         #[arg(long, default_value = "ottla cluster permit all", value_name = "TEXT")]
         reason: String,
         #[command(flatten)]
         connect: ConnectArgs,
     },
-    /// Give the permit back: the broker does not restart after all.
+    /// Release a permit without restarting the broker.
     Release {
-        /// Id of the broker that holds it.
+        /// ID of the broker that holds the permit.
         #[arg(value_name = "BROKER")]
         broker: i32,
-        /// Which permit (see `ottla cluster brokers`).
+        /// Epoch of the permit, as shown by `ottla cluster brokers`.
         #[arg(value_name = "EPOCH")]
         epoch: i64,
         #[command(flatten)]
@@ -100,7 +100,6 @@ pub(super) enum PermitCommand {
     },
 }
 
-/// `ottla cluster brokers`
 pub(super) async fn brokers(admin: &Admin, output: &OutputArgs) -> anyhow::Result<()> {
     let status = admin.cluster_status().await?;
     if output.is_json() {
@@ -163,7 +162,6 @@ fn footnotes(status: &ClusterStatus) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// `ottla cluster can-restart`
 pub(super) async fn can_restart(args: CanRestartArgs) -> anyhow::Result<()> {
     let admin = args.connect.admin_with_quorum().await?;
     let ask = AskPermit {
@@ -183,7 +181,6 @@ pub(super) async fn can_restart(args: CanRestartArgs) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// `ottla cluster permit`
 pub(super) async fn permit(command: PermitCommand) -> anyhow::Result<()> {
     match command {
         PermitCommand::All { seconds, reason, connect } => {
@@ -241,7 +238,7 @@ async fn ask_until(admin: &Admin, ask: AskPermit, wait: Duration) -> anyhow::Res
     }
 }
 
-/// Prints an answer; returns how many reasons there are against it.
+/// Prints the controller's decision and returns the number of reasons for a refusal.
 fn show(broker: i32, permit: &Permit, output: &OutputArgs) -> anyhow::Result<usize> {
     let refused = match permit {
         Permit::Refused(reasons) => reasons.total,
@@ -282,7 +279,6 @@ fn reasons(reasons: &Reasons) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// `ottla cluster cordon` and `uncordon`
 pub(super) async fn cordon(brokers: &[i32], cordoned: bool, connect: &ConnectArgs) -> anyhow::Result<()> {
     let admin = Admin::new(connect.connect().await?);
     for &broker in brokers {
@@ -293,7 +289,6 @@ pub(super) async fn cordon(brokers: &[i32], cordoned: bool, connect: &ConnectArg
     Ok(())
 }
 
-/// `ottla cluster unregister`
 pub(super) async fn unregister(broker: i32, force: bool, connect: &ConnectArgs) -> anyhow::Result<()> {
     let admin = Admin::new(connect.connect().await?);
     if force {

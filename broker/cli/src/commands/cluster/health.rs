@@ -1,4 +1,4 @@
-//! `ottla cluster health`: prints only what is wrong, each problem with the next step.
+//! `ottla cluster health` lists the cluster's problems, each with a suggested next step.
 
 use crate::args::{ConnectArgs, OutputArgs};
 use crate::output::{self, count};
@@ -33,7 +33,7 @@ pub(crate) struct HealthArgs {
 }
 
 struct Problem {
-    /// What is wrong, without figures that change from one check to the next.
+    /// Excludes values that change between checks, so that `--watch` can compare summaries.
     summary: String,
     detail: String,
     next: String,
@@ -119,7 +119,7 @@ async fn check(args: &HealthArgs) -> Result<Vec<Problem>, ClientError> {
     Ok(problems)
 }
 
-/// Asks the brokers concurrently, so that several hung ones cost one timeout.
+/// Queries the brokers concurrently, so that several hung brokers cost only one timeout.
 pub(crate) async fn reports_of(
     admin: &Admin,
     brokers: impl IntoIterator<Item = i32>,

@@ -1,4 +1,4 @@
-//! `ottla cluster`: who is there and how the partitions are.
+//! `ottla cluster` inspects and administers brokers, the quorum and replica placement.
 
 mod control;
 pub(crate) mod health;
@@ -19,83 +19,84 @@ pub(crate) struct ClusterArgs {
 
 #[derive(Debug, Subcommand)]
 enum ClusterCommand {
-    /// Show only what is wrong, each problem with the next step. Exits with 1 if there is any.
+    /// Report problems and suggest next steps. Exits with 1 if there are any.
     Health(health::HealthArgs),
-    /// Brokers, controller, and the health of all partitions.
+    /// Show the brokers, the controller and a summary of partition health.
     Info {
         #[command(flatten)]
         connect: ConnectArgs,
         #[command(flatten)]
         output: OutputArgs,
     },
-    /// Every registered broker: state, version, replicas, vote, permit.
+    /// List registered brokers with their state, version, replicas and restart permits.
     Brokers {
         #[command(flatten)]
         connect: ConnectArgs,
         #[command(flatten)]
         output: OutputArgs,
     },
-    /// May this broker restart now? Changes nothing; says per partition why not, and exits with 1 then.
+    /// Check whether a broker can restart safely. If not, list the reasons and exit with 1.
     CanRestart(control::CanRestartArgs),
-    /// Ask for a restart permit, hold on to it, or give it back.
+    /// Request, renew or release a restart permit.
     Permit {
         #[command(subcommand)]
         command: control::PermitCommand,
     },
-    /// Give brokers no new replicas.
+    /// Stop placing new replicas on brokers.
     Cordon {
-        /// Ids of the brokers.
+        /// IDs of the brokers to cordon.
         #[arg(required = true, value_name = "BROKER")]
         brokers: Vec<i32>,
         #[command(flatten)]
         connect: ConnectArgs,
     },
-    /// Give brokers new replicas again.
+    /// Resume placing new replicas on brokers.
     Uncordon {
-        /// Ids of the brokers.
+        /// IDs of the brokers to uncordon.
         #[arg(required = true, value_name = "BROKER")]
         brokers: Vec<i32>,
         #[command(flatten)]
         connect: ConnectArgs,
     },
-    /// Take a broker out of the cluster for good. Refused while it runs, holds replicas or votes.
+    /// Remove a broker permanently. The broker must be stopped, host no replicas and not be a voter.
     Unregister {
-        /// Id of the broker.
+        /// ID of the broker to remove.
         #[arg(value_name = "BROKER")]
         broker: i32,
-        /// Whatever is on it.
+        /// Skip the safety checks. Records that exist only on this broker are lost.
         #[arg(long)]
         force: bool,
         #[command(flatten)]
         connect: ConnectArgs,
     },
-    /// The metadata quorum: who leads, who votes, who follows, and how far each is.
+    /// Show the metadata quorum's leader, voters and observers with their lag.
     Quorum {
         #[command(flatten)]
         connect: ConnectArgs,
         #[command(flatten)]
         output: OutputArgs,
     },
-    /// Spread replicas and leaders evenly, by the fewest moves. Shows the plan unless --execute is given.
+    /// Balance replicas and leaders with as few moves as possible. Only prints the plan unless --execute is
+    /// set.
     Rebalance {
-        /// Only these topics.
+        /// Rebalance only this topic. Can be repeated.
         #[arg(short, long = "topic", value_name = "TOPIC")]
         topics: Vec<String>,
         #[command(flatten)]
         args: moves::MoveArgs,
     },
-    /// Cordon brokers that are to go, move all replicas away, and prove that nothing is left. Shows the plan unless
-    /// --execute is given.
+    /// Cordon brokers, move all their replicas and verify that they are empty. Only prints the plan unless
+    /// --execute is set.
     Drain {
-        /// Ids of the brokers.
+        /// IDs of the brokers to drain.
         #[arg(required = true, value_name = "BROKER")]
         brokers: Vec<i32>,
         #[command(flatten)]
         args: moves::MoveArgs,
     },
-    /// Partitions whose replicas are moving.
+    /// List or cancel ongoing partition reassignments.
     Moves {
-        /// Cancel all moves, and take off the throttle they had.
+        /// Cancel all reassignments and remove their throttles.
         #[arg(long)]
         cancel: bool,
         #[command(flatten)]
@@ -103,20 +104,20 @@ enum ClusterCommand {
         #[command(flatten)]
         connect: ConnectArgs,
     },
-    /// Make preferred replicas leaders again.
+    /// Move leadership back to the preferred replicas.
     ElectLeaders {
-        /// Only of these topics.
+        /// Elect leaders only for this topic. Can be repeated.
         #[arg(short, long = "topic", value_name = "TOPIC")]
         topics: Vec<String>,
-        /// Give partitions without a leader any replica that is alive. Records that only others had are lost.
+        /// Elect any live replica for partitions without a leader. This can lose acknowledged records.
         #[arg(long)]
         unclean: bool,
         #[command(flatten)]
         connect: ConnectArgs,
     },
-    /// Data directories of the brokers and what is in them.
+    /// Show the state and disk usage of the brokers' log directories.
     Dirs {
-        /// Only these brokers.
+        /// Show only these brokers (comma-separated).
         #[arg(long, value_name = "ID", value_delimiter = ',')]
         broker: Vec<i32>,
         #[command(flatten)]
@@ -155,7 +156,6 @@ pub(crate) async fn run(args: ClusterArgs) -> anyhow::Result<()> {
     }
 }
 
-/// How many partitions are in which state.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 struct Health {
     topics: usize,

@@ -1,8 +1,7 @@
 //! `ottla cluster rebalance`, `drain`, `moves` and `elect-leaders`.
 //!
-//! A plan is made here, by the same placement as the brokers' own, from what the cluster says of itself; it is shown
-//! first and carried out only if asked to, so many partitions at a time. Stopping this command stops nothing that is
-//! under way; `moves --cancel` does.
+//! The CLI computes the plan from the cluster's metadata with the same placement code as the controller.
+//! Interrupting a command does not cancel reassignments that have started; `moves --cancel` does.
 
 use super::throttle::{self, Throttle};
 use crate::args::{ConnectArgs, OutputArgs};
@@ -17,23 +16,22 @@ use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-/// How often moves under way are looked at.
 const LOOK: Duration = Duration::from_millis(500);
-/// How long brokers may take to tell clients what has changed.
+/// The time allowed for a change to appear in the brokers' metadata.
 const SETTLE: Duration = Duration::from_secs(30);
-/// Equal loads are told apart by this; any number does.
+/// Breaks ties between equally loaded brokers. A constant keeps the preview and the execution identical.
 const SEED: u64 = 0;
 
 #[derive(Debug, Args)]
 pub(super) struct MoveArgs {
-    /// Do it, do not only show it.
+    /// Apply the plan instead of only printing it.
     #[arg(long)]
     execute: bool,
-    /// Partitions that move at a time.
+    /// Maximum number of concurrent partition reassignments.
     #[arg(long, default_value_t = 50, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     parallel: u32,
-    /// Bytes per second that each broker may send or receive for these moves; taken off when they are done. If this
-    /// command is stopped before, the next one or `moves --cancel` takes it off.
+    /// Limit each broker's reassignment traffic to this many bytes per second. The throttle is removed on
+    /// completion. After an interruption, rerun the command or use `ottla cluster moves --cancel`.
     #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(u64).range(1..))]
     throttle: Option<u64>,
     #[command(flatten)]
@@ -42,7 +40,7 @@ pub(super) struct MoveArgs {
     connect: ConnectArgs,
 }
 
-/// What the cluster says of itself.
+/// The current replica placement. `partitions` and `replicas` are parallel lists.
 struct Observed {
     brokers: Vec<Broker>,
     partitions: Vec<TopicPartition>,
@@ -75,7 +73,6 @@ impl Observed {
     }
 }
 
-/// `ottla cluster rebalance`
 pub(super) async fn rebalance(topics: Vec<String>, args: MoveArgs) -> anyhow::Result<()> {
     let admin = args.connect.admin_with_quorum().await?;
     let observed = Observed::of(&admin, &topics).await?;
@@ -83,7 +80,6 @@ pub(super) async fn rebalance(topics: Vec<String>, args: MoveArgs) -> anyhow::Re
     carry_out(&admin, &observed, moves, &args).await
 }
 
-/// `ottla cluster drain`
 pub(super) async fn drain(leaving: Vec<i32>, args: MoveArgs) -> anyhow::Result<()> {
     let admin = args.connect.admin_with_quorum().await?;
     let observed = Observed::of(&admin, &[]).await?;
@@ -105,7 +101,7 @@ pub(super) async fn drain(leaving: Vec<i32>, args: MoveArgs) -> anyhow::Result<(
     if args.execute { prove_empty(&admin, &leaving).await } else { Ok(()) }
 }
 
-/// Waits until nothing of the cluster is on these brokers: no replica, no vote.
+/// Verifies that the brokers host no replicas, and waits until they are no longer voters.
 async fn prove_empty(admin: &Admin, leaving: &[i32]) -> anyhow::Result<()> {
     let deadline = Instant::now() + SETTLE;
     loop {
@@ -135,7 +131,7 @@ async fn prove_empty(admin: &Admin, leaving: &[i32]) -> anyhow::Result<()> {
     }
 }
 
-/// `ottla topic alter --replication-factor`
+/// Changes a topic's replication factor and returns the number of reassigned partitions.
 pub(crate) async fn replicate(admin: &Admin, topic: &str, replication_factor: i16) -> anyhow::Result<usize> {
     let observed = Observed::of(admin, &[topic.to_owned()]).await?;
     let wanted = usize::try_from(replication_factor).unwrap_or(0);
@@ -199,7 +195,7 @@ fn show(observed: &Observed, moves: &[Move], args: &MoveArgs) -> anyhow::Result<
     Ok(())
 }
 
-/// Moves so many partitions at a time, then makes preferred replicas leaders.
+/// Runs up to `parallel` reassignments at a time, then elects the preferred leaders.
 async fn execute(
     admin: &Admin,
     observed: &Observed,
@@ -242,7 +238,7 @@ async fn execute(
     Ok(())
 }
 
-/// Waits until what the brokers tell clients has caught up with what was done.
+/// Waits until the brokers' metadata shows the target replicas.
 async fn settle(admin: &Admin, targets: &BTreeMap<TopicPartition, Vec<BrokerId>>) -> anyhow::Result<()> {
     let deadline = Instant::now() + SETTLE;
     loop {
@@ -263,7 +259,7 @@ async fn settle(admin: &Admin, targets: &BTreeMap<TopicPartition, Vec<BrokerId>>
     }
 }
 
-/// Partitions that got another leader.
+/// Returns the partitions whose leader changed.
 async fn elect(
     admin: &Admin,
     partitions: Option<&[TopicPartition]>,
@@ -283,7 +279,6 @@ async fn elect(
     Ok(elected)
 }
 
-/// `ottla cluster elect-leaders`
 pub(super) async fn elect_leaders(
     topics: Vec<String>,
     unclean: bool,
@@ -303,7 +298,6 @@ pub(super) async fn elect_leaders(
     Ok(())
 }
 
-/// `ottla cluster moves`
 pub(super) async fn moves(cancel: bool, output: OutputArgs, connect: ConnectArgs) -> anyhow::Result<()> {
     let admin = connect.admin_with_quorum().await?;
     let moving = admin.reassignments().await?;

@@ -1,5 +1,5 @@
-//! A limit on the bytes that moves may copy, set as Kafka's reassignment tool sets it: a rate on each broker, and on
-//! each topic the replicas that it counts for.
+//! Replication throttles for reassignments. As with Kafka's reassignment tool, each broker gets a rate and
+//! each topic gets lists of throttled replicas.
 
 use ottla_client::{Admin, AlterOp, ConfigResource, ResourceKind};
 use ottla_core::placement::Move;
@@ -10,17 +10,15 @@ const RATES: [&str; 2] = ["leader.replication.throttled.rate", "follower.replica
 const LEADERS: &str = "leader.replication.throttled.replicas";
 const FOLLOWERS: &str = "follower.replication.throttled.replicas";
 
-/// What is throttled.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Throttle {
-    /// Who sends and who receives.
+    /// All source and destination brokers.
     brokers: BTreeSet<BrokerId>,
-    /// By topic: who sends what, who receives what, each as partition:broker.
+    /// The source and destination replicas of each topic, formatted as `partition:broker`.
     replicas: BTreeMap<String, (Vec<String>, Vec<String>)>,
 }
 
 impl Throttle {
-    /// For moves of partitions from the replicas they have.
     pub(super) fn of(moves: &[Move], partitions: &[TopicPartition], replicas: &[Vec<BrokerId>]) -> Self {
         let mut throttle = Self::default();
         for to in moves {
@@ -37,7 +35,7 @@ impl Throttle {
         throttle
     }
 
-    /// Sets the limit, bytes per second of each broker in each direction.
+    /// Applies the rate to each broker, in both directions.
     pub(super) async fn set(&self, admin: &Admin, bytes_per_second: u64) -> anyhow::Result<()> {
         for (topic, (leaders, followers)) in &self.replicas {
             let changes = [
@@ -57,7 +55,7 @@ impl Throttle {
     }
 }
 
-/// Takes the limits off again.
+/// Removes the throttles from `topics` and from all brokers.
 pub(super) async fn clear(admin: &Admin, topics: &BTreeSet<String>) -> anyhow::Result<()> {
     let lists = [LEADERS, FOLLOWERS].map(|key| (key.to_owned(), AlterOp::Delete));
     for topic in topics {

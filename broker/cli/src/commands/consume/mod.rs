@@ -1,4 +1,4 @@
-//! `ottla consume`: records of topics to stdout.
+//! `ottla consume` prints records to stdout.
 
 mod render;
 
@@ -30,57 +30,56 @@ In a template: %t topic, %p partition, %o offset, %k key, %v value, %h headers, 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct ConsumeArgs {
-    /// Names of the topics.
+    /// Topics to read from.
     #[arg(required = true, value_name = "TOPIC")]
     topics: Vec<String>,
-    /// Only these partitions.
+    /// Read only these partitions (comma-separated).
     #[arg(short, long, value_delimiter = ',')]
     partition: Vec<i32>,
-    /// Where to begin: `beginning`, `end`, an offset, -N (that many before the end), or @TIME (milliseconds since 1970
-    /// or 2026-11-22T20:15:00Z).
+    /// Start position: `beginning`, `end`, an offset, -N for the last N records of each partition, or @TIME
+    /// (Unix milliseconds or 2026-11-22T20:15:00Z).
     #[arg(long, value_name = "WHERE", default_value = "end", value_parser = from, allow_hyphen_values = true)]
     from: From,
-    /// Begin with the first record there is.
+    /// Start at the earliest available offset.
     #[arg(long, conflicts_with = "from")]
     from_beginning: bool,
-    /// End after so many records.
+    /// Exit after this many records.
     #[arg(short = 'n', long, value_name = "N")]
     max_messages: Option<u64>,
-    /// End at what was the end when this began.
+    /// Exit on reaching the end offsets that the partitions had at startup.
     #[arg(short = 'e', long)]
     until_end: bool,
-    /// End if no record comes for so many seconds.
+    /// Exit if no record arrives for this many seconds.
     #[arg(long, value_name = "SECONDS")]
     timeout: Option<f64>,
-    /// `text`, `json`, or a template.
+    /// Output format: `text`, `json` or a template (see below).
     #[arg(short, long, default_value = "text", value_parser = render::format)]
     format: render::Format,
-    /// Print keys, before values (text).
+    /// Print each record's key before its value.
     #[arg(long, help_heading = "Text")]
     keys: bool,
-    /// Print headers (text).
+    /// Print each record's headers.
     #[arg(long, help_heading = "Text")]
     headers: bool,
-    /// Print partitions and offsets (text).
+    /// Print each record's partition and offset.
     #[arg(long, help_heading = "Text")]
     offsets: bool,
-    /// Print timestamps (text).
+    /// Print each record's timestamp.
     #[arg(long, help_heading = "Text")]
     timestamps: bool,
-    /// What is printed for no key or no value (text, templates).
+    /// Placeholder for a null key or value. Also applies to templates.
     #[arg(long, default_value = "null", help_heading = "Text")]
     null: String,
-    /// Only records of committed transactions.
+    /// Skip aborted and open transactions (isolation.level=read_committed).
     #[arg(long)]
     committed: bool,
-    /// Say nothing but errors.
+    /// Suppress progress and summary messages.
     #[arg(short, long)]
     quiet: bool,
     #[command(flatten)]
     connect: ConnectArgs,
 }
 
-/// Where reading begins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum From {
     At(Start),
@@ -135,7 +134,7 @@ pub(crate) async fn run(args: Box<ConsumeArgs>) -> anyhow::Result<()> {
 
 struct Reading {
     consumer: Consumer,
-    /// Where each partition's end was at the beginning, if that is where to stop.
+    /// The end offsets at startup; empty without `--until-end`.
     ends: BTreeMap<(String, i32), i64>,
     seen: u64,
     progress: Progress,

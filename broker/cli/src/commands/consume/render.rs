@@ -1,4 +1,4 @@
-//! How a record is printed.
+//! Formats records as text, as JSON or with a template.
 
 use crate::output;
 use base64::Engine;
@@ -8,7 +8,6 @@ use ottla_client::FetchedRecord;
 use serde_json::{Map, Value, json};
 use std::io::{self, Write};
 
-/// What a record becomes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Format {
     Text,
@@ -16,7 +15,7 @@ pub(super) enum Format {
     Template(Vec<Piece>),
 }
 
-/// A piece of a template.
+/// A literal or a placeholder in a template.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Piece {
     Literal(Vec<u8>),
@@ -32,7 +31,7 @@ pub(super) enum Piece {
     ValueBytes,
 }
 
-/// Reads `text`, `json` or a template.
+/// Parses the value of `--format`.
 pub(super) fn format(text: &str) -> Result<Format, String> {
     match text {
         "text" => Ok(Format::Text),
@@ -201,7 +200,7 @@ fn as_json(topic: &str, partition: i32, record: &FetchedRecord) -> Value {
     Value::Object(object)
 }
 
-/// Text as it is; what is not text, in base64 under a name that says so.
+/// Inserts valid UTF-8 under `name`, and other bytes as base64 under `{name}_base64`.
 fn insert(object: &mut Map<String, Value>, name: &str, bytes: Option<&Bytes>) {
     match bytes.map(|bytes| std::str::from_utf8(bytes)) {
         None => object.insert(name.to_owned(), Value::Null),

@@ -1,4 +1,4 @@
-//! `ottla group describe`
+//! `ottla group describe` shows a group's offsets, lag and members.
 
 use crate::args::{ConnectArgs, OutputArgs};
 use crate::output::{self, Table};
@@ -12,9 +12,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Args)]
 pub(crate) struct DescribeArgs {
-    /// Name of the group.
+    /// ID of the consumer group.
     group: String,
-    /// Members and what they read, instead of offsets.
+    /// Show members and their assignments instead of offsets.
     #[arg(long)]
     members: bool,
     #[command(flatten)]
@@ -23,7 +23,6 @@ pub(crate) struct DescribeArgs {
     connect: ConnectArgs,
 }
 
-/// A partition of a group.
 struct Row {
     at: TopicPartition,
     committed: Option<i64>,
@@ -78,7 +77,7 @@ fn heading(group: &GroupDescription) -> std::io::Result<()> {
     output::line(&format!("Members      {}, assignor {assignor}", group.members.len()))
 }
 
-/// What is committed and what is read, with the ends of the partitions.
+/// Builds a row for each partition that is assigned or has a committed offset.
 async fn rows(
     admin: &Admin,
     group: &GroupDescription,

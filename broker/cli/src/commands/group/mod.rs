@@ -1,4 +1,4 @@
-//! `ottla group`: consumer groups and how far they are.
+//! `ottla group` manages consumer groups and their offsets.
 
 mod describe;
 mod reset;
@@ -22,26 +22,26 @@ pub(crate) struct GroupArgs {
 
 #[derive(Debug, Subcommand)]
 enum GroupCommand {
-    /// All groups.
+    /// List groups with their state and lag.
     #[command(visible_alias = "ls")]
     List(ListArgs),
-    /// Offsets and lag of a group, or its members.
+    /// Show a group's offsets and lag, or its members.
     Describe(describe::DescribeArgs),
-    /// Move a group's committed offsets. Shows what it would do unless --execute is given.
+    /// Reset a group's committed offsets. Only prints the plan unless --execute is set.
     ResetOffsets(Box<reset::ResetArgs>),
-    /// Delete groups that have no members, with their offsets.
+    /// Delete empty groups and their offsets.
     #[command(visible_alias = "rm")]
     Delete(DeleteArgs),
-    /// Forget a group's offsets of topics it does not read any more.
+    /// Delete a group's offsets for topics that it no longer subscribes to.
     DeleteOffsets(DeleteOffsetsArgs),
 }
 
 #[derive(Debug, Args)]
 struct ListArgs {
-    /// Only groups whose names contain this.
+    /// Show only groups whose ID contains this text.
     #[arg(value_name = "TEXT")]
     filter: Option<String>,
-    /// Only groups in this state: Stable, Empty, ...
+    /// Show only groups in this state, such as Stable or Empty.
     #[arg(long)]
     state: Option<String>,
     #[command(flatten)]
@@ -52,7 +52,7 @@ struct ListArgs {
 
 #[derive(Debug, Args)]
 struct DeleteArgs {
-    /// Names of the groups.
+    /// IDs of the groups to delete.
     #[arg(required = true, value_name = "GROUP")]
     groups: Vec<String>,
     #[command(flatten)]
@@ -61,9 +61,9 @@ struct DeleteArgs {
 
 #[derive(Debug, Args)]
 struct DeleteOffsetsArgs {
-    /// Name of the group.
+    /// ID of the consumer group.
     group: String,
-    /// Topics, or single partitions as TOPIC:0,1.
+    /// A topic, optionally with partitions, as in orders:0,1. Can be repeated.
     #[arg(short, long = "topic", required = true, value_name = "TOPIC[:PARTITIONS]", value_parser = target::selection)]
     topics: Vec<target::Selection>,
     #[command(flatten)]

@@ -1,4 +1,4 @@
-//! `ottla group reset-offsets`: the modes of Kafka's tool.
+//! `ottla group reset-offsets` supports the same modes as `kafka-consumer-groups.sh`.
 
 use super::target::{self, Selection};
 use crate::args::{ConnectArgs, OutputArgs};
@@ -28,45 +28,45 @@ The group must have no members while offsets are moved.";
 #[group(id = "mode", required = true, multiple = false,
     args = ["to_earliest", "to_latest", "to_current", "to_offset", "to_datetime", "by_duration", "shift_by", "from_file"])]
 pub(crate) struct ResetArgs {
-    /// Name of the group.
+    /// ID of the consumer group.
     group: String,
-    /// Topics, or single partitions as TOPIC:0,1. Can be given several times.
+    /// A topic, optionally with partitions, as in orders:0,1. Can be repeated.
     #[arg(short, long = "topic", value_name = "TOPIC[:PARTITIONS]", value_parser = target::selection)]
     topics: Vec<Selection>,
-    /// All partitions the group has offsets of.
+    /// Reset all partitions for which the group has committed offsets.
     #[arg(long, conflicts_with = "topics")]
     all_topics: bool,
-    /// To the first offset there is.
+    /// Reset to the earliest available offset.
     #[arg(long, help_heading = "Where to")]
     to_earliest: bool,
-    /// To the end.
+    /// Reset to the end of each partition.
     #[arg(long, help_heading = "Where to")]
     to_latest: bool,
-    /// To where it is.
+    /// Keep the current offsets (useful with --export).
     #[arg(long, help_heading = "Where to")]
     to_current: bool,
-    /// To this offset, or the nearest there is.
+    /// Reset to this offset, or to the nearest available one.
     #[arg(long, value_name = "OFFSET", help_heading = "Where to")]
     to_offset: Option<i64>,
-    /// To the first record of that time or later.
+    /// Reset to the first record at or after this time, such as 2026-11-22T20:15:00Z.
     #[arg(long, value_name = "TIME", value_parser = target::datetime, help_heading = "Where to")]
     to_datetime: Option<i64>,
-    /// To the first record that is not older than this: 12h, 7d, PT12H.
+    /// Reset to this long before now, such as 12h, 7d or PT12H.
     #[arg(long, value_name = "DURATION", value_parser = target::duration, help_heading = "Where to")]
     by_duration: Option<i64>,
-    /// So many records forward, or back if negative.
+    /// Move forward by N offsets, or backward if N is negative.
     #[arg(long, value_name = "N", allow_negative_numbers = true, help_heading = "Where to")]
     shift_by: Option<i64>,
-    /// To the offsets in a file.
+    /// Reset to the offsets in a CSV file of topic,partition,offset.
     #[arg(long, value_name = "FILE", help_heading = "Where to")]
     from_file: Option<PathBuf>,
-    /// Do it, do not only show it.
+    /// Apply the plan instead of only printing it.
     #[arg(long)]
     execute: bool,
-    /// Only show it: what happens without --execute.
+    /// Only print the plan (the default).
     #[arg(long, conflicts_with = "execute")]
     dry_run: bool,
-    /// Print lines of topic,partition,offset for --from-file.
+    /// Print the plan as CSV, for use with --from-file.
     #[arg(long)]
     export: bool,
     #[command(flatten)]
@@ -99,7 +99,6 @@ pub(super) async fn run(args: ResetArgs) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Where a partition is to go.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Target {
     Earliest,
@@ -167,7 +166,7 @@ async fn wanted(
     Ok(wanted)
 }
 
-/// Lines of `topic,partition,offset`.
+/// Parses CSV lines of the form `topic,partition,offset`.
 fn from_lines(text: &str) -> anyhow::Result<Vec<(TopicPartition, Target)>> {
     let line = |(number, line): (usize, &str)| {
         let fields: Vec<&str> = line.split(',').map(|field| field.trim().trim_matches('"')).collect();
@@ -184,7 +183,7 @@ fn from_lines(text: &str) -> anyhow::Result<Vec<(TopicPartition, Target)>> {
     text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty()).map(line).collect()
 }
 
-/// The offset a target means, within what there is.
+/// Resolves a target to an offset, clamped to the partition's available range.
 async fn resolve(
     admin: &Admin,
     at: &TopicPartition,
@@ -203,7 +202,7 @@ async fn resolve(
         Target::Earliest => first,
         Target::Latest => end,
         Target::Offset(offset) => offset,
-        // Kafka's tool does the same where nothing was committed yet.
+        // Kafka's tool also uses the end offset if none is committed.
         Target::Current => current.unwrap_or(end),
         Target::Shift(records) => from_here()?.saturating_add(records),
         Target::Time(time) => match ask(OffsetSpec::Timestamp(time)).await? {

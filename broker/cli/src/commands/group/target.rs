@@ -1,4 +1,4 @@
-//! Which partitions, and where to: the words of `reset-offsets`.
+//! Parses the `--topic` argument of the offset commands.
 
 use crate::output::parse_time;
 use ottla_types::TopicPartition;
@@ -7,7 +7,7 @@ use ottla_types::TopicPartition;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Selection {
     pub(super) topic: String,
-    /// All if empty.
+    /// An empty list selects all partitions.
     pub(super) partitions: Vec<i32>,
 }
 
@@ -17,7 +17,7 @@ impl Selection {
     }
 }
 
-/// Reads `TOPIC` or `TOPIC:0,1`.
+/// Parses `TOPIC` or `TOPIC:0,1`.
 pub(super) fn selection(text: &str) -> Result<Selection, String> {
     let Some((topic, partitions)) = text.split_once(':') else {
         return Ok(Selection { topic: text.to_owned(), partitions: Vec::new() });
@@ -28,13 +28,11 @@ pub(super) fn selection(text: &str) -> Result<Selection, String> {
     Ok(Selection { topic: topic.to_owned(), partitions })
 }
 
-/// Reads a time, or milliseconds since 1970.
 pub(super) fn datetime(text: &str) -> Result<i64, String> {
     let number = text.parse().ok().filter(|number| *number >= 0);
     number.or_else(|| parse_time(text)).ok_or_else(|| "must be like 2026-11-22T20:15:00Z".to_owned())
 }
 
-/// Reads `P1DT2H30M`, as Kafka's tool does, or `90s`, `30m`, `12h`, `7d`; in milliseconds.
 pub(super) fn duration(text: &str) -> Result<i64, String> {
     let wrong = || "must be like 12h, 30m, 7d or PT12H".to_owned();
     let letters = text.trim().to_ascii_uppercase();

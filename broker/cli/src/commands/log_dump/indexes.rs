@@ -1,4 +1,4 @@
-//! Index files and producer snapshots.
+//! Dumps and verifies index files and producer snapshots.
 
 use super::Sink;
 use crate::output;
@@ -10,7 +10,7 @@ use std::io::ErrorKind;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-/// Largest index that is read; `segment.index.bytes` is 10 MiB by default.
+/// Larger files are rejected. For comparison, `segment.index.bytes` defaults to 10 MiB.
 const INDEX_BYTES: u64 = 1 << 30;
 
 fn read(path: &Path) -> anyhow::Result<Vec<u8>> {
@@ -38,8 +38,8 @@ fn be_i64(bytes: &[u8]) -> i64 {
     bytes.first_chunk().map_or(0, |bytes| i64::from_be_bytes(*bytes))
 }
 
-/// `.index`: each entry is an offset, relative to the segment's, and the position of its batch. Files that are not
-/// closed yet end in zeros, since room for entries is reserved.
+/// Dumps an `.index` file, which maps relative offsets to batch positions. The index of an active segment is
+/// preallocated and therefore ends in zeros.
 pub(super) fn offsets(path: &Path, base_offset: i64, sink: &mut Sink) -> anyhow::Result<()> {
     let bytes = read(path)?;
     let entries: Vec<(i64, u64)> = bytes
@@ -67,7 +67,7 @@ pub(super) fn offsets(path: &Path, base_offset: i64, sink: &mut Sink) -> anyhow:
     Ok(())
 }
 
-/// The batch at an entry's position must end with the entry's offset.
+/// Checks that the batch at `position` contains `offset`.
 fn check_offset(
     path: &Path,
     segment: &File,
@@ -96,7 +96,7 @@ fn check_offset(
     Ok(())
 }
 
-/// `.timeindex`: each entry is a timestamp and the offset up to which none is larger.
+/// Dumps a `.timeindex` file. Each entry holds the largest timestamp up to its offset.
 pub(super) fn times(path: &Path, base_offset: i64, sink: &mut Sink) -> anyhow::Result<()> {
     let bytes = read(path)?;
     let entries: Vec<(i64, i64)> = bytes
@@ -119,7 +119,7 @@ pub(super) fn times(path: &Path, base_offset: i64, sink: &mut Sink) -> anyhow::R
     Ok(())
 }
 
-/// `.txnindex`: aborted transactions whose markers are in the segment.
+/// Dumps a `.txnindex` file, which lists the transactions aborted in its segment.
 pub(super) fn transactions(path: &Path, sink: &mut Sink) -> anyhow::Result<()> {
     let bytes = read(path)?;
     heading(path, sink, bytes.len() / 34)?;
@@ -137,7 +137,7 @@ pub(super) fn transactions(path: &Path, sink: &mut Sink) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// `.snapshot`: what was known of producers at an offset.
+/// Dumps a `.snapshot` file, which holds the producer state at one offset.
 pub(super) fn producers(path: &Path, sink: &mut Sink) -> anyhow::Result<()> {
     let states = match ProducerStates::decode(&read(path)?) {
         Ok(states) => states,

@@ -1,7 +1,7 @@
-//! `ottla log`: what is in the files of a data directory, and whether it is whole.
+//! `ottla log` dumps and verifies the files in a data directory.
 //!
-//! Files are only read; a broker may be running on them. Then the last batch of an active segment may be half
-//! written, which looks like damage and is none.
+//! The command only reads, so it is safe while the broker is running. In that case the last batch of an
+//! active segment may be partially written and be reported as damaged.
 
 mod indexes;
 mod segment;
@@ -31,49 +31,47 @@ pub(crate) struct LogArgs {
 
 #[derive(Debug, Subcommand)]
 enum LogCommand {
-    /// Print segments, indexes and producer snapshots, and check them.
+    /// Print and verify segments, indexes and producer snapshots.
     Dump(DumpArgs),
 }
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 struct DumpArgs {
-    /// Files (.log, .index, .timeindex, .txnindex, .snapshot) or directories of partitions.
+    /// Partition directories or individual files (.log, .index, .timeindex, .txnindex, .snapshot).
     #[arg(required = true, value_name = "PATH")]
     paths: Vec<PathBuf>,
-    /// Print records too.
+    /// Print the records in each batch.
     #[arg(short, long, alias = "deep-iteration")]
     records: bool,
-    /// Only batches with offsets from here on.
+    /// Start at this offset (inclusive).
     #[arg(long, value_name = "OFFSET")]
     from: Option<i64>,
-    /// Only batches with offsets before this.
+    /// Stop at this offset (exclusive).
     #[arg(long, value_name = "OFFSET")]
     to: Option<i64>,
-    /// Print nothing but what is wrong and a line for each file. Reads every record.
+    /// Verify every record, and print only problems and a summary line per file.
     #[arg(long, conflicts_with = "records")]
     verify: bool,
-    /// Also the index files of directories.
+    /// Include index files when dumping a directory.
     #[arg(long)]
     indexes: bool,
     #[command(flatten)]
     output: output_args::Flat,
 }
 
-/// One line of JSON for each batch or entry, instead of the usual single document: logs are long.
 mod output_args {
     use crate::args::Output;
     use clap::Args;
 
     #[derive(Debug, Args)]
     pub(super) struct Flat {
-        /// How to print: `json` is one object a line.
         #[arg(short, long, value_enum, default_value_t = Output::Text)]
         pub(super) output: Output,
     }
 }
 
-/// Where dumps go, and what was found wrong.
+/// Writes the dump and collects the problems found.
 struct Sink {
     out: std::io::BufWriter<std::io::Stdout>,
     json: bool,
@@ -87,7 +85,6 @@ struct Sink {
 }
 
 impl Sink {
-    /// Prints `text`, or `json`'s object in its place.
     fn print(&mut self, text: impl FnOnce() -> String, json: impl FnOnce() -> Value) -> std::io::Result<()> {
         if self.silent {
             return Ok(());

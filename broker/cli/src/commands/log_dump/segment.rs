@@ -1,4 +1,4 @@
-//! Segments: batches and records.
+//! Dumps and verifies the batches and records of a segment.
 
 use super::Sink;
 use crate::output;
@@ -52,7 +52,7 @@ struct State {
     records: u64,
 }
 
-/// The next batch, or `None` where the file cannot be followed any further.
+/// Reads the next batch. Returns `None` if corruption makes the rest of the file unreadable.
 fn next(
     reader: &mut impl Read,
     left: u64,
@@ -185,7 +185,7 @@ fn as_json(header: &BatchHeader, position: u64, crc_ok: bool, path: &Path) -> Va
     })
 }
 
-/// What a control record says (`ControlRecordType`).
+/// Names the type of a control record (Kafka's `ControlRecordType`).
 fn control(record: &Record) -> String {
     let kind = record.key.as_ref().and_then(|key| key.get(2..4)).map(|kind| [kind[0], kind[1]]);
     match kind.map(i16::from_be_bytes) {
@@ -212,7 +212,7 @@ fn record_text(record: &Record, control: Option<&str>) -> String {
     line
 }
 
-/// Text in quotes; bytes that are no text, escaped.
+/// Quotes valid UTF-8 and escapes other bytes.
 fn shown(bytes: Option<&Bytes>) -> String {
     match bytes {
         None => "null".to_owned(),

@@ -1,4 +1,4 @@
-//! From lines to records.
+//! Parses input lines into records.
 
 use anyhow::{Context, bail};
 use base64::Engine;
@@ -10,14 +10,14 @@ use serde_json::Value;
 use std::io::BufRead;
 use tokio::sync::mpsc;
 
-/// Longest line, in bytes.
+/// The maximum length of an input line.
 const LINE_BYTES: usize = 256 << 20;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(super) enum Format {
-    /// The value, or key and value.
+    /// A value, or a key and value with --key-separator.
     Text,
-    /// An object.
+    /// One JSON object per line.
     Json,
 }
 
@@ -80,7 +80,7 @@ impl LineReader {
     }
 }
 
-/// `name` as a string, or `name_base64`; `Some(None)` for null, `None` if it is not there.
+/// Reads the field `name` or `{name}_base64`. Returns `Some(None)` if it is null and `None` if it is absent.
 fn bytes_of(object: &serde_json::Map<String, Value>, name: &str) -> anyhow::Result<Option<Option<Bytes>>> {
     if let Some(Value::String(encoded)) = object.get(&format!("{name}_base64")) {
         let bytes = STANDARD.decode(encoded).with_context(|| format!("{name}_base64 is not base64"))?;
@@ -94,7 +94,7 @@ fn bytes_of(object: &serde_json::Map<String, Value>, name: &str) -> anyhow::Resu
     })
 }
 
-/// Lines of stdin without their ends, read by a thread of their own, a few ahead.
+/// Reads stdin on a separate thread and yields its lines without line endings.
 pub(super) fn lines() -> mpsc::Receiver<std::io::Result<Bytes>> {
     let (sender, receiver) = mpsc::channel(1024);
     std::thread::spawn(move || {

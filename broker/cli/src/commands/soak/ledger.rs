@@ -1,19 +1,18 @@
-//! What was sent and what was acknowledged, and how long that took.
+//! Tracks the sends, acknowledgements and latencies of a soak run.
 
 use ottla_client::Delivered;
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 
-/// Where an acknowledged record is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Acknowledged {
     pub(super) number: u64,
     pub(super) partition: i32,
-    /// -1 if the broker did not say: it had the record from an earlier attempt.
+    /// Set to -1 if the broker acknowledged a duplicate without returning its offset.
     pub(super) offset: i64,
 }
 
-/// 24 bytes for each acknowledged record.
+/// Grows by 24 bytes per acknowledged record.
 #[derive(Debug, Default)]
 pub(super) struct Ledger {
     sent: u64,
@@ -25,7 +24,7 @@ pub(super) struct Ledger {
 }
 
 impl Ledger {
-    /// The number of the next record.
+    /// Allocates the sequence number of the next record.
     pub(super) fn next(&mut self) -> u64 {
         self.sent += 1;
         self.sent - 1
@@ -57,7 +56,8 @@ impl Ledger {
         &self.acknowledged
     }
 
-    /// `gap_ms`: the longest time without any acknowledgement; `wait_ms`: the longest that a record waited for its own.
+    /// `gap_ms` is the longest time between two acknowledgements, and `wait_ms` is the highest latency of a
+    /// record.
     pub(super) fn figures(&self) -> Value {
         json!({
             "sent": self.sent,

@@ -1,7 +1,7 @@
-//! `ottla soak`: sends records at a steady rate, notes what was acknowledged, and reads all of it back at the end.
+//! `ottla soak` produces at a steady rate and then reads back every acknowledged record.
 //!
-//! What others break meanwhile (restarts, failovers, scaling) must not show: no send fails, no acknowledged record is
-//! missing, twice there or out of order. How long the longest record waited is told.
+//! Restarts, failovers and scaling during the run must not fail a send, or lose, duplicate or reorder an
+//! acknowledged record.
 
 mod ledger;
 mod verify;
@@ -32,32 +32,31 @@ Examples:
 Records go to the topic's partitions in turn with acks=all. The exit code is 1 if a send failed or an acknowledged
 record could not be read back. Topics that lose records on purpose (retention, compaction) are no use for this.";
 
-/// Between two rounds of sends.
+/// The interval between two rounds of sends.
 const TICK: Duration = Duration::from_millis(10);
-/// Failures told one by one.
 const TOLD: u64 = 20;
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct SoakArgs {
-    /// Name of the topic.
+    /// Topic to write to.
     topic: String,
-    /// Records a second.
+    /// Records to send per second.
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
     rate: u64,
-    /// Seconds to send; until Ctrl-C or SIGTERM if not given.
+    /// Duration of the run [default: until Ctrl-C or SIGTERM].
     #[arg(long)]
     seconds: Option<u64>,
-    /// Bytes of a record's value, at least.
+    /// Minimum size of each record value in bytes.
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(..=1_000_000))]
     size: u32,
-    /// Make the topic, if there is none, with so many partitions.
+    /// Create the topic with this many partitions if it does not exist.
     #[arg(long)]
     partitions: Option<i32>,
-    /// Make the topic, if there is none, with so many replicas.
+    /// Create the topic with this replication factor if it does not exist.
     #[arg(long)]
     replication_factor: Option<i16>,
-    /// Delete the topic at the end.
+    /// Delete the topic after the run.
     #[arg(long)]
     delete: bool,
     /// Seconds after which an undelivered record counts as failed.
@@ -103,7 +102,7 @@ pub(crate) async fn run(args: SoakArgs) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A client, and the topic's partitions; the topic is there when this returns.
+/// Connects, creates the topic if requested, and returns its partitions once they all have a leader.
 async fn prepare(args: &SoakArgs) -> anyhow::Result<(Client, Vec<i32>)> {
     let client = args.connect.connect().await?;
     let admin = Admin::new(client.clone());
@@ -149,12 +148,12 @@ fn report(args: &SoakArgs, figures: &Value) -> std::io::Result<()> {
     output::line(&figures.join(", "))
 }
 
-/// What became of a record: its number, when it was due, and the outcome.
+/// A record's sequence number, send time and delivery result.
 type Outcome = (u64, Instant, Result<Delivered, ClientError>);
 
 struct Soak<'a> {
     args: &'a SoakArgs,
-    /// Tells this run's records from those of others.
+    /// A random id that distinguishes this run's records from others in the topic.
     run: String,
     partitions: Vec<i32>,
     producer: Producer,
@@ -195,7 +194,7 @@ impl Soak<'_> {
         Ok(())
     }
 
-    /// Takes the next record under way. While no broker can be asked for the topic, nothing is sent.
+    /// Sends the next record, and retries for as long as the topic's metadata is unavailable.
     async fn send(&mut self, under_way: &mut JoinSet<Outcome>) {
         let (number, since) = (self.ledger.next(), Instant::now());
         let partition = self.partitions[(number % self.partitions.len() as u64) as usize];

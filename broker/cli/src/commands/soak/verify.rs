@@ -1,4 +1,4 @@
-//! Reading a topic back, against the ledger.
+//! Reads the topic back and compares it with the ledger.
 
 use super::ledger::Ledger;
 use anyhow::Context;
@@ -7,17 +7,15 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-/// How long the end may not come nearer.
+/// Verification fails if no records arrive for this long.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// What is wrong with what was read.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Found {
-    /// Acknowledged, and not there, or not at the offset that was told.
+    /// Acknowledged records that are missing or at a different offset.
     pub(super) lost: u64,
-    /// There more than once.
     pub(super) duplicated: u64,
-    /// Behind a record that was sent later to the same partition.
+    /// Records that follow one that was sent later to the same partition.
     pub(super) out_of_order: u64,
 }
 
@@ -34,7 +32,6 @@ impl fmt::Display for Found {
     }
 }
 
-/// The value of a run's record.
 pub(super) fn value(run: &str, number: u64, size: usize) -> String {
     let mut value = format!("{run} {number} ");
     let padding = size.saturating_sub(value.len());
@@ -47,7 +44,6 @@ fn number_of(run: &str, value: &[u8]) -> Option<u64> {
     (words.next()? == run).then(|| words.next()?.parse().ok()).flatten()
 }
 
-/// Reads the topic up to its end and compares.
 pub(super) async fn read_back(
     client: &Client,
     topic: &str,
@@ -82,7 +78,7 @@ pub(super) async fn read_back(
 
 #[derive(Debug, Default)]
 struct Comparison {
-    /// The first place of each record.
+    /// The partition and offset of each record's first occurrence.
     places: BTreeMap<u64, (i32, i64)>,
     last: BTreeMap<i32, u64>,
     found: Found,

@@ -1,4 +1,4 @@
-//! `ottla topic alter`
+//! `ottla topic alter` changes a topic's partitions, replication factor and settings.
 
 use super::assignments;
 use crate::args::{ConnectArgs, key_value};
@@ -20,22 +20,22 @@ A topic's partitions can become more, never fewer. Keys map to other partitions 
 #[command(after_help = EXAMPLES)]
 #[group(required = true, multiple = true, id = "change", args = ["partitions", "replication_factor", "configs", "delete_configs"])]
 pub(crate) struct AlterArgs {
-    /// Name of the topic.
+    /// Name of the topic to change.
     #[arg(value_name = "TOPIC")]
     name: String,
-    /// New number of partitions.
+    /// Increase the number of partitions to this total.
     #[arg(short, long, value_parser = clap::value_parser!(i32).range(1..))]
     partitions: Option<i32>,
-    /// New number of replicas of each partition.
+    /// Change the replication factor by reassigning partitions.
     #[arg(short, long, value_parser = clap::value_parser!(i16).range(1..))]
     replication_factor: Option<i16>,
-    /// Brokers of each new partition; partitions separated by semicolons.
+    /// Broker IDs for each new partition, with partitions separated by semicolons.
     #[arg(long, value_name = "1,2;2,3", requires = "partitions")]
     assign: Option<String>,
-    /// A setting. Can be given several times.
+    /// Override a topic setting. Can be repeated.
     #[arg(short, long = "config", value_name = "KEY=VALUE", value_parser = key_value)]
     configs: Vec<(String, String)>,
-    /// A setting to take back to its default. Can be given several times.
+    /// Restore a setting to its default. Can be repeated.
     #[arg(long = "delete-config", value_name = "KEY")]
     delete_configs: Vec<String>,
     #[command(flatten)]

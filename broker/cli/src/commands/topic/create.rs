@@ -1,4 +1,4 @@
-//! `ottla topic create`
+//! `ottla topic create` creates topics and explains common errors.
 
 use super::assignments;
 use crate::args::{ConnectArgs, OutputArgs, key_value};
@@ -19,25 +19,25 @@ Examples:
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct CreateArgs {
-    /// Names of the topics.
+    /// Names of the topics to create.
     #[arg(required = true, value_name = "TOPIC")]
     names: Vec<String>,
-    /// Number of partitions; the broker's num.partitions if not given.
+    /// Number of partitions [default: the broker's num.partitions].
     #[arg(short, long, value_parser = clap::value_parser!(i32).range(1..))]
     partitions: Option<i32>,
-    /// Replicas of each partition; the broker's default.replication.factor if not given.
+    /// Number of replicas per partition [default: the broker's default.replication.factor].
     #[arg(short, long, value_parser = clap::value_parser!(i16).range(1..))]
     replication_factor: Option<i16>,
-    /// A setting. Can be given several times; `ottla config keys --topic` lists them.
+    /// Override a topic setting (see `ottla config keys --topic`). Can be repeated.
     #[arg(short, long = "config", alias = "set", value_name = "KEY=VALUE", value_parser = key_value)]
     configs: Vec<(String, String)>,
-    /// Brokers of each partition, the preferred leader first; partitions separated by semicolons.
+    /// Broker IDs for each partition, preferred leader first, with partitions separated by semicolons.
     #[arg(long, value_name = "1,2;2,3", conflicts_with_all = ["partitions", "replication_factor"])]
     assign: Option<String>,
-    /// A topic that exists already is no failure.
+    /// Do not fail if a topic already exists.
     #[arg(long)]
     if_not_exists: bool,
-    /// Only say whether it could be done.
+    /// Validate the request without creating anything.
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -92,7 +92,7 @@ pub(super) async fn run(args: CreateArgs) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The refusal, and what to do about it where that is known.
+/// Formats an error, with a hint if there is a known remedy.
 pub(super) fn explain(error: &ApiError, configs: &[(String, String)]) -> String {
     let hint = match error.code {
         ErrorCode::TopicAlreadyExists => Some("--if-not-exists makes that no failure".to_owned()),
@@ -109,7 +109,7 @@ pub(super) fn explain(error: &ApiError, configs: &[(String, String)]) -> String 
     }
 }
 
-/// Which of the settings the broker cannot have liked.
+/// Validates the settings locally to find the one that the broker rejected.
 fn config_hint(configs: &[(String, String)]) -> Option<String> {
     configs.iter().find_map(|(key, value)| match settings::topic::validate(key, value) {
         Err(settings::InvalidSetting::UnknownKey { .. }) => Some(match settings::broker::lookup(key) {

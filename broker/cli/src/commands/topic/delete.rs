@@ -10,13 +10,13 @@ use std::io::{IsTerminal, Write};
 
 #[derive(Debug, Args)]
 pub(crate) struct DeleteArgs {
-    /// Names of the topics.
+    /// Names of the topics to delete.
     #[arg(required = true, value_name = "TOPIC")]
     names: Vec<String>,
-    /// Do not ask.
+    /// Skip the confirmation prompt.
     #[arg(short, long)]
     yes: bool,
-    /// A topic that does not exist is no failure.
+    /// Do not fail if a topic does not exist.
     #[arg(long)]
     if_exists: bool,
     #[command(flatten)]
@@ -63,20 +63,20 @@ Examples:
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct TrimArgs {
-    /// Name of the topic.
+    /// Name of the topic to trim.
     #[arg(value_name = "TOPIC")]
     name: String,
-    /// First offset to keep, or `end`.
+    /// First offset to keep, or `end` to delete all records.
     #[arg(long, value_name = "OFFSET", value_parser = before)]
     before: i64,
-    /// Only these partitions.
+    /// Trim only these partitions (comma-separated).
     #[arg(short, long, value_delimiter = ',')]
     partition: Vec<i32>,
     #[command(flatten)]
     connect: ConnectArgs,
 }
 
-/// Everything that is replicated, on the wire.
+/// In DeleteRecords, this offset stands for the high watermark.
 const END: i64 = -1;
 
 fn before(text: &str) -> Result<i64, String> {

@@ -1,4 +1,4 @@
-//! `ottla topic describe`
+//! `ottla topic describe` shows the partitions and settings of topics.
 
 use crate::args::{ConnectArgs, OutputArgs};
 use crate::output::{self, Table};
@@ -12,19 +12,19 @@ use serde_json::{Value, json};
 
 #[derive(Debug, Args)]
 pub(crate) struct DescribeArgs {
-    /// Names of the topics; all if none is given.
+    /// Topics to describe [default: all].
     #[arg(value_name = "TOPIC")]
     names: Vec<String>,
-    /// Only partitions with fewer replicas in sync than there should be.
+    /// Show only partitions with out-of-sync replicas.
     #[arg(long)]
     under_replicated: bool,
-    /// Only partitions that refuse acks=all, because fewer replicas are in sync than min.insync.replicas.
+    /// Show only partitions below min.insync.replicas, which reject writes with acks=all.
     #[arg(long)]
     under_min_isr: bool,
-    /// Only partitions without a leader.
+    /// Show only partitions without a leader.
     #[arg(long)]
     unavailable: bool,
-    /// Also the first offset of each partition and that after its last record.
+    /// Include each partition's start and end offsets.
     #[arg(long)]
     offsets: bool,
     #[command(flatten)]

@@ -1,4 +1,4 @@
-//! `ottla topic list`
+//! `ottla topic list` prints one summary line per topic.
 
 use crate::args::{ConnectArgs, OutputArgs};
 use crate::output::{self, Table};
@@ -8,13 +8,13 @@ use serde_json::json;
 
 #[derive(Debug, Args)]
 pub(crate) struct ListArgs {
-    /// Only topics whose names contain this.
+    /// Show only topics whose name contains this text.
     #[arg(value_name = "TEXT")]
     filter: Option<String>,
-    /// Also the brokers' own topics.
+    /// Include internal topics such as `__consumer_offsets`.
     #[arg(long)]
     internal: bool,
-    /// Only names, one a line.
+    /// Print only the names, one per line.
     #[arg(long)]
     names: bool,
     #[command(flatten)]

@@ -1,4 +1,4 @@
-//! `ottla topic`: making, looking at, changing and deleting topics.
+//! `ottla topic` creates, inspects, changes and deletes topics.
 
 mod alter;
 mod create;
@@ -16,19 +16,19 @@ pub(crate) struct TopicArgs {
 
 #[derive(Debug, Subcommand)]
 enum TopicCommand {
-    /// Make topics.
+    /// Create one or more topics.
     Create(create::CreateArgs),
-    /// Names and sizes of all topics.
+    /// List topics with their partition counts and health.
     #[command(visible_alias = "ls")]
     List(list::ListArgs),
-    /// Partitions, leaders, replicas and settings of topics.
+    /// Show the partitions, leaders, replicas and settings of topics.
     Describe(describe::DescribeArgs),
-    /// Add partitions, or change settings.
+    /// Add partitions, or change the replication factor or settings.
     Alter(alter::AlterArgs),
-    /// Delete topics with all their records.
+    /// Delete topics and all their records.
     #[command(visible_alias = "rm")]
     Delete(delete::DeleteArgs),
-    /// Delete the oldest records of partitions.
+    /// Delete the records before an offset.
     Trim(delete::TrimArgs),
 }
 
@@ -43,7 +43,7 @@ pub(crate) async fn run(args: TopicArgs) -> anyhow::Result<()> {
     }
 }
 
-/// Reads `1,2;2,3`: brokers of each partition, partitions separated by semicolons.
+/// Parses a replica assignment such as `1,2;2,3`, where semicolons separate the partitions.
 fn assignments(text: &str) -> Result<Vec<Vec<i32>>, String> {
     let broker = |id: &str| id.trim().parse::<i32>().map_err(|_| format!("{id:?} is not a broker id"));
     let partition = |brokers: &str| brokers.split(',').map(broker).collect::<Result<Vec<_>, _>>();
