@@ -21,10 +21,7 @@ pub enum SessionFailure {
     #[error("the broker refused the fetch session: {0}")]
     Refused(ErrorCode),
     #[error("the response is of session {got} instead of {expected}")]
-    OtherSession {
-        expected: i32,
-        got: i32,
-    },
+    OtherSession { expected: i32, got: i32 },
 }
 
 /// A session with one broker, with partitions keyed by `K`. At most one request is in flight.
@@ -59,13 +56,13 @@ impl<K: Ord + Clone> ClientSession<K> {
     }
 
     /// Adds a partition or updates its fetch parameters.
-    pub fn set(&mut self, key: K, want: FetchPartition) {
-        if self.wanted.get(&key) == Some(&want) {
+    pub fn set(&mut self, key: K, params: FetchPartition) {
+        if self.wanted.get(&key) == Some(&params) {
             return;
         }
         self.dropped.remove(&key);
         self.changed.insert(key.clone());
-        self.wanted.insert(key, want);
+        self.wanted.insert(key, params);
     }
 
     pub fn remove(&mut self, key: &K) {
@@ -99,14 +96,14 @@ impl<K: Ord + Clone> ClientSession<K> {
         let dropped = std::mem::take(&mut self.dropped);
         if header.epoch == FULL_EPOCH {
             self.known = self.wanted.keys().cloned().collect();
-            let partitions = self.wanted.iter().map(|(key, want)| (key.clone(), *want)).collect();
+            let partitions = self.wanted.iter().map(|(key, params)| (key.clone(), *params)).collect();
             return SessionRequest { header, partitions, forgotten: Vec::new() };
         }
         let mut partitions = Vec::with_capacity(changed.len());
         for key in changed {
-            if let Some(want) = self.wanted.get(&key) {
+            if let Some(params) = self.wanted.get(&key) {
                 self.known.insert(key.clone());
-                partitions.push((key, *want));
+                partitions.push((key, *params));
             }
         }
         for key in &dropped {
@@ -154,7 +151,7 @@ mod tests {
     use ottla_types::{LeaderEpoch, TopicId};
     use proptest::prelude::*;
 
-    fn want(fetch_offset: i64) -> FetchPartition {
+    fn params(fetch_offset: i64) -> FetchPartition {
         FetchPartition {
             fetch_offset,
             log_start_offset: 0,
@@ -166,24 +163,24 @@ mod tests {
 
     fn established() -> ClientSession<i32> {
         let mut session = ClientSession::new();
-        session.set(1, want(0));
-        session.set(2, want(0));
+        session.set(1, params(0));
+        session.set(2, params(0));
         session.request();
         session.handle_response(ErrorCode::None, 77).unwrap();
         session
     }
 
     #[test]
-    fn the_first_request_names_everything_and_the_next_only_changes() {
+    fn the_first_request_lists_all_partitions_and_the_next_only_changes() {
         let mut session = established();
-        session.set(2, want(5));
-        session.set(1, want(0));
-        session.set(3, want(0));
+        session.set(2, params(5));
+        session.set(1, params(0));
+        session.set(3, params(0));
         assert_eq!(
             session.request(),
             SessionRequest {
                 header: SessionHeader { id: 77, epoch: 1 },
-                partitions: vec![(2, want(5)), (3, want(0))],
+                partitions: vec![(2, params(5)), (3, params(0))],
                 forgotten: vec![],
             }
         );
@@ -196,12 +193,12 @@ mod tests {
     #[test]
     fn a_partition_added_and_removed_between_requests_is_not_named() {
         let mut session = established();
-        session.set(9, want(0));
+        session.set(9, params(0));
         session.remove(&9);
         session.remove(&1);
-        session.set(1, want(3));
+        session.set(1, params(3));
         let next = session.request();
-        assert_eq!((next.partitions, next.forgotten), (vec![(1, want(3))], vec![]));
+        assert_eq!((next.partitions, next.forgotten), (vec![(1, params(3))], vec![]));
     }
 
     #[test]
@@ -243,9 +240,9 @@ mod tests {
             let limits = CacheLimits { slots: 1, partitions: 100, eviction_ms: 1_000 };
             let mut cache = Cache::new(limits, 3);
             let mut session = ClientSession::new();
-            for (partition, offset, remove, fate) in steps {
+            for (partition, offset, remove, delivery) in steps {
                 let key = PartitionKey::by_id(TopicId::ZERO, partition);
-                if remove { session.remove(&key) } else { session.set(key, want(offset)) }
+                if remove { session.remove(&key) } else { session.set(key, params(offset)) }
                 let request = session.request();
                 let client = crate::fetch_session::FetchClient { uses_topic_ids: true, is_follower: true };
                 let opened = cache.open(0, request.header, client, request.partitions, &request.forgotten);
@@ -253,11 +250,11 @@ mod tests {
                     prop_assert!(session.handle_response(ErrorCode::FetchSessionIdNotFound, 0).is_err());
                     continue;
                 };
-                let mut read: Vec<_> = context.partitions().map(|(_, key, want)| (key.clone(), *want)).collect();
+                let mut read: Vec<_> = context.partitions().map(|(_, key, params)| (key.clone(), *params)).collect();
                 read.sort_by(|a, b| a.0.cmp(&b.0));
-                let wanted: Vec<_> = session.wanted().map(|(key, want)| (key.clone(), *want)).collect();
+                let wanted: Vec<_> = session.wanted().map(|(key, params)| (key.clone(), *params)).collect();
                 prop_assert_eq!(read, wanted);
-                match fate {
+                match delivery {
                     0 => { cache.abandon(context); session.handle_error(); }
                     1 => { cache.finish(0, context); session.handle_error(); }
                     _ => {

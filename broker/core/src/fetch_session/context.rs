@@ -14,9 +14,7 @@ pub enum Kind {
         uses_topic_ids: bool,
     },
     /// The request continues a session. The response includes only partitions that changed.
-    Incremental {
-        id: i32,
-    },
+    Incremental { id: i32 },
 }
 
 /// The partitions that a Fetch request reads. The context holds its session exclusively until it is passed to
@@ -49,7 +47,7 @@ impl Context {
         self.partitions.len() == 0
     }
 
-    /// What to read, in order, each with an index for [`must_respond`](Self::must_respond).
+    /// The partitions in read order, each with its index for [`Self::must_respond`].
     pub fn partitions(&self) -> impl Iterator<Item = (usize, &PartitionKey, &FetchPartition)> {
         self.partitions.iter()
     }
@@ -62,8 +60,8 @@ impl Context {
 
     /// Returns whether the response must include this partition, and records its state as sent. Call this
     /// once per partition, when the response is final.
-    pub fn must_respond(&mut self, index: usize, answer: &PartitionResponse) -> bool {
-        let news = self.partitions.tell(index, answer);
-        news || !matches!(self.kind, Kind::Incremental { .. })
+    pub fn must_respond(&mut self, index: usize, response: &PartitionResponse) -> bool {
+        let changed = self.partitions.record_response(index, response);
+        changed || !matches!(self.kind, Kind::Incremental { .. })
     }
 }

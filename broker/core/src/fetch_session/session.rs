@@ -55,7 +55,7 @@ pub struct PartitionResponse {
 #[derive(Debug)]
 struct Entry {
     key: PartitionKey,
-    want: FetchPartition,
+    params: FetchPartition,
     /// The last value sent to the client, or -1 if none was sent.
     high_watermark: Offset,
     log_start_offset: Offset,
@@ -67,25 +67,25 @@ pub(super) struct Partitions {
     by_key: HashMap<PartitionKey, usize>,
     /// The index at which the next request starts reading.
     first: usize,
-    round: Round,
+    progress: ResponseProgress,
 }
 
 /// The progress of the response that is being built.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
-enum Round {
+enum ResponseProgress {
     #[default]
     Empty,
     HasRecords,
     /// A partition had records that no longer fit into the response.
-    PassedOver,
+    Skipped,
 }
 
 impl Partitions {
     pub(super) fn new(partitions: Vec<(PartitionKey, FetchPartition)>) -> Self {
         let mut all = Self::default();
         all.entries.reserve_exact(partitions.len());
-        for (key, want) in partitions {
-            all.set(key, want);
+        for (key, params) in partitions {
+            all.set(key, params);
         }
         all
     }
@@ -100,19 +100,19 @@ impl Partitions {
 
     pub(super) fn get(&self, key: &PartitionKey) -> Option<(usize, &FetchPartition)> {
         let index = *self.by_key.get(key)?;
-        Some((index, &self.entries[index].want))
+        Some((index, &self.entries[index].params))
     }
 
     pub(super) fn begin_response(&mut self) {
-        self.round = Round::Empty;
+        self.progress = ResponseProgress::Empty;
     }
 
-    pub(super) fn set(&mut self, key: PartitionKey, want: FetchPartition) {
+    pub(super) fn set(&mut self, key: PartitionKey, params: FetchPartition) {
         match self.by_key.get(&key) {
-            Some(&index) => self.entries[index].want = want,
+            Some(&index) => self.entries[index].params = params,
             None => {
                 self.by_key.insert(key.clone(), self.entries.len());
-                self.entries.push(Entry { key, want, high_watermark: -1, log_start_offset: -1 });
+                self.entries.push(Entry { key, params, high_watermark: -1, log_start_offset: -1 });
             }
         }
     }
@@ -132,35 +132,37 @@ impl Partitions {
     pub(super) fn iter(&self) -> impl Iterator<Item = (usize, &PartitionKey, &FetchPartition)> {
         let (before, from) = self.entries.split_at(self.first);
         let from = from.iter().enumerate().map(|(index, entry)| (index + self.first, entry));
-        from.chain(before.iter().enumerate()).map(|(index, entry)| (index, &entry.key, &entry.want))
+        from.chain(before.iter().enumerate()).map(|(index, entry)| (index, &entry.key, &entry.params))
     }
 
     /// Records the response for one partition and returns whether an incremental response must include it.
     ///
     /// The next request begins with the first partition that was skipped, because only there may a batch exceed the
     /// limits (KIP-74); otherwise it begins after the last partition that had records.
-    pub(super) fn tell(&mut self, index: usize, answer: &PartitionResponse) -> bool {
+    pub(super) fn record_response(&mut self, index: usize, response: &PartitionResponse) -> bool {
         let next = if index + 1 == self.entries.len() { 0 } else { index + 1 };
         let entry = &mut self.entries[index];
-        let mut news = answer.has_records || answer.has_redirect;
-        if answer.has_records && self.round != Round::PassedOver {
-            (self.first, self.round) = (next, Round::HasRecords);
-        } else if self.round == Round::HasRecords && answer.high_watermark > entry.want.fetch_offset {
-            (self.first, self.round) = (index, Round::PassedOver);
+        let mut changed = response.has_records || response.has_redirect;
+        if response.has_records && self.progress != ResponseProgress::Skipped {
+            (self.first, self.progress) = (next, ResponseProgress::HasRecords);
+        } else if self.progress == ResponseProgress::HasRecords
+            && response.high_watermark > entry.params.fetch_offset
+        {
+            (self.first, self.progress) = (index, ResponseProgress::Skipped);
         }
-        if entry.high_watermark != answer.high_watermark {
-            entry.high_watermark = answer.high_watermark;
-            news = true;
+        if entry.high_watermark != response.high_watermark {
+            entry.high_watermark = response.high_watermark;
+            changed = true;
         }
-        if entry.log_start_offset != answer.log_start_offset {
-            entry.log_start_offset = answer.log_start_offset;
-            news = true;
+        if entry.log_start_offset != response.log_start_offset {
+            entry.log_start_offset = response.log_start_offset;
+            changed = true;
         }
-        if answer.error != ErrorCode::None {
+        if response.error != ErrorCode::None {
             // Forces the partition into the next response, so the client sees that the error has cleared.
             entry.high_watermark = -1;
-            news = true;
+            changed = true;
         }
-        news
+        changed
     }
 }

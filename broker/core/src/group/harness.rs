@@ -5,9 +5,9 @@ use super::classic::{
     SyncRequest,
 };
 use super::consumer;
+use super::context::{AppendId, CoordinatorResult, Effect, Timestamps, Token};
 use super::offsets::{CommitPartition, CommitRequest, CommitTopic, Committer, FetchGroup, FetchTopic};
 use super::records::{Decoded, Record};
-use super::turn::{AppendId, CoordinatorResult, Effect, Timestamps, Token};
 use super::{CoordinatorConfig, GroupSettings, RequestContext, Shard, Topic, Topics};
 use bytes::Bytes;
 use ottla_types::{ErrorCode, ProducerId, TopicId, Uuid};
@@ -19,7 +19,7 @@ use std::sync::Arc;
 pub struct FixedTopics {
     pub topics: BTreeMap<Arc<str>, Topic>,
     /// `has` reports every topic as existing unless it is listed here.
-    pub gone: BTreeSet<&'static str>,
+    pub deleted: BTreeSet<&'static str>,
     pub version: i64,
 }
 
@@ -47,7 +47,8 @@ impl Topics for FixedTopics {
     }
 
     fn has(&self, name: &str, id: TopicId) -> bool {
-        !self.gone.contains(name) && self.topics.get(name).is_none_or(|topic| id.is_zero() || topic.id == id)
+        !self.deleted.contains(name)
+            && self.topics.get(name).is_none_or(|topic| id.is_zero() || topic.id == id)
     }
 
     fn names(&self) -> Vec<Arc<str>> {
@@ -69,10 +70,10 @@ pub struct Harness {
     pub joins: BTreeMap<Token, JoinReply>,
     pub syncs: BTreeMap<Token, SyncReply>,
     /// Appends fail while set.
-    pub broken: Option<ErrorCode>,
+    pub append_error: Option<ErrorCode>,
     /// Calls to `stored` are delayed while set.
     pub lagging: bool,
-    pub unstored: Vec<AppendId>,
+    pub uncommitted: Vec<AppendId>,
     next: u64,
 }
 
@@ -92,9 +93,9 @@ impl Harness {
             log: Vec::new(),
             joins: BTreeMap::new(),
             syncs: BTreeMap::new(),
-            broken: None,
+            append_error: None,
             lagging: false,
-            unstored: Vec::new(),
+            uncommitted: Vec::new(),
             next: 1,
         };
         harness.call(|shard, call| shard.loaded(call));
@@ -124,25 +125,25 @@ impl Harness {
         handler: impl FnOnce(&mut Shard, RequestContext<'_>) -> CoordinatorResult<R>,
     ) -> Result<R, ErrorCode> {
         let at = self.at();
-        let outcome = handler(&mut self.shard, RequestContext { at, topics: &self.topics });
-        let appended = match self.broken {
-            Some(error) if !outcome.records.is_empty() => Err(error),
+        let result = handler(&mut self.shard, RequestContext { at, topics: &self.topics });
+        let appended = match self.append_error {
+            Some(error) if !result.records.is_empty() => Err(error),
             _ => Ok(()),
         };
         if appended.is_ok() {
-            for record in &outcome.records {
+            for record in &result.records {
                 self.append(record, producer);
             }
         }
         self.collect();
-        if let Some(append) = outcome.append {
+        if let Some(append) = result.append {
             if self.lagging && appended.is_ok() {
-                self.unstored.push(append);
+                self.uncommitted.push(append);
             } else {
                 self.stored(append, appended);
             }
         }
-        appended.map(|()| outcome.reply)
+        appended.map(|()| result.reply)
     }
 
     pub fn stored(&mut self, append: AppendId, appended: Result<(), ErrorCode>) {
@@ -178,7 +179,7 @@ impl Harness {
     }
 
     /// Advances the clock and fires each timer at its deadline.
-    pub fn pass(&mut self, ms: u64) {
+    pub fn advance(&mut self, ms: u64) {
         let end = self.now_ms + ms;
         while let Some(due) = self.shard.poll_timeout().filter(|due| *due <= end) {
             self.now_ms = self.now_ms.max(due);
@@ -197,7 +198,7 @@ impl Harness {
                 Effect::Sync { token, reply } => drop(self.syncs.insert(token, reply)),
             }
         }
-        self.unstored.clear();
+        self.uncommitted.clear();
         for (offset, (key, value, producer)) in self.log.iter().enumerate() {
             let Decoded::Known(record) = Record::decode(key, value.as_deref()).unwrap() else { continue };
             self.shard.replay(&record, offset as i64, *producer);
@@ -205,29 +206,28 @@ impl Harness {
         self.call(|shard, call| shard.loaded(call));
     }
 
-
-    pub fn join(&mut self, who: Who<'_>) -> (Token, Option<JoinReply>) {
+    pub fn join(&mut self, joiner: Joiner<'_>) -> (Token, Option<JoinReply>) {
         let token = self.token();
         let request = JoinRequest {
             token,
-            group_id: who.group,
-            member_id: who.member,
-            group_instance_id: who.instance,
+            group_id: joiner.group,
+            member_id: joiner.member,
+            group_instance_id: joiner.instance,
             client: Client { id: "client", host: "/127.0.0.1" },
             protocol_type: "consumer",
-            protocols: who.protocols.iter().map(|name| (*name, who.metadata.clone())).collect(),
+            protocols: joiner.protocols.iter().map(|name| (*name, joiner.metadata.clone())).collect(),
             session_timeout_ms: 10_000,
             rebalance_timeout_ms: 60_000,
-            requires_known_member_id: who.requires_known_member_id,
+            requires_known_member_id: joiner.requires_known_member_id,
             supports_skipping_assignment: true,
             fresh_id: Uuid::from_u128(token.0.into()),
         };
         // The shard itself answers a deferred request, even if the append fails.
         let mut later = false;
         let reply = self.try_call(|shard, call| {
-            let outcome = shard.join(call, &request);
-            later = outcome.reply.is_none();
-            outcome
+            let result = shard.join(call, &request);
+            later = result.reply.is_none();
+            result
         });
         let reply = match reply {
             Err(error) if !later => Some(JoinReply::refused(error, "")),
@@ -238,10 +238,10 @@ impl Harness {
     }
 
     /// Joins and expects a reply without delay, because the member is alone or the last to join.
-    pub fn joined(&mut self, who: Who<'_>) -> JoinReply {
-        let (token, reply) = self.join(who);
+    pub fn joined(&mut self, joiner: Joiner<'_>) -> JoinReply {
+        let (token, reply) = self.join(joiner);
         let reply = reply.or_else(|| {
-            self.pass(0);
+            self.advance(0);
             self.joins.remove(&token)
         });
         reply.expect("the join is answered")
@@ -275,9 +275,9 @@ impl Harness {
         let request =
             HeartbeatRequest { group_id: group, member_id: member, group_instance_id: None, generation_id };
         let at = self.at();
-        let verdict = self.shard.heartbeat(RequestContext { at, topics: &self.topics }, &request);
+        let result = self.shard.heartbeat(RequestContext { at, topics: &self.topics }, &request);
         self.collect();
-        verdict.err().unwrap_or(ErrorCode::None)
+        result.err().unwrap_or(ErrorCode::None)
     }
 
     pub fn leave(&mut self, group: &str, members: &[(&str, Option<&str>)]) -> Vec<LeaveResult> {
@@ -289,14 +289,13 @@ impl Harness {
         group: &str,
         members: &[(&str, Option<&str>)],
     ) -> Result<Vec<LeaveResult>, ErrorCode> {
-        let leavers = members.iter().map(|(member_id, group_instance_id)| LeavingMember {
+        let members = members.iter().map(|(member_id, group_instance_id)| LeavingMember {
             member_id,
             group_instance_id: *group_instance_id,
         });
-        let request = LeaveRequest { group_id: group, members: leavers.collect() };
+        let request = LeaveRequest { group_id: group, members: members.collect() };
         self.try_call(|shard, call| shard.leave(call, &request).unwrap())
     }
-
 
     pub fn beat(&mut self, member: &Beat<'_>) -> Result<consumer::HeartbeatReply, ErrorCode> {
         let request = consumer::HeartbeatRequest {
@@ -305,7 +304,7 @@ impl Harness {
             member_epoch: member.epoch,
             instance_id: member.instance,
             rack_id: None,
-            rebalance_timeout_ms: if member.epoch == 0 || member.says_everything { 60_000 } else { -1 },
+            rebalance_timeout_ms: if member.epoch == 0 || member.is_full { 60_000 } else { -1 },
             subscribed_topics: member.topics.clone(),
             subscribed_regex: member.regex,
             server_assignor: member.assignor,
@@ -315,11 +314,11 @@ impl Harness {
         };
         let mut refused = None;
         let reply = self.try_call(|shard, call| match shard.consumer_heartbeat(call, &request) {
-            Ok(outcome) => CoordinatorResult {
-                records: outcome.records,
-                append: outcome.append,
-                atomic: outcome.atomic,
-                reply: Some(outcome.reply),
+            Ok(result) => CoordinatorResult {
+                records: result.records,
+                append: result.append,
+                atomic: result.atomic,
+                reply: Some(result.reply),
             },
             Err(refusal) => {
                 refused = Some(refusal.code());
@@ -331,7 +330,6 @@ impl Harness {
             (None, Ok(reply)) => Ok(reply.unwrap()),
         }
     }
-
 
     pub fn commit(&mut self, group: &str, member: &str, generation: i32, offset: i64) -> ErrorCode {
         let from = Committer {
@@ -357,7 +355,7 @@ impl Harness {
         let request = CommitRequest { group_id: group, from, retention_ms: None, topics };
         let mut refused = None;
         let reply = self.try_call_as(producer, |shard, call| match shard.commit_offsets(call, &request) {
-            Ok(outcome) => outcome,
+            Ok(result) => result,
             Err(error) => {
                 refused = Some(error);
                 CoordinatorResult::without_records(Vec::new())
@@ -380,7 +378,7 @@ impl Harness {
 
 /// The parameters of a JoinGroup request.
 #[derive(Debug, Clone)]
-pub struct Who<'a> {
+pub struct Joiner<'a> {
     pub group: &'a str,
     pub member: &'a str,
     pub instance: Option<&'a str>,
@@ -389,8 +387,8 @@ pub struct Who<'a> {
     pub requires_known_member_id: bool,
 }
 
-pub fn who<'a>(group: &'a str, member: &'a str) -> Who<'a> {
-    Who {
+pub fn joiner<'a>(group: &'a str, member: &'a str) -> Joiner<'a> {
+    Joiner {
         group,
         member,
         instance: None,
@@ -400,7 +398,7 @@ pub fn who<'a>(group: &'a str, member: &'a str) -> Who<'a> {
     }
 }
 
-impl<'a> Who<'a> {
+impl<'a> Joiner<'a> {
     pub fn instance(self, instance: &'a str) -> Self {
         Self { instance: Some(instance), ..self }
     }
@@ -429,7 +427,7 @@ pub struct Beat<'a> {
     pub assignor: Option<&'a str>,
     pub owned: Option<consumer::Partitions>,
     /// Includes the rebalance timeout, as clients do after a lost response, so that the assignment is resent.
-    pub says_everything: bool,
+    pub is_full: bool,
 }
 
 pub fn joins<'a>(member: &'a str, topics: &[&'a str]) -> Beat<'a> {

@@ -11,24 +11,24 @@
 pub mod classic;
 pub mod consumer;
 pub mod consumer_protocol;
+mod context;
 pub mod coordinator;
 mod footprint;
 #[cfg(test)]
 mod harness;
 mod image;
 pub mod offsets;
-#[cfg(test)]
-mod position_tests;
 pub mod records;
+#[cfg(test)]
+mod resilience_tests;
 pub mod settings;
 pub mod timers;
 pub mod topics;
-mod turn;
 
+pub use context::{AppendId, CoordinatorResult, Counters, Effect, Refusal, Timestamps, Token};
 pub use coordinator::{RequestContext, Shard, append_error};
 pub use settings::{AssignorName, CoordinatorConfig, GroupSettings, MigrationPolicy, Overrides};
 pub use topics::{NoTopics, Topic, Topics};
-pub use turn::{AppendId, CoordinatorResult, Counters, Effect, Refusal, Timestamps, Token};
 
 /// Maps a group to its partition of `__consumer_offsets` with Java's `String.hashCode`, as Kafka does.
 ///

@@ -32,8 +32,8 @@ pub enum Key {
 
 /// Extra data for the handler of an expired timer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Purpose {
-    Plain,
+pub enum Payload {
+    None,
     /// One step of the initial rebalance delay, and the part of the rebalance timeout that remains after it.
     InitialRebalance {
         delay_ms: u64,
@@ -48,7 +48,7 @@ struct Timer {
     due_ms: u64,
     /// The timer's queue key as (time, sequence). That time is never later than `due_ms`.
     queued: (u64, u64),
-    purpose: Purpose,
+    payload: Payload,
 }
 
 /// All timers of a shard.
@@ -61,31 +61,31 @@ pub struct Timers {
 
 impl Timers {
     /// Sets a timer, replacing one of the same key.
-    pub fn set(&mut self, key: Key, due_ms: u64, purpose: Purpose) {
+    pub fn set(&mut self, key: Key, due_ms: u64, payload: Payload) {
         if let Some(timer) = self.by_key.get_mut(&key) {
             timer.due_ms = due_ms;
-            timer.purpose = purpose;
+            timer.payload = payload;
             if timer.queued.0 <= due_ms {
                 return;
             }
             self.queue.remove(&timer.queued);
         }
-        self.enqueue(key, due_ms, purpose);
+        self.enqueue(key, due_ms, payload);
     }
 
-    fn enqueue(&mut self, key: Key, due_ms: u64, purpose: Purpose) {
+    fn enqueue(&mut self, key: Key, due_ms: u64, payload: Payload) {
         let queued = (due_ms, self.sequence);
         self.sequence += 1;
         self.queue.insert(queued, key.clone());
-        self.by_key.insert(key, Timer { due_ms, queued, purpose });
+        self.by_key.insert(key, Timer { due_ms, queued, payload });
     }
 
     /// Delays every timer that would remove a member by `by_ms`, but not beyond `until_ms`.
     pub fn postpone_evictions(&mut self, by_ms: u64, until_ms: u64) {
         for (key, timer) in &mut self.by_key {
             let evicts = !matches!(
-                (key, timer.purpose),
-                (Key::ConsumerAssign(_) | Key::OffsetExpiry, _) | (_, Purpose::InitialRebalance { .. })
+                (key, timer.payload),
+                (Key::ConsumerAssign(_) | Key::OffsetExpiry, _) | (_, Payload::InitialRebalance { .. })
             );
             if evicts && timer.due_ms < until_ms {
                 timer.due_ms = until_ms.min(timer.due_ms + by_ms);
@@ -106,8 +106,8 @@ impl Timers {
 
     /// Returns a timer's deadline and payload.
     #[must_use]
-    pub fn get(&self, key: &Key) -> Option<(u64, Purpose)> {
-        self.by_key.get(key).map(|timer| (timer.due_ms, timer.purpose))
+    pub fn get(&self, key: &Key) -> Option<(u64, Payload)> {
+        self.by_key.get(key).map(|timer| (timer.due_ms, timer.payload))
     }
 
     /// A lower bound for the earliest deadline.
@@ -117,7 +117,7 @@ impl Timers {
     }
 
     /// Removes and returns one expired timer.
-    pub fn pop_due(&mut self, now_ms: u64) -> Option<(Key, Purpose)> {
+    pub fn pop_due(&mut self, now_ms: u64) -> Option<(Key, Payload)> {
         while let Some(first) = self.queue.first_entry() {
             if first.key().0 > now_ms {
                 return None;
@@ -125,9 +125,9 @@ impl Timers {
             let key = first.remove();
             let Some(timer) = self.by_key.remove(&key) else { continue };
             if timer.due_ms <= now_ms {
-                return Some((key, timer.purpose));
+                return Some((key, timer.payload));
             }
-            self.enqueue(key, timer.due_ms, timer.purpose);
+            self.enqueue(key, timer.due_ms, timer.payload);
         }
         None
     }
@@ -142,36 +142,36 @@ mod tests {
     }
 
     #[test]
-    fn timers_fire_in_the_order_of_their_moments() {
+    fn timers_fire_in_the_order_of_their_deadlines() {
         let mut timers = Timers::default();
-        timers.set(session("late"), 30, Purpose::Plain);
-        timers.set(session("early"), 10, Purpose::Plain);
+        timers.set(session("late"), 30, Payload::None);
+        timers.set(session("early"), 10, Payload::None);
         assert_eq!(timers.next_ms(), Some(10));
         assert_eq!(timers.pop_due(9), None);
-        assert_eq!(timers.pop_due(30), Some((session("early"), Purpose::Plain)));
-        assert_eq!(timers.pop_due(30), Some((session("late"), Purpose::Plain)));
+        assert_eq!(timers.pop_due(30), Some((session("early"), Payload::None)));
+        assert_eq!(timers.pop_due(30), Some((session("late"), Payload::None)));
         assert_eq!(timers.next_ms(), None);
     }
 
     #[test]
-    fn an_extended_timer_fires_at_its_later_moment_only() {
+    fn an_extended_timer_fires_at_its_later_deadline_only() {
         let mut timers = Timers::default();
-        timers.set(session("a"), 10, Purpose::Plain);
-        timers.set(session("a"), 25, Purpose::AtEpoch(3));
+        timers.set(session("a"), 10, Payload::None);
+        timers.set(session("a"), 25, Payload::AtEpoch(3));
         assert_eq!(timers.pop_due(24), None);
         assert_eq!(timers.next_ms(), Some(25));
-        assert_eq!(timers.pop_due(25), Some((session("a"), Purpose::AtEpoch(3))));
+        assert_eq!(timers.pop_due(25), Some((session("a"), Payload::AtEpoch(3))));
         assert_eq!(timers.pop_due(100), None);
     }
 
     #[test]
-    fn a_shortened_or_cancelled_timer_does_not_fire_at_its_old_moment() {
+    fn a_shortened_or_cancelled_timer_does_not_fire_at_its_old_deadline() {
         let mut timers = Timers::default();
-        timers.set(session("a"), 100, Purpose::Plain);
-        timers.set(session("a"), 5, Purpose::Plain);
-        timers.set(session("b"), 5, Purpose::Plain);
+        timers.set(session("a"), 100, Payload::None);
+        timers.set(session("a"), 5, Payload::None);
+        timers.set(session("b"), 5, Payload::None);
         timers.cancel(&session("b"));
-        assert_eq!(timers.pop_due(1_000), Some((session("a"), Purpose::Plain)));
+        assert_eq!(timers.pop_due(1_000), Some((session("a"), Payload::None)));
         assert_eq!(timers.pop_due(1_000), None);
     }
 }

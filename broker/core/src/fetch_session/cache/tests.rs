@@ -15,7 +15,7 @@ fn key(partition: i32) -> PartitionKey {
     PartitionKey::by_id(TopicId(Uuid::from_u128(9)), partition)
 }
 
-fn want(fetch_offset: i64) -> FetchPartition {
+fn params(fetch_offset: i64) -> FetchPartition {
     FetchPartition {
         fetch_offset,
         log_start_offset: -1,
@@ -25,15 +25,15 @@ fn want(fetch_offset: i64) -> FetchPartition {
     }
 }
 
-fn wants(partitions: std::ops::Range<i32>) -> Vec<(PartitionKey, FetchPartition)> {
-    partitions.map(|partition| (key(partition), want(0))).collect()
+fn requested(partitions: std::ops::Range<i32>) -> Vec<(PartitionKey, FetchPartition)> {
+    partitions.map(|partition| (key(partition), params(0))).collect()
 }
 
 fn header(id: i32, epoch: i32) -> SessionHeader {
     SessionHeader { id, epoch }
 }
 
-fn answer(high_watermark: i64) -> PartitionResponse {
+fn response(high_watermark: i64) -> PartitionResponse {
     PartitionResponse {
         has_records: false,
         high_watermark,
@@ -58,8 +58,8 @@ fn refused(opened: OpenResult) -> ErrorCode {
 }
 
 /// Creates a session of `size` partitions and returns its id, or 0 if the cache refused it.
-fn session(cache: &mut Cache, now_ms: u64, who: FetchClient, size: i32) -> i32 {
-    let context = context(cache.open(now_ms, SessionHeader::INITIAL, who, wants(0..size), &[]));
+fn session(cache: &mut Cache, now_ms: u64, client: FetchClient, size: i32) -> i32 {
+    let context = context(cache.open(now_ms, SessionHeader::INITIAL, client, requested(0..size), &[]));
     cache.finish(now_ms, context)
 }
 
@@ -68,11 +68,11 @@ fn partitions(context: &Context) -> Vec<i32> {
 }
 
 #[test]
-fn a_full_request_gets_a_session_and_answers_everything() {
+fn a_full_request_gets_a_session_and_returns_all_partitions() {
     let mut cache = cache(2);
-    let mut full = context(cache.open(0, SessionHeader::INITIAL, CONSUMER, wants(0..3), &[]));
+    let mut full = context(cache.open(0, SessionHeader::INITIAL, CONSUMER, requested(0..3), &[]));
     assert_eq!(partitions(&full), [0, 1, 2]);
-    assert!((0..3).all(|index| full.must_respond(index, &answer(-1))));
+    assert!((0..3).all(|index| full.must_respond(index, &response(-1))));
     let id = cache.finish(0, full);
     assert!(id > 0);
     assert_eq!((cache.len(), cache.partitions()), (1, 3));
@@ -81,49 +81,51 @@ fn a_full_request_gets_a_session_and_answers_everything() {
 #[test]
 fn a_request_without_session_gets_none() {
     let mut cache = cache(2);
-    let legacy = context(cache.open(0, SessionHeader::LEGACY, BY_NAME, wants(0..3), &[]));
+    let legacy = context(cache.open(0, SessionHeader::LEGACY, BY_NAME, requested(0..3), &[]));
     assert_eq!(cache.finish(0, legacy), NO_SESSION);
     assert!(cache.is_empty());
 }
 
 #[test]
-fn an_incremental_request_changes_the_session_and_answers_only_news() {
+fn an_incremental_request_changes_the_session_and_returns_only_changes() {
     let mut cache = cache(2);
-    let mut full = context(cache.open(0, SessionHeader::INITIAL, CONSUMER, wants(0..3), &[]));
+    let mut full = context(cache.open(0, SessionHeader::INITIAL, CONSUMER, requested(0..3), &[]));
     for index in 0..3 {
-        full.must_respond(index, &answer(5));
+        full.must_respond(index, &response(5));
     }
     let id = cache.finish(0, full);
-    let changed = vec![(key(1), want(8)), (key(7), want(0))];
+    let changed = vec![(key(1), params(8)), (key(7), params(0))];
     let mut next = context(cache.open(1, header(id, 1), CONSUMER, changed, &[key(0)]));
     assert_eq!(next.kind(), Kind::Incremental { id });
     let mut seen: Vec<_> =
-        next.partitions().map(|(_, key, want)| (key.partition, want.fetch_offset)).collect();
+        next.partitions().map(|(_, key, params)| (key.partition, params.fetch_offset)).collect();
     seen.sort_unstable();
     assert_eq!(seen, [(1, 8), (2, 0), (7, 0)]);
     let index_of = |context: &Context, wanted| {
         context.partitions().find(|(_, key, _)| key.partition == wanted).map(|(index, ..)| index).unwrap()
     };
     let (one, two, seven) = (index_of(&next, 1), index_of(&next, 2), index_of(&next, 7));
-    assert!(!next.must_respond(one, &answer(5)));
-    assert!(next.must_respond(two, &PartitionResponse { has_records: true, ..answer(5) }));
-    assert!(next.must_respond(seven, &answer(0)));
+    assert!(!next.must_respond(one, &response(5)));
+    assert!(next.must_respond(two, &PartitionResponse { has_records: true, ..response(5) }));
+    assert!(next.must_respond(seven, &response(0)));
     assert_eq!(cache.finish(1, next), id);
     assert_eq!(cache.partitions(), 3);
 }
 
 #[test]
-fn after_an_error_the_next_answer_is_news() {
+fn after_an_error_the_partition_is_sent_again() {
     let mut cache = cache(2);
     let id = session(&mut cache, 0, CONSUMER, 1);
     let mut next = context(cache.open(1, header(id, 1), CONSUMER, vec![], &[]));
-    assert!(next.must_respond(0, &PartitionResponse { error: ErrorCode::NotLeaderOrFollower, ..answer(-1) }));
+    assert!(
+        next.must_respond(0, &PartitionResponse { error: ErrorCode::NotLeaderOrFollower, ..response(-1) })
+    );
     cache.finish(1, next);
     let mut next = context(cache.open(2, header(id, 2), CONSUMER, vec![], &[]));
-    assert!(next.must_respond(0, &answer(3)));
-    assert!(!next.must_respond(0, &answer(3)));
-    assert!(next.must_respond(0, &PartitionResponse { has_redirect: true, ..answer(3) }));
-    assert!(next.must_respond(0, &PartitionResponse { log_start_offset: 2, ..answer(3) }));
+    assert!(next.must_respond(0, &response(3)));
+    assert!(!next.must_respond(0, &response(3)));
+    assert!(next.must_respond(0, &PartitionResponse { has_redirect: true, ..response(3) }));
+    assert!(next.must_respond(0, &PartitionResponse { log_start_offset: 2, ..response(3) }));
 }
 
 #[test]
@@ -131,7 +133,7 @@ fn the_partition_after_the_last_with_records_is_read_first() {
     let mut cache = cache(2);
     let id = session(&mut cache, 0, CONSUMER, 4);
     let mut next = context(cache.open(1, header(id, 1), CONSUMER, vec![], &[]));
-    next.must_respond(1, &PartitionResponse { has_records: true, ..answer(3) });
+    next.must_respond(1, &PartitionResponse { has_records: true, ..response(3) });
     cache.finish(1, next);
     let next = context(cache.open(2, header(id, 2), CONSUMER, vec![], &[]));
     assert_eq!(partitions(&next), [2, 3, 0, 1]);
@@ -141,7 +143,7 @@ fn the_partition_after_the_last_with_records_is_read_first() {
 fn unknown_sessions_wrong_epochs_and_mixed_topic_names_are_refused() {
     let mut cache = cache(2);
     let id = session(&mut cache, 0, CONSUMER, 1);
-    let mut code = |header, who| refused(cache.open(1, header, who, vec![], &[]));
+    let mut code = |header, client| refused(cache.open(1, header, client, vec![], &[]));
     assert_eq!(code(header(id + 1, 1), CONSUMER), ErrorCode::FetchSessionIdNotFound);
     assert_eq!(code(header(NO_SESSION, 1), CONSUMER), ErrorCode::FetchSessionIdNotFound);
     assert_eq!(code(header(id, 2), CONSUMER), ErrorCode::InvalidFetchSessionEpoch);
@@ -171,7 +173,7 @@ fn a_session_serves_one_request_at_a_time() {
 fn a_full_request_that_names_a_session_ends_it() {
     let mut cache = cache(2);
     let id = session(&mut cache, 0, CONSUMER, 1);
-    let closing = context(cache.open(1, header(id, FINAL_EPOCH), CONSUMER, wants(0..1), &[]));
+    let closing = context(cache.open(1, header(id, FINAL_EPOCH), CONSUMER, requested(0..1), &[]));
     assert_eq!(closing.kind(), Kind::Sessionless);
     assert!(cache.is_empty());
 }
@@ -187,7 +189,7 @@ fn a_session_without_partitions_ends() {
 }
 
 #[test]
-fn a_young_session_does_not_give_way_to_a_consumer() {
+fn a_young_session_is_not_evicted_by_a_consumer() {
     let mut cache = cache(1);
     let first = session(&mut cache, 0, CONSUMER, 1);
     assert_ne!(first, NO_SESSION);
@@ -196,7 +198,7 @@ fn a_young_session_does_not_give_way_to_a_consumer() {
 }
 
 #[test]
-fn a_stale_session_gives_way_to_anybody() {
+fn a_stale_session_is_evicted_by_any_new_session() {
     let mut cache = cache(1);
     session(&mut cache, 0, FOLLOWER, 9);
     assert_ne!(session(&mut cache, EVICTION_MS + 1, CONSUMER, 1), NO_SESSION);
@@ -204,7 +206,7 @@ fn a_stale_session_gives_way_to_anybody() {
 }
 
 #[test]
-fn a_consumers_session_gives_way_to_a_follower_but_not_the_reverse() {
+fn a_consumers_session_is_evicted_by_a_follower_but_not_the_reverse() {
     let mut cache = cache(1);
     session(&mut cache, 0, CONSUMER, 9);
     let follower = session(&mut cache, 1, FOLLOWER, 1);
@@ -217,7 +219,7 @@ fn a_consumers_session_gives_way_to_a_follower_but_not_the_reverse() {
 }
 
 #[test]
-fn a_settled_session_gives_way_to_a_larger_one_of_its_kind() {
+fn a_mature_session_is_evicted_by_a_larger_one_of_its_kind() {
     let mut cache = cache(1);
     let id = session(&mut cache, 0, CONSUMER, 3);
     for (epoch, now) in [(1, 90), (2, 180)] {
@@ -234,13 +236,13 @@ fn partitions_of_all_sessions_together_are_bounded() {
     let id = session(&mut cache, 0, CONSUMER, 15);
     assert_eq!(session(&mut cache, 0, CONSUMER, 21), NO_SESSION);
     assert_eq!(session(&mut cache, 0, CONSUMER, 6), NO_SESSION);
-    let more = wants(0..21);
+    let more = requested(0..21);
     assert_eq!(refused(cache.open(1, header(id, 1), CONSUMER, more, &[])), ErrorCode::FetchSessionIdNotFound);
     assert_eq!(cache.partitions(), 0);
 }
 
 #[test]
-fn an_evicted_session_in_work_still_answers_and_then_is_gone() {
+fn an_evicted_session_completes_its_current_request_only() {
     let mut cache = cache(1);
     let id = session(&mut cache, 0, CONSUMER, 1);
     let working = context(cache.open(1, header(id, 1), CONSUMER, vec![], &[]));
@@ -253,12 +255,12 @@ fn an_evicted_session_in_work_still_answers_and_then_is_gone() {
 }
 
 #[test]
-fn a_partition_that_was_passed_over_between_busy_ones_is_read_first() {
+fn a_partition_that_was_skipped_between_busy_ones_is_read_first() {
     let mut cache = cache(2);
     let id = session(&mut cache, 0, CONSUMER, 4);
     let mut next = context(cache.open(1, header(id, 1), CONSUMER, vec![], &[]));
     for index in 0..4 {
-        next.must_respond(index, &PartitionResponse { has_records: index != 2, ..answer(1_000) });
+        next.must_respond(index, &PartitionResponse { has_records: index != 2, ..response(1_000) });
     }
     cache.finish(1, next);
     assert_eq!(partitions(&context(cache.open(2, header(id, 2), CONSUMER, vec![], &[]))), [2, 3, 0, 1]);

@@ -2,13 +2,13 @@
 
 use super::request::HeartbeatRequest;
 use super::state::{Group, State};
-use crate::group::turn::Turn;
+use crate::group::context::HandlerContext;
 use ottla_types::ErrorCode;
 
 impl Group {
     pub(in crate::group) fn heartbeat(
         &mut self,
-        turn: &mut Turn<'_>,
+        ctx: &mut HandlerContext<'_>,
         request: &HeartbeatRequest<'_>,
     ) -> Result<(), ErrorCode> {
         self.validate_member(request.member_id, request.group_instance_id)?;
@@ -18,11 +18,11 @@ impl Group {
         match self.state {
             State::Empty => Err(ErrorCode::UnknownMemberId),
             State::PreparingRebalance => {
-                self.extend_session(turn, request.member_id);
+                self.extend_session(ctx, request.member_id);
                 Err(ErrorCode::RebalanceInProgress)
             }
             State::CompletingRebalance | State::Stable => {
-                self.extend_session(turn, request.member_id);
+                self.extend_session(ctx, request.member_id);
                 Ok(())
             }
         }

@@ -2,10 +2,10 @@
 
 use super::member::Member;
 use super::request::{JoinReply, JoinRequest};
-use super::state::{Group, State, intern};
+use super::state::{Group, State, copy_protocols};
 use crate::diagnostics::GroupEventKind;
-use crate::group::timers::Purpose;
-use crate::group::turn::{Completion, Token, Turn};
+use crate::group::context::{Completion, HandlerContext, Token};
+use crate::group::timers::Payload;
 use bytes::Bytes;
 use ottla_types::ErrorCode;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ const MAX_PENDING_MEMBERS: usize = 10_000;
 
 /// The state needed to roll back the replacement of a static member if its record cannot be written.
 #[derive(Debug)]
-pub struct StoredReplacement {
+pub struct PendingReplacement {
     pub(super) group: Arc<str>,
     old_id: Arc<str>,
     new_id: Arc<str>,
@@ -26,7 +26,7 @@ pub struct StoredReplacement {
     supports_skipping_assignment: bool,
 }
 
-impl StoredReplacement {
+impl PendingReplacement {
     pub(in crate::group) const fn group(&self) -> &Arc<str> {
         &self.group
     }
@@ -36,28 +36,28 @@ impl Group {
     /// Handles a JoinGroup request. Returns `None` if the reply is deferred.
     pub(in crate::group) fn join(
         &mut self,
-        turn: &mut Turn<'_>,
+        ctx: &mut HandlerContext<'_>,
         request: &JoinRequest<'_>,
     ) -> Option<JoinReply> {
-        if !self.has_room_for(turn, request.member_id) {
-            turn.timers.cancel(&self.session_key(&Arc::from(request.member_id)));
-            self.remove(turn, request.member_id);
+        if !self.has_capacity_for(ctx, request.member_id) {
+            ctx.timers.cancel(&self.session_key(&Arc::from(request.member_id)));
+            self.remove(ctx, request.member_id);
             return Some(JoinReply::refused(ErrorCode::GroupMaxSizeReached, ""));
         }
         if !self.supports(request.protocol_type, &request.protocols) {
             return Some(JoinReply::refused(ErrorCode::InconsistentGroupProtocol, request.member_id));
         }
         match (request.member_id.is_empty(), request.group_instance_id) {
-            (true, Some(instance_id)) => self.join_new_static(turn, request, instance_id),
-            (true, None) => self.join_new_dynamic(turn, request),
-            (false, _) => self.join_known(turn, request),
+            (true, Some(instance_id)) => self.join_new_static(ctx, request, instance_id),
+            (true, None) => self.join_new_dynamic(ctx, request),
+            (false, _) => self.join_known(ctx, request),
         }
     }
 
     /// Enforces `group.max.size`. As in Kafka, only members that have rejoined count during a rebalance, so
     /// an oversized group keeps those that rejoin first.
-    fn has_room_for(&self, turn: &Turn<'_>, member_id: &str) -> bool {
-        let max = turn.settings.broker.group_max_size;
+    fn has_capacity_for(&self, ctx: &HandlerContext<'_>, member_id: &str) -> bool {
+        let max = ctx.settings.broker.group_max_size;
         match self.state {
             State::Empty => true,
             State::PreparingRebalance => {
@@ -70,41 +70,45 @@ impl Group {
         }
     }
 
-    fn join_new_dynamic(&mut self, turn: &mut Turn<'_>, request: &JoinRequest<'_>) -> Option<JoinReply> {
+    fn join_new_dynamic(
+        &mut self,
+        ctx: &mut HandlerContext<'_>,
+        request: &JoinRequest<'_>,
+    ) -> Option<JoinReply> {
         let member_id: Arc<str> = new_member_id(request.client.id, request);
         if !request.requires_known_member_id {
-            self.add_joining(turn, request, member_id);
+            self.add_joining(ctx, request, member_id);
             return None;
         }
         if self.pending_join.len() >= MAX_PENDING_MEMBERS {
             return Some(JoinReply::refused(ErrorCode::GroupMaxSizeReached, ""));
         }
-        turn.set_timer(self.session_key(&member_id), request.session_timeout_ms, Purpose::Plain);
+        ctx.set_timer(self.session_key(&member_id), request.session_timeout_ms, Payload::None);
         self.pending_join.insert(Arc::clone(&member_id));
         Some(JoinReply::refused(ErrorCode::MemberIdRequired, member_id))
     }
 
     fn join_new_static(
         &mut self,
-        turn: &mut Turn<'_>,
+        ctx: &mut HandlerContext<'_>,
         request: &JoinRequest<'_>,
         instance_id: &str,
     ) -> Option<JoinReply> {
         let member_id: Arc<str> = new_member_id(instance_id, request);
         match self.static_member_id(instance_id) {
-            Some(old_id) => self.join_replacing(turn, request, old_id, member_id),
-            None => self.add_joining(turn, request, member_id),
+            Some(old_id) => self.join_replacing(ctx, request, old_id, member_id),
+            None => self.add_joining(ctx, request, member_id),
         }
         None
     }
 
-    fn join_known(&mut self, turn: &mut Turn<'_>, request: &JoinRequest<'_>) -> Option<JoinReply> {
+    fn join_known(&mut self, ctx: &mut HandlerContext<'_>, request: &JoinRequest<'_>) -> Option<JoinReply> {
         if self.pending_join.contains(request.member_id) {
             if request.group_instance_id.is_some() {
                 // Static members are never given a pending id.
                 return Some(JoinReply::refused(ErrorCode::UnknownMemberId, request.member_id));
             }
-            self.add_joining(turn, request, Arc::from(request.member_id));
+            self.add_joining(ctx, request, Arc::from(request.member_id));
             return None;
         }
         if let Err(error) = self.validate_member(request.member_id, request.group_instance_id) {
@@ -113,25 +117,25 @@ impl Group {
         let member = self.members.get(request.member_id)?;
         let member_id = Arc::clone(&member.id);
         let unchanged = member.matches(&request.protocols);
-        let leads = self.is_leader(&member_id);
+        let is_leader = self.is_leader(&member_id);
         match self.state {
             // The member lost its JoinGroup response, so resend it.
-            State::CompletingRebalance if unchanged => Some(self.join_reply(&member_id, leads)),
+            State::CompletingRebalance if unchanged => Some(self.join_reply(&member_id, is_leader)),
             // An unchanged follower gets the current generation. A rejoining leader triggers a rebalance.
-            State::Stable if unchanged && !leads => Some(self.join_reply(&member_id, false)),
+            State::Stable if unchanged && !is_leader => Some(self.join_reply(&member_id, false)),
             State::Empty => Some(JoinReply::refused(ErrorCode::UnknownMemberId, member_id)),
             _ => {
                 if self.state != State::PreparingRebalance {
-                    self.report(turn, &member_id, GroupEventKind::Rejoined);
+                    self.report(ctx, &member_id, GroupEventKind::Rejoined);
                 }
-                self.update_member(turn, &member_id, request);
-                self.rebalance_or_complete_join(turn);
+                self.update_member(ctx, &member_id, request);
+                self.rebalance_or_complete_join(ctx);
                 None
             }
         }
     }
 
-    fn add_joining(&mut self, turn: &mut Turn<'_>, request: &JoinRequest<'_>, member_id: Arc<str>) {
+    fn add_joining(&mut self, ctx: &mut HandlerContext<'_>, request: &JoinRequest<'_>, member_id: Arc<str>) {
         let member = Member {
             id: Arc::clone(&member_id),
             instance_id: request.group_instance_id.map(Arc::from),
@@ -139,7 +143,7 @@ impl Group {
             client_host: Arc::from(request.client.host),
             rebalance_timeout_ms: request.rebalance_timeout_ms(),
             session_timeout_ms: request.session_timeout_ms,
-            protocols: intern(&request.protocols),
+            protocols: copy_protocols(&request.protocols),
             assignment: Bytes::new(),
             awaiting_join: Some(request.token),
             awaiting_sync: None,
@@ -149,30 +153,30 @@ impl Group {
             self.new_member_added = true;
         }
         self.add(member, request.protocol_type);
-        self.report(turn, &member_id, GroupEventKind::Joined);
-        turn.set_timer(self.session_key(&member_id), NEW_MEMBER_JOIN_TIMEOUT_MS, Purpose::Plain);
-        self.rebalance_or_complete_join(turn);
+        self.report(ctx, &member_id, GroupEventKind::Joined);
+        ctx.set_timer(self.session_key(&member_id), NEW_MEMBER_JOIN_TIMEOUT_MS, Payload::None);
+        self.rebalance_or_complete_join(ctx);
     }
 
     /// Replaces a static member that restarted (KIP-345). A stable group only rebalances if its selected
     /// protocol changes.
     fn join_replacing(
         &mut self,
-        turn: &mut Turn<'_>,
+        ctx: &mut HandlerContext<'_>,
         request: &JoinRequest<'_>,
         old_id: Arc<str>,
         new_id: Arc<str>,
     ) {
         let Some(before) = self.members.get(&old_id).cloned() else { return };
         let leader_before = self.leader.clone();
-        turn.timers.cancel(&self.session_key(&old_id));
-        self.replace_static(turn, &old_id, &new_id);
-        self.update_member(turn, &new_id, request);
-        self.extend_session(turn, &new_id);
+        ctx.timers.cancel(&self.session_key(&old_id));
+        self.replace_static(ctx, &old_id, &new_id);
+        self.update_member(ctx, &new_id, request);
+        self.extend_session(ctx, &new_id);
         match self.state {
             State::Stable if self.select_protocol() == self.protocol_name => {
-                turn.records.push(self.to_record(|member| member.assignment.clone()));
-                turn.on_stored(Completion::ClassicStaticJoin(Box::new(StoredReplacement {
+                ctx.records.push(self.to_record(|member| member.assignment.clone()));
+                ctx.on_stored(Completion::ClassicStaticJoin(Box::new(PendingReplacement {
                     group: Arc::clone(&self.id),
                     old_id,
                     new_id,
@@ -181,62 +185,68 @@ impl Group {
                     supports_skipping_assignment: request.supports_skipping_assignment,
                 })));
             }
-            State::Stable | State::CompletingRebalance => self.prepare_rebalance(turn),
-            State::PreparingRebalance | State::Empty => self.maybe_complete_join(turn),
+            State::Stable | State::CompletingRebalance => self.prepare_rebalance(ctx),
+            State::PreparingRebalance | State::Empty => self.maybe_complete_join(ctx),
         }
     }
 
     /// Fails the first JoinGroup of a new group whose record could not be written.
-    pub(in crate::group) fn join_not_stored(&mut self, turn: &mut Turn<'_>, token: Token, error: ErrorCode) {
+    pub(in crate::group) fn join_not_stored(
+        &mut self,
+        ctx: &mut HandlerContext<'_>,
+        token: Token,
+        error: ErrorCode,
+    ) {
         let waits = self.members.values().find(|member| member.awaiting_join == Some(token));
         let Some(member_id) = waits.map(|member| Arc::clone(&member.id)) else { return };
         if let Some(token) = self.take_join(&member_id) {
-            turn.join_reply(token, JoinReply::refused(error, ""));
+            ctx.join_reply(token, JoinReply::refused(error, ""));
         }
-        turn.timers.cancel(&self.session_key(&member_id));
-        self.remove(turn, &member_id);
+        ctx.timers.cancel(&self.session_key(&member_id));
+        self.remove(ctx, &member_id);
     }
 
     /// Completes or rolls back the replacement of a static member once the append has finished.
     pub(in crate::group) fn replacement_stored(
         &mut self,
-        turn: &mut Turn<'_>,
-        replacement: StoredReplacement,
+        ctx: &mut HandlerContext<'_>,
+        replacement: PendingReplacement,
         stored: Result<(), ErrorCode>,
     ) {
-        let StoredReplacement { old_id, new_id, mut before, leader_before, .. } = replacement;
+        let PendingReplacement { old_id, new_id, mut before, leader_before, .. } = replacement;
         match stored {
             // In the meantime a rebalance may have answered the request or removed the member.
             Ok(()) if self.state == State::Stable => {
                 let Some(token) = self.take_join(&new_id) else { return };
-                let leads = self.is_leader(&new_id);
-                let mut reply = self.join_reply(&new_id, leads && replacement.supports_skipping_assignment);
+                let is_leader = self.is_leader(&new_id);
+                let mut reply =
+                    self.join_reply(&new_id, is_leader && replacement.supports_skipping_assignment);
                 if replacement.supports_skipping_assignment {
-                    reply.skip_assignment = leads;
+                    reply.skip_assignment = is_leader;
                 } else {
                     // Report the old leader id, or a client without KIP-814 would compute a new assignment.
                     reply.leader = leader_before.unwrap_or_default();
                 }
-                turn.join_reply(token, reply);
+                ctx.join_reply(token, reply);
             }
             Ok(()) => {}
             Err(error) => {
                 if let Some(token) = self.take_join(&new_id) {
-                    turn.join_reply(token, JoinReply::refused(error, ""));
+                    ctx.join_reply(token, JoinReply::refused(error, ""));
                 }
                 if !self.members.contains_key(&new_id) {
                     return;
                 }
-                turn.timers.cancel(&self.session_key(&new_id));
-                let leads = self.is_leader(&new_id);
-                self.remove(turn, &new_id);
+                ctx.timers.cancel(&self.session_key(&new_id));
+                let is_leader = self.is_leader(&new_id);
+                self.remove(ctx, &new_id);
                 (before.awaiting_join, before.awaiting_sync) = (None, None);
                 let protocol_type = self.protocol_type.clone().unwrap_or_default();
                 self.add(before, &protocol_type);
-                if leads {
+                if is_leader {
                     self.leader = Some(Arc::clone(&old_id));
                 }
-                self.extend_session(turn, &old_id);
+                self.extend_session(ctx, &old_id);
             }
         }
     }

@@ -3,30 +3,30 @@
 use super::request::{LeaveResult, LeavingMember};
 use super::state::{Group, State};
 use crate::diagnostics::GroupEventKind;
-use crate::group::turn::Turn;
+use crate::group::context::HandlerContext;
 use ottla_types::ErrorCode;
 use std::sync::Arc;
 
 impl Group {
     pub(in crate::group) fn leave(
         &mut self,
-        turn: &mut Turn<'_>,
-        leavers: &[LeavingMember<'_>],
+        ctx: &mut HandlerContext<'_>,
+        members: &[LeavingMember<'_>],
     ) -> Vec<LeaveResult> {
-        let mut replies = Vec::with_capacity(leavers.len());
-        for leaver in leavers {
-            let verdict = self.find_leaver(leaver);
-            if let Ok(member_id) = &verdict {
-                self.report(turn, member_id, GroupEventKind::Left);
-                turn.timers.cancel(&self.session_key(member_id));
-                self.remove(turn, member_id);
+        let mut replies = Vec::with_capacity(members.len());
+        for leaving in members {
+            let result = self.find_leaving_member(leaving);
+            if let Ok(member_id) = &result {
+                self.report(ctx, member_id, GroupEventKind::Left);
+                ctx.timers.cancel(&self.session_key(member_id));
+                self.remove(ctx, member_id);
             }
-            replies.push(leaver.answer(verdict.err().unwrap_or(ErrorCode::None)));
+            replies.push(leaving.result(result.err().unwrap_or(ErrorCode::None)));
         }
         if replies.iter().any(|left| left.error == ErrorCode::None) {
             match self.state {
-                State::Stable | State::CompletingRebalance => self.rebalance_or_complete_join(turn),
-                State::PreparingRebalance => self.maybe_complete_join(turn),
+                State::Stable | State::CompletingRebalance => self.rebalance_or_complete_join(ctx),
+                State::PreparingRebalance => self.maybe_complete_join(ctx),
                 State::Empty => {}
             }
         }
@@ -34,14 +34,14 @@ impl Group {
     }
 
     /// Resolves an entry of the request to the id of a member or pending member.
-    fn find_leaver(&self, leaver: &LeavingMember<'_>) -> Result<Arc<str>, ErrorCode> {
-        if leaver.member_id.is_empty() {
-            let named = leaver.group_instance_id.and_then(|name| self.static_member_id(name));
+    fn find_leaving_member(&self, leaving: &LeavingMember<'_>) -> Result<Arc<str>, ErrorCode> {
+        if leaving.member_id.is_empty() {
+            let named = leaving.group_instance_id.and_then(|name| self.static_member_id(name));
             return named.ok_or(ErrorCode::UnknownMemberId);
         }
-        if !self.pending_join.contains(leaver.member_id) {
-            self.validate_member(leaver.member_id, leaver.group_instance_id)?;
+        if !self.pending_join.contains(leaving.member_id) {
+            self.validate_member(leaving.member_id, leaving.group_instance_id)?;
         }
-        Ok(Arc::from(leaver.member_id))
+        Ok(Arc::from(leaving.member_id))
     }
 }

@@ -4,8 +4,8 @@ use super::member::Member;
 use super::request::{JoinReply, SyncReply};
 use super::state::{Group, State};
 use crate::group::consumer_protocol;
+use crate::group::context::HandlerContext;
 use crate::group::records::{ClassicGroupValue, Record};
-use crate::group::turn::Turn;
 use bytes::Bytes;
 use ottla_types::{ErrorCode, TimestampMs};
 use std::sync::Arc;
@@ -61,23 +61,23 @@ impl Group {
     }
 
     /// Starts the session timers, and rebalances the group if it exceeds `group.max.size`.
-    pub(in crate::group) fn loaded(&mut self, turn: &mut Turn<'_>) {
+    pub(in crate::group) fn loaded(&mut self, ctx: &mut HandlerContext<'_>) {
         for member_id in self.members.keys().cloned().collect::<Vec<_>>() {
-            self.extend_session(turn, &member_id);
+            self.extend_session(ctx, &member_id);
         }
-        if self.members.len() > turn.settings.broker.group_max_size {
-            self.prepare_rebalance(turn);
+        if self.members.len() > ctx.settings.broker.group_max_size {
+            self.prepare_rebalance(ctx);
         }
     }
 
     /// Fails all deferred JoinGroup and SyncGroup requests, on unload or on a protocol upgrade.
-    pub(in crate::group) fn dismiss_all(&mut self, turn: &mut Turn<'_>, error: ErrorCode) {
+    pub(in crate::group) fn fail_all_deferred(&mut self, ctx: &mut HandlerContext<'_>, error: ErrorCode) {
         for member in self.members.values_mut() {
             if let Some(token) = member.awaiting_join.take() {
-                turn.join_reply(token, JoinReply::refused(error, Arc::clone(&member.id)));
+                ctx.join_reply(token, JoinReply::refused(error, Arc::clone(&member.id)));
             }
             if let Some(token) = member.awaiting_sync.take() {
-                turn.sync_reply(token, SyncReply::refused(error));
+                ctx.sync_reply(token, SyncReply::refused(error));
             }
         }
         self.joining = 0;
@@ -91,23 +91,23 @@ impl Group {
     }
 
     /// Adds a member of the consumer group that is being downgraded.
-    pub(in crate::group) fn adopt(&mut self, member: Member) {
+    pub(in crate::group) fn add_downgraded(&mut self, member: Member) {
         self.add(member, consumer_protocol::PROTOCOL_TYPE);
     }
 
     /// Marks a downgraded group stable, with the consumer group's epoch as its generation.
-    pub(in crate::group) fn adopted(&mut self, generation_id: i32, at: TimestampMs) {
+    pub(in crate::group) fn complete_downgrade(&mut self, generation_id: i32, at: TimestampMs) {
         self.generation_id = generation_id;
         self.protocol_name = self.select_protocol();
-        self.enter(State::Stable, at);
+        self.transition_to(State::Stable, at);
         self.read_subscriptions();
     }
 
-    pub(in crate::group) fn cancel_timers(&self, turn: &mut Turn<'_>) {
-        turn.timers.cancel(&self.join_key());
-        turn.timers.cancel(&self.sync_key());
+    pub(in crate::group) fn cancel_timers(&self, ctx: &mut HandlerContext<'_>) {
+        ctx.timers.cancel(&self.join_key());
+        ctx.timers.cancel(&self.sync_key());
         for member_id in self.members.keys().chain(&self.pending_join) {
-            turn.timers.cancel(&self.session_key(member_id));
+            ctx.timers.cancel(&self.session_key(member_id));
         }
     }
 }

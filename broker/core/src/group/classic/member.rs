@@ -1,9 +1,9 @@
 //! A member of a classic group.
 
 use crate::diagnostics::MemberName;
+use crate::group::context::Token;
 use crate::group::footprint::{MEMBER_BYTES, protocol_bytes};
 use crate::group::records::{ClassicMemberValue, ClassicMetadata, MemberValue};
-use crate::group::turn::Token;
 use bytes::Bytes;
 use std::sync::Arc;
 
@@ -85,20 +85,20 @@ impl Member {
         }
     }
 
-    pub(in crate::group) fn adopted(
+    pub(in crate::group) fn from_consumer(
         id: &Arc<str>,
-        about: &MemberValue,
-        metadata: &ClassicMetadata,
+        metadata: &MemberValue,
+        classic: &ClassicMetadata,
         assignment: Bytes,
     ) -> Self {
         Self {
             id: Arc::clone(id),
-            instance_id: about.instance_id.clone(),
-            client_id: Arc::clone(&about.client_id),
-            client_host: Arc::clone(&about.client_host),
-            rebalance_timeout_ms: about.rebalance_timeout_ms,
-            session_timeout_ms: metadata.session_timeout_ms,
-            protocols: metadata.protocols.clone(),
+            instance_id: metadata.instance_id.clone(),
+            client_id: Arc::clone(&metadata.client_id),
+            client_host: Arc::clone(&metadata.client_host),
+            rebalance_timeout_ms: metadata.rebalance_timeout_ms,
+            session_timeout_ms: classic.session_timeout_ms,
+            protocols: classic.protocols.clone(),
             assignment,
             awaiting_join: None,
             awaiting_sync: None,

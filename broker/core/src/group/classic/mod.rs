@@ -27,11 +27,11 @@ mod sync;
 mod tests;
 
 pub use describe::{DescribedMember, GroupDescription};
-pub use join::StoredReplacement;
+pub use join::PendingReplacement;
 pub use member::Member;
 pub use request::{
     Client, HeartbeatRequest, JoinReply, JoinRequest, JoinedMember, LeaveRequest, LeaveResult, LeavingMember,
     SyncReply, SyncRequest,
 };
 pub use state::{Group, State};
-pub use sync::StoredAssignment;
+pub use sync::PendingAssignment;

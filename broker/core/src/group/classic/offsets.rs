@@ -1,8 +1,8 @@
 //! Validates offset commits and deletions against a classic group's membership.
 
 use super::state::{Group, State};
+use crate::group::context::HandlerContext;
 use crate::group::offsets::{Committer, ExpiryBase};
-use crate::group::turn::Turn;
 use crate::planted::{self, Bug};
 use ottla_types::ErrorCode;
 
@@ -32,9 +32,9 @@ impl Group {
     }
 
     /// A commit counts as a heartbeat.
-    pub(in crate::group) fn committed(&self, turn: &mut Turn<'_>, member_id: &str) {
+    pub(in crate::group) fn committed(&self, ctx: &mut HandlerContext<'_>, member_id: &str) {
         if matches!(self.state, State::Stable | State::PreparingRebalance) {
-            self.extend_session(turn, member_id);
+            self.extend_session(ctx, member_id);
         }
     }
 

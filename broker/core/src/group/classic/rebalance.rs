@@ -3,8 +3,8 @@
 use super::request::SyncReply;
 use super::state::{Group, State};
 use crate::diagnostics::{GroupEventKind, MemberName};
-use crate::group::timers::{Key, Purpose};
-use crate::group::turn::Turn;
+use crate::group::context::HandlerContext;
+use crate::group::timers::{Key, Payload};
 use bytes::Bytes;
 use ottla_types::ErrorCode;
 use std::sync::Arc;
@@ -23,9 +23,9 @@ impl Group {
     }
 
     /// Reports a membership event. Pending members are not reported.
-    pub(super) fn report(&self, turn: &mut Turn<'_>, member_id: &str, kind: GroupEventKind) {
+    pub(super) fn report(&self, ctx: &mut HandlerContext<'_>, member_id: &str, kind: GroupEventKind) {
         if let Some(member) = self.members.get(member_id) {
-            turn.report(&self.id, kind, member.name());
+            ctx.report(&self.id, kind, member.name());
         }
     }
 
@@ -39,118 +39,123 @@ impl Group {
         awaited.map(|member| (member.name(), self.generation_id)).collect()
     }
 
-    pub(super) fn extend_session(&self, turn: &mut Turn<'_>, member_id: &str) {
+    pub(super) fn extend_session(&self, ctx: &mut HandlerContext<'_>, member_id: &str) {
         if let Some(member) = self.members.get(member_id) {
-            turn.set_timer(self.session_key(&member.id), member.session_timeout_ms, Purpose::Plain);
+            ctx.set_timer(self.session_key(&member.id), member.session_timeout_ms, Payload::None);
         }
     }
 
     /// Starts a rebalance, or completes the join phase of the current one if all members have joined.
-    pub(super) fn rebalance_or_complete_join(&mut self, turn: &mut Turn<'_>) {
+    pub(super) fn rebalance_or_complete_join(&mut self, ctx: &mut HandlerContext<'_>) {
         match self.state {
-            State::PreparingRebalance => self.maybe_complete_join(turn),
-            State::Empty | State::CompletingRebalance | State::Stable => self.prepare_rebalance(turn),
+            State::PreparingRebalance => self.maybe_complete_join(ctx),
+            State::Empty | State::CompletingRebalance | State::Stable => self.prepare_rebalance(ctx),
         }
     }
 
     /// Starts the join phase. An empty group first waits `group.initial.rebalance.delay.ms` for more members.
-    pub(in crate::group) fn prepare_rebalance(&mut self, turn: &mut Turn<'_>) {
+    pub(in crate::group) fn prepare_rebalance(&mut self, ctx: &mut HandlerContext<'_>) {
         if self.state == State::CompletingRebalance {
-            self.propagate_assignments(turn, Err(ErrorCode::RebalanceInProgress));
+            self.propagate_assignments(ctx, Err(ErrorCode::RebalanceInProgress));
         }
         self.pending_sync.clear();
-        turn.timers.cancel(&self.sync_key());
+        ctx.timers.cancel(&self.sync_key());
         let initial = self.state == State::Empty;
-        self.enter(State::PreparingRebalance, turn.at.wall_ms);
+        self.transition_to(State::PreparingRebalance, ctx.at.wall_ms);
         if initial {
-            let delay_ms = turn.settings.broker.group_initial_rebalance_delay_ms.max(0);
+            let delay_ms = ctx.settings.broker.group_initial_rebalance_delay_ms.max(0);
             let remaining_ms = self.rebalance_timeout_ms().saturating_sub(delay_ms).max(0);
-            let purpose = Purpose::InitialRebalance {
+            let payload = Payload::InitialRebalance {
                 delay_ms: delay_ms.unsigned_abs().into(),
                 remaining_ms: remaining_ms.unsigned_abs().into(),
             };
-            turn.set_timer(self.join_key(), delay_ms, purpose);
+            ctx.set_timer(self.join_key(), delay_ms, payload);
         } else if self.has_all_members_joined() {
-            self.complete_join(turn);
+            self.complete_join(ctx);
         } else {
-            turn.set_timer(self.join_key(), self.rebalance_timeout_ms(), Purpose::Plain);
+            ctx.set_timer(self.join_key(), self.rebalance_timeout_ms(), Payload::None);
         }
     }
 
     /// Completes the join phase if all members have joined, except during the initial delay.
-    pub(super) fn maybe_complete_join(&mut self, turn: &mut Turn<'_>) {
+    pub(super) fn maybe_complete_join(&mut self, ctx: &mut HandlerContext<'_>) {
         let initial = self.previous_state == State::Empty;
         if self.state == State::PreparingRebalance && !initial && self.has_all_members_joined() {
-            self.complete_join(turn);
+            self.complete_join(ctx);
         }
     }
 
     /// Extends the initial delay while new members keep joining, up to the rebalance timeout in total
     /// (KIP-134).
-    pub(super) fn initial_delay_passed(&mut self, turn: &mut Turn<'_>, delay_ms: u64, remaining_ms: u64) {
+    pub(super) fn initial_delay_passed(
+        &mut self,
+        ctx: &mut HandlerContext<'_>,
+        delay_ms: u64,
+        remaining_ms: u64,
+    ) {
         if !self.new_member_added || remaining_ms == 0 {
-            return self.complete_join(turn);
+            return self.complete_join(ctx);
         }
         self.new_member_added = false;
-        let step_ms = turn.settings.broker.group_initial_rebalance_delay_ms.max(0).unsigned_abs();
+        let step_ms = ctx.settings.broker.group_initial_rebalance_delay_ms.max(0).unsigned_abs();
         let step_ms = u64::from(step_ms).min(remaining_ms);
-        let purpose = Purpose::InitialRebalance {
+        let payload = Payload::InitialRebalance {
             delay_ms: step_ms,
             remaining_ms: remaining_ms.saturating_sub(delay_ms),
         };
-        turn.timers.set(self.join_key(), turn.at.now_ms.saturating_add(step_ms), purpose);
+        ctx.timers.set(self.join_key(), ctx.at.now_ms.saturating_add(step_ms), payload);
     }
 
     /// Starts the next generation. Dynamic members that did not rejoin are removed; static members remain
     /// until their session expires.
-    pub(super) fn complete_join(&mut self, turn: &mut Turn<'_>) {
-        turn.timers.cancel(&self.join_key());
+    pub(super) fn complete_join(&mut self, ctx: &mut HandlerContext<'_>) {
+        ctx.timers.cancel(&self.join_key());
         let late = self.members.values().filter(|member| member.awaiting_join.is_none());
         let late: Vec<_> =
             late.filter(|member| member.instance_id.is_none()).map(|m| Arc::clone(&m.id)).collect();
         for member_id in late {
-            self.report(turn, &member_id, GroupEventKind::RebalanceTimedOut);
-            turn.timers.cancel(&self.session_key(&member_id));
-            self.remove(turn, &member_id);
+            self.report(ctx, &member_id, GroupEventKind::RebalanceTimedOut);
+            ctx.timers.cancel(&self.session_key(&member_id));
+            self.remove(ctx, &member_id);
         }
         if self.members.is_empty() {
-            self.become_empty(turn);
+            self.become_empty(ctx);
         } else if self.elect_joined_leader() {
-            self.begin_generation(turn);
+            self.begin_generation(ctx);
         } else {
             // Only absent static members remain. Wait until one rejoins or their sessions expire.
-            turn.set_timer(self.join_key(), self.rebalance_timeout_ms(), Purpose::Plain);
+            ctx.set_timer(self.join_key(), self.rebalance_timeout_ms(), Payload::None);
         }
     }
 
-    fn become_empty(&mut self, turn: &mut Turn<'_>) {
+    fn become_empty(&mut self, ctx: &mut HandlerContext<'_>) {
         self.generation_id = self.generation_id.wrapping_add(1).max(0);
         self.protocol_name = None;
         self.leader = None;
         self.pending_sync.clear();
-        self.enter(State::Empty, turn.at.wall_ms);
+        self.transition_to(State::Empty, ctx.at.wall_ms);
         self.read_subscriptions();
-        turn.records.push(self.to_record(|_| Bytes::new()));
+        ctx.records.push(self.to_record(|_| Bytes::new()));
     }
 
-    fn begin_generation(&mut self, turn: &mut Turn<'_>) {
+    fn begin_generation(&mut self, ctx: &mut HandlerContext<'_>) {
         self.generation_id = self.generation_id.wrapping_add(1).max(0);
         self.protocol_name = self.select_protocol();
-        self.enter(State::CompletingRebalance, turn.at.wall_ms);
+        self.transition_to(State::CompletingRebalance, ctx.at.wall_ms);
         self.read_subscriptions();
         self.pending_sync = self.members.keys().cloned().collect();
         for member_id in self.members.keys().cloned().collect::<Vec<_>>() {
             if let Some(token) = self.take_join(&member_id) {
                 let reply = self.join_reply(&member_id, self.is_leader(&member_id));
-                turn.join_reply(token, reply);
+                ctx.join_reply(token, reply);
             }
-            self.extend_session(turn, &member_id);
+            self.extend_session(ctx, &member_id);
             if let Some(member) = self.members.get_mut(&member_id) {
                 member.is_new = false;
             }
         }
-        let purpose = Purpose::AtEpoch(self.generation_id);
-        turn.set_timer(self.sync_key(), self.rebalance_timeout_ms(), purpose);
+        let payload = Payload::AtEpoch(self.generation_id);
+        ctx.set_timer(self.sync_key(), self.rebalance_timeout_ms(), payload);
     }
 
     /// Ensures that the leader is a member that has rejoined. Returns false if there is no such member.
@@ -171,19 +176,23 @@ impl Group {
     }
 
     /// Answers all deferred SyncGroup requests. An error also clears every member's assignment.
-    pub(super) fn propagate_assignments(&mut self, turn: &mut Turn<'_>, verdict: Result<(), ErrorCode>) {
+    pub(super) fn propagate_assignments(
+        &mut self,
+        ctx: &mut HandlerContext<'_>,
+        result: Result<(), ErrorCode>,
+    ) {
         for member_id in self.members.keys().cloned().collect::<Vec<_>>() {
             let Some(member) = self.members.get_mut(&member_id) else { continue };
-            if verdict.is_err() {
+            if result.is_err() {
                 member.assignment = Bytes::new();
             }
             let Some(token) = member.awaiting_sync.take() else { continue };
-            let reply = match verdict {
+            let reply = match result {
                 Ok(()) => self.sync_reply(&member_id),
                 Err(error) => SyncReply::refused(error),
             };
-            turn.sync_reply(token, reply);
-            self.extend_session(turn, &member_id);
+            ctx.sync_reply(token, reply);
+            self.extend_session(ctx, &member_id);
         }
     }
 

@@ -1,6 +1,6 @@
 //! Version-independent requests and replies of JoinGroup, SyncGroup, Heartbeat and LeaveGroup.
 
-use crate::group::turn::Token;
+use crate::group::context::Token;
 use bytes::Bytes;
 use ottla_types::{ErrorCode, Uuid};
 use std::sync::Arc;
@@ -137,7 +137,7 @@ pub struct LeavingMember<'a> {
 }
 
 impl LeavingMember<'_> {
-    pub(in crate::group) fn answer(&self, error: ErrorCode) -> LeaveResult {
+    pub(in crate::group) fn result(&self, error: ErrorCode) -> LeaveResult {
         LeaveResult {
             member_id: Arc::from(self.member_id),
             group_instance_id: self.group_instance_id.map(Arc::from),

@@ -3,7 +3,7 @@
 use super::member::Member;
 use super::request::{JoinReply, JoinRequest, JoinedMember, SyncReply};
 use crate::group::consumer_protocol;
-use crate::group::turn::{Token, Turn};
+use crate::group::context::{HandlerContext, Token};
 use bytes::Bytes;
 use ottla_types::{ErrorCode, TimestampMs};
 use std::collections::{BTreeMap, BTreeSet};
@@ -127,7 +127,7 @@ impl Group {
         }
     }
 
-    pub(super) fn enter(&mut self, state: State, at: TimestampMs) {
+    pub(super) fn transition_to(&mut self, state: State, at: TimestampMs) {
         self.previous_state = self.state;
         self.state = state;
         self.state_timestamp_ms = Some(at);
@@ -170,8 +170,8 @@ impl Group {
         if self.state == State::Empty {
             return !protocol_type.is_empty() && !protocols.is_empty();
         }
-        let everyone = |name: &str| self.votes.get(name).copied().unwrap_or(0) == self.members.len();
-        self.protocol_type() == Some(protocol_type) && protocols.iter().any(|(name, _)| everyone(name))
+        let all_support = |name: &str| self.votes.get(name).copied().unwrap_or(0) == self.members.len();
+        self.protocol_type() == Some(protocol_type) && protocols.iter().any(|(name, _)| all_support(name))
     }
 
     /// Selects the most preferred protocol among those that all members support. The lowest name wins a tie.
@@ -215,14 +215,14 @@ impl Group {
     }
 
     /// Removes a member or pending member, and fails its deferred requests with `UNKNOWN_MEMBER_ID`.
-    pub(super) fn remove(&mut self, turn: &mut Turn<'_>, member_id: &str) {
+    pub(super) fn remove(&mut self, ctx: &mut HandlerContext<'_>, member_id: &str) {
         if let Some(member) = self.members.remove(member_id) {
             self.count_votes(&member.protocols, false);
             if let Some(instance_id) = &member.instance_id {
                 self.static_members.remove(instance_id);
             }
             self.joining -= usize::from(member.awaiting_join.is_some());
-            dismiss(turn, &member, "", ErrorCode::UnknownMemberId);
+            fail_deferred(ctx, &member, "", ErrorCode::UnknownMemberId);
         }
         if self.is_leader(member_id) {
             self.leader = self.members.keys().next().cloned();
@@ -232,10 +232,10 @@ impl Group {
     }
 
     /// Moves a static member to a new id and fences the deferred requests of the old id.
-    pub(super) fn replace_static(&mut self, turn: &mut Turn<'_>, old_id: &str, new_id: &Arc<str>) {
+    pub(super) fn replace_static(&mut self, ctx: &mut HandlerContext<'_>, old_id: &str, new_id: &Arc<str>) {
         let Some(mut member) = self.members.remove(old_id) else { return };
         self.joining -= usize::from(member.awaiting_join.is_some());
-        dismiss(turn, &member, old_id, ErrorCode::FencedInstanceId);
+        fail_deferred(ctx, &member, old_id, ErrorCode::FencedInstanceId);
         (member.awaiting_join, member.awaiting_sync) = (None, None);
         member.id = Arc::clone(new_id);
         if let Some(instance_id) = &member.instance_id {
@@ -251,8 +251,13 @@ impl Group {
     }
 
     /// Updates a member from its JoinGroup request and defers the reply.
-    pub(super) fn update_member(&mut self, turn: &mut Turn<'_>, member_id: &str, request: &JoinRequest<'_>) {
-        let protocols = intern(&request.protocols);
+    pub(super) fn update_member(
+        &mut self,
+        ctx: &mut HandlerContext<'_>,
+        member_id: &str,
+        request: &JoinRequest<'_>,
+    ) {
+        let protocols = copy_protocols(&request.protocols);
         let Some(member) = self.members.get_mut(member_id) else { return };
         let before = std::mem::replace(&mut member.protocols, protocols.clone());
         member.rebalance_timeout_ms = request.rebalance_timeout_ms();
@@ -260,7 +265,7 @@ impl Group {
         match member.awaiting_join.replace(request.token) {
             // The client retried. Answer the superseded request so that it does not hang.
             Some(earlier) => {
-                turn.join_reply(earlier, JoinReply::refused(ErrorCode::RebalanceInProgress, member_id));
+                ctx.join_reply(earlier, JoinReply::refused(ErrorCode::RebalanceInProgress, member_id));
             }
             None => self.joining += 1,
         }
@@ -344,7 +349,7 @@ impl Group {
 }
 
 /// Copies the protocols out of a request, dropping duplicate names.
-pub(super) fn intern(protocols: &[(&str, Bytes)]) -> Vec<(Arc<str>, Bytes)> {
+pub(super) fn copy_protocols(protocols: &[(&str, Bytes)]) -> Vec<(Arc<str>, Bytes)> {
     let mut kept: Vec<(Arc<str>, Bytes)> = Vec::with_capacity(protocols.len());
     for (name, metadata) in protocols {
         if !kept.iter().any(|(known, _)| **known == **name) {
@@ -355,11 +360,11 @@ pub(super) fn intern(protocols: &[(&str, Bytes)]) -> Vec<(Arc<str>, Bytes)> {
     kept
 }
 
-fn dismiss(turn: &mut Turn<'_>, member: &Member, member_id: &str, error: ErrorCode) {
+fn fail_deferred(ctx: &mut HandlerContext<'_>, member: &Member, member_id: &str, error: ErrorCode) {
     if let Some(token) = member.awaiting_join {
-        turn.join_reply(token, JoinReply::refused(error, member_id));
+        ctx.join_reply(token, JoinReply::refused(error, member_id));
     }
     if let Some(token) = member.awaiting_sync {
-        turn.sync_reply(token, SyncReply::refused(error));
+        ctx.sync_reply(token, SyncReply::refused(error));
     }
 }

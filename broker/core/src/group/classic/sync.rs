@@ -3,7 +3,7 @@
 use super::request::{SyncReply, SyncRequest};
 use super::state::{Group, State};
 use crate::diagnostics::GroupEventKind;
-use crate::group::turn::{Completion, Turn};
+use crate::group::context::{Completion, HandlerContext};
 use bytes::Bytes;
 use ottla_types::ErrorCode;
 use std::collections::BTreeMap;
@@ -11,13 +11,13 @@ use std::sync::Arc;
 
 /// An assignment whose record is not committed yet.
 #[derive(Debug)]
-pub struct StoredAssignment {
+pub struct PendingAssignment {
     group: Arc<str>,
     generation_id: i32,
     assignments: BTreeMap<Arc<str>, Bytes>,
 }
 
-impl StoredAssignment {
+impl PendingAssignment {
     pub(in crate::group) const fn group(&self) -> &Arc<str> {
         &self.group
     }
@@ -27,7 +27,7 @@ impl Group {
     /// Handles a SyncGroup request. Returns `None` if the reply is deferred.
     pub(in crate::group) fn sync(
         &mut self,
-        turn: &mut Turn<'_>,
+        ctx: &mut HandlerContext<'_>,
         request: &SyncRequest<'_>,
     ) -> Option<SyncReply> {
         if let Err(error) = self.validate_sync(request) {
@@ -37,11 +37,11 @@ impl Group {
             State::Empty => Some(SyncReply::refused(ErrorCode::UnknownMemberId)),
             State::PreparingRebalance => Some(SyncReply::refused(ErrorCode::RebalanceInProgress)),
             State::CompletingRebalance => {
-                self.await_assignment(turn, request);
+                self.await_assignment(ctx, request);
                 None
             }
             State::Stable => {
-                self.synced(turn, request.member_id);
+                self.synced(ctx, request.member_id);
                 Some(self.sync_reply(request.member_id))
             }
         }
@@ -52,27 +52,27 @@ impl Group {
         if request.generation_id != self.generation_id {
             return Err(ErrorCode::IllegalGeneration);
         }
-        let differs = |asked: Option<&str>, own: &Option<Arc<str>>| matches!((asked, own), (Some(asked), Some(own)) if *asked != **own);
+        let differs = |requested: Option<&str>, own: &Option<Arc<str>>| matches!((requested, own), (Some(requested), Some(own)) if *requested != **own);
         let differs = differs(request.protocol_type, &self.protocol_type)
             || differs(request.protocol_name, &self.protocol_name);
         if differs { Err(ErrorCode::InconsistentGroupProtocol) } else { Ok(()) }
     }
 
-    fn synced(&mut self, turn: &mut Turn<'_>, member_id: &str) {
+    fn synced(&mut self, ctx: &mut HandlerContext<'_>, member_id: &str) {
         self.pending_sync.remove(member_id);
         if self.pending_sync.is_empty() {
-            turn.timers.cancel(&self.sync_key());
+            ctx.timers.cancel(&self.sync_key());
         }
     }
 
-    fn await_assignment(&mut self, turn: &mut Turn<'_>, request: &SyncRequest<'_>) {
+    fn await_assignment(&mut self, ctx: &mut HandlerContext<'_>, request: &SyncRequest<'_>) {
         if let Some(member) = self.members.get_mut(request.member_id)
             && let Some(earlier) = member.awaiting_sync.replace(request.token)
         {
             // The client retried. Answer the superseded request so that it does not hang.
-            turn.sync_reply(earlier, SyncReply::refused(ErrorCode::RebalanceInProgress));
+            ctx.sync_reply(earlier, SyncReply::refused(ErrorCode::RebalanceInProgress));
         }
-        self.synced(turn, request.member_id);
+        self.synced(ctx, request.member_id);
         if !self.is_leader(request.member_id) {
             return;
         }
@@ -84,8 +84,8 @@ impl Group {
                 *known = Bytes::copy_from_slice(assignment);
             }
         }
-        turn.records.push(self.to_record(|member| assignments.get(&member.id).cloned().unwrap_or_default()));
-        turn.on_stored(Completion::ClassicSync(StoredAssignment {
+        ctx.records.push(self.to_record(|member| assignments.get(&member.id).cloned().unwrap_or_default()));
+        ctx.on_stored(Completion::ClassicSync(PendingAssignment {
             group: Arc::clone(&self.id),
             generation_id: self.generation_id,
             assignments,
@@ -96,8 +96,8 @@ impl Group {
     /// rebalance has started in the meantime.
     pub(in crate::group) fn assignment_stored(
         &mut self,
-        turn: &mut Turn<'_>,
-        mut assignment: StoredAssignment,
+        ctx: &mut HandlerContext<'_>,
+        mut assignment: PendingAssignment,
         stored: Result<(), ErrorCode>,
     ) {
         if self.state != State::CompletingRebalance || assignment.generation_id != self.generation_id {
@@ -108,14 +108,14 @@ impl Group {
                 for member in self.members.values_mut() {
                     member.assignment = assignment.assignments.remove(&member.id).unwrap_or_default();
                 }
-                self.propagate_assignments(turn, Ok(()));
-                self.enter(State::Stable, turn.at.wall_ms);
-                turn.counters.classic_rebalances += 1;
-                self.report(turn, self.leader.as_deref().unwrap_or_default(), GroupEventKind::Stabilized);
+                self.propagate_assignments(ctx, Ok(()));
+                self.transition_to(State::Stable, ctx.at.wall_ms);
+                ctx.counters.classic_rebalances += 1;
+                self.report(ctx, self.leader.as_deref().unwrap_or_default(), GroupEventKind::Stabilized);
             }
             Err(error) => {
-                self.propagate_assignments(turn, Err(error));
-                self.rebalance_or_complete_join(turn);
+                self.propagate_assignments(ctx, Err(error));
+                self.rebalance_or_complete_join(ctx);
             }
         }
     }

@@ -5,7 +5,7 @@
 //! Heartbeat requests a rejoin when the next step is ready.
 
 use super::draft::Draft;
-use super::heartbeat::{bump_epoch, check_room, reconcile, replace_static, set_session_timer};
+use super::heartbeat::{bump_epoch, check_capacity, reconcile, replace_static, set_session_timer};
 use super::leave::remove_members;
 use super::member::{Member, MemberState};
 use super::request::Partitions;
@@ -16,10 +16,10 @@ use crate::group::classic::{
     HeartbeatRequest, JoinReply, JoinRequest, LeaveResult, LeavingMember, SyncReply, SyncRequest,
 };
 use crate::group::consumer_protocol::{PROTOCOL_TYPE, Subscription, encode_assignment};
+use crate::group::context::HandlerContext;
 use crate::group::records::ClassicMetadata;
-use crate::group::timers::{Key, Purpose};
+use crate::group::timers::{Key, Payload};
 use crate::group::topics::Topics;
-use crate::group::turn::Turn;
 use bytes::Bytes;
 use ottla_types::{ErrorCode, base64_uuid};
 use std::sync::Arc;
@@ -27,7 +27,7 @@ use std::sync::Arc;
 /// Handles a JoinGroup request for a non-empty consumer group.
 pub(in crate::group) fn join(
     draft: &mut Draft<'_>,
-    turn: &mut Turn<'_>,
+    ctx: &mut HandlerContext<'_>,
     request: &JoinRequest<'_>,
 ) -> Result<JoinReply, ErrorCode> {
     let unknown = request.member_id.is_empty();
@@ -35,7 +35,7 @@ pub(in crate::group) fn join(
         "" => Arc::from(base64_uuid(request.fresh_id)),
         id => Arc::from(id),
     };
-    check_room(draft.group(), turn, &member_id, request.group_instance_id)?;
+    check_capacity(draft.group(), ctx, &member_id, request.group_instance_id)?;
     if !draft.group().supports_classic(request.protocol_type, &request.protocols) {
         return Err(ErrorCode::InconsistentGroupProtocol);
     }
@@ -49,27 +49,23 @@ pub(in crate::group) fn join(
         // This is a former member whose partitions may have been reassigned, so it must reset its state.
         return Err(ErrorCode::UnknownMemberId);
     }
-    let about = describe(&before, request, &subscription);
-    let resubscribed = about.subscribed_topics != before.about.subscribed_topics
-        || about.subscribed_regex != before.about.subscribed_regex;
-    if is_new || about != before.about {
-        let record = Member { about, ..before.clone() }.about_record(&Arc::clone(&draft.group().id));
+    let metadata = describe(&before, request, &subscription);
+    let resubscribed = metadata.subscribed_topics != before.metadata.subscribed_topics
+        || metadata.subscribed_regex != before.metadata.subscribed_regex;
+    if is_new || metadata != before.metadata {
+        let record = Member { metadata, ..before.clone() }.metadata_record(&Arc::clone(&draft.group().id));
         draft.push(record);
     }
     if is_new || resubscribed {
-        draft.report(
-            turn,
-            &before.id,
-            if is_new { GroupEventKind::Joined } else { GroupEventKind::Rejoined },
-        );
+        draft.report(ctx, &before.id, if is_new { GroupEventKind::Joined } else { GroupEventKind::Rejoined });
     }
-    bump_epoch(draft, turn, is_new || resubscribed)?;
-    let owned = owned_ids(&subscription, turn.topics);
-    let member = reconcile(draft, turn, before, Some(&owned))?;
+    bump_epoch(draft, ctx, is_new || resubscribed)?;
+    let owned = owned_ids(&subscription, ctx.topics);
+    let member = reconcile(draft, ctx, before, Some(&owned))?;
     let key = |of: fn(Arc<str>, Arc<str>) -> Key| of(Arc::clone(&draft.group().id), Arc::clone(&member.id));
-    turn.timers.cancel(&key(Key::ConsumerJoin));
-    set_session_timer(turn, &draft.group().id, &member);
-    turn.set_timer(key(Key::ConsumerSync), request.rebalance_timeout_ms(), Purpose::Plain);
+    ctx.timers.cancel(&key(Key::ConsumerJoin));
+    set_session_timer(ctx, &draft.group().id, &member);
+    ctx.set_timer(key(Key::ConsumerSync), request.rebalance_timeout_ms(), Payload::None);
     Ok(JoinReply {
         error: ErrorCode::None,
         member_id: Arc::clone(&member.id),
@@ -107,20 +103,20 @@ fn describe(
     request: &JoinRequest<'_>,
     subscription: &Subscription,
 ) -> crate::group::records::MemberValue {
-    let mut about = before.about.clone();
+    let mut metadata = before.metadata.clone();
     let protocols = request.protocols.iter();
-    about.classic = Some(ClassicMetadata {
+    metadata.classic = Some(ClassicMetadata {
         session_timeout_ms: request.session_timeout_ms,
         protocols: protocols.map(|(name, bytes)| (Arc::from(*name), Bytes::copy_from_slice(bytes))).collect(),
     });
-    about.instance_id = request.group_instance_id.map(Arc::from).or(about.instance_id);
-    about.rack_id = subscription.rack_id.clone().or(about.rack_id);
-    about.rebalance_timeout_ms = request.rebalance_timeout_ms();
-    about.client_id = Arc::from(request.client.id);
-    about.client_host = Arc::from(request.client.host);
-    about.subscribed_regex = None;
-    about.subscribed_topics = sorted(subscription.topics.clone());
-    about
+    metadata.instance_id = request.group_instance_id.map(Arc::from).or(metadata.instance_id);
+    metadata.rack_id = subscription.rack_id.clone().or(metadata.rack_id);
+    metadata.rebalance_timeout_ms = request.rebalance_timeout_ms();
+    metadata.client_id = Arc::from(request.client.id);
+    metadata.client_host = Arc::from(request.client.host);
+    metadata.subscribed_regex = None;
+    metadata.subscribed_topics = sorted(subscription.topics.clone());
+    metadata
 }
 
 fn owned_ids(subscription: &Subscription, topics: &dyn Topics) -> Partitions {
@@ -134,12 +130,12 @@ fn owned_ids(subscription: &Subscription, topics: &dyn Topics) -> Partitions {
 }
 
 fn protocol_name(member: &Member) -> Option<Arc<str>> {
-    member.about.classic.as_ref()?.protocols.first().map(|(name, _)| Arc::clone(name))
+    member.metadata.classic.as_ref()?.protocols.first().map(|(name, _)| Arc::clone(name))
 }
 
 /// Encodes the member's assignment in the version of its subscription.
 pub(super) fn assignment_of(member: &Member, topics: &dyn Topics) -> Bytes {
-    let metadata = member.about.classic.as_ref().and_then(|classic| classic.protocols.first());
+    let metadata = member.metadata.classic.as_ref().and_then(|classic| classic.protocols.first());
     let version =
         metadata.and_then(|(_, bytes)| Subscription::decode(bytes).ok()).map_or(0, |known| known.version);
     let assigned = member.assigned.iter().filter_map(|(id, partitions)| {
@@ -150,7 +146,7 @@ pub(super) fn assignment_of(member: &Member, topics: &dyn Topics) -> Bytes {
 
 pub(in crate::group) fn sync(
     group: &Group,
-    turn: &mut Turn<'_>,
+    ctx: &mut HandlerContext<'_>,
     request: &SyncRequest<'_>,
 ) -> Result<SyncReply, ErrorCode> {
     let member = group.classic_member(request.member_id, request.group_instance_id)?;
@@ -159,41 +155,41 @@ pub(in crate::group) fn sync(
     }
     let name = protocol_name(member);
     let other_type = request.protocol_type.is_some_and(|kind| kind != PROTOCOL_TYPE);
-    if other_type || request.protocol_name.is_some_and(|asked| name.as_deref() != Some(asked)) {
+    if other_type || request.protocol_name.is_some_and(|requested| name.as_deref() != Some(requested)) {
         return Err(ErrorCode::InconsistentGroupProtocol);
     }
     if group.epoch > member.epoch && member.state != MemberState::UnrevokedPartitions {
-        group.expect_join(turn, member);
+        group.expect_join(ctx, member);
         return Err(ErrorCode::RebalanceInProgress);
     }
-    turn.timers.cancel(&Key::ConsumerSync(Arc::clone(&group.id), Arc::clone(&member.id)));
-    set_session_timer(turn, &group.id, member);
+    ctx.timers.cancel(&Key::ConsumerSync(Arc::clone(&group.id), Arc::clone(&member.id)));
+    set_session_timer(ctx, &group.id, member);
     Ok(SyncReply {
         error: ErrorCode::None,
         protocol_type: Some(Arc::from(PROTOCOL_TYPE)),
         protocol_name: name,
-        assignment: assignment_of(member, turn.topics),
+        assignment: assignment_of(member, ctx.topics),
     })
 }
 
 /// Returns `REBALANCE_IN_PROGRESS` when the member must rejoin to continue its reconciliation.
 pub(in crate::group) fn heartbeat(
     group: &Group,
-    turn: &mut Turn<'_>,
+    ctx: &mut HandlerContext<'_>,
     request: &HeartbeatRequest<'_>,
 ) -> Result<(), ErrorCode> {
     let member = group.classic_member(request.member_id, request.group_instance_id)?;
     if request.generation_id != member.epoch {
         return Err(ErrorCode::IllegalGeneration);
     }
-    set_session_timer(turn, &group.id, member);
+    set_session_timer(ctx, &group.id, member);
     let next_step = match member.state {
         MemberState::UnrevokedPartitions => true,
-        MemberState::UnreleasedPartitions => !group.waits_for_others(member),
+        MemberState::UnreleasedPartitions => !group.has_unreleased_partitions(member),
         MemberState::Stable | MemberState::Unknown => false,
     };
     if member.epoch < group.epoch || next_step {
-        group.expect_join(turn, member);
+        group.expect_join(ctx, member);
         return Err(ErrorCode::RebalanceInProgress);
     }
     Ok(())
@@ -201,32 +197,32 @@ pub(in crate::group) fn heartbeat(
 
 pub(in crate::group) fn leave(
     draft: &mut Draft<'_>,
-    turn: &mut Turn<'_>,
-    leavers: &[LeavingMember<'_>],
+    ctx: &mut HandlerContext<'_>,
+    members: &[LeavingMember<'_>],
 ) -> Vec<LeaveResult> {
-    let mut left = Vec::with_capacity(leavers.len());
+    let mut left = Vec::with_capacity(members.len());
     let mut ids: Vec<Arc<str>> = Vec::new();
-    for leaver in leavers {
-        match find_leaver(draft.group(), leaver) {
+    for leaving in members {
+        match find_leaving_member(draft.group(), leaving) {
             Ok(id) => {
-                left.push(leaver.answer(ErrorCode::None));
+                left.push(leaving.result(ErrorCode::None));
                 if !ids.contains(&id) {
                     ids.push(id);
                 }
             }
-            Err(error) => left.push(leaver.answer(error)),
+            Err(error) => left.push(leaving.result(error)),
         }
     }
-    ids.iter().for_each(|id| draft.report(turn, id, GroupEventKind::Left));
-    remove_members(draft, turn, &ids);
+    ids.iter().for_each(|id| draft.report(ctx, id, GroupEventKind::Left));
+    remove_members(draft, ctx, &ids);
     left
 }
 
-fn find_leaver(group: &Group, leaver: &LeavingMember<'_>) -> Result<Arc<str>, ErrorCode> {
+fn find_leaving_member(group: &Group, leaving: &LeavingMember<'_>) -> Result<Arc<str>, ErrorCode> {
     // Administrators remove members of either protocol with this request.
-    let member = match (leaver.group_instance_id, leaver.member_id) {
+    let member = match (leaving.group_instance_id, leaving.member_id) {
         (Some(instance_id), "") => group.static_member(instance_id).ok_or(ErrorCode::UnknownMemberId)?,
-        (instance_id, member_id) => group.named_member(member_id, instance_id)?,
+        (instance_id, member_id) => group.find_member(member_id, instance_id)?,
     };
     Ok(Arc::clone(&member.id))
 }
@@ -234,12 +230,12 @@ fn find_leaver(group: &Group, leaver: &LeavingMember<'_>) -> Result<Arc<str>, Er
 impl Group {
     /// Looks up the sender of a request, which must use the classic protocol.
     fn classic_member(&self, member_id: &str, instance_id: Option<&str>) -> Result<&Member, ErrorCode> {
-        Some(self.named_member(member_id, instance_id)?)
+        Some(self.find_member(member_id, instance_id)?)
             .filter(|member| member.is_classic())
             .ok_or(ErrorCode::UnknownMemberId)
     }
 
-    fn named_member(&self, member_id: &str, instance_id: Option<&str>) -> Result<&Member, ErrorCode> {
+    fn find_member(&self, member_id: &str, instance_id: Option<&str>) -> Result<&Member, ErrorCode> {
         let member = match instance_id {
             None => self.members.get(member_id).map(AsRef::as_ref),
             Some(instance_id) => {
@@ -253,15 +249,15 @@ impl Group {
         member.ok_or(ErrorCode::UnknownMemberId)
     }
 
-    fn expect_join(&self, turn: &mut Turn<'_>, member: &Member) {
+    fn expect_join(&self, ctx: &mut HandlerContext<'_>, member: &Member) {
         let key = Key::ConsumerJoin(Arc::clone(&self.id), Arc::clone(&member.id));
-        if !turn.timers.contains(&key) {
-            turn.set_timer(key, member.about.rebalance_timeout_ms, Purpose::Plain);
+        if !ctx.timers.contains(&key) {
+            ctx.set_timer(key, member.metadata.rebalance_timeout_ms, Payload::None);
         }
     }
 
     /// True if another member still owns a partition of this member's target.
-    fn waits_for_others(&self, member: &Member) -> bool {
+    fn has_unreleased_partitions(&self, member: &Member) -> bool {
         let target = self.target(&member.id);
         let mut missing =
             target.iter().flat_map(|(topic, partitions)| partitions.iter().map(|p| (*topic, *p)));
@@ -273,7 +269,7 @@ impl Group {
 
     /// True if `protocols` is compatible with the group's classic members.
     fn supports_classic(&self, protocol_type: &str, protocols: &[(&str, Bytes)]) -> bool {
-        let mut classic = self.members.values().filter_map(|member| member.about.classic.as_ref());
+        let mut classic = self.members.values().filter_map(|member| member.metadata.classic.as_ref());
         protocol_type == PROTOCOL_TYPE
             && protocols
                 .iter()

@@ -1,7 +1,7 @@
 //! Describes a consumer group for ConsumerGroupDescribe and for diagnostics.
 
 use super::member::{Member, MemberState};
-use super::request::{DescribedMember, GroupDescription, plain};
+use super::request::{DescribedMember, GroupDescription, without_epochs};
 use super::state::Group;
 use crate::diagnostics::MemberName;
 use crate::group::settings::AssignorName;
@@ -29,14 +29,14 @@ impl Group {
     pub fn describe(&self, assignors: &[AssignorName]) -> GroupDescription {
         let members = self.members.values().map(|member| DescribedMember {
             member_id: Arc::clone(&member.id),
-            instance_id: member.about.instance_id.clone(),
-            rack_id: member.about.rack_id.clone(),
+            instance_id: member.metadata.instance_id.clone(),
+            rack_id: member.metadata.rack_id.clone(),
             member_epoch: member.epoch,
-            client_id: Arc::clone(&member.about.client_id),
-            client_host: Arc::clone(&member.about.client_host),
-            subscribed_topics: member.about.subscribed_topics.clone(),
-            subscribed_regex: member.about.subscribed_regex.clone(),
-            assignment: plain(&member.assigned),
+            client_id: Arc::clone(&member.metadata.client_id),
+            client_host: Arc::clone(&member.metadata.client_host),
+            subscribed_topics: member.metadata.subscribed_topics.clone(),
+            subscribed_regex: member.metadata.subscribed_regex.clone(),
+            assignment: without_epochs(&member.assigned),
             target: self.target(&member.id).as_ref().clone(),
             is_classic: member.is_classic(),
         });

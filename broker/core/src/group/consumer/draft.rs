@@ -2,8 +2,8 @@
 
 use super::state::Group;
 use crate::diagnostics::GroupEventKind;
+use crate::group::context::HandlerContext;
 use crate::group::records::Record;
-use crate::group::turn::Turn;
 use std::borrow::Cow;
 
 /// Collects records and applies them to a copy-on-write view of the group, so a heartbeat that changes
@@ -27,9 +27,9 @@ impl<'a> Draft<'a> {
     }
 
     /// Reports a membership event, provided that the draft currently contains the member.
-    pub(super) fn report(&self, turn: &mut Turn<'_>, member_id: &str, kind: GroupEventKind) {
+    pub(super) fn report(&self, ctx: &mut HandlerContext<'_>, member_id: &str, kind: GroupEventKind) {
         if let Some(member) = self.group.members.get(member_id) {
-            turn.report(&self.group.id, kind, member.name());
+            ctx.report(&self.group.id, kind, member.name());
         }
     }
 

@@ -3,16 +3,18 @@
 use super::draft::Draft;
 use super::member::{Member, MemberState};
 use super::reconcile::Reconciliation;
-use super::request::{HeartbeatReply, HeartbeatRequest, JOIN_EPOCH, LEAVE_STATIC_EPOCH, Partitions, plain};
+use super::request::{
+    HeartbeatReply, HeartbeatRequest, JOIN_EPOCH, LEAVE_STATIC_EPOCH, Partitions, without_epochs,
+};
 use super::state::Group;
 use super::subscribed::sorted;
 use super::subscription::{metadata_hash, refresh_regexes};
 use super::target::{subscribed_ids, update_target};
 use crate::diagnostics::GroupEventKind::{Joined, Rejoined};
+use crate::group::context::{HandlerContext, Refusal};
 use crate::group::records::{GroupValue, Record};
 use crate::group::settings::AssignorName;
-use crate::group::timers::{Key, Purpose};
-use crate::group::turn::{Refusal, Turn};
+use crate::group::timers::{Key, Payload};
 use ottla_types::{ErrorCode, base64_uuid};
 use std::sync::Arc;
 
@@ -21,7 +23,7 @@ pub(in crate::group) fn validate(
     request: &HeartbeatRequest<'_>,
     known: &[AssignorName],
 ) -> Result<(), Refusal> {
-    let invalid = |why: &'static str| Err(Refusal::new(ErrorCode::InvalidRequest, why));
+    let invalid = |message: &'static str| Err(Refusal::new(ErrorCode::InvalidRequest, message));
     let empty = |text: Option<&str>| text.is_some_and(|text| text.trim().is_empty());
     if request.group_id.trim().is_empty() {
         return invalid("GroupId can't be empty.");
@@ -54,12 +56,12 @@ pub(in crate::group) fn validate(
     match request.server_assignor.map(AssignorName::from_name) {
         Some(assignor) if !assignor.is_some_and(|assignor| known.contains(&assignor)) => {
             let names: Vec<_> = known.iter().map(|assignor| assignor.name()).collect();
-            let asked = request.server_assignor.unwrap_or_default();
-            let why = format!(
-                "ServerAssignor {asked} is not supported. Supported assignors: {}.",
+            let requested = request.server_assignor.unwrap_or_default();
+            let message = format!(
+                "ServerAssignor {requested} is not supported. Supported assignors: {}.",
                 names.join(", ")
             );
-            Err(Refusal::new(ErrorCode::UnsupportedAssignor, why))
+            Err(Refusal::new(ErrorCode::UnsupportedAssignor, message))
         }
         _ => Ok(()),
     }
@@ -73,52 +75,52 @@ pub(in crate::group) fn validate(
 /// `GROUP_MAX_SIZE_REACHED` or `INVALID_REGULAR_EXPRESSION`.
 pub(in crate::group) fn heartbeat(
     draft: &mut Draft<'_>,
-    turn: &mut Turn<'_>,
+    ctx: &mut HandlerContext<'_>,
     request: &HeartbeatRequest<'_>,
 ) -> Result<(HeartbeatReply, bool), Refusal> {
     let member_id: Arc<str> = match request.member_id {
         "" => Arc::from(base64_uuid(request.fresh_id)),
         id => Arc::from(id),
     };
-    check_room(draft.group(), turn, &member_id, request.instance_id)?;
+    check_capacity(draft.group(), ctx, &member_id, request.instance_id)?;
     let (before, is_new) = find_member(draft, request, &member_id)?;
-    let mut about = before.about.clone();
-    update_about(&mut about, request);
-    let resubscribed = about.subscribed_topics != before.about.subscribed_topics
-        || about.subscribed_regex != before.about.subscribed_regex;
-    if is_new || about != before.about {
-        draft.push(Member { about, ..before.clone() }.about_record(&Arc::clone(&draft.group().id)));
+    let mut metadata = before.metadata.clone();
+    update_metadata(&mut metadata, request);
+    let resubscribed = metadata.subscribed_topics != before.metadata.subscribed_topics
+        || metadata.subscribed_regex != before.metadata.subscribed_regex;
+    if is_new || metadata != before.metadata {
+        draft.push(Member { metadata, ..before.clone() }.metadata_record(&Arc::clone(&draft.group().id)));
     }
     if is_new || resubscribed {
-        draft.report(turn, &before.id, if is_new { Joined } else { Rejoined });
+        draft.report(ctx, &before.id, if is_new { Joined } else { Rejoined });
     }
-    let current = bump_epoch(draft, turn, is_new || resubscribed)?;
-    let member = reconcile(draft, turn, before.clone(), request.owned.as_ref())?;
-    set_session_timer(turn, &draft.group().id, &member);
-    let assignment = plain(&member.assigned);
-    let told = request.is_full() || assignment != plain(&before.assigned);
+    let current = bump_epoch(draft, ctx, is_new || resubscribed)?;
+    let member = reconcile(draft, ctx, before.clone(), request.owned.as_ref())?;
+    set_session_timer(ctx, &draft.group().id, &member);
+    let assignment = without_epochs(&member.assigned);
+    let send_assignment = request.is_full() || assignment != without_epochs(&before.assigned);
     let reply = HeartbeatReply {
         member_id: Arc::clone(&member.id),
         member_epoch: member.epoch,
-        heartbeat_interval_ms: turn.settings.consumer_heartbeat_interval_ms(request.group_id),
-        assignment: told.then_some(assignment),
+        heartbeat_interval_ms: ctx.settings.consumer_heartbeat_interval_ms(request.group_id),
+        assignment: send_assignment.then_some(assignment),
     };
     Ok((reply, current))
 }
 
 /// Enforces `group.consumer.max.size` for new members.
-pub(super) fn check_room(
+pub(super) fn check_capacity(
     group: &Group,
-    turn: &Turn<'_>,
+    ctx: &HandlerContext<'_>,
     member_id: &str,
     instance_id: Option<&str>,
 ) -> Result<(), Refusal> {
-    let max = turn.settings.broker.group_consumer_max_size;
+    let max = ctx.settings.broker.group_consumer_max_size;
     let known = group.members.contains_key(member_id)
         || instance_id.is_some_and(|instance_id| group.static_members.contains_key(instance_id));
     if !known && group.members.len() >= max {
-        let why = format!("The consumer group has reached its maximum capacity of {max} members.");
-        return Err(Refusal::new(ErrorCode::GroupMaxSizeReached, why));
+        let message = format!("The consumer group has reached its maximum capacity of {max} members.");
+        return Err(Refusal::new(ErrorCode::GroupMaxSizeReached, message));
     }
     Ok(())
 }
@@ -153,21 +155,21 @@ fn find_member(
         }
         Some(existing) if joins => {
             if !existing.is_classic() && existing.epoch != LEAVE_STATIC_EPOCH {
-                let why = format!(
+                let message = format!(
                     "Static member {member_id} with instance id {instance_id} cannot join the group because the \
                      instance id is owned by {} member.",
                     existing.id
                 );
-                return Err(Refusal::new(ErrorCode::UnreleasedInstanceId, why));
+                return Err(Refusal::new(ErrorCode::UnreleasedInstanceId, message));
             }
             Ok((replace_static(draft, &existing, member_id), false))
         }
         Some(existing) => {
-            let why = format!(
+            let message = format!(
                 "Static member {member_id} with instance id {instance_id} was fenced by member {}.",
                 existing.id
             );
-            Err(Refusal::new(ErrorCode::FencedInstanceId, why))
+            Err(Refusal::new(ErrorCode::FencedInstanceId, message))
         }
         None if joins => match draft.group().members.get(member_id) {
             Some(member) => Ok((Member::clone(member), false)),
@@ -196,12 +198,12 @@ fn check_epoch(member: &Member, request: &HeartbeatRequest<'_>) -> Result<(), Re
         return Ok(());
     }
     let relation = if received > member.epoch { "greater" } else { "smaller" };
-    let why = format!(
+    let message = format!(
         "The consumer group member has a {relation} member epoch ({received}) than the one known by the group \
          coordinator ({}). The member must abandon all its partitions and rejoin.",
         member.epoch
     );
-    Err(Refusal::new(ErrorCode::FencedMemberEpoch, why))
+    Err(Refusal::new(ErrorCode::FencedMemberEpoch, message))
 }
 
 /// Transfers a static member's assignment to its new id, starting at epoch 0.
@@ -210,7 +212,7 @@ pub(super) fn replace_static(draft: &mut Draft<'_>, old: &Member, new_id: &Arc<s
     let target = draft.group().target(&old.id);
     push_removal(draft, &old.id);
     let new = Member { id: Arc::clone(new_id), epoch: 0, previous_epoch: 0, ..old.clone() };
-    draft.push(new.about_record(&group));
+    draft.push(new.metadata_record(&group));
     draft.push(new.target_record(&group, &target));
     draft.push(new.current_record(&group));
     new
@@ -224,46 +226,46 @@ pub(super) fn push_removal(draft: &mut Draft<'_>, member_id: &Arc<str>) {
     draft.push(Record::Member(key, None));
 }
 
-fn update_about(about: &mut crate::group::records::MemberValue, request: &HeartbeatRequest<'_>) {
+fn update_metadata(metadata: &mut crate::group::records::MemberValue, request: &HeartbeatRequest<'_>) {
     let set = |field: &mut Option<Arc<str>>, value: Option<&str>| {
         if let Some(value) = value {
             *field = Some(Arc::from(value)).filter(|text: &Arc<str>| !text.is_empty());
         }
     };
-    set(&mut about.instance_id, request.instance_id);
-    set(&mut about.rack_id, request.rack_id);
-    set(&mut about.server_assignor, request.server_assignor);
-    set(&mut about.subscribed_regex, request.subscribed_regex);
+    set(&mut metadata.instance_id, request.instance_id);
+    set(&mut metadata.rack_id, request.rack_id);
+    set(&mut metadata.server_assignor, request.server_assignor);
+    set(&mut metadata.subscribed_regex, request.subscribed_regex);
     if request.rebalance_timeout_ms >= 0 {
-        about.rebalance_timeout_ms = request.rebalance_timeout_ms;
+        metadata.rebalance_timeout_ms = request.rebalance_timeout_ms;
     }
     if let Some(topics) = &request.subscribed_topics {
-        about.subscribed_topics = sorted(topics.iter().map(|topic| Arc::from(*topic)).collect());
+        metadata.subscribed_topics = sorted(topics.iter().map(|topic| Arc::from(*topic)).collect());
     }
-    if *about.client_id != *request.client.id {
-        about.client_id = Arc::from(request.client.id);
+    if *metadata.client_id != *request.client.id {
+        metadata.client_id = Arc::from(request.client.id);
     }
-    if *about.client_host != *request.client.host {
-        about.client_host = Arc::from(request.client.host);
+    if *metadata.client_host != *request.client.host {
+        metadata.client_host = Arc::from(request.client.host);
     }
-    about.classic = None;
+    metadata.classic = None;
 }
 
 /// Refreshes the regular expressions and the metadata hash, and bumps the group epoch on any change. Returns
 /// true if no further refresh is needed until the topic metadata changes.
 pub(super) fn bump_epoch(
     draft: &mut Draft<'_>,
-    turn: &mut Turn<'_>,
+    ctx: &mut HandlerContext<'_>,
     mut bump: bool,
 ) -> Result<bool, Refusal> {
-    if !bump && draft.group().checked_version == Some(turn.topics.version()) {
+    if !bump && draft.group().checked_version == Some(ctx.topics.version()) {
         return Ok(true);
     }
-    let current = refresh_regexes(draft, turn)?;
-    let metadata_hash = metadata_hash(draft.group(), turn.topics);
+    let current = refresh_regexes(draft, ctx)?;
+    let metadata_hash = metadata_hash(draft.group(), ctx.topics);
     bump |= metadata_hash != draft.group().metadata_hash;
     if bump {
-        turn.counters.consumer_rebalances += 1;
+        ctx.counters.consumer_rebalances += 1;
         let epoch = draft.group().epoch + 1;
         let value = GroupValue { epoch, metadata_hash };
         draft.push(Record::ConsumerGroup(Arc::clone(&draft.group().id), Some(value)));
@@ -274,16 +276,16 @@ pub(super) fn bump_epoch(
 /// Updates the target assignment and moves the member one step towards it.
 pub(super) fn reconcile(
     draft: &mut Draft<'_>,
-    turn: &mut Turn<'_>,
+    ctx: &mut HandlerContext<'_>,
     before: Member,
     owned: Option<&Partitions>,
 ) -> Result<Member, Refusal> {
-    let up_to_date = update_target(draft, turn);
-    let subscribed = (!up_to_date).then(|| subscribed_ids(draft, turn, &before.id));
+    let up_to_date = update_target(draft, ctx);
+    let subscribed = (!up_to_date).then(|| subscribed_ids(draft, ctx, &before.id));
     let group = draft.group();
     let mut member = before.clone();
     if let Some(known) = group.members.get(&before.id) {
-        member.about.clone_from(&known.about);
+        member.metadata.clone_from(&known.metadata);
     }
     if subscribed.is_none() && member.is_reconciled_to(group.assignment_epoch) {
         return Ok(member);
@@ -311,38 +313,38 @@ pub(super) fn reconcile(
         || member.pending_revocation != before.pending_revocation;
     if moved {
         let record = member.current_record(&group.id);
-        set_rebalance_timer(turn, &group.id, &member);
+        set_rebalance_timer(ctx, &group.id, &member);
         draft.push(record);
     }
     Ok(member)
 }
 
-fn set_rebalance_timer(turn: &mut Turn<'_>, group: &Arc<str>, member: &Member) {
+fn set_rebalance_timer(ctx: &mut HandlerContext<'_>, group: &Arc<str>, member: &Member) {
     let key = Key::ConsumerRebalance(Arc::clone(group), Arc::clone(&member.id));
     if member.state == MemberState::UnrevokedPartitions && !member.is_classic() {
-        turn.set_timer(key, member.about.rebalance_timeout_ms, Purpose::AtEpoch(member.epoch));
+        ctx.set_timer(key, member.metadata.rebalance_timeout_ms, Payload::AtEpoch(member.epoch));
     } else {
-        turn.timers.cancel(&key);
+        ctx.timers.cancel(&key);
     }
 }
 
-pub(super) fn set_session_timer(turn: &mut Turn<'_>, group: &Arc<str>, member: &Member) {
+pub(super) fn set_session_timer(ctx: &mut HandlerContext<'_>, group: &Arc<str>, member: &Member) {
     let timeout_ms = member.classic_session_timeout_ms();
-    let timeout_ms = timeout_ms.unwrap_or_else(|| turn.settings.consumer_session_timeout_ms(group));
+    let timeout_ms = timeout_ms.unwrap_or_else(|| ctx.settings.consumer_session_timeout_ms(group));
     let key = Key::ConsumerSession(Arc::clone(group), Arc::clone(&member.id));
-    turn.set_timer(key, timeout_ms, Purpose::Plain);
+    ctx.set_timer(key, timeout_ms, Payload::None);
 }
 
 impl Group {
     /// Starts the session and revocation timers, after a load or an upgrade from a classic group.
-    pub(in crate::group) fn loaded(&self, turn: &mut Turn<'_>) {
+    pub(in crate::group) fn loaded(&self, ctx: &mut HandlerContext<'_>) {
         for member in self.members.values() {
             // These timers may be left over from before an earlier downgrade.
             for of in [Key::ConsumerJoin, Key::ConsumerSync] {
-                turn.timers.cancel(&of(Arc::clone(&self.id), Arc::clone(&member.id)));
+                ctx.timers.cancel(&of(Arc::clone(&self.id), Arc::clone(&member.id)));
             }
-            set_session_timer(turn, &self.id, member);
-            set_rebalance_timer(turn, &self.id, member);
+            set_session_timer(ctx, &self.id, member);
+            set_rebalance_timer(ctx, &self.id, member);
         }
     }
 }

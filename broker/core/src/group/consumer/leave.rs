@@ -6,20 +6,20 @@ use super::member::Member;
 use super::request::{HeartbeatReply, HeartbeatRequest, LEAVE_STATIC_EPOCH};
 use super::subscription::{metadata_hash, refresh_regexes};
 use super::target::compute_target;
+use crate::group::context::{HandlerContext, Refusal};
 use crate::group::records::{GroupValue, Record};
-use crate::group::turn::{Refusal, Turn};
 use ottla_types::ErrorCode;
 use std::sync::Arc;
 
 /// Looks up the leaving member, or fails with `UNKNOWN_MEMBER_ID` or `FENCED_INSTANCE_ID`.
-pub(in crate::group) fn find_leaver(
+pub(in crate::group) fn find_leaving_member(
     draft: &Draft<'_>,
     request: &HeartbeatRequest<'_>,
 ) -> Result<Arc<Member>, Refusal> {
-    let unknown = |what: &str| {
+    let unknown = |id: &str| {
         Refusal::new(
             ErrorCode::UnknownMemberId,
-            format!("{what} is not a member of group {}.", request.group_id),
+            format!("{id} is not a member of group {}.", request.group_id),
         )
     };
     let group = draft.group();
@@ -29,20 +29,24 @@ pub(in crate::group) fn find_leaver(
     let member = group.static_members.get(instance_id).and_then(|id| group.members.get(id));
     let member = member.ok_or_else(|| unknown(instance_id))?;
     if *member.id != *request.member_id {
-        let why = format!("Instance id {instance_id} is owned by member {}.", member.id);
-        return Err(Refusal::new(ErrorCode::FencedInstanceId, why));
+        let message = format!("Instance id {instance_id} is owned by member {}.", member.id);
+        return Err(Refusal::new(ErrorCode::FencedInstanceId, message));
     }
     Ok(Arc::clone(member))
 }
 
 /// Handles the temporary leave of a static member, which keeps its partitions until its session expires.
 pub(in crate::group) fn leave_static(draft: &mut Draft<'_>, member: &Member) -> HeartbeatReply {
-    let mut gone = member.clone();
-    gone.epoch = LEAVE_STATIC_EPOCH;
-    gone.pending_revocation.clear();
+    let mut departed = member.clone();
+    departed.epoch = LEAVE_STATIC_EPOCH;
+    departed.pending_revocation.clear();
     // The next incarnation starts at epoch 0 and must be able to commit these partitions immediately.
-    gone.assigned.values_mut().flat_map(|partitions| partitions.values_mut()).for_each(|epoch| *epoch = 0);
-    let record = gone.current_record(&Arc::clone(&draft.group().id));
+    departed
+        .assigned
+        .values_mut()
+        .flat_map(|partitions| partitions.values_mut())
+        .for_each(|epoch| *epoch = 0);
+    let record = departed.current_record(&Arc::clone(&draft.group().id));
     draft.push(record);
     reply(member, LEAVE_STATIC_EPOCH)
 }
@@ -57,7 +61,11 @@ pub(in crate::group) fn reply(member: &Member, member_epoch: i32) -> HeartbeatRe
 }
 
 /// Removes members and bumps the group epoch once. The next target reassigns their partitions.
-pub(in crate::group) fn remove_members(draft: &mut Draft<'_>, turn: &mut Turn<'_>, ids: &[Arc<str>]) {
+pub(in crate::group) fn remove_members(
+    draft: &mut Draft<'_>,
+    ctx: &mut HandlerContext<'_>,
+    ids: &[Arc<str>],
+) {
     let group = Arc::clone(&draft.group().id);
     // The timers keep running in case the append fails. They are ignored once the member is removed.
     ids.iter().for_each(|id| push_removal(draft, id));
@@ -65,13 +73,13 @@ pub(in crate::group) fn remove_members(draft: &mut Draft<'_>, turn: &mut Turn<'_
         return;
     }
     // Every expression in use has compiled before. If one fails now, it keeps its previous matches.
-    let _ = refresh_regexes(draft, turn);
-    turn.counters.consumer_rebalances += 1;
-    let metadata_hash = metadata_hash(draft.group(), turn.topics);
+    let _ = refresh_regexes(draft, ctx);
+    ctx.counters.consumer_rebalances += 1;
+    let metadata_hash = metadata_hash(draft.group(), ctx.topics);
     let value = GroupValue { epoch: draft.group().epoch + 1, metadata_hash };
     draft.push(Record::ConsumerGroup(group, Some(value)));
     if draft.group().members.is_empty() {
         // The timestamp of the empty target records when the retention of the group's offsets began.
-        compute_target(draft, turn);
+        compute_target(draft, ctx);
     }
 }

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Partitions by topic, each with the member epoch at which it was assigned.
-pub type Owned = BTreeMap<TopicId, BTreeMap<i32, i32>>;
+pub type OwnedPartitions = BTreeMap<TopicId, BTreeMap<i32, i32>>;
 
 /// A member's progress towards the target assignment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -48,48 +48,48 @@ impl MemberState {
 pub struct Member {
     pub id: Arc<str>,
     /// The subscription and client details from the member's requests.
-    pub about: MemberValue,
+    pub metadata: MemberValue,
     /// The epoch expected in the member's next request.
     pub epoch: i32,
     /// Still accepted from a member that lost the response with its new epoch.
     pub previous_epoch: i32,
     pub state: MemberState,
-    pub assigned: Owned,
+    pub assigned: OwnedPartitions,
     /// Partitions that the member owns until it acknowledges their revocation.
-    pub pending_revocation: Owned,
+    pub pending_revocation: OwnedPartitions,
 }
 
 impl Member {
     #[must_use]
     pub fn new(id: Arc<str>) -> Self {
-        let about = MemberValue { rebalance_timeout_ms: -1, ..MemberValue::default() };
+        let metadata = MemberValue { rebalance_timeout_ms: -1, ..MemberValue::default() };
         Self {
             id,
-            about,
+            metadata,
             epoch: 0,
             previous_epoch: 0,
             state: MemberState::Stable,
-            assigned: Owned::new(),
-            pending_revocation: Owned::new(),
+            assigned: OwnedPartitions::new(),
+            pending_revocation: OwnedPartitions::new(),
         }
     }
 
     pub(in crate::group) fn name(&self) -> MemberName {
         MemberName {
             id: self.id.clone(),
-            client_id: self.about.client_id.clone(),
-            client_host: self.about.client_host.clone(),
+            client_id: self.metadata.client_id.clone(),
+            client_host: self.metadata.client_host.clone(),
         }
     }
 
     /// Estimates the member's memory without its subscription, which may be shared.
     pub(in crate::group) fn memory_bytes(&self) -> usize {
-        let about = &self.about;
-        let names = [&about.instance_id, &about.rack_id, &about.subscribed_regex]
+        let metadata = &self.metadata;
+        let names = [&metadata.instance_id, &metadata.rack_id, &metadata.subscribed_regex]
             .into_iter()
             .flatten()
-            .chain([&self.id, &about.client_id]);
-        let protocols = about.classic.iter().flat_map(|classic| &classic.protocols);
+            .chain([&self.id, &metadata.client_id]);
+        let protocols = metadata.classic.iter().flat_map(|classic| &classic.protocols);
         MEMBER_BYTES
             + names
                 .map(|name| name.len())
@@ -104,12 +104,12 @@ impl Member {
 
     #[must_use]
     pub const fn is_classic(&self) -> bool {
-        self.about.classic.is_some()
+        self.metadata.classic.is_some()
     }
 
     /// The epoch at which a partition was assigned, if the member owns it or is still revoking it.
     pub(super) fn epoch_of(&self, topic: TopicId, partition: i32) -> Option<i32> {
-        let of = |owned: &Owned| owned.get(&topic)?.get(&partition).copied();
+        let of = |owned: &OwnedPartitions| owned.get(&topic)?.get(&partition).copied();
         of(&self.assigned).or_else(|| of(&self.pending_revocation))
     }
 
@@ -121,8 +121,8 @@ impl Member {
         MemberKey { group: Arc::clone(group), member: Arc::clone(&self.id) }
     }
 
-    pub(super) fn about_record(&self, group: &Arc<str>) -> Record {
-        Record::Member(self.key(group), Some(self.about.clone()))
+    pub(super) fn metadata_record(&self, group: &Arc<str>) -> Record {
+        Record::Member(self.key(group), Some(self.metadata.clone()))
     }
 
     pub(super) fn current_record(&self, group: &Arc<str>) -> Record {
@@ -149,11 +149,11 @@ impl Member {
     }
 
     pub(super) fn classic_session_timeout_ms(&self) -> Option<i32> {
-        self.about.classic.as_ref().map(|classic: &ClassicMetadata| classic.session_timeout_ms)
+        self.metadata.classic.as_ref().map(|classic: &ClassicMetadata| classic.session_timeout_ms)
     }
 }
 
-fn owned_to_record(owned: &Owned) -> Vec<TopicPartitions> {
+fn owned_to_record(owned: &OwnedPartitions) -> Vec<TopicPartitions> {
     let topics = owned.iter().map(|(topic_id, partitions)| TopicPartitions {
         topic_id: *topic_id,
         partitions: partitions.keys().copied().collect(),
@@ -163,8 +163,8 @@ fn owned_to_record(owned: &Owned) -> Vec<TopicPartitions> {
 }
 
 /// Records from before Kafka 4.3 have no assignment epochs, so the member epoch is used instead.
-fn owned_from_record(topics: &[TopicPartitions], member_epoch: i32) -> Owned {
-    let mut owned = Owned::new();
+fn owned_from_record(topics: &[TopicPartitions], member_epoch: i32) -> OwnedPartitions {
+    let mut owned = OwnedPartitions::new();
     for topic in topics {
         let epoch = |at: usize| topic.assignment_epochs.get(at).copied().unwrap_or(member_epoch);
         let partitions = topic.partitions.iter().enumerate().map(|(at, partition)| (*partition, epoch(at)));

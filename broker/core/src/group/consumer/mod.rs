@@ -34,9 +34,9 @@ pub(in crate::group) use classic::{
 };
 pub(in crate::group) use draft::Draft;
 pub(in crate::group) use heartbeat::{heartbeat, validate};
-pub(in crate::group) use leave::{find_leaver, leave_static, remove_members, reply as leave_reply};
-pub use member::{Member, MemberState, Owned};
-pub(in crate::group) use migrate::{downgrade, may_downgrade, upgrade};
+pub(in crate::group) use leave::{find_leaving_member, leave_static, remove_members, reply as leave_reply};
+pub use member::{Member, MemberState, OwnedPartitions};
+pub(in crate::group) use migrate::{can_downgrade, downgrade, upgrade};
 pub use request::{
     DescribedMember, GroupDescription, HeartbeatReply, HeartbeatRequest, JOIN_EPOCH, LEAVE_EPOCH,
     LEAVE_STATIC_EPOCH, Partitions,

@@ -31,7 +31,7 @@ impl Group {
         if epoch == member.epoch || planted::is(Bug::ForgetGeneration) {
             return Ok(());
         }
-        if epoch < 0 || epoch > member.epoch || !has_all_since(member, epoch, topics, cluster) {
+        if epoch < 0 || epoch > member.epoch || !owns_all_since(member, epoch, topics, cluster) {
             return Err(stale);
         }
         Ok(())
@@ -61,7 +61,7 @@ impl Group {
 }
 
 /// True if all of these partitions were assigned to the member at or before `epoch`.
-fn has_all_since(member: &Member, epoch: i32, topics: &[CommitTopic<'_>], cluster: &dyn Topics) -> bool {
+fn owns_all_since(member: &Member, epoch: i32, topics: &[CommitTopic<'_>], cluster: &dyn Topics) -> bool {
     topics.iter().all(|topic| {
         let named = || cluster.by_name(topic.name).map(|known| known.id);
         let id = if topic.topic_id.is_zero() { named() } else { Some(topic.topic_id) };

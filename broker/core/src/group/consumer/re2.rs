@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn what_re2_refuses_is_refused() {
+    fn invalid_re2_syntax_is_refused() {
         for pattern in [
             ".*+",
             "a{2}{3}",

@@ -3,9 +3,9 @@
 //! Invariants: a partition is assigned only if it has no owner, and it is released only after the member has
 //! acknowledged the revocation.
 
-use super::member::{Member, MemberState, Owned};
+use super::member::{Member, MemberState, OwnedPartitions};
 use super::request::Partitions;
-use crate::group::turn::Refusal;
+use crate::group::context::Refusal;
 use ottla_types::{ErrorCode, TopicId};
 use std::collections::BTreeSet;
 
@@ -33,9 +33,9 @@ impl Reconciliation<'_> {
             }
             MemberState::Unknown => {
                 if self.owned.is_none_or(|owned| !owned.is_empty()) {
-                    let why = "The consumer group member is in a unknown state. \
+                    let message = "The consumer group member is in a unknown state. \
                                The member must abandon all its partitions and rejoin.";
-                    return Err(Refusal::new(ErrorCode::FencedMemberEpoch, why));
+                    return Err(Refusal::new(ErrorCode::FencedMemberEpoch, message));
                 }
                 self.advance(member, self.target_epoch);
             }
@@ -43,48 +43,48 @@ impl Reconciliation<'_> {
         Ok(())
     }
 
-    fn still_owns(&self, revoked: &Owned) -> bool {
+    fn still_owns(&self, revoked: &OwnedPartitions) -> bool {
         let Some(owned) = self.owned else { return true };
         let owns =
             |topic, partition| owned.get(topic).is_some_and(|own: &BTreeSet<i32>| own.contains(partition));
         revoked.iter().any(|(topic, partitions)| partitions.keys().any(|partition| owns(topic, partition)))
     }
 
-    fn wants(&self, topic: TopicId, partition: i32) -> bool {
+    fn is_in_target(&self, topic: TopicId, partition: i32) -> bool {
         self.subscribed.is_none_or(|topics| topics.contains(&topic))
             && self.target.get(&topic).is_some_and(|partitions| partitions.contains(&partition))
     }
 
-    fn advance(&self, member: &mut Member, epoch_meanwhile: i32) {
-        let mut kept = Owned::new();
-        let mut revoked = Owned::new();
+    fn advance(&self, member: &mut Member, revocation_epoch: i32) {
+        let mut kept = OwnedPartitions::new();
+        let mut revoked = OwnedPartitions::new();
         for (topic, partitions) in &member.assigned {
             for (partition, epoch) in partitions {
-                let to = if self.wants(*topic, *partition) { &mut kept } else { &mut revoked };
+                let to = if self.is_in_target(*topic, *partition) { &mut kept } else { &mut revoked };
                 to.entry(*topic).or_default().insert(*partition, *epoch);
             }
         }
         if !revoked.is_empty() && self.still_owns(&revoked) {
             member.state = MemberState::UnrevokedPartitions;
-            member.advance(epoch_meanwhile);
+            member.advance(revocation_epoch);
             member.assigned = kept;
             member.pending_revocation = revoked;
             return;
         }
-        let unreleased = self.give_free(&mut kept, member);
+        let unreleased = self.assign_unowned(&mut kept, member);
         member.state = if unreleased { MemberState::UnreleasedPartitions } else { MemberState::Stable };
         member.advance(self.target_epoch);
         member.assigned = kept;
-        member.pending_revocation = Owned::new();
+        member.pending_revocation = OwnedPartitions::new();
     }
 
     /// Assigns the target's unowned partitions. Returns true if another member still owns any of the rest.
-    fn give_free(&self, kept: &mut Owned, member: &Member) -> bool {
+    fn assign_unowned(&self, kept: &mut OwnedPartitions, member: &Member) -> bool {
         let mut unreleased = false;
         for (topic, partitions) in self.target {
             for partition in partitions {
                 let has = kept.get(topic).is_some_and(|kept| kept.contains_key(partition));
-                if has || !self.wants(*topic, *partition) {
+                if has || !self.is_in_target(*topic, *partition) {
                     continue;
                 }
                 // A partition that this member has just revoked can be reassigned to it immediately.

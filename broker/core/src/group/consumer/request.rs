@@ -1,6 +1,6 @@
 //! Version-independent requests and replies of ConsumerGroupHeartbeat and ConsumerGroupDescribe.
 
-use super::member::Owned;
+use super::member::OwnedPartitions;
 use crate::group::classic::Client;
 use crate::group::records::TopicNames;
 use ottla_types::{TopicId, Uuid};
@@ -90,6 +90,6 @@ pub struct DescribedMember {
     pub is_classic: bool,
 }
 
-pub(super) fn plain(owned: &Owned) -> Partitions {
+pub(super) fn without_epochs(owned: &OwnedPartitions) -> Partitions {
     owned.iter().map(|(topic, partitions)| (*topic, partitions.keys().copied().collect())).collect()
 }

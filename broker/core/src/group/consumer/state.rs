@@ -128,9 +128,9 @@ impl Group {
     }
 
     /// The topics that a member subscribes to, by name or by regular expression.
-    pub(super) fn topics_of<'a>(&'a self, about: &'a MemberValue) -> impl Iterator<Item = &'a Arc<str>> {
-        let regex = about.subscribed_regex.as_ref().and_then(|regex| self.regexes.get(regex));
-        about.subscribed_topics.iter().chain(regex.into_iter().flat_map(|regex| &regex.topics))
+    pub(super) fn topics_of<'a>(&'a self, metadata: &'a MemberValue) -> impl Iterator<Item = &'a Arc<str>> {
+        let regex = metadata.subscribed_regex.as_ref().and_then(|regex| self.regexes.get(regex));
+        metadata.subscribed_topics.iter().chain(regex.into_iter().flat_map(|regex| &regex.topics))
     }
 
     #[must_use]
@@ -162,9 +162,9 @@ impl Group {
 
     /// The assignor that most members request, or the first configured one if none is requested.
     pub(super) fn preferred_assignor(&self, known: &[AssignorName]) -> AssignorName {
-        let asked = self.members.values().filter_map(|member| member.about.server_assignor.as_deref());
+        let requested = self.members.values().filter_map(|member| member.metadata.server_assignor.as_deref());
         let mut votes: BTreeMap<AssignorName, usize> = BTreeMap::new();
-        for name in asked.filter_map(AssignorName::from_name).filter(|name| known.contains(name)) {
+        for name in requested.filter_map(AssignorName::from_name).filter(|name| known.contains(name)) {
             *votes.entry(name).or_default() += 1;
         }
         let default = known.first().copied().unwrap_or(AssignorName::Uniform);
@@ -179,7 +179,7 @@ impl Group {
                 self.metadata_hash = value.metadata_hash;
             }
             Record::PartitionMetadata(_, value) => self.has_partition_metadata = value.is_some(),
-            Record::Member(key, Some(about)) => self.put_about(&key.member, about),
+            Record::Member(key, Some(metadata)) => self.put_metadata(&key.member, metadata),
             Record::Member(key, None) => self.remove_member(&key.member),
             Record::Target(_, value) => {
                 self.assignment_epoch = value.map_or(-1, |value| value.assignment_epoch);
@@ -214,13 +214,15 @@ impl Group {
         }
     }
 
-    fn put_about(&mut self, id: &Arc<str>, about: &MemberValue) {
-        if let Some(instance_id) = &about.instance_id {
+    fn put_metadata(&mut self, id: &Arc<str>, metadata: &MemberValue) {
+        if let Some(instance_id) = &metadata.instance_id {
             self.static_members.insert(Arc::clone(instance_id), Arc::clone(id));
         }
-        let about =
-            MemberValue { subscribed_topics: self.subscribed.add(&about.subscribed_topics), ..about.clone() };
-        let before = std::mem::replace(&mut self.member_mut(id).about, about);
+        let metadata = MemberValue {
+            subscribed_topics: self.subscribed.add(&metadata.subscribed_topics),
+            ..metadata.clone()
+        };
+        let before = std::mem::replace(&mut self.member_mut(id).metadata, metadata);
         self.subscribed.remove(&before.subscribed_topics);
     }
 
@@ -232,8 +234,8 @@ impl Group {
     fn remove_member(&mut self, id: &str) {
         self.release(id);
         let Some(member) = self.members.remove(id) else { return };
-        self.subscribed.remove(&member.about.subscribed_topics);
-        if let Some(instance_id) = &member.about.instance_id
+        self.subscribed.remove(&member.metadata.subscribed_topics);
+        if let Some(instance_id) = &member.metadata.instance_id
             && self.static_members.get(instance_id).is_some_and(|current| **current == *id)
         {
             self.static_members.remove(instance_id);
@@ -298,10 +300,10 @@ impl Group {
         assert_eq!(held, self.owners.clone().into_iter().collect::<BTreeMap<_, _>>(), "owners");
         for (name, id) in &self.static_members {
             let member = self.members.get(id).unwrap_or_else(|| panic!("static {name} is not a member"));
-            assert_eq!(member.about.instance_id.as_ref(), Some(name));
+            assert_eq!(member.metadata.instance_id.as_ref(), Some(name));
         }
         let named: BTreeSet<_> =
-            self.members.values().flat_map(|member| member.about.subscribed_topics.iter()).collect();
+            self.members.values().flat_map(|member| member.metadata.subscribed_topics.iter()).collect();
         assert_eq!(named, self.subscribed.names().collect(), "subscribed topics");
         assert!(self.assignment_epoch <= self.epoch, "the target is not ahead of the group");
     }

@@ -2,9 +2,9 @@
 
 use super::draft::Draft;
 use super::state::Group;
+use crate::group::context::{HandlerContext, Refusal};
 use crate::group::records::{Record, RegexValue};
 use crate::group::topics::Topics;
-use crate::group::turn::{Refusal, Turn};
 use ottla_types::{ErrorCode, TimestampMs};
 use regex::{Regex, RegexBuilder};
 use std::collections::BTreeSet;
@@ -18,7 +18,7 @@ const REGEX_MAX_LENGTH: usize = 4_096;
 
 /// Compiles an RE2 expression that matches entire topic names, or fails with `INVALID_REGULAR_EXPRESSION`.
 pub(super) fn compile(regex: &str) -> Result<Regex, Refusal> {
-    let refuse = |why: String| Refusal::new(ErrorCode::InvalidRegularExpression, why);
+    let refuse = |message: String| Refusal::new(ErrorCode::InvalidRegularExpression, message);
     if regex.len() > REGEX_MAX_LENGTH {
         return Err(refuse(format!("SubscribedTopicRegex is longer than {REGEX_MAX_LENGTH} bytes.")));
     }
@@ -36,46 +36,47 @@ pub(super) fn compile(regex: &str) -> Result<Regex, Refusal> {
     })
 }
 
-fn resolve(turn: &Turn<'_>, regex: &str) -> Result<RegexValue, Refusal> {
+fn resolve(ctx: &HandlerContext<'_>, regex: &str) -> Result<RegexValue, Refusal> {
     let compiled = compile(regex)?;
-    let mut topics = turn.topics.names();
+    let mut topics = ctx.topics.names();
     topics.retain(|name| compiled.is_match(name));
-    Ok(RegexValue { topics, version: turn.topics.version(), timestamp_ms: turn.at.wall_ms })
+    Ok(RegexValue { topics, version: ctx.topics.version(), timestamp_ms: ctx.at.wall_ms })
 }
 
 /// Resolves new and outdated expressions and deletes unused ones. Returns true if all expressions are up to
 /// date with the topic metadata.
-pub(super) fn refresh_regexes(draft: &mut Draft<'_>, turn: &Turn<'_>) -> Result<bool, Refusal> {
-    let about = draft.group().members.values().map(|member| &member.about);
-    let used: BTreeSet<Arc<str>> = about.filter_map(|about| about.subscribed_regex.clone()).collect();
+pub(super) fn refresh_regexes(draft: &mut Draft<'_>, ctx: &HandlerContext<'_>) -> Result<bool, Refusal> {
+    let metadata = draft.group().members.values().map(|member| &member.metadata);
+    let used: BTreeSet<Arc<str>> =
+        metadata.filter_map(|metadata| metadata.subscribed_regex.clone()).collect();
     let unused = draft.group().regexes.keys().filter(|regex| !used.contains(*regex));
     for regex in unused.cloned().collect::<Vec<_>>() {
         let tombstone = draft.group().regex_tombstone(&regex);
         draft.push(tombstone);
     }
-    let interval_ms = TimestampMs::from(turn.settings.broker.group_consumer_regex_refresh_interval_ms);
+    let interval_ms = TimestampMs::from(ctx.settings.broker.group_consumer_regex_refresh_interval_ms);
     let mut current = true;
     for regex in used {
         let group = Arc::clone(&draft.group().id);
         if let Some(known) = draft.group().regexes.get(&regex) {
-            let age_ms = turn.at.wall_ms.saturating_sub(known.timestamp_ms);
-            let looked_ms =
-                turn.at.wall_ms.saturating_sub(known.timestamp_ms.max(draft.group().checked_at_ms));
-            let changed = turn.topics.version() > known.version;
-            if changed && (0..REGEX_MIN_REFRESH_MS).contains(&looked_ms) {
+            let age_ms = ctx.at.wall_ms.saturating_sub(known.timestamp_ms);
+            let since_check_ms =
+                ctx.at.wall_ms.saturating_sub(known.timestamp_ms.max(draft.group().checked_at_ms));
+            let changed = ctx.topics.version() > known.version;
+            if changed && (0..REGEX_MIN_REFRESH_MS).contains(&since_check_ms) {
                 current = false;
                 continue;
             }
             if !changed && age_ms < interval_ms {
                 continue;
             }
-            let value = resolve(turn, &regex)?;
+            let value = resolve(ctx, &regex)?;
             if value.topics == known.topics && age_ms < interval_ms {
                 continue;
             }
             draft.push(Record::Regex { group, regex, value: Some(value) });
         } else {
-            let value = resolve(turn, &regex)?;
+            let value = resolve(ctx, &regex)?;
             draft.push(Record::Regex { group, regex, value: Some(value) });
         }
     }

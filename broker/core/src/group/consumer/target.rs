@@ -2,58 +2,58 @@
 
 use super::assignor::{MemberSpec, TopicSpec, TopicSpecs, assign};
 use super::draft::Draft;
+use crate::group::context::HandlerContext;
 use crate::group::records::{Record, TargetValue};
-use crate::group::timers::{Key, Purpose};
-use crate::group::turn::Turn;
+use crate::group::timers::{Key, Payload};
 use ottla_types::{TimestampMs, TopicId};
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 /// Recomputes an outdated target, at most once per assignment interval (KIP-1263). Returns false and sets a
 /// timer if the computation is delayed.
-pub(super) fn update_target(draft: &mut Draft<'_>, turn: &mut Turn<'_>) -> bool {
+pub(super) fn update_target(draft: &mut Draft<'_>, ctx: &mut HandlerContext<'_>) -> bool {
     let group = draft.group();
     if group.epoch <= group.assignment_epoch {
         return true;
     }
-    let interval_ms = turn.settings.consumer_assignment_interval_ms(&group.id);
+    let interval_ms = ctx.settings.consumer_assignment_interval_ms(&group.id);
     let last = group.assignment_timestamp_ms;
-    let left_ms = last.saturating_add(TimestampMs::from(interval_ms)).saturating_sub(turn.at.wall_ms);
+    let left_ms = last.saturating_add(TimestampMs::from(interval_ms)).saturating_sub(ctx.at.wall_ms);
     // If the wall clock jumped backwards, compute now rather than wait longer than the interval.
-    if last > 0 && left_ms > 0 && last <= turn.at.wall_ms && !group.targets.is_empty() {
+    if last > 0 && left_ms > 0 && last <= ctx.at.wall_ms && !group.targets.is_empty() {
         let left_ms = i32::try_from(left_ms).unwrap_or(interval_ms);
-        turn.set_timer(Key::ConsumerAssign(Arc::clone(&group.id)), left_ms, Purpose::Plain);
+        ctx.set_timer(Key::ConsumerAssign(Arc::clone(&group.id)), left_ms, Payload::None);
         return false;
     }
-    compute_target(draft, turn);
+    compute_target(draft, ctx);
     true
 }
 
 /// Runs the assignor and writes records for the members whose target changed.
-pub(in crate::group) fn compute_target(draft: &mut Draft<'_>, turn: &Turn<'_>) {
+pub(in crate::group) fn compute_target(draft: &mut Draft<'_>, ctx: &HandlerContext<'_>) {
     let group = draft.group();
-    let (topics, ids) = topic_specs(draft, turn);
+    let (topics, ids) = topic_specs(draft, ctx);
     // Equal subscriptions are one allocation, so its address identifies them.
     let mut resolved: HashMap<_, Arc<BTreeSet<TopicId>>> = HashMap::new();
     let members: Vec<MemberSpec> = group
         .members
         .values()
         .map(|member| {
-            let subscribed = group.topics_of(&member.about).filter_map(|name| ids.get(name).copied());
+            let subscribed = group.topics_of(&member.metadata).filter_map(|name| ids.get(name).copied());
             let key = (
-                member.about.subscribed_topics.first().map(std::ptr::from_ref),
-                &member.about.subscribed_regex,
+                member.metadata.subscribed_topics.first().map(std::ptr::from_ref),
+                &member.metadata.subscribed_regex,
             );
             MemberSpec {
                 id: Arc::clone(&member.id),
-                instance_id: member.about.instance_id.clone(),
-                rack_id: member.about.rack_id.clone(),
+                instance_id: member.metadata.instance_id.clone(),
+                rack_id: member.metadata.rack_id.clone(),
                 topics: Arc::clone(resolved.entry(key).or_insert_with(|| Arc::new(subscribed.collect()))),
                 current: group.target(&member.id),
             }
         })
         .collect();
-    let assignor = group.preferred_assignor(&turn.settings.broker.group_consumer_assignors);
+    let assignor = group.preferred_assignor(&ctx.settings.broker.group_consumer_assignors);
     let targets = assign(assignor, &members, &topics);
     let id = Arc::clone(&group.id);
     let epoch = group.epoch;
@@ -64,14 +64,14 @@ pub(in crate::group) fn compute_target(draft: &mut Draft<'_>, turn: &Turn<'_>) {
         }
     }
     records.into_iter().for_each(|record| draft.push(record));
-    let value = TargetValue { assignment_epoch: epoch, assignment_timestamp_ms: turn.at.wall_ms };
+    let value = TargetValue { assignment_epoch: epoch, assignment_timestamp_ms: ctx.at.wall_ms };
     draft.push(Record::Target(id, Some(value)));
 }
 
-fn topic_specs(draft: &Draft<'_>, turn: &Turn<'_>) -> (TopicSpecs, HashMap<Arc<str>, TopicId>) {
+fn topic_specs(draft: &Draft<'_>, ctx: &HandlerContext<'_>) -> (TopicSpecs, HashMap<Arc<str>, TopicId>) {
     let mut specs = TopicSpecs::new();
     let mut ids = HashMap::new();
-    for topic in draft.group().subscribed_topics().into_iter().filter_map(|name| turn.topics.by_name(name)) {
+    for topic in draft.group().subscribed_topics().into_iter().filter_map(|name| ctx.topics.by_name(name)) {
         ids.insert(topic.name, topic.id);
         specs.insert(topic.id, TopicSpec { partitions: topic.partitions, racks: topic.racks });
     }
@@ -79,11 +79,15 @@ fn topic_specs(draft: &Draft<'_>, turn: &Turn<'_>) -> (TopicSpecs, HashMap<Arc<s
 }
 
 /// The topics in a member's current or target assignment that it still subscribes to.
-pub(super) fn subscribed_ids(draft: &Draft<'_>, turn: &Turn<'_>, member_id: &str) -> BTreeSet<TopicId> {
+pub(super) fn subscribed_ids(
+    draft: &Draft<'_>,
+    ctx: &HandlerContext<'_>,
+    member_id: &str,
+) -> BTreeSet<TopicId> {
     let group = draft.group();
     let Some(member) = group.members.get(member_id) else { return BTreeSet::new() };
-    let subscribed: BTreeSet<&Arc<str>> = group.topics_of(&member.about).collect();
+    let subscribed: BTreeSet<&Arc<str>> = group.topics_of(&member.metadata).collect();
     let is_subscribed =
-        |id: &TopicId| turn.topics.by_id(*id).is_some_and(|topic| subscribed.contains(&topic.name));
+        |id: &TopicId| ctx.topics.by_id(*id).is_some_and(|topic| subscribed.contains(&topic.name));
     member.assigned.keys().chain(group.target(member_id).keys()).copied().filter(is_subscribed).collect()
 }

@@ -5,7 +5,7 @@ use crate::group::classic::{
     self, HeartbeatRequest, JoinReply, JoinRequest, LeaveRequest, LeaveResult, SyncReply, SyncRequest,
 };
 use crate::group::consumer;
-use crate::group::turn::{Completion, CoordinatorResult};
+use crate::group::context::{Completion, CoordinatorResult};
 use ottla_types::ErrorCode;
 use std::sync::Arc;
 
@@ -17,47 +17,47 @@ impl Shard {
     /// token.
     pub fn join(
         &mut self,
-        call: RequestContext<'_>,
+        request_ctx: RequestContext<'_>,
         request: &JoinRequest<'_>,
     ) -> CoordinatorResult<Option<JoinReply>> {
         if let Err(error) = self.validate_join(request).and_then(|()| self.reserve_join(request)) {
             return CoordinatorResult::without_records(Some(JoinReply::refused(error, request.member_id)));
         }
-        let (mut parts, mut turn) = self.turn(call);
+        let (mut state, mut ctx) = self.begin(request_ctx);
         let mut replaced = None;
-        if let Some(Group::Consumer(group)) = parts.groups.get(request.group_id) {
+        if let Some(Group::Consumer(group)) = state.groups.get(request.group_id) {
             if !group.members().is_empty() {
-                let reply = parts.join_consumer(&mut turn, request);
-                return turn.outcome(Some(reply));
+                let reply = state.join_consumer(&mut ctx, request);
+                return ctx.finish(Some(reply));
             }
             // An empty group may change its protocol at any time.
             if request.member_id.is_empty() {
-                turn.records = group.tombstones();
-                replaced = parts.groups.remove(request.group_id);
+                ctx.records = group.tombstones();
+                replaced = state.groups.remove(request.group_id);
             }
         }
-        let known = matches!(parts.groups.get(request.group_id), Some(Group::Classic(_)));
+        let known = matches!(state.groups.get(request.group_id), Some(Group::Classic(_)));
         if !known && !request.member_id.is_empty() {
             let refused = JoinReply::refused(ErrorCode::UnknownMemberId, request.member_id);
             return CoordinatorResult::without_records(Some(refused));
         }
         if !known {
             let id: Arc<str> = Arc::from(request.group_id);
-            let group = classic::Group::new(Arc::clone(&id), turn.at.wall_ms);
-            parts.groups.insert(id, Group::Classic(Box::new(group)));
+            let group = classic::Group::new(Arc::clone(&id), ctx.at.wall_ms);
+            state.groups.insert(id, Group::Classic(Box::new(group)));
         }
-        let Some(Group::Classic(group)) = parts.groups.get_mut(request.group_id) else {
-            return turn.outcome(Some(JoinReply::refused(ErrorCode::UnknownMemberId, request.member_id)));
+        let Some(Group::Classic(group)) = state.groups.get_mut(request.group_id) else {
+            return ctx.finish(Some(JoinReply::refused(ErrorCode::UnknownMemberId, request.member_id)));
         };
-        let reply = group.join(&mut turn, request);
+        let reply = group.join(&mut ctx, request);
         if !known {
             // The group's record must precede any other record that refers to the group.
-            turn.records.push(group.to_empty_record());
+            ctx.records.push(group.to_empty_record());
             if reply.is_none() || replaced.is_some() {
-                turn.on_stored(Completion::ClassicJoin(Arc::from(request.group_id), request.token, replaced));
+                ctx.on_stored(Completion::ClassicJoin(Arc::from(request.group_id), request.token, replaced));
             }
         }
-        turn.outcome(reply)
+        ctx.finish(reply)
     }
 
     fn validate_join(&self, request: &JoinRequest<'_>) -> Result<(), ErrorCode> {
@@ -81,24 +81,25 @@ impl Shard {
     /// token.
     pub fn sync(
         &mut self,
-        call: RequestContext<'_>,
+        request_ctx: RequestContext<'_>,
         request: &SyncRequest<'_>,
     ) -> CoordinatorResult<Option<SyncReply>> {
-        if let Err(error) = self.validate_named(request.group_id).and_then(|()| self.reserve_sync(request)) {
+        if let Err(error) = self.validate_group_id(request.group_id).and_then(|()| self.reserve_sync(request))
+        {
             return CoordinatorResult::without_records(Some(SyncReply::refused(error)));
         }
-        let (parts, mut turn) = self.turn(call);
-        let reply = match parts.groups.get_mut(request.group_id) {
-            Some(Group::Classic(group)) => group.sync(&mut turn, request),
+        let (state, mut ctx) = self.begin(request_ctx);
+        let reply = match state.groups.get_mut(request.group_id) {
+            Some(Group::Classic(group)) => group.sync(&mut ctx, request),
             Some(Group::Consumer(group)) => {
-                Some(consumer::classic_sync(group, &mut turn, request).unwrap_or_else(SyncReply::refused))
+                Some(consumer::classic_sync(group, &mut ctx, request).unwrap_or_else(SyncReply::refused))
             }
             None => Some(SyncReply::refused(ErrorCode::UnknownMemberId)),
         };
-        turn.outcome(reply)
+        ctx.finish(reply)
     }
 
-    pub(super) fn validate_named(&self, group_id: &str) -> Result<(), ErrorCode> {
+    pub(super) fn validate_group_id(&self, group_id: &str) -> Result<(), ErrorCode> {
         self.check_active()?;
         if group_id.is_empty() { Err(ErrorCode::InvalidGroupId) } else { Ok(()) }
     }
@@ -110,20 +111,20 @@ impl Shard {
     /// `FENCED_INSTANCE_ID` if it is not part of the current generation.
     pub fn heartbeat(
         &mut self,
-        call: RequestContext<'_>,
+        request_ctx: RequestContext<'_>,
         request: &HeartbeatRequest<'_>,
     ) -> Result<CoordinatorResult<()>, ErrorCode> {
         if !self.active {
             return Ok(CoordinatorResult::without_records(()));
         }
-        self.validate_named(request.group_id)?;
-        let (parts, mut turn) = self.turn(call);
-        match parts.groups.get_mut(request.group_id) {
-            Some(Group::Classic(group)) => group.heartbeat(&mut turn, request)?,
-            Some(Group::Consumer(group)) => consumer::classic_heartbeat(group, &mut turn, request)?,
+        self.validate_group_id(request.group_id)?;
+        let (state, mut ctx) = self.begin(request_ctx);
+        match state.groups.get_mut(request.group_id) {
+            Some(Group::Classic(group)) => group.heartbeat(&mut ctx, request)?,
+            Some(Group::Consumer(group)) => consumer::classic_heartbeat(group, &mut ctx, request)?,
             None => return Err(ErrorCode::UnknownMemberId),
         }
-        Ok(turn.outcome(()))
+        Ok(ctx.finish(()))
     }
 
     /// Handles LeaveGroup, with one result per member.
@@ -132,21 +133,23 @@ impl Shard {
     /// The whole request fails if the shard is loading or the group id is empty.
     pub fn leave(
         &mut self,
-        call: RequestContext<'_>,
+        request_ctx: RequestContext<'_>,
         request: &LeaveRequest<'_>,
     ) -> Result<CoordinatorResult<Vec<LeaveResult>>, ErrorCode> {
-        self.validate_named(request.group_id)?;
-        let (parts, mut turn) = self.turn(call);
-        let reply = match parts.groups.get_mut(request.group_id) {
-            Some(Group::Classic(group)) => group.leave(&mut turn, &request.members),
+        self.validate_group_id(request.group_id)?;
+        let (state, mut ctx) = self.begin(request_ctx);
+        let reply = match state.groups.get_mut(request.group_id) {
+            Some(Group::Classic(group)) => group.leave(&mut ctx, &request.members),
             Some(Group::Consumer(group)) => {
                 let mut draft = consumer::Draft::of(group);
-                let left = consumer::classic_leave(&mut draft, &mut turn, &request.members);
-                turn.records = draft.records;
+                let left = consumer::classic_leave(&mut draft, &mut ctx, &request.members);
+                ctx.records = draft.records;
                 left
             }
-            None => request.members.iter().map(|leaver| leaver.answer(ErrorCode::UnknownMemberId)).collect(),
+            None => {
+                request.members.iter().map(|leaving| leaving.result(ErrorCode::UnknownMemberId)).collect()
+            }
         };
-        Ok(turn.outcome(reply))
+        Ok(ctx.finish(reply))
     }
 }

@@ -1,14 +1,14 @@
 //! Routes requests and timeouts to consumer groups, creating or migrating a group where needed.
 
-use super::{Group, Parts, RequestContext, Shard};
+use super::{Group, RequestContext, Shard, ShardState};
 use crate::diagnostics::GroupEventKind;
 use crate::group::classic::{JoinReply, JoinRequest};
 use crate::group::consumer::{
     self, Draft, HeartbeatReply, HeartbeatRequest, JOIN_EPOCH, LEAVE_STATIC_EPOCH, classic_join,
     compute_target,
 };
-use crate::group::timers::{Key, Purpose};
-use crate::group::turn::{Completion, CoordinatorResult, Refusal, Turn};
+use crate::group::context::{Completion, CoordinatorResult, HandlerContext, Refusal};
+use crate::group::timers::{Key, Payload};
 use ottla_types::ErrorCode;
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ impl Shard {
     /// Handles ConsumerGroupHeartbeat, which members also use to join and leave.
     pub fn consumer_heartbeat(
         &mut self,
-        call: RequestContext<'_>,
+        request_ctx: RequestContext<'_>,
         request: &HeartbeatRequest<'_>,
     ) -> Result<CoordinatorResult<HeartbeatReply>, Refusal> {
         self.check_active().map_err(|code| Refusal::new(code, "The coordinator is loading its groups."))?;
@@ -29,13 +29,13 @@ impl Shard {
                 )
             })?;
         }
-        let (mut parts, mut turn) = self.turn(call);
+        let (mut state, mut ctx) = self.begin(request_ctx);
         let reply = if request.member_epoch < JOIN_EPOCH {
-            parts.leave_consumer(&mut turn, request)?
+            state.leave_consumer(&mut ctx, request)?
         } else {
-            parts.heartbeat_consumer(&mut turn, request)?
+            state.heartbeat_consumer(&mut ctx, request)?
         };
-        Ok(turn.outcome(reply))
+        Ok(ctx.finish(reply))
     }
 }
 
@@ -43,10 +43,10 @@ fn not_found(group_id: &str) -> Refusal {
     Refusal::new(ErrorCode::GroupIdNotFound, format!("Consumer group {group_id} not found."))
 }
 
-impl Parts<'_> {
+impl ShardState<'_> {
     fn heartbeat_consumer(
         &mut self,
-        turn: &mut Turn<'_>,
+        ctx: &mut HandlerContext<'_>,
         request: &HeartbeatRequest<'_>,
     ) -> Result<HeartbeatReply, Refusal> {
         let joins = request.member_epoch == JOIN_EPOCH;
@@ -61,22 +61,22 @@ impl Parts<'_> {
             }
             Some(Group::Classic(group)) if joins => {
                 upgraded = true;
-                consumer::upgrade(group, turn)?
+                consumer::upgrade(group, ctx)?
             }
             Some(Group::Classic(_)) | None => return Err(not_found(request.group_id)),
         };
-        let (reply, current) = consumer::heartbeat(&mut draft, turn, request)?;
+        let (reply, current) = consumer::heartbeat(&mut draft, ctx, request)?;
         if upgraded {
-            draft.group().loaded(turn);
+            draft.group().loaded(ctx);
         }
-        turn.records = draft.records;
+        ctx.records = draft.records;
         match self.groups.get_mut(request.group_id) {
             Some(Group::Classic(group)) if upgraded => {
-                group.dismiss_all(turn, ErrorCode::RebalanceInProgress);
-                group.cancel_timers(turn);
+                group.fail_all_deferred(ctx, ErrorCode::RebalanceInProgress);
+                group.cancel_timers(ctx);
             }
             Some(Group::Consumer(group)) if current => {
-                group.topics_checked(turn.topics.version(), turn.at.wall_ms);
+                group.topics_checked(ctx.topics.version(), ctx.at.wall_ms);
             }
             _ => {}
         }
@@ -85,91 +85,95 @@ impl Parts<'_> {
 
     fn leave_consumer(
         &mut self,
-        turn: &mut Turn<'_>,
+        ctx: &mut HandlerContext<'_>,
         request: &HeartbeatRequest<'_>,
     ) -> Result<HeartbeatReply, Refusal> {
         let Some(Group::Consumer(group)) = self.groups.get(request.group_id) else {
             return Err(not_found(request.group_id));
         };
         let mut draft = Draft::of(group);
-        let member = consumer::find_leaver(&draft, request)?;
+        let member = consumer::find_leaving_member(&draft, request)?;
         if request.member_epoch == LEAVE_STATIC_EPOCH {
             let reply = consumer::leave_static(&mut draft, &member);
-            turn.records = draft.records;
+            ctx.records = draft.records;
             return Ok(reply);
         }
-        turn.report(&Arc::from(request.group_id), GroupEventKind::Left, member.name());
-        self.remove_consumer(turn, request.group_id, &member.id, None);
+        ctx.report(&Arc::from(request.group_id), GroupEventKind::Left, member.name());
+        self.remove_consumer(ctx, request.group_id, &member.id, None);
         Ok(consumer::leave_reply(&member, request.member_epoch))
     }
 
     /// Removes a member, and downgrades the group if only classic members remain.
     fn remove_consumer(
         &mut self,
-        turn: &mut Turn<'_>,
+        ctx: &mut HandlerContext<'_>,
         group_id: &str,
         member_id: &Arc<str>,
-        retry: Option<(Key, Purpose)>,
+        retry: Option<(Key, Payload)>,
     ) {
         let Some(Group::Consumer(group)) = self.groups.get(group_id) else { return };
         let mut draft = Draft::of(group);
-        consumer::remove_members(&mut draft, turn, std::slice::from_ref(member_id));
-        if !consumer::may_downgrade(group, turn, member_id, false) {
-            turn.records = draft.records;
+        consumer::remove_members(&mut draft, ctx, std::slice::from_ref(member_id));
+        if !consumer::can_downgrade(group, ctx, member_id, false) {
+            ctx.records = draft.records;
             return;
         }
         // The tombstones of the group cover the member.
-        let mut classic = consumer::downgrade(draft.group(), turn);
-        turn.records = group.tombstones();
-        turn.records.push(classic.to_record(|member| member.assignment.clone()));
-        classic.loaded(turn);
-        classic.prepare_rebalance(turn);
-        self.prepare(turn, classic, retry);
+        let mut classic = consumer::downgrade(draft.group(), ctx);
+        ctx.records = group.tombstones();
+        ctx.records.push(classic.to_record(|member| member.assignment.clone()));
+        classic.loaded(ctx);
+        classic.prepare_rebalance(ctx);
+        self.stage_downgrade(ctx, classic, retry);
     }
 
-    fn prepare(
+    fn stage_downgrade(
         &mut self,
-        turn: &mut Turn<'_>,
+        ctx: &mut HandlerContext<'_>,
         classic: crate::group::classic::Group,
-        retry: Option<(Key, Purpose)>,
+        retry: Option<(Key, Payload)>,
     ) {
         let id = Arc::clone(classic.id());
-        self.prepared.insert(Arc::clone(&id), classic);
-        turn.on_stored(Completion::Downgrade(id, retry));
+        self.downgrades.insert(Arc::clone(&id), classic);
+        ctx.on_stored(Completion::Downgrade(id, retry));
     }
 
     /// Removes a member whose session, revocation, join or sync timer has expired.
     pub(super) fn member_expired(
         &mut self,
-        turn: &mut Turn<'_>,
+        ctx: &mut HandlerContext<'_>,
         (group_id, member_id): (&Arc<str>, &Arc<str>),
-        timer: (Key, Purpose),
+        timer: (Key, Payload),
     ) {
         let Some(Group::Consumer(group)) = self.groups.get(group_id) else { return };
         let Some(member) = group.members().get(member_id) else { return };
-        if matches!(timer.1, Purpose::AtEpoch(epoch) if epoch != member.epoch) {
+        if matches!(timer.1, Payload::AtEpoch(epoch) if epoch != member.epoch) {
             return;
         }
         let kind = match timer.0 {
             Key::ConsumerSession(..) => GroupEventKind::SessionExpired,
             _ => GroupEventKind::RebalanceTimedOut,
         };
-        turn.report(group_id, kind, member.name());
-        self.remove_consumer(turn, group_id, member_id, Some(timer));
+        ctx.report(group_id, kind, member.name());
+        self.remove_consumer(ctx, group_id, member_id, Some(timer));
     }
 
     /// Computes a target that was delayed by the assignment interval.
-    pub(super) fn assign(&mut self, turn: &mut Turn<'_>, group_id: &Arc<str>) {
+    pub(super) fn assign(&mut self, ctx: &mut HandlerContext<'_>, group_id: &Arc<str>) {
         let Some(Group::Consumer(group)) = self.groups.get(group_id) else { return };
         if group.needs_target() {
             let mut draft = Draft::of(group);
-            compute_target(&mut draft, turn);
-            turn.records = draft.records;
+            compute_target(&mut draft, ctx);
+            ctx.records = draft.records;
         }
     }
 
     /// Handles a JoinGroup request for a non-empty consumer group.
-    pub(super) fn join_consumer(&mut self, turn: &mut Turn<'_>, request: &JoinRequest<'_>) -> JoinReply {
+    pub(super) fn join_consumer(
+        &mut self,
+        ctx: &mut HandlerContext<'_>,
+        request: &JoinRequest<'_>,
+    ) -> JoinReply {
         let Some(Group::Consumer(group)) = self.groups.get(request.group_id) else {
             return JoinReply::refused(ErrorCode::UnknownMemberId, request.member_id);
         };
@@ -177,8 +181,8 @@ impl Parts<'_> {
         let (id, member_id) = (Arc::from(request.group_id), Arc::from(request.member_id));
         let before =
             [Key::ConsumerJoin(Arc::clone(&id), Arc::clone(&member_id)), Key::ConsumerSync(id, member_id)];
-        let before = before.map(|key| (turn.timers.get(&key), key));
-        let reply = match classic_join(&mut draft, turn, request) {
+        let before = before.map(|key| (ctx.timers.get(&key), key));
+        let reply = match classic_join(&mut draft, ctx, request) {
             Ok(reply) => reply,
             Err(error) => return JoinReply::refused(error, request.member_id),
         };
@@ -186,16 +190,16 @@ impl Parts<'_> {
         let replaces =
             request.group_instance_id.is_some() && draft.group().members().len() == group.members().len();
         let was_mixed = group.members().values().any(|member| !member.is_classic());
-        if replaces && was_mixed && consumer::may_downgrade(draft.group(), turn, "", true) {
-            let mut classic = consumer::downgrade(draft.group(), turn);
-            turn.records = group.tombstones();
-            turn.records.push(classic.to_record(|member| member.assignment.clone()));
-            classic.loaded(turn);
-            self.prepare(turn, classic, None);
+        if replaces && was_mixed && consumer::can_downgrade(draft.group(), ctx, "", true) {
+            let mut classic = consumer::downgrade(draft.group(), ctx);
+            ctx.records = group.tombstones();
+            ctx.records.push(classic.to_record(|member| member.assignment.clone()));
+            classic.loaded(ctx);
+            self.stage_downgrade(ctx, classic, None);
         } else {
-            turn.records = draft.records;
-            if !turn.records.is_empty() {
-                turn.on_stored(Completion::ConsumerJoin(before));
+            ctx.records = draft.records;
+            if !ctx.records.is_empty() {
+                ctx.on_stored(Completion::ConsumerJoin(before));
             }
         }
         reply

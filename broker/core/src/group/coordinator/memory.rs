@@ -187,7 +187,7 @@ impl Shard {
                 Some(
                     member.memory_bytes()
                         + member
-                            .about
+                            .metadata
                             .subscribed_topics
                             .iter()
                             .map(|name| NAME_BYTES + name.len())

@@ -27,9 +27,9 @@
 //! - Replaying the log restores all durable state, regardless of what existed only in memory.
 //! - A deferred request is answered exactly once, and a timer bounds its wait.
 
+mod admin;
 mod classic;
 mod consumer;
-mod manage;
 mod memory;
 mod observe;
 mod offsets;
@@ -39,15 +39,17 @@ mod stall;
 pub(in crate::group) mod tests;
 mod timeouts;
 
-pub use manage::{DescribeError, GroupListing, GroupType, ListFilter};
+pub use admin::{DescribeError, GroupListing, GroupType, ListFilter};
 pub use memory::MemoryQuota;
 pub use observe::{GroupSummary, Stats};
 pub use stall::{PROGRESS_INTERVAL_MS, Progress};
 
+use super::context::{
+    AppendId, Completion, Completions, CoordinatorResult, Counters, Effect, HandlerContext, Timestamps,
+};
 use super::settings::GroupSettings;
-use super::timers::{Key, Purpose, Timers};
+use super::timers::{Key, Payload, Timers};
 use super::topics::Topics;
-use super::turn::{AppendId, Completion, Completions, CoordinatorResult, Counters, Effect, Timestamps, Turn};
 use super::{classic as classic_group, consumer as consumer_group, offsets as offset_store};
 use crate::diagnostics::GroupEvent;
 use ottla_types::ErrorCode;
@@ -88,14 +90,14 @@ pub struct Shard {
     /// The group at which the scan for expired offsets resumes; `None` between scans.
     expiry_cursor: Option<Arc<str>>,
     /// Downgraded groups, each of which replaces its consumer group when its record is replayed.
-    prepared: BTreeMap<Arc<str>, classic_group::Group>,
+    downgrades: BTreeMap<Arc<str>, classic_group::Group>,
 }
 
 /// The shard's state, borrowed separately from the handler context.
-struct Parts<'a> {
+struct ShardState<'a> {
     groups: &'a mut Groups,
     offsets: &'a offset_store::Store,
-    prepared: &'a mut BTreeMap<Arc<str>, classic_group::Group>,
+    downgrades: &'a mut BTreeMap<Arc<str>, classic_group::Group>,
 }
 
 /// Maps an append error to the error that Kafka's coordinator returns to clients.
@@ -126,14 +128,15 @@ impl Shard {
         self.settings = settings;
     }
 
-    fn turn<'a>(&'a mut self, call: RequestContext<'a>) -> (Parts<'a>, Turn<'a>) {
+    fn begin<'a>(&'a mut self, request_ctx: RequestContext<'a>) -> (ShardState<'a>, HandlerContext<'a>) {
         // Undrained events belong to a request that was rejected.
         self.events.clear();
-        let parts = Parts { groups: &mut self.groups, offsets: &self.offsets, prepared: &mut self.prepared };
-        let turn = Turn {
-            at: call.at,
+        let state =
+            ShardState { groups: &mut self.groups, offsets: &self.offsets, downgrades: &mut self.downgrades };
+        let ctx = HandlerContext {
+            at: request_ctx.at,
             settings: &self.settings,
-            topics: call.topics,
+            topics: request_ctx.topics,
             timers: &mut self.timers,
             effects: &mut self.effects,
             completions: &mut self.completions,
@@ -143,7 +146,7 @@ impl Shard {
             append: None,
             atomic: true,
         };
-        (parts, turn)
+        (state, ctx)
     }
 
     fn check_active(&self) -> Result<(), ErrorCode> {
@@ -151,31 +154,31 @@ impl Shard {
     }
 
     /// Finishes loading: starts the timers and begins to accept requests.
-    pub fn loaded(&mut self, call: RequestContext<'_>) -> CoordinatorResult<()> {
+    pub fn loaded(&mut self, request_ctx: RequestContext<'_>) -> CoordinatorResult<()> {
         self.active = true;
         self.memory.is_estimate = true;
         self.measure_memory();
-        let interval_ms = match self.offsets.has_deleted_topics(call.topics) {
+        let interval_ms = match self.offsets.has_deleted_topics(request_ctx.topics) {
             true => 0,
             false => self.settings.broker.offsets_retention_check_interval_ms,
         };
-        self.timers.set(Key::OffsetExpiry, call.at.now_ms.saturating_add(interval_ms), Purpose::Plain);
-        let (parts, mut turn) = self.turn(call);
-        for group in parts.groups.values_mut() {
+        self.timers.set(Key::OffsetExpiry, request_ctx.at.now_ms.saturating_add(interval_ms), Payload::None);
+        let (state, mut ctx) = self.begin(request_ctx);
+        for group in state.groups.values_mut() {
             match group {
-                Group::Classic(group) => group.loaded(&mut turn),
-                Group::Consumer(group) => group.loaded(&mut turn),
+                Group::Classic(group) => group.loaded(&mut ctx),
+                Group::Consumer(group) => group.loaded(&mut ctx),
             }
         }
-        turn.outcome(())
+        ctx.finish(())
     }
 
     /// Consumes the shard and returns `NOT_COORDINATOR` replies for all deferred requests.
-    pub fn unloaded(mut self, call: RequestContext<'_>) -> Vec<Effect> {
-        let (parts, mut turn) = self.turn(call);
-        for group in parts.groups.values_mut() {
+    pub fn unloaded(mut self, request_ctx: RequestContext<'_>) -> Vec<Effect> {
+        let (state, mut ctx) = self.begin(request_ctx);
+        for group in state.groups.values_mut() {
             if let Group::Classic(group) = group {
-                group.dismiss_all(&mut turn, ErrorCode::NotCoordinator);
+                group.fail_all_deferred(&mut ctx, ErrorCode::NotCoordinator);
             }
         }
         self.effects
@@ -194,31 +197,31 @@ impl Shard {
     /// Reports that the records of `append` are committed, or that appending them failed.
     pub fn stored(
         &mut self,
-        call: RequestContext<'_>,
+        request_ctx: RequestContext<'_>,
         append: AppendId,
         stored: Result<(), ErrorCode>,
     ) -> CoordinatorResult<()> {
         let stored = stored.map_err(append_error);
         let completion = self.completions.take(append);
-        let (parts, mut turn) = self.turn(call);
+        let (state, mut ctx) = self.begin(request_ctx);
         match completion {
             Some(Completion::ClassicSync(assignment)) => {
-                if let Some(Group::Classic(group)) = parts.groups.get_mut(assignment.group()) {
-                    group.assignment_stored(&mut turn, assignment, stored);
+                if let Some(Group::Classic(group)) = state.groups.get_mut(assignment.group()) {
+                    group.assignment_stored(&mut ctx, assignment, stored);
                 }
             }
             Some(Completion::ClassicStaticJoin(replacement)) => {
-                if let Some(Group::Classic(group)) = parts.groups.get_mut(replacement.group()) {
-                    group.replacement_stored(&mut turn, *replacement, stored);
+                if let Some(Group::Classic(group)) = state.groups.get_mut(replacement.group()) {
+                    group.replacement_stored(&mut ctx, *replacement, stored);
                 }
             }
             Some(Completion::ClassicJoin(id, token, replaced)) => {
-                if let (Some(Group::Classic(group)), Err(error)) = (parts.groups.get_mut(&id), stored) {
-                    group.join_not_stored(&mut turn, token, error);
+                if let (Some(Group::Classic(group)), Err(error)) = (state.groups.get_mut(&id), stored) {
+                    group.join_not_stored(&mut ctx, token, error);
                     if let Some(replaced) = replaced.filter(|_| group.members().is_empty()) {
                         // The consumer group's tombstones were not written either, so the next join must
                         // write them.
-                        parts.groups.insert(id, replaced);
+                        state.groups.insert(id, replaced);
                     }
                 }
             }
@@ -226,23 +229,23 @@ impl Shard {
                 // The join did not take effect, so restore the member's previous timers.
                 for (timer, key) in before {
                     match timer {
-                        Some((due_ms, purpose)) => turn.timers.set(key, due_ms, purpose),
-                        None => turn.timers.cancel(&key),
+                        Some((due_ms, payload)) => ctx.timers.set(key, due_ms, payload),
+                        None => ctx.timers.cancel(&key),
                     }
                 }
             }
-            Some(Completion::Retry(key, purpose)) if stored.is_err() => {
-                timeouts::retry(&mut turn, key, purpose)
+            Some(Completion::Retry(key, payload)) if stored.is_err() => {
+                timeouts::retry(&mut ctx, key, payload)
             }
             Some(Completion::Downgrade(id, timer)) if stored.is_err() => {
-                parts.prepared.remove(&id);
-                if let Some((key, purpose)) = timer {
-                    timeouts::retry(&mut turn, key, purpose);
+                state.downgrades.remove(&id);
+                if let Some((key, payload)) = timer {
+                    timeouts::retry(&mut ctx, key, payload);
                 }
             }
             Some(Completion::ConsumerJoin(..) | Completion::Retry(..) | Completion::Downgrade(..)) | None => {
             }
         }
-        turn.outcome(())
+        ctx.finish(())
     }
 }

@@ -2,8 +2,8 @@
 
 use super::{Group, GroupType, Shard};
 use crate::diagnostics::MemberName;
+use crate::group::context::Counters;
 use crate::group::offsets::Topics;
-use crate::group::turn::Counters;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

@@ -2,10 +2,10 @@
 
 use super::{Group, RequestContext, Shard};
 use crate::group::Topics;
+use crate::group::context::{Completion, CoordinatorResult};
 use crate::group::offsets::{self, CommitReply, CommitRequest, DeleteRequest, FetchGroup, FetchedTopic};
 use crate::group::records::{OffsetKey, Record};
-use crate::group::timers::{Key, Purpose};
-use crate::group::turn::{Completion, CoordinatorResult};
+use crate::group::timers::{Key, Payload};
 use ottla_types::{ErrorCode, TopicId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,22 +18,22 @@ impl Shard {
     /// The whole request fails if the group rejects the committer.
     pub fn commit_offsets(
         &mut self,
-        call: RequestContext<'_>,
+        request_ctx: RequestContext<'_>,
         request: &CommitRequest<'_>,
     ) -> Result<CoordinatorResult<CommitReply>, ErrorCode> {
         self.check_active()?;
         self.reserve_commit(request)?;
-        let (parts, mut turn) = self.turn(call);
-        let id = match parts.groups.get_key_value(request.group_id) {
+        let (state, mut ctx) = self.begin(request_ctx);
+        let id = match state.groups.get_key_value(request.group_id) {
             Some((id, Group::Classic(group))) => {
                 group.validate_commit(&request.from)?;
                 if !request.from.transactional {
-                    group.committed(&mut turn, request.from.member_id);
+                    group.committed(&mut ctx, request.from.member_id);
                 }
                 Arc::clone(id)
             }
             Some((id, Group::Consumer(group))) => {
-                group.validate_commit(&request.from, &request.topics, turn.topics)?;
+                group.validate_commit(&request.from, &request.topics, ctx.topics)?;
                 Arc::clone(id)
             }
             // Replaying the offset record creates the group.
@@ -43,8 +43,8 @@ impl Shard {
             }
             None => return Err(ErrorCode::IllegalGeneration),
         };
-        let reply = offsets::commit(&mut turn, parts.offsets, &id, request);
-        Ok(turn.outcome(reply))
+        let reply = offsets::commit(&mut ctx, state.offsets, &id, request);
+        Ok(ctx.finish(reply))
     }
 
     /// Handles OffsetFetch for one group.
@@ -70,45 +70,45 @@ impl Shard {
     /// `GROUP_ID_NOT_FOUND`, or `NON_EMPTY_GROUP` for an active group whose subscriptions cannot be parsed.
     pub fn delete_offsets(
         &mut self,
-        call: RequestContext<'_>,
+        request_ctx: RequestContext<'_>,
         request: &DeleteRequest<'_>,
     ) -> Result<CoordinatorResult<CommitReply>, ErrorCode> {
-        self.validate_named(request.group_id)?;
-        let (parts, mut turn) = self.turn(call);
-        let group = parts.groups.get(request.group_id).ok_or(ErrorCode::GroupIdNotFound)?;
+        self.validate_group_id(request.group_id)?;
+        let (state, mut ctx) = self.begin(request_ctx);
+        let group = state.groups.get(request.group_id).ok_or(ErrorCode::GroupIdNotFound)?;
         group.validate_offset_delete()?;
-        let reply = offsets::delete(&mut turn, parts.offsets, request, |topic| group.is_subscribed_to(topic));
-        Ok(turn.outcome(reply))
+        let reply = offsets::delete(&mut ctx, state.offsets, request, |topic| group.is_subscribed_to(topic));
+        Ok(ctx.finish(reply))
     }
 
     /// Deletes the offsets of deleted topics and replies with their number. A loading shard does nothing,
     /// because [`Shard::loaded`] detects such offsets.
     pub fn topics_deleted(
         &mut self,
-        call: RequestContext<'_>,
-        gone: &BTreeMap<&str, TopicId>,
+        request_ctx: RequestContext<'_>,
+        deleted: &BTreeMap<&str, TopicId>,
     ) -> CoordinatorResult<usize> {
         if !self.active {
             return CoordinatorResult::without_records(0);
         }
-        let (parts, mut turn) = self.turn(call);
-        turn.atomic = false;
-        for group in parts.offsets.groups_with_topics(gone) {
-            for (topic, partition) in parts.offsets.all_keys(&group) {
-                let Some(&id) = gone.get(&*topic) else { continue };
+        let (state, mut ctx) = self.begin(request_ctx);
+        ctx.atomic = false;
+        for group in state.offsets.groups_with_topics(deleted) {
+            for (topic, partition) in state.offsets.all_keys(&group) {
+                let Some(&id) = deleted.get(&*topic) else { continue };
                 // Keep the offsets of a topic that was recreated under the same name.
-                let known = parts.offsets.get(&group, &topic, partition).map(|known| known.value.topic_id);
+                let known = state.offsets.get(&group, &topic, partition).map(|known| known.value.topic_id);
                 if known.is_none_or(|known| known.is_zero() || known == id) {
                     let key = OffsetKey { group: Arc::clone(&group), topic, partition };
-                    turn.records.push(Record::Offset(key, None));
+                    ctx.records.push(Record::Offset(key, None));
                 }
             }
         }
-        let count = turn.records.len();
+        let count = ctx.records.len();
         if count > 0 {
-            turn.on_stored(Completion::Retry(Key::OffsetExpiry, Purpose::Plain));
+            ctx.on_stored(Completion::Retry(Key::OffsetExpiry, Payload::None));
         }
-        turn.outcome(count)
+        ctx.finish(count)
     }
 }
 

@@ -30,8 +30,8 @@ impl Shard {
     }
 
     /// Any record but a tombstone creates the consumer group, replacing an empty classic group.
-    fn replay_consumer(&mut self, id: &Arc<str>, record: &Record, makes: bool) {
-        if makes && !matches!(self.groups.get(id), Some(Group::Consumer(_))) {
+    fn replay_consumer(&mut self, id: &Arc<str>, record: &Record, creates: bool) {
+        if creates && !matches!(self.groups.get(id), Some(Group::Consumer(_))) {
             let group = consumer::Group::new(Arc::clone(id));
             self.groups.insert(Arc::clone(id), Group::Consumer(Box::new(group)));
         }
@@ -68,8 +68,8 @@ impl Shard {
         if self.active && live {
             return;
         }
-        let prepared = self.prepared.remove(id);
-        let group = prepared.unwrap_or_else(|| classic::Group::from_record(Arc::clone(id), value));
+        let downgrades = self.downgrades.remove(id);
+        let group = downgrades.unwrap_or_else(|| classic::Group::from_record(Arc::clone(id), value));
         self.groups.insert(Arc::clone(id), Group::Classic(Box::new(group)));
     }
 

@@ -15,13 +15,13 @@ pub enum ExpiryBase {
 }
 
 #[derive(Debug, Clone, Copy)]
-pub struct ExpiryRules {
+pub struct Retention {
     pub wall_ms: TimestampMs,
     pub retention_ms: i64,
     pub base: ExpiryBase,
 }
 
-impl ExpiryRules {
+impl Retention {
     fn is_expired(&self, committed: &Committed) -> bool {
         if let Some(expire_timestamp_ms) = committed.value.expire_timestamp_ms {
             return self.wall_ms >= expire_timestamp_ms;
@@ -36,9 +36,9 @@ impl ExpiryRules {
 }
 
 /// The inputs that decide which offsets of one group expire.
-pub struct ExpiryOf<'a> {
+pub struct GroupExpiry<'a> {
     /// `None` while retention is suspended for the group.
-    pub rules: Option<ExpiryRules>,
+    pub retention: Option<Retention>,
     /// Offsets of subscribed topics are exempt from retention.
     pub is_subscribed_to: &'a dyn Fn(&str) -> bool,
     /// Offsets of deleted topics expire immediately.
@@ -46,16 +46,21 @@ pub struct ExpiryOf<'a> {
 }
 
 /// Returns up to `limit` tombstones for expired offsets, and whether they cover all of the group's offsets.
-pub fn expired(store: &Store, group: &Arc<str>, of: &ExpiryOf<'_>, room: usize) -> (Vec<Record>, bool) {
+pub fn expired(
+    store: &Store,
+    group: &Arc<str>,
+    expiry: &GroupExpiry<'_>,
+    limit: usize,
+) -> (Vec<Record>, bool) {
     let mut tombstones = Vec::new();
     let mut all = !store.has_open_transactions(group);
     for (topic, partitions) in store.group(group).into_iter().flatten() {
-        let ages = of.rules.filter(|_| !(of.is_subscribed_to)(topic));
+        let retention = expiry.retention.filter(|_| !(expiry.is_subscribed_to)(topic));
         for (partition, committed) in partitions {
             let pending = store.is_pending(group, topic, *partition);
-            let is_old = !of.topics.has(topic, committed.value.topic_id)
-                || ages.is_some_and(|rules| rules.is_expired(committed));
-            if pending || tombstones.len() >= room || !is_old {
+            let is_old = !expiry.topics.has(topic, committed.value.topic_id)
+                || retention.is_some_and(|retention| retention.is_expired(committed));
+            if pending || tombstones.len() >= limit || !is_old {
                 all = false;
                 continue;
             }

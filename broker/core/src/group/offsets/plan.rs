@@ -2,20 +2,20 @@
 
 use super::request::{CommitReply, CommitRequest, DeleteRequest, FetchGroup, FetchedPartition, FetchedTopic};
 use super::store::{Committed, Store};
+use crate::group::context::HandlerContext;
 use crate::group::records::{OffsetKey, OffsetValue, Record};
-use crate::group::turn::Turn;
 use ottla_types::ErrorCode;
 use std::sync::Arc;
 
 /// Writes one record per partition, except where the metadata is too large.
 pub fn commit(
-    turn: &mut Turn<'_>,
+    ctx: &mut HandlerContext<'_>,
     store: &Store,
     group: &Arc<str>,
     request: &CommitRequest<'_>,
 ) -> CommitReply {
-    let max_metadata = turn.settings.broker.offset_metadata_max_bytes;
-    let commit_timestamp_ms = turn.at.wall_ms;
+    let max_metadata = ctx.settings.broker.offset_metadata_max_bytes;
+    let commit_timestamp_ms = ctx.at.wall_ms;
     let expire_timestamp_ms =
         request.retention_ms.map(|retention| commit_timestamp_ms.saturating_add(retention));
     let mut reply = Vec::with_capacity(request.topics.len());
@@ -40,18 +40,18 @@ pub fn commit(
                 expire_timestamp_ms,
                 topic_id: topic.topic_id,
             };
-            turn.records.push(Record::Offset(key, Some(value)));
+            ctx.records.push(Record::Offset(key, Some(value)));
             errors.push(ErrorCode::None);
         }
         reply.push(errors);
     }
-    turn.counters.offset_commits += turn.records.len() as u64;
+    ctx.counters.offset_commits += ctx.records.len() as u64;
     reply
 }
 
 /// Despite its name, Kafka's `offset.metadata.max.bytes` counts UTF-16 code units.
-fn is_longer(metadata: &str, most: usize) -> bool {
-    metadata.len() > most && metadata.encode_utf16().nth(most).is_some()
+fn is_longer(metadata: &str, max: usize) -> bool {
+    metadata.len() > max && metadata.encode_utf16().nth(max).is_some()
 }
 
 /// Returns the committed offsets, with -1 and no error for a partition that has none. Offsets of a deleted
@@ -62,13 +62,13 @@ pub fn fetch(
     request: &FetchGroup<'_>,
 ) -> Vec<FetchedTopic> {
     let is_current = |topic: &str, known: &Committed| cluster.has(topic, known.value.topic_id);
-    let one = |topic: &str, partition: i32, known: Option<&Committed>| {
+    let fetch_partition = |topic: &str, partition: i32, known: Option<&Committed>| {
         if request.require_stable && store.is_pending(request.group_id, topic, partition) {
-            return nothing(partition, ErrorCode::UnstableOffsetCommit);
+            return no_offset(partition, ErrorCode::UnstableOffsetCommit);
         }
         known
             .filter(|known| is_current(topic, known))
-            .map_or_else(|| nothing(partition, ErrorCode::None), |known| found(partition, known))
+            .map_or_else(|| no_offset(partition, ErrorCode::None), |known| fetched(partition, known))
     };
     let Some(topics) = &request.topics else {
         let all = store.group(request.group_id).into_iter().flatten();
@@ -77,23 +77,23 @@ pub fn fetch(
             partitions: known
                 .iter()
                 .filter(|(_, known)| is_current(name, known))
-                .map(|(partition, known)| one(name, *partition, Some(known)))
+                .map(|(partition, known)| fetch_partition(name, *partition, Some(known)))
                 .collect(),
         });
         return all.filter(|topic| !topic.partitions.is_empty()).collect();
     };
     let group = store.group(request.group_id);
-    let asked = topics.iter().map(|topic| {
+    let requested = topics.iter().map(|topic| {
         let known = group.and_then(|topics| topics.get(topic.name));
         let partitions = topic.partitions.iter().map(|partition| {
-            one(topic.name, *partition, known.and_then(|partitions| partitions.get(partition)))
+            fetch_partition(topic.name, *partition, known.and_then(|partitions| partitions.get(partition)))
         });
         FetchedTopic { name: Arc::from(topic.name), partitions: partitions.collect() }
     });
-    asked.collect()
+    requested.collect()
 }
 
-const fn nothing(partition: i32, error: ErrorCode) -> FetchedPartition {
+const fn no_offset(partition: i32, error: ErrorCode) -> FetchedPartition {
     FetchedPartition {
         partition,
         offset: -1,
@@ -104,7 +104,7 @@ const fn nothing(partition: i32, error: ErrorCode) -> FetchedPartition {
     }
 }
 
-fn found(partition: i32, known: &Committed) -> FetchedPartition {
+fn fetched(partition: i32, known: &Committed) -> FetchedPartition {
     FetchedPartition {
         partition,
         offset: known.value.offset,
@@ -117,7 +117,7 @@ fn found(partition: i32, known: &Committed) -> FetchedPartition {
 
 /// Writes tombstones for existing offsets, except for topics that the group subscribes to.
 pub fn delete(
-    turn: &mut Turn<'_>,
+    ctx: &mut HandlerContext<'_>,
     store: &Store,
     request: &DeleteRequest<'_>,
     is_subscribed_to: impl Fn(&str) -> bool,
@@ -130,15 +130,15 @@ pub fn delete(
         }
         let name = store.topic_name(request.group_id, topic.name);
         for partition in &topic.partitions {
-            let there = store.get(request.group_id, topic.name, *partition).is_some();
-            if there || store.is_pending(request.group_id, topic.name, *partition) {
+            let exists = store.get(request.group_id, topic.name, *partition).is_some();
+            if exists || store.is_pending(request.group_id, topic.name, *partition) {
                 let group = Arc::from(request.group_id);
                 let key = OffsetKey { group, topic: Arc::clone(&name), partition: *partition };
-                turn.records.push(Record::Offset(key, None));
+                ctx.records.push(Record::Offset(key, None));
             }
         }
         reply.push(vec![ErrorCode::None; topic.partitions.len()]);
     }
-    turn.counters.offset_deletions += turn.records.len() as u64;
+    ctx.counters.offset_deletions += ctx.records.len() as u64;
     reply
 }

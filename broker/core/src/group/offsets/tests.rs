@@ -2,7 +2,7 @@
 
 use super::{CommitPartition, CommitRequest, CommitTopic, Committer, DeleteRequest, FetchGroup, FetchTopic};
 use crate::group::coordinator::ListFilter;
-use crate::group::harness::{Harness, who};
+use crate::group::harness::{Harness, joiner};
 use ottla_types::{ErrorCode, ProducerId, TopicId, Uuid};
 use std::collections::BTreeMap;
 
@@ -35,7 +35,7 @@ fn fetch(harness: &Harness, group: &str, require_stable: bool) -> (i64, ErrorCod
 }
 
 #[test]
-fn a_commit_without_membership_makes_a_group() {
+fn a_commit_without_membership_creates_a_group() {
     let mut harness = harness();
     assert_eq!(harness.commit("simple", "", -1, 42), ErrorCode::None);
     assert_eq!(harness.committed("simple"), 42);
@@ -46,7 +46,7 @@ fn a_commit_without_membership_makes_a_group() {
 }
 
 #[test]
-fn what_was_committed_comes_back_whole() {
+fn a_fetch_returns_all_committed_fields() {
     let mut harness = harness();
     harness.commit("g", "", -1, 7);
     let request =
@@ -74,7 +74,7 @@ fn a_commit_with_a_generation_needs_its_group() {
 #[test]
 fn only_members_of_the_generation_commit_to_a_live_group() {
     let mut harness = harness();
-    let member = harness.joined(who("g", ""));
+    let member = harness.joined(joiner("g", ""));
     assert_eq!(harness.commit("g", &member.member_id, 1, 1), ErrorCode::RebalanceInProgress);
     harness.sync("g", &member, &[]);
     assert_eq!(harness.commit("g", &member.member_id, 1, 1), ErrorCode::None);
@@ -87,10 +87,10 @@ fn only_members_of_the_generation_commit_to_a_live_group() {
 #[test]
 fn a_commit_counts_as_a_heartbeat() {
     let mut harness = harness();
-    let member = harness.joined(who("g", ""));
+    let member = harness.joined(joiner("g", ""));
     harness.sync("g", &member, &[]);
     for offset in 0..5 {
-        harness.pass(9_000);
+        harness.advance(9_000);
         assert_eq!(harness.commit("g", &member.member_id, 1, offset), ErrorCode::None);
     }
 }
@@ -112,7 +112,7 @@ fn oversized_metadata_is_refused_for_its_partition_alone() {
 fn a_commit_that_cannot_be_appended_changes_nothing() {
     let mut harness = harness();
     harness.commit("g", "", -1, 1);
-    harness.broken = Some(ErrorCode::NotEnoughReplicas);
+    harness.append_error = Some(ErrorCode::NotEnoughReplicas);
     assert_eq!(harness.commit("g", "", -1, 2), ErrorCode::NotEnoughReplicas);
     assert_eq!(harness.committed("g"), 1);
 }
@@ -134,7 +134,7 @@ fn a_transactions_offsets_are_unstable_until_it_ends() {
 }
 
 #[test]
-fn a_transaction_does_not_undo_a_commit_that_came_after_it() {
+fn a_transaction_does_not_undo_a_later_commit() {
     let mut harness = harness();
     let producer = ProducerId(7);
     let from = Committer { transactional: true, ..anonymous() };
@@ -147,17 +147,17 @@ fn a_transaction_does_not_undo_a_commit_that_came_after_it() {
 #[test]
 fn offsets_of_an_empty_group_expire_and_the_group_with_them() {
     let mut harness = harness();
-    let member = harness.joined(who("g", ""));
+    let member = harness.joined(joiner("g", ""));
     harness.sync("g", &member, &[]);
     harness.commit("g", &member.member_id, 1, 5);
     for _ in 0..8 * 24 * 600 {
         harness.now_ms += 6_000;
         harness.heartbeat("g", &member.member_id, 1);
     }
-    harness.pass(0);
+    harness.advance(0);
     assert_eq!(harness.committed("g"), 5, "a live group keeps the offsets of what it consumes");
     harness.leave("g", &[(&member.member_id, None)]);
-    harness.pass(8 * DAY_MS);
+    harness.advance(8 * DAY_MS);
     assert_eq!(harness.committed("g"), -1);
     assert_eq!(groups(&harness), 0);
     harness.reload();
@@ -168,33 +168,33 @@ fn offsets_of_an_empty_group_expire_and_the_group_with_them() {
 fn offsets_without_a_group_expire_by_their_commit_or_their_own_retention() {
     let mut harness = harness();
     harness.commit("simple", "", -1, 1);
-    harness.pass(7 * DAY_MS - 3_600_000);
+    harness.advance(7 * DAY_MS - 3_600_000);
     assert_eq!(harness.committed("simple"), 1);
-    harness.pass(2 * 3_600_000);
+    harness.advance(2 * 3_600_000);
     assert_eq!(harness.committed("simple"), -1);
     let partitions = vec![CommitPartition { partition: 0, offset: 3, leader_epoch: -1, metadata: "" }];
     let topics = vec![CommitTopic { name: "topic", topic_id: TopicId::ZERO, partitions }];
     let request = CommitRequest { group_id: "short", from: anonymous(), retention_ms: Some(1_000), topics };
     harness.call(|shard, call| shard.commit_offsets(call, &request).unwrap());
-    harness.pass(3_600_000);
+    harness.advance(3_600_000);
     assert_eq!(harness.committed("short"), -1);
 }
 
 #[test]
 fn a_commit_to_a_group_that_was_empty_for_long_is_kept_its_full_time() {
     let mut harness = harness();
-    let member = harness.joined(who("g", ""));
+    let member = harness.joined(joiner("g", ""));
     harness.sync("g", &member, &[]);
     harness.commit("g", &member.member_id, 1, 5);
     harness.leave("g", &[(&member.member_id, None)]);
-    harness.pass(6 * DAY_MS);
+    harness.advance(6 * DAY_MS);
     harness.commit("g", "", -1, 6);
-    harness.pass(3 * DAY_MS);
+    harness.advance(3 * DAY_MS);
     assert_eq!(harness.committed("g"), 6);
 }
 
 #[test]
-fn deleted_offsets_are_gone_unless_the_topic_is_consumed() {
+fn offsets_can_be_deleted_unless_the_topic_is_consumed() {
     let mut harness = harness();
     harness.commit("g", "", -1, 5);
     let topics = vec![FetchTopic { name: "topic", partitions: vec![0, 1] }];
@@ -202,7 +202,7 @@ fn deleted_offsets_are_gone_unless_the_topic_is_consumed() {
     let reply = harness.call(|shard, call| shard.delete_offsets(call, &request).unwrap());
     assert_eq!(reply, [[ErrorCode::None, ErrorCode::None]]);
     assert_eq!(harness.committed("g"), -1);
-    let member = harness.joined(who("g", ""));
+    let member = harness.joined(joiner("g", ""));
     harness.sync("g", &member, &[]);
     let topics = vec![FetchTopic { name: "topic", partitions: vec![0] }];
     let request = DeleteRequest { group_id: "g", topics };
@@ -215,16 +215,16 @@ fn deleted_offsets_are_gone_unless_the_topic_is_consumed() {
 }
 
 #[test]
-fn a_deleted_topic_takes_its_offsets_along() {
+fn deleting_a_topic_deletes_its_offsets() {
     let mut harness = harness();
     harness.commit("g", "", -1, 5);
-    let gone = BTreeMap::from([("topic", TopicId::ZERO)]);
-    assert_eq!(harness.call(|shard, call| shard.topics_deleted(call, &gone)), 1);
+    let deleted = BTreeMap::from([("topic", TopicId::ZERO)]);
+    assert_eq!(harness.call(|shard, call| shard.topics_deleted(call, &deleted)), 1);
     assert_eq!(harness.committed("g"), -1);
 }
 
 #[test]
-fn a_topic_that_took_the_name_of_a_deleted_one_keeps_its_offsets() {
+fn a_recreated_topic_keeps_its_offsets() {
     let mut harness = harness();
     let (old, new) = (TopicId(Uuid::from_u128(1)), TopicId(Uuid::from_u128(2)));
     let partitions = vec![CommitPartition { partition: 0, offset: 3, leader_epoch: -1, metadata: "" }];
@@ -232,8 +232,8 @@ fn a_topic_that_took_the_name_of_a_deleted_one_keeps_its_offsets() {
     let request = CommitRequest { group_id: "g", from: anonymous(), retention_ms: None, topics };
     harness.call(|shard, call| shard.commit_offsets(call, &request).unwrap());
     let delete = |harness: &mut Harness, id| {
-        let gone = BTreeMap::from([("topic", id)]);
-        harness.call(|shard, call| shard.topics_deleted(call, &gone))
+        let deleted = BTreeMap::from([("topic", id)]);
+        harness.call(|shard, call| shard.topics_deleted(call, &deleted))
     };
     assert_eq!(delete(&mut harness, old), 0);
     assert_eq!(harness.committed("g"), 3);
@@ -244,10 +244,10 @@ fn a_topic_that_took_the_name_of_a_deleted_one_keeps_its_offsets() {
 fn empty_groups_are_deleted_with_their_offsets_and_live_ones_are_not() {
     let mut harness = harness();
     harness.commit("simple", "", -1, 5);
-    let member = harness.joined(who("live", ""));
+    let member = harness.joined(joiner("live", ""));
     harness.sync("live", &member, &[]);
-    let verdicts = harness.call(|shard, call| shard.delete_groups(call, &["simple", "live", "unknown"]));
-    assert_eq!(verdicts, [ErrorCode::None, ErrorCode::NonEmptyGroup, ErrorCode::GroupIdNotFound]);
+    let results = harness.call(|shard, call| shard.delete_groups(call, &["simple", "live", "unknown"]));
+    assert_eq!(results, [ErrorCode::None, ErrorCode::NonEmptyGroup, ErrorCode::GroupIdNotFound]);
     harness.reload();
     assert_eq!(groups(&harness), 1);
     assert_eq!(harness.committed("simple"), -1);
@@ -257,7 +257,7 @@ fn empty_groups_are_deleted_with_their_offsets_and_live_ones_are_not() {
 fn groups_are_listed_by_state_and_type() {
     let mut harness = harness();
     harness.commit("simple", "", -1, 5);
-    let member = harness.joined(who("live", ""));
+    let member = harness.joined(joiner("live", ""));
     harness.sync("live", &member, &[]);
     let list = |states: &[&'static str], types: &[&'static str]| {
         let filter = ListFilter { states: states.to_vec(), types: types.to_vec() };

@@ -11,19 +11,12 @@ use std::sync::Arc;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {
     #[error("the record ends inside {field}")]
-    Truncated {
-        field: &'static str,
-    },
+    Truncated { field: &'static str },
     /// A length is negative or exceeds the remaining input.
     #[error("{field} claims {length} bytes or elements")]
-    Length {
-        field: &'static str,
-        length: i64,
-    },
+    Length { field: &'static str, length: i64 },
     #[error("{field} is not UTF-8")]
-    Text {
-        field: &'static str,
-    },
+    Text { field: &'static str },
     /// The value has an unsupported version.
     #[error("version {version} of {record} is not known")]
     Version {

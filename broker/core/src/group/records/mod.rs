@@ -49,11 +49,7 @@ pub enum Record {
     /// A member's current assignment (type 8).
     Current(MemberKey, Option<CurrentValue>),
     /// The topics that a regular expression matched (type 16).
-    Regex {
-        group: Arc<str>,
-        regex: Arc<str>,
-        value: Option<RegexValue>,
-    },
+    Regex { group: Arc<str>, regex: Arc<str>, value: Option<RegexValue> },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

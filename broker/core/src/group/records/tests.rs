@@ -80,7 +80,7 @@ fn older_values_are_read() {
 }
 
 #[test]
-fn keys_of_other_types_are_left_alone() {
+fn keys_of_other_types_are_skipped() {
     assert_eq!(Record::decode(&[0, 11, 0, 1, b'g'], None), Ok(Decoded::Unknown(11)));
 }
 
@@ -216,7 +216,7 @@ proptest! {
     }
 
     #[test]
-    fn cut_records_are_errors_and_never_panic(record in record(), cut in any::<prop::sample::Index>()) {
+    fn truncated_records_are_errors_and_never_panic(record in record(), cut in any::<prop::sample::Index>()) {
         let (key, value) = record.encode();
         let _ = Record::decode(&key[..cut.index(key.len())], None);
         if let Some(value) = value {

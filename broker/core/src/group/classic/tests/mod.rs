@@ -9,7 +9,7 @@ mod timeouts;
 use super::State;
 use crate::group::classic::JoinReply;
 use crate::group::coordinator::tests::classic_group;
-use crate::group::harness::{Harness, who};
+use crate::group::harness::{Harness, joiner};
 use ottla_types::ErrorCode;
 
 fn state(harness: &Harness) -> State {
@@ -21,9 +21,9 @@ fn stable_group(harness: &mut Harness, count: usize) -> Vec<JoinReply> {
     let mut ids: Vec<String> = Vec::new();
     let mut tokens = Vec::new();
     for _ in 0..count {
-        tokens.push(harness.join(who("g", "")).0);
+        tokens.push(harness.join(joiner("g", "")).0);
     }
-    harness.pass(0);
+    harness.advance(0);
     let mut replies: Vec<JoinReply> = tokens.iter().filter_map(|token| harness.joins.remove(token)).collect();
     assert_eq!(replies.len(), count, "all joined at once within the initial delay");
     replies.sort_by_key(|reply| reply.leader != reply.member_id);
@@ -42,7 +42,7 @@ fn harness() -> Harness {
 }
 
 pub(super) fn rejoin(harness: &mut Harness, member: &JoinReply) -> (crate::group::Token, Option<JoinReply>) {
-    harness.join(who("g", &member.member_id))
+    harness.join(joiner("g", &member.member_id))
 }
 
 fn ok(error: ErrorCode) {

@@ -6,7 +6,7 @@
 use crate::group::Token;
 use crate::group::classic::{JoinReply, SyncReply};
 use crate::group::coordinator::tests::find_classic_group;
-use crate::group::harness::{Harness, who};
+use crate::group::harness::{Harness, joiner};
 use ottla_types::ErrorCode;
 use proptest::prelude::*;
 use std::collections::BTreeMap;
@@ -21,10 +21,10 @@ enum Step {
     Commit(usize),
     Leave(usize),
     Crash(usize),
-    Pass(u64),
+    Advance(u64),
     Store,
     Lag(bool),
-    Break(bool),
+    FailAppends(bool),
     Reload,
 }
 
@@ -37,11 +37,11 @@ fn step() -> impl Strategy<Value = Step> {
         3 => client.clone().prop_map(Step::Commit),
         1 => client.clone().prop_map(Step::Leave),
         1 => client.prop_map(Step::Crash),
-        3 => (0..8_000_u64).prop_map(Step::Pass),
-        1 => Just(Step::Pass(60_000)),
+        3 => (0..8_000_u64).prop_map(Step::Advance),
+        1 => Just(Step::Advance(60_000)),
         3 => Just(Step::Store),
         1 => any::<bool>().prop_map(Step::Lag),
-        1 => prop::bool::weighted(0.3).prop_map(Step::Break),
+        1 => prop::bool::weighted(0.3).prop_map(Step::FailAppends),
         1 => Just(Step::Reload),
     ]
 }
@@ -100,19 +100,21 @@ impl World {
                 self.crash(*index);
             }
             Step::Crash(index) => self.crash(*index),
-            Step::Pass(ms) => self.harness.pass(*ms),
+            Step::Advance(ms) => self.harness.advance(*ms),
             Step::Store => {
-                if !self.harness.unstored.is_empty() {
-                    let append = self.harness.unstored.remove(0);
+                if !self.harness.uncommitted.is_empty() {
+                    let append = self.harness.uncommitted.remove(0);
                     self.harness.stored(append, Ok(()));
                 }
             }
             Step::Lag(lagging) => self.harness.lagging = *lagging,
-            Step::Break(broken) => self.harness.broken = broken.then_some(ErrorCode::NotEnoughReplicas),
+            Step::FailAppends(fail) => {
+                self.harness.append_error = fail.then_some(ErrorCode::NotEnoughReplicas)
+            }
             Step::Reload => {
-                let broken = self.harness.broken.take();
+                let append_error = self.harness.append_error.take();
                 self.harness.reload();
-                self.harness.broken = broken;
+                self.harness.append_error = append_error;
             }
         }
         self.read_replies();
@@ -129,10 +131,10 @@ impl World {
             return;
         }
         let (member_id, instance) = (client.member_id.clone(), client.instance.clone());
-        let mut who = who("g", &member_id);
-        who.instance = instance.as_deref();
-        who.requires_known_member_id = index == 2;
-        let (token, reply) = self.harness.join(who);
+        let mut joiner = joiner("g", &member_id);
+        joiner.instance = instance.as_deref();
+        joiner.requires_known_member_id = index == 2;
+        let (token, reply) = self.harness.join(joiner);
         self.clients[index].joined = None;
         self.clients[index].joining = Some(token);
         if let Some(reply) = reply {
@@ -223,10 +225,10 @@ impl World {
     }
 
     /// Stops all faults and checks that the group becomes stable with every client.
-    fn settle(&mut self) {
-        self.harness.broken = None;
+    fn converge(&mut self) {
+        self.harness.append_error = None;
         self.harness.lagging = false;
-        while let Some(append) = self.harness.unstored.pop() {
+        while let Some(append) = self.harness.uncommitted.pop() {
             self.harness.stored(append, Ok(()));
         }
         self.harness.reload();
@@ -239,7 +241,7 @@ impl World {
                 self.sync(index);
             }
             self.apply(&Step::Heartbeat(index));
-            self.harness.pass(500);
+            self.harness.advance(500);
             self.check();
         }
         assert!(self.is_stable(), "the group becomes stable");
@@ -268,6 +270,6 @@ proptest! {
             world.apply(step);
             world.check();
         }
-        world.settle();
+        world.converge();
     }
 }

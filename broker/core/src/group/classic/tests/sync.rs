@@ -1,10 +1,10 @@
 use super::{harness, ok, rejoin, stable_group, state};
 use crate::group::classic::State;
-use crate::group::harness::who;
+use crate::group::harness::joiner;
 use ottla_types::ErrorCode;
 
 #[test]
-fn everyone_gets_the_part_that_the_leader_gave() {
+fn each_member_receives_its_assignment_from_the_leader() {
     let mut harness = harness();
     let members = stable_group(&mut harness, 3);
     for member in &members {
@@ -19,8 +19,8 @@ fn everyone_gets_the_part_that_the_leader_gave() {
 #[test]
 fn followers_wait_until_the_assignment_is_stored() {
     let mut harness = harness();
-    let tokens = [harness.join(who("g", "")).0, harness.join(who("g", "")).0];
-    harness.pass(0);
+    let tokens = [harness.join(joiner("g", "")).0, harness.join(joiner("g", "")).0];
+    harness.advance(0);
     let mut members: Vec<_> = tokens.iter().map(|token| harness.joins[token].clone()).collect();
     members.sort_by_key(|reply| reply.leader != reply.member_id);
     let (follower, reply) = harness.sync("g", &members[1], &[]);
@@ -30,10 +30,10 @@ fn followers_wait_until_the_assignment_is_stored() {
     assert_eq!(reply, None);
     assert_eq!(state(&harness), State::CompletingRebalance);
     assert_eq!(harness.commit("g", &members[0].member_id, 1, 5), ErrorCode::RebalanceInProgress);
-    let append = harness.unstored.remove(0);
+    let append = harness.uncommitted.remove(0);
     harness.stored(append, Ok(()));
     assert_eq!(harness.syncs[&follower].assignment, &b"part"[..]);
-    assert_eq!(harness.syncs[&leader].assignment, &b""[..], "nothing was said for the leader");
+    assert_eq!(harness.syncs[&leader].assignment, &b""[..], "the assignment omits the leader");
     assert_eq!(state(&harness), State::Stable);
 }
 
@@ -45,7 +45,7 @@ fn an_assignment_that_cannot_be_stored_starts_over() {
     let (_, follower) = rejoin(&mut harness, &members[1]);
     let leader = harness.joins.values().next_back().cloned().unwrap();
     let (waiting, _) = harness.sync("g", &follower.unwrap(), &[]);
-    harness.broken = Some(ErrorCode::NotLeaderOrFollower);
+    harness.append_error = Some(ErrorCode::NotLeaderOrFollower);
     harness.sync("g", &leader, &[]);
     assert_eq!(harness.syncs[&waiting].error, ErrorCode::NotCoordinator);
     assert_eq!(state(&harness), State::PreparingRebalance);
@@ -54,18 +54,18 @@ fn an_assignment_that_cannot_be_stored_starts_over() {
 #[test]
 fn an_assignment_stored_too_late_is_ignored() {
     let mut harness = harness();
-    let first = harness.joined(who("g", ""));
+    let first = harness.joined(joiner("g", ""));
     harness.lagging = true;
     let (waiting, _) = harness.sync("g", &first, &[(&first.member_id, b"old")]);
-    harness.join(who("g", ""));
+    harness.join(joiner("g", ""));
     assert_eq!(harness.syncs[&waiting].error, ErrorCode::RebalanceInProgress);
-    let append = harness.unstored.remove(0);
+    let append = harness.uncommitted.remove(0);
     harness.stored(append, Ok(()));
     assert_eq!(state(&harness), State::PreparingRebalance);
 }
 
 #[test]
-fn strangers_old_generations_and_other_protocols_are_refused() {
+fn unknown_members_old_generations_and_other_protocols_are_refused() {
     let mut harness = harness();
     let member = stable_group(&mut harness, 1).remove(0);
     let mut wrong = member.clone();
@@ -90,7 +90,7 @@ fn a_sync_during_a_rebalance_asks_to_rejoin() {
 }
 
 #[test]
-fn members_go_on_after_the_coordinator_moves() {
+fn members_survive_a_coordinator_failover() {
     let mut harness = harness();
     let members = stable_group(&mut harness, 2);
     harness.reload();
@@ -103,7 +103,7 @@ fn members_go_on_after_the_coordinator_moves() {
 }
 
 #[test]
-fn whoever_waits_when_the_coordinator_moves_is_told_to_look_for_it() {
+fn deferred_requests_fail_with_not_coordinator_on_unload() {
     let mut harness = harness();
     let members = stable_group(&mut harness, 2);
     let (token, _) = rejoin(&mut harness, &members[0]);

@@ -1,15 +1,15 @@
 use super::{harness, ok, rejoin, stable_group, state};
 use crate::group::classic::State;
-use crate::group::harness::who;
+use crate::group::harness::joiner;
 use ottla_types::ErrorCode;
 
 #[test]
-fn a_silent_member_is_out_after_its_session() {
+fn a_silent_member_is_removed_after_its_session_timeout() {
     let mut harness = harness();
     let members = stable_group(&mut harness, 2);
-    harness.pass(6_000);
+    harness.advance(6_000);
     ok(harness.heartbeat("g", &members[0].member_id, 1));
-    harness.pass(4_000);
+    harness.advance(4_000);
     assert_eq!(harness.heartbeat("g", &members[1].member_id, 1), ErrorCode::UnknownMemberId);
     assert_eq!(harness.heartbeat("g", &members[0].member_id, 1), ErrorCode::RebalanceInProgress);
     let (_, reply) = rejoin(&mut harness, &members[0]);
@@ -19,12 +19,12 @@ fn a_silent_member_is_out_after_its_session() {
 #[test]
 fn a_leader_that_dies_before_it_assigns_is_replaced() {
     let mut harness = harness();
-    let tokens = [harness.join(who("g", "")).0, harness.join(who("g", "")).0];
-    harness.pass(0);
+    let tokens = [harness.join(joiner("g", "")).0, harness.join(joiner("g", "")).0];
+    harness.advance(0);
     let members: Vec<_> = tokens.iter().map(|token| harness.joins[token].clone()).collect();
     let follower = members.iter().find(|reply| reply.leader != reply.member_id).unwrap();
     let (waiting, _) = harness.sync("g", follower, &[]);
-    harness.pass(10_000);
+    harness.advance(10_000);
     assert_eq!(harness.syncs[&waiting].error, ErrorCode::RebalanceInProgress);
     let (_, reply) = rejoin(&mut harness, follower);
     let reply = reply.unwrap();
@@ -34,10 +34,10 @@ fn a_leader_that_dies_before_it_assigns_is_replaced() {
 }
 
 #[test]
-fn members_that_never_sync_are_out_after_the_rebalance_timeout() {
+fn members_that_never_sync_are_removed_after_the_rebalance_timeout() {
     let mut harness = harness();
-    let tokens = [harness.join(who("g", "")).0, harness.join(who("g", "")).0];
-    harness.pass(0);
+    let tokens = [harness.join(joiner("g", "")).0, harness.join(joiner("g", "")).0];
+    harness.advance(0);
     let members: Vec<_> = tokens.iter().map(|token| harness.joins[token].clone()).collect();
     let leader = members.iter().find(|reply| reply.leader == reply.member_id).unwrap();
     let lazy = members.iter().find(|reply| reply.leader != reply.member_id).unwrap();
@@ -46,21 +46,21 @@ fn members_that_never_sync_are_out_after_the_rebalance_timeout() {
     for _ in 0..12 {
         harness.heartbeat("g", &leader.member_id, 1);
         harness.heartbeat("g", &lazy.member_id, 1);
-        harness.pass(5_000);
+        harness.advance(5_000);
     }
     assert_eq!(state(&harness), State::PreparingRebalance);
     assert_eq!(harness.heartbeat("g", &lazy.member_id, 1), ErrorCode::UnknownMemberId);
 }
 
 #[test]
-fn a_member_that_does_not_rejoin_in_time_is_out_and_the_leader_is_chosen_anew() {
+fn a_member_that_does_not_rejoin_in_time_is_removed_and_a_new_leader_is_elected() {
     let mut harness = harness();
     let members = stable_group(&mut harness, 2);
-    let (token, _) = harness.join(who("g", ""));
+    let (token, _) = harness.join(joiner("g", ""));
     let (follower, _) = rejoin(&mut harness, &members[1]);
     for _ in 0..12 {
         harness.heartbeat("g", &members[0].member_id, 1);
-        harness.pass(5_000);
+        harness.advance(5_000);
     }
     let new = &harness.joins[&token];
     assert_eq!(new.generation_id, 2);
@@ -73,11 +73,11 @@ fn a_member_that_does_not_rejoin_in_time_is_out_and_the_leader_is_chosen_anew() 
 fn a_group_whose_members_all_died_is_empty_and_keeps_its_generation_over_a_reload() {
     let mut harness = harness();
     stable_group(&mut harness, 2);
-    harness.pass(10_000);
+    harness.advance(10_000);
     assert_eq!(state(&harness), State::Empty);
     harness.reload();
     assert_eq!(state(&harness), State::Empty);
-    let reply = harness.joined(who("g", ""));
+    let reply = harness.joined(joiner("g", ""));
     assert_eq!(reply.generation_id, 3);
 }
 
@@ -103,13 +103,13 @@ fn a_leave_of_the_last_missing_member_completes_the_rebalance() {
 }
 
 #[test]
-fn waiting_for_the_group_is_as_good_as_a_heartbeat_but_not_for_a_newcomer() {
+fn waiting_for_the_group_counts_as_a_heartbeat_but_not_for_a_new_member() {
     let mut harness = harness();
     let members = stable_group(&mut harness, 2);
     let (old, _) = rejoin(&mut harness, &members[0]);
     for _ in 0..5 {
         harness.heartbeat("g", &members[1].member_id, 1);
-        harness.pass(5_000);
+        harness.advance(5_000);
     }
     assert!(!harness.joins.contains_key(&old), "still waiting, still a member");
     rejoin(&mut harness, &members[1]);

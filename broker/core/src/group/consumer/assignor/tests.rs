@@ -76,7 +76,7 @@ fn moved(before: &[MemberSpec], targets: &[Partitions]) -> usize {
     before_all - before.iter().zip(targets).map(kept).sum::<usize>()
 }
 
-fn settle(assignor: AssignorName, members: &mut [MemberSpec], topics: &TopicSpecs) -> Vec<Partitions> {
+fn converge(assignor: AssignorName, members: &mut [MemberSpec], topics: &TopicSpecs) -> Vec<Partitions> {
     let targets = assign(assignor, members, topics);
     assert_covered(members, topics, &targets);
     for (member, target) in members.iter_mut().zip(&targets) {
@@ -97,20 +97,20 @@ proptest! {
     ) {
         let topics = topics(&sizes);
         let mut members: Vec<_> = subscriptions.iter().enumerate().map(|(id, s)| member(id, s)).collect();
-        let targets = settle(AssignorName::Uniform, &mut members, &topics);
+        let targets = converge(AssignorName::Uniform, &mut members, &topics);
         assert_balanced(&members, &targets);
-        prop_assert_eq!(settle(AssignorName::Uniform, &mut members, &topics), targets, "nothing moves by itself");
+        prop_assert_eq!(converge(AssignorName::Uniform, &mut members, &topics), targets, "nothing moves by itself");
     }
 
     #[test]
-    fn uniform_moves_only_what_balance_needs_when_a_member_comes(
+    fn uniform_moves_only_what_balance_needs_when_a_member_joins(
         partitions in 1..60_i32,
         count_before in 1..12_usize,
     ) {
         let topics = topics(&[partitions]);
         let all = BTreeSet::from([0]);
         let mut members: Vec<_> = (0..count_before).map(|id| member(id, &all)).collect();
-        settle(AssignorName::Uniform, &mut members, &topics);
+        converge(AssignorName::Uniform, &mut members, &topics);
         members.push(member(count_before, &all));
         let targets = assign(AssignorName::Uniform, &members, &topics);
         assert_covered(&members, &topics, &targets);
@@ -119,16 +119,16 @@ proptest! {
     }
 
     #[test]
-    fn uniform_moves_nothing_of_those_who_stay_when_a_member_goes(
+    fn uniform_moves_only_the_partitions_of_a_leaving_member(
         partitions in 1..60_i32,
         count_before in 2..12_usize,
-        leaver in any::<prop::sample::Index>(),
+        leaving in any::<prop::sample::Index>(),
     ) {
         let topics = topics(&[partitions, 7]);
         let all = BTreeSet::from([0, 1]);
         let mut members: Vec<_> = (0..count_before).map(|id| member(id, &all)).collect();
-        settle(AssignorName::Uniform, &mut members, &topics);
-        members.remove(leaver.index(count_before));
+        converge(AssignorName::Uniform, &mut members, &topics);
+        members.remove(leaving.index(count_before));
         let targets = assign(AssignorName::Uniform, &members, &topics);
         assert_covered(&members, &topics, &targets);
         assert_balanced(&members, &targets);
@@ -152,7 +152,7 @@ proptest! {
             if let Some(topic) = topics.values_mut().nth(round % 4) {
                 topic.partitions += 2;
             }
-            let targets = settle(AssignorName::Uniform, &mut members, &topics);
+            let targets = converge(AssignorName::Uniform, &mut members, &topics);
             assert_balanced(&members, &targets);
         }
     }
@@ -165,7 +165,7 @@ proptest! {
         let topics = topics(&[partitions, partitions]);
         let all = BTreeSet::from([0, 1]);
         let mut members: Vec<_> = (0..members).map(|id| member(id, &all)).collect();
-        for target in settle(AssignorName::Range, &mut members, &topics) {
+        for target in converge(AssignorName::Range, &mut members, &topics) {
             let parts: Vec<_> = target.values().collect();
             prop_assert!(parts.is_empty() || parts[0] == parts[1]);
             for part in parts {
@@ -192,7 +192,7 @@ fn a_chain_of_members_evens_out() {
 }
 
 #[test]
-fn partitions_go_to_members_in_their_rack_where_that_is_free() {
+fn uniform_prefers_rack_local_members() {
     let racks = |rack: &str| vec![Arc::from(rack)];
     let spec = TopicSpec { partitions: 4, racks: vec![racks("b"), racks("b"), racks("a"), racks("a")] };
     let topics = TopicSpecs::from([(topic_id("t0"), spec)]);

@@ -28,10 +28,10 @@ pub(super) fn assign(members: &[MemberSpec], topics: &TopicSpecs) -> Vec<Partiti
     let subscribers = super::subscribers(members, (0..members.len()).collect(), topics);
     let targets = vec![Partitions::new(); members.len()];
     let mut plan = Plan { members, targets, counts: vec![0; members.len()], subscribers };
-    let equal = super::is_homogeneous(members);
-    let free = plan.keep(topics, equal);
-    plan.give(topics, free);
-    if !equal {
+    let homogeneous = super::is_homogeneous(members);
+    let unassigned = plan.retain_current(topics, homogeneous);
+    plan.assign_remaining(topics, unassigned);
+    if !homogeneous {
         plan.balance();
     }
     plan.targets
@@ -45,90 +45,95 @@ impl Plan<'_> {
 
     /// Retains existing assignments, capped at the quota if subscriptions are homogeneous. Returns the
     /// unassigned partitions.
-    fn keep(&mut self, topics: &TopicSpecs, equal: bool) -> Vec<(TopicId, i32)> {
+    fn retain_current(&mut self, topics: &TopicSpecs, homogeneous: bool) -> Vec<(TopicId, i32)> {
         let of_topic = |topic: &TopicId| topics.get(topic).map_or(0, |topic| topic.partitions);
-        let mut free: BTreeSet<(TopicId, i32)> = BTreeSet::new();
+        let mut unassigned: BTreeSet<(TopicId, i32)> = BTreeSet::new();
         for topic in self.subscribers.keys() {
-            free.extend((0..of_topic(topic)).map(|partition| (*topic, partition)));
+            unassigned.extend((0..of_topic(topic)).map(|partition| (*topic, partition)));
         }
-        let (share, mut extra) = match (equal, self.members.len()) {
-            (true, count) if count > 0 => (free.len() / count, free.len() % count),
+        let (quota, mut extra) = match (homogeneous, self.members.len()) {
+            (true, count) if count > 0 => (unassigned.len() / count, unassigned.len() % count),
             _ => (usize::MAX, 0),
         };
         // The most loaded members get the larger quotas, where each extra partition saves a move.
         let mut order: Vec<usize> = (0..self.members.len()).collect();
-        let has = |at: &usize| self.members[*at].current.values().map(BTreeSet::len).sum::<usize>();
-        order.sort_by_key(|at| Reverse(has(at)));
-        for at in order {
-            let member = &self.members[at];
-            let mut room = share;
+        let has = |index: &usize| self.members[*index].current.values().map(BTreeSet::len).sum::<usize>();
+        order.sort_by_key(|index| Reverse(has(index)));
+        for index in order {
+            let member = &self.members[index];
+            let mut remaining = quota;
             // Rack-local partitions sort first, so they are revoked last.
             let mut current: Vec<(bool, TopicId, i32)> = Vec::new();
             for (topic, partitions) in
                 member.current.iter().filter(|(topic, _)| member.topics.contains(topic))
             {
-                let near = |partition| {
+                let is_local = |partition| {
                     topics.get(topic).is_some_and(|spec| spec.is_in_rack(partition, member.rack_id.as_ref()))
                 };
-                current.extend(partitions.iter().map(|partition| (!near(*partition), *topic, *partition)));
+                current
+                    .extend(partitions.iter().map(|partition| (!is_local(*partition), *topic, *partition)));
             }
             current.sort_unstable();
             for (_, topic, partition) in current {
-                if !free.contains(&(topic, partition)) {
+                if !unassigned.contains(&(topic, partition)) {
                     continue;
                 }
-                if room == 0 {
-                    if extra == 0 || self.counts[at] > share {
+                if remaining == 0 {
+                    if extra == 0 || self.counts[index] > quota {
                         break;
                     }
                     extra -= 1;
-                    room = 1;
+                    remaining = 1;
                 }
-                room -= 1;
-                free.remove(&(topic, partition));
-                self.add(at, topic, partition);
+                remaining -= 1;
+                unassigned.remove(&(topic, partition));
+                self.add(index, topic, partition);
             }
         }
-        free.into_iter().collect()
+        unassigned.into_iter().collect()
     }
 
     /// Assigns partitions to rack-local members up to their quota, and the rest to the least loaded
     /// subscriber.
-    fn give(&mut self, topics: &TopicSpecs, mut free: Vec<(TopicId, i32)>) {
+    fn assign_remaining(&mut self, topics: &TopicSpecs, mut unassigned: Vec<(TopicId, i32)>) {
         if topics.values().any(|topic| !topic.racks.is_empty()) {
-            free = self.give_near(topics, free);
+            unassigned = self.assign_rack_local(topics, unassigned);
         }
         // Topics with few subscribers are the most constrained, so assign them first.
-        free.sort_by_key(|(topic, partition)| (self.subscribers[topic].len(), *topic, *partition));
+        unassigned.sort_by_key(|(topic, partition)| (self.subscribers[topic].len(), *topic, *partition));
         // Consecutive topics with the same subscribers reuse one queue, which is ordered by load.
         let mut queue: BTreeSet<(usize, usize)> = BTreeSet::new();
         let mut queue_of = None;
-        for (topic, partition) in free {
+        for (topic, partition) in unassigned {
             let subscribers = &self.subscribers[&topic];
             if queue_of.as_ref() != Some(subscribers) {
-                queue = subscribers.iter().map(|at| (self.counts[*at], *at)).collect();
+                queue = subscribers.iter().map(|index| (self.counts[*index], *index)).collect();
                 queue_of = Some(Arc::clone(subscribers));
             }
-            if let Some((count, at)) = queue.pop_first() {
-                queue.insert((count + 1, at));
-                self.add(at, topic, partition);
+            if let Some((count, index)) = queue.pop_first() {
+                queue.insert((count + 1, index));
+                self.add(index, topic, partition);
             }
         }
     }
 
     /// Assigns partitions to rack-local members that are below their quota. Returns the remaining partitions.
-    fn give_near(&mut self, topics: &TopicSpecs, free: Vec<(TopicId, i32)>) -> Vec<(TopicId, i32)> {
-        let share = (free.len() + self.counts.iter().sum::<usize>()) / self.members.len().max(1);
+    fn assign_rack_local(
+        &mut self,
+        topics: &TopicSpecs,
+        unassigned: Vec<(TopicId, i32)>,
+    ) -> Vec<(TopicId, i32)> {
+        let quota = (unassigned.len() + self.counts.iter().sum::<usize>()) / self.members.len().max(1);
         let mut rest = Vec::new();
-        for (topic, partition) in free {
-            let near = |at: &usize| {
-                let rack_id = self.members[*at].rack_id.as_ref();
+        for (topic, partition) in unassigned {
+            let is_local = |index: &usize| {
+                let rack_id = self.members[*index].rack_id.as_ref();
                 topics.get(&topic).is_some_and(|spec| spec.is_in_rack(partition, rack_id))
             };
             let subscribers = self.subscribers[&topic].iter().copied();
-            let least = subscribers.filter(near).min_by_key(|at| (self.counts[*at], *at));
+            let least = subscribers.filter(is_local).min_by_key(|index| (self.counts[*index], *index));
             match least {
-                Some(at) if self.counts[at] < share => self.add(at, topic, partition),
+                Some(index) if self.counts[index] < quota => self.add(index, topic, partition),
                 _ => rest.push((topic, partition)),
             }
         }
@@ -140,16 +145,16 @@ impl Plan<'_> {
     fn balance(&mut self) {
         while let Some(chain) = self.find_chain() {
             for (from, to, topic) in chain {
-                self.hand_on(from, to, topic);
+                self.move_partition(from, to, topic);
             }
         }
     }
 
-    fn hand_on(&mut self, from: usize, to: usize, topic: TopicId) {
+    fn move_partition(&mut self, from: usize, to: usize, topic: TopicId) {
         let Some(partitions) = self.targets[from].get_mut(&topic) else { return };
         // Prefer a partition that the receiver owned before, then one that the donor never owned.
-        let had = |at: usize, partition: &i32| {
-            self.members[at].current.get(&topic).is_some_and(|current| current.contains(partition))
+        let had = |index: usize, partition: &i32| {
+            self.members[index].current.get(&topic).is_some_and(|current| current.contains(partition))
         };
         let chosen = partitions
             .iter()
@@ -167,46 +172,46 @@ impl Plan<'_> {
     /// Finds the shortest chain from a heavily loaded member to one with at least two fewer partitions.
     fn find_chain(&self) -> Option<Chain> {
         let mut starts: Vec<usize> = (0..self.members.len()).collect();
-        starts.sort_by_key(|at| (Reverse(self.counts[*at]), *at));
+        starts.sort_by_key(|index| (Reverse(self.counts[*index]), *index));
         let least = self.counts.iter().copied().min()?;
         // A search cannot succeed from a member that a failed search from a more loaded member has visited.
-        let mut hopeless = vec![false; self.members.len()];
+        let mut exhausted = vec![false; self.members.len()];
         for start in starts {
             if self.counts[start] < least + 2 {
                 return None;
             }
-            if hopeless[start] {
+            if exhausted[start] {
                 continue;
             }
             let (chain, seen) = self.search(start);
             if chain.is_some() {
                 return chain;
             }
-            for at in seen {
-                hopeless[at] = true;
+            for index in seen {
+                exhausted[index] = true;
             }
         }
         None
     }
 
     fn search(&self, start: usize) -> (Option<Chain>, Vec<usize>) {
-        let mut came_by: BTreeMap<usize, (usize, TopicId)> = BTreeMap::new();
+        let mut predecessors: BTreeMap<usize, (usize, TopicId)> = BTreeMap::new();
         let mut seen_topics: BTreeSet<TopicId> = BTreeSet::new();
         let mut queue = VecDeque::from([start]);
         let mut seen = vec![start];
-        while let Some(at) = queue.pop_front() {
-            for topic in self.targets[at].keys() {
+        while let Some(index) = queue.pop_front() {
+            for topic in self.targets[index].keys() {
                 // All subscribers of a topic are reached when it is first seen.
                 if !seen_topics.insert(*topic) {
                     continue;
                 }
                 for next in self.subscribers[topic].iter().copied() {
-                    if next == start || came_by.contains_key(&next) {
+                    if next == start || predecessors.contains_key(&next) {
                         continue;
                     }
-                    came_by.insert(next, (at, *topic));
+                    predecessors.insert(next, (index, *topic));
                     if self.counts[next] + 2 <= self.counts[start] {
-                        return (Some(unwind(&came_by, start, next)), seen);
+                        return (Some(unwind(&predecessors, start, next)), seen);
                     }
                     seen.push(next);
                     queue.push_back(next);
@@ -217,13 +222,13 @@ impl Plan<'_> {
     }
 }
 
-fn unwind(came_by: &BTreeMap<usize, (usize, TopicId)>, start: usize, end: usize) -> Chain {
+fn unwind(predecessors: &BTreeMap<usize, (usize, TopicId)>, start: usize, end: usize) -> Chain {
     let mut chain = Vec::new();
-    let mut at = end;
-    while at != start {
-        let Some((from, topic)) = came_by.get(&at) else { break };
-        chain.push((*from, at, *topic));
-        at = *from;
+    let mut index = end;
+    while index != start {
+        let Some((from, topic)) = predecessors.get(&index) else { break };
+        chain.push((*from, index, *topic));
+        index = *from;
     }
     // In reverse order each member donates before it receives, so no partition moves twice.
     chain

@@ -15,7 +15,7 @@ fn the_first_member_gets_everything_at_once() {
 }
 
 #[test]
-fn a_second_member_waits_until_the_first_gave_up() {
+fn a_second_member_waits_until_the_first_has_revoked() {
     let mut harness = harness();
     two_members(&mut harness);
 }
@@ -33,20 +33,20 @@ fn a_heartbeat_that_changes_nothing_writes_nothing() {
 }
 
 #[test]
-fn strangers_and_wrong_epochs_are_fenced() {
+fn unknown_members_and_wrong_epochs_are_fenced() {
     let mut harness = harness();
     two_members(&mut harness);
     assert_eq!(refused(&mut harness, &beats("c", 1)), ErrorCode::UnknownMemberId);
     assert_eq!(refused(&mut harness, &beats("a", 3)), ErrorCode::FencedMemberEpoch);
     assert_eq!(refused(&mut harness, &beats("a", 1)), ErrorCode::FencedMemberEpoch);
     let lost = beats("a", 1).owning(&[("topic", &[])]);
-    assert_eq!(beat(&mut harness, &lost).member_epoch, 2, "a lost answer is given again");
+    assert_eq!(beat(&mut harness, &lost).member_epoch, 2, "a lost response is resent");
     let liar = beats("a", 1).owning(&[("topic", &[0, 1, 2, 3, 4, 5])]);
     assert_eq!(refused(&mut harness, &liar), ErrorCode::FencedMemberEpoch);
 }
 
 #[test]
-fn a_member_may_join_anew_under_its_id() {
+fn a_member_may_rejoin_under_its_id() {
     let mut harness = harness();
     two_members(&mut harness);
     let reply = beat(&mut harness, &joins("a", &["topic"]));
@@ -55,7 +55,7 @@ fn a_member_may_join_anew_under_its_id() {
 }
 
 #[test]
-fn requests_that_make_no_sense_are_refused() {
+fn malformed_requests_are_refused() {
     let mut harness = harness();
     assert_eq!(refused(&mut harness, &beats("a", 5)), ErrorCode::GroupIdNotFound);
     assert_eq!(refused(&mut harness, &beats("", 5)), ErrorCode::InvalidRequest);
@@ -69,7 +69,7 @@ fn requests_that_make_no_sense_are_refused() {
 }
 
 #[test]
-fn a_full_group_refuses_newcomers() {
+fn a_full_group_refuses_new_members() {
     let mut harness = Harness::new(|settings| settings.group_consumer_max_size = 1);
     harness.topics.set("topic", 2);
     beat(&mut harness, &joins("a", &["topic"]));
@@ -78,7 +78,7 @@ fn a_full_group_refuses_newcomers() {
 }
 
 #[test]
-fn who_leaves_frees_its_partitions_for_the_others() {
+fn a_leaving_member_frees_its_partitions_for_the_others() {
     let mut harness = harness();
     two_members(&mut harness);
     beat(&mut harness, &beats("b", LEAVE_EPOCH));
@@ -89,7 +89,7 @@ fn who_leaves_frees_its_partitions_for_the_others() {
 }
 
 #[test]
-fn a_static_member_that_comes_back_has_its_partitions_without_a_rebalance() {
+fn a_static_member_that_rejoins_keeps_its_partitions_without_a_rebalance() {
     let mut harness = harness();
     beat(&mut harness, &joins("a1", &["topic"]).instance("a"));
     beat(&mut harness, &beats("a1", LEAVE_STATIC_EPOCH).instance("a"));
@@ -104,7 +104,7 @@ fn a_static_member_that_comes_back_has_its_partitions_without_a_rebalance() {
 }
 
 #[test]
-fn a_static_name_in_use_is_not_given_to_another() {
+fn an_unreleased_instance_id_is_refused() {
     let mut harness = harness();
     beat(&mut harness, &joins("a1", &["topic"]).instance("a"));
     assert_eq!(
@@ -115,7 +115,7 @@ fn a_static_name_in_use_is_not_given_to_another() {
 }
 
 #[test]
-fn all_of_it_survives_a_reload() {
+fn group_state_survives_a_reload() {
     let mut harness = harness();
     two_members(&mut harness);
     let before = harness.shard.describe_consumer_group("g").unwrap();
@@ -124,7 +124,7 @@ fn all_of_it_survives_a_reload() {
     let log = harness.log.len();
     beat(&mut harness, &beats("a", 2));
     beat(&mut harness, &beats("b", 2));
-    assert_eq!(harness.log.len(), log, "members go on as if nothing had happened");
+    assert_eq!(harness.log.len(), log, "a reload causes no rebalance");
 }
 
 #[test]
@@ -148,8 +148,8 @@ fn commits_need_the_epoch_or_partitions_held_since_it() {
     let mut commit =
         |member, epoch, partition| harness.commit_as("g", from(member, epoch), ("topic", partition, 5), none);
     assert_eq!(commit("a", 2, of_a), ErrorCode::None);
-    assert_eq!(commit("a", 1, of_a), ErrorCode::None, "it has had it since epoch 1");
-    assert_eq!(commit("a", 1, of_b), ErrorCode::StaleMemberEpoch, "it gave that one up");
+    assert_eq!(commit("a", 1, of_a), ErrorCode::None, "owned since epoch 1");
+    assert_eq!(commit("a", 1, of_b), ErrorCode::StaleMemberEpoch, "already revoked");
     assert_eq!(commit("a", 3, of_a), ErrorCode::StaleMemberEpoch);
     assert_eq!(commit("b", 1, of_b), ErrorCode::StaleMemberEpoch);
     assert_eq!(commit("c", 2, of_a), ErrorCode::UnknownMemberId);
@@ -161,7 +161,7 @@ fn an_append_that_fails_changes_nothing() {
     let mut harness = harness();
     two_members(&mut harness);
     let before = harness.shard.describe_consumer_group("g").unwrap();
-    harness.broken = Some(ErrorCode::NotEnoughReplicas);
+    harness.append_error = Some(ErrorCode::NotEnoughReplicas);
     harness.beat(&joins("c", &["topic"])).unwrap_err();
     harness.beat(&beats("a", LEAVE_EPOCH)).unwrap_err();
     assert_eq!(harness.shard.describe_consumer_group("g").unwrap(), before);
@@ -172,12 +172,12 @@ fn targets_are_not_computed_more_often_than_the_interval() {
     let mut harness = Harness::new(|settings| settings.group_consumer_assignment_interval_ms = 1_000);
     harness.topics.set("topic", 6);
     beat(&mut harness, &joins("a", &["topic"]));
-    harness.pass(400);
+    harness.advance(400);
     let b = beat(&mut harness, &joins("b", &["topic"]));
     assert_eq!((b.member_epoch, b.assignment), (1, Some(partitions(&[]))));
     assert_eq!(group(&harness).state(), State::Assigning);
     beat(&mut harness, &joins("c", &["topic"]));
-    harness.pass(600);
+    harness.advance(600);
     assert_eq!(group(&harness).state(), State::Reconciling, "one target for both newcomers");
     assert_eq!(
         beat(&mut harness, &beats("a", 1)).assignment.map(|a| a.values().map(|p| p.len()).sum()),
@@ -186,15 +186,15 @@ fn targets_are_not_computed_more_often_than_the_interval() {
 }
 
 #[test]
-fn a_deleted_group_is_gone_from_the_log() {
+fn a_deleted_group_is_removed_from_the_log() {
     let mut harness = harness();
     two_members(&mut harness);
-    let verdict = harness.call(|shard, call| shard.delete_groups(call, &["g"]));
-    assert_eq!(verdict, [ErrorCode::NonEmptyGroup]);
+    let result = harness.call(|shard, call| shard.delete_groups(call, &["g"]));
+    assert_eq!(result, [ErrorCode::NonEmptyGroup]);
     beat(&mut harness, &beats("a", LEAVE_EPOCH));
     beat(&mut harness, &beats("b", LEAVE_EPOCH));
-    let verdict = harness.call(|shard, call| shard.delete_groups(call, &["g"]));
-    assert_eq!(verdict, [ErrorCode::None]);
+    let result = harness.call(|shard, call| shard.delete_groups(call, &["g"]));
+    assert_eq!(result, [ErrorCode::None]);
     harness.reload();
     assert_eq!(harness.shard.list_groups(&Default::default()).unwrap(), []);
 }

@@ -4,7 +4,7 @@ use crate::group::classic::{self, JoinReply};
 use crate::group::consumer::{LEAVE_EPOCH, Partitions};
 use crate::group::consumer_protocol::{Subscription, decode_assignment, encode_assignment};
 use crate::group::coordinator::tests::{classic_group, is_consumer_group};
-use crate::group::harness::{Harness, Who, beats, joins, topic_id, who};
+use crate::group::harness::{Harness, Joiner, beats, joiner, joins, topic_id};
 use bytes::Bytes;
 use ottla_types::ErrorCode;
 use std::sync::Arc;
@@ -16,8 +16,8 @@ fn subscription(owned: &[i32]) -> Bytes {
         .encode()
 }
 
-fn classic<'a>(member: &'a str, owned: &[i32]) -> Who<'a> {
-    who("g", member).metadata(subscription(owned))
+fn classic<'a>(member: &'a str, owned: &[i32]) -> Joiner<'a> {
+    joiner("g", member).metadata(subscription(owned))
 }
 
 fn part(partitions: &[i32]) -> Bytes {
@@ -93,19 +93,19 @@ fn a_downgrade_that_cannot_be_stored_does_not_happen() {
     let mut harness = harness();
     let old = one_classic(&mut harness);
     beat(&mut harness, &joins("new", &["topic"]));
-    harness.broken = Some(ErrorCode::NotEnoughReplicas);
+    harness.append_error = Some(ErrorCode::NotEnoughReplicas);
     harness.beat(&beats("new", LEAVE_EPOCH)).unwrap_err();
     assert!(is_consumer_group(&harness.shard, "g"));
-    harness.broken = None;
+    harness.append_error = None;
     for _ in 0..10 {
         harness.heartbeat("g", &old.member_id, 1);
-        harness.pass(5_000);
+        harness.advance(5_000);
     }
     assert!(!is_consumer_group(&harness.shard, "g"), "its session ended instead");
 }
 
 #[test]
-fn the_policy_decides_which_way_is_open() {
+fn the_policy_decides_the_allowed_migrations() {
     let mut harness = harness();
     harness.settings.broker.group_consumer_migration_policy = MigrationPolicy::Downgrade;
     harness.shard.set_settings(harness.settings.clone().into());
@@ -119,14 +119,14 @@ fn the_policy_decides_which_way_is_open() {
 }
 
 #[test]
-fn waiting_classic_requests_are_answered_when_the_group_moves() {
+fn waiting_classic_requests_are_answered_on_upgrade() {
     let mut harness = harness();
     one_classic(&mut harness);
     let (waiting, reply) = harness.join(classic("", &[]));
     assert_eq!(reply, None);
     beat(&mut harness, &joins("new", &["topic"]));
     assert_eq!(harness.joins[&waiting].error, ErrorCode::RebalanceInProgress);
-    harness.pass(0);
+    harness.advance(0);
     group(&harness).assert_consistent();
 }
 
@@ -140,8 +140,8 @@ fn a_classic_client_may_join_a_consumer_group() {
     assert_eq!((joined.error, &*joined.leader), (ErrorCode::None, ""));
     assert_eq!(synced(&mut harness, &joined), Vec::<i32>::new());
     let kept = beat(&mut harness, &beats("new", 1)).assignment.unwrap();
-    let told = crate::group::harness::Beat { owned: Some(kept), ..beats("new", 1) };
-    beat(&mut harness, &told);
+    let revoked = crate::group::harness::Beat { owned: Some(kept), ..beats("new", 1) };
+    beat(&mut harness, &revoked);
     assert_eq!(
         harness.heartbeat("g", &joined.member_id, joined.generation_id),
         ErrorCode::RebalanceInProgress
@@ -159,20 +159,20 @@ fn a_classic_client_with_another_protocol_type_is_refused() {
     let mut harness = harness();
     beat(&mut harness, &joins("new", &["topic"]));
     assert_eq!(
-        harness.joined(who("g", "").metadata(Bytes::new())).error,
+        harness.joined(joiner("g", "").metadata(Bytes::new())).error,
         ErrorCode::InconsistentGroupProtocol
     );
 }
 
 #[test]
-fn a_classic_member_that_does_not_rejoin_in_time_is_out() {
+fn a_classic_member_that_does_not_rejoin_in_time_is_removed() {
     let mut harness = harness();
     let old = one_classic(&mut harness);
     let mut epoch = beat(&mut harness, &joins("new", &["topic"])).member_epoch;
     for _ in 0..12 {
         assert_eq!(harness.heartbeat("g", &old.member_id, 1), ErrorCode::RebalanceInProgress);
         epoch = beat(&mut harness, &beats("new", epoch)).member_epoch;
-        harness.pass(5_000);
+        harness.advance(5_000);
     }
     assert_eq!(harness.heartbeat("g", &old.member_id, 1), ErrorCode::UnknownMemberId);
 }
@@ -183,7 +183,7 @@ fn a_restarted_static_consumer_that_went_back_to_classic_takes_its_place() {
     beat(&mut harness, &joins("new", &["topic"]).instance("a"));
     let back = harness.joined(classic("", &[]).instance("a"));
     assert_eq!(back.error, ErrorCode::None);
-    assert!(!is_consumer_group(&harness.shard, "g"), "nobody speaks the consumer protocol any more");
+    assert!(!is_consumer_group(&harness.shard, "g"), "only classic members remain");
     let generation = classic_group(&harness.shard, "g").generation_id();
     assert_eq!(back.generation_id, generation);
     let (_, reply) = harness.sync("g", &back, &[]);

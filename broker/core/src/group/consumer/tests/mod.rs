@@ -36,9 +36,9 @@ fn two_members(harness: &mut Harness) {
     assert_eq!(a.assignment, Some(partitions(&[("topic", &[0, 1, 2, 3, 4, 5])])));
     beat(harness, &joins("b", &["topic"]));
     let a = beat(harness, &beats("a", 1));
-    let keeps = a.assignment.expect("a is told what to keep");
+    let keeps = a.assignment.expect("a receives a smaller assignment");
     let (id, kept) = keeps.iter().next().unwrap();
-    assert_eq!((a.member_epoch, kept.len()), (1, 3), "a must give three up first");
+    assert_eq!((a.member_epoch, kept.len()), (1, 3), "a must revoke three first");
     let owned = [(*id, kept.clone())].into();
     let a = beat(harness, &Beat { owned: Some(owned), ..beats("a", 1) });
     assert_eq!(a.member_epoch, 2);

@@ -9,7 +9,7 @@ use crate::group::classic::JoinReply;
 use crate::group::consumer::{HeartbeatReply, LEAVE_EPOCH, LEAVE_STATIC_EPOCH, Partitions, State};
 use crate::group::consumer_protocol::{Subscription, decode_assignment};
 use crate::group::coordinator::tests::{consumer_group, find_classic_group, is_consumer_group};
-use crate::group::harness::{Beat, Harness, topic_id, who};
+use crate::group::harness::{Beat, Harness, joiner, topic_id};
 use ottla_types::{ErrorCode, TopicId};
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,7 +24,7 @@ const NAMES: [&str; 4] = ["m0", "m1", "m2", "m3"];
 #[derive(Debug, Clone)]
 enum Step {
     Beat(usize),
-    LoseAnswer(usize),
+    LoseResponse(usize),
     Resubscribe(usize, bool),
     Commit(usize),
     Leave(usize),
@@ -33,9 +33,9 @@ enum Step {
     ClassicSync,
     ClassicBeat,
     ClassicLeave,
-    GrowTopic,
-    Pass(u64),
-    Break(bool),
+    AddPartition,
+    Advance(u64),
+    FailAppends(bool),
     Reload,
 }
 
@@ -43,7 +43,7 @@ fn step() -> impl Strategy<Value = Step> {
     let client = 0..4_usize;
     prop_oneof![
         14 => client.clone().prop_map(Step::Beat),
-        2 => client.clone().prop_map(Step::LoseAnswer),
+        2 => client.clone().prop_map(Step::LoseResponse),
         2 => (client.clone(), any::<bool>()).prop_map(|(client, both)| Step::Resubscribe(client, both)),
         2 => client.clone().prop_map(Step::Commit),
         1 => client.clone().prop_map(Step::Leave),
@@ -52,10 +52,10 @@ fn step() -> impl Strategy<Value = Step> {
         3 => Just(Step::ClassicSync),
         3 => Just(Step::ClassicBeat),
         1 => Just(Step::ClassicLeave),
-        1 => Just(Step::GrowTopic),
-        3 => (0..4_000_u64).prop_map(Step::Pass),
-        1 => Just(Step::Pass(61_000)),
-        1 => prop::bool::weighted(0.3).prop_map(Step::Break),
+        1 => Just(Step::AddPartition),
+        3 => (0..4_000_u64).prop_map(Step::Advance),
+        1 => Just(Step::Advance(61_000)),
+        1 => prop::bool::weighted(0.3).prop_map(Step::FailAppends),
         1 => Just(Step::Reload),
     ]
 }
@@ -68,11 +68,11 @@ struct Client {
     owned: Partitions,
     both: bool,
     /// Set after an error or a lost response, when a client resends all fields.
-    says_everything: bool,
-    told_at_ms: u64,
+    is_full: bool,
+    last_reply_ms: u64,
     /// After this time the coordinator may expire the client and reassign its partitions.
     alive_until_ms: u64,
-    left_to_come_back: bool,
+    left_temporarily: bool,
 }
 
 #[derive(Debug, Default)]
@@ -117,7 +117,7 @@ impl World {
         (index == 3).then_some("static")
     }
 
-    fn beat(&mut self, index: usize, lose_answer: bool) {
+    fn beat(&mut self, index: usize, lose_response: bool) {
         let client = self.clients[index].clone();
         if client.epoch < 0 {
             return;
@@ -131,13 +131,13 @@ impl World {
             instance: Self::instance(index),
             topics: Some(topics),
             owned: Some(if joins { Partitions::new() } else { client.owned }),
-            says_everything: client.says_everything,
+            is_full: client.is_full,
             ..Beat::default()
         };
-        self.clients[index].says_everything = true;
+        self.clients[index].is_full = true;
         match self.harness.beat(&beat) {
-            Ok(_) if lose_answer => {}
-            Ok(reply) => self.told(index, reply),
+            Ok(_) if lose_response => {}
+            Ok(reply) => self.handle_reply(index, reply),
             Err(
                 ErrorCode::FencedMemberEpoch
                 | ErrorCode::UnknownMemberId
@@ -152,20 +152,20 @@ impl World {
         }
     }
 
-    fn told(&mut self, index: usize, reply: HeartbeatReply) {
+    fn handle_reply(&mut self, index: usize, reply: HeartbeatReply) {
         let now_ms = self.harness.now_ms;
         let client = &mut self.clients[index];
         client.epoch = reply.member_epoch;
-        client.says_everything = false;
+        client.is_full = false;
         client.alive_until_ms = now_ms + SESSION_MS;
-        let told_before_ms = std::mem::replace(&mut client.told_at_ms, now_ms);
+        let previous_reply_ms = std::mem::replace(&mut client.last_reply_ms, now_ms);
         let Some(assignment) = reply.assignment else { return };
         let keeps = |(topic, owned): (&TopicId, &BTreeSet<i32>)| {
             assignment.get(topic).is_some_and(|assigned| assigned.is_superset(owned))
         };
         if !client.owned.iter().all(keeps) {
             // A lost response may already have requested the revocation and started its timeout.
-            client.alive_until_ms = client.alive_until_ms.min(told_before_ms + REBALANCE_MS);
+            client.alive_until_ms = client.alive_until_ms.min(previous_reply_ms + REBALANCE_MS);
         }
         client.owned = assignment;
     }
@@ -181,7 +181,7 @@ impl World {
         // The client exits even if the coordinator could not write the leave.
         let left = self.harness.beat(&Beat { member: &name, epoch, instance, ..Beat::default() });
         self.crash(index);
-        self.clients[index].left_to_come_back = left.is_ok() && instance.is_some();
+        self.clients[index].left_temporarily = left.is_ok() && instance.is_some();
     }
 
     fn crash(&mut self, index: usize) {
@@ -212,9 +212,9 @@ impl World {
     fn classic_join(&mut self) {
         let metadata = self.classic_metadata();
         let member_id = self.classic.member_id.clone();
-        let (token, reply) = self.harness.join(who("g", &member_id).metadata(metadata));
+        let (token, reply) = self.harness.join(joiner("g", &member_id).metadata(metadata));
         let reply = reply.or_else(|| {
-            self.harness.pass(0);
+            self.harness.advance(0);
             self.harness.joins.remove(&token)
         });
         let Some(reply) = reply else { return };
@@ -286,7 +286,7 @@ impl World {
     fn apply(&mut self, step: &Step) {
         match step {
             Step::Beat(index) => self.beat(*index, false),
-            Step::LoseAnswer(index) => self.beat(*index, true),
+            Step::LoseResponse(index) => self.beat(*index, true),
             Step::Resubscribe(index, both) => self.clients[*index].both = *both,
             Step::Commit(index) => self.commit(*index),
             Step::Leave(index) => self.leave(*index),
@@ -295,16 +295,18 @@ impl World {
             Step::ClassicSync => self.classic_sync(),
             Step::ClassicBeat => self.classic_beat(),
             Step::ClassicLeave => self.classic_leave(),
-            Step::GrowTopic => {
+            Step::AddPartition => {
                 let partitions = self.harness.topics.topics["topic"].partitions;
                 self.harness.topics.set("topic", (partitions + 1).min(8));
             }
-            Step::Pass(ms) => self.harness.pass(*ms),
-            Step::Break(broken) => self.harness.broken = broken.then_some(ErrorCode::NotEnoughReplicas),
+            Step::Advance(ms) => self.harness.advance(*ms),
+            Step::FailAppends(fail) => {
+                self.harness.append_error = fail.then_some(ErrorCode::NotEnoughReplicas)
+            }
             Step::Reload => {
-                let broken = self.harness.broken.take();
+                let append_error = self.harness.append_error.take();
                 self.harness.reload();
-                self.harness.broken = broken;
+                self.harness.append_error = append_error;
             }
         }
     }
@@ -319,9 +321,9 @@ impl World {
         }
         consumer_group(&self.harness.shard, "g").assert_consistent();
         let mut owners: BTreeMap<(TopicId, i32), String> = BTreeMap::new();
-        let mut own = |topic: TopicId, partition: i32, who: String| {
-            if let Some(other) = owners.insert((topic, partition), who.clone()) {
-                panic!("{who} and {other} both own partition {partition}");
+        let mut own = |topic: TopicId, partition: i32, owner: String| {
+            if let Some(other) = owners.insert((topic, partition), owner.clone()) {
+                panic!("{owner} and {other} both own partition {partition}");
             }
         };
         for (index, client) in self.clients.iter().enumerate() {
@@ -342,16 +344,16 @@ impl World {
     }
 
     /// Stops all faults and checks that the group becomes stable with every partition assigned.
-    fn settle(&mut self) {
-        self.harness.broken = None;
+    fn converge(&mut self) {
+        self.harness.append_error = None;
         self.classic_leave();
-        self.harness.pass(70_000);
+        self.harness.advance(70_000);
         for _ in 0..60 {
             for index in 0..4 {
                 self.beat(index, false);
                 self.check();
             }
-            self.harness.pass(1_000);
+            self.harness.advance(1_000);
         }
         let group = consumer_group(&self.harness.shard, "g");
         assert_eq!(group.state(), State::Stable);
@@ -370,70 +372,70 @@ fn run(steps: &[Step]) {
         world.apply(step);
         world.check();
     }
-    world.settle();
+    world.converge();
 }
 
 /// The revocation timeout expires while appends fail. The member is removed despite a later heartbeat.
 #[test]
-fn a_member_that_did_not_hear_what_to_give_up_does_not_count_on_it_for_ever() {
-    use Step::{Beat, Break, LoseAnswer, Pass};
+fn the_revocation_timeout_applies_after_a_lost_response() {
+    use Step::{Advance, Beat, FailAppends, LoseResponse};
     run(&[
         Beat(0),
         Beat(1),
         Beat(0),
-        Pass(61_000),
+        Advance(61_000),
         Beat(0),
         Beat(2),
         Beat(0),
-        Pass(500),
+        Advance(500),
         Beat(0),
-        LoseAnswer(2),
-        Break(true),
-        Pass(61_000),
-        Break(false),
+        LoseResponse(2),
+        FailAppends(true),
+        Advance(61_000),
+        FailAppends(false),
         Beat(2),
-        Pass(500),
+        Advance(500),
         Beat(3),
     ]);
 }
 
 #[test]
 fn a_classic_member_whose_join_could_not_be_stored_need_not_sync() {
-    use Step::{Beat, Break, ClassicBeat, ClassicJoin, ClassicSync, Pass};
+    use Step::{Advance, Beat, ClassicBeat, ClassicJoin, ClassicSync, FailAppends};
     run(&[
         ClassicJoin,
         Beat(0),
         ClassicJoin,
-        Break(true),
+        FailAppends(true),
         ClassicSync,
         ClassicJoin,
-        Pass(61_000),
+        Advance(61_000),
         Beat(0),
-        Break(false),
+        FailAppends(false),
         ClassicBeat,
-        Pass(500),
+        Advance(500),
         Beat(0),
     ]);
 }
 
 #[test]
-fn what_a_classic_member_must_still_give_up_survives_a_downgrade() {
+fn a_pending_revocation_survives_a_downgrade() {
     use Step::{Beat, ClassicJoin, ClassicSync, Leave};
     run(&[ClassicJoin, ClassicSync, Beat(0), ClassicJoin, Leave(0), Beat(0)]);
 }
 
 #[test]
-fn what_a_classic_member_owns_between_join_and_sync_survives_an_upgrade() {
-    use Step::{Beat, Break, ClassicJoin, ClassicSync, Pass};
+fn ownership_between_join_and_sync_survives_an_upgrade() {
+    use Step::{Advance, Beat, ClassicJoin, ClassicSync, FailAppends};
     run(&[
         Beat(0),
-        Pass(61_000),
+        Advance(61_000),
         ClassicJoin,
         ClassicSync,
-        Break(true),
+        FailAppends(true),
         ClassicJoin,
         ClassicSync,
-        Break(false),
+        FailAppends(false),
         ClassicJoin,
         Beat(1),
     ]);

@@ -28,10 +28,10 @@ fn a_bad_expression_is_refused_with_its_reason() {
 fn a_new_topic_that_matches_is_assigned_after_a_while() {
     let mut harness = harness();
     beat(&mut harness, &regex("a", "top.*"));
-    harness.pass(1_000);
+    harness.advance(1_000);
     harness.topics.set("topper", 1);
     assert_eq!(beat(&mut harness, &beats("a", 1)).assignment, None, "not more than once in ten seconds");
-    harness.pass(9_000);
+    harness.advance(9_000);
     let reply = beat(&mut harness, &beats("a", 1));
     assert_eq!(reply.member_epoch, 2);
     assert_eq!(reply.assignment, Some(partitions(&[("topic", &[0, 1, 2, 3, 4, 5]), ("topper", &[0])])));
@@ -40,7 +40,7 @@ fn a_new_topic_that_matches_is_assigned_after_a_while() {
 }
 
 #[test]
-fn an_expression_nobody_uses_any_more_is_forgotten() {
+fn an_unused_expression_is_deleted() {
     let mut harness = harness();
     beat(&mut harness, &regex("a", "top.*"));
     let changed = Beat { regex: Some(""), topics: Some(vec!["topic"]), ..beats("a", 1) };
@@ -51,7 +51,7 @@ fn an_expression_nobody_uses_any_more_is_forgotten() {
 }
 
 #[test]
-fn a_topic_that_grows_or_goes_changes_the_assignment() {
+fn adding_partitions_or_deleting_a_topic_changes_the_assignment() {
     let mut harness = harness();
     beat(&mut harness, &joins("a", &["topic", "later"]));
     harness.topics.set("topic", 7);

@@ -29,7 +29,7 @@ pub enum OpenResult {
 }
 
 /// Orders sessions by (privileged, size, id). The lowest key is evicted first.
-type Worth = (bool, usize, i32);
+type EvictionKey = (bool, usize, i32);
 
 #[derive(Debug)]
 struct Slot {
@@ -50,8 +50,8 @@ pub struct Cache {
     limits: CacheLimits,
     sessions: HashMap<i32, Slot>,
     last_used: BTreeSet<(u64, i32)>,
-    evictable_by_all: BTreeSet<Worth>,
-    evictable_by_privileged: BTreeSet<Worth>,
+    evictable_by_all: BTreeSet<EvictionKey>,
+    evictable_by_privileged: BTreeSet<EvictionKey>,
     partitions: usize,
     evictions: u64,
     seed: u64,
@@ -103,38 +103,38 @@ impl Cache {
             return OpenResult::Refused(ErrorCode::FetchSessionTopicIdError);
         }
         let room = self.limits.partitions - self.partitions;
-        let mut held = slot.partitions.take().unwrap_or_default();
-        if partitions.iter().filter(|(key, _)| !held.contains(key)).count() > room {
+        let mut cached = slot.partitions.take().unwrap_or_default();
+        if partitions.iter().filter(|(key, _)| !cached.contains(key)).count() > room {
             // The client retries with a full request, which is served without a session if the cache is still
             // full.
             self.remove(header.id);
             return OpenResult::Refused(ErrorCode::FetchSessionIdNotFound);
         }
-        let opened = Self::update(&mut held, partitions, forgotten);
-        if held.len() == 0 {
+        let opened = Self::update(&mut cached, partitions, forgotten);
+        if cached.len() == 0 {
             self.remove(header.id);
             return OpenResult::Context(Context::new(Kind::Sessionless, Partitions::new(opened)));
         }
         slot.epoch = next_epoch(slot.epoch);
-        self.touch(now_ms, header.id, held.len());
-        OpenResult::Context(Context::new(Kind::Incremental { id: header.id }, held))
+        self.touch(now_ms, header.id, cached.len());
+        OpenResult::Context(Context::new(Kind::Incremental { id: header.id }, cached))
     }
 
     /// Updates the session's partitions. If that empties the session, returns the request's partitions so
     /// that they can be served without one.
     fn update(
-        held: &mut Partitions,
+        cached: &mut Partitions,
         partitions: Vec<(PartitionKey, FetchPartition)>,
         forgotten: &[PartitionKey],
     ) -> Vec<(PartitionKey, FetchPartition)> {
         let named: Vec<_> = if forgotten.is_empty() { Vec::new() } else { partitions.clone() };
-        for (key, want) in partitions {
-            held.set(key, want);
+        for (key, params) in partitions {
+            cached.set(key, params);
         }
         for key in forgotten {
-            held.remove(key);
+            cached.remove(key);
         }
-        if held.len() == 0 { named } else { Vec::new() }
+        if cached.len() == 0 { named } else { Vec::new() }
     }
 
     /// Completes a request and returns the session id for its response, or [`NO_SESSION`].
@@ -187,14 +187,14 @@ impl Cache {
         id
     }
 
-    fn evict_for(&mut self, now_ms: u64, newcomer: Worth) -> bool {
+    fn evict_for(&mut self, now_ms: u64, new_key: EvictionKey) -> bool {
         let stale =
             self.last_used.first().filter(|(used, _)| now_ms.saturating_sub(*used) > self.limits.eviction_ms);
-        let cheaper = || {
-            let candidates = if newcomer.0 { &self.evictable_by_privileged } else { &self.evictable_by_all };
-            candidates.first().filter(|&&worth| newcomer >= worth).map(|&(_, _, id)| id)
+        let lower_ranked = || {
+            let candidates = if new_key.0 { &self.evictable_by_privileged } else { &self.evictable_by_all };
+            candidates.first().filter(|&&key| new_key >= key).map(|&(_, _, id)| id)
         };
-        match stale.map(|&(_, id)| id).or_else(cheaper) {
+        match stale.map(|&(_, id)| id).or_else(lower_ranked) {
             Some(id) => {
                 self.remove(id);
                 self.evictions += 1;
@@ -213,23 +213,23 @@ impl Cache {
         self.partitions = self.partitions - slot.size + size;
         slot.last_used_ms = now_ms;
         slot.size = size;
-        let worth = (slot.privileged, size, id);
-        let settled = now_ms.saturating_sub(slot.created_ms) > self.limits.eviction_ms;
-        if settled {
-            self.evictable_by_all.insert(worth);
+        let key = (slot.privileged, size, id);
+        let is_mature = now_ms.saturating_sub(slot.created_ms) > self.limits.eviction_ms;
+        if is_mature {
+            self.evictable_by_all.insert(key);
         }
-        if settled || !slot.privileged {
-            self.evictable_by_privileged.insert(worth);
+        if is_mature || !slot.privileged {
+            self.evictable_by_privileged.insert(key);
         }
         self.last_used.insert((now_ms, id));
     }
 
     fn remove(&mut self, id: i32) {
         let Some(slot) = self.sessions.remove(&id) else { return };
-        let worth = (slot.privileged, slot.size, id);
+        let key = (slot.privileged, slot.size, id);
         self.last_used.remove(&(slot.last_used_ms, id));
-        self.evictable_by_all.remove(&worth);
-        self.evictable_by_privileged.remove(&worth);
+        self.evictable_by_all.remove(&key);
+        self.evictable_by_privileged.remove(&key);
         self.partitions -= slot.size;
     }
 

@@ -4,8 +4,8 @@ use super::{Group, RequestContext, Shard};
 use crate::group::classic::{self, GroupDescription};
 use crate::group::consumer;
 use crate::group::consumer_protocol::PROTOCOL_TYPE;
+use crate::group::context::{CoordinatorResult, HandlerContext};
 use crate::group::records::{OffsetKey, Record};
-use crate::group::turn::{CoordinatorResult, Turn};
 use ottla_types::ErrorCode;
 use std::sync::Arc;
 
@@ -101,18 +101,18 @@ impl Group {
     }
 
     /// Adds the records that delete the group, excluding its offsets.
-    pub(super) fn push_tombstones(&self, turn: &mut Turn<'_>, group_id: &Arc<str>) {
+    pub(super) fn push_tombstones(&self, ctx: &mut HandlerContext<'_>, group_id: &Arc<str>) {
         match self {
-            Self::Classic(_) => turn.records.push(Record::ClassicGroup(Arc::clone(group_id), None)),
-            Self::Consumer(group) => turn.records.extend(group.tombstones()),
+            Self::Classic(_) => ctx.records.push(Record::ClassicGroup(Arc::clone(group_id), None)),
+            Self::Consumer(group) => ctx.records.extend(group.tombstones()),
         }
     }
 }
 
 impl ListFilter<'_> {
-    fn admits(&self, group: &GroupListing) -> bool {
+    fn matches(&self, group: &GroupListing) -> bool {
         let among = |names: &[&str], name: &str| {
-            names.is_empty() || names.iter().any(|asked| asked.trim().eq_ignore_ascii_case(name))
+            names.is_empty() || names.iter().any(|requested| requested.trim().eq_ignore_ascii_case(name))
         };
         among(&self.states, group.state) && among(&self.types, group.group_type.name())
     }
@@ -123,7 +123,7 @@ impl Shard {
     pub fn list_groups(&self, filter: &ListFilter<'_>) -> Result<Vec<GroupListing>, ErrorCode> {
         self.check_active()?;
         let listed = self.groups.iter().map(|(id, group)| group.listed(id));
-        Ok(listed.filter(|group| filter.admits(group)).collect())
+        Ok(listed.filter(|group| filter.matches(group)).collect())
     }
 
     /// Handles DescribeGroups for one group. The caller reports an unknown group as
@@ -153,31 +153,31 @@ impl Shard {
     /// Handles DeleteGroups, with one error code per group in request order.
     pub fn delete_groups(
         &mut self,
-        call: RequestContext<'_>,
+        request_ctx: RequestContext<'_>,
         group_ids: &[&str],
     ) -> CoordinatorResult<Vec<ErrorCode>> {
         if let Err(error) = self.check_active() {
             return CoordinatorResult::without_records(vec![error; group_ids.len()]);
         }
-        let (parts, mut turn) = self.turn(call);
-        turn.atomic = false;
-        let mut verdicts = Vec::with_capacity(group_ids.len());
+        let (state, mut ctx) = self.begin(request_ctx);
+        ctx.atomic = false;
+        let mut results = Vec::with_capacity(group_ids.len());
         for group_id in group_ids {
-            let Some((id, group)) = parts.groups.get_key_value(*group_id) else {
-                verdicts.push(ErrorCode::GroupIdNotFound);
+            let Some((id, group)) = state.groups.get_key_value(*group_id) else {
+                results.push(ErrorCode::GroupIdNotFound);
                 continue;
             };
             if !group.is_empty() {
-                verdicts.push(ErrorCode::NonEmptyGroup);
+                results.push(ErrorCode::NonEmptyGroup);
                 continue;
             }
-            for (topic, partition) in parts.offsets.all_keys(id) {
+            for (topic, partition) in state.offsets.all_keys(id) {
                 let key = OffsetKey { group: Arc::clone(id), topic, partition };
-                turn.records.push(Record::Offset(key, None));
+                ctx.records.push(Record::Offset(key, None));
             }
-            group.push_tombstones(&mut turn, id);
-            verdicts.push(ErrorCode::None);
+            group.push_tombstones(&mut ctx, id);
+            results.push(ErrorCode::None);
         }
-        turn.outcome(verdicts)
+        ctx.finish(results)
     }
 }

@@ -3,7 +3,7 @@
 use super::classic;
 use super::records::Record;
 use super::settings::GroupSettings;
-use super::timers::{Key, Purpose, Timers};
+use super::timers::{Key, Payload, Timers};
 use super::topics::Topics;
 use crate::diagnostics::{GroupEvent, GroupEventKind, MemberName};
 use ottla_types::{ErrorCode, TimestampMs};
@@ -80,31 +80,25 @@ impl<R> CoordinatorResult<R> {
 /// committed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Effect {
-    Join {
-        token: Token,
-        reply: classic::JoinReply,
-    },
-    Sync {
-        token: Token,
-        reply: classic::SyncReply,
-    },
+    Join { token: Token, reply: classic::JoinReply },
+    Sync { token: Token, reply: classic::SyncReply },
 }
 
 /// The work that remains once an append has succeeded or failed.
 #[derive(Debug)]
 pub(super) enum Completion {
     /// Distributes the leader's assignment, or rebalances on failure.
-    ClassicSync(classic::StoredAssignment),
+    ClassicSync(classic::PendingAssignment),
     /// Confirms a static member's new id, or restores the old one on failure.
-    ClassicStaticJoin(Box<classic::StoredReplacement>),
+    ClassicStaticJoin(Box<classic::PendingReplacement>),
     /// On failure, rejects a new group's first join and restores the empty consumer group that it replaced.
     ClassicJoin(std::sync::Arc<str>, Token, Option<super::coordinator::Group>),
     /// On failure, restores the timers of a classic member that joined a consumer group.
-    ConsumerJoin([(Option<(u64, Purpose)>, Key); 2]),
+    ConsumerJoin([(Option<(u64, Payload)>, Key); 2]),
     /// On failure, reschedules the timer that produced the records.
-    Retry(Key, Purpose),
+    Retry(Key, Payload),
     /// On failure, discards the downgraded group and reschedules the triggering timer, if any.
-    Downgrade(std::sync::Arc<str>, Option<(Key, Purpose)>),
+    Downgrade(std::sync::Arc<str>, Option<(Key, Payload)>),
 }
 
 /// The completions of all appends in flight.
@@ -154,7 +148,7 @@ impl Counters {
 }
 
 /// Gives a handler access to the shard's shared state, and collects its output for one event.
-pub(super) struct Turn<'a> {
+pub(super) struct HandlerContext<'a> {
     pub(super) at: Timestamps,
     pub(super) settings: &'a GroupSettings,
     pub(super) topics: &'a dyn Topics,
@@ -168,11 +162,11 @@ pub(super) struct Turn<'a> {
     pub(super) atomic: bool,
 }
 
-impl Turn<'_> {
+impl HandlerContext<'_> {
     /// Sets a timer `delay_ms` from now. A negative delay counts as zero.
-    pub(super) fn set_timer(&mut self, key: Key, delay_ms: i32, purpose: Purpose) {
+    pub(super) fn set_timer(&mut self, key: Key, delay_ms: i32, payload: Payload) {
         let delay_ms = u64::try_from(delay_ms).unwrap_or(0);
-        self.timers.set(key, self.at.now_ms.saturating_add(delay_ms), purpose);
+        self.timers.set(key, self.at.now_ms.saturating_add(delay_ms), payload);
     }
 
     /// Records an event for the log, and counts an expired member.
@@ -184,7 +178,7 @@ impl Turn<'_> {
 
     /// Registers work to run when the append of this event's records has finished.
     pub(super) fn on_stored(&mut self, completion: Completion) {
-        debug_assert!(self.append.is_none(), "one completion a turn");
+        debug_assert!(self.append.is_none(), "an event registered two completions");
         self.append = Some(self.completions.add(completion));
     }
 
@@ -196,7 +190,7 @@ impl Turn<'_> {
         self.effects.push(Effect::Sync { token, reply });
     }
 
-    pub(super) fn outcome<R>(self, reply: R) -> CoordinatorResult<R> {
+    pub(super) fn finish<R>(self, reply: R) -> CoordinatorResult<R> {
         CoordinatorResult { records: self.records, append: self.append, atomic: self.atomic, reply }
     }
 }

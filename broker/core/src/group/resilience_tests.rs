@@ -2,7 +2,7 @@
 
 use super::coordinator::tests::{consumer_group, is_consumer_group};
 use super::coordinator::{PROGRESS_INTERVAL_MS, Progress};
-use super::harness::{Harness, beats, joins, who};
+use super::harness::{Harness, beats, joiner, joins};
 use super::offsets::Committer;
 use ottla_types::{ErrorCode, ProducerId, TopicId, Uuid};
 use proptest::prelude::*;
@@ -32,7 +32,7 @@ struct Member {
 impl Member {
     fn join(harness: &mut Harness, is_classic: bool) -> Self {
         if is_classic {
-            let joined = harness.joined(who("g", ""));
+            let joined = harness.joined(joiner("g", ""));
             harness.sync("g", &joined, &[]);
             return Self { is_classic, id: joined.member_id, epoch: joined.generation_id };
         }
@@ -65,18 +65,18 @@ proptest! {
         for [is_classic, crashes, reloads] in lives {
             let member = Member::join(&mut harness, is_classic);
             for _ in 0..20 {
-                harness.pass(SESSION_MS / 2);
+                harness.advance(SESSION_MS / 2);
                 prop_assert!(member.heartbeat(&mut harness));
             }
-            if crashes { harness.pass(SESSION_MS) } else { member.leave(&mut harness) }
-            harness.pass(RETENTION_MS / 2);
+            if crashes { harness.advance(SESSION_MS) } else { member.leave(&mut harness) }
+            harness.advance(RETENTION_MS / 2);
             if reloads {
                 harness.reload();
             }
-            harness.pass(RETENTION_MS / 2 - 1);
+            harness.advance(RETENTION_MS / 2 - 1);
             prop_assert_eq!(harness.committed("g"), 5);
         }
-        harness.pass(1_001);
+        harness.advance(1_001);
         prop_assert_eq!(harness.committed("g"), -1);
     }
 
@@ -98,14 +98,14 @@ proptest! {
                     }
                 }
                 3 => harness.reload(),
-                4 => harness.broken = harness.broken.xor(Some(ErrorCode::NotEnoughReplicas)),
-                _ => harness.pass(300),
+                4 => harness.append_error = harness.append_error.xor(Some(ErrorCode::NotEnoughReplicas)),
+                _ => harness.advance(300),
             }
             prop_assert_eq!(harness.committed("g"), expected);
         }
-        harness.broken = None;
+        harness.append_error = None;
         harness.reload();
-        harness.pass(0);
+        harness.advance(0);
         prop_assert_eq!(harness.shard.stats().offsets, usize::from(expected >= 0));
     }
 }
@@ -119,7 +119,7 @@ fn run(harness: &mut Harness, total_ms: u64, step_ms: u64, unreplicated: i64) {
             high_watermark: 0,
             log_end_offset: unreplicated,
         });
-        harness.pass(0);
+        harness.advance(0);
     }
 }
 
@@ -152,7 +152,7 @@ fn one_round_expires_all_offsets_of_a_large_group() {
         };
         harness.commit_as("g", from, ("topic", partition, 1), ProducerId::NONE);
     }
-    harness.pass(RETENTION_MS);
+    harness.advance(RETENTION_MS);
     assert_eq!(harness.shard.stats().offsets, 0);
 }
 
@@ -160,8 +160,8 @@ fn one_round_expires_all_offsets_of_a_large_group() {
 fn an_empty_group_keeps_its_protocol_if_the_change_cannot_be_stored() {
     let mut harness = harness();
     Member::join(&mut harness, false).leave(&mut harness);
-    harness.broken = Some(ErrorCode::NotEnoughReplicas);
-    for joining in [who("g", ""), who("g", "").with_known_id_required()] {
+    harness.append_error = Some(ErrorCode::NotEnoughReplicas);
+    for joining in [joiner("g", ""), joiner("g", "").with_known_id_required()] {
         harness.join(joining);
         assert!(is_consumer_group(&harness.shard, "g"));
     }
@@ -174,7 +174,7 @@ fn members_with_equal_subscriptions_share_one_list() {
     harness.beat(&joins("b", &["other", "topic"])).unwrap();
     harness.reload();
     let members = consumer_group(&harness.shard, "g").members();
-    assert!(Arc::ptr_eq(&members["a"].about.subscribed_topics, &members["b"].about.subscribed_topics));
+    assert!(Arc::ptr_eq(&members["a"].metadata.subscribed_topics, &members["b"].metadata.subscribed_topics));
 }
 
 #[test]
@@ -190,10 +190,10 @@ fn a_full_coordinator_refuses_new_groups_and_keeps_serving_the_others() {
     );
     assert!((0..100).any(|number| {
         run(&mut harness, PROGRESS_INTERVAL_MS, PROGRESS_INTERVAL_MS, 0);
-        harness.joined(who(&format!("j{number}"), "")).error == ErrorCode::GroupMaxSizeReached
+        harness.joined(joiner(&format!("j{number}"), "")).error == ErrorCode::GroupMaxSizeReached
     }));
     let member = Member::join(&mut harness, true);
     assert_eq!(harness.commit("g", &member.id, member.epoch, 2), ErrorCode::None);
-    harness.pass(2 * RETENTION_MS);
+    harness.advance(2 * RETENTION_MS);
     assert_eq!(harness.commit("later", "", -1, 1), ErrorCode::None);
 }
