@@ -22,7 +22,7 @@ use super::frame_pool::FramePool;
 use super::log_limit::RepeatLimit;
 use super::observer::{CloseReason, Observer};
 use super::reader::{Advance, BadLength, FrameReader, Growth};
-use super::registry::{Holding, Membership, Registry, Signal};
+use super::registry::{MemoryUsage, Registration, Registry, Signal};
 use super::request::{BoxFuture, ConnectionInfo, Handler, Request, Response};
 use super::slot::{Slot, Timing};
 use super::writer::{ResponseWriter, WriteError};
@@ -31,9 +31,9 @@ use super::writer::{ResponseWriter, WriteError};
 const LINGER: Duration = Duration::from_millis(200);
 
 /// The task yields after reading this many bytes in one poll.
-const TURN_BYTES: u64 = 1024 * 1024;
+const YIELD_AFTER_BYTES: u64 = 1024 * 1024;
 /// The task yields after spending this long in handlers in one poll.
-const TURN_TIME: Duration = Duration::from_millis(2);
+const YIELD_AFTER_TIME: Duration = Duration::from_millis(2);
 /// A connection is not read while it retains more than [`NetConfig::backlog_bytes`] divided by this.
 const BACKLOG_SHARES: usize = 16;
 /// A connection is not read while it has more bytes of unsent responses in memory than this.
@@ -58,7 +58,7 @@ pub(crate) struct Connection {
     shared: Arc<Shared>,
     stream: TcpStream,
     info: Arc<ConnectionInfo>,
-    membership: Membership,
+    registration: Registration,
     reader: FrameReader,
     charging: Option<(Growth, BoxFuture<Option<Permit>>)>,
     /// The memory of the responses in `slots`.
@@ -75,12 +75,12 @@ pub(crate) struct Connection {
     /// Set by [`Response::Close`]: stop reading, flush the queued responses, then close.
     closing: bool,
     /// The reader's and writer's progress counters when the deadline was last set.
-    marks: (u32, u64),
-    due: Due,
+    progress: (u32, u64),
+    timeout: Timeout,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Due {
+enum Timeout {
     Unset,
     Never,
     Idle,
@@ -89,7 +89,7 @@ enum Due {
 }
 
 #[derive(Debug, thiserror::Error)]
-enum End {
+enum Disconnect {
     #[error("peer closed the connection")]
     PeerClosed,
     #[error("{0}")]
@@ -113,14 +113,14 @@ impl Connection {
         shared: Arc<Shared>,
         stream: TcpStream,
         info: Arc<ConnectionInfo>,
-        membership: Membership,
+        registration: Registration,
     ) -> Self {
         let reader = FrameReader::new(shared.config.max_request_bytes, Arc::clone(&shared.pool));
         Self {
             shared,
             stream,
             info,
-            membership,
+            registration,
             reader,
             charging: None,
             ready_bytes: 0,
@@ -131,8 +131,8 @@ impl Connection {
             writer: ResponseWriter::default(),
             draining: false,
             closing: false,
-            marks: (0, 0),
-            due: Due::Unset,
+            progress: (0, 0),
+            timeout: Timeout::Unset,
         }
     }
 
@@ -144,7 +144,7 @@ impl Connection {
         self.shared.handler.connection_closed(&self.info);
         self.shared.observer.connection_closed(&self.info.listener, end.reason());
         end.log(&self.info);
-        if matches!(end, End::Drained | End::Handler) {
+        if matches!(end, Disconnect::Drained | Disconnect::Handler) {
             // Closing with unread input sends a reset, which could discard the last responses. The future is
             // boxed so that idle connections do not carry its buffer and timer.
             drop((self.reader, self.charging));
@@ -152,8 +152,8 @@ impl Connection {
         }
     }
 
-    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<End> {
-        self.membership.entry.register(cx.waker());
+    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Disconnect> {
+        self.registration.entry.register(cx.waker());
         (self.ready_bytes, self.busy) = (0, Duration::ZERO);
         for slot in &mut self.slots {
             slot.poll(cx);
@@ -161,7 +161,7 @@ impl Connection {
         }
         match self.poll_work(cx) {
             Ok(()) => {
-                self.settle();
+                self.park();
                 Poll::Pending
             }
             Err(end) => Poll::Ready(end),
@@ -169,11 +169,11 @@ impl Connection {
     }
 
     /// Reads and writes until neither progresses. An error closes the connection.
-    fn poll_work(&mut self, cx: &mut Context<'_>) -> Result<(), End> {
+    fn poll_work(&mut self, cx: &mut Context<'_>) -> Result<(), Disconnect> {
         let turn = self.reader.received();
         loop {
-            match self.membership.entry.signal() {
-                Some(Signal::Close(reason)) => return Err(End::Signalled(reason.name(), reason)),
+            match self.registration.entry.signal() {
+                Some(Signal::Close(reason)) => return Err(Disconnect::Signalled(reason.name(), reason)),
                 Some(Signal::Drain) => self.draining = true,
                 None => {}
             }
@@ -183,16 +183,16 @@ impl Connection {
             let flushed = self.writer.poll_flush(&self.stream, &*self.shared.observer, cx)?.is_ready();
             if self.writer.is_empty() {
                 if self.closing && self.slots.is_empty() {
-                    return Err(End::Handler);
+                    return Err(Disconnect::Handler);
                 }
                 if self.draining && self.slots.iter().all(Slot::may_be_abandoned) {
-                    return Err(End::Drained);
+                    return Err(Disconnect::Drained);
                 }
             }
             if !read && (written == self.writer.written() || !flushed) {
                 return Ok(());
             }
-            if self.reader.received() - turn > TURN_BYTES || self.busy > TURN_TIME {
+            if self.reader.received() - turn > YIELD_AFTER_BYTES || self.busy > YIELD_AFTER_TIME {
                 cx.waker().wake_by_ref();
                 return Ok(());
             }
@@ -200,11 +200,11 @@ impl Connection {
     }
 
     /// Dispatches buffered frames, reading from the socket at most once. Returns whether it made progress.
-    fn poll_read_burst(&mut self, cx: &mut Context<'_>) -> Result<bool, End> {
+    fn poll_read_burst(&mut self, cx: &mut Context<'_>) -> Result<bool, Disconnect> {
         let mut may_read = true;
         let mut moved = false;
         let mut clock = None;
-        while !self.draining && !self.closing && self.has_room() && self.busy <= TURN_TIME {
+        while !self.draining && !self.closing && self.can_accept_request() && self.busy <= YIELD_AFTER_TIME {
             match self.reader.advance()? {
                 Advance::Frame(frame, _charged_until_handled) => {
                     moved = true;
@@ -227,7 +227,7 @@ impl Connection {
         Ok(moved)
     }
 
-    fn has_room(&self) -> bool {
+    fn can_accept_request(&self) -> bool {
         let slots = self.slots.len() - self.pipelined + self.pipelined.div_ceil(PIPELINED_PER_SLOT);
         slots + self.writer.len() < self.shared.config.max_in_flight
             && self.ready_bytes + self.writer.memory_bytes() <= UNSENT_BYTES
@@ -238,7 +238,7 @@ impl Connection {
     /// Grows the current frame's buffer as soon as the budget allows.
     fn poll_grow(&mut self, length: usize, cx: &mut Context<'_>) -> Poll<()> {
         let Some(growth) = self.reader.plan_growth(length, &self.stream) else { return Poll::Ready(()) };
-        let share = self.membership.share(self.info.is_broker());
+        let share = self.registration.share(self.info.is_broker());
         if growth.charge == 0 {
             self.reader.grow(growth, None);
         } else if let Some(permit) = share.try_charge(growth.charge) {
@@ -255,23 +255,28 @@ impl Connection {
     }
 
     /// Reads once. Returns `false` if the socket has no data.
-    fn poll_fill(&mut self, cx: &mut Context<'_>) -> Result<bool, End> {
+    fn poll_fill(&mut self, cx: &mut Context<'_>) -> Result<bool, Disconnect> {
         loop {
             match self.stream.poll_read_ready(cx) {
                 Poll::Pending => return Ok(false),
-                Poll::Ready(ready) => ready.map_err(End::Read)?,
+                Poll::Ready(ready) => ready.map_err(Disconnect::Read)?,
             }
             match self.reader.fill(&self.stream) {
-                Ok(0) => return Err(End::PeerClosed),
+                Ok(0) => return Err(Disconnect::PeerClosed),
                 Ok(_) => return Ok(true),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-                Err(error) => return Err(End::Read(error)),
+                Err(error) => return Err(Disconnect::Read(error)),
             }
         }
     }
 
     /// Starts the handler for a frame and returns the time at which its first poll ended.
-    fn dispatch(&mut self, frame: Bytes, received: Instant, cx: &mut Context<'_>) -> Result<Instant, End> {
+    fn dispatch(
+        &mut self,
+        frame: Bytes,
+        received: Instant,
+        cx: &mut Context<'_>,
+    ) -> Result<Instant, Disconnect> {
         let request_bytes = frame.len() as u64;
         let (header, body) = RequestHeader::decode(frame)?;
         let timing = Timing {
@@ -323,37 +328,37 @@ impl Connection {
     }
 
     /// Frees spare memory and publishes the deadline and memory usage before the task sleeps.
-    fn settle(&mut self) {
+    fn park(&mut self) {
         let between_requests = self.slots.is_empty() && self.writer.is_empty();
-        let unread_bytes = self.reader.rest();
-        if self.draining || self.closing || !self.has_room() {
+        let unread_bytes = self.reader.shrink();
+        if self.draining || self.closing || !self.can_accept_request() {
             // A charge that is not polled would block the connections behind it.
             self.charging = None;
         }
         if between_requests && !self.reader.is_mid_frame() {
-            self.writer.rest();
+            self.writer.shrink();
             if self.slots.capacity() > 4 {
                 self.slots = VecDeque::new();
             }
         }
-        let due = if !self.writer.is_empty() {
-            Due::SlowReceiver
+        let timeout = if !self.writer.is_empty() {
+            Timeout::SlowReceiver
         } else if self.charging.is_some() || !self.slots.is_empty() {
-            Due::Never
+            Timeout::Never
         } else if self.reader.is_mid_frame() {
-            Due::SlowSender
+            Timeout::SlowSender
         } else {
-            Due::Idle
+            Timeout::Idle
         };
-        let marks = (self.reader.progress(), self.writer.written());
+        let progress = (self.reader.progress(), self.writer.written());
         let awaits_sender = self.reader.holds_buffer() && self.charging.is_none();
-        if due != self.due || marks != self.marks {
-            self.due = due;
-            self.marks = marks;
+        if timeout != self.timeout || progress != self.progress {
+            self.timeout = timeout;
+            self.progress = progress;
             self.progress_ms = self.shared.registry.coarse_ms();
-            self.publish_due();
+            self.publish_deadline();
         }
-        self.membership.hold(Holding {
+        self.registration.report_usage(MemoryUsage {
             backlog_bytes: unread_bytes
                 + self.info.retained_bytes()
                 + self.ready_bytes
@@ -365,21 +370,21 @@ impl Connection {
         });
     }
 
-    fn publish_due(&self) {
+    fn publish_deadline(&self) {
         let config = &self.shared.config;
-        let (after, reason) = match self.due {
-            Due::Never | Due::Unset => (None, CloseReason::Idle),
-            Due::SlowSender => (Some(config.slow_sender_timeout), CloseReason::SlowSender),
+        let (after, reason) = match self.timeout {
+            Timeout::Never | Timeout::Unset => (None, CloseReason::Idle),
+            Timeout::SlowSender => (Some(config.slow_sender_timeout), CloseReason::SlowSender),
             // A paused consumer may leave responses unread for up to the idle timeout.
-            Due::SlowReceiver | Due::Idle => (config.idle_timeout, CloseReason::Idle),
+            Timeout::SlowReceiver | Timeout::Idle => (config.idle_timeout, CloseReason::Idle),
         };
         let now = self.shared.registry.coarse_ms();
         let at = after.map_or(u64::MAX, |after| now.saturating_add(after.as_millis() as u64));
-        self.membership.entry.due(at, reason);
+        self.registration.entry.set_deadline(at, reason);
     }
 }
 
-impl End {
+impl Disconnect {
     fn reason(&self) -> CloseReason {
         match self {
             Self::PeerClosed | Self::Read(_) | Self::Write(WriteError::Socket(_)) => CloseReason::Peer,

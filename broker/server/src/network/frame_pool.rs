@@ -12,7 +12,7 @@ const SMALLEST_CLASS_BYTES: usize = 64 * 1024;
 /// Largest buffer that is kept for reuse.
 pub(crate) const LARGEST_CLASS_BYTES: usize = 2 * 1024 * 1024;
 /// Bytes kept for reuse over all classes.
-const KEPT_BYTES: usize = 16 * 1024 * 1024;
+const MAX_POOLED_BYTES: usize = 16 * 1024 * 1024;
 
 /// Free lists of frame buffers, one per size class.
 #[derive(Debug, Default)]
@@ -60,14 +60,14 @@ impl FramePool {
         }
     }
 
-    fn give_back(&self, mut buffer: Vec<u8>) {
+    fn recycle(&self, mut buffer: Vec<u8>) {
         let Some(class) = class_of(buffer.capacity()) else { return };
         if class_bytes(class) != buffer.capacity() {
             return;
         }
         buffer.clear();
         let mut free = self.free.lock();
-        if free.bytes + class_bytes(class) <= KEPT_BYTES {
+        if free.bytes + class_bytes(class) <= MAX_POOLED_BYTES {
             free.bytes += class_bytes(class);
             free.classes[class].push(buffer);
         }
@@ -83,7 +83,7 @@ impl AsRef<[u8]> for FrameBuffer {
 impl Drop for FrameBuffer {
     fn drop(&mut self) {
         if let Some(pool) = self.pool.take() {
-            pool.give_back(std::mem::take(&mut self.bytes));
+            pool.recycle(std::mem::take(&mut self.bytes));
         }
     }
 }
@@ -128,7 +128,7 @@ mod tests {
         let pool = Arc::new(FramePool::default());
         let buffers: Vec<_> = (0..20).map(|_| pool.take(LARGEST_CLASS_BYTES)).collect();
         drop(buffers);
-        assert_eq!(pool.free.lock().bytes, KEPT_BYTES);
+        assert_eq!(pool.free.lock().bytes, MAX_POOLED_BYTES);
         assert!(pool.take(LARGEST_CLASS_BYTES + 1).pool.is_none());
     }
 }

@@ -22,7 +22,7 @@ use super::slot::PIPELINED_BYTES;
 /// The number of sweeps between attempts to trim the frame pool.
 const TRIM_EVERY: u32 = 20;
 /// Backoff after a failed accept, usually caused by descriptor exhaustion.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 const KEEPALIVE: TcpKeepalive = TcpKeepalive::new()
     .with_time(Duration::from_secs(60))
     .with_interval(Duration::from_secs(15))
@@ -213,21 +213,21 @@ async fn sweep_loop(shared: Arc<Shared>) {
 async fn accept_loop(shared: Arc<Shared>, socket: TcpListener, name: Arc<str>) {
     static LIMIT: LogLimit = LogLimit::new();
     loop {
-        wait_for_room(&shared).await;
+        wait_for_connection_slot(&shared).await;
         match socket.accept().await {
             Ok((stream, peer)) => admit(&shared, stream, peer, &name),
             Err(error) => {
                 if let Some(suppressed) = LIMIT.pass() {
                     tracing::error!(listener = &*name, suppressed, "cannot accept a connection: {error}");
                 }
-                tokio::time::sleep(ACCEPT_PAUSE).await;
+                tokio::time::sleep(ACCEPT_BACKOFF).await;
             }
         }
     }
 }
 
 /// Waits until fewer than `max.connections` are open.
-async fn wait_for_room(shared: &Shared) {
+async fn wait_for_connection_slot(shared: &Shared) {
     loop {
         let ended = shared.registry.ended.notified();
         if shared.registry.open_connections() < shared.config.max_connections {
@@ -243,7 +243,7 @@ fn admit(shared: &Arc<Shared>, stream: TcpStream, peer: SocketAddr, listener: &A
         tracing::debug!(%peer, "cannot set socket options: {error}");
         return;
     }
-    let Some(membership) = shared.registry.join(peer.ip().to_canonical()) else {
+    let Some(registration) = shared.registry.join(peer.ip().to_canonical()) else {
         if let Some(suppressed) = LIMIT.pass() {
             tracing::warn!(%peer, suppressed, "connection refused: max.connections.per.ip reached");
         }
@@ -251,9 +251,9 @@ fn admit(shared: &Arc<Shared>, stream: TcpStream, peer: SocketAddr, listener: &A
         shared.observer.connection_closed(listener, CloseReason::TooMany);
         return;
     };
-    let id = membership.id;
+    let id = registration.id;
     let info = ConnectionInfo::new(id, peer, Arc::clone(listener));
-    let connection = Connection::new(Arc::clone(shared), stream, Arc::new(info), membership);
+    let connection = Connection::new(Arc::clone(shared), stream, Arc::new(info), registration);
     tokio::spawn(connection.run());
 }
 

@@ -38,8 +38,8 @@ pub(crate) struct FrameReader {
     max_request_bytes: usize,
     pool: Arc<FramePool>,
     chunk: BytesMut,
-    /// The size of the chunk's allocation, once [`FrameReader::rest`] has cut it down to its content.
-    rested_bytes: Option<usize>,
+    /// The size of the chunk's allocation, once [`FrameReader::shrink`] has cut it down to its content.
+    shrunk_bytes: Option<usize>,
     large: Option<LargeFrame>,
     probing: bool,
     progress: u32,
@@ -112,7 +112,7 @@ impl FrameReader {
             max_request_bytes,
             pool,
             chunk: BytesMut::new(),
-            rested_bytes: None,
+            shrunk_bytes: None,
             large: None,
             probing: false,
             progress: 0,
@@ -199,7 +199,7 @@ impl FrameReader {
             }
             None => {
                 self.reserve_chunk();
-                self.rested_bytes = None;
+                self.shrunk_bytes = None;
                 let wanted = if self.probing { PROBE_BYTES } else { usize::MAX };
                 let had = self.chunk.len();
                 let received = receive(stream, self.chunk.spare_capacity_mut(), wanted)?;
@@ -218,12 +218,12 @@ impl FrameReader {
     }
 
     /// Frees the unused part of the chunk before the connection waits; returns the bytes that remain allocated.
-    pub(crate) fn rest(&mut self) -> usize {
-        if self.rested_bytes.is_none() || self.chunk.is_empty() {
+    pub(crate) fn shrink(&mut self) -> usize {
+        if self.shrunk_bytes.is_none() || self.chunk.is_empty() {
             self.chunk = BytesMut::from(&self.chunk[..]);
-            self.rested_bytes = Some(self.chunk.len());
+            self.shrunk_bytes = Some(self.chunk.len());
         }
-        self.rested_bytes.unwrap_or(0)
+        self.shrunk_bytes.unwrap_or(0)
     }
 
     /// Whether bytes of an undispatched frame are buffered.

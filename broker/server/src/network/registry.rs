@@ -26,7 +26,7 @@ const STALL_MS: u64 = 2_000;
 
 /// The memory held by a parked connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) struct Holding {
+pub(crate) struct MemoryUsage {
     /// Bytes counted against [`NetConfig::backlog_bytes`].
     pub(crate) backlog_bytes: usize,
     /// Whether the connection holds request budget while waiting for its peer to send more.
@@ -52,9 +52,9 @@ pub(crate) struct Entry {
     reason: AtomicU8,
     waker: Mutex<Option<Waker>>,
     /// Coarse time at which the connection is overdue; `u64::MAX` for never.
-    due_ms: AtomicU64,
-    due_reason: AtomicU8,
-    holding: Mutex<Holding>,
+    deadline_ms: AtomicU64,
+    deadline_reason: AtomicU8,
+    usage: Mutex<MemoryUsage>,
 }
 
 pub(crate) struct Registry {
@@ -92,7 +92,7 @@ struct Shares {
 }
 
 /// Removes its connection from the registry when dropped.
-pub(crate) struct Membership {
+pub(crate) struct Registration {
     pub(crate) id: u64,
     pub(crate) entry: Arc<Entry>,
     ip: IpAddr,
@@ -100,14 +100,14 @@ pub(crate) struct Membership {
     registry: Arc<Registry>,
 }
 
-impl Membership {
+impl Registration {
     pub(crate) fn share(&self, is_broker: bool) -> &Share {
         if is_broker { &self.shares.as_broker } else { &self.shares.as_client }
     }
 
     /// Publishes the connection's memory usage, which may evict this or other connections.
-    pub(crate) fn hold(&self, holding: Holding) {
-        if self.registry.record(&self.entry, holding) {
+    pub(crate) fn report_usage(&self, usage: MemoryUsage) {
+        if self.registry.record(&self.entry, usage) {
             self.registry.shed_backlog();
         }
     }
@@ -136,7 +136,7 @@ impl Registry {
     }
 
     /// Registers a connection, or returns `None` if its address is at the connection limit.
-    pub(crate) fn join(self: &Arc<Self>, ip: IpAddr) -> Option<Membership> {
+    pub(crate) fn join(self: &Arc<Self>, ip: IpAddr) -> Option<Registration> {
         let limit = self.max_per_ip_overrides.get(&ip).copied().unwrap_or(self.max_per_ip);
         let mut entries = self.entries.lock();
         if entries.by_ip.get(&ip).map_or(0, |address| address.connections) >= limit {
@@ -160,7 +160,7 @@ impl Registry {
         if self.draining.load(SeqCst) != NO_SIGNAL {
             entry.send(Signal::Drain);
         }
-        Some(Membership { id, entry, ip, shares, registry: Arc::clone(self) })
+        Some(Registration { id, entry, ip, shares, registry: Arc::clone(self) })
     }
 
     pub(crate) fn open_connections(&self) -> usize {
@@ -190,11 +190,11 @@ impl Registry {
             .lock()
             .by_id
             .values()
-            .filter(|entry| entry.due_ms.load(Relaxed) <= now)
+            .filter(|entry| entry.deadline_ms.load(Relaxed) <= now)
             .cloned()
             .collect();
         for entry in overdue {
-            let reason = CloseReason::ALL[entry.due_reason.load(Relaxed) as usize];
+            let reason = CloseReason::ALL[entry.deadline_reason.load(Relaxed) as usize];
             entry.send(Signal::Close(reason));
         }
         if self.budget.is_overdrawn() || self.broker_budget.is_overdrawn() {
@@ -204,11 +204,11 @@ impl Registry {
 
     fn close_stalled_senders(&self, now_ms: u64) {
         for entry in self.entries.lock().by_id.values() {
-            let holding = *entry.holding.lock();
-            let budget = if holding.is_broker { &self.broker_budget } else { &self.budget };
-            if holding.awaits_sender && budget.is_overdrawn() && now_ms >= holding.since_ms + STALL_MS {
+            let usage = *entry.usage.lock();
+            let budget = if usage.is_broker { &self.broker_budget } else { &self.budget };
+            if usage.awaits_sender && budget.is_overdrawn() && now_ms >= usage.since_ms + STALL_MS {
                 entry.send(Signal::Close(CloseReason::SlowSender));
-            } else if holding.awaits_budget {
+            } else if usage.awaits_budget {
                 // The frame may have fully arrived by now, in which case it needs no budget.
                 entry.wake();
             }
@@ -216,9 +216,9 @@ impl Registry {
     }
 
     /// Returns true if the backlog has grown beyond its limit.
-    fn record(&self, entry: &Entry, new: Holding) -> bool {
-        let mut holding = entry.holding.lock();
-        let before = std::mem::replace(&mut *holding, new).backlog_bytes;
+    fn record(&self, entry: &Entry, new: MemoryUsage) -> bool {
+        let mut usage = entry.usage.lock();
+        let before = std::mem::replace(&mut *usage, new).backlog_bytes;
         let change = new.backlog_bytes.wrapping_sub(before);
         change != 0
             && self.backlog_bytes.fetch_add(change, Relaxed).wrapping_add(change) > self.max_backlog_bytes
@@ -231,18 +231,18 @@ impl Registry {
         let mut holders: Vec<_> = entries
             .by_id
             .values()
-            .map(|entry| (*entry.holding.lock(), entry))
-            .filter(|(holding, _)| holding.backlog_bytes > 0)
+            .map(|entry| (*entry.usage.lock(), entry))
+            .filter(|(usage, _)| usage.backlog_bytes > 0)
             .collect();
-        holders.sort_unstable_by_key(|(holding, _)| {
-            let age_s = 1 + now_ms.saturating_sub(holding.since_ms).min(10_000) / 1_000;
-            (holding.is_broker, Reverse(holding.backlog_bytes as u64 * age_s))
+        holders.sort_unstable_by_key(|(usage, _)| {
+            let age_s = 1 + now_ms.saturating_sub(usage.since_ms).min(10_000) / 1_000;
+            (usage.is_broker, Reverse(usage.backlog_bytes as u64 * age_s))
         });
         for (_, entry) in holders {
             if self.backlog_bytes.load(Relaxed) <= self.max_backlog_bytes / 8 * 7 {
                 break;
             }
-            self.record(entry, Holding::default());
+            self.record(entry, MemoryUsage::default());
             entry.send(Signal::Close(CloseReason::Memory));
         }
     }
@@ -254,9 +254,9 @@ impl Entry {
             signal: AtomicU8::new(NO_SIGNAL),
             reason: AtomicU8::new(CloseReason::Shutdown as u8),
             waker: Mutex::new(None),
-            due_ms: AtomicU64::new(u64::MAX),
-            due_reason: AtomicU8::new(CloseReason::Idle as u8),
-            holding: Mutex::default(),
+            deadline_ms: AtomicU64::new(u64::MAX),
+            deadline_reason: AtomicU8::new(CloseReason::Idle as u8),
+            usage: Mutex::default(),
         }
     }
 
@@ -277,9 +277,9 @@ impl Entry {
     }
 
     /// Sets the coarse time at which the sweeper closes the connection with `reason`.
-    pub(crate) fn due(&self, at_ms: u64, reason: CloseReason) {
-        self.due_reason.store(reason as u8, Relaxed);
-        self.due_ms.store(at_ms, Relaxed);
+    pub(crate) fn set_deadline(&self, at_ms: u64, reason: CloseReason) {
+        self.deadline_reason.store(reason as u8, Relaxed);
+        self.deadline_ms.store(at_ms, Relaxed);
     }
 
     fn send(&self, signal: Signal) {
@@ -302,11 +302,11 @@ impl Entry {
     }
 }
 
-impl Drop for Membership {
+impl Drop for Registration {
     fn drop(&mut self) {
         let mut entries = self.registry.entries.lock();
         entries.by_id.remove(&self.id);
-        self.registry.record(&self.entry, Holding::default());
+        self.registry.record(&self.entry, MemoryUsage::default());
         if let Some(address) = entries.by_ip.get_mut(&self.ip) {
             address.connections -= 1;
             if address.connections == 0 {

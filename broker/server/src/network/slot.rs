@@ -12,6 +12,9 @@ use super::request::{BoxFuture, Part, Response};
 /// The largest Produce request that is pipelined.
 pub(crate) const PIPELINED_BYTES: usize = 8 << 10;
 
+/// APIs whose requests wait by design, possibly for minutes.
+const LONG_POLL_APIS: [ApiKey; 4] = [ApiKey::Fetch, ApiKey::JoinGroup, ApiKey::SyncGroup, ApiKey::ShareFetch];
+
 /// A request from its arrival until its response is queued for sending.
 pub(crate) struct Slot {
     state: State,
@@ -89,7 +92,7 @@ impl Slot {
 
     /// Whether this is a pending long poll, which shutdown need not wait for because the client retries it.
     pub(crate) fn may_be_abandoned(&self) -> bool {
-        !self.is_ready() && matches!(self.timing.api_key, 1 | 11 | 14 | 78)
+        !self.is_ready() && LONG_POLL_APIS.map(ApiKey::code).contains(&self.timing.api_key)
     }
 
     /// When the handler's first poll ended.

@@ -25,7 +25,7 @@ const MAX_SLICES: usize = 64;
 /// The maximum length of one `sendfile` call.
 const SENDFILE_BYTES: u64 = 512 * 1024;
 /// The task yields after writing this many bytes in one poll.
-const TURN_BYTES: u64 = 4 * 1024 * 1024;
+const YIELD_AFTER_BYTES: u64 = 4 * 1024 * 1024;
 /// The read size for files without a descriptor, which cannot use `sendfile`.
 const COPY_BYTES: u64 = 64 * 1024;
 
@@ -94,7 +94,7 @@ impl ResponseWriter {
     }
 
     /// Frees the queue's allocation if it is empty.
-    pub(crate) fn rest(&mut self) {
+    pub(crate) fn shrink(&mut self) {
         if self.queue.is_empty() && self.queue.capacity() > 0 {
             self.queue = VecDeque::new();
         }
@@ -107,7 +107,7 @@ impl ResponseWriter {
         observer: &dyn Observer,
         cx: &mut Context<'_>,
     ) -> Poll<Result<(), WriteError>> {
-        let until = self.written + TURN_BYTES;
+        let until = self.written + YIELD_AFTER_BYTES;
         loop {
             self.finish_sent(stream, observer);
             if self.queue.is_empty() {
@@ -247,7 +247,7 @@ fn send_file(stream: &TcpStream, slice: &mut LogSlice) -> Result<FileStep, Write
             Ok(FileStep::Sent(sent as u64))
         }
         Err(error) if is_transient(&error) => Ok(FileStep::Sent(0)),
-        Err(error) if is_of_socket(&error) => Err(WriteError::Socket(error)),
+        Err(error) if is_socket_error(&error) => Err(WriteError::Socket(error)),
         Err(error) => Err(WriteError::File(error)),
     }
 }
@@ -276,7 +276,7 @@ fn is_transient(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted)
 }
 
-fn is_of_socket(error: &io::Error) -> bool {
+fn is_socket_error(error: &io::Error) -> bool {
     matches!(
         error.kind(),
         io::ErrorKind::BrokenPipe

@@ -99,9 +99,9 @@ async fn no_more_than_the_allowed_requests_are_in_flight() {
     for id in 0..10 {
         client.request(id, b"p");
     }
-    eventually(|| fixture.toy.handled.load(SeqCst) == 4).await;
+    eventually(|| fixture.handler.handled.load(SeqCst) == 4).await;
     tokio::time::sleep(Duration::from_millis(50)).await;
-    assert_eq!(fixture.toy.handled.load(SeqCst), 4);
+    assert_eq!(fixture.handler.handled.load(SeqCst), 4);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -112,7 +112,7 @@ async fn a_request_that_waits_holds_none_of_the_budget() {
         client.request(id, &vec![b'p'; 3_000_000]);
     }
     eventually(|| {
-        fixture.toy.handled.load(SeqCst) == 5 && fixture.server.available_request_bytes() == 100_000
+        fixture.handler.handled.load(SeqCst) == 5 && fixture.server.available_request_bytes() == 100_000
     })
     .await;
 }

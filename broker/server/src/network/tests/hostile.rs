@@ -12,7 +12,7 @@ async fn negative_and_huge_lengths_close_the_connection() {
     }
     fixture.closed_with(CloseReason::BadLength).await;
     assert_eq!(fixture.recorder.closed.lock().len(), 4);
-    assert_eq!(fixture.toy.closed.load(SeqCst), 4);
+    assert_eq!(fixture.handler.closed.load(SeqCst), 4);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -86,7 +86,7 @@ async fn a_claimed_length_costs_nothing_until_its_bytes_arrive() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stalled_sender_gives_way_when_the_budget_is_spent() {
+async fn a_stalled_sender_is_closed_when_the_budget_is_exhausted() {
     let fixture = Fixture::start(NetConfig {
         request_memory_bytes: 1_000,
         slow_sender_timeout: Duration::from_secs(3_600),
@@ -118,19 +118,19 @@ async fn partial_frames_and_unread_responses_are_bounded() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_peer_that_goes_away_ends_the_requests_it_waits_for() {
+async fn a_disconnect_cancels_pending_requests() {
     let fixture = Fixture::start(NetConfig::default());
     let mut client = fixture.connect();
     client.request(1, b"p");
     client.request(2, b"p");
-    eventually(|| fixture.toy.handled.load(SeqCst) == 2).await;
+    eventually(|| fixture.handler.handled.load(SeqCst) == 2).await;
     drop(client);
-    eventually(|| fixture.toy.dropped.load(SeqCst) == 2).await;
+    eventually(|| fixture.handler.dropped.load(SeqCst) == 2).await;
     eventually(|| fixture.server.open_connections() == 0).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_peer_that_dies_while_it_is_answered_ends_only_itself() {
+async fn a_reset_during_a_response_affects_no_other_connection() {
     let fixture = Fixture::start(NetConfig::default());
     for _ in 0..5 {
         let mut client = fixture.connect();
@@ -147,7 +147,7 @@ async fn a_peer_that_dies_while_it_is_answered_ends_only_itself() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_address_gets_no_more_than_its_connections() {
+async fn max_connections_per_ip_is_enforced() {
     let fixture = Fixture::start(NetConfig { max_connections_per_ip: 2, ..NetConfig::default() });
     let mut first = fixture.connect();
     let _second = fixture.connect();
@@ -163,7 +163,7 @@ async fn one_address_gets_no_more_than_its_connections() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn beyond_the_greatest_number_connections_wait_their_turn() {
+async fn connections_above_max_connections_wait_to_be_accepted() {
     let fixture = Fixture::start(NetConfig { max_connections: 1, ..NetConfig::default() });
     let mut first = fixture.connect();
     first.request(1, b"ok");
@@ -171,7 +171,7 @@ async fn beyond_the_greatest_number_connections_wait_their_turn() {
     let mut second = fixture.connect();
     second.request(2, b"ok");
     tokio::time::sleep(Duration::from_millis(50)).await;
-    assert_eq!(fixture.toy.handled.load(SeqCst), 1);
+    assert_eq!(fixture.handler.handled.load(SeqCst), 1);
     drop(first);
     assert_eq!(second.response().0, 2);
 }

@@ -45,7 +45,7 @@ async fn shutdown_answers_what_is_in_flight_and_then_closes() {
     let mut client = fixture.connect();
     let mut idle = fixture.connect();
     client.request(1, &[b'w', 150, b'!']);
-    eventually(|| fixture.toy.handled.load(SeqCst) == 1).await;
+    eventually(|| fixture.handler.handled.load(SeqCst) == 1).await;
     let reader = std::thread::spawn(move || {
         let answer = client.response();
         (answer, client.is_closed(), idle.is_closed())
@@ -60,9 +60,9 @@ async fn shutdown_does_not_wait_longer_than_its_deadline() {
     let fixture = Fixture::start(NetConfig::default());
     let mut client = fixture.connect();
     client.request(1, b"p");
-    eventually(|| fixture.toy.handled.load(SeqCst) == 1).await;
+    eventually(|| fixture.handler.handled.load(SeqCst) == 1).await;
     fixture.server.shutdown(Duration::from_millis(50)).await;
-    assert_eq!(fixture.toy.dropped.load(SeqCst), 1);
+    assert_eq!(fixture.handler.dropped.load(SeqCst), 1);
     assert!(client.is_closed());
 }
 
@@ -71,7 +71,7 @@ async fn shutdown_does_not_wait_for_fetches_that_wait_for_data() {
     let fixture = Fixture::start(NetConfig::default());
     let mut client = fixture.connect();
     client.send(&[frame(1, &[b'w', 50, b'!']), frame_of(1, 4, 2, b"p")].concat());
-    eventually(|| fixture.toy.handled.load(SeqCst) == 2).await;
+    eventually(|| fixture.handler.handled.load(SeqCst) == 2).await;
     let reader = std::thread::spawn(move || (client.response(), client.is_closed()));
     let stopped = fixture.server.shutdown(Duration::from_secs(60));
     tokio::time::timeout(Duration::from_secs(5), stopped).await.unwrap();
@@ -79,7 +79,7 @@ async fn shutdown_does_not_wait_for_fetches_that_wait_for_data() {
 }
 
 #[tokio::test]
-async fn a_busy_port_is_one_clear_line() {
+async fn a_port_in_use_gives_a_clear_error() {
     let taken = BoundListener::bind("PLAINTEXT", "127.0.0.1", 0, 1).unwrap();
     let error = BoundListener::bind("PLAINTEXT", "127.0.0.1", taken.address().port(), 1).unwrap_err();
     let expected = format!(

@@ -22,7 +22,7 @@ use super::*;
 /// Acts on the body's first byte: `w` waits, `p` stays pending, `n` sends nothing, `c` closes, `f` sends a
 /// file and `z` sends 8 MiB. Any other body is echoed.
 #[derive(Default)]
-struct Toy {
+struct ScriptedHandler {
     file: Option<LogSlice>,
     handled: AtomicUsize,
     closed: AtomicUsize,
@@ -38,7 +38,7 @@ impl Drop for CountDrop {
     }
 }
 
-impl Handler for Toy {
+impl Handler for ScriptedHandler {
     fn handle(self: Arc<Self>, request: Request) -> BoxFuture<Response> {
         self.handled.fetch_add(1, SeqCst);
         let id = request.header.correlation_id;
@@ -110,22 +110,22 @@ impl Observer for Recorder {
 struct Fixture {
     server: Server,
     address: SocketAddr,
-    toy: Arc<Toy>,
+    handler: Arc<ScriptedHandler>,
     recorder: Arc<Recorder>,
 }
 
 impl Fixture {
     fn start(config: NetConfig) -> Self {
-        Self::with(config, Toy::default())
+        Self::with(config, ScriptedHandler::default())
     }
 
-    fn with(config: NetConfig, toy: Toy) -> Self {
+    fn with(config: NetConfig, handler: ScriptedHandler) -> Self {
         let listener = BoundListener::bind("TEST", "127.0.0.1", 0, config.backlog).unwrap();
         let address = listener.address();
-        let toy = Arc::new(toy);
+        let handler = Arc::new(handler);
         let recorder = Arc::new(Recorder::default());
-        let server = Server::start(config, vec![listener], toy.clone(), recorder.clone()).unwrap();
-        Self { server, address, toy, recorder }
+        let server = Server::start(config, vec![listener], handler.clone(), recorder.clone()).unwrap();
+        Self { server, address, handler, recorder }
     }
 
     fn connect(&self) -> Client {

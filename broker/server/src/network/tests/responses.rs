@@ -2,20 +2,20 @@
 
 use super::*;
 
-fn toy_with_file(bytes: usize, claimed: u64, fd: bool) -> Toy {
+fn handler_with_file(bytes: usize, claimed: u64, fd: bool) -> ScriptedHandler {
     let mut file = tempfile::tempfile().unwrap();
     file.write_all(b"before").unwrap();
     file.write_all(&pattern(bytes)).unwrap();
     let file = Arc::new(TestFile { file, fd });
-    Toy {
+    ScriptedHandler {
         file: Some(LogSlice { file, position: 6, bytes: claimed, start: 0, next_offset: 1 }),
-        ..Toy::default()
+        ..ScriptedHandler::default()
     }
 }
 
 async fn file_slices_arrive_between_bytes(fd: bool) {
     const BYTES: usize = 9_000_001;
-    let fixture = Fixture::with(NetConfig::default(), toy_with_file(BYTES, BYTES as u64, fd));
+    let fixture = Fixture::with(NetConfig::default(), handler_with_file(BYTES, BYTES as u64, fd));
     let mut client = fixture.connect();
     for id in 0..3 {
         client.request(id, b"f");
@@ -47,7 +47,7 @@ async fn file_slices_without_a_descriptor_are_read_and_sent() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_file_shorter_than_claimed_closes_the_connection() {
     for fd in [true, false] {
-        let fixture = Fixture::with(NetConfig::default(), toy_with_file(1000, 2000, fd));
+        let fixture = Fixture::with(NetConfig::default(), handler_with_file(1000, 2000, fd));
         let mut client = fixture.connect();
         client.request(1, b"f");
         let mut received = Vec::new();
@@ -59,7 +59,7 @@ async fn a_file_shorter_than_claimed_closes_the_connection() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_answer_is_sent_where_none_is_wanted() {
+async fn a_request_may_have_no_response() {
     let fixture = Fixture::start(NetConfig::default());
     let mut client = fixture.connect();
     client.request(1, b"n");
@@ -69,7 +69,7 @@ async fn no_answer_is_sent_where_none_is_wanted() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_close_lets_earlier_answers_out_first() {
+async fn earlier_responses_are_sent_before_a_close() {
     let fixture = Fixture::start(NetConfig::default());
     let mut client = fixture.connect();
     let requests = [frame(1, &[b'w', 30, b'a']), frame(2, b"c"), frame(3, b"never")].concat();

@@ -8,7 +8,7 @@ use super::*;
 const BUDGET_BYTES: usize = 400_000;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nothing_is_lost_or_left_over_when_many_clients_come_and_break_off() {
+async fn connection_churn_leaks_nothing() {
     let config = NetConfig { request_memory_bytes: BUDGET_BYTES, max_in_flight: 4, ..NetConfig::default() };
     let fixture = Fixture::start(config);
     let content: Arc<[u8]> = pattern(300_000).into();
@@ -19,7 +19,7 @@ async fn nothing_is_lost_or_left_over_when_many_clients_come_and_break_off() {
             std::thread::spawn(move || {
                 let mut random = StdRng::seed_from_u64(seed);
                 for _ in 0..30 {
-                    visit(address, &content, &mut random);
+                    run_client(address, &content, &mut random);
                 }
             })
         })
@@ -29,11 +29,11 @@ async fn nothing_is_lost_or_left_over_when_many_clients_come_and_break_off() {
     }
     eventually(|| fixture.server.open_connections() == 0).await;
     eventually(|| fixture.server.available_request_bytes() == BUDGET_BYTES).await;
-    assert_eq!(fixture.toy.closed.load(SeqCst), 8 * 30);
+    assert_eq!(fixture.handler.closed.load(SeqCst), 8 * 30);
 }
 
 /// Exchanges some requests, then disconnects, possibly in the middle of a frame.
-fn visit(address: SocketAddr, content: &[u8], random: &mut StdRng) {
+fn run_client(address: SocketAddr, content: &[u8], random: &mut StdRng) {
     let stream = TcpStream::connect(address).unwrap();
     stream.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
     let mut client = Client { stream };
