@@ -13,7 +13,7 @@ use crate::bootstrap::seeds::Targets;
 use crate::bootstrap::{quorum, rack};
 use crate::cleaner::Cleaner;
 use crate::config::BrokerConfig;
-use crate::fetcher::Replicator;
+use crate::fetcher::ReplicaFetcherManager;
 use crate::groups;
 use crate::groups::Groups;
 use crate::membership::lifecycle;
@@ -88,7 +88,7 @@ pub enum StartError {
 pub struct Running {
     broker: Arc<Broker>,
     dirs: Arc<LogDirs>,
-    replicator: Arc<Replicator>,
+    fetchers: Arc<ReplicaFetcherManager>,
     server: Server,
     _http: Option<HttpServer>,
     tasks: maintenance::Tasks,
@@ -176,7 +176,7 @@ pub async fn start(config: BrokerConfig, levels: Levels) -> Result<Running, Star
     peers.belong_to(dirs.cluster_id());
     let replicas = Arc::new(Replicas::default());
     let (outbox, inbox) = maintenance::channels();
-    let replicator = Replicator::new(&config, clock, replicas.clone(), cluster.clone());
+    let fetchers = ReplicaFetcherManager::new(&config, clock, replicas.clone(), cluster.clone());
     let parts = quorum::ForMetadata {
         config: &config,
         clock,
@@ -184,7 +184,7 @@ pub async fn start(config: BrokerConfig, levels: Levels) -> Result<Running, Star
         replicas: &replicas,
         metrics: &metrics,
         outbox: &outbox,
-        replicator: &replicator,
+        fetchers: &fetchers,
         peers: (!targets.is_empty()).then(|| peers.clone()),
     };
     let mut node = quorum::start(&parts, &beginning).await?;
@@ -238,7 +238,7 @@ pub async fn start(config: BrokerConfig, levels: Levels) -> Result<Running, Star
     );
     memory::give_code_back();
     let (threads, failure) = (node.threads, node.failure);
-    Ok(Running { broker, dirs, replicator, server, _http: http, tasks, threads, failure })
+    Ok(Running { broker, dirs, fetchers, server, _http: http, tasks, threads, failure })
 }
 
 fn bind_all(config: &BrokerConfig) -> Result<Vec<BoundListener>, BindError> {
@@ -302,14 +302,14 @@ impl Running {
 
     /// Stops: no new requests, answers for those in flight, logs closed.
     pub async fn stop(self) {
-        let Self { broker, dirs, replicator, server, tasks, threads, .. } = self;
+        let Self { broker, dirs, fetchers, server, tasks, threads, .. } = self;
         broker.diagnostics.flush();
         tracing::info!("stopping");
         for replica in broker.replicas.partitions() {
             replica.lock().fail_waiters(replica.id, ottla_types::ErrorCode::NotLeaderOrFollower);
         }
         server.shutdown(broker.config.shutdown_timeout.min(Duration::from_millis(500))).await;
-        replicator.stop();
+        fetchers.stop();
         broker.cleaner.stop();
         tasks.stop().await;
         broker.metadata.stop();

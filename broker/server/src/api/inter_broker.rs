@@ -7,7 +7,7 @@ use crate::membership::isolation::Isolation;
 use crate::membership::shutdown_clearance::LetGo;
 use crate::metadata::Metadata;
 use crate::network::{Request, Response};
-use crate::replicas::watch::Watch;
+use crate::replicas::ready::ReadyPartitions;
 use crate::rpc::Peers;
 use crate::rpc::progress::{PROBES, Progress, ProgressAsk};
 use crate::rpc::wire::{self, Answer, Ask, Hello, HelloAnswer, Question, Said};
@@ -49,7 +49,7 @@ pub struct Cluster {
     /// Whether heartbeats are answered.
     pub isolation: Isolation,
     /// What is new for each follower's stream of fetches.
-    watches: Mutex<BTreeMap<BrokerId, Arc<Watch>>>,
+    watches: Mutex<BTreeMap<BrokerId, Arc<ReadyPartitions>>>,
     /// Brokers whose connection broke, and when.
     suspects: Mutex<BTreeMap<BrokerId, Instant>>,
     /// Connections through which other brokers speak.
@@ -122,7 +122,7 @@ impl Cluster {
     }
 
     /// What is new for this follower.
-    pub fn watch_of(&self, follower: BrokerId) -> Arc<Watch> {
+    pub fn watch_of(&self, follower: BrokerId) -> Arc<ReadyPartitions> {
         self.watches.lock().entry(follower).or_default().clone()
     }
 
@@ -203,7 +203,7 @@ impl Cluster {
             let is_known =
                 self.metadata.get().is_some_and(|metadata| metadata.image().broker(follower).is_some());
             if is_known {
-                self.watch_of(follower).nudge();
+                self.watch_of(follower).interrupt();
             }
         }
         Response::None

@@ -2,7 +2,7 @@
 
 use crate::bootstrap::discovery::Beginning;
 use crate::config::BrokerConfig;
-use crate::fetcher::Replicator;
+use crate::fetcher::ReplicaFetcherManager;
 use crate::membership::lifecycle::Identity;
 use crate::metadata::controller_config;
 use crate::metadata::node::{self, Node, NodeError};
@@ -67,14 +67,14 @@ pub struct ForMetadata<'a> {
     pub replicas: &'a Arc<Replicas>,
     pub metrics: &'a Arc<Metrics>,
     pub outbox: &'a Outbox,
-    pub replicator: &'a Arc<Replicator>,
+    pub fetchers: &'a Arc<ReplicaFetcherManager>,
     /// None for a broker that is configured to be alone.
     pub peers: Option<Arc<Peers>>,
 }
 
 /// Starts them.
 pub async fn start(parts: &ForMetadata<'_>, beginning: &Beginning) -> Result<MetadataParts, StartError> {
-    let ForMetadata { config, dirs, replicas, metrics, outbox, replicator, .. } = *parts;
+    let ForMetadata { config, dirs, replicas, metrics, outbox, fetchers, .. } = *parts;
     let (clock, peers) = (parts.clock, &parts.peers);
     let (log_dir, trust_written) =
         dirs.metadata_dir().ok_or(StartError::Node("no data directory".to_owned()))?;
@@ -134,7 +134,7 @@ pub async fn start(parts: &ForMetadata<'_>, beginning: &Beginning) -> Result<Met
         dirs.clone(),
         replicas.clone(),
         metrics.clone(),
-        (outbox.clone(), replicator.clone()),
+        (outbox.clone(), fetchers.clone()),
     );
     let mut transport = PeerTransport { peers: peers.clone() };
     node::Transport::learn(&mut transport, &image);

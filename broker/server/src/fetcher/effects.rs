@@ -3,7 +3,7 @@
 //! The metadata may give a replica a new leader epoch at any moment. Each effect therefore carries the epoch
 //! in which it was decided, and touches neither the log nor the follower of another epoch.
 
-use super::replica_fetcher::{FetchedPartition, Stream, follower_log};
+use super::replica_fetcher::{FetchedPartition, ReplicaFetcher, follower_log};
 use super::requests;
 use crate::network::LogLimit;
 use crate::replicas::{Partition, Role, flush, lock_log};
@@ -15,47 +15,49 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 /// A replica in the leader epoch that an effect belongs to.
-pub(super) struct Target {
+pub(super) struct EffectTarget {
     replica: Arc<Partition>,
     leader_epoch: LeaderEpoch,
 }
 
-impl Stream {
+impl ReplicaFetcher {
     /// Runs all pending effects except syncs, which are collected in `unflushed` and performed together.
     pub(super) async fn run_effects(
         &self,
         connection: Option<&Connection>,
         response: Option<&FetchedPartition>,
-        unflushed: &mut Vec<Target>,
+        unflushed: &mut Vec<EffectTarget>,
     ) {
         loop {
             let Some((id, leader_epoch, effect)) = self.fetcher.lock().next_effect() else { return };
-            let Some(replica) = self.around.replicas.get(id) else { continue };
-            let target = Target { replica, leader_epoch };
+            let Some(replica) = self.context.replicas.get(id) else { continue };
+            let target = EffectTarget { replica, leader_epoch };
             match effect {
                 FollowerEffect::Append => {
                     if let Some(response) = response {
                         self.append(&target, response);
                     }
                 }
-                FollowerEffect::Truncate { leader_end } => self.truncate_to_shared(&target, leader_end),
+                FollowerEffect::Truncate { leader_end } => self.truncate_to_divergence(&target, leader_end),
                 FollowerEffect::TruncateTo(offset) => self.truncate(&target, offset, false),
                 FollowerEffect::StartAt(offset) => self.truncate(&target, offset, true),
-                FollowerEffect::AskOffsets => self.ask_offsets(connection, &target).await,
+                FollowerEffect::AskOffsets => self.fetch_leader_offsets(connection, &target).await,
                 FollowerEffect::Flush => unflushed.push(target),
                 FollowerEffect::HighWatermarkAdvanced(offset) => {
                     self.with_log(&target, |_, high_watermark| *high_watermark = offset);
                     target.replica.lock().data.wake_all();
                 }
                 FollowerEffect::LogStartAdvanced(offset) => {
-                    self.with_log(&target, |log, _| logged(&target, log.delete_records_before(offset)));
+                    self.with_log(&target, |log, _| {
+                        warn_on_error(&target, log.delete_records_before(offset))
+                    });
                 }
             }
         }
     }
 
     /// Syncs the logs together and lets their followers fetch again.
-    pub(super) async fn flush(&self, targets: Vec<Target>) {
+    pub(super) async fn flush(&self, targets: Vec<EffectTarget>) {
         if targets.is_empty() {
             return;
         }
@@ -72,7 +74,11 @@ impl Stream {
     }
 
     /// Runs `action` on the log and the high watermark, if the replica still follows this leader in that epoch.
-    fn with_log<T>(&self, target: &Target, action: impl FnOnce(&mut Log, &mut Offset) -> T) -> Option<T> {
+    fn with_log<T>(
+        &self,
+        target: &EffectTarget,
+        action: impl FnOnce(&mut Log, &mut Offset) -> T,
+    ) -> Option<T> {
         let mut guard = target.replica.lock();
         let state = &mut *guard;
         let Role::Follower { leader, leader_epoch, high_watermark } = &mut state.role else { return None };
@@ -86,38 +92,39 @@ impl Stream {
     /// Reports an effect's outcome to its follower. `None` is a failure, which the follower retries.
     fn complete<T>(
         &self,
-        target: &Target,
+        target: &EffectTarget,
         outcome: Option<T>,
         report: impl FnOnce(&mut Fetcher, &TopicIdPartition, T),
     ) {
         let id = &target.replica.id;
         match (self.fetcher.lock().in_epoch(id, target.leader_epoch), outcome) {
             (Some(fetcher), Some(outcome)) => report(fetcher, id, outcome),
-            (Some(fetcher), None) => fetcher.handle_log_failure(self.around.clock.now_ms(), id),
+            (Some(fetcher), None) => fetcher.handle_log_failure(self.context.clock.now_ms(), id),
             (None, _) => {}
         }
     }
 
-    fn append(&self, target: &Target, response: &FetchedPartition) {
+    fn append(&self, target: &EffectTarget, response: &FetchedPartition) {
         let now = self.now();
         let appended = self.with_log(target, |log, _| {
             let before = log.log_end_offset();
-            let appended = logged(target, log.append_as_follower(response.records.clone(), now.wall_ms));
+            let appended =
+                warn_on_error(target, log.append_as_follower(response.records.clone(), now.wall_ms));
             // A partial append counts as progress; the remaining batches are fetched again.
             (appended.is_some() || log.log_end_offset() > before).then(|| follower_log(log))
         });
-        if let Some(topic) = self.around.replicas.topic_by_id(target.replica.id.topic_id) {
+        if let Some(topic) = self.context.replicas.topic_by_id(target.replica.id.topic_id) {
             topic.metrics.replication_bytes_in.fetch_add(response.records.len() as u64, Relaxed);
         }
         if self.fetcher.lock().is_throttled(&target.replica.id) {
-            self.around.replicas.quotas.follower.record(now.ms, response.records.len() as u64);
+            self.context.replicas.quotas.follower.record(now.ms, response.records.len() as u64);
         }
         self.complete(target, appended.flatten(), |fetcher, id, log| {
             fetcher.handle_appended(id, &response.fetched, log.log_end_offset, log.latest_epoch);
         });
     }
 
-    fn truncate_to_shared(&self, target: &Target, leader_end: EpochEnd) {
+    fn truncate_to_divergence(&self, target: &EffectTarget, leader_end: EpochEnd) {
         let to = self.with_log(target, |log, _| {
             let (epoch, end_offset) =
                 log.end_offset_for_epoch(leader_end.epoch).unwrap_or((LeaderEpoch::NONE, -1));
@@ -129,7 +136,7 @@ impl Stream {
         }
     }
 
-    fn truncate(&self, target: &Target, to: Offset, fully: bool) {
+    fn truncate(&self, target: &EffectTarget, to: Offset, fully: bool) {
         let wall_ms = self.now().wall_ms;
         let reset = self.with_log(target, |log, high_watermark| {
             static LIMIT: crate::network::LogLimit = crate::network::LogLimit::new();
@@ -146,15 +153,15 @@ impl Stream {
             };
             let ends = follower_log(log);
             *high_watermark = (*high_watermark).clamp(ends.log_start_offset, ends.log_end_offset);
-            logged(target, done).map(|()| ends)
+            warn_on_error(target, done).map(|()| ends)
         });
         self.complete(target, reset.flatten(), Fetcher::handle_log_reset);
     }
 
-    async fn ask_offsets(&self, connection: Option<&Connection>, target: &Target) {
+    async fn fetch_leader_offsets(&self, connection: Option<&Connection>, target: &EffectTarget) {
         let partition = (&*target.replica.topic, target.replica.id.partition, target.leader_epoch);
         let offsets = match connection {
-            Some(open) => requests::leader_offsets(&self.around, open, partition).await,
+            Some(open) => requests::leader_offsets(&self.context, open, partition).await,
             None => Err(ErrorCode::NetworkException),
         };
         self.complete(target, Some(offsets), |fetcher, id, offsets| {
@@ -164,7 +171,7 @@ impl Stream {
 }
 
 /// Logs a failure at a limited rate: one cause usually hits every partition at every retry.
-fn logged<T>(target: &Target, result: Result<T, impl std::fmt::Display>) -> Option<T> {
+fn warn_on_error<T>(target: &EffectTarget, result: Result<T, impl std::fmt::Display>) -> Option<T> {
     static LIMIT: LogLimit = LogLimit::new();
     if let Err(error) = &result
         && let Some(suppressed) = LIMIT.pass()

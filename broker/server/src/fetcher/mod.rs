@@ -14,14 +14,14 @@ use crate::replicas::Replicas;
 use ottla_core::replication::{FetcherConfig, Follow};
 use ottla_types::{BrokerId, TopicIdPartition, broker_key};
 use parking_lot::Mutex;
-use replica_fetcher::Stream;
+use replica_fetcher::ReplicaFetcher;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 /// Dependencies and `replica.*` settings shared by all fetchers.
 #[derive(Debug)]
-pub struct Surroundings {
+pub struct FetcherContext {
     pub me: BrokerId,
     pub clock: Clock,
     pub replicas: Arc<Replicas>,
@@ -34,22 +34,22 @@ pub struct Surroundings {
 
 /// Assigns each followed partition to the fetcher for its leader, starting fetchers on demand.
 #[derive(Debug)]
-pub struct Replicator {
-    surroundings: Arc<Surroundings>,
+pub struct ReplicaFetcherManager {
+    context: Arc<FetcherContext>,
     config: FetcherConfig,
-    streams: Mutex<Streams>,
+    assignments: Mutex<Assignments>,
     runtime: tokio::runtime::Handle,
 }
 
 #[derive(Debug, Default)]
-struct Streams {
-    by_leader: BTreeMap<BrokerId, Arc<Stream>>,
+struct Assignments {
+    by_leader: BTreeMap<BrokerId, Arc<ReplicaFetcher>>,
     leader_of: BTreeMap<TopicIdPartition, BrokerId>,
     /// Partitions listed in `follower.replication.throttled.replicas`.
     throttled: BTreeSet<TopicIdPartition>,
 }
 
-impl Replicator {
+impl ReplicaFetcherManager {
     /// Must be called within a tokio runtime, on which the fetchers will run.
     pub fn new(
         config: &BrokerConfig,
@@ -58,7 +58,7 @@ impl Replicator {
         cluster: Arc<Cluster>,
     ) -> Arc<Self> {
         let int = |key| config.settings.get::<i32>(key);
-        let surroundings = Surroundings {
+        let context = FetcherContext {
             me: config.node_id,
             clock,
             replicas,
@@ -75,69 +75,69 @@ impl Replicator {
             backoff_ms: config.settings.get(broker_key!("replica.fetch.backoff.ms")),
         };
         Arc::new(Self {
-            surroundings: Arc::new(surroundings),
+            context: Arc::new(context),
             config: fetcher,
-            streams: Mutex::default(),
+            assignments: Mutex::default(),
             runtime: tokio::runtime::Handle::current(),
         })
     }
 
     /// Starts fetching `partition` from `leader` and removes it from the previous leader's fetcher.
     pub fn follow(&self, leader: BrokerId, partition: TopicIdPartition, follow: Follow) {
-        let mut streams = self.streams.lock();
-        let before = streams.leader_of.insert(partition, leader);
+        let mut assignments = self.assignments.lock();
+        let before = assignments.leader_of.insert(partition, leader);
         if let Some(before) = before.filter(|before| *before != leader)
-            && let Some(stream) = streams.by_leader.get(&before)
+            && let Some(fetcher) = assignments.by_leader.get(&before)
         {
-            stream.unfollow(&partition);
+            fetcher.unfollow(&partition);
         }
-        let start = || Stream::start(leader, self.config, self.surroundings.clone(), &self.runtime);
-        let stream = streams.by_leader.entry(leader).or_insert_with(start).clone();
-        let is_throttled = streams.throttled.contains(&partition);
-        drop(streams);
-        stream.throttle(partition, is_throttled);
-        stream.follow(partition, follow);
+        let start = || ReplicaFetcher::start(leader, self.config, self.context.clone(), &self.runtime);
+        let fetcher = assignments.by_leader.entry(leader).or_insert_with(start).clone();
+        let is_throttled = assignments.throttled.contains(&partition);
+        drop(assignments);
+        fetcher.throttle(partition, is_throttled);
+        fetcher.follow(partition, follow);
     }
 
     /// Sets whether the follower replication quota applies to a partition.
     pub fn throttle(&self, partition: TopicIdPartition, is_throttled: bool) {
-        let mut streams = self.streams.lock();
+        let mut assignments = self.assignments.lock();
         let changed = match is_throttled {
-            true => streams.throttled.insert(partition),
-            false => streams.throttled.remove(&partition),
+            true => assignments.throttled.insert(partition),
+            false => assignments.throttled.remove(&partition),
         };
         if changed
-            && let Some(leader) = streams.leader_of.get(&partition)
-            && let Some(stream) = streams.by_leader.get(leader)
+            && let Some(leader) = assignments.leader_of.get(&partition)
+            && let Some(fetcher) = assignments.by_leader.get(leader)
         {
-            stream.throttle(partition, is_throttled);
+            fetcher.throttle(partition, is_throttled);
         }
     }
 
     /// Applies a change of `flush.messages` to a partition, if it is followed.
     pub fn set_flush_first(&self, partition: &TopicIdPartition, flush_first: bool) {
-        let streams = self.streams.lock();
-        if let Some(stream) =
-            streams.leader_of.get(partition).and_then(|leader| streams.by_leader.get(leader))
+        let assignments = self.assignments.lock();
+        if let Some(fetcher) =
+            assignments.leader_of.get(partition).and_then(|leader| assignments.by_leader.get(leader))
         {
-            stream.set_flush_first(partition, flush_first);
+            fetcher.set_flush_first(partition, flush_first);
         }
     }
 
     pub fn unfollow(&self, partition: &TopicIdPartition) {
-        let mut streams = self.streams.lock();
-        streams.throttled.remove(partition);
-        if let Some(leader) = streams.leader_of.remove(partition)
-            && let Some(stream) = streams.by_leader.get(&leader)
+        let mut assignments = self.assignments.lock();
+        assignments.throttled.remove(partition);
+        if let Some(leader) = assignments.leader_of.remove(partition)
+            && let Some(fetcher) = assignments.by_leader.get(&leader)
         {
-            stream.unfollow(partition);
+            fetcher.unfollow(partition);
         }
     }
 
     /// Signals all fetchers to stop, without waiting for them.
     pub fn stop(&self) {
-        for stream in self.streams.lock().by_leader.values() {
-            stream.stop();
+        for fetcher in self.assignments.lock().by_leader.values() {
+            fetcher.stop();
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The fetch loop for one leader broker.
 
-use super::effects::Target;
-use super::{Surroundings, requests};
+use super::effects::EffectTarget;
+use super::{FetcherContext, requests};
 use crate::replicas::{Now, Role};
 use crate::rpc::outage::Outage;
 use bytes::Bytes;
@@ -20,23 +20,23 @@ use std::time::Duration;
 use tokio::sync::Notify;
 
 /// Leaders reject fetches without a broker epoch, so the loop waits for registration.
-const UNREGISTERED_PAUSE: Duration = Duration::from_millis(10);
+const REGISTRATION_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Caps a throttle delay, so that a raised quota takes effect promptly.
-const LONGEST_HOLD: Duration = Duration::from_millis(500);
+const MAX_THROTTLE_DELAY: Duration = Duration::from_millis(500);
 
 /// Replicates all partitions that one broker leads, over one connection and one fetch session.
 #[derive(Debug)]
-pub struct Stream {
+pub struct ReplicaFetcher {
     pub(super) leader: BrokerId,
     pub(super) fetcher: Mutex<Fetcher>,
     /// Interrupts the idle wait when partitions or settings change.
     wake: Notify,
     /// Set while a fetch may be parked at the leader.
-    waits: AtomicBool,
+    fetch_in_flight: AtomicBool,
     outage: Outage,
     stopped: AtomicBool,
-    pub(super) around: Arc<Surroundings>,
+    pub(super) context: Arc<FetcherContext>,
 }
 
 /// One partition of a fetch response.
@@ -47,33 +47,33 @@ pub(super) struct FetchedPartition {
     replicated: Option<Replicated>,
 }
 
-impl Stream {
+impl ReplicaFetcher {
     /// Spawns the fetch loop, initially without partitions.
     pub fn start(
         leader: BrokerId,
         config: FetcherConfig,
-        around: Arc<Surroundings>,
+        context: Arc<FetcherContext>,
         runtime: &tokio::runtime::Handle,
     ) -> Arc<Self> {
-        let stream = Arc::new(Self {
+        let this = Arc::new(Self {
             leader,
             fetcher: Mutex::new(Fetcher::new(config)),
             wake: Notify::new(),
-            waits: AtomicBool::new(false),
+            fetch_in_flight: AtomicBool::new(false),
             outage: Outage::default(),
             stopped: AtomicBool::new(false),
-            around,
+            context,
         });
-        runtime.spawn(stream.clone().run());
-        stream
+        runtime.spawn(this.clone().run());
+        this
     }
 
     pub fn follow(&self, partition: TopicIdPartition, follow: Follow) {
         self.fetcher.lock().follow(partition, follow);
         self.wake.notify_one();
-        if self.waits.swap(false, Ordering::AcqRel) {
+        if self.fetch_in_flight.swap(false, Ordering::AcqRel) {
             // The parked fetch omits this partition, so have the leader complete it now.
-            self.around.cluster.peers.nudge(self.leader);
+            self.context.cluster.peers.nudge(self.leader);
         }
     }
 
@@ -98,37 +98,37 @@ impl Stream {
     }
 
     pub(super) fn now(&self) -> Now {
-        Now { ms: self.around.clock.now_ms(), wall_ms: self.around.clock.wall_ms() }
+        Now { ms: self.context.clock.now_ms(), wall_ms: self.context.clock.wall_ms() }
     }
 
     async fn run(self: Arc<Self>) {
         let mut connection = None;
         let mut unflushed = Vec::new();
         while !self.stopped.load(Ordering::Acquire) {
-            if self.around.cluster.epoch().is_none() {
-                tokio::time::sleep(UNREGISTERED_PAUSE).await;
+            if self.context.cluster.epoch().is_none() {
+                tokio::time::sleep(REGISTRATION_POLL_INTERVAL).await;
                 continue;
             }
             self.run_effects(connection.as_ref(), None, &mut unflushed).await;
             self.flush(std::mem::take(&mut unflushed)).await;
-            let held_back = self.around.replicas.quotas.follower.wait(self.around.clock.now_ms());
+            let throttle_delay = self.context.replicas.quotas.follower.wait(self.context.clock.now_ms());
             let (request, next) = {
                 let mut fetcher = self.fetcher.lock();
-                fetcher.set_over_quota(held_back.is_some());
-                let request = fetcher.request(self.around.clock.now_ms());
-                self.waits.store(request.is_some(), Ordering::Release);
+                fetcher.set_over_quota(throttle_delay.is_some());
+                let request = fetcher.request(self.context.clock.now_ms());
+                self.fetch_in_flight.store(request.is_some(), Ordering::Release);
                 (request, fetcher.poll_timeout())
             };
             match request {
                 Some(request) => self.exchange(&mut connection, &request, &mut unflushed).await,
-                None => self.rest(next, held_back).await,
+                None => self.idle(next, throttle_delay).await,
             }
         }
     }
 
-    async fn rest(&self, until_ms: Option<u64>, held_back: Option<Duration>) {
-        let pause = until_ms.map(|at| Duration::from_millis(at.saturating_sub(self.around.clock.now_ms())));
-        match pause.into_iter().chain(held_back.map(|wait| wait.min(LONGEST_HOLD))).min() {
+    async fn idle(&self, until_ms: Option<u64>, throttle_delay: Option<Duration>) {
+        let pause = until_ms.map(|at| Duration::from_millis(at.saturating_sub(self.context.clock.now_ms())));
+        match pause.into_iter().chain(throttle_delay.map(|wait| wait.min(MAX_THROTTLE_DELAY))).min() {
             None => self.wake.notified().await,
             Some(pause) => {
                 let _ = tokio::time::timeout(pause, self.wake.notified()).await;
@@ -140,63 +140,63 @@ impl Stream {
         &self,
         connection: &mut Option<Connection>,
         request: &SessionRequest<TopicIdPartition>,
-        unflushed: &mut Vec<Target>,
+        unflushed: &mut Vec<EffectTarget>,
     ) {
-        let answer = self.ask(connection, request).await;
-        self.waits.store(false, Ordering::Release);
-        let now_ms = self.around.clock.now_ms();
-        let answer = match answer {
-            Ok(answer) => answer,
+        let response = self.send_fetch(connection, request).await;
+        self.fetch_in_flight.store(false, Ordering::Release);
+        let now_ms = self.context.clock.now_ms();
+        let response = match response {
+            Ok(response) => response,
             Err(reason) => {
                 tracing::debug!(leader = %self.leader, reason, "replica fetch failed");
                 *connection = None;
                 return self.fetcher.lock().handle_failure(now_ms);
             }
         };
-        let error = ErrorCode::from_code(answer.error_code);
-        if !self.fetcher.lock().handle_response(now_ms, error, answer.session_id) {
+        let error = ErrorCode::from_code(response.error_code);
+        if !self.fetcher.lock().handle_response(now_ms, error, response.session_id) {
             return;
         }
-        for partition in parts(answer) {
+        for partition in fetched_partitions(response) {
             self.fetcher.lock().handle_partition(
-                self.around.clock.now_ms(),
+                self.context.clock.now_ms(),
                 &partition.id,
                 &partition.fetched,
             );
-            self.note_replicated(&partition);
+            self.update_replicated_offset(&partition);
             self.run_effects(connection.as_ref(), Some(&partition), unflushed).await;
         }
     }
 
-    async fn ask(
+    async fn send_fetch(
         &self,
         connection: &mut Option<Connection>,
         request: &SessionRequest<TopicIdPartition>,
     ) -> Result<FetchResponse, String> {
         let open = match connection.take().filter(|open| !open.is_closed()) {
             Some(open) => open,
-            None => requests::connect(&self.around, self.leader, &self.outage).await?,
+            None => requests::connect(&self.context, self.leader, &self.outage).await?,
         };
-        let answer = requests::fetch(&self.around, &open, request, self.wait_ms()).await;
-        let answer = answer.map_err(|error| {
-            self.around.cluster.suspect(self.leader);
+        let response = requests::fetch(&self.context, &open, request, self.wait_ms()).await;
+        let response = response.map_err(|error| {
+            self.context.cluster.suspect(self.leader);
             error.to_string()
         })?;
         *connection = Some(open);
-        Ok(answer)
+        Ok(response)
     }
 
     /// The fetch's `max_wait_ms`, shortened so that it returns when the next partition's backoff expires.
     fn wait_ms(&self) -> i32 {
-        let most = self.around.wait_max_ms;
-        let Some(at) = self.fetcher.lock().next_delay() else { return most };
-        let left = at.saturating_sub(self.around.clock.now_ms());
-        i32::try_from(left).unwrap_or(i32::MAX).min(most)
+        let max_wait_ms = self.context.wait_max_ms;
+        let Some(at) = self.fetcher.lock().next_delay() else { return max_wait_ms };
+        let left = at.saturating_sub(self.context.clock.now_ms());
+        i32::try_from(left).unwrap_or(i32::MAX).min(max_wait_ms)
     }
 
-    fn note_replicated(&self, partition: &FetchedPartition) {
+    fn update_replicated_offset(&self, partition: &FetchedPartition) {
         let (Some(replicated), Some(replica)) =
-            (partition.replicated, self.around.replicas.get(partition.id))
+            (partition.replicated, self.context.replicas.get(partition.id))
         else {
             return;
         };
@@ -217,14 +217,14 @@ pub fn follower_log(log: &Log) -> FollowerLog {
     }
 }
 
-fn parts(answer: FetchResponse) -> impl Iterator<Item = FetchedPartition> {
-    answer.responses.into_iter().flat_map(|topic| {
+fn fetched_partitions(response: FetchResponse) -> impl Iterator<Item = FetchedPartition> {
+    response.responses.into_iter().flat_map(|topic| {
         let topic_id = TopicId(topic.topic_id);
-        topic.partitions.into_iter().map(move |data| part(topic_id, data))
+        topic.partitions.into_iter().map(move |data| fetched_partition(topic_id, data))
     })
 }
 
-fn part(topic_id: TopicId, data: fetch_response::PartitionData) -> FetchedPartition {
+fn fetched_partition(topic_id: TopicId, data: fetch_response::PartitionData) -> FetchedPartition {
     let diverges = data.diverging_epoch.epoch >= 0;
     let diverging = diverges.then_some(EpochEnd {
         epoch: LeaderEpoch(data.diverging_epoch.epoch),

@@ -1,6 +1,6 @@
 //! The Fetch and ListOffsets requests that a follower sends.
 
-use super::Surroundings;
+use super::FetcherContext;
 use crate::rpc::link::SILENCE_TIMEOUT;
 use crate::rpc::outage::Outage;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic, ReplicaState};
@@ -24,14 +24,18 @@ const LATEST: i64 = -1;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Connects to a leader and records the result in `outage`.
-pub async fn connect(around: &Surroundings, leader: BrokerId, outage: &Outage) -> Result<Connection, String> {
-    let address = around.cluster.peers.book().address(leader).ok_or("the leader's address is unknown")?;
+pub async fn connect(
+    context: &FetcherContext,
+    leader: BrokerId,
+    outage: &Outage,
+) -> Result<Connection, String> {
+    let address = context.cluster.peers.book().address(leader).ok_or("the leader's address is unknown")?;
     let options = ClientOptions {
-        client_id: format!("broker-{}-fetcher", around.me),
+        client_id: format!("broker-{}-fetcher", context.me),
         connect_timeout: CONNECT_TIMEOUT,
-        request_timeout: around.socket_timeout,
+        request_timeout: context.socket_timeout,
         silence_timeout: Some(SILENCE_TIMEOUT),
-        max_response_bytes: usize::try_from(around.response_max_bytes).unwrap_or(0).max(1 << 26) * 2,
+        max_response_bytes: usize::try_from(context.response_max_bytes).unwrap_or(0).max(1 << 26) * 2,
         ..ClientOptions::default()
     };
     let attempt = Connection::open(&address, &options).await.map_err(|error| match error {
@@ -43,21 +47,21 @@ pub async fn connect(around: &Surroundings, leader: BrokerId, outage: &Outage) -
 }
 
 pub async fn fetch(
-    around: &Surroundings,
+    context: &FetcherContext,
     connection: &Connection,
     request: &SessionRequest<TopicIdPartition>,
     wait_ms: i32,
 ) -> Result<FetchResponse, ClientError> {
-    let body = RequestBody::Fetch(fetch_request(around, request, wait_ms));
-    let mut answer = connection.exchange(&body, FETCH_VERSION, around.socket_timeout).await?;
-    FetchResponse::decode(&mut answer, FETCH_VERSION).map_err(|error| ClientError::Protocol {
+    let body = RequestBody::Fetch(fetch_request(context, request, wait_ms));
+    let mut response = connection.exchange(&body, FETCH_VERSION, context.socket_timeout).await?;
+    FetchResponse::decode(&mut response, FETCH_VERSION).map_err(|error| ClientError::Protocol {
         what: "cannot decode the Fetch response".to_owned(),
         reason: error.to_string(),
     })
 }
 
 fn fetch_request(
-    around: &Surroundings,
+    context: &FetcherContext,
     request: &SessionRequest<TopicIdPartition>,
     wait_ms: i32,
 ) -> FetchRequest {
@@ -87,13 +91,13 @@ fn fetch_request(
         }
     }
     let replica = ReplicaState::default()
-        .with_replica_id(WireBrokerId(around.me.0))
-        .with_replica_epoch(around.cluster.epoch().0);
+        .with_replica_id(WireBrokerId(context.me.0))
+        .with_replica_epoch(context.cluster.epoch().0);
     FetchRequest::default()
         .with_replica_state(replica)
         .with_max_wait_ms(wait_ms)
-        .with_min_bytes(around.min_bytes)
-        .with_max_bytes(around.response_max_bytes)
+        .with_min_bytes(context.min_bytes)
+        .with_max_bytes(context.response_max_bytes)
         .with_session_id(request.header.id)
         .with_session_epoch(request.header.epoch)
         .with_topics(topics)
@@ -102,37 +106,37 @@ fn fetch_request(
 
 /// Looks up the leader's log start and log end offsets.
 pub async fn leader_offsets(
-    around: &Surroundings,
+    context: &FetcherContext,
     connection: &Connection,
     (topic, partition, epoch): (&str, i32, LeaderEpoch),
 ) -> Result<LeaderOffsets, ErrorCode> {
-    let log_start_offset = offset(around, connection, (topic, partition, epoch), EARLIEST).await?;
-    let log_end_offset = offset(around, connection, (topic, partition, epoch), LATEST).await?;
+    let log_start_offset = offset(context, connection, (topic, partition, epoch), EARLIEST).await?;
+    let log_end_offset = offset(context, connection, (topic, partition, epoch), LATEST).await?;
     Ok(LeaderOffsets { log_start_offset, log_end_offset })
 }
 
 async fn offset(
-    around: &Surroundings,
+    context: &FetcherContext,
     connection: &Connection,
     (topic, partition, epoch): (&str, i32, LeaderEpoch),
     timestamp: i64,
 ) -> Result<Offset, ErrorCode> {
-    let asked = ListOffsetsPartition::default()
+    let requested = ListOffsetsPartition::default()
         .with_partition_index(partition)
         .with_current_leader_epoch(epoch.0)
         .with_timestamp(timestamp);
     let topic = ListOffsetsTopic::default()
         .with_name(TopicName(StrBytes::from_string(topic.to_owned())))
-        .with_partitions(vec![asked]);
+        .with_partitions(vec![requested]);
     let request =
-        ListOffsetsRequest::default().with_replica_id(WireBrokerId(around.me.0)).with_topics(vec![topic]);
+        ListOffsetsRequest::default().with_replica_id(WireBrokerId(context.me.0)).with_topics(vec![topic]);
     let body = RequestBody::ListOffsets(request);
     let lost = |_: ClientError| ErrorCode::NetworkException;
-    let mut answer =
-        connection.exchange(&body, LIST_OFFSETS_VERSION, around.socket_timeout).await.map_err(lost)?;
-    let answer = ListOffsetsResponse::decode(&mut answer, LIST_OFFSETS_VERSION)
+    let mut response =
+        connection.exchange(&body, LIST_OFFSETS_VERSION, context.socket_timeout).await.map_err(lost)?;
+    let response = ListOffsetsResponse::decode(&mut response, LIST_OFFSETS_VERSION)
         .map_err(|_| ErrorCode::NetworkException)?;
-    let found = answer.topics.first().and_then(|topic| topic.partitions.first());
+    let found = response.topics.first().and_then(|topic| topic.partitions.first());
     let found = found.ok_or(ErrorCode::NetworkException)?;
     match ErrorCode::from_code(found.error_code) {
         ErrorCode::None => Ok(found.offset),

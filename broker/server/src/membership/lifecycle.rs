@@ -81,7 +81,7 @@ pub async fn register(broker: &Arc<Broker>, identity: Identity, outbox: &Outbox)
     };
     let reported = || async {
         broker.metadata.wait_until(is_registered).await;
-        let _ = outbox.unconfirmed_placements.subscribe().wait_for(|count| *count == 0).await;
+        let _ = outbox.unconfirmed_locations.subscribe().wait_for(|count| *count == 0).await;
     };
     while tokio::time::timeout(HEARTBEAT_PATIENCE, reported()).await.is_err() {
         heartbeat(broker, &identity, BrokerHeartbeat { want_fence: true, ..heartbeat_request(broker) }).await;
@@ -230,7 +230,7 @@ fn note_full(broker: &Broker, identity: &Identity, request: &BrokerHeartbeat) {
 /// told that nothing was stored. Groups keep waiting: they come back to the same coordinator until they hear of another.
 fn send_producers_away(broker: &Broker) {
     for replica in broker.replicas.partitions() {
-        if !is_internal_topic(&replica.topic) && replica.others_may_lead() {
+        if !is_internal_topic(&replica.topic) && replica.has_other_isr_members() {
             replica.lock().fail_waiters(replica.id, ErrorCode::RequestTimedOut);
         }
     }

@@ -1,6 +1,6 @@
 //! Appends a producer's batch on the leader and determines when it can be acknowledged.
 
-use super::partition::{Partition, Role, State, Wait, lock_log};
+use super::partition::{Partition, ReplicaState, Role, Wait, lock_log};
 use ottla_core::replication::{AckState, AppendRefused, Leader};
 use ottla_records::BatchHeader;
 use ottla_records::validate::{ProduceError, Validated};
@@ -16,7 +16,7 @@ pub struct Now {
 
 /// A successful append, or the original append of a duplicate batch.
 #[derive(Debug)]
-pub struct Produced {
+pub struct AppendInfo {
     pub base_offset: Offset,
     /// The timestamp assigned by the broker, or -1 with `CreateTime`.
     pub log_append_time: TimestampMs,
@@ -57,11 +57,11 @@ impl Partition {
         batch: &Validated,
         acks: i16,
         now: Now,
-    ) -> Result<Produced, ProduceFailed> {
+    ) -> Result<AppendInfo, ProduceFailed> {
         let mut guard = self.lock();
         let state = &mut *guard;
         let mut log = lock_log(&state.log).map_err(ProduceFailed::Refused)?;
-        let leader = match may_append(&mut state.role, acks) {
+        let leader = match writable_leader(&mut state.role, acks) {
             Ok(leader) => leader,
             Err(code) => {
                 log.note_refused(&batch.batch().header, code, now.wall_ms);
@@ -78,7 +78,7 @@ impl Partition {
         drop(log);
         self.run_effects(state);
         let wait = self.wait_for(state, appended.last_offset, acks, flush_due);
-        Ok(Produced {
+        Ok(AppendInfo {
             base_offset: appended.base_offset,
             log_append_time: appended.log_append_time.unwrap_or(-1),
             log_start_offset,
@@ -96,7 +96,7 @@ impl Partition {
 
     fn wait_for(
         self: &Arc<Self>,
-        state: &mut State,
+        state: &mut ReplicaState,
         last_offset: Offset,
         acks: i16,
         flush_due: bool,
@@ -105,7 +105,7 @@ impl Partition {
             self.request_flush();
         }
         let Role::Leader(leader) = &state.role else { return Wait::Nothing };
-        state.followers.tell_records(self.id);
+        state.followers.records_available(self.id);
         match acks {
             -1 => match leader.check_ack(leader.ack(last_offset)) {
                 AckState::Done => Wait::Nothing,
@@ -120,7 +120,7 @@ impl Partition {
     }
 }
 
-fn may_append(role: &mut Role, acks: i16) -> Result<&mut Leader, ErrorCode> {
+fn writable_leader(role: &mut Role, acks: i16) -> Result<&mut Leader, ErrorCode> {
     let Role::Leader(leader) = role else { return Err(ErrorCode::NotLeaderOrFollower) };
     leader.check_append(acks).map_err(AppendRefused::code)?;
     Ok(leader)

@@ -3,9 +3,9 @@
 use super::append::Now;
 use super::partition::Partition;
 use super::quota::Quota;
-use super::read::{ReadAnswer, ReadRequest};
+use super::read::{ReadRequest, ReadResult};
+use super::ready::ReadyPartitions;
 use super::waiters::DataSignal;
-use super::watch::Watch;
 use crate::process::clock::Clock;
 use ottla_types::{BrokerId, ErrorCode, TopicIdPartition};
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,11 +14,11 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// How long a high watermark update waits for records to share a response with.
-const MARKS_WAIT: Duration = Duration::from_millis(10);
+const HIGH_WATERMARK_LINGER: Duration = Duration::from_millis(10);
 
 /// One partition to read in a fetch.
 #[derive(Debug)]
-pub struct Target {
+pub struct FetchTarget {
     /// The local replica, or the error to return for this partition.
     pub replica: Result<Arc<Partition>, ErrorCode>,
     pub request: ReadRequest,
@@ -31,16 +31,16 @@ pub struct Target {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Throttle {
     #[default]
-    Free,
+    Exempt,
     /// The bytes read count against the quota.
     Counted,
     /// The quota is exceeded, so the partition is skipped.
-    Held,
+    Exceeded,
 }
 
 /// Size and time limits of a whole fetch.
 #[derive(Debug, Clone, Copy)]
-pub struct Limits {
+pub struct FetchLimits {
     pub min_bytes: u64,
     /// A soft limit: the first batch is returned even if it is larger (KIP-74).
     pub max_bytes: u64,
@@ -48,10 +48,10 @@ pub struct Limits {
 }
 
 /// Reads `targets` in order for a consumer, waiting until `min_bytes` are available or the deadline passes.
-pub async fn fetch(targets: &[Target], limits: Limits, clock: Clock) -> Vec<ReadAnswer> {
-    let answers = read_all(targets, limits, clock);
-    if is_enough(answers.iter(), limits) || targets.is_empty() && Instant::now() >= limits.deadline {
-        return answers;
+pub async fn fetch(targets: &[FetchTarget], limits: FetchLimits, clock: Clock) -> Vec<ReadResult> {
+    let results = read_all(targets, limits, clock);
+    if can_complete(results.iter(), limits) || targets.is_empty() && Instant::now() >= limits.deadline {
+        return results;
     }
     // Register before reading again, so that an append in between is not missed.
     let signal = DataSignal::default();
@@ -61,11 +61,11 @@ pub async fn fetch(targets: &[Target], limits: Limits, clock: Clock) -> Vec<Read
         }
     }
     loop {
-        let answers = read_all(targets, limits, clock);
-        if is_enough(answers.iter(), limits) {
-            return answers;
+        let results = read_all(targets, limits, clock);
+        if can_complete(results.iter(), limits) {
+            return results;
         }
-        drop(answers);
+        drop(results);
         tokio::select! {
             () = signal.notified() => {}
             () = tokio::time::sleep_until(limits.deadline) => return read_all(targets, limits, clock),
@@ -74,128 +74,128 @@ pub async fn fetch(targets: &[Target], limits: Limits, clock: Clock) -> Vec<Read
 }
 
 /// The leader's side of a follower's fetch session.
-pub struct Stream<'a, T> {
-    pub watch: &'a Arc<Watch>,
+pub struct FollowerSession<'a, T> {
+    pub ready: &'a Arc<ReadyPartitions>,
     /// Identifies this session in `ready`; a newer session supersedes it.
-    pub number: u64,
+    pub generation: u64,
     /// Resolves a partition to its read, or to `None` if it is not in the session.
     pub target: T,
     pub quota: &'a Quota,
 }
 
-impl<T: Fn(TopicIdPartition) -> Option<Target>> Stream<'_, T> {
+impl<T: Fn(TopicIdPartition) -> Option<FetchTarget>> FollowerSession<'_, T> {
     /// Reads the `requested` partitions and those with new records. Waits until `min_bytes` are available,
     /// the deadline passes or the follower interrupts the fetch.
     pub async fn fetch(
         &self,
-        named: BTreeSet<TopicIdPartition>,
-        limits: Limits,
+        requested: BTreeSet<TopicIdPartition>,
+        limits: FetchLimits,
         clock: Clock,
-    ) -> BTreeMap<TopicIdPartition, ReadAnswer> {
+    ) -> BTreeMap<TopicIdPartition, ReadResult> {
         let mut deadline = limits.deadline;
-        let mut answers = BTreeMap::new();
-        let mut turn = self.watch.take_records(self.number, named);
+        let mut results = BTreeMap::new();
+        let mut partitions = self.ready.take_records(self.generation, requested);
         loop {
-            let is_urgent = self.read(&turn, limits, clock, &mut answers);
-            let is_given_up = self.watch.stream() != self.number;
-            if is_urgent || is_given_up || is_enough(answers.values(), limits) {
+            let is_urgent = self.read(&partitions, limits, clock, &mut results);
+            let is_superseded = self.ready.generation() != self.generation;
+            if is_urgent || is_superseded || can_complete(results.values(), limits) {
                 break;
             }
             let is_over = tokio::select! {
-                () = self.watch.wait() => self.watch.was_nudged(),
+                () = self.ready.wait() => self.ready.take_interrupt(),
                 () = tokio::time::sleep_until(deadline) => true,
             };
-            if self.watch.has_urgent_marks() {
-                deadline = deadline.min(Instant::now() + MARKS_WAIT);
+            if self.ready.has_urgent_high_watermarks() {
+                deadline = deadline.min(Instant::now() + HIGH_WATERMARK_LINGER);
             }
-            turn = self.watch.take_records(self.number, BTreeSet::new());
+            partitions = self.ready.take_records(self.generation, BTreeSet::new());
             if is_over {
-                self.read(&turn, limits, clock, &mut answers);
+                self.read(&partitions, limits, clock, &mut results);
                 break;
             }
         }
-        let marks: Vec<_> = self.watch.take_marks(self.number).into_iter().collect();
-        let rest: Vec<_> = marks.into_iter().filter(|id| !answers.contains_key(id)).collect();
-        self.read(&rest, Limits { max_bytes: 0, ..limits }, clock, &mut answers);
-        answers
+        let high_watermarks: Vec<_> = self.ready.take_high_watermarks(self.generation).into_iter().collect();
+        let rest: Vec<_> = high_watermarks.into_iter().filter(|id| !results.contains_key(id)).collect();
+        self.read(&rest, FetchLimits { max_bytes: 0, ..limits }, clock, &mut results);
+        results
     }
 
     /// Reads `partitions` into `results`. Returns whether one of them requires an immediate response.
     fn read(
         &self,
-        turn: &[TopicIdPartition],
-        limits: Limits,
+        partitions: &[TopicIdPartition],
+        limits: FetchLimits,
         clock: Clock,
-        answers: &mut BTreeMap<TopicIdPartition, ReadAnswer>,
+        results: &mut BTreeMap<TopicIdPartition, ReadResult>,
     ) -> bool {
         let now = Now { ms: clock.now_ms(), wall_ms: 0 };
-        let taken: u64 = answers.values().map(ReadAnswer::bytes).sum();
+        let taken: u64 = results.values().map(ReadResult::bytes).sum();
         let mut left = limits.max_bytes.saturating_sub(taken);
         let mut is_urgent = false;
-        let mut passed_over = None;
-        let mut held = Vec::new();
-        for (index, &id) in turn.iter().enumerate() {
+        let mut first_skipped = None;
+        let mut deferred = Vec::new();
+        for (index, &id) in partitions.iter().enumerate() {
             if left == 0 && limits.max_bytes > 0 {
-                held.extend(&turn[index..]);
-                passed_over.get_or_insert(id);
+                deferred.extend(&partitions[index..]);
+                first_skipped.get_or_insert(id);
                 break;
             }
             let Some(target) = (self.target)(id) else { continue };
-            if target.throttle == Throttle::Held {
-                held.push(id);
+            if target.throttle == Throttle::Exceeded {
+                deferred.push(id);
                 continue;
             }
-            let answer = match &target.replica {
-                Err(error) => ReadAnswer::failed(*error),
+            let result = match &target.replica {
+                Err(error) => ReadResult::failed(*error),
                 Ok(replica) => {
                     let min_one_batch = left == limits.max_bytes && left > 0;
                     let max_bytes = target.request.max_bytes.min(left);
-                    replica.watch(self.watch);
+                    replica.subscribe(self.ready);
                     replica.read(&ReadRequest { max_bytes, min_one_batch, ..target.request }, now)
                 }
             };
             if target.throttle == Throttle::Counted {
-                self.quota.record(now.ms, answer.bytes());
+                self.quota.record(now.ms, result.bytes());
             }
-            is_urgent |= answer.is_urgent();
-            left = left.saturating_sub(answer.bytes());
-            if answer.is_passed_over {
-                held.push(id);
-                passed_over.get_or_insert(id);
+            is_urgent |= result.is_urgent();
+            left = left.saturating_sub(result.bytes());
+            if result.batch_exceeds_limit {
+                deferred.push(id);
+                first_skipped.get_or_insert(id);
             }
-            answers.insert(id, answer);
+            results.insert(id, result);
         }
-        if !held.is_empty() {
-            self.watch.put_back(&held, passed_over);
+        if !deferred.is_empty() {
+            self.ready.requeue(&deferred, first_skipped);
         }
         is_urgent
     }
 }
 
-fn is_enough<'a>(answers: impl Iterator<Item = &'a ReadAnswer>, limits: Limits) -> bool {
+fn can_complete<'a>(results: impl Iterator<Item = &'a ReadResult>, limits: FetchLimits) -> bool {
     if Instant::now() >= limits.deadline {
         return true;
     }
     let (mut bytes, mut is_urgent) = (0, false);
-    for answer in answers {
-        bytes += answer.bytes();
-        is_urgent |= answer.is_urgent();
+    for result in results {
+        bytes += result.bytes();
+        is_urgent |= result.is_urgent();
     }
     bytes >= limits.min_bytes || is_urgent
 }
 
-fn read_all(targets: &[Target], limits: Limits, clock: Clock) -> Vec<ReadAnswer> {
+fn read_all(targets: &[FetchTarget], limits: FetchLimits, clock: Clock) -> Vec<ReadResult> {
     let now = Now { ms: clock.now_ms(), wall_ms: 0 };
     let mut left = limits.max_bytes;
     let mut found_any = false;
-    let mut answers = Vec::with_capacity(targets.len());
+    let mut results = Vec::with_capacity(targets.len());
     for target in targets {
-        let answer = match &target.replica {
-            Err(error) => ReadAnswer::failed(*error),
+        let result = match &target.replica {
+            Err(error) => ReadResult::failed(*error),
             Ok(replica) if !target.preferred.is_none() => {
                 // Return offsets only; the consumer fetches the records from the preferred replica.
                 let request = ReadRequest { max_bytes: 0, min_one_batch: false, ..target.request };
-                ReadAnswer { preferred: target.preferred, ..replica.read(&request, now) }
+                ReadResult { preferred: target.preferred, ..replica.read(&request, now) }
             }
             Ok(replica) => {
                 let request = ReadRequest {
@@ -206,9 +206,9 @@ fn read_all(targets: &[Target], limits: Limits, clock: Clock) -> Vec<ReadAnswer>
                 replica.read(&request, now)
             }
         };
-        found_any |= answer.bytes() > 0;
-        left = left.saturating_sub(answer.bytes());
-        answers.push(answer);
+        found_any |= result.bytes() > 0;
+        left = left.saturating_sub(result.bytes());
+        results.push(result);
     }
-    answers
+    results
 }

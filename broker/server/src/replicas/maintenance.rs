@@ -3,7 +3,7 @@
 use crate::api::services::Broker;
 use crate::cleaner;
 use crate::groups;
-use crate::replicas::{IsrProposal, Now, Outbox, Partition, Placed, flush};
+use crate::replicas::{IsrProposal, Now, Outbox, Partition, ReplicaLocation, flush};
 use ottla_core::controller::{AlteredPartitions, AssignReplicas, IsrChange, Reply, Request};
 use ottla_core::replication::Altered;
 use ottla_types::settings::BrokerKey;
@@ -29,24 +29,24 @@ const PRODUCER_EXPIRATION_CHECK: Duration = Duration::from_secs(600);
 #[derive(Debug)]
 pub struct Inbox {
     proposals: mpsc::UnboundedReceiver<IsrProposal>,
-    placed: mpsc::UnboundedReceiver<(TopicIdPartition, Placed)>,
+    locations: mpsc::UnboundedReceiver<(TopicIdPartition, ReplicaLocation)>,
     flush: mpsc::UnboundedReceiver<Arc<Partition>>,
-    unconfirmed_placements: watch::Sender<usize>,
+    unconfirmed_locations: watch::Sender<usize>,
 }
 
 /// Both ends.
 pub fn channels() -> (Outbox, Inbox) {
     let (proposals, proposal_receiver) = mpsc::unbounded_channel();
-    let (placed, placed_receiver) = mpsc::unbounded_channel();
+    let (locations, locations_receiver) = mpsc::unbounded_channel();
     let (flush, flush_receiver) = mpsc::unbounded_channel();
-    let unconfirmed_placements = watch::Sender::new(0);
+    let unconfirmed_locations = watch::Sender::new(0);
     let inbox = Inbox {
         proposals: proposal_receiver,
-        placed: placed_receiver,
+        locations: locations_receiver,
         flush: flush_receiver,
-        unconfirmed_placements: unconfirmed_placements.clone(),
+        unconfirmed_locations: unconfirmed_locations.clone(),
     };
-    (Outbox { proposals, placed, flush, unconfirmed_placements }, inbox)
+    (Outbox { proposals, locations, flush, unconfirmed_locations }, inbox)
 }
 
 /// The running tasks; they end when dropped.
@@ -76,7 +76,7 @@ pub fn start(broker: &Arc<Broker>, inbox: Inbox) -> Tasks {
     Tasks(vec![
         tokio::spawn(flush_on_demand(broker.clone(), inbox.flush)),
         tokio::spawn(propose(broker.clone(), inbox.proposals)),
-        tokio::spawn(assign(broker.clone(), inbox.placed, inbox.unconfirmed_placements)),
+        tokio::spawn(assign(broker.clone(), inbox.locations, inbox.unconfirmed_locations)),
         tokio::spawn(groups::follow(broker.clone())),
         tokio::spawn(groups::tick(broker.clone())),
         tokio::spawn(cleaner::run(broker.clone())),
@@ -186,11 +186,11 @@ async fn propose(broker: Arc<Broker>, mut proposals: mpsc::UnboundedReceiver<Isr
 /// Tells the controller in which directories replicas are that it did not place, and which are lost.
 async fn assign(
     broker: Arc<Broker>,
-    mut placed: mpsc::UnboundedReceiver<(TopicIdPartition, Placed)>,
+    mut locations: mpsc::UnboundedReceiver<(TopicIdPartition, ReplicaLocation)>,
     unconfirmed: watch::Sender<usize>,
 ) {
     let mut received = Vec::new();
-    while let count @ 1.. = placed.recv_many(&mut received, PROPOSALS).await {
+    while let count @ 1.. = locations.recv_many(&mut received, PROPOSALS).await {
         let round: BTreeMap<_, _> = received.drain(..).collect();
         while broker.cluster.epoch().is_none() {
             tokio::time::sleep(TICK / 10).await;
@@ -199,8 +199,8 @@ async fn assign(
             let request = Request::AssignReplicas(AssignReplicas {
                 broker: broker.id(),
                 epoch: broker.cluster.epoch(),
-                replicas: round.iter().map(|(id, place)| (*id, place.directory)).collect(),
-                found: round.iter().filter(|(_, place)| place.found).map(|(id, _)| *id).collect(),
+                replicas: round.iter().map(|(id, location)| (*id, location.directory)).collect(),
+                found: round.iter().filter(|(_, location)| location.recovered).map(|(id, _)| *id).collect(),
             });
             match broker.metadata.submit(request).await {
                 Ok(Reply::AssignReplicas(Ok(_))) => break,
@@ -237,7 +237,7 @@ fn answer_proposals(now_ms: u64, round: Vec<IsrProposal>, answers: Result<Altere
                 None => Err(ErrorCode::UnknownServerError),
             },
         };
-        partition.answer_proposal(now_ms, request.proposal, answer);
+        partition.complete_proposal(now_ms, request.proposal, answer);
     }
 }
 

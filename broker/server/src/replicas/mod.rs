@@ -11,13 +11,13 @@ pub mod move_dirs;
 pub mod partition;
 pub mod quota;
 pub mod read;
+pub mod ready;
 pub mod tasks;
 pub mod topic_settings;
 pub mod waiters;
-pub mod watch;
 
-pub use append::{Now, ProduceFailed, Produced};
-pub use partition::{IsrProposal, Outbox, Partition, Placed, Role, Wait, lock_log};
+pub use append::{AppendInfo, Now, ProduceFailed};
+pub use partition::{IsrProposal, Outbox, Partition, ReplicaLocation, Role, Wait, lock_log};
 
 use crate::observability::metrics::TopicMetrics;
 use crate::replicas::topic_settings::TopicSettings;

@@ -1,6 +1,6 @@
 //! Moves replicas between this broker's log directories in the background (KIP-113).
 
-use super::{Partition, Placed};
+use super::{Partition, ReplicaLocation};
 use crate::api::services::Broker;
 use ottla_storage::{Copied, MoveError};
 use ottla_types::{ErrorCode, TopicPartition};
@@ -11,7 +11,7 @@ use std::time::Duration;
 /// Bytes copied between two quota checks.
 const STEP_BYTES: u64 = 1 << 20;
 /// Caps a throttle delay, so that a raised quota takes effect promptly.
-const LONGEST_HOLD: Duration = Duration::from_millis(500);
+const MAX_THROTTLE_DELAY: Duration = Duration::from_millis(500);
 
 /// Starts moving a replica to the log directory `to`, or cancels its move if it is already in `to`. On error
 /// the replica stays in place.
@@ -42,7 +42,7 @@ async fn run(broker: &Arc<Broker>, name: &TopicPartition) -> Result<(), MoveErro
     loop {
         let now_ms = broker.clock.now_ms();
         if let Some(wait) = broker.replicas.quotas.between_dirs.wait(now_ms) {
-            tokio::time::sleep(wait.min(LONGEST_HOLD)).await;
+            tokio::time::sleep(wait.min(MAX_THROTTLE_DELAY)).await;
             continue;
         }
         let (here, partition) = (broker.clone(), name.clone());
@@ -58,7 +58,7 @@ async fn run(broker: &Arc<Broker>, name: &TopicPartition) -> Result<(), MoveErro
             Copied::Bytes(bytes) => broker.replicas.quotas.between_dirs.record(now_ms, bytes),
             Copied::Cancelled => return Ok(()),
             Copied::CaughtUp => {
-                if change_places(broker, name).await? {
+                if complete_move(broker, name).await? {
                     return Ok(());
                 }
             }
@@ -66,7 +66,7 @@ async fn run(broker: &Arc<Broker>, name: &TopicPartition) -> Result<(), MoveErro
     }
 }
 
-async fn change_places(broker: &Arc<Broker>, name: &TopicPartition) -> Result<bool, MoveError> {
+async fn complete_move(broker: &Arc<Broker>, name: &TopicPartition) -> Result<bool, MoveError> {
     let Some(replica) = broker.replicas.topic(&name.topic).and_then(|topic| topic.partition(name.partition))
     else {
         broker.dirs.cancel_move(name);
@@ -75,14 +75,14 @@ async fn change_places(broker: &Arc<Broker>, name: &TopicPartition) -> Result<bo
     let (here, partition) = (broker.clone(), name.clone());
     let changed = tokio::task::spawn_blocking(move || {
         here.dirs.sync_move(&partition)?;
-        replica.change_log(&here, &partition)
+        replica.swap_log(&here, &partition)
     });
     changed.await.unwrap_or(Ok(false))
 }
 
 impl Partition {
     /// Replaces the log with its copy. Returns `false` if the copy has fallen behind again.
-    fn change_log(&self, broker: &Broker, name: &TopicPartition) -> Result<bool, MoveError> {
+    fn swap_log(&self, broker: &Broker, name: &TopicPartition) -> Result<bool, MoveError> {
         let mut state = self.lock();
         let Some((log, directory)) = broker.dirs.finish_move(name, broker.clock.wall_ms())? else {
             return Ok(false);
@@ -92,7 +92,7 @@ impl Partition {
         state.flushed.fail_all(ErrorCode::KafkaStorageError);
         drop(state);
         tracing::info!(%name, "a replica moved to another directory");
-        self.outbox.report_placement(self.id, Placed { directory, found: false });
+        self.outbox.report_location(self.id, ReplicaLocation { directory, recovered: false });
         Ok(true)
     }
 }

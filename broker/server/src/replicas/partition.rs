@@ -7,8 +7,8 @@
 //! - A [`Leader`] exists only while the metadata names this broker as leader.
 //! - Every offset waiter completes when its offset is reached or the role ends, whichever is first.
 
+use super::ready::{ReadyPartitions, Subscribers};
 use super::waiters::{DataSignal, DataWaiters, OffsetWaiters};
-use super::watch::{Watch, Watches};
 use ottla_core::metadata::LOST_DIRECTORY;
 use ottla_core::replication::{Ack, AckState, AlterPartition, Altered, Effect, Leader};
 use ottla_protocol::fetch_response::Replicated;
@@ -32,7 +32,7 @@ pub enum Role {
 
 /// The mutable state of a replica, guarded by [`Partition::lock`].
 #[derive(Debug)]
-pub struct State {
+pub struct ReplicaState {
     /// The log, or the reason the replica is offline.
     pub log: Result<LogHandle, String>,
     pub role: Role,
@@ -49,7 +49,7 @@ pub struct State {
     /// Consumers waiting for committed records.
     pub data: DataWaiters,
     /// Followers to notify of new records and high watermarks.
-    pub followers: Watches,
+    pub followers: Subscribers,
 }
 
 /// An ISR change that a leader proposes to the controller.
@@ -61,15 +61,15 @@ pub struct IsrProposal {
 
 /// The directory of a replica's log, as reported to the controller (KIP-858).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Placed {
+pub struct ReplicaLocation {
     /// [`LOST_DIRECTORY`] if the log is missing or corrupt.
     pub directory: DirectoryId,
     /// Whether an existing log was found intact, even if it had been reported lost.
-    pub found: bool,
+    pub recovered: bool,
 }
 
-impl Placed {
-    pub const LOST: Self = Self { directory: LOST_DIRECTORY, found: false };
+impl ReplicaLocation {
+    pub const LOST: Self = Self { directory: LOST_DIRECTORY, recovered: false };
 }
 
 /// Channels from the partitions to the broker's background tasks.
@@ -77,19 +77,19 @@ impl Placed {
 pub struct Outbox {
     pub proposals: mpsc::UnboundedSender<IsrProposal>,
     /// Directory assignments that differ from the controller's.
-    pub placed: mpsc::UnboundedSender<(TopicIdPartition, Placed)>,
+    pub locations: mpsc::UnboundedSender<(TopicIdPartition, ReplicaLocation)>,
     /// Partitions whose log needs a sync.
     pub flush: mpsc::UnboundedSender<Arc<Partition>>,
     /// The number of reported locations that the controller has not confirmed yet.
-    pub unconfirmed_placements: watch::Sender<usize>,
+    pub unconfirmed_locations: watch::Sender<usize>,
 }
 
 impl Outbox {
     /// Queues a replica's directory, or its loss, for the controller.
-    pub fn report_placement(&self, id: TopicIdPartition, place: Placed) {
-        self.unconfirmed_placements.send_modify(|count| *count += 1);
+    pub fn report_location(&self, id: TopicIdPartition, location: ReplicaLocation) {
+        self.unconfirmed_locations.send_modify(|count| *count += 1);
         // The receiving end lives as long as the broker.
-        let _ = self.placed.send((id, place));
+        let _ = self.locations.send((id, location));
     }
 }
 
@@ -104,7 +104,7 @@ impl std::fmt::Display for Partition {
 pub struct Partition {
     pub id: TopicIdPartition,
     pub topic: Arc<str>,
-    state: Mutex<State>,
+    state: Mutex<ReplicaState>,
     pub(super) outbox: Outbox,
 }
 
@@ -118,7 +118,7 @@ impl Partition {
     ) -> Arc<Self> {
         let role =
             Role::Follower { leader: BrokerId::NONE, leader_epoch: LeaderEpoch::NONE, high_watermark: 0 };
-        let state = State {
+        let state = ReplicaState {
             log,
             role,
             replicated: Replicated { partition_epoch: -1, offset: 0 },
@@ -127,18 +127,18 @@ impl Partition {
             flushed: OffsetWaiters::default(),
             low_watermark: OffsetWaiters::default(),
             data: DataWaiters::default(),
-            followers: Watches::default(),
+            followers: Subscribers::default(),
         };
         Arc::new(Self { id, topic, state: Mutex::new(state), outbox })
     }
 
     /// Locks the replica; the module documentation gives the lock order.
-    pub fn lock(&self) -> MutexGuard<'_, State> {
+    pub fn lock(&self) -> MutexGuard<'_, ReplicaState> {
         self.state.lock()
     }
 
     /// Applies the leader state machine's effects. Call after every event, before releasing the lock.
-    pub fn run_effects(self: &Arc<Self>, state: &mut State) {
+    pub fn run_effects(self: &Arc<Self>, state: &mut ReplicaState) {
         let Role::Leader(leader) = &mut state.role else { return };
         if !leader.has_effects() {
             return;
@@ -149,7 +149,7 @@ impl Partition {
                     state.committed.reached(offset);
                     state.coordinated.reached(offset);
                     state.data.wake_all();
-                    state.followers.tell_marks(self.id);
+                    state.followers.high_watermark_moved(self.id);
                 }
                 Effect::TooFewInSync => state.committed.fail_all(ErrorCode::NotEnoughReplicasAfterAppend),
                 Effect::LowWatermarkAdvanced(offset) => state.low_watermark.reached(offset),
@@ -178,7 +178,12 @@ impl Partition {
     }
 
     /// Delivers the controller's response to an [`IsrProposal`].
-    pub fn answer_proposal(self: &Arc<Self>, now_ms: u64, proposal: u64, answer: Result<Altered, ErrorCode>) {
+    pub fn complete_proposal(
+        self: &Arc<Self>,
+        now_ms: u64,
+        proposal: u64,
+        answer: Result<Altered, ErrorCode>,
+    ) {
         let mut state = self.lock();
         if let Role::Leader(leader) = &mut state.role {
             leader.handle_alter_partition_answer(now_ms, proposal, answer);
@@ -202,13 +207,13 @@ impl Partition {
     }
 
     /// Whether this replica leads and the ISR has another member, which the controller could have elected.
-    pub fn others_may_lead(&self) -> bool {
+    pub fn has_other_isr_members(&self) -> bool {
         self.lock().leader().is_ok_and(|leader| leader.isr().len() > 1)
     }
 
     /// Subscribes a follower to this partition's new records and high watermarks.
-    pub fn watch(&self, watch: &Arc<Watch>) {
-        self.lock().followers.add(watch);
+    pub fn subscribe(&self, follower: &Arc<ReadyPartitions>) {
+        self.lock().followers.add(follower);
     }
 
     /// Wakes `signal` whenever consumers have new data to read.
@@ -217,7 +222,7 @@ impl Partition {
     }
 }
 
-impl State {
+impl ReplicaState {
     /// Locks the log, or fails with `KAFKA_STORAGE_ERROR` if the replica is offline.
     pub fn log(&self) -> Result<MutexGuard<'_, Log>, ErrorCode> {
         lock_log(&self.log)
@@ -262,7 +267,7 @@ impl State {
 
     /// Fails or wakes every waiting request, when the replica loses leadership or its log.
     pub fn fail_waiters(&mut self, id: TopicIdPartition, error: ErrorCode) {
-        self.followers.tell_records(id);
+        self.followers.records_available(id);
         self.committed.fail_all(error);
         self.coordinated.fail_all(error);
         self.flushed.fail_all(error);

@@ -13,7 +13,7 @@ pub const UNLIMITED: u64 = i64::MAX as u64;
 
 /// A parsed `leader.replication.throttled.replicas` or `follower.replication.throttled.replicas` value.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub enum Throttled {
+pub enum ThrottledReplicas {
     #[default]
     Nothing,
     Everything,
@@ -21,7 +21,7 @@ pub enum Throttled {
     Replicas(BTreeSet<(i32, BrokerId)>),
 }
 
-impl Throttled {
+impl ThrottledReplicas {
     /// Skips malformed entries; the value was validated when it was set.
     pub fn parse(value: &str) -> Self {
         if value.trim() == "*" {
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_goes_at_a_rate_of_zero() {
+    fn a_zero_rate_blocks_all_traffic() {
         let quota = Quota::default();
         quota.set(0, 0);
         assert!(quota.wait(1_000_000).is_some());
@@ -147,10 +147,10 @@ mod tests {
 
     #[test]
     fn the_settings_name_replicas_or_all() {
-        let some = Throttled::parse("0:1, 3:2");
+        let some = ThrottledReplicas::parse("0:1, 3:2");
         assert!(some.contains(0, BrokerId(1)) && some.contains(3, BrokerId(2)));
         assert!(!some.contains(0, BrokerId(2)));
-        assert!(Throttled::parse("*").contains(9, BrokerId(9)));
-        assert_eq!(Throttled::parse(""), Throttled::Nothing);
+        assert!(ThrottledReplicas::parse("*").contains(9, BrokerId(9)));
+        assert_eq!(ThrottledReplicas::parse(""), ThrottledReplicas::Nothing);
     }
 }

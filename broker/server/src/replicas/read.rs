@@ -1,7 +1,7 @@
 //! Locates the records and offsets that a fetch returns for one partition.
 
 use super::append::Now;
-use super::partition::{Partition, Role, State, lock_log};
+use super::partition::{Partition, ReplicaState, Role, lock_log};
 use ottla_core::replication::{
     EpochEnd, FollowerFetch, FollowerProgress, Leader, check_leader_epoch, diverging,
 };
@@ -45,7 +45,7 @@ pub struct ReadRequest {
 
 /// The result of reading one partition. After an error, unknown offsets are -1.
 #[derive(Debug)]
-pub struct ReadAnswer {
+pub struct ReadResult {
     pub error: ErrorCode,
     pub high_watermark: Offset,
     pub last_stable_offset: Offset,
@@ -53,7 +53,7 @@ pub struct ReadAnswer {
     /// The file range to send, or `None` if there are no records.
     pub slice: Option<LogSlice>,
     /// Records are available, but the first batch exceeds `max_bytes`.
-    pub is_passed_over: bool,
+    pub batch_exceeds_limit: bool,
     /// The point at which the fetcher's log diverges from this one.
     pub diverging: Option<EpochEnd>,
     /// The offset that all replicas have reached; only leaders report it.
@@ -62,7 +62,7 @@ pub struct ReadAnswer {
     pub preferred: BrokerId,
 }
 
-impl ReadAnswer {
+impl ReadResult {
     pub fn failed(error: ErrorCode) -> Self {
         Self {
             error,
@@ -70,7 +70,7 @@ impl ReadAnswer {
             last_stable_offset: -1,
             log_start_offset: -1,
             slice: None,
-            is_passed_over: false,
+            batch_exceeds_limit: false,
             diverging: None,
             replicated: None,
             preferred: BrokerId::NONE,
@@ -90,34 +90,34 @@ impl ReadAnswer {
 impl Partition {
     /// Selects the most caught-up in-sync follower in `candidates` that has `offset`, like Kafka's
     /// `RackAwareReplicaSelector`. Returns `None` unless this replica leads.
-    pub fn preferred_reader(&self, near: &[BrokerId], offset: Offset) -> Option<BrokerId> {
+    pub fn preferred_read_replica(&self, candidates: &[BrokerId], offset: Offset) -> Option<BrokerId> {
         let state = self.lock();
         let leader = state.leader().ok()?;
-        let has_it = |follower: &&FollowerProgress| {
-            near.contains(&follower.broker)
+        let is_eligible = |follower: &&FollowerProgress| {
+            candidates.contains(&follower.broker)
                 && leader.isr().contains(&follower.broker)
                 && follower.log_end_offset.is_some_and(|end| end >= offset)
                 && follower.log_start_offset.is_some_and(|start| start <= offset)
         };
-        let found = leader.followers().iter().filter(has_it);
+        let found = leader.followers().iter().filter(is_eligible);
         found
             .max_by_key(|follower| (follower.log_end_offset, follower.last_caught_up_ms))
             .map(|best| best.broker)
     }
 
     /// Locates the requested records. A follower's read also updates its replication progress.
-    pub fn read(self: &Arc<Self>, request: &ReadRequest, now: Now) -> ReadAnswer {
+    pub fn read(self: &Arc<Self>, request: &ReadRequest, now: Now) -> ReadResult {
         let mut guard = self.lock();
-        let answer = guard.read(request, now).unwrap_or_else(|error| match error {
-            Failure::Code(code) => ReadAnswer::failed(code),
-            Failure::OutOfRange { start, high_watermark } => ReadAnswer {
+        let read_result = guard.read(request, now).unwrap_or_else(|error| match error {
+            Failure::Code(code) => ReadResult::failed(code),
+            Failure::OutOfRange { start, high_watermark } => ReadResult {
                 log_start_offset: start,
                 high_watermark,
-                ..ReadAnswer::failed(ErrorCode::OffsetOutOfRange)
+                ..ReadResult::failed(ErrorCode::OffsetOutOfRange)
             },
         });
         self.run_effects(&mut guard);
-        answer
+        read_result
     }
 }
 
@@ -132,21 +132,21 @@ impl From<ErrorCode> for Failure {
     }
 }
 
-impl State {
-    fn read(&mut self, request: &ReadRequest, now: Now) -> Result<ReadAnswer, Failure> {
+impl ReplicaState {
+    fn read(&mut self, request: &ReadRequest, now: Now) -> Result<ReadResult, Failure> {
         check_leader_epoch(self.leader_epoch(), request.current_leader_epoch)
             .map_err(|error| error.code())?;
         let log = &mut *lock_log(&self.log)?;
         let leader = match &mut self.role {
             Role::Leader(leader) => leader,
             Role::Follower { high_watermark, .. } if request.any_replica => {
-                return read_committed_part(log, request, *high_watermark);
+                return read_visible(log, request, *high_watermark);
             }
             Role::Follower { .. } => return Err(ErrorCode::NotLeaderOrFollower.into()),
         };
         if let Some(end) = divergence(log, request)? {
-            let found = answer(log, leader.high_watermark(), None, Some(end));
-            return Ok(ReadAnswer { replicated: Some(replicated(leader)), ..found });
+            let found = read_result(log, leader.high_watermark(), None, Some(end));
+            return Ok(ReadResult { replicated: Some(replicated(leader)), ..found });
         }
         if let Reader::Follower { broker, epoch } = request.reader {
             let fetch = FollowerFetch {
@@ -158,8 +158,8 @@ impl State {
             };
             leader.handle_follower_fetch(now.ms, fetch).map_err(|refused| refused.code())?;
         }
-        let found = read_committed_part(log, request, leader.high_watermark())?;
-        Ok(ReadAnswer { replicated: Some(replicated(leader)), ..found })
+        let found = read_visible(log, request, leader.high_watermark())?;
+        Ok(ReadResult { replicated: Some(replicated(leader)), ..found })
     }
 }
 
@@ -168,11 +168,7 @@ fn replicated(leader: &Leader) -> Replicated {
 }
 
 /// Reads up to the last offset visible to the fetcher.
-fn read_committed_part(
-    log: &mut Log,
-    request: &ReadRequest,
-    high_watermark: Offset,
-) -> Result<ReadAnswer, Failure> {
+fn read_visible(log: &mut Log, request: &ReadRequest, high_watermark: Offset) -> Result<ReadResult, Failure> {
     let out_of_range = Failure::OutOfRange { start: log.log_start_offset(), high_watermark };
     let end = match request.reader {
         Reader::Follower { .. } => log.log_end_offset(),
@@ -183,7 +179,7 @@ fn read_committed_part(
         return Err(out_of_range);
     }
     if request.fetch_offset >= end || (request.max_bytes == 0 && !request.min_one_batch) {
-        return Ok(answer(log, high_watermark, None, None));
+        return Ok(read_result(log, high_watermark, None, None));
     }
     let (offset, max_bytes, min_one) = (request.fetch_offset, request.max_bytes, request.min_one_batch);
     let found = match request.reader {
@@ -192,9 +188,9 @@ fn read_committed_part(
     };
     match found {
         Ok(slice) if slice.bytes == 0 => {
-            Ok(ReadAnswer { is_passed_over: !min_one, ..answer(log, high_watermark, None, None) })
+            Ok(ReadResult { batch_exceeds_limit: !min_one, ..read_result(log, high_watermark, None, None) })
         }
-        Ok(slice) => Ok(answer(log, high_watermark, Some(slice), None)),
+        Ok(slice) => Ok(read_result(log, high_watermark, Some(slice), None)),
         Err(ReadError::OffsetOutOfRange { .. }) => Err(out_of_range),
         Err(error) => {
             tracing::error!(%error, "cannot read from the log");
@@ -213,19 +209,19 @@ fn divergence(log: &Log, request: &ReadRequest) -> Result<Option<EpochEnd>, Erro
     diverging(request.fetch_offset, request.last_fetched_epoch, leader_end, log.log_start_offset())
 }
 
-fn answer(
+fn read_result(
     log: &mut Log,
     high_watermark: Offset,
     slice: Option<LogSlice>,
     diverging: Option<EpochEnd>,
-) -> ReadAnswer {
-    ReadAnswer {
+) -> ReadResult {
+    ReadResult {
         error: ErrorCode::None,
         high_watermark,
         last_stable_offset: log.last_stable_offset(high_watermark),
         log_start_offset: log.log_start_offset(),
         slice,
-        is_passed_over: false,
+        batch_exceeds_limit: false,
         diverging,
         replicated: None,
         preferred: BrokerId::NONE,

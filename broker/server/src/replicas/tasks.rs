@@ -1,7 +1,7 @@
 //! Periodic work on one replica: retention and timeouts. It may block, so it runs off the async workers.
 
 use super::append::Now;
-use super::partition::{Partition, Placed, Role, State, lock_log};
+use super::partition::{Partition, ReplicaLocation, ReplicaState, Role, lock_log};
 use ottla_types::ErrorCode;
 use std::sync::Arc;
 
@@ -45,17 +45,17 @@ impl Partition {
         let (damage, flush_due) = (log.damage().map(str::to_owned), log.is_flush_due(now.wall_ms));
         drop(log);
         if let Some(reason) = damage {
-            self.lose(state, reason);
+            self.mark_offline(state, reason);
         } else if flush_due {
             self.request_flush();
         }
     }
 
     /// Takes only this replica offline and reports the loss, so that the controller elects another leader.
-    fn lose(&self, state: &mut State, reason: String) {
+    fn mark_offline(&self, state: &mut ReplicaState, reason: String) {
         tracing::error!(replica = %self, reason, "a replica's log is damaged, the replica is offline");
         state.log = Err(reason);
         state.fail_waiters(self.id, ErrorCode::KafkaStorageError);
-        self.outbox.report_placement(self.id, Placed::LOST);
+        self.outbox.report_location(self.id, ReplicaLocation::LOST);
     }
 }

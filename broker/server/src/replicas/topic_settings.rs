@@ -1,7 +1,7 @@
 //! Typed topic settings. They are parsed once per metadata change and replaced atomically.
 
 use crate::config::BrokerConfig;
-use crate::replicas::quota::Throttled;
+use crate::replicas::quota::ThrottledReplicas;
 use ottla_core::metadata::Image;
 use ottla_core::replication;
 use ottla_records::validate::{ProduceRules, TargetCompression};
@@ -16,8 +16,8 @@ use std::sync::Arc;
 pub struct TopicSettings {
     pub log: Arc<LogConfig>,
     pub replication: replication::Config,
-    pub throttled_leaders: Throttled,
-    pub throttled_followers: Throttled,
+    pub throttled_leaders: ThrottledReplicas,
+    pub throttled_followers: ThrottledReplicas,
     /// A template whose `now` is set for each request.
     rules: ProduceRules,
 }
@@ -81,7 +81,7 @@ impl TopicSettings {
             replica_lag_time_max_ms: config.replica_lag_time_max_ms,
             count_flushed_only: flush_messages == 1,
         };
-        let throttled = |key| Throttled::parse(&settings.get::<String>(key));
+        let throttled = |key| ThrottledReplicas::parse(&settings.get::<String>(key));
         Self {
             log: Arc::new(log),
             replication,

@@ -28,9 +28,9 @@ impl OffsetWaiters {
     }
 
     /// Completes all waiters at or below `watermark`.
-    pub fn reached(&mut self, mark: Offset) {
+    pub fn reached(&mut self, watermark: Offset) {
         while let Some(first) = self.waiting.first_entry() {
-            if first.key().0 > mark {
+            if first.key().0 > watermark {
                 break;
             }
             // The receiver is closed if the request timed out.
@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_producers_whose_records_are_below_the_mark_are_answered() {
+    fn only_waiters_up_to_the_watermark_complete() {
         let mut waiters = OffsetWaiters::default();
         let mut early = waiters.wait_for(5);
         let mut late = waiters.wait_for(6);
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_fetch_that_registered_before_the_data_came_is_woken() {
+    async fn a_registered_fetch_is_woken_by_new_data() {
         let mut waiters = DataWaiters::default();
         let signal = DataSignal::default();
         waiters.register(&signal);

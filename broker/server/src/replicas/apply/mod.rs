@@ -7,10 +7,10 @@
 mod open;
 mod reconcile;
 
-use super::partition::{Partition, Role, State, lock_log};
+use super::partition::{Partition, ReplicaState, Role, lock_log};
 use super::{Outbox, Replicas, Topic};
 use crate::config::BrokerConfig;
-use crate::fetcher::Replicator;
+use crate::fetcher::ReplicaFetcherManager;
 use crate::fetcher::replica_fetcher::follower_log;
 use crate::metadata::publisher::Apply;
 use crate::observability::metrics::Metrics;
@@ -38,7 +38,7 @@ pub struct ReplicaApplier {
     replicas: Arc<Replicas>,
     metrics: Arc<Metrics>,
     outbox: Outbox,
-    replicator: Arc<Replicator>,
+    fetchers: Arc<ReplicaFetcherManager>,
     /// Checkpointed before the last shutdown. Each entry is consumed by its replica's first role change.
     high_watermarks: BTreeMap<TopicPartition, Offset>,
     /// Set once an image containing this incarnation's registration has been applied.
@@ -54,7 +54,7 @@ impl ReplicaApplier {
         dirs: Arc<LogDirs>,
         replicas: Arc<Replicas>,
         metrics: Arc<Metrics>,
-        (outbox, replicator): (Outbox, Arc<Replicator>),
+        (outbox, fetchers): (Outbox, Arc<ReplicaFetcherManager>),
     ) -> Self {
         let high_watermarks = dirs.high_watermarks();
         let me = config.node_id;
@@ -67,13 +67,13 @@ impl ReplicaApplier {
             replicas,
             metrics,
             outbox,
-            replicator,
+            fetchers,
             high_watermarks,
             is_caught_up: false,
             retries: BTreeSet::new(),
         };
         // Static quotas apply until the metadata overrides them.
-        applier.apply_rates(&Image::default());
+        applier.apply_quotas(&Image::default());
         applier
     }
 }
@@ -118,7 +118,7 @@ impl ReplicaApplier {
         }
         if !delta.brokers.is_empty() {
             self.apply_brokers(image);
-            self.retry_without_log(image);
+            self.retry_offline_replicas(image);
         }
     }
 
@@ -132,7 +132,7 @@ impl ReplicaApplier {
 
     fn remove(&mut self, id: TopicIdPartition) {
         self.retries.remove(&id);
-        self.replicator.unfollow(&id);
+        self.fetchers.unfollow(&id);
         let Some(replica) = self.replicas.remove(id) else { return };
         {
             let mut state = replica.lock();
@@ -148,9 +148,9 @@ impl ReplicaApplier {
     }
 
     fn delete_log(&self, name: &TopicPartition, topic_id: TopicId) {
-        let given_up =
+        let deleted =
             self.dirs.delete(name, self.clock.wall_ms()).and_then(|_| self.dirs.give_up(name, topic_id));
-        match given_up {
+        match deleted {
             Ok(()) => tracing::debug!(%name, "replica removed"),
             Err(error) => tracing::error!(%error, %name, "cannot delete the replica's log"),
         }
@@ -165,11 +165,11 @@ impl ReplicaApplier {
         let hosted = self.host_topic(image, topic);
         let replica = match hosted.partition(id.partition) {
             Some(replica) => {
-                self.try_again(image, &hosted, &replica, partition);
+                self.retry_log(image, &hosted, &replica, partition);
                 replica
             }
             None => {
-                let replica = self.make_replica(image, &hosted, id, partition);
+                let replica = self.create_replica(image, &hosted, id, partition);
                 self.replicas.add(&hosted, replica.clone());
                 replica
             }
@@ -208,7 +208,7 @@ impl ReplicaApplier {
             }
         }
         if state.leader == self.me && guard.log.is_ok() {
-            self.replicator.unfollow(&replica.id);
+            self.fetchers.unfollow(&replica.id);
             self.lead(image, topic, replica, &mut guard, &state);
         } else {
             self.follow(topic, replica, &mut guard, &state);
@@ -219,7 +219,7 @@ impl ReplicaApplier {
         &mut self,
         topic: &Topic,
         replica: &Arc<Partition>,
-        state: &mut State,
+        state: &mut ReplicaState,
         partition: &PartitionState,
     ) {
         let high_watermark = self.known_high_watermark(replica, state);
@@ -229,14 +229,14 @@ impl ReplicaApplier {
         state.fail_waiters(replica.id, ErrorCode::NotLeaderOrFollower);
         let log = match state.log() {
             Ok(log) if !leader.is_none() && leader != self.me => follower_log(&log),
-            _ => return self.replicator.unfollow(&replica.id),
+            _ => return self.fetchers.unfollow(&replica.id),
         };
         let settings = topic.settings.load();
         let flush_first = settings.replication.count_flushed_only;
         let follow = Follow { leader_epoch, log, high_watermark, flush_first };
-        self.replicator
+        self.fetchers
             .throttle(replica.id, settings.throttled_followers.contains(replica.id.partition, self.me));
-        self.replicator.follow(leader, replica.id, follow);
+        self.fetchers.follow(leader, replica.id, follow);
     }
 
     fn lead(
@@ -244,7 +244,7 @@ impl ReplicaApplier {
         image: &Image,
         topic: &Topic,
         replica: &Arc<Partition>,
-        state: &mut State,
+        state: &mut ReplicaState,
         partition: &PartitionState,
     ) {
         begin_epoch(state, partition, replica);
@@ -269,7 +269,7 @@ impl ReplicaApplier {
         state.data.wake_all();
     }
 
-    fn known_high_watermark(&mut self, replica: &Partition, state: &State) -> Offset {
+    fn known_high_watermark(&mut self, replica: &Partition, state: &ReplicaState) -> Offset {
         let name = TopicPartition::new(&*replica.topic, replica.id.partition);
         match self.high_watermarks.remove(&name) {
             Some(saved) => saved.max(state.high_watermark()),
@@ -282,7 +282,7 @@ impl ReplicaApplier {
         if delta.configs.is_empty() {
             return Vec::new();
         }
-        self.apply_rates(image);
+        self.apply_quotas(image);
         let mut topics: BTreeSet<&str> = BTreeSet::new();
         let mut all = false;
         for resource in &delta.configs {
@@ -300,7 +300,7 @@ impl ReplicaApplier {
         changed
     }
 
-    fn apply_rates(&self, image: &Image) {
+    fn apply_quotas(&self, image: &Image) {
         let rate = |key| image.broker_config(key, self.me, &self.config.static_settings);
         let (now_ms, quotas) = (self.clock.now_ms(), &self.replicas.quotas);
         quotas.leader.set(now_ms, rate(broker_key!("leader.replication.throttled.rate")));
@@ -325,8 +325,8 @@ impl ReplicaApplier {
             }
             replica.run_effects(&mut state);
             drop(state);
-            self.replicator.set_flush_first(&replica.id, flush_first);
-            self.replicator
+            self.fetchers.set_flush_first(&replica.id, flush_first);
+            self.fetchers
                 .throttle(replica.id, settings.throttled_followers.contains(replica.id.partition, self.me));
         }
     }
@@ -344,7 +344,7 @@ impl ReplicaApplier {
     }
 }
 
-fn begin_epoch(state: &State, partition: &PartitionState, replica: &Partition) {
+fn begin_epoch(state: &ReplicaState, partition: &PartitionState, replica: &Partition) {
     if let Ok(mut log) = state.log()
         && let Err(error) = log.begin_epoch(partition.leader_epoch)
     {

@@ -5,14 +5,14 @@
 
 use super::ReplicaApplier;
 use crate::replicas::Topic;
-use crate::replicas::partition::{Partition, Placed};
+use crate::replicas::partition::{Partition, ReplicaLocation};
 use ottla_core::metadata::{Image, LOST_DIRECTORY, PartitionImage};
 use ottla_storage::{CreateError, LogHandle};
 use ottla_types::{DirectoryId, TopicIdPartition, TopicPartition};
 use std::sync::Arc;
 
 impl ReplicaApplier {
-    pub(super) fn make_replica(
+    pub(super) fn create_replica(
         &mut self,
         image: &Image,
         topic: &Topic,
@@ -34,7 +34,7 @@ impl ReplicaApplier {
     }
 
     /// Retries an offline replica after a transient error, or once its log can safely be recreated.
-    pub(super) fn try_again(
+    pub(super) fn retry_log(
         &mut self,
         image: &Image,
         topic: &Topic,
@@ -42,7 +42,7 @@ impl ReplicaApplier {
         partition: &PartitionImage,
     ) {
         if replica.lock().log.is_err()
-            && (self.retries.contains(&replica.id) || self.may_begin_anew(image, partition))
+            && (self.retries.contains(&replica.id) || self.can_recreate_empty(image, partition))
         {
             let log = self.acquire_log(image, topic, replica.id, partition);
             replica.lock().log = log;
@@ -58,8 +58,8 @@ impl ReplicaApplier {
     ) -> Result<LogHandle, String> {
         let name = TopicPartition::new(&*topic.name, id.partition);
         let known = partition.directory(self.me);
-        let log = match self.may_begin_anew(image, partition) {
-            true => self.begin_anew(topic, &name, id, partition),
+        let log = match self.can_recreate_empty(image, partition) {
+            true => self.recreate_log(topic, &name, id, partition),
             false => {
                 self.open_log(topic, &name, (id, partition), Some(known).filter(|known| !known.is_zero()))
             }
@@ -68,7 +68,7 @@ impl ReplicaApplier {
         match &log {
             Err(CreateError::Disk(error)) if error.is_transient() => _ = self.retries.insert(id),
             Err(CreateError::Lost { .. } | CreateError::Offline { .. }) if known != LOST_DIRECTORY => {
-                self.outbox.report_placement(id, Placed::LOST)
+                self.outbox.report_location(id, ReplicaLocation::LOST)
             }
             _ => {}
         }
@@ -76,7 +76,7 @@ impl ReplicaApplier {
     }
 
     /// Re-evaluates offline replicas after a broker registration changed.
-    pub(super) fn retry_without_log(&mut self, image: &Image) {
+    pub(super) fn retry_offline_replicas(&mut self, image: &Image) {
         for replica in self.replicas.partitions() {
             if replica.lock().log.is_err() {
                 self.apply_partition(image, replica.id);
@@ -86,19 +86,21 @@ impl ReplicaApplier {
 
     /// Whether the log is lost and may be replaced by an empty one: either another replica leads, or an
     /// unclean election chose this one. Images that predate this incarnation never qualify.
-    fn may_begin_anew(&self, image: &Image, partition: &PartitionImage) -> bool {
+    fn can_recreate_empty(&self, image: &Image, partition: &PartitionImage) -> bool {
         let directory = partition.directory(self.me);
-        let is_gone = !directory.is_zero() && !self.dirs.directory_ids().contains(&directory);
-        let is_present = image.broker(self.me).is_some_and(|me| me.incarnation_id == self.incarnation_id);
-        let others_lead =
+        let is_lost = !directory.is_zero() && !self.dirs.directory_ids().contains(&directory);
+        let is_current_image =
+            image.broker(self.me).is_some_and(|me| me.incarnation_id == self.incarnation_id);
+        let has_other_leader =
             !partition.leader.is_none() && partition.leader != self.me && !partition.isr.contains(&self.me);
-        let is_wanted = partition.leader == self.me && partition.recovering && directory == LOST_DIRECTORY;
+        let is_unclean_leader =
+            partition.leader == self.me && partition.recovering && directory == LOST_DIRECTORY;
         // A failed disk may return with its data after the next restart.
-        let may_come_back = directory != LOST_DIRECTORY && !self.dirs.offline_dirs().is_empty();
-        is_gone && is_present && (others_lead || is_wanted) && !may_come_back
+        let disk_may_return = directory != LOST_DIRECTORY && !self.dirs.offline_dirs().is_empty();
+        is_lost && is_current_image && (has_other_leader || is_unclean_leader) && !disk_may_return
     }
 
-    fn begin_anew(
+    fn recreate_log(
         &self,
         topic: &Topic,
         name: &TopicPartition,
@@ -136,7 +138,7 @@ impl ReplicaApplier {
         if let Some(directory) = self.dirs.directory_of(name)
             && directory != known
         {
-            self.outbox.report_placement(id, Placed { directory, found: was_here });
+            self.outbox.report_location(id, ReplicaLocation { directory, recovered: was_here });
         }
         Ok(log)
     }

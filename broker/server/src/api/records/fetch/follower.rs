@@ -4,8 +4,8 @@ use super::{Key, READ_COMMITTED, id_of, limits, read_request, send};
 use crate::api::Context;
 use crate::network::Response;
 use crate::replicas::Partition;
-use crate::replicas::fetch::{Stream, Target, Throttle};
-use crate::replicas::read::{ReadAnswer, Reader};
+use crate::replicas::fetch::{FetchTarget, FollowerSession, Throttle};
+use crate::replicas::read::{ReadResult, Reader};
 use kafka_protocol::messages::FetchRequest;
 use ottla_core::fetch_session::{Context as SessionContext, PartitionKey};
 use ottla_protocol::fetch_response::{FetchResponse, PartitionData, TopicData};
@@ -63,12 +63,15 @@ pub(super) async fn read(
     session: &SessionContext,
     (reader, broker): (Reader, BrokerId),
     (is_all, mut named): (bool, BTreeSet<TopicIdPartition>),
-) -> (Vec<Key>, Vec<ReadAnswer>) {
+) -> (Vec<Key>, Vec<ReadResult>) {
     let clock = context.broker.clock;
-    let watch = context.broker.cluster.watch_of(broker);
-    let number =
-        if is_all { watch.begin(context.broker.config.selects_replicas_by_rack) } else { watch.stream() };
-    if watch.must_read_all(clock.now_ms()) {
+    let ready = context.broker.cluster.watch_of(broker);
+    let generation = if is_all {
+        ready.start_session(context.broker.config.selects_replicas_by_rack)
+    } else {
+        ready.generation()
+    };
+    if ready.full_scan_due(clock.now_ms()) {
         named.extend(session.partitions().filter_map(|(_, key, _)| id_of(key)));
     }
     let image = context.image();
@@ -76,13 +79,14 @@ pub(super) async fn read(
         let key = PartitionKey::by_id(id.topic_id, id.partition);
         let (_, want) = session.get(&key)?;
         let replica = context.replica_of(&image, &key);
-        let throttle = replica.as_ref().map_or(Throttle::Free, |replica| throttle(context, replica, broker));
+        let throttle =
+            replica.as_ref().map_or(Throttle::Exempt, |replica| throttle(context, replica, broker));
         let request = read_request(reader, want, false);
-        Some(Target { replica, request, preferred: BrokerId::NONE, throttle })
+        Some(FetchTarget { replica, request, preferred: BrokerId::NONE, throttle })
     };
     let quota = &context.broker.replicas.quotas.leader;
-    let stream = Stream { watch: &watch, number, target, quota };
-    let answers = stream.fetch(named, limits(context, request, session.is_empty()), clock).await;
+    let follower_session = FollowerSession { ready: &ready, generation, target, quota };
+    let answers = follower_session.fetch(named, limits(context, request, session.is_empty()), clock).await;
     let (mut keys, mut found) = (Vec::with_capacity(answers.len()), Vec::with_capacity(answers.len()));
     for (id, answer) in answers {
         let key = PartitionKey::by_id(id.topic_id, id.partition);
@@ -96,11 +100,13 @@ pub(super) async fn read(
 
 /// A follower that is in sync is never held back.
 fn throttle(context: &Context, replica: &Partition, follower: BrokerId) -> Throttle {
-    let Some(topic) = context.broker.replicas.topic_by_id(replica.id.topic_id) else { return Throttle::Free };
+    let Some(topic) = context.broker.replicas.topic_by_id(replica.id.topic_id) else {
+        return Throttle::Exempt;
+    };
     if !topic.settings.load().throttled_leaders.contains(replica.id.partition, context.broker.id()) {
-        return Throttle::Free;
+        return Throttle::Exempt;
     }
     let is_over = context.broker.replicas.quotas.leader.wait(context.broker.clock.now_ms()).is_some();
     let is_in_sync = || replica.lock().leader().is_ok_and(|leader| leader.isr().contains(&follower));
-    if is_over && !is_in_sync() { Throttle::Held } else { Throttle::Counted }
+    if is_over && !is_in_sync() { Throttle::Exceeded } else { Throttle::Counted }
 }

@@ -4,8 +4,8 @@ mod follower;
 
 use crate::api::Context;
 use crate::network::{Part, Response};
-use crate::replicas::fetch::{Limits, Target, Throttle, fetch};
-use crate::replicas::read::{ReadAnswer, ReadRequest, Reader};
+use crate::replicas::fetch::{FetchLimits, FetchTarget, Throttle, fetch};
+use crate::replicas::read::{ReadRequest, ReadResult, Reader};
 use kafka_protocol::messages::FetchRequest;
 use kafka_protocol::messages::fetch_request::FetchTopic;
 use ottla_core::fetch_session::{
@@ -169,7 +169,7 @@ fn targets(
     session: &SessionContext,
     reader: Reader,
     rack: &str,
-) -> (Vec<Key>, Vec<Target>) {
+) -> (Vec<Key>, Vec<FetchTarget>) {
     let image = context.image();
     let any_replica = context.version >= ANY_REPLICA_FROM;
     let near = if any_replica { near(context, &image, rack) } else { Vec::new() };
@@ -179,12 +179,12 @@ fn targets(
         keys.push((index, key.clone()));
         let replica = context.replica_of(&image, key);
         let preferred = match &replica {
-            Ok(replica) if !near.is_empty() => replica.preferred_reader(&near, want.fetch_offset),
+            Ok(replica) if !near.is_empty() => replica.preferred_read_replica(&near, want.fetch_offset),
             _ => None,
         };
         let request = read_request(reader, want, any_replica);
         let preferred = preferred.unwrap_or(BrokerId::NONE);
-        targets.push(Target { replica, request, preferred, throttle: Throttle::Free });
+        targets.push(FetchTarget { replica, request, preferred, throttle: Throttle::Exempt });
     }
     (keys, targets)
 }
@@ -200,13 +200,13 @@ fn near(context: &Context, image: &Image, rack: &str) -> Vec<BrokerId> {
     in_rack.map(|broker| broker.id).collect()
 }
 
-fn limits(context: &Context, request: &FetchRequest, nothing_to_read: bool) -> Limits {
+fn limits(context: &Context, request: &FetchRequest, nothing_to_read: bool) -> FetchLimits {
     let broker_max = context.broker.config.fetch_max_bytes;
     let wait = u64::try_from(request.max_wait_ms).unwrap_or(0);
     // With nothing to wait for, an answer at once would make the client ask in a tight loop.
     let min_bytes = if nothing_to_read { 1 } else { u64::try_from(request.min_bytes).unwrap_or(0) };
     let max_bytes = u64::try_from(request.max_bytes).unwrap_or(0).min(broker_max);
-    Limits {
+    FetchLimits {
         min_bytes: min_bytes.min(max_bytes),
         max_bytes,
         deadline: Instant::now() + Duration::from_millis(wait),
@@ -218,7 +218,7 @@ fn assemble(
     mut session: OpenSession<'_>,
     reader: Reader,
     keys: &[Key],
-    answers: Vec<ReadAnswer>,
+    answers: Vec<ReadResult>,
 ) -> (FetchResponse, Vec<LogSlice>) {
     let image = context.image();
     let mut response = FetchResponse::default();
@@ -251,7 +251,7 @@ fn assemble(
 }
 
 /// Counts one partition of a response. Idle partitions of a session are not in it, and cost nothing here.
-fn count(context: &Context, reader: Reader, topic: &TopicRef, answer: &ReadAnswer) {
+fn count(context: &Context, reader: Reader, topic: &TopicRef, answer: &ReadResult) {
     let replicas = &context.broker.replicas;
     let topic = match topic {
         TopicRef::Id(id) => replicas.topic_by_id(*id),
@@ -295,7 +295,7 @@ fn partition_data(
     index: i32,
     reader: Reader,
     current_leader: Option<LeaderAndEpoch>,
-    answer: &ReadAnswer,
+    answer: &ReadResult,
 ) -> PartitionData {
     let bytes = answer.bytes();
     PartitionData {

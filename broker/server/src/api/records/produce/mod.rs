@@ -160,8 +160,8 @@ fn append_partition(
 ) -> Appended {
     let index = records.index;
     let broker = &context.broker;
-    let refusal =
-        (broker.cluster.isolation.is_isolated() && replica.others_may_lead()).then_some(Isolation::REFUSAL);
+    let refusal = (broker.cluster.isolation.is_isolated() && replica.has_other_isr_members())
+        .then_some(Isolation::REFUSAL);
     let now = Now { ms: broker.clock.now_ms(), wall_ms: broker.clock.wall_ms() };
     let bytes = records.records.unwrap_or_default();
     let size = bytes.len() as u64;
@@ -222,7 +222,7 @@ fn validate_and_append(
     records: Bytes,
     now: Now,
     context: &Context,
-) -> Result<(crate::replicas::Produced, u64), ProduceFailed> {
+) -> Result<(crate::replicas::AppendInfo, u64), ProduceFailed> {
     if is_internal_topic(&replica.topic) {
         return Err(ProduceFailed::InternalTopic(replica.topic.to_string()));
     }
