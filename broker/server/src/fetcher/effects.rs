@@ -62,7 +62,7 @@ impl ReplicaFetcher {
             return;
         }
         let replicas: Vec<_> = targets.iter().map(|target| target.replica.clone()).collect();
-        let now = self.now();
+        let now = self.context.clock.now();
         // Success is read from the logs below.
         let _ = tokio::task::spawn_blocking(move || flush::flush_all(&replicas, now)).await;
         for target in &targets {
@@ -105,7 +105,7 @@ impl ReplicaFetcher {
     }
 
     fn append(&self, target: &EffectTarget, response: &FetchedPartition) {
-        let now = self.now();
+        let now = self.context.clock.now();
         let appended = self.with_log(target, |log, _| {
             let before = log.log_end_offset();
             let appended =
@@ -117,7 +117,7 @@ impl ReplicaFetcher {
             topic.metrics.replication_bytes_in.fetch_add(response.records.len() as u64, Relaxed);
         }
         if self.fetcher.lock().is_throttled(&target.replica.id) {
-            self.context.replicas.quotas.follower.record(now.ms, response.records.len() as u64);
+            self.context.replicas.quotas.follower.record(now.now_ms, response.records.len() as u64);
         }
         self.complete(target, appended.flatten(), |fetcher, id, log| {
             fetcher.handle_appended(id, &response.fetched, log.log_end_offset, log.latest_epoch);
@@ -137,9 +137,9 @@ impl ReplicaFetcher {
     }
 
     fn truncate(&self, target: &EffectTarget, to: Offset, fully: bool) {
-        let wall_ms = self.now().wall_ms;
+        let wall_ms = self.context.clock.wall_ms();
         let reset = self.with_log(target, |log, high_watermark| {
-            static LIMIT: crate::network::LogLimit = crate::network::LogLimit::new();
+            static LIMIT: LogLimit = LogLimit::new();
             let (replica, from) = (&target.replica, log.log_end_offset());
             if from != to
                 && let Some(suppressed) = LIMIT.pass()
@@ -159,13 +159,14 @@ impl ReplicaFetcher {
     }
 
     async fn fetch_leader_offsets(&self, connection: Option<&Connection>, target: &EffectTarget) {
-        let partition = (&*target.replica.topic, target.replica.id.partition, target.leader_epoch);
         let offsets = match connection {
-            Some(open) => requests::leader_offsets(&self.context, open, partition).await,
+            Some(open) => {
+                requests::leader_offsets(&self.context, open, &target.replica, target.leader_epoch).await
+            }
             None => Err(ErrorCode::NetworkException),
         };
         self.complete(target, Some(offsets), |fetcher, id, offsets| {
-            fetcher.handle_leader_offsets(self.now().ms, id, offsets)
+            fetcher.handle_leader_offsets(self.context.clock.now_ms(), id, offsets)
         });
     }
 }

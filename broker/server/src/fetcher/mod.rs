@@ -102,9 +102,10 @@ impl ReplicaFetcherManager {
     /// Sets whether the follower replication quota applies to a partition.
     pub fn throttle(&self, partition: TopicIdPartition, is_throttled: bool) {
         let mut assignments = self.assignments.lock();
-        let changed = match is_throttled {
-            true => assignments.throttled.insert(partition),
-            false => assignments.throttled.remove(&partition),
+        let changed = if is_throttled {
+            assignments.throttled.insert(partition)
+        } else {
+            assignments.throttled.remove(&partition)
         };
         if changed
             && let Some(leader) = assignments.leader_of.get(&partition)

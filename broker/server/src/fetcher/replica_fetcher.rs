@@ -2,7 +2,7 @@
 
 use super::effects::EffectTarget;
 use super::{FetcherContext, requests};
-use crate::replicas::{Now, Role};
+use crate::replicas::Role;
 use crate::rpc::outage::Outage;
 use bytes::Bytes;
 use kafka_protocol::messages::FetchResponse;
@@ -95,10 +95,6 @@ impl ReplicaFetcher {
     pub fn stop(&self) {
         self.stopped.store(true, Ordering::Release);
         self.wake.notify_one();
-    }
-
-    pub(super) fn now(&self) -> Now {
-        Now { ms: self.context.clock.now_ms(), wall_ms: self.context.clock.wall_ms() }
     }
 
     async fn run(self: Arc<Self>) {

@@ -1,6 +1,7 @@
 //! The Fetch and ListOffsets requests that a follower sends.
 
 use super::FetcherContext;
+use crate::replicas::Partition;
 use crate::rpc::link::SILENCE_TIMEOUT;
 use crate::rpc::outage::Outage;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic, ReplicaState};
@@ -108,25 +109,27 @@ fn fetch_request(
 pub async fn leader_offsets(
     context: &FetcherContext,
     connection: &Connection,
-    (topic, partition, epoch): (&str, i32, LeaderEpoch),
+    replica: &Partition,
+    epoch: LeaderEpoch,
 ) -> Result<LeaderOffsets, ErrorCode> {
-    let log_start_offset = offset(context, connection, (topic, partition, epoch), EARLIEST).await?;
-    let log_end_offset = offset(context, connection, (topic, partition, epoch), LATEST).await?;
+    let log_start_offset = offset(context, connection, replica, epoch, EARLIEST).await?;
+    let log_end_offset = offset(context, connection, replica, epoch, LATEST).await?;
     Ok(LeaderOffsets { log_start_offset, log_end_offset })
 }
 
 async fn offset(
     context: &FetcherContext,
     connection: &Connection,
-    (topic, partition, epoch): (&str, i32, LeaderEpoch),
+    replica: &Partition,
+    epoch: LeaderEpoch,
     timestamp: i64,
 ) -> Result<Offset, ErrorCode> {
     let requested = ListOffsetsPartition::default()
-        .with_partition_index(partition)
+        .with_partition_index(replica.id.partition)
         .with_current_leader_epoch(epoch.0)
         .with_timestamp(timestamp);
     let topic = ListOffsetsTopic::default()
-        .with_name(TopicName(StrBytes::from_string(topic.to_owned())))
+        .with_name(TopicName(StrBytes::from_string(replica.topic.to_string())))
         .with_partitions(vec![requested]);
     let request =
         ListOffsetsRequest::default().with_replica_id(WireBrokerId(context.me.0)).with_topics(vec![topic]);

@@ -4,7 +4,7 @@
 use super::batch;
 use crate::api::services::Broker;
 use crate::process::blocking;
-use crate::replicas::{Now, Partition, Wait};
+use crate::replicas::{Partition, Wait};
 use ottla_core::group::classic::{JoinReply, SyncReply};
 use ottla_core::group::coordinator::Progress;
 use ottla_core::group::records::Record;
@@ -322,7 +322,7 @@ impl Shard {
         state: &mut State,
         outcome: &CoordinatorResult<R>,
     ) -> Result<(), ErrorCode> {
-        let now = Now { ms: broker.clock.now_ms(), wall_ms: broker.clock.wall_ms() };
+        let now = broker.clock.now();
         let mut rest = &outcome.records[..];
         while !rest.is_empty() {
             let (batch, taken) =
@@ -402,7 +402,7 @@ impl State {
 
 fn with_call<R>(broker: &Broker, turn: impl FnOnce(RequestContext<'_>) -> R) -> R {
     let topics = broker.metadata.image();
-    let at = Timestamps { now_ms: broker.clock.now_ms(), wall_ms: broker.clock.wall_ms() };
+    let at = broker.clock.now();
     turn(RequestContext { at, topics: &*topics })
 }
 

@@ -1,5 +1,6 @@
 //! The only place in the broker that reads the time: monotonic for durations, wall clock for what Kafka stores.
 
+use ottla_core::group::Timestamps;
 use ottla_types::TimestampMs;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
@@ -27,5 +28,11 @@ impl Clock {
     pub fn wall_ms(&self) -> TimestampMs {
         let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         TimestampMs::try_from(since.as_millis()).unwrap_or(TimestampMs::MAX)
+    }
+
+    /// Reads the monotonic clock and the wall clock together.
+    #[must_use]
+    pub fn now(&self) -> Timestamps {
+        Timestamps { now_ms: self.now_ms(), wall_ms: self.wall_ms() }
     }
 }

@@ -1,18 +1,13 @@
 //! Appends a producer's batch on the leader and determines when it can be acknowledged.
 
 use super::partition::{Partition, ReplicaState, Role, Wait, lock_log};
+use ottla_core::group::Timestamps;
 use ottla_core::replication::{AckState, AppendRefused, Leader};
 use ottla_records::BatchHeader;
 use ottla_records::validate::{ProduceError, Validated};
 use ottla_storage::AppendError;
 use ottla_types::{ErrorCode, Offset, TimestampMs};
 use std::sync::Arc;
-
-#[derive(Debug, Clone, Copy)]
-pub struct Now {
-    pub ms: u64,
-    pub wall_ms: TimestampMs,
-}
 
 /// A successful append, or the original append of a duplicate batch.
 #[derive(Debug)]
@@ -56,7 +51,7 @@ impl Partition {
         self: &Arc<Self>,
         batch: &Validated,
         acks: i16,
-        now: Now,
+        now: Timestamps,
     ) -> Result<AppendInfo, ProduceFailed> {
         let mut guard = self.lock();
         let state = &mut *guard;
@@ -71,7 +66,7 @@ impl Partition {
         let batches = std::slice::from_ref(batch.batch());
         let appended = log.append_as_leader(batches, leader.leader_epoch(), now.wall_ms)?;
         if !appended.duplicate {
-            leader.handle_append(now.ms, log.log_end_offset());
+            leader.handle_append(now.now_ms, log.log_end_offset());
         }
         let log_start_offset = log.log_start_offset();
         let flush_due = log.is_flush_full() && log.flushed_offset() <= appended.last_offset;
@@ -87,7 +82,7 @@ impl Partition {
     }
 
     /// Rejects a batch with a retriable error and records the rejection in the log's producer state.
-    pub fn refuse(&self, batch: &BatchHeader, code: ErrorCode, now: Now) -> ProduceFailed {
+    pub fn refuse(&self, batch: &BatchHeader, code: ErrorCode, now: Timestamps) -> ProduceFailed {
         if let Ok(mut log) = self.lock().log() {
             log.note_refused(batch, code, now.wall_ms);
         }

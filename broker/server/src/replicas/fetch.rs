@@ -1,6 +1,5 @@
 //! Multi-partition reads that wait for `min_bytes`, the counterpart of Kafka's `DelayedFetch`.
 
-use super::append::Now;
 use super::partition::Partition;
 use super::quota::Quota;
 use super::read::{ReadRequest, ReadResult};
@@ -128,7 +127,7 @@ impl<T: Fn(TopicIdPartition) -> Option<FetchTarget>> FollowerSession<'_, T> {
         clock: Clock,
         results: &mut BTreeMap<TopicIdPartition, ReadResult>,
     ) -> bool {
-        let now = Now { ms: clock.now_ms(), wall_ms: 0 };
+        let now_ms = clock.now_ms();
         let taken: u64 = results.values().map(ReadResult::bytes).sum();
         let mut left = limits.max_bytes.saturating_sub(taken);
         let mut is_urgent = false;
@@ -151,11 +150,11 @@ impl<T: Fn(TopicIdPartition) -> Option<FetchTarget>> FollowerSession<'_, T> {
                     let min_one_batch = left == limits.max_bytes && left > 0;
                     let max_bytes = target.request.max_bytes.min(left);
                     replica.subscribe(self.ready);
-                    replica.read(&ReadRequest { max_bytes, min_one_batch, ..target.request }, now)
+                    replica.read(&ReadRequest { max_bytes, min_one_batch, ..target.request }, now_ms)
                 }
             };
             if target.throttle == Throttle::Counted {
-                self.quota.record(now.ms, result.bytes());
+                self.quota.record(now_ms, result.bytes());
             }
             is_urgent |= result.is_urgent();
             left = left.saturating_sub(result.bytes());
@@ -185,7 +184,7 @@ fn can_complete<'a>(results: impl Iterator<Item = &'a ReadResult>, limits: Fetch
 }
 
 fn read_all(targets: &[FetchTarget], limits: FetchLimits, clock: Clock) -> Vec<ReadResult> {
-    let now = Now { ms: clock.now_ms(), wall_ms: 0 };
+    let now_ms = clock.now_ms();
     let mut left = limits.max_bytes;
     let mut found_any = false;
     let mut results = Vec::with_capacity(targets.len());
@@ -195,7 +194,7 @@ fn read_all(targets: &[FetchTarget], limits: FetchLimits, clock: Clock) -> Vec<R
             Ok(replica) if !target.preferred.is_none() => {
                 // Return offsets only; the consumer fetches the records from the preferred replica.
                 let request = ReadRequest { max_bytes: 0, min_one_batch: false, ..target.request };
-                ReadResult { preferred: target.preferred, ..replica.read(&request, now) }
+                ReadResult { preferred: target.preferred, ..replica.read(&request, now_ms) }
             }
             Ok(replica) => {
                 let request = ReadRequest {
@@ -203,7 +202,7 @@ fn read_all(targets: &[FetchTarget], limits: FetchLimits, clock: Clock) -> Vec<R
                     min_one_batch: !found_any,
                     ..target.request
                 };
-                replica.read(&request, now)
+                replica.read(&request, now_ms)
             }
         };
         found_any |= result.bytes() > 0;

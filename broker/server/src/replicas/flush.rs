@@ -1,7 +1,7 @@
 //! Syncs of replicas. Each is planned under the replica's lock; all of a round are carried out together without it.
 
-use super::Now;
 use super::partition::{Partition, Role};
+use ottla_core::group::Timestamps;
 use ottla_storage::{DiskError, FlushPlan, Log, LogError, LogHandle, sync_together};
 use ottla_types::ErrorCode;
 use std::sync::Arc;
@@ -16,12 +16,12 @@ const CHECKPOINTS_PER_ROUND: usize = 256;
 /// Syncs all records of `replicas` and completes the requests that wait for that. Blocks.
 ///
 /// The topic's settings are not consulted, because they may have changed since the sync was requested.
-pub fn flush_all(replicas: &[Arc<Partition>], now: Now) {
+pub fn flush_all(replicas: &[Arc<Partition>], now: Timestamps) {
     sync_round(replicas, now, Log::sync_plan);
 }
 
 /// Advances the recovery points of the replicas that have much or old unflushed data. Blocks.
-pub fn checkpoint_due(mut replicas: Vec<Arc<Partition>>, now: Now) {
+pub fn checkpoint_due(mut replicas: Vec<Arc<Partition>>, now: Timestamps) {
     // The distance counts in both directions, because the wall clock may be set back.
     let is_old = |since| now.wall_ms.abs_diff(since) >= CHECKPOINT_AGE_MS;
     replicas.retain(|replica| {
@@ -36,7 +36,7 @@ pub fn checkpoint_due(mut replicas: Vec<Arc<Partition>>, now: Now) {
 
 fn sync_round(
     replicas: &[Arc<Partition>],
-    now: Now,
+    now: Timestamps,
     plan: fn(&mut Log) -> Result<Option<FlushPlan>, LogError>,
 ) {
     let (mut owners, mut plans) = (Vec::new(), Vec::new());
@@ -66,7 +66,7 @@ impl Partition {
         log: &LogHandle,
         plan: &FlushPlan,
         result: Result<(), DiskError>,
-        now: Now,
+        now: Timestamps,
     ) {
         if let Err(error) = result {
             log.lock().flush_failed(plan, &error);
@@ -76,12 +76,12 @@ impl Partition {
         self.publish_flushed_offset(now);
     }
 
-    fn publish_flushed_offset(self: &Arc<Self>, now: Now) {
+    fn publish_flushed_offset(self: &Arc<Self>, now: Timestamps) {
         let mut state = self.lock();
         let Ok(flushed) = state.log().map(|log| log.flushed_offset()) else { return };
         state.flushed.reached(flushed);
         if let Role::Leader(leader) = &mut state.role {
-            leader.handle_flushed(now.ms, flushed);
+            leader.handle_flushed(now.now_ms, flushed);
         }
         self.run_effects(&mut state);
     }

@@ -3,8 +3,9 @@
 use crate::api::services::Broker;
 use crate::cleaner;
 use crate::groups;
-use crate::replicas::{IsrProposal, Now, Outbox, Partition, ReplicaLocation, flush};
+use crate::replicas::{IsrProposal, Outbox, Partition, ReplicaLocation, flush};
 use ottla_core::controller::{AlteredPartitions, AssignReplicas, IsrChange, Reply, Request};
+use ottla_core::group::Timestamps;
 use ottla_core::replication::Altered;
 use ottla_types::settings::BrokerKey;
 use ottla_types::{ErrorCode, TopicId, TopicIdPartition, TopicPartition, broker_key};
@@ -113,8 +114,8 @@ fn setting_ms(broker: &Broker, key: BrokerKey<u64>) -> Duration {
     Duration::from_millis(broker.config.settings.get(key).max(1))
 }
 
-fn now(broker: &Broker) -> Now {
-    Now { ms: broker.clock.now_ms(), wall_ms: broker.clock.wall_ms() }
+fn now(broker: &Broker) -> Timestamps {
+    broker.clock.now()
 }
 
 /// Runs `work`, which may block, again and again.

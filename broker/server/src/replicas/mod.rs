@@ -16,7 +16,7 @@ pub mod tasks;
 pub mod topic_settings;
 pub mod waiters;
 
-pub use append::{AppendInfo, Now, ProduceFailed};
+pub use append::{AppendInfo, ProduceFailed};
 pub use partition::{IsrProposal, Outbox, Partition, ReplicaLocation, Role, Wait, lock_log};
 
 use crate::observability::metrics::TopicMetrics;

@@ -1,6 +1,5 @@
 //! Locates the records and offsets that a fetch returns for one partition.
 
-use super::append::Now;
 use super::partition::{Partition, ReplicaState, Role, lock_log};
 use ottla_core::replication::{
     EpochEnd, FollowerFetch, FollowerProgress, Leader, check_leader_epoch, diverging,
@@ -106,9 +105,9 @@ impl Partition {
     }
 
     /// Locates the requested records. A follower's read also updates its replication progress.
-    pub fn read(self: &Arc<Self>, request: &ReadRequest, now: Now) -> ReadResult {
+    pub fn read(self: &Arc<Self>, request: &ReadRequest, now_ms: u64) -> ReadResult {
         let mut guard = self.lock();
-        let read_result = guard.read(request, now).unwrap_or_else(|error| match error {
+        let read_result = guard.read(request, now_ms).unwrap_or_else(|error| match error {
             Failure::Code(code) => ReadResult::failed(code),
             Failure::OutOfRange { start, high_watermark } => ReadResult {
                 log_start_offset: start,
@@ -133,7 +132,7 @@ impl From<ErrorCode> for Failure {
 }
 
 impl ReplicaState {
-    fn read(&mut self, request: &ReadRequest, now: Now) -> Result<ReadResult, Failure> {
+    fn read(&mut self, request: &ReadRequest, now_ms: u64) -> Result<ReadResult, Failure> {
         check_leader_epoch(self.leader_epoch(), request.current_leader_epoch)
             .map_err(|error| error.code())?;
         let log = &mut *lock_log(&self.log)?;
@@ -156,7 +155,7 @@ impl ReplicaState {
                 fetch_offset: request.fetch_offset,
                 log_start_offset: request.log_start_offset,
             };
-            leader.handle_follower_fetch(now.ms, fetch).map_err(|refused| refused.code())?;
+            leader.handle_follower_fetch(now_ms, fetch).map_err(|refused| refused.code())?;
         }
         let found = read_visible(log, request, leader.high_watermark())?;
         Ok(ReadResult { replicated: Some(replicated(leader)), ..found })

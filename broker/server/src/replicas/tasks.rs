@@ -1,13 +1,13 @@
 //! Periodic work on one replica: retention and timeouts. It may block, so it runs off the async workers.
 
-use super::append::Now;
 use super::partition::{Partition, ReplicaLocation, ReplicaState, Role, lock_log};
+use ottla_core::group::Timestamps;
 use ottla_types::ErrorCode;
 use std::sync::Arc;
 
 impl Partition {
     /// Deletes segments that exceed the retention limits and advances the log start offset.
-    pub fn clean(self: &Arc<Self>, now: Now) {
+    pub fn clean(self: &Arc<Self>, now: Timestamps) {
         let mut guard = self.lock();
         let state = &mut *guard;
         let high_watermark = state.high_watermark();
@@ -32,13 +32,13 @@ impl Partition {
     /// Shrinks the ISR or retries a proposal, takes a corrupt log offline, and enforces `flush.ms`. The
     /// checks share one lock acquisition, because there may be thousands of replicas and usually nothing is
     /// due.
-    pub fn tick(self: &Arc<Self>, now: Now) {
+    pub fn tick(self: &Arc<Self>, now: Timestamps) {
         let mut guard = self.lock();
         let state = &mut *guard;
         if let Role::Leader(leader) = &mut state.role
-            && leader.poll_timeout().is_some_and(|at| now.ms >= at)
+            && leader.poll_timeout().is_some_and(|at| now.now_ms >= at)
         {
-            leader.tick(now.ms);
+            leader.tick(now.now_ms);
             self.run_effects(state);
         }
         let Ok(log) = lock_log(&state.log) else { return };

@@ -58,11 +58,10 @@ impl ReplicaApplier {
     ) -> Result<LogHandle, String> {
         let name = TopicPartition::new(&*topic.name, id.partition);
         let known = partition.directory(self.me);
-        let log = match self.can_recreate_empty(image, partition) {
-            true => self.recreate_log(topic, &name, id, partition),
-            false => {
-                self.open_log(topic, &name, (id, partition), Some(known).filter(|known| !known.is_zero()))
-            }
+        let log = if self.can_recreate_empty(image, partition) {
+            self.recreate_log(topic, &name, id, partition)
+        } else {
+            self.open_log(topic, &name, id, partition, Some(known).filter(|known| !known.is_zero()))
         };
         self.retries.remove(&id);
         match &log {
@@ -109,18 +108,19 @@ impl ReplicaApplier {
     ) -> Result<LogHandle, CreateError> {
         if self.dirs.is_whole(name) {
             // The log was already recreated, but the controller has not recorded its directory yet.
-            return self.open_log(topic, name, (id, partition), None);
+            return self.open_log(topic, name, id, partition, None);
         }
         tracing::warn!(%name, leader = %partition.leader, "recreating a missing log; refetching from the leader");
         self.dirs.give_up(name, id.topic_id)?;
-        self.open_log(topic, name, (id, partition), None)
+        self.open_log(topic, name, id, partition, None)
     }
 
     fn open_log(
         &self,
         topic: &Topic,
         name: &TopicPartition,
-        (id, partition): (TopicIdPartition, &PartitionImage),
+        id: TopicIdPartition,
+        partition: &PartitionImage,
         wanted: Option<DirectoryId>,
     ) -> Result<LogHandle, CreateError> {
         let known = partition.directory(self.me);

@@ -6,12 +6,13 @@ use crate::api::Context;
 use crate::api::admission::ELEMENT_BYTES;
 use crate::membership::isolation::Isolation;
 use crate::network::Response;
-use crate::replicas::{Now, Partition, ProduceFailed, Topic, Wait};
+use crate::replicas::{Partition, ProduceFailed, Topic, Wait};
 use bytes::Bytes;
 use kafka_protocol::messages::produce_response::{
     BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse, TopicProduceResponse,
 };
 use kafka_protocol::messages::{BrokerId as WireBrokerId, ProduceResponse, TopicName};
+use ottla_core::group::Timestamps;
 use ottla_protocol::StrBytes;
 use ottla_protocol::produce_request::{PartitionRecords, ProduceRequest, TopicRecords};
 use ottla_records::Compression;
@@ -162,7 +163,7 @@ fn append_partition(
     let broker = &context.broker;
     let refusal = (broker.cluster.isolation.is_isolated() && replica.has_other_isr_members())
         .then_some(Isolation::REFUSAL);
-    let now = Now { ms: broker.clock.now_ms(), wall_ms: broker.clock.wall_ms() };
+    let now = broker.clock.now();
     let bytes = records.records.unwrap_or_default();
     let size = bytes.len() as u64;
     topic.metrics.produce_requests.fetch_add(1, Relaxed);
@@ -220,7 +221,7 @@ fn validate_and_append(
     replica: &Arc<Partition>,
     (acks, refusal): (i16, Option<ErrorCode>),
     records: Bytes,
-    now: Now,
+    now: Timestamps,
     context: &Context,
 ) -> Result<(crate::replicas::AppendInfo, u64), ProduceFailed> {
     if is_internal_topic(&replica.topic) {
@@ -238,7 +239,7 @@ fn validate_and_append(
         return Err(ProduceFailed::Refused(ErrorCode::InvalidTxnState));
     }
     let settings = topic.settings.load();
-    let validated = validation::check(context, &batch, &settings.produce_rules(now.wall_ms), now.ms)
+    let validated = validation::check(context, &batch, &settings.produce_rules(now.wall_ms), now.now_ms)
         .ok_or_else(|| replica.refuse(&batch.header, ErrorCode::RequestTimedOut, now))??;
     if validated.was_rewritten() {
         topic.metrics.produce_conversions.fetch_add(1, Relaxed);
