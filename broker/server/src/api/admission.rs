@@ -1,6 +1,7 @@
-//! Admission control: a request costs what it decodes to, which can be hundreds of times its size on the wire.
+//! Admission control by decoded size, which can be hundreds of times a request's size on the wire.
 //!
-//! Small requests and those of other brokers pass at once. Large ones take turns, and run off the network threads.
+//! Small and inter-broker requests are admitted immediately. Large ones queue, and the largest run off the
+//! network threads.
 
 use super::Context;
 use crate::config::MemoryBudget;
@@ -16,18 +17,18 @@ use std::task::Poll;
 use std::time::Duration;
 use tokio::sync::Semaphore;
 
-/// The memory of one array element: decoded, handled, and with its part of the response.
+/// Estimated memory per array element, covering decoding, handling and the response.
 pub(super) const ELEMENT_BYTES: usize = 512;
 /// Requests with fewer elements never wait for admission.
 const SMALL_ELEMENTS: usize = 256;
-/// Requests with this many elements take milliseconds.
+/// Requests with this many elements would block a network thread for milliseconds.
 const HEAVY_ELEMENTS: usize = 2_000;
-/// After this long a request stops waiting for others to finish, and only the backlog limit applies to it.
+/// After this wait a request is admitted anyway, and only the backlog limit applies to it.
 const PATIENCE: Duration = Duration::from_secs(2);
 /// Each waiter for a large decompression occupies a thread.
 const DECOMPRESSION_WAITERS: usize = 32;
 
-/// The turns that large requests take.
+/// Limits the concurrency of large requests and large decompressions.
 #[derive(Debug)]
 pub struct Admission {
     max_elements: usize,
@@ -58,7 +59,7 @@ impl Admission {
             .map_err(|error| error.to_string())
     }
 
-    /// Runs the `handler` of a request of this size when it is its turn.
+    /// Waits until a request of this size is admitted, then runs its `handler`.
     pub(super) async fn run(
         &self,
         context: &Context,
@@ -67,7 +68,7 @@ impl Admission {
     ) -> Response {
         let connection = &context.connection;
         let is_exempt = elements < SMALL_ELEMENTS || connection.is_broker();
-        // These wait for other requests, which must not in turn wait for them.
+        // These requests wait for other requests, so holding permits could deadlock them.
         let waits_long =
             matches!(context.key, ApiKey::Produce | ApiKey::Fetch | ApiKey::JoinGroup | ApiKey::SyncGroup);
         let _held = match is_exempt || waits_long {

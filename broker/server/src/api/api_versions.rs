@@ -1,4 +1,4 @@
-//! ApiVersions (key 18): what this broker speaks, and the cluster's features (KIP-35, KIP-511, KIP-584).
+//! ApiVersions (key 18): supported API versions and cluster features (KIP-35, KIP-511, KIP-584).
 
 use super::Context;
 use crate::network::{Request, Response};
@@ -10,10 +10,10 @@ use ottla_protocol::{ApiKey, RequestBody, StrBytes, api_versions_response, decod
 use ottla_types::ErrorCode;
 
 const FEATURES_FROM: i16 = 3;
-/// The request holds two short names, which are kept for as long as the connection.
+/// Bounds the client's software name and version, which are stored for the connection's lifetime.
 const BODY_BYTES: usize = 1024;
 
-/// Answers the request, in version 0 if its own is not known.
+/// Responds in version 0 if the request's version is unsupported, so that the client can downgrade.
 pub fn handle(context: Context, request: &Request) -> Response {
     let (version, mut error) = negotiate_api_versions(context.version);
     if error == ErrorCode::None && version >= FEATURES_FROM {
@@ -40,7 +40,7 @@ pub fn handle(context: Context, request: &Request) -> Response {
     answering.reply(&response)
 }
 
-/// KIP-511: letters, digits, dots and dashes; neither first nor last a dot or dash.
+/// KIP-511 allows letters, digits, dots and dashes, with a letter or digit at both ends.
 fn is_software_name(text: &str) -> bool {
     let is_edge = |c: char| c.is_ascii_alphanumeric();
     text.starts_with(is_edge)

@@ -1,9 +1,9 @@
-//! What a client may do with a resource (KIP-430), as a bit for each of Kafka's `AclOperation` codes.
+//! Authorized operations (KIP-430), as a bit set of Kafka's `AclOperation` codes.
 //!
-//! Nobody is kept from anything here, so the answer is what Kafka's is without an authorizer: all that the kind of
-//! resource knows (`AclEntry.supportedOperations`).
+//! Ottla has no authorizer. Like Kafka without one, it reports every operation that the resource type
+//! supports (`AclEntry.supportedOperations`).
 
-/// The answer to clients that did not ask.
+/// The value returned when the client did not request authorized operations.
 const NOT_ASKED: i32 = i32::MIN;
 
 const READ: i32 = 1 << 3;
@@ -22,17 +22,15 @@ const CLUSTER: i32 =
     CREATE | ALTER | DESCRIBE | CLUSTER_ACTION | DESCRIBE_CONFIGS | ALTER_CONFIGS | IDEMPOTENT_WRITE;
 const GROUP: i32 = READ | DELETE | DESCRIBE | DESCRIBE_CONFIGS | ALTER_CONFIGS;
 
-/// For a topic, also one that is not there.
+/// Applies to unknown topics as well.
 pub const fn of_topic(asked: bool) -> i32 {
     if asked { TOPIC } else { NOT_ASKED }
 }
 
-/// For the cluster.
 pub const fn of_cluster(asked: bool) -> i32 {
     if asked { CLUSTER } else { NOT_ASKED }
 }
 
-/// For a group that was described.
 pub const fn of_group(asked: bool) -> i32 {
     if asked { GROUP } else { NOT_ASKED }
 }

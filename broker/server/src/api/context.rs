@@ -1,4 +1,4 @@
-//! What a handler knows beside the request's body.
+//! Per-request state and helpers shared by all handlers.
 
 use super::errors::ErrorCodes;
 use crate::api::services::Broker;
@@ -12,24 +12,17 @@ use ottla_protocol::{ApiKey, encode_response};
 use ottla_types::{ErrorCode, TopicId};
 use std::sync::Arc;
 
-/// A request's surroundings.
+/// A request's header and connection, and the broker services that handle it.
 #[derive(Debug)]
 pub struct Context {
-    /// The broker that answers.
     pub broker: Arc<Broker>,
-    /// Which API.
     pub key: ApiKey,
-    /// Which version of it.
     pub version: i16,
-    /// Address of the client.
     pub peer: std::net::SocketAddr,
-    /// To be echoed.
     pub correlation_id: i32,
-    /// What the client calls itself.
     pub client_id: String,
-    /// Name of the listener it came through.
+    /// The name of the listener that received the request.
     pub listener: Arc<str>,
-    /// The connection that the request arrived on.
     pub connection: Arc<ConnectionInfo>,
     /// A handler lowers this when it drops the request before a long wait.
     pub retained: Retained,
@@ -38,7 +31,6 @@ pub struct Context {
 }
 
 impl Context {
-    /// Takes what is needed of a request.
     pub fn new(broker: Arc<Broker>, key: ApiKey, request: &Request) -> Self {
         Self {
             broker,
@@ -55,14 +47,14 @@ impl Context {
         }
     }
 
-    /// Counts a code in the response; success is none.
+    /// Counts a response's error code in the metrics, ignoring success.
     pub fn count_error(&self, code: i16) {
         if code != 0 {
             self.broker.metrics.error(self.key.code(), ErrorCode::from_code(code));
         }
     }
 
-    /// Logs which client sent a request that is refused, at most once a minute for each client, API and error.
+    /// Logs a refused request and its sender, at most once a minute per client, API and error.
     pub fn log_refusal(&self, code: ErrorCode, reason: impl std::fmt::Display) {
         static LIMIT: RepeatLimit = RepeatLimit::new();
         let Some(suppressed) = LIMIT.pass((self.peer.ip(), &self.client_id, self.key.code(), code.code()))
@@ -90,15 +82,15 @@ impl Context {
         format!("/{}", self.peer.ip())
     }
 
-    /// The metadata as it stands.
+    /// The latest published metadata image.
     pub fn image(&self) -> Arc<Image> {
         self.broker.metadata.image()
     }
 
-    /// The replica of a partition on this broker.
+    /// Looks up the local replica of a partition.
     ///
     /// # Errors
-    /// `UnknownTopicOrPartition`, or `NotLeaderOrFollower` if only other brokers have one.
+    /// `UnknownTopicOrPartition`, or `NotLeaderOrFollower` if only other brokers host it.
     pub fn replica(&self, topic: &str, partition: i32) -> Result<Arc<Partition>, ErrorCode> {
         if let Some(replica) = self.broker.replicas.topic(topic).and_then(|topic| topic.partition(partition))
         {
@@ -111,10 +103,7 @@ impl Context {
         }
     }
 
-    /// The replica of a partition named by topic id.
-    ///
-    /// # Errors
-    /// As [`Context::replica`]; `UnknownTopicId` if nobody knows the topic.
+    /// Like [`Context::replica`], but by topic id. An unknown topic is `UnknownTopicId`.
     pub fn replica_by_id(
         &self,
         image: &Image,
@@ -133,10 +122,7 @@ impl Context {
         }
     }
 
-    /// The replica of a partition as a fetch session names it.
-    ///
-    /// # Errors
-    /// As the two above.
+    /// Looks up a fetch session's partition by topic name or id.
     pub fn replica_of(&self, image: &Image, key: &PartitionKey) -> Result<Arc<Partition>, ErrorCode> {
         match &key.topic {
             TopicRef::Id(id) => self.replica_by_id(image, *id, key.partition),
@@ -144,14 +130,14 @@ impl Context {
         }
     }
 
-    /// Writes the answer.
+    /// Encodes the response frame and counts its error codes.
     pub fn reply(&self, body: &(impl Encodable + ErrorCodes)) -> Response {
         body.each_code(&mut |code| self.count_error(code));
         match encode_response(self.key, self.version, self.correlation_id, body) {
             Ok(frame) => Response::bytes(frame),
             Err(error) => {
-                // Nothing sensible can follow on this connection: the client waits for an answer that cannot be.
-                tracing::error!(%error, client = self.client_id, "closing: an answer could not be written");
+                // Responses are ordered, so the connection cannot continue with one missing.
+                tracing::error!(%error, client = self.client_id, "cannot encode the response; closing the connection");
                 Response::Close
             }
         }

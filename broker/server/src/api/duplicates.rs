@@ -1,6 +1,6 @@
-//! Removes repeated questions from read-only requests, so that a small request cannot demand a huge response.
+//! Deduplicates read-only requests, so that a small request cannot demand a huge response.
 //!
-//! Requests that change something are left alone, because Kafka answers their duplicates with an error.
+//! Mutating requests are unchanged, because Kafka reports their duplicates as errors.
 
 use ottla_protocol::RequestBody;
 use std::collections::HashSet;

@@ -1,14 +1,13 @@
-//! The error codes in responses, for the metric that counts them.
+//! Extracts the error codes from responses for the error metrics.
 
 use kafka_protocol::messages::*;
 
-/// A response whose error codes can be told.
 pub trait ErrorCodes {
-    /// Tells each code that the response holds, success too.
+    /// Visits every error code in the response, including success.
     fn each_code(&self, tell: &mut dyn FnMut(i16));
 }
 
-/// `own`: a code of the whole response; then lists whose items have one; then lists of lists.
+/// Each row lists where a response has codes: a top-level field, `[list]` or `[list / nested_list]`.
 macro_rules! codes {
     ($($response:ident: $($own:ident)? $([$list:ident $(/ $inner:ident)?])*;)*) => {
         $(impl ErrorCodes for $response {

@@ -1,10 +1,10 @@
-//! From a request frame to its answer: one file for each API.
+//! Request dispatch, with one handler file per Kafka API.
 //!
-//! A handler turns wire words into the broker's own, asks, and turns the answer back. What is decided is decided in
-//! `ottla_core`; what is stored, in `ottla_storage`.
+//! Handlers only translate between wire types and the broker's types. Decisions belong in `ottla_core` and
+//! persistence in `ottla_storage`.
 //!
-//! What a handler does before its first wait happens in the order in which a connection's requests arrived, so an
-//! append must come before any wait.
+//! A connection's requests run in arrival order only up to their first suspension, so a handler must append
+//! before it awaits anything.
 
 mod admission;
 mod api_versions;
@@ -194,7 +194,10 @@ async fn answer(context: &Context, body: RequestBody) -> Response {
             context.reply(&unconfigured::describe_transactions(request))
         }
         other => {
-            tracing::error!(api = other.key().name(), "an API is advertised that nobody answers");
+            tracing::error!(
+                api = other.key().name(),
+                "an advertised API has no handler; closing the connection"
+            );
             Response::Close
         }
     }

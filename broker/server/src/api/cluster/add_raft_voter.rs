@@ -1,7 +1,7 @@
-//! AddRaftVoter (key 80, KIP-853): a broker is to vote in the metadata quorum.
+//! AddRaftVoter (key 80, KIP-853): makes a broker a voter of the metadata quorum.
 //!
-//! How many vote follows the number of brokers; this says who is to be among them. It is answered when that broker
-//! votes.
+//! The number of voters follows from the number of brokers, so this only records a preference for which
+//! brokers vote. The response is sent once the broker is a voter.
 
 use crate::api::Context;
 use kafka_protocol::messages::{AddRaftVoterRequest, AddRaftVoterResponse};
@@ -12,12 +12,12 @@ use ottla_protocol::StrBytes;
 use ottla_types::{BrokerId, DirectoryId, ErrorCode};
 use std::time::Duration;
 
-/// The longest time that anybody is waited for.
+/// Caps the timeout given in the request.
 const LONGEST_WAIT: Duration = Duration::from_secs(60);
 
-/// A change of the voters that somebody wants.
+/// A request to add or remove a voter.
 pub(super) struct Wish {
-    /// The cluster that is meant; `None`: any.
+    /// The expected cluster id; `None` skips the check.
     pub cluster_id: Option<StrBytes>,
     pub broker: BrokerId,
     pub directory: DirectoryId,
@@ -25,7 +25,6 @@ pub(super) struct Wish {
     pub wait: Duration,
 }
 
-/// Answers the request.
 pub async fn handle(context: &Context, request: AddRaftVoterRequest) -> AddRaftVoterResponse {
     let wish = Wish {
         cluster_id: request.cluster_id,
@@ -43,7 +42,7 @@ pub async fn handle(context: &Context, request: AddRaftVoterRequest) -> AddRaftV
     }
 }
 
-/// Records the wish and waits until it has come true.
+/// Records the preference and waits until the voter set reflects it.
 pub(super) async fn carry_out(context: &Context, wish: Wish) -> Result<(), ApiError> {
     let metadata = &context.broker.metadata;
     if let Some(named) = wish.cluster_id.filter(|named| named.as_str() != metadata.image().cluster_id()) {
@@ -60,6 +59,9 @@ pub(super) async fn carry_out(context: &Context, wish: Wish) -> Result<(), ApiEr
     let come_true = metadata.wait_until(|image| image.membership().voters.contains(&node) == should_vote);
     tokio::time::timeout(wish.wait.min(LONGEST_WAIT), come_true).await.map_err(|_| {
         let what = if should_vote { "does not vote yet: it has to catch up" } else { "still votes" };
-        ApiError::new(ErrorCode::RequestTimedOut, format!("Broker {broker} {what}; the wish is recorded."))
+        ApiError::new(
+            ErrorCode::RequestTimedOut,
+            format!("Broker {broker} {what}; the change remains pending."),
+        )
     })
 }

@@ -1,4 +1,4 @@
-//! DescribeCluster (key 60): the brokers and who the controller is.
+//! DescribeCluster (key 60): the cluster id, brokers and controller.
 
 use crate::api::Context;
 use crate::api::authorized_operations::of_cluster;
@@ -9,7 +9,7 @@ use ottla_types::ErrorCode;
 
 const BROKERS: i8 = 1;
 
-/// Answers the request. Controllers have no endpoints of their own here: they are the brokers.
+/// Rejects the controller endpoint type, because Ottla has no separate controller nodes.
 pub fn handle(context: &Context, request: &DescribeClusterRequest) -> DescribeClusterResponse {
     let response = DescribeClusterResponse::default();
     if request.endpoint_type != BROKERS {

@@ -1,6 +1,6 @@
-//! DescribeQuorum (key 55, KIP-595): who leads the metadata quorum, who votes, how far each is.
+//! DescribeQuorum (key 55, KIP-595): the metadata quorum's leader, members and replication progress.
 //!
-//! Only the leader knows the others' positions; any other broker says who it is.
+//! Only the leader tracks progress. Without its view, the response is an error that names the leader.
 
 use crate::api::Context;
 use kafka_protocol::messages::describe_quorum_response::{
@@ -19,7 +19,6 @@ const TOPIC: &str = "__cluster_metadata";
 const NODES_FROM: i16 = 2;
 const TIMES_FROM: i16 = 1;
 
-/// Answers the request.
 pub async fn handle(context: &Context, request: &DescribeQuorumRequest) -> DescribeQuorumResponse {
     let asks_for_quorum = matches!(
         request.topics.as_slice(),

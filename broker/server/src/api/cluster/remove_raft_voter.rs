@@ -1,4 +1,4 @@
-//! RemoveRaftVoter (key 81, KIP-853): a broker is not to vote in the metadata quorum any more.
+//! RemoveRaftVoter (key 81, KIP-853): excludes a broker from the metadata quorum's voters.
 
 use super::add_raft_voter::{Wish, carry_out};
 use crate::api::Context;
@@ -8,10 +8,10 @@ use ottla_protocol::StrBytes;
 use ottla_types::{BrokerId, DirectoryId};
 use std::time::Duration;
 
-/// How long the vote may take to be handed over and given up.
+/// Time allowed to promote a replacement and demote the voter; the request has no timeout field.
 const WAIT: Duration = Duration::from_secs(10);
 
-/// Answers the request when the broker does not vote any more.
+/// Responds once the broker is no longer a voter.
 pub async fn handle(context: &Context, request: RemoveRaftVoterRequest) -> RemoveRaftVoterResponse {
     let wish = Wish {
         cluster_id: request.cluster_id,

@@ -1,4 +1,4 @@
-//! UnregisterBroker (key 64): takes a broker that is gone for good out of the cluster.
+//! UnregisterBroker (key 64): removes the registration of a decommissioned broker.
 
 use crate::api::Context;
 use kafka_protocol::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse};
@@ -6,7 +6,6 @@ use ottla_core::controller::{Reply, Request};
 use ottla_protocol::StrBytes;
 use ottla_types::{BrokerId, ErrorCode};
 
-/// Answers the request once the broker is out.
 pub async fn handle(context: &Context, request: &UnregisterBrokerRequest) -> UnregisterBrokerResponse {
     let asked = Request::UnregisterBroker { broker: BrokerId(request.broker_id.0), only_if_unused: false };
     let response = UnregisterBrokerResponse::default();

@@ -1,4 +1,4 @@
-//! UpdateFeatures (key 57, KIP-584): the level that the cluster runs at.
+//! UpdateFeatures (key 57, KIP-584): changes the cluster's finalized feature levels.
 
 use crate::api::Context;
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
@@ -10,7 +10,7 @@ use ottla_types::ErrorCode;
 
 const RESULTS_UNTIL: i16 = 1;
 
-/// Answers the request once the levels are in force here.
+/// Responds once this broker has applied the new levels.
 pub async fn handle(context: &Context, request: UpdateFeaturesRequest) -> UpdateFeaturesResponse {
     let updates: Option<Vec<FeatureUpdate>> =
         request.feature_updates.iter().map(|update| read(update, context.version)).collect();

@@ -1,4 +1,4 @@
-//! AlterConfigs (key 33): the old form, which replaces all settings of a resource.
+//! AlterConfigs (key 33): the legacy API that replaces all settings of a resource.
 
 use super::resources::{self, Altered, BROKER_LOGGER, Named};
 use crate::api::Context;
@@ -8,7 +8,7 @@ use ottla_core::controller::{ApiError, Request};
 use ottla_protocol::StrBytes;
 use ottla_types::ErrorCode;
 
-/// Answers the request once the settings are in force here.
+/// Responds once this broker has applied the change.
 pub async fn handle(context: &Context, request: AlterConfigsRequest) -> AlterConfigsResponse {
     let mut results: Vec<Altered> = Vec::new();
     let mut asked = Vec::new();
@@ -16,7 +16,7 @@ pub async fn handle(context: &Context, request: AlterConfigsRequest) -> AlterCon
     for item in &request.resources {
         let name: Named = (item.resource_type, item.resource_name.clone());
         let resource = if item.resource_type == BROKER_LOGGER {
-            Err(ApiError::new(ErrorCode::InvalidRequest, "Log levels are altered incrementally only."))
+            Err(ApiError::new(ErrorCode::InvalidRequest, "Use IncrementalAlterConfigs to change log levels."))
         } else {
             resources::resource(&name)
         };

@@ -1,4 +1,4 @@
-//! DescribeConfigs (key 32): settings with where their values come from (KIP-226), synonyms and documentation.
+//! DescribeConfigs (key 32): settings with their sources, synonyms and documentation (KIP-226).
 
 use crate::api::Context;
 use kafka_protocol::messages::create_topics_response::CreatableTopicConfigs;
@@ -13,7 +13,7 @@ use ottla_types::settings::{self, Setting, UpdateMode};
 use ottla_types::{BrokerId, ErrorCode};
 
 const BROKER_LOGGER: i8 = 8;
-/// `ConfigSource.DYNAMIC_BROKER_LOGGER_CONFIG`.
+/// The wire value of Kafka's `ConfigSource.DYNAMIC_BROKER_LOGGER_CONFIG`.
 const LOGGER_SOURCE: i8 = 6;
 const DOCUMENTATION_FROM: i16 = 3;
 const TOO_LARGE: &str =
@@ -21,7 +21,6 @@ const TOO_LARGE: &str =
 
 type Described = Result<Vec<DescribeConfigsResourceResult>, (ErrorCode, String)>;
 
-/// Answers the request.
 pub fn handle(context: &Context, request: &DescribeConfigsRequest) -> DescribeConfigsResponse {
     let mut room = max_described(context);
     let results = request.resources.iter().map(|resource| {
@@ -46,7 +45,7 @@ pub fn handle(context: &Context, request: &DescribeConfigsRequest) -> DescribeCo
     DescribeConfigsResponse::default().with_results(results.collect())
 }
 
-/// The most settings and synonyms that one response describes.
+/// The maximum number of settings and synonyms in one response.
 pub fn max_described(context: &Context) -> usize {
     2 * context.broker.config.memory.elements()
 }
@@ -116,7 +115,7 @@ fn check_broker(context: &Context, name: &str) -> Result<(), (ErrorCode, String)
     }
 }
 
-/// How much is shown.
+/// Builds config entries with the optional parts that the request selected.
 struct Shown<'a> {
     context: &'a Context,
     synonyms: bool,
@@ -152,7 +151,7 @@ impl Shown<'_> {
         settings::group::all().map(of_setting).collect()
     }
 
-    /// What was set on the resource itself.
+    /// Describes only the values set on the resource itself.
     fn own_values(&self, resource: &ConfigResource) -> Vec<DescribeConfigsResourceResult> {
         let image = self.context.image();
         let Some(values) = image.config(resource) else { return Vec::new() };
@@ -216,7 +215,7 @@ impl Shown<'_> {
     }
 }
 
-/// Kafka shows a topic setting's default under the broker setting that it comes from, in that one's unit.
+/// Kafka lists a topic setting's default under the corresponding broker setting, in that setting's unit.
 fn as_broker_default(setting: &Setting, value: &ConfigSynonym) -> ConfigSynonym {
     if value.source != ConfigSource::Default {
         return value.clone();
@@ -237,7 +236,7 @@ fn values_of(context: &Context, topic: &str, setting: &Setting) -> Vec<ConfigSyn
     context.image().topic_setting(topic, setting.key, broker.id(), &broker.config.static_settings)
 }
 
-/// The settings of a topic that was just created, for the answer to CreateTopics.
+/// The effective settings of a new topic, for the CreateTopics response (KIP-525).
 pub fn of_created_topic(context: &Context, topic: &str) -> Vec<CreatableTopicConfigs> {
     let of_setting = |setting: &Setting| {
         let values = values_of(context, topic, setting);

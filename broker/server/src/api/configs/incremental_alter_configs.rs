@@ -1,4 +1,4 @@
-//! IncrementalAlterConfigs (key 44, KIP-339): settings are set, deleted, appended to.
+//! IncrementalAlterConfigs (key 44, KIP-339): changes individual settings.
 
 use super::resources::{self, Altered, BROKER_LOGGER, Named};
 use crate::api::Context;
@@ -9,7 +9,7 @@ use ottla_core::controller::{AlterConfig, AlterOp, ApiError, Request};
 use ottla_protocol::StrBytes;
 use ottla_types::ErrorCode;
 
-/// Answers the request once the settings are in force here.
+/// Responds once this broker has applied the change.
 pub async fn handle(
     context: &Context,
     request: IncrementalAlterConfigsRequest,

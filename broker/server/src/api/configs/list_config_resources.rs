@@ -1,4 +1,4 @@
-//! ListConfigResources (key 74, KIP-1142): which resources have settings. Version 0 knows client metrics only.
+//! ListConfigResources (key 74, KIP-1142). Version 0 lists only client metrics subscriptions.
 
 use crate::api::Context;
 use kafka_protocol::messages::list_config_resources_response::ConfigResource as WireResource;
@@ -14,7 +14,6 @@ const CLIENT_METRICS: i8 = 16;
 const GROUP: i8 = 32;
 const ALL: [i8; 5] = [TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP];
 
-/// Answers the request.
 pub fn handle(context: &Context, request: &ListConfigResourcesRequest) -> ListConfigResourcesResponse {
     let wanted: Vec<i8> = match context.version {
         0 => vec![CLIENT_METRICS],

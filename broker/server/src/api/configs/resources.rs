@@ -1,4 +1,4 @@
-//! What AlterConfigs and IncrementalAlterConfigs share: resources, and levels of the log.
+//! The logic shared by AlterConfigs and IncrementalAlterConfigs.
 
 use crate::api::Context;
 use ottla_core::controller::{AlterConfig, AlterOp, ApiError, Reply, Request};
@@ -9,15 +9,10 @@ use ottla_types::ErrorCode;
 /// The resource type of log levels; it never reaches the controller.
 pub const BROKER_LOGGER: i8 = 8;
 
-/// A resource as requests name it.
+/// A resource's type code and name, as on the wire.
 pub type Named = (i8, StrBytes);
-/// What became of one resource.
 pub type Altered = (Named, Result<(), ApiError>);
 
-/// The resource that the controller knows.
-///
-/// # Errors
-/// For a type that there is not.
 pub fn resource(named: &Named) -> Result<ConfigResource, ApiError> {
     let kind = ConfigResourceKind::from_id(i32::from(named.0)).ok_or_else(|| {
         ApiError::new(ErrorCode::InvalidRequest, format!("Unknown resource type {}.", named.0))
@@ -25,7 +20,6 @@ pub fn resource(named: &Named) -> Result<ConfigResource, ApiError> {
     Ok(ConfigResource { kind, name: named.1.to_string() })
 }
 
-/// Asks the controller and puts each answer to its resource.
 pub async fn submit(context: &Context, request: Request, named: Vec<Named>) -> Vec<Altered> {
     let failed = |error: ErrorCode, named: Vec<Named>| -> Vec<Altered> {
         named.into_iter().map(|named| (named, Err(error.into()))).collect()
@@ -42,10 +36,7 @@ pub async fn submit(context: &Context, request: Request, named: Vec<Named>) -> V
     }
 }
 
-/// Changes levels of this broker's log. Nothing is kept over a restart, as with Kafka.
-///
-/// # Errors
-/// For a level that there is not, or an operation that makes no sense.
+/// Changes this broker's log levels (KIP-412). As in Kafka, they do not survive a restart.
 pub fn alter_loggers(
     context: &Context,
     broker: &str,
@@ -62,7 +53,7 @@ pub fn alter_loggers(
             AlterOp::Set => change.value.as_deref(),
             AlterOp::Delete => None,
             AlterOp::Append | AlterOp::Subtract => {
-                let message = "Levels of the log can be set and deleted only.";
+                let message = "Log levels support only the SET and DELETE operations.";
                 return Err(ApiError::new(ErrorCode::InvalidRequest, message));
             }
         };

@@ -1,4 +1,4 @@
-//! ConsumerGroupDescribe (key 69, KIP-848): consumer groups with members, what they own and are meant to own.
+//! ConsumerGroupDescribe (key 69, KIP-848): members with their current and target assignments.
 
 use crate::api::Context;
 use crate::api::authorized_operations::of_group;
@@ -15,7 +15,6 @@ const MEMBER_TYPE_FROM: i16 = 1;
 const CLASSIC: i8 = 0;
 const CONSUMER: i8 = 1;
 
-/// Answers the request.
 pub async fn handle(
     context: &Context,
     request: &ConsumerGroupDescribeRequest,
@@ -81,7 +80,7 @@ fn member(context: &Context, image: &Image, one: &DescribedMember) -> Member {
     }
 }
 
-/// A topic that was deleted has no name to be shown by: it is left out.
+/// Omits deleted topics, whose names are no longer known.
 fn assignment(image: &Image, partitions: &Partitions) -> Assignment {
     let topics = partitions.iter().filter_map(|(id, partitions)| {
         let name = &image.topic(*id)?.name;

@@ -1,4 +1,4 @@
-//! ConsumerGroupHeartbeat (key 68, KIP-848): a member of a consumer group speaks, and hears what it owns.
+//! ConsumerGroupHeartbeat (key 68, KIP-848): updates a member's state and returns its assignment.
 
 use crate::api::Context;
 use kafka_protocol::messages::consumer_group_heartbeat_response::{Assignment, TopicPartitions};
@@ -9,10 +9,10 @@ use ottla_core::group::consumer::{HeartbeatReply, HeartbeatRequest, Partitions};
 use ottla_protocol::StrBytes;
 use ottla_types::{ErrorCode, TopicId, Uuid};
 
-/// KIP-1082: from this version on a member makes its own id.
+/// From this version on, clients generate their member id (KIP-1082).
 const MEMBERS_NAME_THEMSELVES_FROM: i16 = 1;
 
-/// Answers the request once what it changed is safe.
+/// Responds once the resulting state changes are committed.
 pub async fn handle(
     context: &Context,
     request: ConsumerGroupHeartbeatRequest,

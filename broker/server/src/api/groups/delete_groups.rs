@@ -1,11 +1,10 @@
-//! DeleteGroups (key 42, KIP-229): groups without members, with their offsets.
+//! DeleteGroups (key 42, KIP-229): deletes empty groups and their offsets.
 
 use crate::api::Context;
 use kafka_protocol::messages::delete_groups_response::DeletableGroupResult;
 use kafka_protocol::messages::{DeleteGroupsRequest, DeleteGroupsResponse};
 use ottla_types::ErrorCode;
 
-/// Answers the request once the groups are gone.
 pub async fn handle(context: &Context, request: DeleteGroupsRequest) -> DeleteGroupsResponse {
     let mut response = DeleteGroupsResponse::default();
     for group in &request.groups_names {

@@ -10,7 +10,6 @@ use ottla_types::ErrorCode;
 
 const MESSAGES_FROM: i16 = 6;
 
-/// Answers the request.
 pub async fn handle(context: &Context, request: &DescribeGroupsRequest) -> DescribeGroupsResponse {
     let mut response = DescribeGroupsResponse::default();
     let operations = of_group(request.include_authorized_operations);
@@ -18,7 +17,7 @@ pub async fn handle(context: &Context, request: &DescribeGroupsRequest) -> Descr
         let answer = DescribedGroup::default().with_group_id(group.clone());
         response.groups.push(match describe(context, group).await {
             Ok(described) => fill(answer.with_authorized_operations(operations), described),
-            // KIP-1043: from version 6 on a group that is not there is an error; before it is dead.
+            // An unknown group is an error from version 6 on (KIP-1043), and `Dead` before that.
             Err(ErrorCode::GroupIdNotFound) if context.version >= MESSAGES_FROM => answer
                 .with_group_state(StrBytes::from_static_str("Dead"))
                 .with_error_code(ErrorCode::GroupIdNotFound.code())

@@ -1,4 +1,4 @@
-//! FindCoordinator (key 10): which broker keeps a group's or a transactional producer's state.
+//! FindCoordinator (key 10): locates the coordinator of a group.
 
 use crate::api::Context;
 use crate::groups;
@@ -18,7 +18,7 @@ struct Found {
     port: i32,
 }
 
-/// Answers the request. Transactional producers get an error that they do not retry.
+/// Transactional producers receive a non-retriable error.
 pub async fn handle(context: &Context, request: &FindCoordinatorRequest) -> FindCoordinatorResponse {
     if context.version < BATCHED_FROM {
         return single(context, find(context, request.key_type, &request.key).await);
@@ -69,15 +69,15 @@ async fn find(context: &Context, key_type: i8, key: &str) -> Result<Found, (Erro
                 "transactions are not supported by this broker; remove transactional.id",
             ));
         }
-        _ => return Err((ErrorCode::InvalidRequest, "unknown kind of coordinator")),
+        _ => return Err((ErrorCode::InvalidRequest, "unknown coordinator key type")),
     }
     let leader = groups::coordinator_of(&context.broker, key)
         .await
         .map_err(|error| (error, "the group's partition has no leader yet"))?;
     let image = context.image();
     let endpoint = image.broker(leader).and_then(|broker| broker.endpoint(&context.listener));
-    let endpoint =
-        endpoint.ok_or((ErrorCode::CoordinatorNotAvailable, "the coordinator is not reachable here"))?;
+    let endpoint = endpoint
+        .ok_or((ErrorCode::CoordinatorNotAvailable, "the coordinator has no endpoint on this listener"))?;
     Ok(Found {
         node_id: leader.0,
         host: endpoint.host.clone(),
@@ -85,8 +85,9 @@ async fn find(context: &Context, key_type: i8, key: &str) -> Result<Found, (Erro
     })
 }
 
-/// The error that makes this client fail at once and show the message. librdkafka retries every error but failed
-/// authorization, whereas the Java client drops the message of just that one.
+/// Selects the error that makes this client fail immediately and show the message. librdkafka retries
+/// everything except an authorization failure, whereas the Java client drops the message of exactly that
+/// error.
 fn no_transactions(context: &Context) -> ErrorCode {
     match context.connection.software.get() {
         Some((name, _)) if name.contains("rdkafka") || name.starts_with("confluent-kafka") => {

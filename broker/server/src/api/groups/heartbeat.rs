@@ -1,11 +1,10 @@
-//! Heartbeat (key 12): a member of a classic group is there.
+//! Heartbeat (key 12): keeps a classic group member's session alive.
 
 use crate::api::Context;
 use kafka_protocol::messages::{HeartbeatRequest, HeartbeatResponse};
 use ottla_core::group::classic::HeartbeatRequest as Heartbeat;
 use ottla_types::ErrorCode;
 
-/// Answers the request.
 pub async fn handle(context: &Context, request: HeartbeatRequest) -> HeartbeatResponse {
     let error = heartbeat(context, &request).await.err().unwrap_or(ErrorCode::None);
     HeartbeatResponse::default().with_error_code(error.code())

@@ -13,11 +13,11 @@ const KNOWN_IDS_FROM: i16 = 4;
 const PROTOCOL_TYPE_FROM: i16 = 7;
 const SKIPPING_FROM: i16 = 9;
 
-/// Answers the request when the group is ready for its next generation.
+/// Responds when the rebalance's join phase completes.
 pub async fn handle(context: &Context, request: JoinGroupRequest) -> JoinGroupResponse {
     let member_id = request.member_id.to_string();
     let begun = begin(context, &request).await;
-    // It may wait for minutes, and a request keeps the buffer it was read into.
+    // The wait can take minutes, and the request pins its frame buffer.
     drop(request);
     context.retained.set(context.client_id.len());
     let reply = match begun {
@@ -79,7 +79,7 @@ fn answer(version: i16, reply: JoinReply) -> JoinGroupResponse {
             .with_protocol_type(optional(reply.protocol_type))
             .with_protocol_name(optional(reply.protocol_name))
     } else {
-        // Null only from version 7 on.
+        // The protocol name is not nullable before version 7.
         response.with_protocol_name(Some(text(reply.protocol_name.as_deref().unwrap_or_default())))
     }
 }

@@ -9,7 +9,6 @@ use ottla_types::ErrorCode;
 
 const BATCHED_FROM: i16 = 3;
 
-/// Answers the request.
 pub async fn handle(context: &Context, request: LeaveGroupRequest) -> LeaveGroupResponse {
     match leave(context, &request).await {
         Err(error) => LeaveGroupResponse::default().with_error_code(error.code()),

@@ -10,7 +10,6 @@ use ottla_types::ErrorCode;
 const STATES_FROM: i16 = 4;
 const TYPES_FROM: i16 = 5;
 
-/// Answers the request.
 pub async fn handle(context: &Context, request: &ListGroupsRequest) -> ListGroupsResponse {
     let filter = ListFilter {
         states: request.states_filter.iter().map(|state| state.as_str()).collect(),
@@ -33,7 +32,7 @@ pub async fn handle(context: &Context, request: &ListGroupsRequest) -> ListGroup
                 line
             })),
             Ok(Err(error)) => response.error_code = error.code(),
-            // It moved to another broker in this instant.
+            // The shard has just moved to another broker, which lists its groups instead.
             Err(ErrorCode::NotCoordinator) => {}
             Err(error) => response.error_code = error.code(),
         }

@@ -1,4 +1,4 @@
-//! OffsetCommit (key 8).
+//! OffsetCommit (key 8): stores a group's consumed offsets.
 
 use crate::api::Context;
 use kafka_protocol::messages::offset_commit_request::OffsetCommitRequestTopic;
@@ -15,7 +15,7 @@ const MEMBER_EPOCHS_FROM: i16 = 9;
 const TOPIC_IDS_FROM: i16 = 10;
 const RETENTION: std::ops::RangeInclusive<i16> = 2..=4;
 
-/// Answers the request once the offsets are safe.
+/// Responds once the offsets are replicated.
 pub async fn handle(context: &Context, request: OffsetCommitRequest) -> OffsetCommitResponse {
     let image = context.image();
     let known: Vec<Result<Known, ErrorCode>> =
@@ -41,7 +41,7 @@ pub async fn handle(context: &Context, request: OffsetCommitRequest) -> OffsetCo
     OffsetCommitResponse::default().with_topics(topics.collect())
 }
 
-/// A topic that is there.
+/// A requested topic that exists in the metadata.
 struct Known {
     name: Arc<str>,
     id: TopicId,
@@ -53,7 +53,7 @@ impl Known {
         usize::try_from(partition).is_ok_and(|index| index < self.partitions)
     }
 
-    /// What is said about a partition: that it is not there, or what the group's coordinator said.
+    /// Returns the coordinator's result, except for unknown partitions, which were not sent to it.
     fn verdict(&self, partition: i32, of_group: impl FnOnce() -> ErrorCode) -> ErrorCode {
         if self.has(partition) { of_group() } else { ErrorCode::UnknownTopicOrPartition }
     }

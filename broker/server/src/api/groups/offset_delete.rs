@@ -1,4 +1,4 @@
-//! OffsetDelete (key 47, KIP-496): committed offsets of topics that a group does not read any more.
+//! OffsetDelete (key 47, KIP-496): deletes a group's offsets for topics it no longer subscribes to.
 
 use crate::api::Context;
 use kafka_protocol::messages::offset_delete_response::{
@@ -8,7 +8,6 @@ use kafka_protocol::messages::{OffsetDeleteRequest, OffsetDeleteResponse};
 use ottla_core::group::offsets::{DeleteRequest, FetchTopic};
 use ottla_types::ErrorCode;
 
-/// Answers the request once the offsets are gone.
 pub async fn handle(context: &Context, request: OffsetDeleteRequest) -> OffsetDeleteResponse {
     let image = context.image();
     let exists = |topic: &str, partition: i32| {

@@ -1,4 +1,4 @@
-//! OffsetFetch (key 9): committed offsets, from version 8 on of several groups.
+//! OffsetFetch (key 9): returns committed offsets, for several groups from version 8 on.
 
 use crate::api::Context;
 use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
@@ -19,7 +19,6 @@ const LEADER_EPOCH_FROM: i16 = 5;
 const GROUPS_FROM: i16 = 8;
 const TOPIC_IDS_FROM: i16 = 10;
 
-/// Answers the request.
 pub async fn handle(context: &Context, request: OffsetFetchRequest) -> OffsetFetchResponse {
     if context.version < GROUPS_FROM {
         return single(context, &request).await;
@@ -37,7 +36,7 @@ async fn fetch(
     asked: FetchGroup<'_>,
 ) -> Result<Vec<FetchedTopic>, ErrorCode> {
     let shard = context.broker.groups.shard_of(image, asked.group_id)?;
-    // What is answered must not vanish again: wait for what is under way.
+    // The read waits for pending writes, so that it never returns an offset that a failover could lose.
     shard.read(&context.broker, |machine| machine.fetch_offsets(&*context.image(), &asked)).await?
 }
 
@@ -66,7 +65,7 @@ async fn single(context: &Context, request: &OffsetFetchRequest) -> OffsetFetchR
             });
             response.with_topics(topics.collect())
         }
-        // Versions 0 and 1 have no place for the group's error but its partitions.
+        // Versions 0 and 1 have no group-level error field.
         Err(error) if context.version < GROUP_ERROR_FROM => {
             let topics = request.topics.iter().flatten().map(|topic| {
                 let failed = topic.partition_indexes.iter().map(|&index| {
@@ -150,7 +149,7 @@ fn unknown_id(topic_id: Uuid, partitions: &[i32]) -> OffsetFetchResponseTopics {
     OffsetFetchResponseTopics::default().with_topic_id(topic_id).with_partitions(failed.collect())
 }
 
-/// A topic that is gone has no id to be named by: it is left out then.
+/// Omits a deleted topic if the response identifies topics by id.
 fn topic_answer(image: &Image, by_id: bool, topic: FetchedTopic) -> Option<OffsetFetchResponseTopics> {
     let partitions = topic.partitions.iter().map(|found| {
         OffsetFetchResponsePartitions::default()

@@ -1,4 +1,4 @@
-//! SyncGroup (key 14): members get what the leader assigned.
+//! SyncGroup (key 14): distributes the group leader's assignment to the members.
 
 use crate::api::Context;
 use crate::groups::{Begun, Shard};
@@ -10,10 +10,10 @@ use std::sync::Arc;
 
 const PROTOCOL_TYPE_FROM: i16 = 5;
 
-/// Answers the request when the leader has assigned.
+/// Responds once the group leader has sent the assignment.
 pub async fn handle(context: &Context, request: SyncGroupRequest) -> SyncGroupResponse {
     let begun = begin(context, &request).await;
-    // As with JoinGroup: whoever waits keeps nothing.
+    // The wait can take minutes, and the request pins its frame buffer.
     drop(request);
     context.retained.set(context.client_id.len());
     let reply = match begun {
@@ -37,7 +37,7 @@ async fn begin(
     context: &Context,
     request: &SyncGroupRequest,
 ) -> Result<(Arc<Shard>, Begun<SyncReply>), ErrorCode> {
-    // KIP-559: from version 5 on both must be named.
+    // Both fields are required from version 5 on (KIP-559).
     let is_unnamed = request.protocol_type.is_none() || request.protocol_name.is_none();
     if context.version >= PROTOCOL_TYPE_FROM && is_unnamed {
         return Err(ErrorCode::InconsistentGroupProtocol);

@@ -1,4 +1,4 @@
-//! AlterPartitionReassignments (key 45, KIP-455): moves replicas to other brokers, or cancels that.
+//! AlterPartitionReassignments (key 45, KIP-455): starts or cancels reassignments.
 
 use crate::api::Context;
 use kafka_protocol::messages::alter_partition_reassignments_response::{
@@ -11,7 +11,7 @@ use ottla_core::controller::{ApiError, Reply, Request};
 use ottla_protocol::StrBytes;
 use ottla_types::{BrokerId, ErrorCode, TopicPartition};
 
-/// Answers the request once the reassignments have begun.
+/// Responds once the reassignments have started, without waiting for replication.
 pub async fn handle(
     context: &Context,
     request: AlterPartitionReassignmentsRequest,
@@ -24,7 +24,7 @@ pub async fn handle(
         })
     });
     let moves = moves.collect();
-    // Version 0 cannot say; it may change the replication factor.
+    // Version 0 lacks the flag and always allows the change.
     let allow_replication_factor_change = context.version < 1 || request.allow_replication_factor_change;
     let asked = Request::Reassign { moves, allow_replication_factor_change };
     let response = AlterPartitionReassignmentsResponse::default();

@@ -1,4 +1,4 @@
-//! AlterReplicaLogDirs (key 34, KIP-113): replicas move to other data directories of this broker.
+//! AlterReplicaLogDirs (key 34, KIP-113): moves replicas between this broker's log directories.
 
 use crate::api::Context;
 use crate::replicas::move_dirs;
@@ -10,7 +10,7 @@ use ottla_types::{ErrorCode, TopicPartition};
 use std::collections::BTreeMap;
 use std::path::Path;
 
-/// Answers the request; the replicas move in the background.
+/// Responds immediately; the replicas move in the background.
 pub fn handle(context: &Context, request: &AlterReplicaLogDirsRequest) -> AlterReplicaLogDirsResponse {
     let mut topics: BTreeMap<TopicName, Vec<AlterReplicaLogDirPartitionResult>> = BTreeMap::new();
     for dir in &request.dirs {
@@ -38,7 +38,7 @@ fn move_one(context: &Context, name: &TopicPartition, to: &Path) -> ErrorCode {
         Ok(_) => match move_dirs::begin(&context.broker, name, to) {
             Ok(()) => ErrorCode::None,
             Err(error) => {
-                tracing::warn!(%name, to = %to.display(), %error, "a replica does not move");
+                tracing::warn!(%name, to = %to.display(), %error, "cannot start the move to another log directory");
                 error.code()
             }
         },

@@ -1,4 +1,4 @@
-//! DescribeLogDirs (key 35): the data directories, what is in them, and their room (KIP-113, KIP-827).
+//! DescribeLogDirs (key 35): the replicas and free space of each log directory (KIP-113, KIP-827).
 
 use crate::api::Context;
 use crate::network::Response;
@@ -13,7 +13,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 const ROOM_FROM: i16 = 4;
 
-/// Answers the request.
 pub fn handle(context: &Context, request: &DescribeLogDirsRequest) -> Response {
     let wanted: Option<BTreeSet<TopicPartition>> = request.topics.as_ref().map(|topics| {
         let named = topics.iter().flat_map(|topic| {
@@ -27,7 +26,7 @@ pub fn handle(context: &Context, request: &DescribeLogDirsRequest) -> Response {
     match extra::encode_describe_log_dirs(context.version, context.correlation_id, &response, &[]) {
         Ok(frame) => Response::bytes(frame),
         Err(error) => {
-            tracing::error!(%error, "closing: an answer could not be written");
+            tracing::error!(%error, "cannot encode the response; closing the connection");
             Response::Close
         }
     }

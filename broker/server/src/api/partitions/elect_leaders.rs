@@ -8,7 +8,6 @@ use ottla_protocol::StrBytes;
 use ottla_types::{ErrorCode, TopicPartition};
 use std::collections::BTreeMap;
 
-/// Answers the request once the leaders are elected.
 pub async fn handle(context: &Context, request: ElectLeadersRequest) -> ElectLeadersResponse {
     let kind = match (context.version, request.election_type) {
         (0, _) | (1.., 0) => ElectionType::Preferred,

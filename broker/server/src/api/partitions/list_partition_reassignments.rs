@@ -1,4 +1,4 @@
-//! ListPartitionReassignments (key 46, KIP-455): what is being moved.
+//! ListPartitionReassignments (key 46, KIP-455): the reassignments in progress.
 
 use crate::api::Context;
 use crate::api::topics::metadata::wire_ids;
@@ -11,7 +11,6 @@ use kafka_protocol::messages::{
 use ottla_protocol::StrBytes;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Answers the request.
 pub fn handle(
     context: &Context,
     request: &ListPartitionReassignmentsRequest,

@@ -1,4 +1,4 @@
-//! DeleteRecords (key 21, KIP-107): moves the start of a partition's log up to an offset.
+//! DeleteRecords (key 21, KIP-107): advances the log start offset of partitions.
 
 use crate::api::Context;
 use crate::replicas::{Role, lock_log};
@@ -11,12 +11,11 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-/// Everything up to the high watermark.
 const TO_HIGH_WATERMARK: Offset = -1;
 
 type Pending = Option<oneshot::Receiver<Result<(), ErrorCode>>>;
 
-/// Answers the request once every live replica has moved its log start.
+/// Responds once every live replica has advanced its log start offset.
 pub async fn handle(context: &Context, request: DeleteRecordsRequest) -> DeleteRecordsResponse {
     let deadline = Instant::now() + Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
     let mut response = DeleteRecordsResponse::default();
@@ -64,7 +63,7 @@ fn delete(
     let Role::Leader(leader) = &mut state.role else { return Err(ErrorCode::NotLeaderOrFollower) };
     let mut log = lock_log(&state.log)?;
     if !log.config().delete || is_internal_topic(topic) {
-        // As Kafka: a compacted log has no records that may go by offset.
+        // As in Kafka, deleting by offset requires `delete` in `cleanup.policy`.
         return Err(ErrorCode::PolicyViolation);
     }
     let target = if offset == TO_HIGH_WATERMARK { leader.high_watermark() } else { offset };

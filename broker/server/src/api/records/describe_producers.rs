@@ -1,4 +1,4 @@
-//! DescribeProducers (key 61, KIP-664): the idempotent producers that a partition remembers.
+//! DescribeProducers (key 61, KIP-664): the producer state of partitions.
 
 use crate::api::Context;
 use kafka_protocol::messages::describe_producers_response::{
@@ -9,7 +9,6 @@ use kafka_protocol::messages::{
 };
 use ottla_types::ErrorCode;
 
-/// Answers the request.
 pub fn handle(context: &Context, request: &DescribeProducersRequest) -> DescribeProducersResponse {
     let topics = request.topics.iter().map(|topic| {
         let partitions = topic.partition_indexes.iter().map(|&index| {

@@ -6,7 +6,7 @@ use ottla_types::{ErrorCode, ProducerEpoch, ProducerId};
 
 const NONE: i64 = -1;
 
-/// Answers the request. Transactional producers are refused: there are no transactions yet.
+/// Rejects transactional producers, because transactions are unsupported.
 pub async fn handle(context: &Context, request: &InitProducerIdRequest) -> InitProducerIdResponse {
     match init(context, request).await {
         Ok((id, epoch)) => InitProducerIdResponse::default()
@@ -23,7 +23,7 @@ async fn init(
     context: &Context,
     request: &InitProducerIdRequest,
 ) -> Result<(ProducerId, ProducerEpoch), ErrorCode> {
-    // A producer that wants its epoch raised names both (KIP-360).
+    // An epoch bump must carry both the id and the epoch (KIP-360).
     if (request.producer_id.0 == NONE) != (i64::from(request.producer_epoch) == NONE) {
         return Err(ErrorCode::InvalidRequest);
     }
@@ -32,7 +32,7 @@ async fn init(
         Some(_) => return Err(ErrorCode::UnsupportedVersion),
         None => {}
     }
-    // As Kafka: without a transactional id there is no state to bump an epoch in, so a new id is given.
+    // As in Kafka, a producer without a transactional id gets a new id instead of an epoch bump.
     let broker = &context.broker;
     let id = broker.producer_ids.next(&broker.metadata, broker.id()).await?;
     Ok((id, ProducerEpoch(0)))

@@ -1,4 +1,4 @@
-//! ListOffsets (key 2): the first, last or a point in time's offset of a partition.
+//! ListOffsets (key 2): looks up the earliest or latest offset, or an offset by timestamp.
 
 use crate::api::Context;
 use crate::replicas::Partition;
@@ -11,20 +11,19 @@ use ottla_core::replication::check_leader_epoch;
 use ottla_types::{ErrorCode, LeaderEpoch, Offset, TimestampMs};
 use std::collections::BTreeSet;
 
-/// Special timestamps (`org.apache.kafka.common.requests.ListOffsetsRequest`).
+/// Sentinel timestamps, as defined in Kafka's `ListOffsetsRequest`.
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
 const MAX_TIMESTAMP: i64 = -3;
 const EARLIEST_LOCAL: i64 = -4;
 const LATEST_TIERED: i64 = -5;
 const EARLIEST_PENDING_UPLOAD: i64 = -6;
-/// Nothing of that kind.
 const UNKNOWN: i64 = -1;
 const READ_COMMITTED: i8 = 1;
 const LEADER_EPOCH_FROM: i16 = 4;
 const OFFSET_NOT_AVAILABLE_FROM: i16 = 5;
 
-/// First version in which each special timestamp may be asked for.
+/// Whether this request version allows the timestamp or sentinel.
 fn is_known(timestamp: i64, version: i16) -> bool {
     match timestamp {
         MAX_TIMESTAMP => version >= 7,
@@ -46,7 +45,6 @@ impl Found {
     const NOTHING: Found = Found { timestamp: UNKNOWN, offset: UNKNOWN, leader_epoch: LeaderEpoch::NONE };
 }
 
-/// Answers the request.
 pub fn handle(context: &Context, request: &ListOffsetsRequest) -> ListOffsetsResponse {
     let mut response = ListOffsetsResponse::default();
     for topic in &request.topics {
@@ -140,7 +138,7 @@ fn look_up(
             let start = log.log_start_offset();
             return Ok(at(start, log.epoch_at(start).unwrap_or(LeaderEpoch::NONE)));
         }
-        // Nothing is tiered, and nothing waits to be.
+        // Ottla has no tiered storage.
         LATEST_TIERED | EARLIEST_PENDING_UPLOAD => return Ok(Found::NOTHING),
         MAX_TIMESTAMP => log.max_timestamp_offset().map_err(storage_error)?,
         timestamp => log.offset_for_timestamp(timestamp).map_err(storage_error)?,

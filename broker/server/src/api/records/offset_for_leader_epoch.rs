@@ -1,4 +1,4 @@
-//! OffsetForLeaderEpoch (key 23, KIP-101, KIP-320): where a leader epoch ends in the leader's log.
+//! OffsetForLeaderEpoch (key 23): the end offset of a leader epoch (KIP-101, KIP-320).
 
 use crate::api::Context;
 use kafka_protocol::messages::offset_for_leader_epoch_request::OffsetForLeaderPartition;
@@ -9,7 +9,6 @@ use kafka_protocol::messages::{OffsetForLeaderEpochRequest, OffsetForLeaderEpoch
 use ottla_core::replication::check_leader_epoch;
 use ottla_types::{ErrorCode, LeaderEpoch, Offset};
 
-/// Answers the request.
 pub fn handle(context: &Context, request: &OffsetForLeaderEpochRequest) -> OffsetForLeaderEpochResponse {
     let topics = request.topics.iter().map(|topic| {
         let partitions = topic.partitions.iter().map(|asked| {

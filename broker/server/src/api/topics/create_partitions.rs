@@ -1,4 +1,4 @@
-//! CreatePartitions (key 37): topics grow.
+//! CreatePartitions (key 37): increases the partition count of topics.
 
 use crate::api::Context;
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
@@ -8,7 +8,7 @@ use ottla_core::controller::{ApiError, GrowTopic, Reply, Request};
 use ottla_protocol::StrBytes;
 use ottla_types::{BrokerId, ErrorCode};
 
-/// Answers the request once the partitions are there.
+/// Responds once the partitions are in this broker's metadata.
 pub async fn handle(context: &Context, request: CreatePartitionsRequest) -> CreatePartitionsResponse {
     let names: Vec<String> = request.topics.iter().map(|topic| topic.name.to_string()).collect();
     let topics = request.topics.iter().map(grow_topic).collect();

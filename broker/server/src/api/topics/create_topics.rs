@@ -1,4 +1,4 @@
-//! CreateTopics (key 19).
+//! CreateTopics (key 19): creates topics through the controller.
 
 use crate::api::Context;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
@@ -12,7 +12,7 @@ const MESSAGES_FROM: i16 = 1;
 const DETAILS_FROM: i16 = 5;
 const TOPIC_IDS_FROM: i16 = 7;
 
-/// Answers the request once the topics are there.
+/// Responds once the topics are in this broker's metadata.
 pub async fn handle(context: &Context, request: CreateTopicsRequest) -> CreateTopicsResponse {
     let names: Vec<String> = request.topics.iter().map(|topic| topic.name.to_string()).collect();
     let topics = request.topics.iter().map(create_topic).collect();
@@ -27,7 +27,7 @@ pub async fn handle(context: &Context, request: CreateTopicsRequest) -> CreateTo
         let mut topic = answer(context, &name, result);
         room = room.saturating_sub(topic.configs.as_ref().map_or(0, Vec::len));
         if room == 0 && topic.error_code == 0 && context.version >= DETAILS_FROM {
-            // The topic exists all the same; only its settings are left out (KIP-525).
+            // The topic was still created; only its settings are omitted (KIP-525).
             (topic.configs, topic.topic_config_error_code) = (None, ErrorCode::PolicyViolation.code());
         }
         topic

@@ -1,4 +1,4 @@
-//! DeleteTopics (key 20), by name or by id.
+//! DeleteTopics (key 20): deletes topics by name or id.
 
 use crate::api::Context;
 use kafka_protocol::messages::delete_topics_response::DeletableTopicResult;
@@ -10,7 +10,7 @@ use ottla_types::{ErrorCode, TopicId};
 const TOPICS_FROM: i16 = 6;
 const MESSAGES_FROM: i16 = 5;
 
-/// Answers the request once the topics are gone.
+/// Responds once the topics are removed from this broker's metadata.
 pub async fn handle(context: &Context, mut request: DeleteTopicsRequest) -> DeleteTopicsResponse {
     let ambiguous: Vec<_> =
         request.topics.extract_if(.., |topic| topic.name.is_some() && !topic.topic_id.is_nil()).collect();

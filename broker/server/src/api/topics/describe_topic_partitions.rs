@@ -1,4 +1,4 @@
-//! DescribeTopicPartitions (key 75, KIP-966): topics page by page, with eligible leader replicas.
+//! DescribeTopicPartitions (key 75, KIP-966): paginated topic metadata, including eligible leader replicas.
 
 use super::metadata::{offline_replicas, wire_ids};
 use crate::api::Context;
@@ -15,7 +15,7 @@ use ottla_protocol::StrBytes;
 use ottla_types::{ErrorCode, is_internal_topic, limits};
 use std::collections::BTreeSet;
 
-/// Answers the request: topics by name, from the cursor on, as many partitions as the limit allows.
+/// Returns topics in name order, from the cursor up to the partition limit.
 pub fn handle(
     context: &Context,
     request: &DescribeTopicPartitionsRequest,

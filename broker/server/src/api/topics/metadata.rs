@@ -1,4 +1,4 @@
-//! Metadata (key 3): brokers, and topics with their leaders; creates topics on first use if the broker may.
+//! Metadata (key 3): brokers, topics and partition leaders, with optional topic auto-creation.
 
 use crate::api::Context;
 use crate::api::authorized_operations::{of_cluster, of_topic};
@@ -14,10 +14,9 @@ use ottla_protocol::StrBytes;
 use ottla_types::{BrokerId, ErrorCode, TopicId, is_internal_topic};
 use std::collections::BTreeMap;
 
-/// Topics may be asked for by id alone.
+/// The first version that can request a topic by id.
 const TOPIC_IDS_FROM: i16 = 12;
 
-/// Answers the request.
 pub async fn handle(context: &Context, mut request: MetadataRequest) -> MetadataResponse {
     // The id takes precedence: Kafka's Java client sends an empty name beside it.
     for topic in request.topics.iter_mut().flatten().filter(|topic| !topic.topic_id.is_nil()) {
@@ -27,7 +26,7 @@ pub async fn handle(context: &Context, mut request: MetadataRequest) -> Metadata
     context.broker.cluster.await_elections(&context.broker.metadata).await;
     let mut image = context.image();
     let mut failed = BTreeMap::new();
-    // Version 0 to 3 cannot say; Kafka then creates.
+    // Versions 0 to 3 lack the flag, and Kafka treats it as set.
     let may_create = context.version < 4 || request.allow_auto_topic_creation;
     if let Some(topics) = &wanted
         && may_create
@@ -61,7 +60,7 @@ pub async fn handle(context: &Context, mut request: MetadataRequest) -> Metadata
         .with_cluster_authorized_operations(of_cluster(request.include_cluster_authorized_operations))
 }
 
-/// `None` asks for all topics.
+/// Returns `None` for all topics, which version 0 encodes as an empty list.
 fn wanted_topics(request: &MetadataRequest, version: i16) -> Option<&[MetadataRequestTopic]> {
     match request.topics.as_deref() {
         Some([]) if version == 0 => None,
@@ -142,13 +141,12 @@ fn describe_partition(image: &Image, index: usize, partition: &PartitionImage) -
         .with_offline_replicas(wire_ids(&offline_replicas(image, partition)))
 }
 
-/// The replicas whose broker is not there.
+/// The replicas on fenced or unregistered brokers.
 pub fn offline_replicas(image: &Image, partition: &PartitionImage) -> Vec<BrokerId> {
     let is_there = |id: &BrokerId| image.broker(*id).is_some_and(|broker| !broker.fenced);
     partition.replicas.iter().copied().filter(|id| !is_there(id)).collect()
 }
 
-/// Broker ids in the protocol's type.
 pub fn wire_ids(ids: &[BrokerId]) -> Vec<WireBrokerId> {
     ids.iter().map(|id| WireBrokerId(id.0)).collect()
 }

@@ -1,7 +1,6 @@
-//! ClusterAdmin (key 10005): what Ottla's own tools ask; see [`ottla_protocol::cluster_admin`].
+//! ClusterAdmin (key 10005): Ottla's own admin API; see [`ottla_protocol::cluster_admin`].
 //!
-//! Wire words are turned into the controller's and back here. Whoever may use Kafka's administrative APIs may use
-//! this one: it is answered on the listeners that they are answered on.
+//! The API is served on the same listeners, and to the same clients, as Kafka's admin APIs.
 
 mod status;
 
@@ -18,12 +17,12 @@ use ottla_protocol::cluster_admin::{
 use ottla_types::{BrokerEpoch, BrokerId, ErrorCode, TopicIdPartition};
 use std::time::Duration;
 
-/// How long a controller is looked for where all brokers are to stop: some may have, and with them the majority.
+/// The controller timeout during a full cluster shutdown. It is short because the quorum may already be lost.
 const LAST_PATIENCE: Duration = Duration::from_secs(3);
 /// The longest permit that can be requested on a broker's behalf. The broker renews it when it begins to stop.
 const LONGEST_RESERVATION_MS: i64 = 600_000;
 
-/// Answers the request; one that cannot be read gets an answer that says so.
+/// A malformed request gets an error response instead of a disconnect.
 pub async fn handle(context: &Context, body: &Bytes) -> Response {
     let answer = match read(context.version, body) {
         Ok(question) => answer(context, question).await,
@@ -39,11 +38,11 @@ pub async fn handle(context: &Context, body: &Bytes) -> Response {
 
 fn read(version: i16, body: &Bytes) -> Result<Question, (ErrorCode, String)> {
     if version != wire::VERSION {
-        let message = format!("version {version} of ClusterAdmin is not known, only {}", wire::VERSION);
+        let message = format!("version {version} of ClusterAdmin is unsupported; use {}", wire::VERSION);
         return Err((ErrorCode::UnsupportedVersion, message));
     }
     if body.len() > wire::QUESTION_BYTES {
-        return Err((ErrorCode::InvalidRequest, format!("a question of {} bytes", body.len())));
+        return Err((ErrorCode::InvalidRequest, format!("request too large: {} bytes", body.len())));
     }
     wire::from_bytes(body).map_err(|error| (ErrorCode::InvalidRequest, error))
 }
@@ -57,7 +56,7 @@ async fn answer(context: &Context, question: Question) -> Answer {
         Question::DescribeCluster {} => Request::DescribeSessions,
         Question::AskPermit(ref ask) => Request::AskPermit(ask_of(ask)),
         Question::PermitAll { duration_ms, ref reason } => {
-            tracing::warn!(reason, duration_ms, "THE WHOLE CLUSTER MAY STOP");
+            tracing::warn!(reason, duration_ms, "full cluster shutdown requested: all brokers may stop");
             Request::PermitAll { duration_ms, reason: reason.clone() }
         }
         Question::ReleasePermit { broker, epoch } => {
@@ -96,11 +95,11 @@ async fn answer(context: &Context, question: Question) -> Answer {
         (Reply::ReleasePermit(result) | Reply::CordonBroker(result) | Reply::UnregisterBroker(result), _) => {
             done_or(result)
         }
-        _ => failed(ErrorCode::UnknownServerError, "the controller answered something else".to_owned()),
+        _ => failed(ErrorCode::UnknownServerError, "unexpected response from the controller".to_owned()),
     }
 }
 
-/// Permits leave a trace in the log of the broker that was asked; force is loud.
+/// Logs granted permits for auditing, forced ones at error level.
 fn note(ask: &AskPermit, answer: &PermitAnswer) {
     let (broker, reason) = (ask.broker, &ask.reason);
     match answer {
@@ -117,10 +116,10 @@ fn note(ask: &AskPermit, answer: &PermitAnswer) {
                 reason,
                 reasons,
                 first,
-                "RESTART PERMIT FORCED: something suffers"
+                "RESTART PERMIT FORCED: safety checks were overridden"
             );
         }
-        PermitAnswer::Held { epoch } => tracing::info!(broker, epoch, reason, "restart permit held on to"),
+        PermitAnswer::Held { epoch } => tracing::info!(broker, epoch, reason, "restart permit renewed"),
         PermitAnswer::NotNeeded | PermitAnswer::Refused(_) => {}
     }
 }

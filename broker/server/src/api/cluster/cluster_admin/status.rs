@@ -1,4 +1,4 @@
-//! How the cluster is: counted from the metadata, with what only the controller knows.
+//! Builds the cluster status from the metadata image and the controller's broker sessions.
 
 use crate::metadata::Controller;
 use ottla_core::controller::BrokerSession;
@@ -10,7 +10,6 @@ use ottla_protocol::cluster_admin::{
 use ottla_types::BrokerId;
 use std::collections::BTreeMap;
 
-/// The status of the cluster that `image` shows.
 pub fn of(
     image: &Image,
     sessions: &[BrokerSession],

@@ -1,4 +1,4 @@
-//! Fetches of other brokers' replicas: who may make them, and what they read.
+//! Verifies and serves fetches from followers.
 
 use super::{Key, READ_COMMITTED, id_of, limits, read_request, send};
 use crate::api::Context;
@@ -14,8 +14,8 @@ use std::collections::BTreeSet;
 
 const REPLICA_STATE_FROM: i16 = 15;
 
-/// What a replica has fetched counts as safe there, so only that replica's broker may say so: it comes through the
-/// listener of the brokers and knows its registration.
+/// Classifies the fetcher. A follower's fetch offset can advance the high watermark, so it is accepted only
+/// on the inter-broker listener and with the follower's current broker epoch.
 pub(super) fn reader_of(context: &Context, request: &FetchRequest) -> Result<Reader, ErrorCode> {
     let (broker, epoch) = if context.version >= REPLICA_STATE_FROM {
         (request.replica_state.replica_id.0, request.replica_state.replica_epoch)
@@ -35,14 +35,14 @@ pub(super) fn reader_of(context: &Context, request: &FetchRequest) -> Result<Rea
             context.connection.mark_as_broker();
             Ok(Reader::Follower { broker, epoch })
         }
-        // One of the two has not heard of the last registration yet: it is asked again.
+        // One of the two brokers has stale metadata; the follower retries.
         _ => Err(ErrorCode::NotLeaderOrFollower),
     }
 }
 
-/// The same error for each partition that the request names; its session is not touched.
+/// Fails every requested partition with `error`, leaving the session unchanged.
 pub(super) fn refuse(context: &Context, request: &FetchRequest, error: ErrorCode) -> Response {
-    tracing::debug!(peer = %context.peer, client = context.client_id, ?error, "a fetch of a replica is refused");
+    tracing::debug!(peer = %context.peer, client = context.client_id, ?error, "rejected a fetch request");
     let topics = request.topics.iter().map(|topic| TopicData {
         name: topic.topic.0.clone(),
         topic_id: topic.topic_id,
@@ -56,7 +56,7 @@ pub(super) fn refuse(context: &Context, request: &FetchRequest, error: ErrorCode
     send(context, &response, Vec::new())
 }
 
-/// Reads what a follower names and what is new for it; everything if it says everything, or has not for a while.
+/// Reads the requested and the ready partitions, or the whole session when a full scan is due.
 pub(super) async fn read(
     context: &Context,
     request: &FetchRequest,
@@ -98,7 +98,7 @@ pub(super) async fn read(
     (keys, found)
 }
 
-/// A follower that is in sync is never held back.
+/// An in-sync follower counts against the quota but is never delayed (KIP-73).
 fn throttle(context: &Context, replica: &Partition, follower: BrokerId) -> Throttle {
     let Some(topic) = context.broker.replicas.topic_by_id(replica.id.topic_id) else {
         return Throttle::Exempt;

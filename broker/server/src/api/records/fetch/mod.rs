@@ -1,4 +1,4 @@
-//! Fetch (key 1): what to read comes from the request or its session, the bytes go out with `sendfile`.
+//! Fetch (key 1): resolves the fetch session (KIP-227), reads, and responds with file ranges for `sendfile`.
 
 mod follower;
 
@@ -33,7 +33,6 @@ const LEADER_HINTS_FROM: i16 = 12;
 const TOPIC_IDS_FROM: i16 = 13;
 const READ_COMMITTED: i8 = 1;
 
-/// Answers the request.
 pub async fn handle(context: &Context, request: FetchRequest) -> Response {
     let reader = match follower::reader_of(context, &request) {
         Ok(reader) => reader,
@@ -82,7 +81,7 @@ pub async fn handle(context: &Context, request: FetchRequest) -> Response {
     send(context, &response, slices)
 }
 
-/// A session that is worked on; given up if the request is not answered.
+/// A session checked out of the cache. It is abandoned if the request is cancelled.
 struct OpenSession<'a> {
     context: &'a Context,
     session: Option<SessionContext>,
@@ -163,7 +162,7 @@ fn read_request(reader: Reader, want: &FetchPartition, any_replica: bool) -> Rea
     }
 }
 
-/// What is read, with each partition's key and its index in the session.
+/// Resolves a consumer's session to reads; the two lists are parallel.
 fn targets(
     context: &Context,
     session: &SessionContext,
@@ -189,7 +188,7 @@ fn targets(
     (keys, targets)
 }
 
-/// The brokers of a consumer's rack, if it is to read from one of them rather than from here (KIP-392).
+/// The active brokers in the consumer's rack, or none if this broker should serve it (KIP-392).
 fn near(context: &Context, image: &Image, rack: &str) -> Vec<BrokerId> {
     let config = &context.broker.config;
     if rack.is_empty() || config.rack.as_deref() == Some(rack) || !config.selects_replicas_by_rack {
@@ -203,7 +202,7 @@ fn near(context: &Context, image: &Image, rack: &str) -> Vec<BrokerId> {
 fn limits(context: &Context, request: &FetchRequest, nothing_to_read: bool) -> FetchLimits {
     let broker_max = context.broker.config.fetch_max_bytes;
     let wait = u64::try_from(request.max_wait_ms).unwrap_or(0);
-    // With nothing to wait for, an answer at once would make the client ask in a tight loop.
+    // Responding immediately to an empty fetch would make the client spin.
     let min_bytes = if nothing_to_read { 1 } else { u64::try_from(request.min_bytes).unwrap_or(0) };
     let max_bytes = u64::try_from(request.max_bytes).unwrap_or(0).min(broker_max);
     FetchLimits {
@@ -317,7 +316,7 @@ fn partition_data(
     }
 }
 
-/// KIP-951: with an error of leadership goes who leads.
+/// The leader hint that accompanies a leadership error (KIP-951).
 fn current_leader(
     context: &Context,
     image: &Image,
@@ -352,7 +351,7 @@ fn endpoints(context: &Context, image: &Image, mut leaders: Vec<BrokerId>) -> Ve
     leaders.into_iter().filter_map(endpoint).collect()
 }
 
-/// Puts the files into the holes.
+/// Encodes the response and fills its record holes with `slices`, in order.
 fn send(context: &Context, response: &FetchResponse, slices: Vec<LogSlice>) -> Response {
     context.count_error(response.error_code);
     let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
@@ -360,7 +359,7 @@ fn send(context: &Context, response: &FetchResponse, slices: Vec<LogSlice>) -> R
     let parts = match encode(response, context.version, context.correlation_id) {
         Ok(parts) => parts,
         Err(error) => {
-            tracing::error!(%error, client = context.client_id, "closing: a fetch could not be answered");
+            tracing::error!(%error, client = context.client_id, "cannot encode the Fetch response; closing the connection");
             return Response::Close;
         }
     };

@@ -1,6 +1,6 @@
-//! Produce (key 0): validate, append, and wait as long as `acks` asks for.
+//! Produce (key 0): validates and appends batches, then waits as `acks` requires.
 //!
-//! All appends of a request happen before its first wait, in the order of the request.
+//! All appends happen in request order before the first suspension.
 
 use crate::api::Context;
 use crate::api::admission::ELEMENT_BYTES;
@@ -31,7 +31,7 @@ const ZSTD_FROM: i16 = 7;
 const LEADER_HINTS_FROM: i16 = 10;
 const RECORD_ERRORS_FROM: i16 = 8;
 
-/// An append whose answer must wait, and where that answer stands in the response.
+/// An append that awaits acknowledgement, with its indexes in the response.
 struct Waiting {
     topic: usize,
     partition: usize,
@@ -39,7 +39,6 @@ struct Waiting {
     wait: Wait,
 }
 
-/// Answers the request; with `acks=0` there is no answer.
 pub async fn handle(context: &Context, request: ProduceRequest) -> Response {
     let acks = request.acks;
     if let Some(error) = refused_whole(&request) {
@@ -54,7 +53,7 @@ pub async fn handle(context: &Context, request: ProduceRequest) -> Response {
         topics.push(topic);
     }
     if acks == 0 {
-        // A producer that gets no answers learns of a failure by losing its connection, as with Kafka.
+        // As in Kafka, closing the connection is the only way to report a failure with acks=0.
         let failed =
             topics.iter().flat_map(|topic| &topic.partition_responses).any(|one| one.error_code != 0);
         return if failed { Response::Close } else { Response::None };
@@ -84,7 +83,7 @@ fn refused_whole(request: &ProduceRequest) -> Option<ErrorCode> {
     if !(-1..=1).contains(&request.acks) {
         Some(ErrorCode::InvalidRequiredAcks)
     } else if request.transactional_id.is_some() {
-        // Transactions are not served: nothing may be written that looks like part of one.
+        // Transactions are unsupported, so no transactional record may reach a log.
         Some(ErrorCode::UnsupportedVersion)
     } else {
         None
@@ -138,7 +137,7 @@ fn append_topic(
                 } else {
                     context.replica(&records.name, index)
                 };
-                // It may have come in this instant; the client asks again.
+                // The replica may have been created since the first lookup; the client retries.
                 failed(index, missing.err().unwrap_or(ErrorCode::NotLeaderOrFollower), None)
             }
         };
@@ -303,13 +302,13 @@ async fn until(
 ) -> Result<(), ErrorCode> {
     match tokio::time::timeout_at(deadline, receiver).await {
         Ok(Ok(result)) => result,
-        // The replica went away without an answer.
+        // The replica was dropped during the wait.
         Ok(Err(_)) => Err(ErrorCode::NotLeaderOrFollower),
         Err(_) => Err(ErrorCode::RequestTimedOut),
     }
 }
 
-/// KIP-951: tells who leads now, so that the producer need not ask.
+/// Adds the current leaders, which saves the producer a Metadata request (KIP-951).
 fn add_leader_hints(context: &Context, response: &mut ProduceResponse) {
     let image = context.image();
     let mut leaders = Vec::new();

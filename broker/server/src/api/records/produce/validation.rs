@@ -1,13 +1,13 @@
-//! Where a produced batch is validated: on the network thread, unless its decompression is expensive.
+//! Validates produced batches on the network thread, unless decompression is expensive.
 
 use crate::api::Context;
 use ottla_records::validate::{self, ProduceError, ProduceRules, Validated};
 use ottla_records::{BatchError, Compression, CompressionError, RecordBatch};
 use std::time::Duration;
 
-/// The most that a network thread decompresses of one batch.
+/// The largest decompressed batch that is validated on a network thread.
 const INLINE_BYTES: usize = 2 << 20;
-/// A request that has had a network thread for this long decompresses the rest of its batches elsewhere.
+/// A request that has run this long decompresses its remaining batches off the network thread.
 const INLINE_TIME: Duration = Duration::from_millis(20);
 
 /// Validates `batch`; `None` if the broker is too busy to decompress it now.
