@@ -10,8 +10,8 @@ use tokio::net::TcpStream;
 /// detect a hung process, whose kernel keeps acknowledging.
 pub fn notice_silence(stream: &TcpStream, after: Duration) -> std::io::Result<()> {
     let socket = SockRef::from(stream);
-    let pace = (after / 3).max(Duration::from_secs(1));
-    socket.set_tcp_keepalive(&TcpKeepalive::new().with_time(pace).with_interval(pace))?;
+    let interval = (after / 3).max(Duration::from_secs(1));
+    socket.set_tcp_keepalive(&TcpKeepalive::new().with_time(interval).with_interval(interval))?;
     socket.set_tcp_user_timeout(Some(after))
 }
 
@@ -20,7 +20,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn probes_and_the_time_without_acknowledgement_are_set() {
+    async fn keepalive_and_user_timeout_are_set() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let stream = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         notice_silence(&stream, Duration::from_secs(3)).unwrap();

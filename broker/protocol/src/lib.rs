@@ -23,5 +23,5 @@ pub use kafka_protocol::messages;
 pub use kafka_protocol::protocol::StrBytes;
 pub use produce_request::ProduceRequest;
 pub use request::{DecodeError, RequestBody, decode_request, encode_request};
-pub use response::{EncodeError, api_versions_response, encode_response};
+pub use response::{EncodeError, api_versions_response, encode_raw_response, encode_response};
 pub use schema::count_elements;

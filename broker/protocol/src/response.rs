@@ -41,6 +41,17 @@ pub fn encode_response<T: Encodable>(
     Ok(out.freeze())
 }
 
+/// Frames an already encoded response of one of Ottla's own APIs, whose header is the same in all versions.
+pub fn encode_raw_response(key: ApiKey, correlation_id: i32, body: &[u8]) -> Result<Bytes, EncodeError> {
+    let mut out = frame_with_header(key, 0, correlation_id, body.len()).map_err(|reason| EncodeError {
+        key,
+        version: 0,
+        reason,
+    })?;
+    out.put_slice(body);
+    Ok(out.freeze())
+}
+
 /// Starts a frame for a body of exactly `body_bytes`.
 pub(crate) fn frame_with_header(
     key: ApiKey,

@@ -2,6 +2,7 @@
 
 mod api;
 mod bootstrap;
+mod broker;
 mod cleaner;
 pub mod config;
 mod fetcher;
@@ -13,7 +14,6 @@ pub mod observability;
 pub mod process;
 mod replicas;
 mod rpc;
-mod start;
 
-pub use api::services::Broker;
-pub use start::{Running, StartError, run, start};
+pub use bootstrap::error::StartError;
+pub use broker::{Broker, run};

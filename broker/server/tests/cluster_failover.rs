@@ -14,7 +14,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 const TOPIC: &str = "ledger";
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Three brokers on free ports of this machine; killed when dropped.
 struct Brokers {
@@ -76,7 +76,7 @@ impl Brokers {
                 }
             }
         };
-        tokio::time::timeout(PATIENCE, connecting).await.expect("a broker listens")
+        tokio::time::timeout(TIMEOUT, connecting).await.expect("a broker listens")
     }
 }
 
@@ -103,7 +103,7 @@ async fn wait_for_replicas(admin: &Admin, in_sync: usize) -> PartitionDescriptio
             }
         }
     };
-    tokio::time::timeout(PATIENCE, waiting).await.expect("the replicas come in sync")
+    tokio::time::timeout(TIMEOUT, waiting).await.expect("the replicas come in sync")
 }
 
 async fn create_topic(admin: &Admin) {
@@ -120,7 +120,7 @@ async fn create_topic(admin: &Admin) {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
-    tokio::time::timeout(PATIENCE, creating).await.expect("the topic is created");
+    tokio::time::timeout(TIMEOUT, creating).await.expect("the topic is created");
 }
 
 async fn produce(producer: &Producer, from: usize, to: usize) {
@@ -151,12 +151,12 @@ async fn read_all(client: Client, expected: usize) -> Vec<usize> {
             }
         }
     };
-    let _ = tokio::time::timeout(PATIENCE, reading).await;
+    let _ = tokio::time::timeout(TIMEOUT, reading).await;
     read
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_was_acknowledged_survives_killed_leaders_and_a_lost_disk() {
+async fn acknowledged_records_survive_killed_leaders_and_a_lost_disk() {
     let mut brokers = Brokers::start();
     let client = brokers.client().await;
     let admin = Admin::new(client.clone());

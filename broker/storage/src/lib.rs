@@ -23,6 +23,7 @@ mod segment;
 mod segment_lookup;
 pub mod sim_disk;
 
+pub use checkpoint::{Durability, replace_file};
 pub use config::LogConfig;
 pub use dirs::{
     Copied, CreateError, DirView, DirsError, DirsOptions, FailedLog, FutureView, HostedLog, LoadReport,

@@ -9,20 +9,20 @@ use tokio::io::AsyncReadExt;
 use tokio::net::tcp::OwnedReadHalf;
 
 /// Larger responses are read into a reusable buffer.
-const LARGE_ANSWER_BYTES: usize = 64 << 10;
+const LARGE_RESPONSE_BYTES: usize = 64 << 10;
 /// The reusable buffer is freed after this long without a response.
-const ROOM_KEPT: Duration = Duration::from_secs(5);
+const BUFFER_IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The buffer grows in steps as bytes arrive, so that a bogus length cannot exhaust memory.
-const ROOM_STEP_BYTES: usize = 1 << 20;
+const GROWTH_STEP_BYTES: usize = 1 << 20;
 
 pub(super) async fn read(mut half: OwnedReadHalf, shared: Arc<Shared>, max_bytes: usize) {
-    let mut room = BytesMut::new();
-    let why = loop {
-        match read_frame(&mut half, &mut room, max_bytes).await {
-            Ok(Some(answer)) => {
-                let id = answer.first_chunk::<4>().map(|bytes| i32::from_be_bytes(*bytes));
+    let mut buffer = BytesMut::new();
+    let reason = loop {
+        match read_frame(&mut half, &mut buffer, max_bytes).await {
+            Ok(Some(response)) => {
+                let id = response.first_chunk::<4>().map(|bytes| i32::from_be_bytes(*bytes));
                 match id.and_then(|id| shared.take(id)) {
-                    Some(asker) => drop(asker.send(Ok(answer))),
+                    Some(requester) => drop(requester.send(Ok(response))),
                     None => break Some("it answered what nobody asked".to_owned()),
                 }
             }
@@ -30,18 +30,18 @@ pub(super) async fn read(mut half: OwnedReadHalf, shared: Arc<Shared>, max_bytes
             Err(reason) => break Some(reason),
         }
     };
-    shared.close(&shared.closed(why));
+    shared.close(&shared.closed(reason));
 }
 
 /// Reads the next response, or `None` at the end of the stream. `buffer` is reused once the previous large
 /// response has been dropped. Small responses get their own allocation, so that holding one does not pin it.
 async fn read_frame(
     half: &mut OwnedReadHalf,
-    room: &mut BytesMut,
+    buffer: &mut BytesMut,
     max_bytes: usize,
 ) -> Result<Option<Bytes>, String> {
-    if room.capacity() > 0 && tokio::time::timeout(ROOM_KEPT, half.readable()).await.is_err() {
-        *room = BytesMut::new();
+    if buffer.capacity() > 0 && tokio::time::timeout(BUFFER_IDLE_TIMEOUT, half.readable()).await.is_err() {
+        *buffer = BytesMut::new();
     }
     let mut prefix = [0u8; LENGTH_BYTES];
     match half.read_exact(&mut prefix).await {
@@ -51,12 +51,12 @@ async fn read_frame(
     }
     let length = frame::length(prefix, max_bytes).map_err(|error| error.to_string())?;
     let mut own = BytesMut::new();
-    let body = if length > LARGE_ANSWER_BYTES { room } else { &mut own };
+    let body = if length > LARGE_RESPONSE_BYTES { buffer } else { &mut own };
     // Reclaiming the whole length up front avoids growing in steps.
     let _ = body.try_reclaim(length);
     while body.len() < length {
         let missing = length - body.len();
-        body.reserve(missing.min(ROOM_STEP_BYTES));
+        body.reserve(missing.min(GROWTH_STEP_BYTES));
         let read =
             half.read_buf(&mut (&mut *body).limit(missing)).await.map_err(|error| error.to_string())?;
         if read == 0 {
@@ -80,15 +80,15 @@ mod tests {
         (listener.accept().await.unwrap().0, reading.into_split().0)
     }
 
-    async fn answer(
+    async fn response(
         to: &mut TcpStream,
         half: &mut OwnedReadHalf,
-        room: &mut BytesMut,
+        buffer: &mut BytesMut,
         bytes: usize,
     ) -> Bytes {
         let mut frame = u32::try_from(bytes).unwrap().to_be_bytes().to_vec();
         frame.resize(LENGTH_BYTES + bytes, 7);
-        let (written, read) = tokio::join!(to.write_all(&frame), read_frame(half, room, 1 << 24));
+        let (written, read) = tokio::join!(to.write_all(&frame), read_frame(half, buffer, 1 << 24));
         written.unwrap();
         let read = read.unwrap().unwrap();
         assert_eq!(read, frame[LENGTH_BYTES..]);
@@ -96,24 +96,24 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn memory_of_a_large_answer_is_used_again_once_nobody_holds_it() {
-        let ((mut to, mut half), mut room) = (pair().await, BytesMut::new());
-        let first = answer(&mut to, &mut half, &mut room, 3 << 20).await;
-        let place = first.as_ptr();
+    async fn the_buffer_is_reused_once_the_previous_response_is_dropped() {
+        let ((mut to, mut half), mut buffer) = (pair().await, BytesMut::new());
+        let first = response(&mut to, &mut half, &mut buffer, 3 << 20).await;
+        let address = first.as_ptr();
         drop(first);
-        let second = answer(&mut to, &mut half, &mut room, 2 << 20).await;
-        assert_eq!(second.as_ptr(), place);
-        let third = answer(&mut to, &mut half, &mut room, 3 << 20).await;
+        let second = response(&mut to, &mut half, &mut buffer, 2 << 20).await;
+        assert_eq!(second.as_ptr(), address);
+        let third = response(&mut to, &mut half, &mut buffer, 3 << 20).await;
         assert_ne!(third.as_ptr(), second.as_ptr());
     }
 
     #[tokio::test]
-    async fn a_small_answer_holds_no_memory_of_large_ones() {
-        let ((mut to, mut half), mut room) = (pair().await, BytesMut::new());
-        drop(answer(&mut to, &mut half, &mut room, 3 << 20).await);
-        let kept = room.capacity();
-        let _small = answer(&mut to, &mut half, &mut room, 100).await;
-        assert_eq!(room.capacity(), kept);
-        assert!(room.try_reclaim(3 << 20));
+    async fn a_small_response_does_not_pin_the_buffer() {
+        let ((mut to, mut half), mut buffer) = (pair().await, BytesMut::new());
+        drop(response(&mut to, &mut half, &mut buffer, 3 << 20).await);
+        let kept = buffer.capacity();
+        let _small = response(&mut to, &mut half, &mut buffer, 100).await;
+        assert_eq!(buffer.capacity(), kept);
+        assert!(buffer.try_reclaim(3 << 20));
     }
 }

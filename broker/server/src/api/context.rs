@@ -1,7 +1,7 @@
 //! Per-request state and helpers shared by all handlers.
 
 use super::errors::ErrorCodes;
-use crate::api::services::Broker;
+use crate::api::services::Services;
 use crate::network::{ConnectionInfo, RepeatLimit, Request, Response, Retained};
 use crate::replicas::Partition;
 use kafka_protocol::protocol::Encodable;
@@ -15,7 +15,7 @@ use std::sync::Arc;
 /// A request's header and connection, and the broker services that handle it.
 #[derive(Debug)]
 pub struct Context {
-    pub broker: Arc<Broker>,
+    pub broker: Arc<Services>,
     pub key: ApiKey,
     pub version: i16,
     pub peer: std::net::SocketAddr,
@@ -31,7 +31,7 @@ pub struct Context {
 }
 
 impl Context {
-    pub fn new(broker: Arc<Broker>, key: ApiKey, request: &Request) -> Self {
+    pub fn new(broker: Arc<Services>, key: ApiKey, request: &Request) -> Self {
         Self {
             broker,
             key,

@@ -44,20 +44,20 @@ use self::records::{
     produce,
 };
 use self::topics::{create_partitions, create_topics, delete_topics, describe_topic_partitions, metadata};
-use crate::api::services::Broker;
+use crate::api::services::Services;
 use crate::network::{self, BoxFuture, Request, Response};
 use bytes::Bytes;
 use ottla_protocol::{ApiKey, RequestBody, api, decode_request};
 use ottla_types::ErrorCode;
 use std::sync::Arc;
 
-impl network::Handler for Broker {
+impl network::Handler for Services {
     fn handle(self: Arc<Self>, request: Request) -> BoxFuture<Response> {
         Box::pin(dispatch(self, request))
     }
 }
 
-async fn dispatch(broker: Arc<Broker>, request: Request) -> Response {
+async fn dispatch(broker: Arc<Services>, request: Request) -> Response {
     let key = request.header.api_key;
     let context = Context::new(broker, key, &request);
     if key == ApiKey::ApiVersions {

@@ -1,91 +1,77 @@
-//! Who answers requests while a broker starts: other brokers are answered at once, clients when it may lead.
+//! Routes requests during and after startup.
+//!
+//! Other brokers are served from the start, because forming the quorum depends on it. Clients are served only
+//! once this broker has been unfenced.
 
-use super::inter_broker::{Cluster, is_for_brokers};
-use crate::api::services::Broker;
+use super::inter_broker::InterBrokerApi;
 use crate::network::{BoxFuture, ConnectionInfo, Handler, Request, Response};
 use crate::observability::http::Health;
 use ottla_protocol::ApiKey;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::watch;
+use tokio::sync::SetOnce;
 
-/// How long a client's request waits for the broker to be ready before its connection is closed, so that the client
-/// looks for another.
-const PATIENCE: Duration = Duration::from_secs(2);
+/// How long a client's request waits for startup. Then its connection is closed, so that it tries another broker.
+const STARTUP_WAIT: Duration = Duration::from_secs(2);
 
-/// Stands before the broker.
-#[derive(Debug)]
-pub struct Gate {
-    cluster: Arc<Cluster>,
-    broker: OnceLock<Arc<Broker>>,
-    open: watch::Sender<bool>,
+/// The handler of all listeners and of the health probes.
+pub struct StartupGate {
+    inter_broker: Arc<InterBrokerApi>,
+    started: SetOnce<Started>,
 }
 
-impl Gate {
-    /// A closed gate.
-    pub fn new(cluster: Arc<Cluster>) -> Arc<Self> {
-        Arc::new(Self { cluster, broker: OnceLock::new(), open: watch::channel(false).0 })
+struct Started {
+    clients: Arc<dyn Handler>,
+    health: Arc<dyn Health>,
+}
+
+impl StartupGate {
+    pub fn new(inter_broker: Arc<InterBrokerApi>) -> Arc<Self> {
+        Arc::new(Self { inter_broker, started: SetOnce::new() })
     }
 
-    /// Lets clients in.
-    pub fn open(&self, broker: Arc<Broker>) {
-        let _ = self.broker.set(broker);
-        self.open.send_replace(true);
-    }
-
-    async fn wait(&self) -> Option<&Arc<Broker>> {
-        let mut open = self.open.subscribe();
-        let opened = tokio::time::timeout(PATIENCE, open.wait_for(|open| *open)).await;
-        drop(opened);
-        self.broker.get()
+    /// Starts serving clients, including those that are waiting.
+    pub fn open(&self, clients: Arc<dyn Handler>, health: Arc<dyn Health>) {
+        assert!(self.started.set(Started { clients, health }).is_ok(), "the gate is opened once");
     }
 }
 
-impl Handler for Gate {
+impl Handler for StartupGate {
     fn handle(self: Arc<Self>, request: Request) -> BoxFuture<Response> {
-        if request.header.api_key == ApiKey::PeerProgress {
-            return Box::pin(self.cluster.clone().tell_progress(self.broker.get().cloned(), request));
-        }
-        if is_for_brokers(request.header.api_key) {
-            return Box::pin(self.cluster.clone().answer(request));
-        }
-        if let Some(broker) = self.broker.get() {
-            return broker.clone().handle(request);
-        }
-        if request.header.api_key == ApiKey::Produce {
-            // A request that waited here could be overtaken by the producer's next one.
-            return Box::pin(std::future::ready(Response::Close));
-        }
-        Box::pin(async move {
-            match self.wait().await {
-                Some(broker) => broker.clone().handle(request).await,
-                None => Response::Close,
+        match (request.header.api_key, self.started.get()) {
+            (ApiKey::PeerHello | ApiKey::PeerQuorum | ApiKey::PeerAsk | ApiKey::PeerNudge, _) => {
+                Box::pin(self.inter_broker.clone().handle(request))
             }
-        })
+            (ApiKey::PeerProgress, Some(_)) => Box::pin(self.inter_broker.clone().handle_progress(request)),
+            (_, Some(started)) => started.clients.clone().handle(request),
+            // A produce request that waited here could be overtaken by the producer's next one.
+            (ApiKey::Produce | ApiKey::PeerProgress, None) => Box::pin(std::future::ready(Response::Close)),
+            (_, None) => Box::pin(async move {
+                match tokio::time::timeout(STARTUP_WAIT, self.started.wait()).await {
+                    Ok(started) => started.clients.clone().handle(request).await,
+                    Err(_) => Response::Close,
+                }
+            }),
+        }
     }
 
     fn connection_closed(&self, connection: &ConnectionInfo) {
-        self.cluster.connection_closed(connection.id);
-        if let Some(broker) = self.broker.get() {
-            broker.connection_closed(connection);
+        self.inter_broker.connection_closed(connection.id);
+        if let Some(started) = self.started.get() {
+            started.clients.connection_closed(connection);
         }
     }
 }
 
-impl Health for Gate {
+impl Health for StartupGate {
     fn live(&self) -> Result<(), String> {
-        self.broker.get().map_or(Ok(()), |broker| broker.live())
+        self.started.get().map_or(Ok(()), |started| started.health.live())
     }
 
     fn ready(&self) -> Result<(), String> {
-        let phase = match self.broker.get() {
-            Some(broker) => return broker.ready(),
-            None if self.cluster.peers.cluster_id().is_none() => {
-                "looking for the other brokers of controller.quorum.voters or controller.quorum.bootstrap.servers"
-            }
-            None if self.cluster.epoch().is_none() => "loading logs, or waiting for a controller",
-            None => "registered but fenced; the controller must be able to reach advertised.listeners",
-        };
-        Err(format!("starting: {phase}"))
+        match self.started.get() {
+            Some(started) => started.health.ready(),
+            None => Err(format!("starting: {}", self.inter_broker.startup_phase())),
+        }
     }
 }

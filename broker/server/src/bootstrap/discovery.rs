@@ -8,42 +8,46 @@
 //!
 //! Invariant: at most one candidacy ever holds a majority of the votes.
 
-use super::founding_vote::{Grant, Promise};
-use super::seeds::Targets;
+use super::founding_vote::{Vote, VoteFile};
+use super::seeds::Seeds;
 use crate::config::BrokerConfig;
-use crate::rpc::wire::{Hello, HelloAnswer};
+use crate::metadata::Metadata;
+use crate::rpc::wire::{Handshake, HandshakeResponse};
 use crate::rpc::{Peers, handshake};
+use ottla_storage::{Disk, MetaProperties};
 use ottla_types::{BrokerId, Uuid, base64_uuid};
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// The pause between two rounds of handshakes.
-const ROUND: Duration = Duration::from_millis(25);
-const PATIENCE: Duration = Duration::from_millis(500);
+const ROUND_INTERVAL: Duration = Duration::from_millis(25);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_millis(500);
 /// Shorter, because a restarting member must not be held up by peers that are down.
-const MEMBER_PATIENCE: Duration = Duration::from_millis(300);
+const REJOIN_HANDSHAKE_TIMEOUT: Duration = Duration::from_millis(300);
 
+/// The timeout of, and the pause between, the handshakes of [`probe_seeds`].
+const PROBE_INTERVAL: Duration = Duration::from_millis(200);
 /// The interval between warnings while too few brokers are reachable.
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
 /// How a broker enters its cluster. The strings are cluster ids.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Beginning {
+pub enum BootstrapMode {
     /// No quorum is configured, so the broker is a cluster of its own.
-    Alone,
+    Standalone,
     /// The data directory already belongs to the cluster.
-    Member(String),
+    Rejoin(String),
     /// The data directory is empty and a seed belongs to the cluster.
-    Joins(String),
+    Join(String),
     /// This broker won the founding election and writes the first snapshot.
-    Founds(String),
+    Found(String),
 }
 
 /// An error that prevents a broker from entering a cluster.
 #[derive(Debug, thiserror::Error)]
-pub enum DiscoverError {
+pub enum DiscoveryError {
     #[error(
         "this broker's data belongs to cluster {ours}, but broker {peer} at {address} is of cluster {theirs}: \
          give it the data directory of its cluster, or an empty one"
@@ -55,56 +59,56 @@ pub enum DiscoverError {
 
 /// This broker's side of the founding election, shared by discovery and the handshake handler.
 #[derive(Debug, Default)]
-pub struct Standing {
+pub struct FoundingState {
     state: Mutex<State>,
 }
 
 #[derive(Debug, Default)]
 struct State {
-    promise: Option<Promise>,
+    vote_file: Option<VoteFile>,
     candidate: Option<Uuid>,
-    member: bool,
+    is_member: bool,
 }
 
-impl Standing {
+impl FoundingState {
     /// Returns whether the sender of `handshake` holds this broker's vote, and this broker's own candidacy.
-    pub fn answer(&self, me: BrokerId, hello: &Hello) -> (bool, Option<Uuid>) {
+    pub fn handle_handshake(&self, me: BrokerId, handshake: &Handshake) -> (bool, Option<Uuid>) {
         let mut state = self.state.lock();
-        state.hear(hello.from, hello.cluster_id.is_some(), hello.candidate);
-        let granted = hello.wants_grant
-            && hello.from != me
-            && hello.candidate.is_some_and(|token| state.grant(Grant { to: hello.from, token }));
+        state.observe(handshake.from, handshake.cluster_id.is_some(), handshake.candidate);
+        let granted = handshake.wants_grant
+            && handshake.from != me
+            && handshake.candidate.is_some_and(|token| state.cast_vote(Vote { to: handshake.from, token }));
         (granted, state.candidate)
     }
 
     /// Ends the election for this broker. Call it only once the initial metadata is durable.
-    pub fn settle(&self) {
+    pub fn finish(&self) {
         let mut state = self.state.lock();
-        state.member = true;
+        state.is_member = true;
         state.candidate = None;
-        if let Some(promise) = &mut state.promise {
-            promise.forget();
+        if let Some(vote_file) = &mut state.vote_file {
+            vote_file.delete();
         }
     }
 }
 
 impl State {
     /// Withdraws the vote if it was cast for a candidacy that `from` has abandoned.
-    fn hear(&mut self, from: BrokerId, is_member: bool, candidate: Option<Uuid>) {
-        let Some(promise) = &mut self.promise else { return };
-        let is_over = promise
-            .grant()
-            .is_some_and(|grant| grant.to == from && candidate != Some(grant.token) && !is_member);
-        if is_over && let Err(error) = promise.set_grant(None) {
+    fn observe(&mut self, from: BrokerId, is_member: bool, candidate: Option<Uuid>) {
+        let Some(vote_file) = &mut self.vote_file else { return };
+        let is_abandoned = vote_file
+            .vote()
+            .is_some_and(|vote| vote.to == from && candidate != Some(vote.token) && !is_member);
+        if is_abandoned && let Err(error) = vote_file.set_vote(None) {
             tracing::error!(%error, "a grant could not be taken back");
         }
     }
 
-    fn grant(&mut self, grant: Grant) -> bool {
-        let Some(promise) = self.promise.as_mut().filter(|_| !self.member) else { return false };
-        match promise.grant() {
-            Some(given) => given == grant,
-            None => match promise.set_grant(Some(grant)) {
+    fn cast_vote(&mut self, vote: Vote) -> bool {
+        let Some(vote_file) = self.vote_file.as_mut().filter(|_| !self.is_member) else { return false };
+        match vote_file.vote() {
+            Some(cast) => cast == vote,
+            None => match vote_file.set_vote(Some(vote)) {
                 Ok(()) => true,
                 Err(error) => {
                     tracing::error!(%error, "a grant could not be given");
@@ -116,116 +120,127 @@ impl State {
 }
 
 /// Determines the bootstrap mode. An empty broker waits here until it can join or found a cluster.
-pub async fn begin(
+pub async fn discover(
     config: &BrokerConfig,
-    targets: &Targets,
+    disk: &Arc<dyn Disk>,
     peers: &Peers,
-    standing: &Standing,
-) -> Result<Beginning, DiscoverError> {
-    if targets.is_empty() {
-        return Ok(Beginning::Alone);
+    founding_state: &FoundingState,
+) -> Result<BootstrapMode, DiscoveryError> {
+    let seeds = &config.quorum;
+    if seeds.is_empty() {
+        return Ok(BootstrapMode::Standalone);
     }
-    for (id, address) in targets.voters() {
-        peers.book().meet(*id, address);
+    for (id, address) in seeds.voters() {
+        peers.addresses().record(*id, address);
     }
-    let on_disk = config.log_dirs.iter().find_map(|dir| cluster_on_disk(dir));
-    let Some(dir) = config.log_dirs.first() else { return Ok(Beginning::Alone) };
-    let promise = Promise::open(dir)?;
-    let founding = promise.founding().map(str::to_owned);
+    let on_disk = config.log_dirs.iter().find_map(|dir| MetaProperties::read_cluster_id(&**disk, dir));
+    let Some(dir) = config.log_dirs.first() else { return Ok(BootstrapMode::Standalone) };
+    let vote_file = VoteFile::open(disk.clone(), dir)?;
+    let founding = vote_file.founding().map(str::to_owned);
     {
-        let mut state = standing.state.lock();
-        state.promise = Some(promise);
-        state.member = on_disk.is_some() || founding.is_some();
+        let mut state = founding_state.state.lock();
+        state.vote_file = Some(vote_file);
+        state.is_member = on_disk.is_some() || founding.is_some();
     }
     if let Some(cluster_id) = founding {
         // This broker won before it restarted, and its votes cannot have been withdrawn since.
-        return Ok(Beginning::Founds(cluster_id));
+        return Ok(BootstrapMode::Found(cluster_id));
     }
     if let Some(ours) = on_disk {
-        return member(config.node_id, ours, targets, peers).await;
+        return rejoin(config.node_id, ours, seeds, peers).await;
     }
     tracing::info!("an empty data directory: looking for a cluster");
-    let fresh_id = config.cluster_id.clone();
-    let mut round = Round { me: config.node_id, targets, peers, standing, fresh_id, warned: Instant::now() };
+    let configured_cluster_id = config.cluster_id.clone();
+    let mut election = Election {
+        me: config.node_id,
+        seeds,
+        peers,
+        founding_state,
+        configured_cluster_id,
+        warned: Instant::now(),
+    };
     loop {
-        if let Some(beginning) = round.greet().await? {
-            return Ok(beginning);
+        if let Some(mode) = election.run_round().await? {
+            return Ok(mode);
         }
-        tokio::time::sleep(ROUND).await;
+        tokio::time::sleep(ROUND_INTERVAL).await;
     }
 }
 
-async fn member(
+async fn rejoin(
     me: BrokerId,
     ours: String,
-    targets: &Targets,
+    seeds: &Seeds,
     peers: &Peers,
-) -> Result<Beginning, DiscoverError> {
-    let hello = Hello::new(me, Some(&ours));
-    for (address, answer) in handshake::all(&targets.addresses().await, &hello, MEMBER_PATIENCE).await {
-        if let Some(theirs) = answer.cluster_id.as_ref().filter(|theirs| **theirs != ours) {
-            let (peer, theirs) = (answer.node, theirs.clone());
-            return Err(DiscoverError::OtherCluster { ours, theirs, peer, address });
+) -> Result<BootstrapMode, DiscoveryError> {
+    let handshake = Handshake::new(me, Some(&ours));
+    for (address, response) in
+        handshake::all(&seeds.addresses().await, &handshake, REJOIN_HANDSHAKE_TIMEOUT).await
+    {
+        if let Some(theirs) = response.cluster_id.as_ref().filter(|theirs| **theirs != ours) {
+            let (peer, theirs) = (response.node, theirs.clone());
+            return Err(DiscoveryError::OtherCluster { ours, theirs, peer, address });
         }
-        meet(peers, me, &address, &answer);
+        record_addresses(peers, me, &address, &response);
     }
-    Ok(Beginning::Member(ours))
+    Ok(BootstrapMode::Rejoin(ours))
 }
 
-struct Round<'a> {
+struct Election<'a> {
     me: BrokerId,
-    targets: &'a Targets,
+    seeds: &'a Seeds,
     peers: &'a Peers,
-    standing: &'a Standing,
-    fresh_id: Option<String>,
+    founding_state: &'a FoundingState,
+    configured_cluster_id: Option<String>,
     warned: Instant,
 }
 
-impl Round<'_> {
-    async fn greet(&mut self) -> Result<Option<Beginning>, DiscoverError> {
-        let candidate = self.standing.state.lock().candidate;
-        let hello = Hello { from: self.me, cluster_id: None, candidate, wants_grant: candidate.is_some() };
-        let addresses = self.targets.addresses().await;
-        let answers = handshake::all(&addresses, &hello, PATIENCE).await;
-        for (address, answer) in &answers {
-            meet(self.peers, self.me, address, answer);
-            if let Some(cluster_id) = &answer.cluster_id {
-                tracing::info!(cluster_id, broker = %answer.node, "found a cluster to join");
-                return Ok(Some(Beginning::Joins(cluster_id.clone())));
+impl Election<'_> {
+    async fn run_round(&mut self) -> Result<Option<BootstrapMode>, DiscoveryError> {
+        let candidate = self.founding_state.state.lock().candidate;
+        let handshake =
+            Handshake { from: self.me, cluster_id: None, candidate, wants_grant: candidate.is_some() };
+        let addresses = self.seeds.addresses().await;
+        let responses = handshake::all(&addresses, &handshake, HANDSHAKE_TIMEOUT).await;
+        for (address, response) in &responses {
+            record_addresses(self.peers, self.me, address, response);
+            if let Some(cluster_id) = &response.cluster_id {
+                tracing::info!(cluster_id, broker = %response.node, "found a cluster to join");
+                return Ok(Some(BootstrapMode::Join(cluster_id.clone())));
             }
         }
-        let mut there: BTreeSet<BrokerId> = answers.iter().map(|(_, answer)| answer.node).collect();
-        let doubled = answers.len().saturating_sub(there.len());
-        let founders = self.targets.founders(addresses.len(), doubled);
+        let mut reachable: BTreeSet<BrokerId> = responses.iter().map(|(_, response)| response.node).collect();
+        let duplicates = responses.len().saturating_sub(reachable.len());
+        let founders = self.seeds.founders(addresses.len(), duplicates);
         // A broker that the configuration does not name can only join a cluster.
-        there.extend(self.targets.counts_in(self.me).then_some(self.me));
+        reachable.extend(self.seeds.counts_self(self.me).then_some(self.me));
         if self.warned.elapsed() >= WARNING_INTERVAL {
             self.warned = Instant::now();
             tracing::warn!(
                 ?addresses,
-                reachable = there.len(),
+                reachable = reachable.len(),
                 required = founders / 2 + 1,
                 "found no cluster to join and too few brokers to form one; check controller.quorum.voters, \
                  controller.quorum.bootstrap.servers and ottla.founding.brokers"
             );
         }
-        self.decide(&there, founders, candidate, &answers)
+        self.decide(&reachable, founders, candidate, &responses)
     }
 
     fn decide(
         &mut self,
-        there: &BTreeSet<BrokerId>,
+        reachable: &BTreeSet<BrokerId>,
         founders: usize,
         candidate: Option<Uuid>,
-        answers: &[(String, HelloAnswer)],
-    ) -> Result<Option<Beginning>, DiscoverError> {
-        let mut state = self.standing.state.lock();
-        for (_, answer) in answers {
-            state.hear(answer.node, false, answer.candidate);
+        responses: &[(String, HandshakeResponse)],
+    ) -> Result<Option<BootstrapMode>, DiscoveryError> {
+        let mut state = self.founding_state.state.lock();
+        for (_, response) in responses {
+            state.observe(response.node, false, response.candidate);
         }
-        if there.len() * 2 <= founders || there.first() != Some(&self.me) {
+        if reachable.len() * 2 <= founders || reachable.first() != Some(&self.me) {
             state.candidate = None;
-            state.hear(self.me, false, None);
+            state.observe(self.me, false, None);
             return Ok(None);
         }
         let Some(token) = candidate else {
@@ -233,71 +248,94 @@ impl Round<'_> {
             return Ok(None);
         };
         // The broker's own vote may still be held by a candidacy from before its restart.
-        state.hear(self.me, false, Some(token));
-        let mine = state.grant(Grant { to: self.me, token });
-        let granting = answers.iter().filter(|(_, answer)| answer.granted && answer.node != self.me);
-        let grants: BTreeSet<BrokerId> = granting.map(|(_, answer)| answer.node).collect();
-        if (grants.len() + usize::from(mine)) * 2 <= founders {
+        state.observe(self.me, false, Some(token));
+        let has_own_vote = state.cast_vote(Vote { to: self.me, token });
+        let voting = responses.iter().filter(|(_, response)| response.granted && response.node != self.me);
+        let votes: BTreeSet<BrokerId> = voting.map(|(_, response)| response.node).collect();
+        if (votes.len() + usize::from(has_own_vote)) * 2 <= founders {
             return Ok(None);
         }
-        let cluster_id = self.fresh_id.clone().unwrap_or_else(|| base64_uuid(Uuid::new_v4()));
-        if let Some(promise) = &mut state.promise {
-            promise.set_founding(&cluster_id)?;
+        let cluster_id = self.configured_cluster_id.clone().unwrap_or_else(|| base64_uuid(Uuid::new_v4()));
+        if let Some(vote_file) = &mut state.vote_file {
+            vote_file.set_founding(&cluster_id)?;
         }
-        tracing::info!(cluster_id, grants = grants.len() + usize::from(mine), "founding a cluster");
-        Ok(Some(Beginning::Founds(cluster_id)))
+        tracing::info!(cluster_id, votes = votes.len() + usize::from(has_own_vote), "founding a cluster");
+        Ok(Some(BootstrapMode::Found(cluster_id)))
     }
 }
 
 /// Records the responder's address, and those of its peers that were unknown here.
-pub fn meet(peers: &Peers, me: BrokerId, address: &str, answer: &HelloAnswer) {
-    if answer.node == me {
+fn record_addresses(peers: &Peers, me: BrokerId, address: &str, response: &HandshakeResponse) {
+    if response.node == me {
         return;
     }
-    for (id, at) in &answer.addresses {
-        if *id != me && peers.book().address(*id).is_none() {
-            peers.book().meet(*id, at);
+    for (id, at) in &response.addresses {
+        if *id != me && peers.addresses().address(*id).is_none() {
+            peers.addresses().record(*id, at);
         }
     }
-    peers.book().meet(answer.node, address);
+    peers.addresses().record(response.node, address);
 }
 
-fn cluster_on_disk(dir: &Path) -> Option<String> {
-    let text = std::fs::read_to_string(dir.join("meta.properties")).ok()?;
-    text.lines().find_map(|line| line.strip_prefix("cluster.id=")).map(|id| id.trim().to_owned())
+/// Refreshes the peers' addresses from the seeds whenever no quorum leader is known. After a restart of the
+/// whole cluster, every broker may have a new address.
+pub async fn probe_seeds(seeds: Seeds, peers: Arc<Peers>, metadata: Arc<Metadata>) {
+    if seeds.is_empty() {
+        return;
+    }
+    let request = Handshake::new(peers.broker_id(), peers.cluster_id());
+    loop {
+        if metadata.controller().node.is_none() {
+            for (address, response) in
+                handshake::all(&seeds.addresses().await, &request, PROBE_INTERVAL).await
+            {
+                if response.cluster_id == request.cluster_id {
+                    record_addresses(&peers, request.from, &address, &response);
+                }
+            }
+        }
+        tokio::time::sleep(PROBE_INTERVAL).await;
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::path::Path;
 
-    fn empty(dir: &Path) -> Standing {
-        let state = State { promise: Some(Promise::open(dir).unwrap()), ..State::default() };
-        Standing { state: Mutex::new(state) }
+    fn empty(dir: &Path) -> FoundingState {
+        let state = State {
+            vote_file: Some(VoteFile::open(Arc::new(ottla_storage::FsDisk), dir).unwrap()),
+            ..State::default()
+        };
+        FoundingState { state: Mutex::new(state) }
     }
 
-    fn asks(from: i32, token: u128, wants_grant: bool) -> Hello {
+    fn handshake(from: i32, token: u128, wants_grant: bool) -> Handshake {
         let candidate = (token != 0).then_some(Uuid::from_u128(token));
-        Hello { from: BrokerId(from), cluster_id: None, candidate, wants_grant }
+        Handshake { from: BrokerId(from), cluster_id: None, candidate, wants_grant }
     }
 
     #[test]
-    fn a_broker_grants_once_until_that_candidature_is_over() {
+    fn a_broker_votes_once_until_the_candidacy_ends() {
         let dir = tempfile::tempdir().unwrap();
-        let standing = empty(dir.path());
+        let founding_state = empty(dir.path());
         let me = BrokerId(9);
-        assert!(standing.answer(me, &asks(1, 5, true)).0);
-        assert!(standing.answer(me, &asks(1, 5, true)).0, "the same candidature keeps it");
-        assert!(!standing.answer(me, &asks(2, 6, true)).0);
+        assert!(founding_state.handle_handshake(me, &handshake(1, 5, true)).0);
+        assert!(
+            founding_state.handle_handshake(me, &handshake(1, 5, true)).0,
+            "the same candidature keeps it"
+        );
+        assert!(!founding_state.handle_handshake(me, &handshake(2, 6, true)).0);
         // Broker 1 restarted with an empty disk, so it can no longer count the vote.
-        assert!(!standing.answer(me, &asks(1, 0, false)).0);
-        assert!(standing.answer(me, &asks(2, 6, true)).0);
+        assert!(!founding_state.handle_handshake(me, &handshake(1, 0, false)).0);
+        assert!(founding_state.handle_handshake(me, &handshake(2, 6, true)).0);
     }
 
     #[test]
-    fn a_grant_survives_a_restart() {
+    fn a_vote_survives_a_restart() {
         let dir = tempfile::tempdir().unwrap();
-        assert!(empty(dir.path()).answer(BrokerId(9), &asks(1, 5, true)).0);
-        assert!(!empty(dir.path()).answer(BrokerId(9), &asks(2, 6, true)).0);
+        assert!(empty(dir.path()).handle_handshake(BrokerId(9), &handshake(1, 5, true)).0);
+        assert!(!empty(dir.path()).handle_handshake(BrokerId(9), &handshake(2, 6, true)).0);
     }
 }

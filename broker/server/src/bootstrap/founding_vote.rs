@@ -2,17 +2,18 @@
 //!
 //! Invariant: a vote is on disk before the candidate learns of it.
 
+use ottla_storage::{Disk, Durability, replace_file};
 use ottla_types::{BrokerId, Uuid};
 use serde::{Deserialize, Serialize};
-use std::fs;
-use std::io::{self, Write};
+use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 const FILE: &str = "founding.json";
 
 /// A vote for one candidacy of one broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Grant {
+pub struct Vote {
     pub to: BrokerId,
     /// Identifies the candidacy; a broker draws a new token each time it becomes a candidate.
     pub token: Uuid,
@@ -20,31 +21,32 @@ pub struct Grant {
 
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Content {
-    grant: Option<Grant>,
+    grant: Option<Vote>,
     founding: Option<String>,
 }
 
 /// The file `founding.json`. A failed write leaves the state in memory unchanged.
 #[derive(Debug)]
-pub struct Promise {
+pub struct VoteFile {
+    disk: Arc<dyn Disk>,
     path: PathBuf,
     content: Content,
 }
 
-impl Promise {
+impl VoteFile {
     /// Reads the file if it exists. A malformed file is an error, since ignoring it could mean voting twice.
-    pub fn open(dir: &Path) -> io::Result<Self> {
-        fs::create_dir_all(dir)?;
+    pub fn open(disk: Arc<dyn Disk>, dir: &Path) -> io::Result<Self> {
+        disk.create_dir_all(dir)?;
         let path = dir.join(FILE);
-        let content = match fs::read(&path) {
+        let content = match disk.read_all(&path) {
             Ok(bytes) => serde_json::from_slice(&bytes).map_err(io::Error::other)?,
             Err(error) if error.kind() == io::ErrorKind::NotFound => Content::default(),
             Err(error) => return Err(error),
         };
-        Ok(Self { path, content })
+        Ok(Self { disk, path, content })
     }
 
-    pub fn grant(&self) -> Option<Grant> {
+    pub fn vote(&self) -> Option<Vote> {
         self.content.grant
     }
 
@@ -54,7 +56,7 @@ impl Promise {
     }
 
     /// Casts or withdraws the vote durably.
-    pub fn set_grant(&mut self, grant: Option<Grant>) -> io::Result<()> {
+    pub fn set_vote(&mut self, grant: Option<Vote>) -> io::Result<()> {
         if self.content.grant != grant {
             self.save(Content { grant, founding: self.content.founding.clone() })?;
         }
@@ -67,9 +69,9 @@ impl Promise {
     }
 
     /// Deletes the file, which is obsolete once the broker belongs to a cluster.
-    pub fn forget(&mut self) {
+    pub fn delete(&mut self) {
         self.content = Content::default();
-        if let Err(error) = fs::remove_file(&self.path)
+        if let Err(error) = self.disk.remove_file(&self.path)
             && error.kind() != io::ErrorKind::NotFound
         {
             tracing::warn!(%error, path = %self.path.display(), "could not be removed");
@@ -78,14 +80,7 @@ impl Promise {
 
     fn save(&mut self, content: Content) -> io::Result<()> {
         let bytes = serde_json::to_vec(&content)?;
-        let temporary = self.path.with_extension("tmp");
-        let mut file = fs::File::create(&temporary)?;
-        file.write_all(&bytes)?;
-        file.sync_all()?;
-        fs::rename(&temporary, &self.path)?;
-        if let Some(dir) = self.path.parent() {
-            fs::File::open(dir)?.sync_all()?;
-        }
+        replace_file(&*self.disk, &self.path, &bytes, Durability::Synced).map_err(|error| error.source)?;
         self.content = content;
         Ok(())
     }
@@ -94,17 +89,18 @@ impl Promise {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use ottla_storage::FsDisk;
 
     #[test]
-    fn promises_survive_a_restart_until_they_are_forgotten() {
+    fn the_state_survives_a_restart_until_it_is_deleted() {
         let dir = tempfile::tempdir().unwrap();
-        let grant = Grant { to: BrokerId(3), token: Uuid::from_u128(7) };
-        let mut promise = Promise::open(dir.path()).unwrap();
-        promise.set_grant(Some(grant)).unwrap();
-        promise.set_founding("abc").unwrap();
-        let mut again = Promise::open(dir.path()).unwrap();
-        assert_eq!((again.grant(), again.founding()), (Some(grant), Some("abc")));
-        again.forget();
-        assert_eq!(Promise::open(dir.path()).unwrap().grant(), None);
+        let grant = Vote { to: BrokerId(3), token: Uuid::from_u128(7) };
+        let mut vote_file = VoteFile::open(Arc::new(FsDisk), dir.path()).unwrap();
+        vote_file.set_vote(Some(grant)).unwrap();
+        vote_file.set_founding("abc").unwrap();
+        let mut reopened = VoteFile::open(Arc::new(FsDisk), dir.path()).unwrap();
+        assert_eq!((reopened.vote(), reopened.founding()), (Some(grant), Some("abc")));
+        reopened.delete();
+        assert_eq!(VoteFile::open(Arc::new(FsDisk), dir.path()).unwrap().vote(), None);
     }
 }

@@ -1,6 +1,7 @@
 //! Startup steps that precede registration: finding or founding a cluster and joining its quorum.
 
 pub mod discovery;
+pub mod error;
 pub mod founding_vote;
 pub mod quorum;
 pub mod rack;

@@ -1,36 +1,37 @@
-//! The broker's part of the metadata quorum, from its log on disk to two running threads.
+//! Starts this broker's member of the metadata quorum: recovers its log, loads the replicas' logs, and
+//! launches the node and the publisher.
 
-use crate::bootstrap::discovery::Beginning;
+use super::error::StartError;
+use crate::bootstrap::discovery::BootstrapMode;
 use crate::config::BrokerConfig;
 use crate::fetcher::ReplicaFetcherManager;
-use crate::membership::lifecycle::Identity;
+use crate::membership::identity::Identity;
 use crate::metadata::controller_config;
 use crate::metadata::node::{self, Node, NodeError};
 use crate::metadata::publisher::{self, Publication, Publisher};
 use crate::metadata::recovery;
-use crate::metadata::{Controller, Metadata};
-use crate::observability::diagnostics::Diagnostics;
+use crate::metadata::{Metadata, QuorumLeader};
 use crate::observability::metrics::Metrics;
 use crate::process::clock::Clock;
 use crate::replicas::apply::ReplicaApplier;
 use crate::replicas::{Outbox, Replicas};
 use crate::rpc::Peers;
-use crate::start::StartError;
 use bytes::Bytes;
+use ottla_core::diagnostics::ClusterEvents;
 use ottla_core::metadata::{Image, ImageDelta, NodeId};
 use ottla_core::quorum::{Config as QuorumConfig, Quorum, SNAPSHOT_AFTER_BYTES};
 use ottla_storage::{LogDir, LogDirs, MetadataLog, MetadataLogError, OpenError};
-use ottla_types::DirectoryId;
 use ottla_types::{BrokerId, broker_key};
+use parking_lot::Mutex;
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// The handle to it, and what it runs on.
-pub struct MetadataParts {
-    pub diagnostics: Arc<Diagnostics>,
+/// The handles of a started metadata node and its publisher.
+pub struct RunningNode {
+    /// The changes of the local controller that have not been logged yet.
+    pub events: Arc<Mutex<ClusterEvents>>,
     pub metadata: Arc<Metadata>,
-    pub identity: Identity,
     pub threads: Vec<std::thread::JoinHandle<()>>,
     pub failure: Failure,
 }
@@ -45,7 +46,7 @@ pub struct Failure {
 }
 
 impl Failure {
-    /// Waits for the first of them. Cancel safe.
+    /// Waits for the first failure. Cancel safe.
     pub async fn wait(&mut self) -> StartError {
         loop {
             match (tokio::time::timeout(DIRECTORY_CHECK, &mut self.node).await, self.log_dir.offline_reason())
@@ -59,8 +60,8 @@ impl Failure {
     }
 }
 
-/// What the metadata node is made with.
-pub struct ForMetadata<'a> {
+/// The components that the node and the publisher act on.
+pub struct NodeDependencies<'a> {
     pub config: &'a Arc<BrokerConfig>,
     pub clock: Clock,
     pub dirs: &'a Arc<LogDirs>,
@@ -68,26 +69,28 @@ pub struct ForMetadata<'a> {
     pub metrics: &'a Arc<Metrics>,
     pub outbox: &'a Outbox,
     pub fetchers: &'a Arc<ReplicaFetcherManager>,
-    /// None for a broker that is configured to be alone.
+    /// `None` for a standalone broker.
     pub peers: Option<Arc<Peers>>,
 }
 
-/// Starts them.
-pub async fn start(parts: &ForMetadata<'_>, beginning: &Beginning) -> Result<MetadataParts, StartError> {
-    let ForMetadata { config, dirs, replicas, metrics, outbox, fetchers, .. } = *parts;
+/// Fails rather than start from a metadata log that has lost committed state.
+pub async fn start(
+    parts: &NodeDependencies<'_>,
+    identity: &Identity,
+    mode: &BootstrapMode,
+) -> Result<RunningNode, StartError> {
+    let NodeDependencies { config, dirs, replicas, metrics, outbox, fetchers, .. } = *parts;
     let (clock, peers) = (parts.clock, &parts.peers);
     let (log_dir, trust_written) =
         dirs.metadata_dir().ok_or(StartError::Node("no data directory".to_owned()))?;
-    let directory = dirs.directory_ids().first().copied().unwrap_or(DirectoryId::ZERO);
-    let me = NodeId::new(config.node_id, directory);
-    let identity = Identity::new(dirs, directory, config);
+    let me = NodeId::new(config.node_id, identity.metadata_directory);
     let (mut log, found) =
         MetadataLog::open(log_dir.clone(), trust_written, clock.wall_ms()).map_err(open_error)?;
     if found.hard_state.is_none() && log.applied_index() > 0 && peers.is_some() {
         // A voter that has forgotten its vote could help to elect two leaders in one term.
         return Err(StartError::MetadataLost("quorum-state is missing or unreadable".to_owned()));
     }
-    let founds = matches!(beginning, Beginning::Alone | Beginning::Founds(_));
+    let founds = matches!(mode, BootstrapMode::Standalone | BootstrapMode::Found(_));
     if founds
         && found.snapshot.is_none()
         && let Some(partition) = dirs.any_partition_dir()
@@ -95,7 +98,7 @@ pub async fn start(parts: &ForMetadata<'_>, beginning: &Beginning) -> Result<Met
         let (dir, partition) = (log_dir.path().display(), partition.display());
         return Err(StartError::MetadataLost(format!("{dir} has no metadata, but {partition} exists")));
     }
-    let recovered = recovery::recovered(found, me, dirs.cluster_id(), &mut log, (founds, clock))?;
+    let recovered = recovery::recovered(found, me, dirs.cluster_id(), &mut log, founds, clock)?;
     let image = match recovered.image().map_err(|error| StartError::Snapshot(error.to_string()))? {
         None => Image::default(),
         Some((index, members, data)) => {
@@ -114,12 +117,12 @@ pub async fn start(parts: &ForMetadata<'_>, beginning: &Beginning) -> Result<Met
     let quorum_config = quorum_config(config, me);
     let tick_ms = quorum_config.tick_ms;
     let quorum = Quorum::start(quorum_config, recovered)?;
-    let (leader, watch_leader) = watch::channel(Controller::default());
+    let (leader, watch_leader) = watch::channel(QuorumLeader::default());
     let (events, event_receiver) = mpsc::channel();
     let metadata = Metadata::new(config.node_id, watch_leader, events, peers.clone());
     let (mut publisher, publications) = Publisher::new();
     if image.offset() > 0 {
-        // What the snapshot holds does not come again.
+        // The quorum replays only the entries after the snapshot.
         let delta = ImageDelta::everything(&image);
         publisher.publish(Publication {
             image: image.clone(),
@@ -129,7 +132,7 @@ pub async fn start(parts: &ForMetadata<'_>, beginning: &Beginning) -> Result<Met
         });
     }
     let applier = ReplicaApplier::new(
-        (config.clone(), identity.incarnation_id()),
+        (config.clone(), identity.incarnation_id),
         clock,
         dirs.clone(),
         replicas.clone(),
@@ -137,7 +140,7 @@ pub async fn start(parts: &ForMetadata<'_>, beginning: &Beginning) -> Result<Met
         (outbox.clone(), fetchers.clone()),
     );
     let mut transport = PeerTransport { peers: peers.clone() };
-    node::Transport::learn(&mut transport, &image);
+    node::Transport::update_addresses(&mut transport, &image);
     let node = Node {
         quorum,
         log,
@@ -152,22 +155,22 @@ pub async fn start(parts: &ForMetadata<'_>, beginning: &Beginning) -> Result<Met
     let (report, failed) = tokio::sync::oneshot::channel();
     let run_node = move || {
         if let Err(error) = node::run(node, &event_receiver) {
-            tracing::error!(%error, "the metadata node cannot go on");
+            tracing::error!(%error, "the metadata node failed; the broker will exit");
             let _ = report.send(error);
         }
     };
     let published = metadata.clone();
-    let diagnostics = Arc::new(Diagnostics::default());
-    let (events, config) = (diagnostics.clone(), config.clone());
+    let events = Arc::new(Mutex::new(ClusterEvents::default()));
+    let (recorded, config) = (events.clone(), config.clone());
     let report = move |old: &Image, new: &Publication| {
-        events.cluster.lock().record(old, &new.image, &new.delta, &config.static_settings)
+        recorded.lock().record(old, &new.image, &new.delta, &config.static_settings)
     };
     let run_publisher = move || publisher::run(&publications, &published, applier, report);
     let threads = vec![
         std::thread::Builder::new().name("ottla-metadata".to_owned()).spawn(run_node)?,
         std::thread::Builder::new().name("ottla-publisher".to_owned()).spawn(run_publisher)?,
     ];
-    Ok(MetadataParts { metadata, diagnostics, identity, threads, failure: Failure { node: failed, log_dir } })
+    Ok(RunningNode { metadata, events, threads, failure: Failure { node: failed, log_dir } })
 }
 
 fn open_error(error: MetadataLogError) -> StartError {
@@ -181,8 +184,8 @@ fn open_error(error: MetadataLogError) -> StartError {
     }
 }
 
-/// What the settings say of the metadata quorum. Snapshots: never more than is worth holding in memory. Times: Kafka's
-/// defaults are not ours, so they count where they are set.
+/// The snapshot interval is capped, because the entries since the last snapshot are held in memory. Kafka's
+/// timeout settings apply only if set explicitly, because Ottla's defaults differ.
 fn quorum_config(config: &BrokerConfig, me: NodeId) -> QuorumConfig {
     let wanted: usize = config.settings.get(broker_key!("metadata.log.max.record.bytes.between.snapshots"));
     let set = |key| config.settings.get_explicit(key);
@@ -195,7 +198,7 @@ fn quorum_config(config: &BrokerConfig, me: NodeId) -> QuorumConfig {
     }
 }
 
-/// Messages of the quorum over the connections to the peers, if there are any.
+/// Sends Raft messages over the inter-broker links; does nothing on a standalone broker.
 struct PeerTransport {
     peers: Option<Arc<Peers>>,
 }
@@ -207,15 +210,15 @@ impl node::Transport for PeerTransport {
         }
     }
 
-    fn approach(&mut self, voter: BrokerId) {
+    fn connect(&mut self, voter: BrokerId) {
         if let Some(peers) = &self.peers {
-            peers.approach(voter);
+            peers.connect(voter);
         }
     }
 
-    fn learn(&mut self, image: &Image) {
+    fn update_addresses(&mut self, image: &Image) {
         if let Some(peers) = &self.peers {
-            peers.learn(image);
+            peers.update_addresses(image);
         }
     }
 

@@ -5,24 +5,26 @@
 //! operator.
 
 use crate::config::BrokerConfig;
-use std::path::{Path, PathBuf};
+use ottla_storage::{Disk, Durability, replace_file};
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 /// How long a broker without a cached rack waits for the rack file.
-const PATIENCE: Duration = Duration::from_secs(5);
-const PAUSE: Duration = Duration::from_millis(200);
-const REMEMBERED: &str = "rack";
+const RACK_FILE_TIMEOUT: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+const CACHE_FILE: &str = "rack";
 
 /// Sets the rack from `ottla.rack.file`, falling back to the cached one.
-pub async fn find(mut config: BrokerConfig) -> BrokerConfig {
+pub async fn resolve(mut config: BrokerConfig, disk: &dyn Disk) -> BrokerConfig {
     let Some(file) = config.rack_file.clone().filter(|_| config.rack.is_none()) else { return config };
-    let remembered = remembered(&config).as_deref().and_then(read);
-    let deadline = Instant::now() + if remembered.is_some() { Duration::ZERO } else { PATIENCE };
+    let cached = cache_path(&config).and_then(|path| first_line(disk.read_all(&path)));
+    let deadline = Instant::now() + if cached.is_some() { Duration::ZERO } else { RACK_FILE_TIMEOUT };
     config.rack = loop {
-        match read(&file) {
+        // The rack file is configuration on a read-only mount, whereas `Disk` opens files for writing.
+        match first_line(std::fs::read(&file)) {
             Some(rack) => break Some(rack),
-            None if Instant::now() >= deadline => break remembered,
-            None => tokio::time::sleep(PAUSE).await,
+            None if Instant::now() >= deadline => break cached,
+            None => tokio::time::sleep(POLL_INTERVAL).await,
         }
     };
     match &config.rack {
@@ -33,24 +35,24 @@ pub async fn find(mut config: BrokerConfig) -> BrokerConfig {
 }
 
 /// Caches the rack for the next start. The log directories must exist.
-pub fn remember(config: &BrokerConfig) {
-    let (Some(rack), Some(path)) = (&config.rack, remembered(config).filter(|_| config.rack_file.is_some()))
+pub fn cache(config: &BrokerConfig, disk: &dyn Disk) {
+    let (Some(rack), Some(path)) = (&config.rack, cache_path(config).filter(|_| config.rack_file.is_some()))
     else {
         return;
     };
-    if read(&path).as_ref() != Some(rack)
-        && let Err(error) = std::fs::write(&path, format!("{rack}\n"))
+    if first_line(disk.read_all(&path)).as_ref() != Some(rack)
+        && let Err(error) = replace_file(disk, &path, format!("{rack}\n").as_bytes(), Durability::Cached)
     {
         tracing::warn!(%error, path = %path.display(), "the rack could not be noted");
     }
 }
 
-fn remembered(config: &BrokerConfig) -> Option<PathBuf> {
-    config.log_dirs.first().map(|dir| dir.join(REMEMBERED))
+fn cache_path(config: &BrokerConfig) -> Option<PathBuf> {
+    config.log_dirs.first().map(|dir| dir.join(CACHE_FILE))
 }
 
-fn read(path: &Path) -> Option<String> {
-    let text = std::fs::read_to_string(path).ok()?;
+fn first_line(content: std::io::Result<Vec<u8>>) -> Option<String> {
+    let text = String::from_utf8(content.ok()?).ok()?;
     let first = text.lines().next().unwrap_or_default().trim();
     (!first.is_empty()).then(|| first.to_owned())
 }
@@ -59,6 +61,8 @@ fn read(path: &Path) -> Option<String> {
 mod tests {
     use super::*;
     use crate::config::Sources;
+    use ottla_storage::FsDisk;
+    use std::path::Path;
 
     fn config(dir: &Path, more: &[&str]) -> BrokerConfig {
         let mut flags = vec![format!("log.dirs={}", dir.display())];
@@ -67,24 +71,25 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_rack_in_the_file_counts_and_is_remembered_when_the_file_is_empty_later() {
+    async fn the_cached_rack_is_used_only_while_the_rack_file_is_empty() {
         let dir = tempfile::tempdir().unwrap();
-        let file = dir.path().join("told");
+        let file = dir.path().join("zone");
         let setting = format!("ottla.rack.file={}", file.display());
         std::fs::write(&file, "z1\n").unwrap();
-        let first = find(config(dir.path(), &[&setting])).await;
+        let first = resolve(config(dir.path(), &[&setting]), &FsDisk).await;
         assert_eq!(first.rack.as_deref(), Some("z1"));
-        remember(&first);
+        cache(&first, &FsDisk);
         std::fs::write(&file, "").unwrap();
-        assert_eq!(find(config(dir.path(), &[&setting])).await.rack.as_deref(), Some("z1"));
+        assert_eq!(resolve(config(dir.path(), &[&setting]), &FsDisk).await.rack.as_deref(), Some("z1"));
         std::fs::write(&file, "z2").unwrap();
-        assert_eq!(find(config(dir.path(), &[&setting])).await.rack.as_deref(), Some("z2"));
+        assert_eq!(resolve(config(dir.path(), &[&setting]), &FsDisk).await.rack.as_deref(), Some("z2"));
     }
 
     #[tokio::test]
-    async fn a_rack_in_the_settings_goes_before_any_file() {
+    async fn broker_rack_takes_precedence_over_the_rack_file() {
         let dir = tempfile::tempdir().unwrap();
-        let found = find(config(dir.path(), &["broker.rack=a", "ottla.rack.file=/nowhere"])).await;
+        let found =
+            resolve(config(dir.path(), &["broker.rack=a", "ottla.rack.file=/nowhere"]), &FsDisk).await;
         assert_eq!(found.rack.as_deref(), Some("a"));
     }
 }

@@ -10,7 +10,7 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The quorum settings that locate the other brokers.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Targets {
+pub struct Seeds {
     /// `controller.quorum.voters`: ids and addresses.
     pub(crate) voters: Vec<(BrokerId, String)>,
     /// `controller.quorum.bootstrap.servers`: addresses, or one name for all.
@@ -21,7 +21,7 @@ pub struct Targets {
     pub(crate) founders: usize,
 }
 
-impl Targets {
+impl Seeds {
     /// True for a standalone broker.
     pub fn is_empty(&self) -> bool {
         self.voters.is_empty() && self.servers.is_empty()
@@ -48,11 +48,11 @@ impl Targets {
 
     /// The size of the founding electorate, given the current number of `addresses` and how many of them are
     /// `duplicates` that lead to the same broker as another.
-    pub fn founders(&self, addresses: usize, doubled: usize) -> usize {
+    pub fn founders(&self, addresses: usize, duplicates: usize) -> usize {
         match self.founders {
             // Each broker may be the only one that its own lookup of a shared name returns.
             0 => addresses
-                .saturating_sub(doubled)
+                .saturating_sub(duplicates)
                 .max(self.voters.len())
                 .max(1 + usize::from(self.has_shared_name && self.voters.is_empty())),
             founders => founders,
@@ -60,7 +60,7 @@ impl Targets {
     }
 
     /// True if `me` counts towards a founding majority without having reached itself at a configured address.
-    pub fn counts_in(&self, me: BrokerId) -> bool {
+    pub fn counts_self(&self, me: BrokerId) -> bool {
         self.founders > 0 || self.voters.iter().any(|(id, _)| *id == me)
     }
 

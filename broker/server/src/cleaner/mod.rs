@@ -12,8 +12,11 @@ mod throttle;
 
 pub use settings::CleanerSettings;
 
-use crate::api::services::Broker;
+use crate::config::BrokerConfig;
+use crate::metadata::Metadata;
+use crate::process::clock::Clock;
 use crate::replicas::Partition;
+use crate::replicas::Replicas;
 use ottla_storage::LogHandle;
 use ottla_storage::compaction::{CleanError, CleanOptions, CleanReport, Standing, clean};
 use ottla_types::{Offset, TopicIdPartition};
@@ -26,13 +29,17 @@ use std::time::{Duration, Instant};
 use throttle::Throttle;
 
 /// The interval between progress messages during a long pass.
-const REPORT_EVERY: Duration = Duration::from_secs(10);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 /// A throttled pass notices a shutdown within this time.
-const NAP: Duration = Duration::from_millis(100);
+const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Schedules compaction, like Kafka's `LogCleaner` and `LogCleanerManager`.
 #[derive(Debug)]
 pub struct Cleaner {
+    config: Arc<BrokerConfig>,
+    clock: Clock,
+    metadata: Arc<Metadata>,
+    replicas: Arc<Replicas>,
     state: Mutex<State>,
     throttle: Throttle,
     stats: Stats,
@@ -46,7 +53,7 @@ struct State {
     workers: usize,
     busy: BTreeSet<TopicIdPartition>,
     /// Logs whose last pass hit a transient error, with the monotonic time of their next attempt.
-    resting: BTreeMap<TopicIdPartition, u64>,
+    retry_at_ms: BTreeMap<TopicIdPartition, u64>,
     /// Logs that cannot be cleaned, and their dirty bytes.
     uncleanable: BTreeMap<TopicIdPartition, u64>,
 }
@@ -67,8 +74,17 @@ struct Job {
 }
 
 impl Cleaner {
-    pub fn new() -> Arc<Self> {
+    pub fn new(
+        config: Arc<BrokerConfig>,
+        clock: Clock,
+        metadata: Arc<Metadata>,
+        replicas: Arc<Replicas>,
+    ) -> Arc<Self> {
         Arc::new(Self {
+            config,
+            clock,
+            metadata,
+            replicas,
             state: Mutex::default(),
             throttle: Throttle::new(Instant::now()),
             stats: Stats::default(),
@@ -92,54 +108,54 @@ impl Cleaner {
 
     /// Sleeps as long as the throttle demands for `bytes`. Returns false if the cleaner is stopping.
     fn pace(&self, bytes: u64) -> bool {
-        let wait = self.throttle.note(bytes, Instant::now());
+        let wait = self.throttle.record(bytes, Instant::now());
         let until = Instant::now() + wait;
         while !self.is_stopping() {
             let left = until.saturating_duration_since(Instant::now());
             if left.is_zero() {
                 return true;
             }
-            std::thread::sleep(left.min(NAP));
+            std::thread::sleep(left.min(STOP_CHECK_INTERVAL));
         }
         false
     }
-}
 
-/// Starts workers every `log.cleaner.backoff.ms` until the task is aborted.
-pub async fn run(broker: Arc<Broker>) {
-    loop {
-        let settings = CleanerSettings::of(&broker);
-        broker.cleaner.throttle.set(settings.bytes_per_second);
-        while take_place(&broker.cleaner, settings.threads) {
-            tokio::spawn(work(broker.clone(), settings));
+    /// Starts workers every `log.cleaner.backoff.ms` until the task is aborted.
+    pub async fn run(self: Arc<Self>) {
+        loop {
+            let settings = CleanerSettings::of(&self.config, &self.metadata.image());
+            self.throttle.set(settings.bytes_per_second);
+            while self.reserve_worker(settings.threads) {
+                tokio::spawn(self.clone().work(settings));
+            }
+            tokio::time::sleep(settings.backoff).await;
         }
-        tokio::time::sleep(settings.backoff).await;
     }
-}
 
-fn take_place(cleaner: &Cleaner, threads: usize) -> bool {
-    let mut state = cleaner.state.lock();
-    let is_free = state.workers < threads;
-    state.workers += usize::from(is_free);
-    is_free
-}
+    fn reserve_worker(&self, max_workers: usize) -> bool {
+        let mut state = self.state.lock();
+        let is_free = state.workers < max_workers;
+        state.workers += usize::from(is_free);
+        is_free
+    }
 
-/// Cleans one log after another until none is due.
-async fn work(broker: Arc<Broker>, settings: CleanerSettings) {
-    let worker = broker.clone();
-    let done = tokio::task::spawn_blocking(move || {
-        while let Some(job) = selection::next(&worker) {
-            job.run(&worker, &settings);
+    /// Cleans one log after another until none is due.
+    async fn work(self: Arc<Self>, settings: CleanerSettings) {
+        let worker = self.clone();
+        let done = tokio::task::spawn_blocking(move || {
+            while let Some(job) = worker.next_job() {
+                job.run(&settings);
+            }
+        });
+        if done.await.is_err() {
+            tracing::error!("a cleaner panicked");
         }
-    });
-    if done.await.is_err() {
-        tracing::error!("a cleaner panicked");
+        self.state.lock().workers -= 1;
     }
-    broker.cleaner.state.lock().workers -= 1;
 }
 
 impl Job {
-    fn run(&self, broker: &Broker, settings: &CleanerSettings) {
+    fn run(&self, settings: &CleanerSettings) {
         let Standing { first_dirty_offset, end_offset, dirty_bytes, clean_bytes, .. } =
             self.candidate.standing;
         let partition = &*self.candidate.partition;
@@ -147,26 +163,27 @@ impl Job {
             %partition, first_dirty_offset, end_offset, clean_bytes, dirty_bytes,
             ratio = self.candidate.standing.dirty_ratio(), "cleaning a log"
         );
-        let begun = Instant::now();
+        let started = Instant::now();
         let options = CleanOptions {
             high_watermark: self.candidate.high_watermark,
             replicated_offset: self.candidate.replicated_offset,
-            now: broker.clock.wall_ms(),
+            now: self.cleaner.clock.wall_ms(),
             key_bytes: settings.key_bytes,
             load_factor: settings.load_factor,
             buffer_bytes: settings.buffer_bytes,
             hash_key: self.cleaner.hash_key,
         };
-        let reporter = Reporter::new(self, begun);
-        match clean(&self.candidate.log, &options, &|bytes| reporter.note(bytes) && self.cleaner.pace(bytes))
-        {
-            Ok(report) => self.cleaned(&report.unwrap_or_default(), begun.elapsed()),
-            Err(error) => self.failed(broker, &error, settings),
+        let reporter = Reporter::new(self, started);
+        match clean(&self.candidate.log, &options, &|bytes| {
+            reporter.record(bytes) && self.cleaner.pace(bytes)
+        }) {
+            Ok(report) => self.cleaned(&report.unwrap_or_default(), started.elapsed()),
+            Err(error) => self.failed(&error, settings),
         }
     }
 
-    fn cleaned(&self, report: &CleanReport, took: Duration) {
-        self.cleaner.stats.cleaned(report, took);
+    fn cleaned(&self, report: &CleanReport, elapsed: Duration) {
+        self.cleaner.stats.cleaned(report, elapsed);
         tracing::info!(
             partition = %self.candidate.partition,
             first_dirty_offset = report.first_dirty_offset,
@@ -180,12 +197,12 @@ impl Job {
             segments_after = report.segments_after,
             buffer_utilization = report.buffer_utilization,
             complete = report.complete,
-            ms = u64::try_from(took.as_millis()).unwrap_or(u64::MAX),
+            ms = u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX),
             "log cleaned"
         );
     }
 
-    fn failed(&self, broker: &Broker, error: &CleanError, settings: &CleanerSettings) {
+    fn failed(&self, error: &CleanError, settings: &CleanerSettings) {
         let partition = &*self.candidate.partition;
         if matches!(error, CleanError::Stopped) {
             return;
@@ -193,8 +210,8 @@ impl Job {
         // The failure of an offline or deleted log has already been reported.
         if error.is_out_of_descriptors() || self.candidate.log.lock().offline_reason().is_some() {
             tracing::warn!(%partition, %error, "cleaning ended early and is tried again");
-            let again_ms = broker.clock.now_ms() + settings.backoff.as_millis() as u64;
-            self.cleaner.state.lock().resting.insert(partition.id, again_ms);
+            let retry_ms = self.cleaner.clock.now_ms() + settings.backoff.as_millis() as u64;
+            self.cleaner.state.lock().retry_at_ms.insert(partition.id, retry_ms);
             return;
         }
         self.cleaner.stats.failed();
@@ -202,10 +219,10 @@ impl Job {
             %partition, %error,
             "the log cannot be cleaned: it keeps its old records until this is repaired and the broker restarts"
         );
-        self.set_aside();
+        self.mark_uncleanable();
     }
 
-    fn set_aside(&self) {
+    fn mark_uncleanable(&self) {
         self.cleaner
             .state
             .lock()
@@ -217,7 +234,7 @@ impl Job {
 impl Drop for Job {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            self.set_aside();
+            self.mark_uncleanable();
         }
         self.cleaner.state.lock().busy.remove(&self.candidate.partition.id);
         self.cleaner.stats.progress(
@@ -235,21 +252,21 @@ struct Reporter<'a> {
 }
 
 impl<'a> Reporter<'a> {
-    fn new(job: &'a Job, begun: Instant) -> Self {
+    fn new(job: &'a Job, started: Instant) -> Self {
         let Standing { clean_bytes, dirty_bytes, .. } = job.candidate.standing;
         // Dirty bytes are read twice; what is written is not known yet.
         let expected_bytes = 2 * clean_bytes + 2 * dirty_bytes;
         let progress = Progress { done_bytes: 0, expected_bytes };
-        Self { job, state: Mutex::new((progress, begun)) }
+        Self { job, state: Mutex::new((progress, started)) }
     }
 
-    fn note(&self, bytes: u64) -> bool {
+    fn record(&self, bytes: u64) -> bool {
         let mut state = self.state.lock();
         let (progress, reported) = &mut *state;
         progress.done_bytes += bytes;
         let partition = &*self.job.candidate.partition;
         self.job.cleaner.stats.progress(&partition.topic, partition.id.partition, Some(*progress));
-        if reported.elapsed() >= REPORT_EVERY {
+        if reported.elapsed() >= PROGRESS_INTERVAL {
             *reported = Instant::now();
             let percent = (progress.ratio() * 100.0) as u32;
             tracing::info!(%partition, percent, done_bytes = progress.done_bytes, "cleaning a log");

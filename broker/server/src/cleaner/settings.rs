@@ -1,6 +1,7 @@
 //! The cleaner's settings. All except `log.cleaner.enable` are dynamic.
 
-use crate::api::services::Broker;
+use crate::config::BrokerConfig;
+use ottla_core::metadata::Image;
 use ottla_types::broker_key;
 use std::time::Duration;
 
@@ -28,9 +29,7 @@ pub struct CleanerSettings {
 
 impl CleanerSettings {
     /// Resolves the dynamic settings in `image` over the static ones.
-    pub fn of(broker: &Broker) -> Self {
-        let image = broker.metadata.image();
-        let config = &broker.config;
+    pub fn of(config: &BrokerConfig, image: &Image) -> Self {
         let count = |key| image.broker_config::<u64>(key, config.node_id, &config.static_settings);
         let real = |key| image.broker_config::<f64>(key, config.node_id, &config.static_settings);
         let enabled = config.settings.get(broker_key!("log.cleaner.enable"));

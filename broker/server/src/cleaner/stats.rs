@@ -24,11 +24,12 @@ impl Progress {
 
 /// The result of the last scan over all compacted logs.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Looked {
+pub struct ScanSummary {
     pub max_dirty_ratio: f64,
     /// The longest time by which a log exceeds `max.compaction.lag.ms`.
     pub max_overdue_ms: i64,
-    pub uncleanable: (u64, u64),
+    pub uncleanable_logs: usize,
+    pub uncleanable_bytes: u64,
 }
 
 #[derive(Debug, Default)]
@@ -44,7 +45,7 @@ struct Counters {
     longest: Duration,
     /// The fill ratio of the offset map in the last pass.
     buffer_utilization: f64,
-    looked: Looked,
+    scan: ScanSummary,
     active: BTreeMap<(String, i32), Progress>,
 }
 
@@ -63,7 +64,7 @@ impl Stats {
         }
     }
 
-    pub fn cleaned(&self, report: &CleanReport, took: Duration) {
+    pub fn cleaned(&self, report: &CleanReport, elapsed: Duration) {
         let mut counters = self.0.lock();
         counters.runs += 1;
         counters.key_bytes_read += report.key_bytes_read;
@@ -71,8 +72,8 @@ impl Stats {
         counters.written_bytes += report.written_bytes;
         counters.records_seen += report.records_seen;
         counters.records_kept += report.records_kept;
-        counters.busy += took;
-        counters.longest = counters.longest.max(took);
+        counters.busy += elapsed;
+        counters.longest = counters.longest.max(elapsed);
         counters.buffer_utilization = report.buffer_utilization;
     }
 
@@ -80,13 +81,13 @@ impl Stats {
         self.0.lock().failures += 1;
     }
 
-    pub fn looked(&self, looked: Looked) {
-        self.0.lock().looked = looked;
+    pub fn record_scan(&self, scan: ScanSummary) {
+        self.0.lock().scan = scan;
     }
 
     pub fn write(&self, out: &mut Exposition) {
         let counters = self.0.lock();
-        let Counters { looked, .. } = &*counters;
+        let Counters { scan, .. } = &*counters;
         for (name, kind, help, value) in [
             ("runs_total", "counter", "Passes over compacted logs.", counters.runs as f64),
             ("failures_total", "counter", "Passes that failed.", counters.failures as f64),
@@ -123,19 +124,19 @@ impl Stats {
                 "Share of the memory for keys the last pass used.",
                 counters.buffer_utilization,
             ),
-            ("max_dirty_ratio", "gauge", "Dirty share of the dirtiest log.", looked.max_dirty_ratio),
+            ("max_dirty_ratio", "gauge", "Dirty share of the dirtiest log.", scan.max_dirty_ratio),
             (
                 "max_overdue_seconds",
                 "gauge",
                 "Longest time beyond max.compaction.lag.ms.",
-                looked.max_overdue_ms as f64 / 1_000.0,
+                scan.max_overdue_ms as f64 / 1_000.0,
             ),
-            ("uncleanable_partitions", "gauge", "Logs that cannot be cleaned.", looked.uncleanable.0 as f64),
+            ("uncleanable_partitions", "gauge", "Logs that cannot be cleaned.", scan.uncleanable_logs as f64),
             (
                 "uncleanable_bytes",
                 "gauge",
                 "Dirty bytes of logs that cannot be cleaned.",
-                looked.uncleanable.1 as f64,
+                scan.uncleanable_bytes as f64,
             ),
             ("active", "gauge", "Logs being cleaned.", counters.active.len() as f64),
         ] {

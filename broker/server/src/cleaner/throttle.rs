@@ -27,30 +27,30 @@ impl Throttle {
     }
 
     /// Records `bytes` of completed I/O and returns how long to pause.
-    pub fn note(&self, bytes: u64, now: Instant) -> Duration {
+    pub fn record(&self, bytes: u64, now: Instant) -> Duration {
         let mut state = self.state.lock();
-        let cost = Duration::try_from_secs_f64(bytes as f64 / state.bytes_per_second).unwrap_or(MOST);
-        state.due = state.due.max(now) + cost.min(MOST);
+        let cost = Duration::try_from_secs_f64(bytes as f64 / state.bytes_per_second).unwrap_or(MAX_DELAY);
+        state.due = state.due.max(now) + cost.min(MAX_DELAY);
         state.due.saturating_duration_since(now)
     }
 }
 
 /// Caps the delay that a single call adds.
-const MOST: Duration = Duration::from_secs(3_600);
+const MAX_DELAY: Duration = Duration::from_secs(3_600);
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn work_is_spread_over_the_time_that_the_limit_gives_it() {
+    fn work_is_delayed_to_match_the_rate() {
         let start = Instant::now();
         let throttle = Throttle::new(start);
-        assert_eq!(throttle.note(1 << 30, start).as_millis(), 0, "no limit yet");
+        assert_eq!(throttle.record(1 << 30, start).as_millis(), 0, "no limit yet");
         throttle.set(1_000.0);
-        assert_eq!(throttle.note(500, start).as_millis(), 500);
-        assert_eq!(throttle.note(500, start).as_millis(), 1_000, "another thread's turn comes later");
+        assert_eq!(throttle.record(500, start).as_millis(), 500);
+        assert_eq!(throttle.record(500, start).as_millis(), 1_000, "another thread's turn comes later");
         let later = start + Duration::from_secs(10);
-        assert_eq!(throttle.note(100, later).as_millis(), 100, "what was not used is lost");
+        assert_eq!(throttle.record(100, later).as_millis(), 100, "what was not used is lost");
     }
 }

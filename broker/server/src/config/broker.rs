@@ -11,7 +11,7 @@ use super::error::ConfigError;
 use super::listener::{self, Endpoint};
 use super::memory::{MemoryBudget, memory_limit_bytes};
 use super::settings::{RawSettings, Sources};
-use crate::bootstrap::seeds::Targets;
+use crate::bootstrap::seeds::Seeds;
 use crate::network::{BoundListener, NetConfig};
 
 const DEFAULT_NODE_ID: i64 = 1;
@@ -43,7 +43,7 @@ pub struct BrokerConfig {
     pub advertised_listeners: Vec<Endpoint>,
     pub inter_broker_listener: String,
     /// The seed addresses from `controller.quorum.voters` and `controller.quorum.bootstrap.servers`.
-    pub quorum: Targets,
+    pub quorum: Seeds,
     /// Never empty, and free of duplicates.
     pub log_dirs: Vec<PathBuf>,
     /// The cluster id to format new log directories with.
@@ -236,7 +236,7 @@ fn inter_broker_listener(settings: &RawSettings, advertised: &[Endpoint]) -> Res
 }
 
 /// A malformed entry is an error, because skipping it would shrink the majority needed to found a cluster.
-fn quorum(settings: &RawSettings, advertised: &[Endpoint]) -> Result<Targets, ConfigError> {
+fn quorum(settings: &RawSettings, advertised: &[Endpoint]) -> Result<Seeds, ConfigError> {
     const VOTERS: &str = "controller.quorum.voters";
     const SERVERS: &str = "controller.quorum.bootstrap.servers";
     let host_of = |address: &str| {
@@ -245,7 +245,7 @@ fn quorum(settings: &RawSettings, advertised: &[Endpoint]) -> Result<Targets, Co
             .then_some(endpoint.host)
     };
     let mut targets =
-        Targets { founders: settings.get(broker_key!("ottla.founding.brokers")), ..Targets::default() };
+        Seeds { founders: settings.get(broker_key!("ottla.founding.brokers")), ..Seeds::default() };
     for entry in settings.list(VOTERS) {
         let voter =
             entry.split_once('@').and_then(|(id, at)| Some((BrokerId(id.trim().parse().ok()?), at.trim())));

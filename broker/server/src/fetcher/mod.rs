@@ -7,10 +7,11 @@ mod effects;
 pub mod replica_fetcher;
 mod requests;
 
-use crate::api::inter_broker::Cluster;
 use crate::config::BrokerConfig;
+use crate::membership::registration::Registration;
 use crate::process::clock::Clock;
 use crate::replicas::Replicas;
+use crate::rpc::Peers;
 use ottla_core::replication::{FetcherConfig, Follow};
 use ottla_types::{BrokerId, TopicIdPartition, broker_key};
 use parking_lot::Mutex;
@@ -25,7 +26,8 @@ pub struct FetcherContext {
     pub me: BrokerId,
     pub clock: Clock,
     pub replicas: Arc<Replicas>,
-    pub cluster: Arc<Cluster>,
+    pub registration: Arc<Registration>,
+    pub peers: Arc<Peers>,
     pub wait_max_ms: i32,
     pub min_bytes: i32,
     pub response_max_bytes: i32,
@@ -55,14 +57,16 @@ impl ReplicaFetcherManager {
         config: &BrokerConfig,
         clock: Clock,
         replicas: Arc<Replicas>,
-        cluster: Arc<Cluster>,
+        registration: Arc<Registration>,
+        peers: Arc<Peers>,
     ) -> Arc<Self> {
         let int = |key| config.settings.get::<i32>(key);
         let context = FetcherContext {
             me: config.node_id,
             clock,
             replicas,
-            cluster,
+            registration,
+            peers,
             wait_max_ms: int(broker_key!("replica.fetch.wait.max.ms")),
             min_bytes: int(broker_key!("replica.fetch.min.bytes")),
             response_max_bytes: int(broker_key!("replica.fetch.response.max.bytes")),

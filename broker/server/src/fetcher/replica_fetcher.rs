@@ -73,7 +73,7 @@ impl ReplicaFetcher {
         self.wake.notify_one();
         if self.fetch_in_flight.swap(false, Ordering::AcqRel) {
             // The parked fetch omits this partition, so have the leader complete it now.
-            self.context.cluster.peers.nudge(self.leader);
+            self.context.peers.wake_fetch(self.leader);
         }
     }
 
@@ -101,7 +101,7 @@ impl ReplicaFetcher {
         let mut connection = None;
         let mut unflushed = Vec::new();
         while !self.stopped.load(Ordering::Acquire) {
-            if self.context.cluster.epoch().is_none() {
+            if self.context.registration.epoch().is_none() {
                 tokio::time::sleep(REGISTRATION_POLL_INTERVAL).await;
                 continue;
             }
@@ -175,7 +175,7 @@ impl ReplicaFetcher {
         };
         let response = requests::fetch(&self.context, &open, request, self.wait_ms()).await;
         let response = response.map_err(|error| {
-            self.context.cluster.suspect(self.leader);
+            self.context.peers.suspect(self.leader);
             error.to_string()
         })?;
         *connection = Some(open);

@@ -30,7 +30,7 @@ pub async fn connect(
     leader: BrokerId,
     outage: &Outage,
 ) -> Result<Connection, String> {
-    let address = context.cluster.peers.book().address(leader).ok_or("the leader's address is unknown")?;
+    let address = context.peers.addresses().address(leader).ok_or("the leader's address is unknown")?;
     let options = ClientOptions {
         client_id: format!("broker-{}-fetcher", context.me),
         connect_timeout: CONNECT_TIMEOUT,
@@ -93,7 +93,7 @@ fn fetch_request(
     }
     let replica = ReplicaState::default()
         .with_replica_id(WireBrokerId(context.me.0))
-        .with_replica_epoch(context.cluster.epoch().0);
+        .with_replica_epoch(context.registration.epoch().0);
     FetchRequest::default()
         .with_replica_state(replica)
         .with_max_wait_ms(wait_ms)

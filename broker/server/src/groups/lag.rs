@@ -4,15 +4,18 @@
 //! timestamps. So the coordinator reads its local replicas and queries the other leaders, [`MAX_PROBES`]
 //! partitions per request. The age of a lag is that of the batch with the first unread record.
 
-use crate::api::services::Broker;
-use crate::rpc::progress::{PROBES, Probe, Progress};
+use crate::metadata::Metadata;
+use crate::process::clock::Clock;
+use crate::replicas::Replicas;
+use crate::rpc::Peers;
+use crate::rpc::progress::{MAX_PROBES, Probe, Progress};
 use ottla_core::metadata::Image;
 use ottla_types::{BrokerId, Offset, TimestampMs, TopicIdPartition};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-const PATIENCE: Duration = Duration::from_secs(1);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The lag of a group on one partition, or its total over several.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,42 +32,53 @@ fn lag(committed: Offset, progress: &Progress, now: TimestampMs) -> Lag {
     Lag { records, age_ms: since.map_or(0, |since| (now - since).max(0)) }
 }
 
-/// Measures the lag behind each committed offset. Partitions whose leader does not respond are omitted.
-pub async fn measure(
-    broker: &Arc<Broker>,
-    wanted: Vec<(TopicIdPartition, Offset)>,
-) -> BTreeMap<(TopicIdPartition, Offset), Lag> {
-    let image = broker.metadata.image();
-    let mut by_leader: BTreeMap<BrokerId, Vec<Probe>> = BTreeMap::new();
-    for (at, committed) in wanted {
-        if let Some(leader) = leader_of(&image, at) {
-            let probe = Probe { topic_id: at.topic_id, partition: at.partition, offset: committed };
-            by_leader.entry(leader).or_default().push(probe);
+/// Measures lag against the local replicas and the other leaders.
+#[derive(Debug)]
+pub struct LagMeter {
+    pub clock: Clock,
+    pub metadata: Arc<Metadata>,
+    pub replicas: Arc<Replicas>,
+    pub peers: Arc<Peers>,
+}
+
+impl LagMeter {
+    /// Measures the lag behind each committed offset. Partitions whose leader does not respond are omitted.
+    pub async fn measure(
+        &self,
+        offsets: Vec<(TopicIdPartition, Offset)>,
+    ) -> BTreeMap<(TopicIdPartition, Offset), Lag> {
+        let image = self.metadata.image();
+        let mut by_leader: BTreeMap<BrokerId, Vec<Probe>> = BTreeMap::new();
+        for (at, committed) in offsets {
+            if let Some(leader) = leader_of(&image, at) {
+                let probe = Probe { topic_id: at.topic_id, partition: at.partition, offset: committed };
+                by_leader.entry(leader).or_default().push(probe);
+            }
         }
-    }
-    let here = by_leader.remove(&broker.id()).unwrap_or_default();
-    let questions = by_leader.into_iter().flat_map(|(leader, probes)| {
-        let parts: Vec<Vec<Probe>> = probes.chunks(PROBES).map(<[Probe]>::to_vec).collect();
-        parts.into_iter().map(move |part| (leader, part))
-    });
-    let mut asked = tokio::task::JoinSet::new();
-    for (leader, probes) in questions {
-        let peers = broker.cluster.peers.clone();
-        asked.spawn(async move {
-            let answer = peers.progress(leader, &probes, PATIENCE).await.unwrap_or_default();
-            probes.into_iter().zip(answer).collect::<Vec<_>>()
+        let local = by_leader.remove(&self.metadata.broker_id()).unwrap_or_default();
+        let requests = by_leader.into_iter().flat_map(|(leader, probes)| {
+            let parts: Vec<Vec<Probe>> = probes.chunks(MAX_PROBES).map(<[Probe]>::to_vec).collect();
+            parts.into_iter().map(move |part| (leader, part))
         });
+        let mut in_flight = tokio::task::JoinSet::new();
+        for (leader, probes) in requests {
+            let peers = self.peers.clone();
+            in_flight.spawn(async move {
+                let response = peers.progress(leader, &probes, REQUEST_TIMEOUT).await.unwrap_or_default();
+                probes.into_iter().zip(response).collect::<Vec<_>>()
+            });
+        }
+        let mut found: Vec<(Probe, Option<Progress>)> = probe_local(&self.replicas, local).await;
+        while let Some(response) = in_flight.join_next().await {
+            found.extend(response.unwrap_or_default());
+        }
+        let now = self.clock.wall_ms();
+        let of_probe = |(probe, progress): (Probe, Option<Progress>)| {
+            let at = TopicIdPartition { topic_id: probe.topic_id, partition: probe.partition };
+            Some(((at, probe.offset), lag(probe.offset, &progress?, now)))
+        };
+        found.into_iter().filter_map(of_probe).collect()
     }
-    let mut found: Vec<(Probe, Option<Progress>)> = look(broker, here).await;
-    while let Some(answers) = asked.join_next().await {
-        found.extend(answers.unwrap_or_default());
-    }
-    let now = broker.clock.wall_ms();
-    let of_probe = |(probe, progress): (Probe, Option<Progress>)| {
-        let at = TopicIdPartition { topic_id: probe.topic_id, partition: probe.partition };
-        Some(((at, probe.offset), lag(probe.offset, &progress?, now)))
-    };
-    found.into_iter().filter_map(of_probe).collect()
 }
 
 fn leader_of(image: &Image, at: TopicIdPartition) -> Option<BrokerId> {
@@ -72,20 +86,20 @@ fn leader_of(image: &Image, at: TopicIdPartition) -> Option<BrokerId> {
 }
 
 /// Probes the local replicas, which reads one batch header from disk for each partition with lag.
-pub async fn look(broker: &Arc<Broker>, probes: Vec<Probe>) -> Vec<(Probe, Option<Progress>)> {
+pub async fn probe_local(replicas: &Arc<Replicas>, probes: Vec<Probe>) -> Vec<(Probe, Option<Progress>)> {
     if probes.is_empty() {
         return Vec::new();
     }
-    let broker = broker.clone();
-    let looked = tokio::task::spawn_blocking(move || {
-        let of_probe = |probe: Probe| (probe, progress(&broker, &probe));
+    let replicas = replicas.clone();
+    let probed = tokio::task::spawn_blocking(move || {
+        let of_probe = |probe: Probe| (probe, progress(&replicas, &probe));
         probes.into_iter().map(of_probe).collect()
     });
-    looked.await.unwrap_or_default()
+    probed.await.unwrap_or_default()
 }
 
-fn progress(broker: &Broker, probe: &Probe) -> Option<Progress> {
-    let replica = broker.replicas.topic_by_id(probe.topic_id)?.partition(probe.partition)?;
+fn progress(replicas: &Replicas, probe: &Probe) -> Option<Progress> {
+    let replica = replicas.topic_by_id(probe.topic_id)?.partition(probe.partition)?;
     let state = replica.lock();
     let high_watermark = state.leader().ok()?.latest_offset().ok()?;
     let mut time_ms = None;
@@ -101,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_group_that_read_everything_has_no_lag_and_one_that_did_not_has_an_age() {
+    fn lag_has_an_age_only_while_records_are_unread() {
         let progress = Progress { high_watermark: 10, time_ms: Some(1_000) };
         assert_eq!(lag(10, &progress, 5_000), Lag { records: 0, age_ms: 0 });
         assert_eq!(lag(12, &progress, 5_000), Lag { records: 0, age_ms: 0 });

@@ -1,7 +1,6 @@
 //! Loads a shard by replaying its partition of `__consumer_offsets`.
 
 use super::shard::Shard;
-use crate::api::services::Broker;
 use crate::network::LogLimit;
 use bytes::Bytes;
 use ottla_core::group::records::{Decoded, Record};
@@ -9,6 +8,7 @@ use ottla_records::{RecordBatch, split};
 use ottla_types::{Offset, ProducerId, limits};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::Semaphore;
 
 const READ_BYTES: u64 = 4 << 20;
 /// Shards that load at a time; each needs a read buffer.
@@ -19,14 +19,14 @@ const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 
 /// Replays the log and opens the shard for requests. After a failed read the replay continues from there, for as long
 /// as this broker leads the partition; meanwhile its groups get `COORDINATOR_LOAD_IN_PROGRESS`.
-pub async fn load(broker: Arc<Broker>, shard: Arc<Shard>) {
+pub async fn load(shard: Arc<Shard>, loads: Arc<Semaphore>) {
     let mut offset = 0;
     while shard.is_current() {
-        let turn = broker.groups.loads.acquire().await;
-        let (broker, loading) = (broker.clone(), shard.clone());
+        let permit = loads.acquire().await;
+        let loading = shard.clone();
         let attempt = tokio::task::spawn_blocking(move || {
             let replayed = replay_from(&loading, &mut offset);
-            replayed.inspect(|_| loading.loaded(&broker)).map_err(|error| (error, offset))
+            replayed.inspect(|_| loading.loaded()).map_err(|error| (error, offset))
         });
         match attempt.await {
             Ok(Ok(records)) => return tracing::debug!(%shard, records, "groups loaded"),
@@ -39,7 +39,7 @@ pub async fn load(broker: Arc<Broker>, shard: Arc<Shard>) {
             }
             Err(_) => return,
         }
-        drop(turn);
+        drop(permit);
         tokio::time::sleep(RETRY_BACKOFF).await;
     }
 }

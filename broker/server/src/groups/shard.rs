@@ -2,9 +2,13 @@
 //! committed.
 
 use super::batch;
-use crate::api::services::Broker;
+use crate::config::BrokerConfig;
+use crate::membership::registration::Registration;
+use crate::metadata::Metadata;
 use crate::process::blocking;
+use crate::process::clock::Clock;
 use crate::replicas::{Partition, Wait};
+use ottla_core::diagnostics::GroupEvents;
 use ottla_core::group::classic::{JoinReply, SyncReply};
 use ottla_core::group::coordinator::Progress;
 use ottla_core::group::records::Record;
@@ -19,9 +23,22 @@ use std::fmt;
 use std::sync::Arc;
 use tokio::sync::{Mutex, MutexGuard, Notify, oneshot};
 
+/// The dependencies that all shards share.
+#[derive(Debug)]
+pub(super) struct ShardContext {
+    pub config: Arc<BrokerConfig>,
+    pub clock: Clock,
+    pub metadata: Arc<Metadata>,
+    pub registration: Arc<Registration>,
+    /// Membership changes that have not been logged yet.
+    pub events: parking_lot::Mutex<GroupEvents>,
+    /// Wakes the timer task when a shard has an earlier deadline.
+    pub timer_moved: Notify,
+}
+
 /// A parked JoinGroup or SyncGroup request.
 #[derive(Debug)]
-enum Waiting {
+enum Parked {
     Join(oneshot::Sender<JoinReply>),
     Sync(oneshot::Sender<SyncReply>),
 }
@@ -30,10 +47,10 @@ enum Waiting {
 struct State {
     /// `None` once the shard was unloaded.
     machine: Option<machine::Shard>,
-    waiting: HashMap<Token, Waiting>,
+    parked: HashMap<Token, Parked>,
     next_token: u64,
     /// The monotonic time of the timer task's next visit. An earlier deadline has to wake the task.
-    looked_at_ms: u64,
+    next_check_ms: u64,
 }
 
 /// The groups of one partition of `__consumer_offsets`, while this broker leads it without interruption.
@@ -43,12 +60,12 @@ pub struct Shard {
     since_epoch: LeaderEpoch,
     /// The lock is asynchronous, so that requests waiting for a large rebalance occupy no thread.
     state: Mutex<State>,
-    clock_moved: Arc<Notify>,
+    context: Arc<ShardContext>,
 }
 
 /// The reply to a JoinGroup or SyncGroup, which waits either for a commit or for the rebalance.
 #[derive(Debug)]
-pub struct Begun<R> {
+pub struct PendingReply<R> {
     reply: Option<R>,
     commit: Wait,
     receiver: oneshot::Receiver<R>,
@@ -62,15 +79,15 @@ impl fmt::Display for Shard {
 
 impl Shard {
     /// The shard rejects requests until it has been loaded.
-    pub fn new(
+    pub(super) fn new(
         replica: Arc<Partition>,
         since_epoch: LeaderEpoch,
         machine: machine::Shard,
-        clock_moved: Arc<Notify>,
+        context: Arc<ShardContext>,
     ) -> Self {
         let state =
-            State { machine: Some(machine), waiting: HashMap::new(), next_token: 0, looked_at_ms: u64::MAX };
-        Self { replica, since_epoch, state: Mutex::new(state), clock_moved }
+            State { machine: Some(machine), parked: HashMap::new(), next_token: 0, next_check_ms: u64::MAX };
+        Self { replica, since_epoch, state: Mutex::new(state), context }
     }
 
     /// False once another broker may have written to the partition. A new epoch of the same leader changes nothing.
@@ -88,8 +105,8 @@ impl Shard {
     }
 
     /// Reads the state machine, including uncommitted changes. Fails with `NotCoordinator` once unloaded.
-    pub async fn look<R>(&self, look: impl FnOnce(&machine::Shard) -> R) -> Result<R, ErrorCode> {
-        self.lock().await.machine.as_ref().map(look).ok_or(ErrorCode::NotCoordinator)
+    pub async fn inspect<R>(&self, inspect: impl FnOnce(&machine::Shard) -> R) -> Result<R, ErrorCode> {
+        self.lock().await.machine.as_ref().map(inspect).ok_or(ErrorCode::NotCoordinator)
     }
 
     /// Replays a record of the log while the shard is loading.
@@ -100,17 +117,17 @@ impl Shard {
     }
 
     /// Opens the shard for requests.
-    pub(super) fn loaded(self: &Arc<Self>, broker: &Arc<Broker>) {
-        self.step(broker, &mut self.state.blocking_lock(), |machine, call| machine.loaded(call));
+    pub(super) fn loaded(self: &Arc<Self>) {
+        self.step(&mut self.state.blocking_lock(), |machine, call| machine.loaded(call));
     }
 
     /// Drops the state machine and fails the parked requests with `NotCoordinator`.
-    pub(super) async fn unload(self: &Arc<Self>, broker: &Broker) {
+    pub(super) async fn unload(self: &Arc<Self>) {
         let mut state = self.lock().await;
         let Some(machine) = state.machine.take() else { return };
-        let effects = with_call(broker, |call| machine.unloaded(call));
+        let effects = self.context.with_call(|call| machine.unloaded(call));
         deliver(&mut state, effects);
-        state.waiting.clear();
+        state.parked.clear();
     }
 
     pub(super) async fn set_settings(&self, settings: Arc<GroupSettings>) {
@@ -120,43 +137,38 @@ impl Shard {
     }
 
     /// Deletes the committed offsets of `deleted` topics.
-    pub(super) async fn topics_deleted(
-        self: &Arc<Self>,
-        broker: &Arc<Broker>,
-        gone: &BTreeMap<&str, TopicId>,
-    ) {
-        self.step(broker, &mut *self.lock().await, |machine, call| {
-            let CoordinatorResult { records, append, atomic, reply: _ } = machine.topics_deleted(call, gone);
+    pub(super) async fn topics_deleted(self: &Arc<Self>, deleted: &BTreeMap<&str, TopicId>) {
+        self.step(&mut *self.lock().await, |machine, call| {
+            let CoordinatorResult { records, append, atomic, reply: _ } =
+                machine.topics_deleted(call, deleted);
             CoordinatorResult { records, append, atomic, reply: () }
         });
     }
 
     /// Handles the expired timers and returns the next deadline.
-    pub(super) async fn pass_time(self: &Arc<Self>, broker: &Arc<Broker>) -> Option<u64> {
+    pub(super) async fn fire_timers(self: &Arc<Self>) -> Option<u64> {
         loop {
             let mut state = self.lock().await;
-            let (machine, progress) = (state.machine.as_mut()?, self.progress(broker)?);
+            let (machine, progress) = (state.machine.as_mut()?, self.progress()?);
             machine.observe_progress(progress);
             let next = machine.poll_timeout();
             if next.is_none_or(|next| next > progress.now_ms) {
-                state.looked_at_ms = next.unwrap_or(u64::MAX);
+                state.next_check_ms = next.unwrap_or(u64::MAX);
                 return next;
             }
             // A stall after the observation must not count against the members either.
-            let at = Timestamps { now_ms: progress.now_ms, wall_ms: broker.clock.wall_ms() };
+            let at = Timestamps { now_ms: progress.now_ms, wall_ms: self.context.clock.wall_ms() };
             blocking::run_if(true, || {
-                self.step(broker, &mut state, |machine, call| {
-                    machine.handle_timeout(RequestContext { at, ..call })
-                })
+                self.step(&mut state, |machine, call| machine.handle_timeout(RequestContext { at, ..call }))
             });
         }
     }
 
-    fn progress(&self, broker: &Broker) -> Option<Progress> {
+    fn progress(&self) -> Option<Progress> {
         let replica = self.replica.lock();
         let leader = replica.leader().ok()?;
         Some(Progress {
-            now_ms: broker.clock.now_ms(),
+            now_ms: self.context.clock.now_ms(),
             high_watermark: leader.high_watermark(),
             log_end_offset: leader.log_end_offset(),
         })
@@ -166,26 +178,21 @@ impl Shard {
     ///
     /// # Errors
     /// Fails if the leadership is lost first, or after `offsets.commit.timeout.ms`.
-    pub async fn read<R>(
-        &self,
-        broker: &Broker,
-        look: impl FnOnce(&machine::Shard) -> R,
-    ) -> Result<R, ErrorCode> {
-        let found = self.look(look).await?;
-        self.committed_in_time(broker, self.commit()).await.map(|()| found)
+    pub async fn read<R>(&self, inspect: impl FnOnce(&machine::Shard) -> R) -> Result<R, ErrorCode> {
+        let found = self.inspect(inspect).await?;
+        self.committed_in_time(self.commit()).await.map(|()| found)
     }
 
     /// Runs an operation that has no requester.
     fn step(
         self: &Arc<Self>,
-        broker: &Arc<Broker>,
         state: &mut State,
-        turn: impl FnOnce(&mut machine::Shard, RequestContext<'_>) -> CoordinatorResult<()>,
+        operation: impl FnOnce(&mut machine::Shard, RequestContext<'_>) -> CoordinatorResult<()>,
     ) {
         let Some(machine) = &mut state.machine else { return };
-        let outcome = with_call(broker, |call| turn(machine, call));
+        let outcome = self.context.with_call(|call| operation(machine, call));
         // The state machine's timers retry a failed append.
-        let _ = self.settle(broker, state, outcome);
+        let _ = self.apply(state, outcome);
     }
 
     /// Handles a request and waits until its records are committed.
@@ -194,10 +201,9 @@ impl Shard {
     /// Returns the state machine's error, or the reason why the records were not committed.
     pub async fn request<R>(
         self: &Arc<Self>,
-        broker: &Arc<Broker>,
-        turn: impl FnOnce(&mut machine::Shard, RequestContext<'_>) -> Result<CoordinatorResult<R>, ErrorCode>,
+        operation: impl FnOnce(&mut machine::Shard, RequestContext<'_>) -> Result<CoordinatorResult<R>, ErrorCode>,
     ) -> Result<R, ErrorCode> {
-        self.heartbeat(broker, None, turn, |_| false).await
+        self.heartbeat(None, operation, |_| false).await
     }
 
     /// Like [`Shard::request`], for a request that may compute an assignment for the group that it
@@ -205,24 +211,23 @@ impl Shard {
     /// requests.
     pub async fn heartbeat<R>(
         self: &Arc<Self>,
-        broker: &Arc<Broker>,
         rebalances: Option<&str>,
-        turn: impl FnOnce(&mut machine::Shard, RequestContext<'_>) -> Result<CoordinatorResult<R>, ErrorCode>,
+        operation: impl FnOnce(&mut machine::Shard, RequestContext<'_>) -> Result<CoordinatorResult<R>, ErrorCode>,
         only_confirms: impl FnOnce(&R) -> bool,
     ) -> Result<R, ErrorCode> {
         let mut state = self.lock().await;
         let (reply, commit) =
             blocking::run_if(rebalances.is_some_and(|group_id| state.is_large(group_id)), move || {
                 let machine = state.machine.as_mut().ok_or(ErrorCode::NotCoordinator)?;
-                let outcome = with_call(broker, |call| turn(machine, call))?;
+                let outcome = self.context.with_call(|call| operation(machine, call))?;
                 // An isolated broker may have been replaced, and the timeout of the wait sends the member to its successor.
                 let is_immediate = outcome.records.is_empty()
                     && only_confirms(&outcome.reply)
-                    && !broker.cluster.isolation.is_isolated();
-                let reply = self.settle(broker, &mut state, outcome)?;
+                    && !self.context.registration.isolation.is_isolated();
+                let reply = self.apply(&mut state, outcome)?;
                 Ok::<_, ErrorCode>((reply, if is_immediate { Wait::Nothing } else { self.commit() }))
             })?;
-        self.committed_in_time(broker, commit).await?;
+        self.committed_in_time(commit).await?;
         Ok(reply)
     }
 
@@ -230,115 +235,116 @@ impl Shard {
     /// first.
     pub async fn join(
         self: &Arc<Self>,
-        broker: &Arc<Broker>,
         group_id: &str,
-        turn: impl FnOnce(&mut machine::Shard, RequestContext<'_>, Token) -> CoordinatorResult<Option<JoinReply>>,
-    ) -> Result<Begun<JoinReply>, ErrorCode> {
+        operation: impl FnOnce(
+            &mut machine::Shard,
+            RequestContext<'_>,
+            Token,
+        ) -> CoordinatorResult<Option<JoinReply>>,
+    ) -> Result<PendingReply<JoinReply>, ErrorCode> {
         let mut state = self.lock().await;
-        let mut begun = blocking::run_if(state.is_large(group_id), || {
-            self.begin(broker, &mut state, Waiting::Join, turn)
+        let mut pending = blocking::run_if(state.is_large(group_id), || {
+            self.handle_parkable(&mut state, Parked::Join, operation)
         })?;
-        if begun.reply.as_ref().is_some_and(|reply| reply.error == ErrorCode::MemberIdRequired) {
+        if pending.reply.as_ref().is_some_and(|reply| reply.error == ErrorCode::MemberIdRequired) {
             // Pending member ids are not persisted, so there is nothing to wait for.
-            begun.commit = Wait::Nothing;
+            pending.commit = Wait::Nothing;
         }
-        Ok(begun)
+        Ok(pending)
     }
 
     /// Handles a SyncGroup in the same way as [`Shard::join`].
     pub async fn sync(
         self: &Arc<Self>,
-        broker: &Arc<Broker>,
         group_id: &str,
-        turn: impl FnOnce(&mut machine::Shard, RequestContext<'_>, Token) -> CoordinatorResult<Option<SyncReply>>,
-    ) -> Result<Begun<SyncReply>, ErrorCode> {
+        operation: impl FnOnce(
+            &mut machine::Shard,
+            RequestContext<'_>,
+            Token,
+        ) -> CoordinatorResult<Option<SyncReply>>,
+    ) -> Result<PendingReply<SyncReply>, ErrorCode> {
         let mut state = self.lock().await;
-        blocking::run_if(state.is_large(group_id), || self.begin(broker, &mut state, Waiting::Sync, turn))
+        blocking::run_if(state.is_large(group_id), || {
+            self.handle_parkable(&mut state, Parked::Sync, operation)
+        })
     }
 
-    fn begin<R>(
+    fn handle_parkable<R>(
         self: &Arc<Self>,
-        broker: &Arc<Broker>,
         state: &mut State,
-        waiting: fn(oneshot::Sender<R>) -> Waiting,
-        turn: impl FnOnce(&mut machine::Shard, RequestContext<'_>, Token) -> CoordinatorResult<Option<R>>,
-    ) -> Result<Begun<R>, ErrorCode> {
+        parked: fn(oneshot::Sender<R>) -> Parked,
+        operation: impl FnOnce(&mut machine::Shard, RequestContext<'_>, Token) -> CoordinatorResult<Option<R>>,
+    ) -> Result<PendingReply<R>, ErrorCode> {
         let (sender, receiver) = oneshot::channel();
         let token = Token(state.next_token);
         let Some(machine) = &mut state.machine else { return Err(ErrorCode::NotCoordinator) };
-        let outcome = with_call(broker, |call| turn(machine, call, token));
+        let outcome = self.context.with_call(|call| operation(machine, call, token));
         state.next_token += 1;
-        let comes_later = outcome.reply.is_none();
-        if comes_later {
-            state.waiting.insert(token, waiting(sender));
+        let is_parked = outcome.reply.is_none();
+        if is_parked {
+            state.parked.insert(token, parked(sender));
         }
-        match self.settle(broker, state, outcome) {
-            _ if comes_later => Ok(Begun { reply: None, commit: Wait::Nothing, receiver }),
-            reply => Ok(Begun { reply: reply?, commit: self.commit(), receiver }),
+        match self.apply(state, outcome) {
+            _ if is_parked => Ok(PendingReply { reply: None, commit: Wait::Nothing, receiver }),
+            reply => Ok(PendingReply { reply: reply?, commit: self.commit(), receiver }),
         }
     }
 
     /// Waits until the reply may be sent.
-    pub async fn finish<R>(&self, broker: &Broker, begun: Begun<R>) -> Result<R, ErrorCode> {
-        match begun.reply {
+    pub async fn finish<R>(&self, pending: PendingReply<R>) -> Result<R, ErrorCode> {
+        match pending.reply {
             Some(reply) => {
-                self.committed_in_time(broker, begun.commit).await?;
+                self.committed_in_time(pending.commit).await?;
                 Ok(reply)
             }
             // Unloading the shard drops the sender.
-            None => begun.receiver.await.map_err(|_| ErrorCode::NotCoordinator),
+            None => pending.receiver.await.map_err(|_| ErrorCode::NotCoordinator),
         }
     }
 
     /// Appends and replays an operation's records, and completes the parked requests that it has resolved.
-    fn settle<R>(
-        self: &Arc<Self>,
-        broker: &Arc<Broker>,
-        state: &mut State,
-        outcome: CoordinatorResult<R>,
-    ) -> Result<R, ErrorCode> {
-        let appended = self.append(broker, state, &outcome);
+    fn apply<R>(self: &Arc<Self>, state: &mut State, outcome: CoordinatorResult<R>) -> Result<R, ErrorCode> {
+        let appended = self.append(state, &outcome);
         for event in
             state.machine.iter_mut().flat_map(machine::Shard::drain_events).filter(|_| appended.is_ok())
         {
-            broker.diagnostics.groups.lock().record(event);
+            self.context.events.lock().record(event);
         }
         let next = state.machine.as_ref().and_then(machine::Shard::poll_timeout);
-        if let Some(next) = next.filter(|next| *next < state.looked_at_ms) {
-            state.looked_at_ms = next;
-            self.clock_moved.notify_one();
+        if let Some(next) = next.filter(|next| *next < state.next_check_ms) {
+            state.next_check_ms = next;
+            self.context.timer_moved.notify_one();
         }
         let effects = state.machine.as_mut().map(machine::Shard::drain_effects).unwrap_or_default();
         deliver(state, effects);
         if let Some(append) = outcome.append {
-            self.report_stored(broker, state, append, appended.map_or_else(Wait::Failed, |()| self.commit()));
+            self.report_stored(state, append, appended.map_or_else(Wait::Failed, |()| self.commit()));
         }
         appended.map(|()| outcome.reply).map_err(append_error)
     }
 
-    fn append<R>(
-        &self,
-        broker: &Broker,
-        state: &mut State,
-        outcome: &CoordinatorResult<R>,
-    ) -> Result<(), ErrorCode> {
-        let now = broker.clock.now();
+    fn append<R>(&self, state: &mut State, outcome: &CoordinatorResult<R>) -> Result<(), ErrorCode> {
+        let now = self.context.clock.now();
         let mut rest = &outcome.records[..];
         while !rest.is_empty() {
-            let (batch, taken) =
-                batch::build(rest, outcome.atomic, broker.config.memory.group_member_bytes(), now.wall_ms)?;
+            let (batch, taken) = batch::build(
+                rest,
+                outcome.atomic,
+                self.context.config.memory.group_member_bytes(),
+                now.wall_ms,
+            )?;
             if !self.is_current() {
                 return Err(ErrorCode::NotLeaderOrFollower);
             }
             let produced =
                 self.replica.produce(&Validated::internal(batch), -1, now).map_err(|e| e.code())?;
-            let (done, behind) = rest.split_at(taken);
+            let (done, remaining) = rest.split_at(taken);
             if let Some(machine) = &mut state.machine {
                 for (offset, record) in (produced.base_offset..).zip(done) {
                     machine.replay(record, offset, ProducerId::NONE);
                 }
             }
-            rest = behind;
+            rest = remaining;
         }
         Ok(())
     }
@@ -349,12 +355,12 @@ impl Shard {
     }
 
     /// Bounds the wait by `offsets.commit.timeout.ms`, so that clients retry while replication is stalled.
-    async fn committed_in_time(&self, broker: &Broker, commit: Wait) -> Result<(), ErrorCode> {
+    async fn committed_in_time(&self, commit: Wait) -> Result<(), ErrorCode> {
         if matches!(commit, Wait::Nothing) {
             return Ok(());
         }
-        let within = broker.config.offsets_commit_timeout;
-        let committed = tokio::time::timeout(within, self.committed(commit)).await;
+        let timeout = self.context.config.offsets_commit_timeout;
+        let committed = tokio::time::timeout(timeout, self.committed(commit)).await;
         committed.unwrap_or(Err(append_error(ErrorCode::RequestTimedOut)))
     }
 
@@ -369,25 +375,16 @@ impl Shard {
     }
 
     /// Reports the result of `append` to the state machine as soon as `commit` resolves.
-    fn report_stored(
-        self: &Arc<Self>,
-        broker: &Arc<Broker>,
-        state: &mut State,
-        append: machine::AppendId,
-        commit: Wait,
-    ) {
+    fn report_stored(self: &Arc<Self>, state: &mut State, append: machine::AppendId, commit: Wait) {
         match commit {
-            Wait::Nothing => self.step(broker, state, |machine, call| machine.stored(call, append, Ok(()))),
-            Wait::Failed(error) => {
-                self.step(broker, state, |machine, call| machine.stored(call, append, Err(error)))
-            }
+            Wait::Nothing => self.step(state, |machine, call| machine.stored(call, append, Ok(()))),
+            Wait::Failed(error) => self.step(state, |machine, call| machine.stored(call, append, Err(error))),
             pending => {
-                let (shard, broker) = (self.clone(), broker.clone());
+                let shard = self.clone();
                 tokio::spawn(async move {
                     let stored = shard.committed(pending).await;
-                    shard.step(&broker, &mut *shard.lock().await, |machine, call| {
-                        machine.stored(call, append, stored)
-                    });
+                    shard
+                        .step(&mut *shard.lock().await, |machine, call| machine.stored(call, append, stored));
                 });
             }
         }
@@ -400,10 +397,12 @@ impl State {
     }
 }
 
-fn with_call<R>(broker: &Broker, turn: impl FnOnce(RequestContext<'_>) -> R) -> R {
-    let topics = broker.metadata.image();
-    let at = broker.clock.now();
-    turn(RequestContext { at, topics: &*topics })
+impl ShardContext {
+    fn with_call<R>(&self, operation: impl FnOnce(RequestContext<'_>) -> R) -> R {
+        let topics = self.metadata.image();
+        let at = self.clock.now();
+        operation(RequestContext { at, topics: &*topics })
+    }
 }
 
 fn deliver(state: &mut State, effects: Vec<Effect>) {
@@ -411,12 +410,12 @@ fn deliver(state: &mut State, effects: Vec<Effect>) {
         // A send fails only if the client has disconnected.
         match effect {
             Effect::Join { token, reply } => {
-                if let Some(Waiting::Join(sender)) = state.waiting.remove(&token) {
+                if let Some(Parked::Join(sender)) = state.parked.remove(&token) {
                     let _ = sender.send(reply);
                 }
             }
             Effect::Sync { token, reply } => {
-                if let Some(Waiting::Sync(sender)) = state.waiting.remove(&token) {
+                if let Some(Parked::Sync(sender)) = state.parked.remove(&token) {
                     let _ = sender.send(reply);
                 }
             }

@@ -13,21 +13,21 @@ use std::time::{Duration, Instant};
 #[derive(Debug)]
 pub struct Isolation {
     /// The send time of the last acknowledged heartbeat. The controller's session timer started no earlier.
-    heard: Mutex<Instant>,
+    renewed_at: Mutex<Instant>,
     isolated: AtomicBool,
 }
 
 impl Default for Isolation {
     fn default() -> Self {
-        Self { heard: Mutex::new(Instant::now()), isolated: AtomicBool::new(false) }
+        Self { renewed_at: Mutex::new(Instant::now()), isolated: AtomicBool::new(false) }
     }
 }
 
 impl Isolation {
     /// Renews the session, because the heartbeat that was sent at `sent` has been acknowledged.
-    pub fn heard(&self, sent: Instant) {
-        let mut heard = self.heard.lock();
-        *heard = (*heard).max(sent);
+    pub fn renew(&self, sent: Instant) {
+        let mut renewed_at = self.renewed_at.lock();
+        *renewed_at = (*renewed_at).max(sent);
         if self.isolated.swap(false, Ordering::AcqRel) {
             tracing::info!("a controller answers again");
         }
@@ -35,7 +35,7 @@ impl Isolation {
 
     /// Marks the broker as isolated and returns true if the session has expired.
     pub fn check(&self, now: Instant, session: Duration) -> bool {
-        let silence = now.saturating_duration_since(*self.heard.lock());
+        let silence = now.saturating_duration_since(*self.renewed_at.lock());
         if silence < session {
             return false;
         }
@@ -64,23 +64,23 @@ mod tests {
     const SESSION: Duration = Duration::from_secs(9);
 
     #[test]
-    fn the_session_counts_from_the_sending_of_the_last_heartbeat_that_was_answered() {
+    fn the_session_starts_when_the_last_acknowledged_heartbeat_was_sent() {
         let isolation = Isolation::default();
-        let begin = Instant::now();
-        isolation.heard(begin + Duration::from_secs(10));
-        assert!(!isolation.check(begin + Duration::from_secs(18), SESSION));
-        assert!(isolation.check(begin + Duration::from_secs(19), SESSION));
+        let start = Instant::now();
+        isolation.renew(start + Duration::from_secs(10));
+        assert!(!isolation.check(start + Duration::from_secs(18), SESSION));
+        assert!(isolation.check(start + Duration::from_secs(19), SESSION));
         assert!(isolation.is_isolated());
     }
 
     #[test]
-    fn an_answer_ends_it_and_a_late_one_of_an_earlier_heartbeat_changes_no_time() {
+    fn a_renewal_ends_isolation_and_a_stale_one_does_not_shorten_the_session() {
         let isolation = Isolation::default();
-        let begin = Instant::now();
-        assert!(isolation.check(begin + Duration::from_secs(20), SESSION));
-        isolation.heard(begin + Duration::from_secs(19));
-        isolation.heard(begin + Duration::from_secs(5));
+        let start = Instant::now();
+        assert!(isolation.check(start + Duration::from_secs(20), SESSION));
+        isolation.renew(start + Duration::from_secs(19));
+        isolation.renew(start + Duration::from_secs(5));
         assert!(!isolation.is_isolated());
-        assert!(!isolation.check(begin + Duration::from_secs(27), SESSION));
+        assert!(!isolation.check(start + Duration::from_secs(27), SESSION));
     }
 }

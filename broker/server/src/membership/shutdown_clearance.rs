@@ -6,19 +6,19 @@ use tokio::sync::watch;
 
 /// A time-limited clearance, granted through the cluster admin API.
 #[derive(Debug)]
-pub struct LetGo {
+pub struct ShutdownClearance {
     until: watch::Sender<Option<Instant>>,
 }
 
-impl Default for LetGo {
+impl Default for ShutdownClearance {
     fn default() -> Self {
         Self { until: watch::Sender::new(None) }
     }
 }
 
-impl LetGo {
+impl ShutdownClearance {
     /// Grants the clearance for `time` from now, replacing any earlier grant.
-    pub fn hold_for(&self, time: Duration) {
+    pub fn grant_for(&self, time: Duration) {
         self.until.send_replace(Instant::now().checked_add(time));
     }
 
@@ -37,18 +37,18 @@ impl LetGo {
 mod tests {
     use super::*;
 
-    async fn may_go(let_go: &LetGo) -> bool {
-        tokio::time::timeout(Duration::ZERO, let_go.granted()).await.is_ok()
+    async fn is_granted(clearance: &ShutdownClearance) -> bool {
+        tokio::time::timeout(Duration::ZERO, clearance.granted()).await.is_ok()
     }
 
     #[tokio::test]
-    async fn it_may_go_from_when_it_is_told_until_the_time_is_over() {
-        let let_go = LetGo::default();
-        assert!(!may_go(&let_go).await);
-        let told = async { let_go.hold_for(Duration::from_secs(60)) };
-        tokio::join!(let_go.granted(), told);
-        assert!(may_go(&let_go).await);
-        let_go.hold_for(Duration::ZERO);
-        assert!(!may_go(&let_go).await);
+    async fn a_clearance_holds_from_its_grant_until_it_expires() {
+        let clearance = ShutdownClearance::default();
+        assert!(!is_granted(&clearance).await);
+        let grant = async { clearance.grant_for(Duration::from_secs(60)) };
+        tokio::join!(clearance.granted(), grant);
+        assert!(is_granted(&clearance).await);
+        clearance.grant_for(Duration::ZERO);
+        assert!(!is_granted(&clearance).await);
     }
 }

@@ -1,182 +1,148 @@
-//! Asking the controller wherever it is.
+//! Sends requests to the active controller, whether it runs on this broker or on another.
 //!
-//! A request goes to the active controller; if that is elsewhere, over the connection to it. When it moves meanwhile,
-//! the request is put again: as with Kafka's forwarding, something may then be found done already. The answer is
-//! given when this broker shows the metadata that follows from it.
+//! A request is retried when the controller moves, so, as with Kafka's forwarding, it may find its own change
+//! already applied. A client's request returns once this broker has published the resulting metadata.
 
 use super::Metadata;
-use crate::rpc::Peers;
-use crate::rpc::wire::{Question, Said};
+use super::node::Event;
+use crate::rpc::wire::{CallResult, ControllerCall, ForwardedResponse};
 use ottla_core::controller::{Reply, Request};
 use ottla_core::quorum::{MembershipChange, Status};
 use ottla_types::{BrokerId, ErrorCode};
 use std::time::Duration;
+use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-/// How long a controller is looked for.
-const PATIENCE: Duration = Duration::from_secs(10);
-/// The known controller is waited for this many times longer, since asking again could only repeat its work.
-const ACTIVE_PATIENCE_FACTOR: u32 = 3;
-/// How long one broker is waited for.
-const ONE_ANSWER: Duration = Duration::from_secs(5);
-/// How long the own metadata may be behind the answer.
-const CATCH_UP: Duration = Duration::from_secs(5);
-/// Pause before somebody else is asked.
-const PAUSE: Duration = Duration::from_millis(20);
+/// The default time limit for finding a controller.
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
+const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
+/// The known controller gets this many times longer to respond, since a retry would only repeat its work.
+const ACTIVE_TIMEOUT_FACTOR: u32 = 3;
+/// The time limit for any other attempt.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a reply is held back for the local metadata to catch up with it.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
+const RETRY_BACKOFF: Duration = Duration::from_millis(20);
 
 impl Metadata {
-    /// Asks the controller.
+    /// Sends a request to the active controller.
     ///
     /// # Errors
-    /// `NotController` if none was found, or it changed before the answer was safe; then the change may or may not
-    /// take place.
+    /// `NotController` if none was found in time, or if it lost its leadership before the commit. The change
+    /// may still take effect then.
     pub async fn submit(&self, request: Request) -> Result<Reply, ErrorCode> {
-        self.submit_within(request, PATIENCE).await
+        self.submit_within(request, DEFAULT_TIMEOUT).await
     }
 
-    /// As [`Metadata::submit`], with less patience.
-    ///
-    /// # Errors
-    /// As [`Metadata::submit`].
-    pub async fn submit_within(&self, request: Request, patience: Duration) -> Result<Reply, ErrorCode> {
-        let shows = request.awaits_publication();
-        match self.question(Question::Control(Box::new(request)), patience).await? {
-            (Said::Control(reply), offset) => {
-                if shows {
-                    self.catch_up(offset).await;
-                }
-                Ok(*reply)
-            }
+    /// Like [`Metadata::submit`], with a custom time limit for finding the controller.
+    pub async fn submit_within(&self, request: Request, timeout: Duration) -> Result<Reply, ErrorCode> {
+        match self.call(ControllerCall::Control(Box::new(request)), timeout).await? {
+            CallResult::Control(reply) => Ok(*reply),
             _ => Err(ErrorCode::UnknownServerError),
         }
     }
 
-    /// What the leader of the quorum knows of it; what this node knows if no leader answers.
+    /// The leader's view of the quorum, or the local node's if no leader responds.
     pub async fn quorum_status(&self) -> Option<Status> {
-        match self.question(Question::QuorumStatus, Duration::from_secs(2)).await {
-            Ok((Said::Status(status), _)) => Some(status),
-            _ => self.status_here().await,
+        match self.call(ControllerCall::QuorumStatus, STATUS_TIMEOUT).await {
+            Ok(CallResult::Status(status)) => Some(status),
+            _ => self.send_event(Event::Status).await.ok(),
         }
     }
 
-    /// Changes who takes part in the quorum.
-    ///
-    /// # Errors
-    /// As [`Metadata::submit`].
+    /// Adds or removes a quorum member. Fails like [`Metadata::submit`].
     pub async fn change_membership(&self, change: MembershipChange) -> Result<(), ErrorCode> {
-        self.question(Question::ChangeMembership(change), PATIENCE).await.map(|_| ())
+        self.call(ControllerCall::ChangeMembership(change), DEFAULT_TIMEOUT).await.map(|_| ())
+    }
+
+    /// Runs `call` on the local node, without forwarding or retries.
+    pub async fn call_local(&self, call: ControllerCall) -> Result<CallResult, ErrorCode> {
+        match call {
+            ControllerCall::Control(request) => {
+                let reply = self.send_event(|reply| Event::Submit { request: *request, reply }).await??;
+                Ok(CallResult::Control(Box::new(reply)))
+            }
+            ControllerCall::QuorumStatus => self.send_event(Event::Status).await.map(CallResult::Status),
+            ControllerCall::ChangeMembership(change) => {
+                self.send_event(|reply| Event::ChangeMembership { change, reply }).await??;
+                Ok(CallResult::Done)
+            }
+        }
+    }
+
+    async fn send_event<T>(&self, event: impl FnOnce(oneshot::Sender<T>) -> Event) -> Result<T, ErrorCode> {
+        let (sender, receiver) = oneshot::channel();
+        // A node that has stopped drops the event, and with it the sender.
+        let _ = self.events.send(event(sender));
+        receiver.await.map_err(|_| ErrorCode::NotController)
+    }
+
+    async fn call(&self, call: ControllerCall, timeout: Duration) -> Result<CallResult, ErrorCode> {
+        let deadline = Instant::now() + timeout;
+        let active_timeout = timeout * ACTIVE_TIMEOUT_FACTOR;
+        let awaits_publication =
+            matches!(&call, ControllerCall::Control(request) if request.awaits_publication());
+        let mut controller = self.watch_controller();
+        let mut hint = None;
+        for attempt in 0.. {
+            let known = *controller.borrow_and_update();
+            let leader = known.node.map(|node| node.broker()).filter(|leader| *leader != self.me);
+            if known.is_local {
+                // A local controller whose disk is full or stalled never responds.
+                match tokio::time::timeout(active_timeout, self.call_local(call.clone())).await {
+                    Ok(Err(ErrorCode::NotController)) if !self.is_standalone() => {}
+                    result => return result.unwrap_or(Err(ErrorCode::RequestTimedOut)),
+                }
+            } else if let Some(peers) = &self.peers
+                && let Some(peer) = hint.take().or(leader).or_else(|| peers.any_peer(attempt))
+            {
+                let is_slow = awaits_publication && leader == Some(peer);
+                let remaining = deadline.saturating_duration_since(Instant::now());
+                let limit = if is_slow { active_timeout } else { remaining.min(ATTEMPT_TIMEOUT) };
+                let response = tokio::select! {
+                    biased;
+                    response = peers.forward(peer, call.clone(), limit) => response.ok(),
+                    () = self.until_replaced(peer), if is_slow => None,
+                };
+                if let Some(ForwardedResponse { result, offset, leader }) = response {
+                    match result {
+                        CallResult::Failed(ErrorCode::NotController) => {
+                            hint = leader.filter(|leader| *leader != peer && *leader != self.me);
+                        }
+                        CallResult::Failed(code) => return Err(code),
+                        result => {
+                            if awaits_publication {
+                                self.catch_up(offset).await;
+                            }
+                            return Ok(result);
+                        }
+                    }
+                }
+            }
+            if Instant::now() >= deadline {
+                break;
+            }
+            if hint.is_none() {
+                let _ = tokio::time::timeout(RETRY_BACKOFF, controller.changed()).await;
+            }
+        }
+        Err(ErrorCode::NotController)
     }
 
     async fn catch_up(&self, offset: u64) {
         let caught_up = self.wait_until(|image| image.offset() >= offset);
-        if tokio::time::timeout(CATCH_UP, caught_up).await.is_err() {
-            tracing::warn!(offset, "this broker's metadata is behind what the controller answered");
+        if tokio::time::timeout(CATCH_UP_TIMEOUT, caught_up).await.is_err() {
+            tracing::warn!(
+                offset,
+                "local metadata lags behind the controller; clients may see stale metadata"
+            );
         }
     }
 
-    /// The answer and the metadata offset that holds what follows from it.
-    async fn question(&self, question: Question, patience: Duration) -> Result<(Said, u64), ErrorCode> {
-        let deadline = Instant::now() + patience;
-        let mut controller = self.watch_controller();
-        let mut hint = None;
-        let mut turn = 0;
-        loop {
-            let known = *controller.borrow_and_update();
-            if known.is_local {
-                // A local controller whose disk is full or stalled never answers.
-                let answer =
-                    tokio::time::timeout(patience * ACTIVE_PATIENCE_FACTOR, self.question_here(&question));
-                let said = answer.await.unwrap_or(Said::Failed(ErrorCode::RequestTimedOut));
-                if !matches!(said, Said::Failed(ErrorCode::NotController)) || self.peers.is_none() {
-                    return fail_or(said, 0);
-                }
-            } else if let Some(peers) = &self.peers {
-                let known = known.node.map(|node| node.broker()).filter(|leader| *leader != self.me);
-                let asked = hint.take().or(known).or_else(|| peers.anybody(turn));
-                if let Some(peer) = asked {
-                    let left = deadline.saturating_duration_since(Instant::now());
-                    let is_slow = known == Some(peer)
-                        && matches!(&question, Question::Control(request) if request.awaits_publication());
-                    let within =
-                        if is_slow { patience * ACTIVE_PATIENCE_FACTOR } else { left.min(ONE_ANSWER) };
-                    let answer = tokio::select! {
-                        biased;
-                        answer = self.question_there(peers, peer, &question, within) => answer,
-                        () = self.until_replaced(peer), if is_slow => Err(Elsewhere::Nowhere),
-                    };
-                    match answer {
-                        Ok(answered) => return Ok(answered),
-                        Err(Elsewhere::At(leader)) if leader != peer && leader != self.me => {
-                            hint = Some(leader)
-                        }
-                        Err(Elsewhere::Code(code)) => return Err(code),
-                        Err(_) => {}
-                    }
-                }
-                turn += 1;
-            }
-            if Instant::now() >= deadline {
-                return Err(ErrorCode::NotController);
-            }
-            if hint.is_none() {
-                let _ = tokio::time::timeout(PAUSE, controller.changed()).await;
-            }
-        }
-    }
-
-    /// Resolves shortly after `peer` has ceased to be the controller: its last answers may still be on their way.
+    /// Resolves a second after `peer` has lost the leadership, since its last responses may still be in flight.
     async fn until_replaced(&self, peer: BrokerId) {
         let _ =
             self.watch_controller().wait_for(|now| now.node.is_none_or(|node| node.broker() != peer)).await;
         tokio::time::sleep(Duration::from_secs(1)).await;
-    }
-
-    async fn question_here(&self, question: &Question) -> Said {
-        match question {
-            Question::Control(request) => match self.submit_here((**request).clone()).await {
-                Ok(reply) => Said::Control(Box::new(reply)),
-                Err(code) => Said::Failed(code),
-            },
-            Question::QuorumStatus => {
-                self.status_here().await.map_or(Said::Failed(ErrorCode::NotController), Said::Status)
-            }
-            Question::ChangeMembership(change) => match self.change_membership_here(*change).await {
-                Ok(()) => Said::Done,
-                Err(code) => Said::Failed(code),
-            },
-        }
-    }
-
-    async fn question_there(
-        &self,
-        peers: &Peers,
-        peer: BrokerId,
-        question: &Question,
-        within: Duration,
-    ) -> Result<(Said, u64), Elsewhere> {
-        let answer = peers.ask(peer, question.clone(), within).await.map_err(|_| Elsewhere::Nowhere)?;
-        match (answer.said, answer.leader) {
-            (Said::Failed(ErrorCode::NotController), Some(leader)) => Err(Elsewhere::At(leader)),
-            (Said::Failed(ErrorCode::NotController), None) => Err(Elsewhere::Nowhere),
-            (Said::Failed(code), _) => Err(Elsewhere::Code(code)),
-            (said, _) => Ok((said, answer.offset)),
-        }
-    }
-}
-
-/// Why a broker did not do what was asked.
-enum Elsewhere {
-    /// That one may.
-    At(BrokerId),
-    /// Nobody is known who may.
-    Nowhere,
-    /// Nobody will.
-    Code(ErrorCode),
-}
-
-fn fail_or(said: Said, offset: u64) -> Result<(Said, u64), ErrorCode> {
-    match said {
-        Said::Failed(code) => Err(code),
-        said => Ok((said, offset)),
     }
 }

@@ -13,17 +13,16 @@ pub mod recovery;
 use crate::rpc::Peers;
 use arc_swap::ArcSwap;
 use node::Event;
-use ottla_core::controller::{Reply, Request};
 use ottla_core::metadata::{Image, NodeId};
-use ottla_core::quorum::{MembershipChange, Status};
-use ottla_types::{BrokerId, ErrorCode};
+use ottla_types::BrokerId;
 use std::sync::Arc;
 use std::sync::mpsc;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::mpsc::UnboundedReceiver;
+use tokio::sync::watch;
 
 /// The quorum's leader as known to this broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Controller {
+pub struct QuorumLeader {
     /// The active controller, if one is known.
     pub node: Option<NodeId>,
     /// The Raft term, which is Kafka's controller epoch.
@@ -36,7 +35,7 @@ pub struct Controller {
 #[derive(Debug)]
 pub struct Metadata {
     image: ArcSwap<Image>,
-    controller: watch::Receiver<Controller>,
+    controller: watch::Receiver<QuorumLeader>,
     published: watch::Sender<u64>,
     events: mpsc::Sender<Event>,
     me: BrokerId,
@@ -47,7 +46,7 @@ impl Metadata {
     /// Creates the handle from the node's channels. `peers` is `None` for a standalone broker.
     pub fn new(
         me: BrokerId,
-        controller: watch::Receiver<Controller>,
+        controller: watch::Receiver<QuorumLeader>,
         events: mpsc::Sender<Event>,
         peers: Option<Arc<Peers>>,
     ) -> Arc<Self> {
@@ -76,11 +75,11 @@ impl Metadata {
         }
     }
 
-    pub fn controller(&self) -> Controller {
+    pub fn controller(&self) -> QuorumLeader {
         *self.controller.borrow()
     }
 
-    pub fn watch_controller(&self) -> watch::Receiver<Controller> {
+    pub fn watch_controller(&self) -> watch::Receiver<QuorumLeader> {
         self.controller.clone()
     }
 
@@ -95,32 +94,30 @@ impl Metadata {
         self.published.subscribe()
     }
 
-    pub async fn submit_here(&self, request: Request) -> Result<Reply, ErrorCode> {
-        let (reply, answer) = oneshot::channel();
-        if self.events.send(Event::Submit { request, reply }).is_err() {
-            return Err(ErrorCode::NotController);
+    /// The `node.id` of this broker.
+    pub fn broker_id(&self) -> BrokerId {
+        self.me
+    }
+
+    /// Passes broken connections on to the node, which speeds up failure detection.
+    pub async fn report_disconnects(self: Arc<Self>, mut disconnects: UnboundedReceiver<BrokerId>) {
+        while let Some(peers) = &self.peers
+            && let Some(peer) = disconnects.recv().await
+        {
+            tracing::debug!("lost a connection to broker {peer}");
+            peers.suspect(peer);
+            let _ = self.events.send(Event::PeerLost(peer));
         }
-        answer.await.unwrap_or(Err(ErrorCode::NotController))
     }
 
-    /// The local node's view of the quorum; `None` once the node has stopped.
-    pub async fn status_here(&self) -> Option<Status> {
-        let (reply, answer) = oneshot::channel();
-        self.events.send(Event::Status(reply)).ok()?;
-        answer.await.ok()
-    }
-
-    pub async fn change_membership_here(&self, change: MembershipChange) -> Result<(), ErrorCode> {
-        let (reply, answer) = oneshot::channel();
-        if self.events.send(Event::ChangeMembership { change, reply }).is_err() {
-            return Err(ErrorCode::NotController);
+    /// Waits briefly for the leader elections that follow a broken connection to another broker. Clients of that
+    /// broker refresh their metadata at the same moment, and would otherwise be sent back to it.
+    pub async fn await_elections(&self) {
+        let Some(peers) = &self.peers else { return };
+        let mut published = self.watch_published();
+        while let Some(deadline) = peers.failover_deadline(&self.image()) {
+            let _ = tokio::time::timeout_at(deadline, published.changed()).await;
         }
-        answer.await.unwrap_or(Err(ErrorCode::NotController)).map(|_| ())
-    }
-
-    /// Reports a broken connection, which speeds up failure detection.
-    pub fn peer_lost(&self, peer: BrokerId) {
-        let _ = self.events.send(Event::PeerLost(peer));
     }
 
     /// Transfers the quorum leadership, if this node holds it and a successor is available.

@@ -4,14 +4,27 @@
 //! its heartbeats. Publications that queue up meanwhile are merged, so the replicas may skip images.
 
 use super::Metadata;
-use super::node::PendingReply;
+use ottla_core::controller::Reply;
 use ottla_core::metadata::{Image, ImageDelta};
+use ottla_types::ErrorCode;
 use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::time::{Duration, Instant};
+use tokio::sync::oneshot;
 
 /// The interval between attempts at work that failed for lack of space or file descriptors.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A reply that waits for its records to be committed.
+#[derive(Debug)]
+pub struct PendingReply {
+    /// The log index that must be applied before the reply is sent.
+    pub index: u64,
+    pub reply: Reply,
+    /// The reply also waits until this broker has updated its replicas, which can take seconds.
+    pub awaits_publication: bool,
+    pub to: oneshot::Sender<Result<Reply, ErrorCode>>,
+}
 
 /// A committed image on its way from the node to the publisher.
 #[derive(Debug)]

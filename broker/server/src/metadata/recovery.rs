@@ -4,22 +4,23 @@ use crate::process::clock::Clock;
 use ottla_core::metadata::record::{Cluster, FeatureLevel};
 use ottla_core::metadata::{Image, NodeId, feature};
 use ottla_core::quorum::{Recovered, StoredEntry, StoredSnapshot};
-use ottla_storage::{MetadataLog, MetadataLogError, Recovered as Found};
+use ottla_storage::{MetadataLog, MetadataLogError, Recovered as Stored};
 
 /// Converts the stored state for the quorum. If there is none and this broker `founds` the cluster, persists
 /// and returns a first snapshot with `me` as the only voter. A joining broker starts empty.
 pub fn recovered(
-    found: Found,
+    stored: Stored,
     me: NodeId,
     cluster_id: &str,
     log: &mut MetadataLog,
-    (founds, clock): (bool, Clock),
+    founds: bool,
+    clock: Clock,
 ) -> Result<Recovered, MetadataLogError> {
     let entry = |(index, term, bytes)| StoredEntry { index, term, bytes };
     let recovered = Recovered {
-        hard_state: found.hard_state,
-        snapshot: found.snapshot.map(|(index, term, bytes)| StoredSnapshot { index, term, bytes }),
-        entries: found.entries.into_iter().map(entry).collect(),
+        hard_state: stored.hard_state,
+        snapshot: stored.snapshot.map(|(index, term, bytes)| StoredSnapshot { index, term, bytes }),
+        entries: stored.entries.into_iter().map(entry).collect(),
     };
     if !recovered.is_empty() || !founds {
         return Ok(recovered);

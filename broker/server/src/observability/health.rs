@@ -1,23 +1,40 @@
 //! Samples the broker's state for the readiness probe and for metrics.
 
-use crate::api::services::Broker;
+use crate::config::BrokerConfig;
+use crate::membership::registration::Registration;
+use crate::metadata::Metadata;
+use crate::observability::diagnostics::Diagnostics;
 use crate::observability::http::Health;
 use crate::observability::metrics::{
     ClusterSample, ControllerSample, DirSample, LeaderSample, PartitionSample, PartitionSource,
 };
+use crate::replicas::Replicas;
 use crate::replicas::Role;
 use ottla_core::diagnostics::PartitionHealth;
+use ottla_storage::LogDirs;
 use ottla_types::TopicIdPartition;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-impl Health for Broker {
+/// A read-only view of the components whose state is exported.
+#[derive(Debug)]
+pub struct BrokerHealth {
+    pub config: Arc<BrokerConfig>,
+    pub metadata: Arc<Metadata>,
+    pub registration: Arc<Registration>,
+    pub replicas: Arc<Replicas>,
+    pub dirs: Arc<LogDirs>,
+    pub diagnostics: Arc<Diagnostics>,
+}
+
+impl Health for BrokerHealth {
     fn live(&self) -> Result<(), String> {
         Ok(())
     }
 
     fn ready(&self) -> Result<(), String> {
-        let (image, me) = (self.metadata.image(), self.id());
-        if !self.is_active_in(&image) {
+        let (image, me) = (self.metadata.image(), self.config.node_id);
+        if !self.registration.is_active_in(&image) {
             return Err("not registered with the controller".to_owned());
         }
         if image.permits().contains_key(&me) {
@@ -39,13 +56,15 @@ impl Health for Broker {
     }
 }
 
-impl PartitionSource for Broker {
+impl PartitionSource for BrokerHealth {
     fn visit(&self, show: &mut dyn FnMut(&PartitionSample<'_>)) {
         for replica in self.replicas.partitions() {
             let state = replica.lock();
             let leader = match &state.role {
                 // Another broker has probably taken over, and the partition must not be counted twice.
-                Role::Leader(leader) if self.cluster.isolation.is_isolated() && leader.isr().len() > 1 => {
+                Role::Leader(leader)
+                    if self.registration.isolation.is_isolated() && leader.isr().len() > 1 =>
+                {
                     None
                 }
                 Role::Leader(leader) => Some(LeaderSample {
@@ -71,42 +90,44 @@ impl PartitionSource for Broker {
     }
 }
 
-/// Samples the log directories and, on the active controller, the whole cluster.
-pub fn cluster_sample(broker: &Broker) -> ClusterSample {
-    let dirs = broker.dirs.describe().into_iter().map(|view| DirSample {
-        path: view.path,
-        is_offline: view.offline.is_some(),
-        is_full: view.full,
-        free_bytes: view.free_bytes,
-        total_bytes: view.total_bytes,
-    });
-    let controller = broker.metadata.controller().is_local.then(|| controller_sample(broker));
-    let events = broker.diagnostics.cluster.lock().counts();
-    let followers = broker.diagnostics.followers.lock().current();
-    ClusterSample { controller, dirs: dirs.collect(), events, followers }
-}
+impl BrokerHealth {
+    /// Samples the log directories and, on the active controller, the whole cluster.
+    pub fn cluster_sample(&self) -> ClusterSample {
+        let dirs = self.dirs.describe().into_iter().map(|view| DirSample {
+            path: view.path,
+            is_offline: view.offline.is_some(),
+            is_full: view.full,
+            free_bytes: view.free_bytes,
+            total_bytes: view.total_bytes,
+        });
+        let controller = self.metadata.controller().is_local.then(|| self.controller_sample());
+        let events = self.diagnostics.cluster.lock().counts();
+        let followers = self.diagnostics.followers.lock().current();
+        ClusterSample { controller, dirs: dirs.collect(), events, followers }
+    }
 
-fn controller_sample(broker: &Broker) -> ControllerSample {
-    let image = broker.metadata.image();
-    let partitions = || image.topics().values().flat_map(|topic| topic.partitions.iter());
-    let mut unhealthy = BTreeMap::new();
-    for topic in image.topics().values() {
-        for partition in &topic.partitions {
-            match PartitionHealth::of(partition, topic, &image, &broker.config.static_settings) {
-                PartitionHealth::InSync => {}
-                health => *unhealthy.entry((health, topic.name.clone())).or_default() += 1,
+    fn controller_sample(&self) -> ControllerSample {
+        let image = self.metadata.image();
+        let partitions = || image.topics().values().flat_map(|topic| topic.partitions.iter());
+        let mut unhealthy = BTreeMap::new();
+        for topic in image.topics().values() {
+            for partition in &topic.partitions {
+                match PartitionHealth::of(partition, topic, &image, &self.config.static_settings) {
+                    PartitionHealth::InSync => {}
+                    health => *unhealthy.entry((health, topic.name.clone())).or_default() += 1,
+                }
             }
         }
-    }
-    ControllerSample {
-        // The bound drops the least severe states first.
-        unhealthy: unhealthy.into_iter().rev().take(broker.config.metrics_topics_max).collect(),
-        not_preferred_leaders: partitions().filter(|partition| !partition.has_preferred_leader()).count(),
-        active_brokers: image.brokers().keys().filter(|id| image.is_active(**id)).count(),
-        is_fenced: image.brokers().values().map(|other| (other.id, other.fenced)).collect(),
-        voters: image.membership().voters.len(),
-        topics: image.topics().len(),
-        partitions: partitions().count(),
-        offline_partitions: partitions().filter(|partition| partition.leader.is_none()).count(),
+        ControllerSample {
+            // The bound drops the least severe states first.
+            unhealthy: unhealthy.into_iter().rev().take(self.config.metrics_topics_max).collect(),
+            not_preferred_leaders: partitions().filter(|partition| !partition.has_preferred_leader()).count(),
+            active_brokers: image.brokers().keys().filter(|id| image.is_active(**id)).count(),
+            is_fenced: image.brokers().values().map(|other| (other.id, other.fenced)).collect(),
+            voters: image.membership().voters.len(),
+            topics: image.topics().len(),
+            partitions: partitions().count(),
+            offline_partitions: partitions().filter(|partition| partition.leader.is_none()).count(),
+        }
     }
 }

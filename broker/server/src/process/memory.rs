@@ -5,16 +5,16 @@ use std::ops::Range;
 /// Allocations of at least this size get their own mapping, which `free` unmaps. This is glibc's initial
 /// value.
 #[cfg(target_env = "gnu")]
-const MAPPED_FROM_BYTES: libc::c_int = 128 << 10;
+const MMAP_THRESHOLD_BYTES: libc::c_int = 128 << 10;
 
 /// Pins glibc's mmap threshold. By default it rises with each large buffer freed, until large buffers live on
 /// the heap and their memory is never returned. Steady traffic is unaffected, as its buffers are pooled. Call
 /// this before starting any thread.
-pub(crate) fn keep_little() {
+pub(crate) fn tune_allocator() {
     #[cfg(target_env = "gnu")]
     // SAFETY: the call only sets an allocator parameter, and no other thread is running yet.
     unsafe {
-        libc::mallopt(libc::M_MMAP_THRESHOLD, MAPPED_FROM_BYTES);
+        libc::mallopt(libc::M_MMAP_THRESHOLD, MMAP_THRESHOLD_BYTES);
     }
 }
 
@@ -32,7 +32,7 @@ pub(crate) fn release_freed() {
 ///
 /// Startup touches most of the binary once. Its code is a read-only file mapping, so dropping a page costs at
 /// most a minor fault.
-pub(crate) fn give_code_back() {
+pub(crate) fn drop_startup_pages() {
     let (Ok(maps), Ok(program)) = (std::fs::read_to_string("/proc/self/maps"), std::env::current_exe())
     else {
         return;
@@ -47,9 +47,9 @@ pub(crate) fn give_code_back() {
 
 /// Parses a line of `/proc/self/maps` and returns its address range if it maps code of `program`.
 fn code_of(line: &str, program: &str) -> Option<Range<usize>> {
-    let mut words = line.split_ascii_whitespace();
-    let (addresses, rights, path) = (words.next()?, words.next()?, words.nth(3)?);
-    if rights != "r-xp" || path != program {
+    let mut fields = line.split_ascii_whitespace();
+    let (addresses, permissions, path) = (fields.next()?, fields.next()?, fields.nth(3)?);
+    if permissions != "r-xp" || path != program {
         return None;
     }
     let (start, end) = addresses.split_once('-')?;
@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_code_of_the_program_is_given_back() {
+    fn only_code_mappings_of_the_executable_are_selected() {
         let code = "55d0c000-55d0e000 r-xp 0036b000 fe:00 42                         /opt/ottla";
         assert_eq!(code_of(code, "/opt/ottla"), Some(0x55d0_c000..0x55d0_e000));
         for other in [
@@ -77,9 +77,9 @@ mod tests {
     }
 
     #[test]
-    fn the_program_goes_on_without_its_pages() {
-        keep_little();
-        give_code_back();
+    fn the_process_keeps_running_after_its_pages_are_dropped() {
+        tune_allocator();
+        drop_startup_pages();
         assert_eq!("12".parse(), Ok(12));
     }
 }

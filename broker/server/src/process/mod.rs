@@ -2,5 +2,8 @@
 
 pub(crate) mod blocking;
 pub(crate) mod clock;
+mod host;
 pub(crate) mod memory;
 pub mod signals;
+
+pub use host::Host;

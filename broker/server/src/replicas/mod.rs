@@ -12,6 +12,7 @@ pub mod partition;
 pub mod quota;
 pub mod read;
 pub mod ready;
+pub mod reporter;
 pub mod tasks;
 pub mod topic_settings;
 pub mod waiters;
@@ -22,8 +23,8 @@ pub use partition::{IsrProposal, Outbox, Partition, ReplicaLocation, Role, Wait,
 use crate::observability::metrics::TopicMetrics;
 use crate::replicas::topic_settings::TopicSettings;
 use arc_swap::ArcSwap;
-use ottla_types::{TopicId, TopicIdPartition};
-use parking_lot::RwLock;
+use ottla_types::{BrokerId, TopicId, TopicIdPartition};
+use parking_lot::{Mutex, RwLock};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
@@ -68,10 +69,16 @@ struct Registry {
 #[derive(Debug, Default)]
 pub struct Replicas {
     registry: RwLock<Registry>,
+    ready: Mutex<BTreeMap<BrokerId, Arc<ready::ReadyPartitions>>>,
     pub quotas: quota::Quotas,
 }
 
 impl Replicas {
+    /// Tracks the partitions that have changed since the last fetch of `follower`.
+    pub fn ready_partitions(&self, follower: BrokerId) -> Arc<ready::ReadyPartitions> {
+        self.ready.lock().entry(follower).or_default().clone()
+    }
+
     pub fn topic(&self, name: &str) -> Option<Arc<Topic>> {
         self.registry.read().by_name.get(name).cloned()
     }

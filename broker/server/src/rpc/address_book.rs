@@ -16,23 +16,23 @@ pub struct AddressBook {
 
 #[derive(Debug, Default)]
 struct Entries {
-    met: BTreeMap<BrokerId, String>,
+    discovered: BTreeMap<BrokerId, String>,
     registered: BTreeMap<BrokerId, String>,
 }
 
 impl AddressBook {
     pub fn address(&self, broker: BrokerId) -> Option<String> {
         let entries = self.entries.read();
-        entries.registered.get(&broker).or_else(|| entries.met.get(&broker)).cloned()
+        entries.registered.get(&broker).or_else(|| entries.discovered.get(&broker)).cloned()
     }
 
     /// Records an address from the configuration or from a handshake.
-    pub fn meet(&self, broker: BrokerId, address: &str) {
-        self.entries.write().met.insert(broker, address.to_owned());
+    pub fn record(&self, broker: BrokerId, address: &str) {
+        self.entries.write().discovered.insert(broker, address.to_owned());
     }
 
     /// Replaces the registered addresses with the endpoints of `listener` in `image`.
-    pub fn learn(&self, image: &Image, listener: &str) {
+    pub fn update(&self, image: &Image, listener: &str) {
         let registered = image.brokers().values().filter_map(|broker| {
             let endpoint = broker.endpoint(listener)?;
             Some((broker.id, format!("{}:{}", endpoint.host, endpoint.port)))
@@ -40,14 +40,14 @@ impl AddressBook {
         let registered: BTreeMap<_, _> = registered.collect();
         let mut entries = self.entries.write();
         let before = std::mem::replace(&mut entries.registered, registered);
-        for gone in before.keys().filter(|id| !image.brokers().contains_key(id)) {
-            entries.met.remove(gone);
+        for unregistered in before.keys().filter(|id| !image.brokers().contains_key(id)) {
+            entries.discovered.remove(unregistered);
         }
     }
 
     pub fn all(&self) -> BTreeMap<BrokerId, String> {
         let entries = self.entries.read();
-        let mut all = entries.met.clone();
+        let mut all = entries.discovered.clone();
         all.extend(entries.registered.iter().map(|(id, address)| (*id, address.clone())));
         all
     }

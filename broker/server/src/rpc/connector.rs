@@ -5,7 +5,7 @@
 
 use super::handshake;
 use super::link::Lost;
-use super::wire::Hello;
+use super::wire::Handshake;
 use ottla_types::BrokerId;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -15,26 +15,31 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 
 /// The head start that a lookup gets before the last known address is tried in parallel.
-const LOOKUP_PATIENCE: Duration = Duration::from_millis(300);
+const LOOKUP_HEAD_START: Duration = Duration::from_millis(300);
 
 /// Connects to brokers and caches the last known socket address of each `host:port`.
 #[derive(Debug)]
-pub struct Reached {
+pub struct Connector {
     addresses: Mutex<BTreeMap<String, SocketAddr>>,
-    patience: Duration,
+    head_start: Duration,
 }
 
-impl Default for Reached {
+impl Default for Connector {
     fn default() -> Self {
-        Self { addresses: Mutex::default(), patience: LOOKUP_PATIENCE }
+        Self { addresses: Mutex::default(), head_start: LOOKUP_HEAD_START }
     }
 }
 
-impl Reached {
+impl Connector {
     /// Connects to `peer` at `address` within `options.connect_timeout`, without negotiating API versions.
-    pub async fn connect(&self, peer: BrokerId, address: &str, hello: &Hello) -> io::Result<TcpStream> {
-        let look_up = async { Ok(tokio::net::lookup_host(address).await?.collect()) };
-        self.connect_through(peer, address, hello, look_up).await
+    pub async fn connect(
+        &self,
+        peer: BrokerId,
+        address: &str,
+        handshake: &Handshake,
+    ) -> io::Result<TcpStream> {
+        let lookup = async { Ok(tokio::net::lookup_host(address).await?.collect()) };
+        self.connect_with(peer, address, handshake, lookup).await
     }
 
     /// Drops the cached addresses of names that are no longer in use.
@@ -42,41 +47,41 @@ impl Reached {
         self.addresses.lock().retain(|address, _| is_known(address));
     }
 
-    async fn connect_through(
+    async fn connect_with(
         &self,
         peer: BrokerId,
         address: &str,
-        hello: &Hello,
-        look_up: impl Future<Output = io::Result<Vec<SocketAddr>>>,
+        handshake: &Handshake,
+        lookup: impl Future<Output = io::Result<Vec<SocketAddr>>>,
     ) -> io::Result<TcpStream> {
-        let mut look_up = std::pin::pin!(look_up);
-        let before = self.addresses.lock().get(address).copied();
-        let Some(before) = before else {
-            return self.connect_now(address, &look_up.await?).await;
+        let mut lookup = std::pin::pin!(lookup);
+        let last_known = self.addresses.lock().get(address).copied();
+        let Some(last_known) = last_known else {
+            return self.connect_resolved(address, &lookup.await?).await;
         };
-        match tokio::time::timeout(self.patience, look_up.as_mut()).await {
-            Ok(Ok(found)) => self.connect_now(address, &found).await,
-            Ok(Err(_)) => connect_as_before(peer, before, hello).await,
+        match tokio::time::timeout(self.head_start, lookup.as_mut()).await {
+            Ok(Ok(found)) => self.connect_resolved(address, &found).await,
+            Ok(Err(_)) => connect_verified(peer, last_known, handshake).await,
             Err(_) => tokio::select! {
                 biased;
-                Ok(found) = look_up.as_mut() => self.connect_now(address, &found).await,
-                Ok(stream) = connect_as_before(peer, before, hello) => Ok(stream),
+                Ok(found) = lookup.as_mut() => self.connect_resolved(address, &found).await,
+                Ok(stream) = connect_verified(peer, last_known, handshake) => Ok(stream),
                 else => Err(io::ErrorKind::NotConnected.into()),
             },
         }
     }
 
-    async fn connect_now(&self, address: &str, found: &[SocketAddr]) -> io::Result<TcpStream> {
+    async fn connect_resolved(&self, address: &str, found: &[SocketAddr]) -> io::Result<TcpStream> {
         let stream = TcpStream::connect(found).await?;
         self.addresses.lock().insert(address.to_owned(), stream.peer_addr()?);
         Ok(stream)
     }
 }
 
-async fn connect_as_before(peer: BrokerId, at: SocketAddr, hello: &Hello) -> io::Result<TcpStream> {
+async fn connect_verified(peer: BrokerId, at: SocketAddr, handshake: &Handshake) -> io::Result<TcpStream> {
     let mut stream = TcpStream::connect(at).await?;
-    let answer = handshake::over(&mut stream, hello).await.map_err(|Lost| io::ErrorKind::InvalidData)?;
-    if answer.node != peer || answer.cluster_id != hello.cluster_id {
+    let answer = handshake::over(&mut stream, handshake).await.map_err(|Lost| io::ErrorKind::InvalidData)?;
+    if answer.node != peer || answer.cluster_id != handshake.cluster_id {
         return Err(io::Error::other(format!("broker {} is there now", answer.node)));
     }
     Ok(stream)
@@ -87,15 +92,15 @@ mod tests {
     #![allow(clippy::unwrap_used, reason = "a test that cannot go on should stop")]
 
     use super::*;
-    use crate::rpc::wire::{self, HelloAnswer};
+    use crate::rpc::wire::{self, HandshakeResponse};
     use bytes::{BufMut, BytesMut};
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::TcpListener;
 
     const ADDRESS: &str = "broker-1.test:9092";
 
-    fn hello() -> Hello {
-        Hello { from: BrokerId(2), cluster_id: Some("c".to_owned()), candidate: None, wants_grant: false }
+    fn handshake() -> Handshake {
+        Handshake { from: BrokerId(2), cluster_id: Some("c".to_owned()), candidate: None, wants_grant: false }
     }
 
     /// Starts a fake broker that responds to handshakes with `id`.
@@ -106,9 +111,9 @@ mod tests {
             while let Ok((mut stream, _)) = listener.accept().await {
                 tokio::spawn(async move {
                     let length = stream.read_i32().await.unwrap();
-                    let mut question = vec![0; length as usize];
-                    stream.read_exact(&mut question).await.unwrap();
-                    let answer = wire::to_json(&HelloAnswer {
+                    let mut call = vec![0; length as usize];
+                    stream.read_exact(&mut call).await.unwrap();
+                    let answer = wire::to_json(&HandshakeResponse {
                         node: BrokerId(id),
                         cluster_id: Some("c".to_owned()),
                         candidate: None,
@@ -127,54 +132,55 @@ mod tests {
         at
     }
 
-    fn impatient() -> Reached {
-        Reached { patience: Duration::ZERO, ..Reached::default() }
+    fn without_head_start() -> Connector {
+        Connector { head_start: Duration::ZERO, ..Connector::default() }
     }
 
-    async fn gone() -> io::Result<Vec<SocketAddr>> {
+    async fn failed_lookup() -> io::Result<Vec<SocketAddr>> {
         Err(io::ErrorKind::NotFound.into())
     }
 
     #[tokio::test]
-    async fn a_name_that_is_not_known_any_more_leads_to_where_it_led_before() {
-        let (reached, at) = (impatient(), broker(1).await);
-        let connect = async |look_up: std::pin::Pin<Box<dyn Future<Output = _>>>| {
-            let stream = reached.connect_through(BrokerId(1), ADDRESS, &hello(), look_up).await?;
+    async fn a_failed_lookup_falls_back_to_the_last_known_address() {
+        let (connector, at) = (without_head_start(), broker(1).await);
+        let connect = async |lookup: std::pin::Pin<Box<dyn Future<Output = _>>>| {
+            let stream = connector.connect_with(BrokerId(1), ADDRESS, &handshake(), lookup).await?;
             stream.peer_addr()
         };
-        assert!(connect(Box::pin(gone())).await.is_err());
+        assert!(connect(Box::pin(failed_lookup())).await.is_err());
         assert_eq!(connect(Box::pin(async move { Ok(vec![at]) })).await.unwrap(), at);
-        assert_eq!(connect(Box::pin(gone())).await.unwrap(), at);
+        assert_eq!(connect(Box::pin(failed_lookup())).await.unwrap(), at);
         assert_eq!(connect(Box::pin(std::future::pending())).await.unwrap(), at);
         // A successful lookup wins, even if its address refuses connections.
-        let nobody = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
-        assert!(connect(Box::pin(async move { Ok(vec![nobody]) })).await.is_err());
-        reached.retain(|_| false);
-        assert!(connect(Box::pin(gone())).await.is_err());
+        let refusing = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
+        assert!(connect(Box::pin(async move { Ok(vec![refusing]) })).await.is_err());
+        connector.retain(|_| false);
+        assert!(connect(Box::pin(failed_lookup())).await.is_err());
     }
 
     #[tokio::test]
-    async fn another_broker_at_the_old_address_is_not_taken_for_the_peer() {
-        let (reached, other) = (impatient(), broker(3).await);
-        let look_up = async move { Ok(vec![other]) };
-        reached.connect_through(BrokerId(1), ADDRESS, &hello(), look_up).await.unwrap();
-        let error = reached.connect_through(BrokerId(1), ADDRESS, &hello(), gone()).await.unwrap_err();
+    async fn another_broker_at_the_last_known_address_is_rejected() {
+        let (connector, other) = (without_head_start(), broker(3).await);
+        let lookup = async move { Ok(vec![other]) };
+        connector.connect_with(BrokerId(1), ADDRESS, &handshake(), lookup).await.unwrap();
+        let error =
+            connector.connect_with(BrokerId(1), ADDRESS, &handshake(), failed_lookup()).await.unwrap_err();
         assert_eq!(error.to_string(), "broker 3 is there now");
     }
 
     #[tokio::test]
     async fn a_slow_lookup_still_finds_a_broker_that_has_moved() {
-        let (reached, now) = (impatient(), broker(1).await);
-        let before = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let at = before.local_addr().unwrap();
-        let look_up = async move { Ok(vec![at]) };
-        reached.connect_through(BrokerId(1), ADDRESS, &hello(), look_up).await.unwrap();
-        drop(before);
+        let (connector, now) = (without_head_start(), broker(1).await);
+        let last_known = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let at = last_known.local_addr().unwrap();
+        let lookup = async move { Ok(vec![at]) };
+        connector.connect_with(BrokerId(1), ADDRESS, &handshake(), lookup).await.unwrap();
+        drop(last_known);
         let slow = async move {
             tokio::task::yield_now().await;
             Ok(vec![now])
         };
-        let stream = reached.connect_through(BrokerId(1), ADDRESS, &hello(), slow).await.unwrap();
+        let stream = connector.connect_with(BrokerId(1), ADDRESS, &handshake(), slow).await.unwrap();
         assert_eq!(stream.peer_addr().unwrap(), now);
     }
 }

@@ -1,7 +1,7 @@
 //! Greetings: a connection of its own for one question to an address, before anybody knows who is there.
 
 use super::link::Lost;
-use super::wire::{self, Hello, HelloAnswer};
+use super::wire::{self, Handshake, HandshakeResponse};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use ottla_protocol::ApiKey;
 use std::time::Duration;
@@ -13,7 +13,11 @@ use tokio::task::JoinSet;
 const ANSWER_BYTES: usize = 1 << 20;
 
 /// Greets every address at once; those that answered in time, with what they said.
-pub async fn all(addresses: &[String], hello: &Hello, within: Duration) -> Vec<(String, HelloAnswer)> {
+pub async fn all(
+    addresses: &[String],
+    hello: &Handshake,
+    within: Duration,
+) -> Vec<(String, HandshakeResponse)> {
     let mut greetings = JoinSet::new();
     for address in addresses {
         let (address, hello) = (address.clone(), hello.clone());
@@ -30,14 +34,14 @@ pub async fn all(addresses: &[String], hello: &Hello, within: Duration) -> Vec<(
     answers
 }
 
-async fn one(address: &str, hello: &Hello) -> Result<HelloAnswer, Lost> {
+async fn one(address: &str, hello: &Handshake) -> Result<HandshakeResponse, Lost> {
     let mut stream = TcpStream::connect(address).await.map_err(|_| Lost)?;
     let _ = stream.set_nodelay(true);
     over(&mut stream, hello).await
 }
 
 /// Greets over a connection on which nothing was said yet. It can be used for other things afterwards.
-pub async fn over(stream: &mut TcpStream, hello: &Hello) -> Result<HelloAnswer, Lost> {
+pub async fn over(stream: &mut TcpStream, hello: &Handshake) -> Result<HandshakeResponse, Lost> {
     let lost = |_: std::io::Error| Lost;
     let body = wire::to_json(hello);
     let mut frame = BytesMut::with_capacity(14 + body.len());

@@ -5,9 +5,9 @@
 //! once for each connection that was up.
 
 use super::address_book::AddressBook;
-use super::connector::Reached;
+use super::connector::Connector;
 use super::outage::Outage;
-use super::wire::Hello;
+use super::wire::Handshake;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use ottla_protocol::ApiKey;
 use ottla_types::BrokerId;
@@ -73,9 +73,9 @@ pub struct LinkOptions {
     /// Where brokers are.
     pub book: Arc<AddressBook>,
     /// Where their names led.
-    pub reached: Arc<Reached>,
+    pub connector: Arc<Connector>,
     /// What to say where it is not certain who is there.
-    pub hello: Hello,
+    pub hello: Handshake,
     /// Told when a connection that was up broke.
     pub broken: mpsc::UnboundedSender<BrokerId>,
 }
@@ -144,7 +144,7 @@ async fn run(options: LinkOptions, mut queue: mpsc::Receiver<Outgoing>, state: A
 
 async fn connect(options: &LinkOptions, outage: &Outage) -> Option<TcpStream> {
     let address = options.book.address(options.peer)?;
-    let connecting = options.reached.connect(options.peer, &address, &options.hello);
+    let connecting = options.connector.connect(options.peer, &address, &options.hello);
     let attempt =
         tokio::time::timeout(CONNECT_TIMEOUT, connecting).await.unwrap_or_else(|late| Err(late.into()));
     outage.record(options.peer, &address, &attempt);

@@ -12,7 +12,7 @@ pub mod wire;
 
 use address_book::AddressBook;
 use bytes::Bytes;
-use connector::Reached;
+use connector::Connector;
 use link::{Link, LinkOptions, LinkState, Lost};
 use ottla_core::metadata::{Image, NodeId};
 use ottla_protocol::ApiKey;
@@ -22,10 +22,13 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc};
-use wire::{Answer, Ask, Hello, Question};
+use tokio::time::Instant;
+use wire::{ControllerCall, ForwardedRequest, ForwardedResponse, Handshake};
 
 /// Questions under way, so that a peer never stops reading because too many wait there.
 const QUESTIONS: usize = 16;
+/// The time within which the partitions of a dead broker normally have new leaders.
+const FAILOVER_TIME: Duration = Duration::from_millis(700);
 
 /// The connections for one kind of request, and the limit on those in flight.
 #[derive(Debug)]
@@ -47,10 +50,12 @@ pub struct Peers {
     listener: String,
     cluster_id: OnceLock<String>,
     book: Arc<AddressBook>,
-    reached: Arc<Reached>,
+    connector: Arc<Connector>,
     quorum: Mutex<BTreeMap<BrokerId, Link>>,
     own: Lane,
     forwarded: Lane,
+    /// The brokers whose connection broke recently, with the time of the break.
+    suspects: Mutex<BTreeMap<BrokerId, Instant>>,
     broken: mpsc::UnboundedSender<BrokerId>,
     runtime: tokio::runtime::Handle,
 }
@@ -64,23 +69,45 @@ impl Peers {
             listener: listener.to_owned(),
             cluster_id: OnceLock::new(),
             book: Arc::default(),
-            reached: Arc::default(),
+            connector: Arc::default(),
             quorum: Mutex::default(),
             own: Lane::default(),
             forwarded: Lane::default(),
+            suspects: Mutex::default(),
             broken,
             runtime: tokio::runtime::Handle::current(),
         };
         (Arc::new(peers), receiver)
     }
 
-    /// Where they are.
-    pub fn book(&self) -> &AddressBook {
+    /// The `node.id` of this broker.
+    pub fn broker_id(&self) -> BrokerId {
+        self.me
+    }
+
+    /// The name of the inter-broker listener.
+    pub fn listener(&self) -> &str {
+        &self.listener
+    }
+
+    /// Records that a connection to `peer` broke.
+    pub fn suspect(&self, peer: BrokerId) {
+        self.suspects.lock().insert(peer, Instant::now());
+    }
+
+    /// The time until which a suspected broker that is still active in `image` may be about to be fenced.
+    pub fn failover_deadline(&self, image: &Image) -> Option<Instant> {
+        let mut suspects = self.suspects.lock();
+        suspects.retain(|id, since| since.elapsed() < FAILOVER_TIME && image.is_active(*id));
+        suspects.values().max().map(|since| *since + FAILOVER_TIME)
+    }
+
+    pub fn addresses(&self) -> &AddressBook {
         &self.book
     }
 
     /// This broker belongs to that cluster from now on.
-    pub fn belong_to(&self, cluster_id: &str) {
+    pub fn set_cluster_id(&self, cluster_id: &str) {
         let known = self.cluster_id.get_or_init(|| cluster_id.to_owned());
         assert_eq!(known, cluster_id, "a broker belongs to one cluster");
     }
@@ -91,24 +118,24 @@ impl Peers {
     }
 
     /// Takes the registrations.
-    pub fn learn(&self, image: &Image) {
-        self.book.learn(image, &self.listener);
+    pub fn update_addresses(&self, image: &Image) {
+        self.book.update(image, &self.listener);
         let known = self.book.all();
         for links in [&self.quorum, &self.own.links, &self.forwarded.links] {
             links.lock().retain(|peer, _| known.contains_key(peer));
         }
-        self.reached.retain(|address| known.values().any(|known| known == address));
+        self.connector.retain(|address| known.values().any(|known| known == address));
     }
 
     /// Sends a message of the quorum, or loses it.
     pub fn send_quorum(&self, to: NodeId, message: &[u8]) {
         let Some(cluster_id) = self.cluster_id.get() else { return };
-        let body = wire::put_quorum_message(cluster_id, message);
+        let body = wire::encode_quorum_message(cluster_id, message);
         self.link(&self.quorum, to.broker()).send(ApiKey::PeerQuorum, body);
     }
 
     /// Connects for the quorum's messages, if that was not begun yet.
-    pub fn approach(&self, peer: BrokerId) {
+    pub fn connect(&self, peer: BrokerId) {
         self.link(&self.quorum, peer);
     }
 
@@ -118,7 +145,7 @@ impl Peers {
     }
 
     /// Asks a broker that its fetches wait no longer: there is something new to ask it.
-    pub fn nudge(&self, peer: BrokerId) {
+    pub fn wake_fetch(&self, peer: BrokerId) {
         let body = Bytes::copy_from_slice(&self.me.0.to_be_bytes());
         self.link(&self.own.links, peer).send(ApiKey::PeerNudge, body);
     }
@@ -127,14 +154,19 @@ impl Peers {
     ///
     /// # Errors
     /// If there is no answer in time.
-    pub async fn ask(&self, peer: BrokerId, question: Question, within: Duration) -> Result<Answer, Lost> {
+    pub async fn forward(
+        &self,
+        peer: BrokerId,
+        call: ControllerCall,
+        within: Duration,
+    ) -> Result<ForwardedResponse, Lost> {
         let cluster_id = self.cluster_id.get().ok_or(Lost)?.clone();
-        let lane = if matches!(&question, Question::Control(request) if request.is_from_broker()) {
+        let lane = if matches!(&call, ControllerCall::Control(request) if request.is_from_broker()) {
             &self.own
         } else {
             &self.forwarded
         };
-        self.exchange(lane, peer, ApiKey::PeerAsk, &Ask { cluster_id, question }, within).await
+        self.exchange(lane, peer, ApiKey::PeerAsk, &ForwardedRequest { cluster_id, call }, within).await
     }
 
     async fn exchange<A: serde::de::DeserializeOwned>(
@@ -142,10 +174,10 @@ impl Peers {
         lane: &Lane,
         peer: BrokerId,
         key: ApiKey,
-        question: &impl serde::Serialize,
+        call: &impl serde::Serialize,
         within: Duration,
     ) -> Result<A, Lost> {
-        let body = wire::to_json(question);
+        let body = wire::to_json(call);
         let exchange = async {
             let _permit = lane.in_flight.acquire().await.map_err(|_| Lost)?;
             let link = self.link(&lane.links, peer);
@@ -159,7 +191,7 @@ impl Peers {
     }
 
     /// Somebody to ask who leads, another one each time.
-    pub fn anybody(&self, turn: usize) -> Option<BrokerId> {
+    pub fn any_peer(&self, turn: usize) -> Option<BrokerId> {
         let others: Vec<_> = self.book.all().into_keys().filter(|id| *id != self.me).collect();
         others.get(turn.checked_rem(others.len())?).copied()
     }
@@ -170,8 +202,8 @@ impl Peers {
             let options = LinkOptions {
                 peer,
                 book: self.book.clone(),
-                reached: self.reached.clone(),
-                hello: Hello::new(self.me, self.cluster_id()),
+                connector: self.connector.clone(),
+                hello: Handshake::new(self.me, self.cluster_id()),
                 broken: self.broken.clone(),
             };
             Link::start(options, &self.runtime)

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
 /// Partitions in one question.
-pub const PROBES: usize = 2_000;
+pub const MAX_PROBES: usize = 2_000;
 
 /// Which partition, and from where on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,10 +32,10 @@ pub struct Progress {
 
 /// A question and its cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ProgressAsk {
+pub struct ProgressRequest {
     /// The asker's.
     pub cluster_id: String,
-    /// Up to [`PROBES`].
+    /// Up to [`MAX_PROBES`].
     pub probes: Vec<Probe>,
 }
 
@@ -51,7 +51,7 @@ impl Peers {
         within: Duration,
     ) -> Result<Vec<Option<Progress>>, Lost> {
         let cluster_id = self.cluster_id().ok_or(Lost)?.to_owned();
-        let ask = ProgressAsk { cluster_id, probes: probes.to_vec() };
+        let ask = ProgressRequest { cluster_id, probes: probes.to_vec() };
         self.exchange(&self.forwarded, leader, ApiKey::PeerProgress, &ask, within).await
     }
 }

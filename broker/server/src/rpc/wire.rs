@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 
 /// Asks a broker for its identity and, during the founding election, for its vote.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Hello {
+pub struct Handshake {
     pub from: BrokerId,
     /// `None` while the sender's data directory is empty.
     pub cluster_id: Option<String>,
@@ -23,7 +23,7 @@ pub struct Hello {
     pub wants_grant: bool,
 }
 
-impl Hello {
+impl Handshake {
     /// The handshake of a broker that is not a candidate.
     pub(crate) fn new(from: BrokerId, cluster_id: Option<&str>) -> Self {
         Self { from, cluster_id: cluster_id.map(str::to_owned), candidate: None, wants_grant: false }
@@ -32,7 +32,7 @@ impl Hello {
 
 /// A broker's identity and its view of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct HelloAnswer {
+pub struct HandshakeResponse {
     pub node: BrokerId,
     /// `None` while the responder belongs to no cluster.
     pub cluster_id: Option<String>,
@@ -48,7 +48,7 @@ pub struct HelloAnswer {
 
 /// An operation that only the quorum leader can perform.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub enum Question {
+pub enum ControllerCall {
     Control(Box<Request>),
     QuorumStatus,
     ChangeMembership(MembershipChange),
@@ -56,14 +56,15 @@ pub enum Question {
 
 /// A [`ControllerCall`] forwarded to another broker.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Ask {
+pub struct ForwardedRequest {
     pub cluster_id: String,
-    pub question: Question,
+    #[serde(rename = "question")]
+    pub call: ControllerCall,
 }
 
 /// The result of a [`ControllerCall`].
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub enum Said {
+pub enum CallResult {
     Control(Box<Reply>),
     Status(Status),
     Done,
@@ -73,8 +74,9 @@ pub enum Said {
 
 /// The response to a [`ForwardedRequest`].
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Answer {
-    pub said: Said,
+pub struct ForwardedResponse {
+    #[serde(rename = "said")]
+    pub result: CallResult,
     /// A metadata offset at which the effects of the call are visible.
     pub offset: u64,
     /// The quorum leader, if the responder knows one.
@@ -82,7 +84,7 @@ pub struct Answer {
 }
 
 /// Prefixes a Raft message with the cluster id.
-pub fn put_quorum_message(cluster_id: &str, message: &[u8]) -> Bytes {
+pub fn encode_quorum_message(cluster_id: &str, message: &[u8]) -> Bytes {
     let mut out = BytesMut::with_capacity(1 + cluster_id.len() + message.len());
     out.put_u8(u8::try_from(cluster_id.len()).unwrap_or(u8::MAX));
     out.put_slice(cluster_id.as_bytes());
@@ -91,7 +93,7 @@ pub fn put_quorum_message(cluster_id: &str, message: &[u8]) -> Bytes {
 }
 
 /// Strips the prefix; `None` if the body is malformed or belongs to another cluster.
-pub fn take_quorum_message(mut body: Bytes, cluster_id: &str) -> Option<Bytes> {
+pub fn decode_quorum_message(mut body: Bytes, cluster_id: &str) -> Option<Bytes> {
     let length = usize::from(body.try_get_u8().ok()?);
     if length > body.len() {
         return None;
@@ -116,21 +118,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_quorum_message_of_another_cluster_is_not_read() {
-        let sent = put_quorum_message("ours", b"vote");
-        assert_eq!(take_quorum_message(sent.clone(), "ours"), Some(Bytes::from_static(b"vote")));
-        assert_eq!(take_quorum_message(sent, "theirs"), None);
-        assert_eq!(take_quorum_message(Bytes::from_static(&[200, 1]), "ours"), None);
+    fn a_quorum_message_from_another_cluster_is_rejected() {
+        let sent = encode_quorum_message("ours", b"vote");
+        assert_eq!(decode_quorum_message(sent.clone(), "ours"), Some(Bytes::from_static(b"vote")));
+        assert_eq!(decode_quorum_message(sent, "theirs"), None);
+        assert_eq!(decode_quorum_message(Bytes::from_static(&[200, 1]), "ours"), None);
     }
 
     #[test]
-    fn a_question_reads_back_and_unknown_fields_are_left_out() {
-        let ask = Ask {
+    fn a_request_round_trips_and_unknown_fields_are_ignored() {
+        let request = ForwardedRequest {
             cluster_id: "c".to_owned(),
-            question: Question::Control(Box::new(Request::DescribeSessions)),
+            call: ControllerCall::Control(Box::new(Request::DescribeSessions)),
         };
-        assert_eq!(from_json::<Ask>(&to_json(&ask)).unwrap(), ask);
+        assert_eq!(from_json::<ForwardedRequest>(&to_json(&request)).unwrap(), request);
         let newer = br#"{"from":1,"cluster_id":null,"candidate":null,"wants_grant":false,"mood":"good"}"#;
-        assert_eq!(from_json::<Hello>(newer).unwrap().from, BrokerId(1));
+        assert_eq!(from_json::<Handshake>(newer).unwrap().from, BrokerId(1));
     }
 }

@@ -39,10 +39,7 @@ pub async fn handle(
 
 async fn describe(context: &Context, group: &str) -> Result<GroupDescription, ErrorCode> {
     let shard = context.broker.groups.consumer_shard_of(&context.image(), group)?;
-    shard
-        .read(&context.broker, |machine| machine.describe_consumer_group(group))
-        .await?
-        .map_err(|error| error.code())
+    shard.read(|machine| machine.describe_consumer_group(group)).await?.map_err(|error| error.code())
 }
 
 fn text(text: &str) -> StrBytes {

@@ -71,7 +71,6 @@ async fn heartbeat(
     };
     let mut words = None;
     let turn = shard.heartbeat(
-        &context.broker,
         Some(asked.group_id),
         |machine, call| {
             machine.consumer_heartbeat(call, &asked).map_err(|refusal: Refusal| {

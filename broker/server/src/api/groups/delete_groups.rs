@@ -21,7 +21,6 @@ async fn delete(context: &Context, group: &str) -> ErrorCode {
         Ok(shard) => shard,
         Err(error) => return error,
     };
-    let deleted =
-        shard.request(&context.broker, |machine, call| Ok(machine.delete_groups(call, &[group]))).await;
+    let deleted = shard.request(|machine, call| Ok(machine.delete_groups(call, &[group]))).await;
     deleted.map_or_else(|error| error, |verdicts| verdicts.first().copied().unwrap_or(ErrorCode::None))
 }

@@ -36,7 +36,7 @@ pub async fn handle(context: &Context, request: &DescribeGroupsRequest) -> Descr
 
 async fn describe(context: &Context, group: &str) -> Result<GroupDescription, ErrorCode> {
     let shard = context.broker.groups.shard_of(&context.image(), group)?;
-    shard.read(&context.broker, |machine| machine.describe_group(group)).await?.map_err(|error| error.code())
+    shard.read(|machine| machine.describe_group(group)).await?.map_err(|error| error.code())
 }
 
 fn fill(answer: DescribedGroup, described: GroupDescription) -> DescribedGroup {

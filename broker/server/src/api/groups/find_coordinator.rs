@@ -1,7 +1,6 @@
 //! FindCoordinator (key 10): locates the coordinator of a group.
 
 use crate::api::Context;
-use crate::groups;
 use kafka_protocol::messages::find_coordinator_response::Coordinator;
 use kafka_protocol::messages::{BrokerId as WireBrokerId, FindCoordinatorRequest, FindCoordinatorResponse};
 use ottla_protocol::StrBytes;
@@ -71,7 +70,10 @@ async fn find(context: &Context, key_type: i8, key: &str) -> Result<Found, (Erro
         }
         _ => return Err((ErrorCode::InvalidRequest, "unknown coordinator key type")),
     }
-    let leader = groups::coordinator_of(&context.broker, key)
+    let leader = context
+        .broker
+        .groups
+        .coordinator_of(key)
         .await
         .map_err(|error| (error, "the group's partition has no leader yet"))?;
     let image = context.image();

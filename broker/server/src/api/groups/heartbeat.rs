@@ -18,5 +18,5 @@ async fn heartbeat(context: &Context, request: &HeartbeatRequest) -> Result<(), 
         group_instance_id: request.group_instance_id.as_deref(),
         generation_id: request.generation_id,
     };
-    shard.heartbeat(&context.broker, None, |machine, call| machine.heartbeat(call, &asked), |()| true).await
+    shard.heartbeat(None, |machine, call| machine.heartbeat(call, &asked), |()| true).await
 }

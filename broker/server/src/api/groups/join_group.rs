@@ -1,7 +1,7 @@
 //! JoinGroup (key 11): a member joins or rejoins a classic group.
 
 use crate::api::Context;
-use crate::groups::{Begun, Shard};
+use crate::groups::{PendingReply, Shard};
 use kafka_protocol::messages::join_group_response::JoinGroupResponseMember;
 use kafka_protocol::messages::{JoinGroupRequest, JoinGroupResponse};
 use ottla_core::group::classic::{Client, JoinReply, JoinRequest};
@@ -21,7 +21,7 @@ pub async fn handle(context: &Context, request: JoinGroupRequest) -> JoinGroupRe
     drop(request);
     context.retained.set(context.client_id.len());
     let reply = match begun {
-        Ok((shard, begun)) => shard.finish(&context.broker, begun).await,
+        Ok((shard, begun)) => shard.finish(begun).await,
         Err(error) => Err(error),
     };
     answer(context.version, reply.unwrap_or_else(|error| JoinReply::refused(error, member_id.as_str())))
@@ -30,11 +30,11 @@ pub async fn handle(context: &Context, request: JoinGroupRequest) -> JoinGroupRe
 async fn begin(
     context: &Context,
     request: &JoinGroupRequest,
-) -> Result<(Arc<Shard>, Begun<JoinReply>), ErrorCode> {
+) -> Result<(Arc<Shard>, PendingReply<JoinReply>), ErrorCode> {
     let shard = context.broker.groups.shard_of(&context.image(), &request.group_id)?;
     let host = context.client_host();
     let begun = shard
-        .join(&context.broker, &request.group_id, |machine, call, token| {
+        .join(&request.group_id, |machine, call, token| {
             let asked = JoinRequest {
                 token,
                 group_id: &request.group_id,

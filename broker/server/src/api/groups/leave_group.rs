@@ -43,5 +43,5 @@ async fn leave(context: &Context, request: &LeaveGroupRequest) -> Result<Vec<Lea
             .collect()
     };
     let asked = LeaveRequest { group_id: &request.group_id, members };
-    shard.request(&context.broker, |machine, call| machine.leave(call, &asked)).await
+    shard.request(|machine, call| machine.leave(call, &asked)).await
 }

@@ -18,7 +18,7 @@ pub async fn handle(context: &Context, request: &ListGroupsRequest) -> ListGroup
     let text = |text: &str| StrBytes::from_string(text.to_owned());
     let mut response = ListGroupsResponse::default();
     for shard in context.broker.groups.shards() {
-        match shard.look(|machine| machine.list_groups(&filter)).await {
+        match shard.inspect(|machine| machine.list_groups(&filter)).await {
             Ok(Ok(listed)) => response.groups.extend(listed.into_iter().map(|group| {
                 let mut line = ListedGroup::default()
                     .with_group_id(GroupId(text(&group.group_id)))

@@ -99,7 +99,7 @@ async fn commit(
         retention_ms: retention_ms.filter(|ms| *ms >= 0),
         topics: topics.collect(),
     };
-    shard.request(&context.broker, |machine, call| machine.commit_offsets(call, &asked)).await
+    shard.request(|machine, call| machine.commit_offsets(call, &asked)).await
 }
 
 fn answer(

@@ -19,9 +19,7 @@ pub async fn handle(context: &Context, request: OffsetDeleteRequest) -> OffsetDe
     });
     let asked = DeleteRequest { group_id: &request.group_id, topics: topics.collect() };
     let verdicts = match context.broker.groups.shard_of(&image, &request.group_id) {
-        Ok(shard) => {
-            shard.request(&context.broker, |machine, call| machine.delete_offsets(call, &asked)).await
-        }
+        Ok(shard) => shard.request(|machine, call| machine.delete_offsets(call, &asked)).await,
         Err(error) => Err(error),
     };
     let verdicts = match verdicts {

@@ -37,7 +37,7 @@ async fn fetch(
 ) -> Result<Vec<FetchedTopic>, ErrorCode> {
     let shard = context.broker.groups.shard_of(image, asked.group_id)?;
     // The read waits for pending writes, so that it never returns an offset that a failover could lose.
-    shard.read(&context.broker, |machine| machine.fetch_offsets(&*context.image(), &asked)).await?
+    shard.read(|machine| machine.fetch_offsets(&*context.image(), &asked)).await?
 }
 
 async fn single(context: &Context, request: &OffsetFetchRequest) -> OffsetFetchResponse {

@@ -1,7 +1,7 @@
 //! SyncGroup (key 14): distributes the group leader's assignment to the members.
 
 use crate::api::Context;
-use crate::groups::{Begun, Shard};
+use crate::groups::{PendingReply, Shard};
 use kafka_protocol::messages::{SyncGroupRequest, SyncGroupResponse};
 use ottla_core::group::classic::{SyncReply, SyncRequest};
 use ottla_protocol::StrBytes;
@@ -17,7 +17,7 @@ pub async fn handle(context: &Context, request: SyncGroupRequest) -> SyncGroupRe
     drop(request);
     context.retained.set(context.client_id.len());
     let reply = match begun {
-        Ok((shard, begun)) => shard.finish(&context.broker, begun).await,
+        Ok((shard, begun)) => shard.finish(begun).await,
         Err(error) => Err(error),
     };
     let reply = reply.unwrap_or_else(SyncReply::refused);
@@ -36,7 +36,7 @@ pub async fn handle(context: &Context, request: SyncGroupRequest) -> SyncGroupRe
 async fn begin(
     context: &Context,
     request: &SyncGroupRequest,
-) -> Result<(Arc<Shard>, Begun<SyncReply>), ErrorCode> {
+) -> Result<(Arc<Shard>, PendingReply<SyncReply>), ErrorCode> {
     // Both fields are required from version 5 on (KIP-559).
     let is_unnamed = request.protocol_type.is_none() || request.protocol_name.is_none();
     if context.version >= PROTOCOL_TYPE_FROM && is_unnamed {
@@ -44,7 +44,7 @@ async fn begin(
     }
     let shard = context.broker.groups.shard_of(&context.image(), &request.group_id)?;
     let begun = shard
-        .sync(&context.broker, &request.group_id, |machine, call, token| {
+        .sync(&request.group_id, |machine, call, token| {
             let assignments = request.assignments.iter();
             let asked = SyncRequest {
                 token,

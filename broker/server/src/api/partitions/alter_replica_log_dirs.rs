@@ -1,7 +1,6 @@
 //! AlterReplicaLogDirs (key 34, KIP-113): moves replicas between this broker's log directories.
 
 use crate::api::Context;
-use crate::replicas::move_dirs;
 use kafka_protocol::messages::alter_replica_log_dirs_response::{
     AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult,
 };
@@ -35,7 +34,7 @@ pub fn handle(context: &Context, request: &AlterReplicaLogDirsRequest) -> AlterR
 
 fn move_one(context: &Context, name: &TopicPartition, to: &Path) -> ErrorCode {
     match context.replica(&name.topic, name.partition) {
-        Ok(_) => match move_dirs::begin(&context.broker, name, to) {
+        Ok(_) => match context.broker.dir_mover.begin(name, to) {
             Ok(()) => ErrorCode::None,
             Err(error) => {
                 tracing::warn!(%name, to = %to.display(), %error, "cannot start the move to another log directory");

@@ -23,7 +23,7 @@ pub async fn handle(context: &Context, mut request: MetadataRequest) -> Metadata
         topic.name = None;
     }
     let wanted = wanted_topics(&request, context.version);
-    context.broker.cluster.await_elections(&context.broker.metadata).await;
+    context.broker.metadata.await_elections().await;
     let mut image = context.image();
     let mut failed = BTreeMap::new();
     // Versions 0 to 3 lack the flag, and Kafka treats it as set.
@@ -36,7 +36,7 @@ pub async fn handle(context: &Context, mut request: MetadataRequest) -> Metadata
         let missing: Vec<String> =
             names.filter(|name| image.topic_id(name).is_none()).map(|name| name.to_string()).collect();
         if !missing.is_empty() {
-            failed = auto_create::topics(&context.broker, missing).await;
+            failed = auto_create::topics(&context.broker.metadata, missing).await;
             image = context.image();
         }
     }

@@ -21,7 +21,7 @@ impl Running {
     }
 
     /// Retries the write that failed for lack of space, if there is one.
-    pub(super) fn persist_again(&mut self) -> Result<(), NodeError> {
+    pub(super) fn retry_persist(&mut self) -> Result<(), NodeError> {
         let Some(persist) = self.unwritten.take() else { return Ok(()) };
         match self.write(&persist) {
             Ok(()) => {

@@ -8,8 +8,8 @@
 
 mod disk;
 
-use super::Controller as Leader;
-use super::publisher::{Publication, Publisher};
+use super::QuorumLeader;
+use super::publisher::{PendingReply, Publication, Publisher};
 use crate::process::clock::Clock;
 use bytes::Bytes;
 use ottla_core::controller::membership;
@@ -48,25 +48,14 @@ pub enum Event {
     Stop,
 }
 
-/// A reply that waits for its records to be committed.
-#[derive(Debug)]
-pub struct PendingReply {
-    /// The log index that must be applied before the reply is sent.
-    pub index: u64,
-    pub reply: Reply,
-    /// The reply also waits until this broker has updated its replicas, which can take seconds.
-    pub awaits_publication: bool,
-    pub to: oneshot::Sender<Result<Reply, ErrorCode>>,
-}
-
 /// Carries Raft messages to the other nodes. No method may block.
 pub trait Transport: Send {
     /// Delivery is best effort; Raft retransmits.
     fn send(&mut self, to: NodeId, message: Bytes);
     /// Opens the connection to a voter ahead of the first message.
-    fn approach(&mut self, voter: BrokerId);
+    fn connect(&mut self, voter: BrokerId);
     /// Called whenever the broker registrations have changed.
-    fn learn(&mut self, image: &Image);
+    fn update_addresses(&mut self, image: &Image);
     /// True if the connection to `peer` has failed and is not restored yet.
     fn is_down(&self, peer: BrokerId) -> bool;
 }
@@ -82,7 +71,7 @@ pub struct Node {
     pub transport: Box<dyn Transport>,
     pub publisher: Publisher,
     /// Announces leader changes to the rest of the broker.
-    pub leader: watch::Sender<Leader>,
+    pub leader: watch::Sender<QuorumLeader>,
     /// The interval between Raft ticks.
     pub tick_ms: u64,
 }
@@ -121,7 +110,7 @@ struct Running {
     pending: VecDeque<PendingReply>,
     next_tick_ms: u64,
     /// The other voters, to which connections are kept open. Empty unless this node is a voter.
-    approached: BTreeSet<BrokerId>,
+    connected_voters: BTreeSet<BrokerId>,
     /// The quorum's membership has to be checked against the registered brokers.
     plan_due: bool,
     /// A write that failed for lack of space. It is retried at every tick, and Raft stalls until it succeeds.
@@ -136,7 +125,7 @@ pub fn run(node: Node, events: &Receiver<Event>) -> Result<(), NodeError> {
         controller: None,
         pending: VecDeque::new(),
         next_tick_ms,
-        approached: BTreeSet::new(),
+        connected_voters: BTreeSet::new(),
         plan_due: true,
         unwritten: None,
     };
@@ -173,9 +162,9 @@ impl Running {
     fn pass_time(&mut self) -> Result<(), NodeError> {
         let now = self.node.clock.now_ms();
         if now >= self.next_tick_ms {
-            self.persist_again()?;
+            self.retry_persist()?;
             self.node.quorum.tick();
-            self.approach_voters();
+            self.connect_to_voters();
             self.next_tick_ms = (self.next_tick_ms + self.node.tick_ms).max(now);
             self.plan_due = true;
         }
@@ -192,17 +181,17 @@ impl Running {
 
     /// Followers normally talk only to the leader. When it fails they must reach each other immediately, and
     /// DNS may have failed with it, so they connect in advance.
-    fn approach_voters(&mut self) {
+    fn connect_to_voters(&mut self) {
         let voters = self.node.quorum.membership().voters;
         let mut voters: BTreeSet<BrokerId> = match voters.contains(&self.node.quorum.node()) {
             true => voters.iter().map(|voter| voter.broker()).collect(),
             false => BTreeSet::new(),
         };
         voters.remove(&self.node.quorum.node().broker());
-        for &voter in voters.difference(&self.approached) {
-            self.node.transport.approach(voter);
+        for &voter in voters.difference(&self.connected_voters) {
+            self.node.transport.connect(voter);
         }
-        self.approached = voters;
+        self.connected_voters = voters;
     }
 
     /// Returns false if the loop must end.
@@ -340,7 +329,7 @@ impl Running {
             // The controller has already applied these records to its own state, so it must be discarded. Its
             // successor starts from the committed image.
             tracing::warn!(%error, "a decision of the controller could not be proposed");
-            self.end_controller();
+            self.deactivate_controller();
             error.code()
         })?;
         if let Some(controller) = &mut self.controller {
@@ -349,7 +338,7 @@ impl Running {
         Ok(index)
     }
 
-    fn end_controller(&mut self) {
+    fn deactivate_controller(&mut self) {
         self.controller = None;
         for pending in self.pending.drain(..) {
             let _ = pending.to.send(Err(ErrorCode::NotController));
@@ -376,7 +365,7 @@ impl Running {
             }
         }
         self.record_applied()?;
-        self.take_control();
+        self.activate_controller();
         self.publish(delta, is_decided_here);
         Ok(())
     }
@@ -437,15 +426,15 @@ impl Running {
             }
             None => {}
         }
-        self.end_controller();
-        self.node.leader.send_replace(Leader {
+        self.deactivate_controller();
+        self.node.leader.send_replace(QuorumLeader {
             node: leadership.leader,
             term: leadership.term,
             is_local: false,
         });
     }
 
-    fn take_control(&mut self) {
+    fn activate_controller(&mut self) {
         if self.controller.is_some() || !self.node.quorum.is_in_control() {
             return;
         }
@@ -476,7 +465,7 @@ impl Running {
         }
         if !delta.brokers.is_empty() {
             self.plan_due = true;
-            self.node.transport.learn(&self.node.image);
+            self.node.transport.update_addresses(&self.node.image);
         }
         if delta.is_empty() && replies.is_empty() && !self.node.publisher.is_behind(applied) {
             return;

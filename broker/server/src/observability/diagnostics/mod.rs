@@ -6,10 +6,14 @@
 pub mod quorum;
 mod rebalances;
 
-use crate::api::services::Broker;
+use crate::groups::GroupCoordinator;
+use crate::metadata::Metadata;
 use crate::network::RepeatLimit;
-use ottla_core::diagnostics::{ClusterEvents, FollowerLags, GroupEvents, Lag, Message};
-use ottla_protocol::cluster_admin::{BrokerReport, FollowerReport, SLOW_FOLLOWER_MS};
+use crate::process::clock::Clock;
+use crate::replicas::Replicas;
+use ottla_core::diagnostics::{ClusterEvents, FollowerLags, Lag, Message};
+use ottla_protocol::cluster_admin::{BrokerReport, FollowerReport, GroupReport, SLOW_FOLLOWER_MS};
+use ottla_storage::LogDirs;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,106 +23,126 @@ use std::time::Duration;
 const INTERVAL_MS: u64 = 500;
 
 /// Collects the events of other components and periodically logs them.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Diagnostics {
+    clock: Clock,
+    metadata: Arc<Metadata>,
+    replicas: Arc<Replicas>,
+    groups: Arc<GroupCoordinator>,
     /// The metadata changes that were committed while this broker was the active controller.
-    pub cluster: Mutex<ClusterEvents>,
-    /// The membership changes of the groups that this broker coordinates.
-    pub groups: Mutex<GroupEvents>,
+    pub cluster: Arc<Mutex<ClusterEvents>>,
     /// The lag of the followers of this broker.
     pub followers: Mutex<FollowerLags>,
     awaited: Mutex<rebalances::Awaited>,
 }
 
 impl Diagnostics {
+    pub fn new(
+        clock: Clock,
+        metadata: Arc<Metadata>,
+        replicas: Arc<Replicas>,
+        groups: Arc<GroupCoordinator>,
+        cluster: Arc<Mutex<ClusterEvents>>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            clock,
+            metadata,
+            replicas,
+            groups,
+            cluster,
+            followers: Mutex::default(),
+            awaited: Mutex::default(),
+        })
+    }
+
     /// Logs the events since the last call.
     pub fn flush(&self) {
         let mut messages = self.cluster.lock().drain();
-        messages.extend(self.groups.lock().drain());
+        messages.extend(self.groups.drain_events());
         for Message { is_warning, text } in messages {
-            match is_warning {
-                true => tracing::warn!("{text}"),
-                false => tracing::info!("{text}"),
+            if is_warning {
+                tracing::warn!("{text}");
+            } else {
+                tracing::info!("{text}");
             }
         }
     }
-}
 
-/// Runs until the task is aborted.
-pub async fn run(broker: Arc<Broker>) {
-    tokio::join!(sample(&broker), rebalances::watch(&broker), quorum::watch(&broker));
-}
+    /// Runs until the task is aborted.
+    pub async fn run(self: Arc<Self>) {
+        tokio::join!(self.sample(), rebalances::watch(&self.groups, self.clock, &self.awaited));
+    }
 
-async fn sample(broker: &Arc<Broker>) {
-    loop {
-        let due_ms = broker.clock.now_ms() + INTERVAL_MS;
-        tokio::time::sleep(Duration::from_millis(INTERVAL_MS)).await;
-        broker.diagnostics.flush();
-        if !broker.metadata.is_standalone() {
-            let (broker, now_ms) = (broker.clone(), broker.clock.now_ms());
-            note_own_stall(&broker, now_ms, now_ms.saturating_sub(due_ms));
-            // The lock of a replica may be held during a write.
-            let _ = tokio::task::spawn_blocking(move || sample_followers(&broker, now_ms)).await;
+    async fn sample(self: &Arc<Self>) {
+        loop {
+            let due_ms = self.clock.now_ms() + INTERVAL_MS;
+            tokio::time::sleep(Duration::from_millis(INTERVAL_MS)).await;
+            self.flush();
+            if !self.metadata.is_standalone() {
+                let (this, now_ms) = (self.clone(), self.clock.now_ms());
+                self.detect_stall(now_ms, now_ms.saturating_sub(due_ms));
+                // The lock of a replica may be held during a write.
+                let _ = tokio::task::spawn_blocking(move || this.sample_followers(now_ms)).await;
+            }
         }
     }
-}
 
-fn note_own_stall(broker: &Broker, now_ms: u64, late_ms: u64) {
-    static LIMIT: RepeatLimit = RepeatLimit::new();
-    if late_ms >= INTERVAL_MS / 2 {
-        broker.diagnostics.followers.lock().resume(now_ms);
-    }
-    if late_ms >= SLOW_FOLLOWER_MS
-        && let Some(suppressed) = LIMIT.pass(())
-    {
-        tracing::warn!(
-            suppressed,
-            "this broker was stalled for {late_ms} ms; check CPU throttling, swap and the disk"
-        );
-    }
-}
-
-fn sample_followers(broker: &Broker, now_ms: u64) {
-    static LIMIT: RepeatLimit = RepeatLimit::new();
-    let mut sample = BTreeMap::new();
-    for replica in broker.replicas.partitions() {
-        if let Ok(leader) = replica.lock().leader() {
-            Lag::sample(leader, now_ms, &mut sample);
+    fn detect_stall(&self, now_ms: u64, late_ms: u64) {
+        static LIMIT: RepeatLimit = RepeatLimit::new();
+        if late_ms >= INTERVAL_MS / 2 {
+            self.followers.lock().resume(now_ms);
         }
-    }
-    let image = broker.metadata.image();
-    let mut followers = broker.diagnostics.followers.lock();
-    sample.keys().filter(|id| !image.is_active(**id)).for_each(|id| followers.forget(*id));
-    followers.record(now_ms, sample);
-    for (follower, Lag { in_sync_ms, .. }) in followers.current() {
-        if in_sync_ms >= SLOW_FOLLOWER_MS && LIMIT.pass(follower).is_some() {
+        if late_ms >= SLOW_FOLLOWER_MS
+            && let Some(suppressed) = LIMIT.pass(())
+        {
             tracing::warn!(
-                "follower broker {follower} is slow: it lags {in_sync_ms} ms while in the ISR, which delays acks=all; \
-                 check the disk, CPU and network of broker {follower}"
+                suppressed,
+                "this broker was stalled for {late_ms} ms; check CPU throttling, swap and the disk"
             );
         }
     }
-}
 
-/// Collects the response to `DescribeBroker`.
-pub async fn report(broker: &Arc<Broker>) -> BrokerReport {
-    let groups = crate::groups::report(broker).await;
-    let dirs = crate::process::blocking::run_if(true, || broker.dirs.describe());
-    let followers = broker.diagnostics.followers.lock().current().into_iter();
-    BrokerReport {
-        full_directories: dirs
-            .iter()
-            .filter(|dir| dir.full)
-            .map(|dir| dir.path.display().to_string())
-            .collect(),
-        offline_directories: dirs
-            .into_iter()
-            .filter_map(|dir| Some((dir.path.display().to_string(), dir.offline?)))
-            .collect(),
-        followers: followers
-            .map(|(id, lag)| FollowerReport { broker: id.0, in_sync_lag_ms: lag.in_sync_ms })
-            .collect(),
-        groups,
-        awaited_members: broker.diagnostics.awaited.lock().overdue(broker.clock.now_ms()),
+    fn sample_followers(&self, now_ms: u64) {
+        static LIMIT: RepeatLimit = RepeatLimit::new();
+        let mut sample = BTreeMap::new();
+        for replica in self.replicas.partitions() {
+            if let Ok(leader) = replica.lock().leader() {
+                Lag::sample(leader, now_ms, &mut sample);
+            }
+        }
+        let image = self.metadata.image();
+        let mut followers = self.followers.lock();
+        sample.keys().filter(|id| !image.is_active(**id)).for_each(|id| followers.forget(*id));
+        followers.record(now_ms, sample);
+        for (follower, Lag { in_sync_ms, .. }) in followers.current() {
+            if in_sync_ms >= SLOW_FOLLOWER_MS && LIMIT.pass(follower).is_some() {
+                tracing::warn!(
+                    "follower broker {follower} is slow: it lags {in_sync_ms} ms while in the ISR, which delays acks=all; \
+                 check the disk, CPU and network of broker {follower}"
+                );
+            }
+        }
+    }
+
+    /// Collects the response to `DescribeBroker`.
+    pub fn report(&self, groups: Vec<GroupReport>, dirs: &LogDirs) -> BrokerReport {
+        let dirs = crate::process::blocking::run_if(true, || dirs.describe());
+        let followers = self.followers.lock().current().into_iter();
+        BrokerReport {
+            full_directories: dirs
+                .iter()
+                .filter(|dir| dir.full)
+                .map(|dir| dir.path.display().to_string())
+                .collect(),
+            offline_directories: dirs
+                .into_iter()
+                .filter_map(|dir| Some((dir.path.display().to_string(), dir.offline?)))
+                .collect(),
+            followers: followers
+                .map(|(id, lag)| FollowerReport { broker: id.0, in_sync_lag_ms: lag.in_sync_ms })
+                .collect(),
+            groups,
+            awaited_members: self.awaited.lock().overdue(self.clock.now_ms()),
+        }
     }
 }

@@ -1,9 +1,11 @@
 //! Finds the members that hold up a rebalance.
 
-use crate::api::services::Broker;
+use crate::groups::GroupCoordinator;
 use crate::network::RepeatLimit;
+use crate::process::clock::Clock;
 use ottla_core::diagnostics::{Examples, MemberName, quote};
 use ottla_protocol::cluster_admin::AwaitedMember;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -44,15 +46,15 @@ impl Awaited {
     }
 }
 
-pub(super) async fn watch(broker: &Broker) {
+pub(super) async fn watch(groups: &GroupCoordinator, clock: Clock, awaited: &Mutex<Awaited>) {
     static LIMIT: RepeatLimit = RepeatLimit::new();
     loop {
         tokio::time::sleep(INTERVAL).await;
         let mut members = Vec::new();
-        for shard in broker.groups.shards() {
+        for shard in groups.shards() {
             // A shard that was just unloaded has no members.
             let _ = shard
-                .look(|machine| {
+                .inspect(|machine| {
                     let awaited = machine.awaited_members().take(MAX_MEMBERS - members.len());
                     members.extend(
                         awaited.map(|(group, name, epoch)| ((group.clone(), name.id.clone(), epoch), name)),
@@ -60,7 +62,7 @@ pub(super) async fn watch(broker: &Broker) {
                 })
                 .await;
         }
-        let (now_ms, mut awaited) = (broker.clock.now_ms(), broker.diagnostics.awaited.lock());
+        let (now_ms, mut awaited) = (clock.now_ms(), awaited.lock());
         awaited.update(now_ms, members);
         for members in awaited.overdue(now_ms).chunk_by(|a, b| a.group == b.group) {
             if LIMIT.pass(&members[0].group).is_some() {

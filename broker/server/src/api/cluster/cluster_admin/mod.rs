@@ -6,8 +6,7 @@ mod status;
 
 use crate::api::Context;
 use crate::network::Response;
-use crate::observability::diagnostics;
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::Bytes;
 use ottla_core::controller::{self, LONGEST_PERMIT_MS, PermitAnswer, Reply, Request};
 use ottla_core::metadata::Image;
 use ottla_core::permit;
@@ -29,11 +28,8 @@ pub async fn handle(context: &Context, body: &Bytes) -> Response {
         Err((code, message)) => failed(code, message),
     };
     let body = wire::to_bytes(&answer);
-    let mut frame = BytesMut::with_capacity(8 + body.len());
-    frame.put_i32(i32::try_from(4 + body.len()).unwrap_or(i32::MAX));
-    frame.put_i32(context.correlation_id);
-    frame.put_slice(&body);
-    Response::bytes(frame.freeze())
+    ottla_protocol::encode_raw_response(context.key, context.correlation_id, &body)
+        .map_or(Response::Close, Response::bytes)
 }
 
 fn read(version: i16, body: &Bytes) -> Result<Question, (ErrorCode, String)> {
@@ -50,9 +46,16 @@ fn read(version: i16, body: &Bytes) -> Result<Question, (ErrorCode, String)> {
 async fn answer(context: &Context, question: Question) -> Answer {
     let request = match question {
         Question::CheckMetadata {} => {
-            return Answer::Metadata(diagnostics::quorum::check(&context.broker).await);
+            return Answer::Metadata(context.broker.quorum_monitor.check().await);
         }
-        Question::DescribeBroker {} => return Answer::Broker(diagnostics::report(&context.broker).await),
+        Question::DescribeBroker {} => {
+            return Answer::Broker(
+                context
+                    .broker
+                    .diagnostics
+                    .report(context.broker.group_metrics.report().await, &context.broker.dirs),
+            );
+        }
         Question::DescribeCluster {} => Request::DescribeSessions,
         Question::AskPermit(ref ask) => Request::AskPermit(ask_of(ask)),
         Question::PermitAll { duration_ms, ref reason } => {
@@ -76,7 +79,7 @@ async fn answer(context: &Context, question: Question) -> Answer {
         (Ok(reply), _) => reply,
         (Err(code), Question::PermitAll { duration_ms, .. }) => {
             let time = (*duration_ms).clamp(1, LONGEST_PERMIT_MS).unsigned_abs();
-            context.broker.cluster.let_go.hold_for(Duration::from_millis(time));
+            context.broker.shutdown_clearance.grant_for(Duration::from_millis(time));
             return failed(code, "no active controller has answered: this broker alone may stop".to_owned());
         }
         (Err(code), _) => return failed(code, "no active controller has answered".to_owned()),

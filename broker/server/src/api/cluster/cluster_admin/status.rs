@@ -1,6 +1,6 @@
 //! Builds the cluster status from the metadata image and the controller's broker sessions.
 
-use crate::metadata::Controller;
+use crate::metadata::QuorumLeader;
 use ottla_core::controller::BrokerSession;
 use ottla_core::diagnostics::{Examples, PartitionHealth};
 use ottla_core::metadata::{BrokerImage, Image, PartitionImage, StaticSettings};
@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 pub fn of(
     image: &Image,
     sessions: &[BrokerSession],
-    controller: Controller,
+    controller: QuorumLeader,
     file: &StaticSettings,
     listener: &str,
 ) -> ClusterStatus {

@@ -65,7 +65,7 @@ pub(super) async fn read(
     (is_all, mut named): (bool, BTreeSet<TopicIdPartition>),
 ) -> (Vec<Key>, Vec<ReadResult>) {
     let clock = context.broker.clock;
-    let ready = context.broker.cluster.watch_of(broker);
+    let ready = context.broker.replicas.ready_partitions(broker);
     let generation = if is_all {
         ready.start_session(context.broker.config.selects_replicas_by_rack)
     } else {

@@ -160,7 +160,7 @@ fn append_partition(
 ) -> Appended {
     let index = records.index;
     let broker = &context.broker;
-    let refusal = (broker.cluster.isolation.is_isolated() && replica.has_other_isr_members())
+    let refusal = (broker.registration.isolation.is_isolated() && replica.has_other_isr_members())
         .then_some(Isolation::REFUSAL);
     let now = broker.clock.now();
     let bytes = records.records.unwrap_or_default();
@@ -206,7 +206,7 @@ fn report_failure(context: &Context, topic: &Topic, replica: &Partition, error: 
     topic.metrics.bytes_rejected.fetch_add(bytes, Relaxed);
     topic.metrics.invalid_batches.fetch_add(is_invalid.into(), Relaxed);
     if matches!(error, ProduceFailed::Append(AppendError::DiskFull { .. })) {
-        context.broker.cluster.found_full();
+        context.broker.registration.report_disk_full();
     } else if is_invalid
         || code == ErrorCode::KafkaStorageError
         || !code.is_retriable() && code != ErrorCode::OutOfOrderSequenceNumber

@@ -1,0 +1,367 @@
+//! Builds a broker from its components, and stops them again. No other module knows all of them.
+//!
+//! The order of startup matters:
+//! 1. Listeners are bound first, so that a port conflict is reported before any slow step.
+//! 2. Discovery determines the cluster id, with which the log directories are locked and formatted.
+//! 3. Logs are loaded before the metadata that assigns their roles is applied.
+//! 4. Clients are served only after the controller has unfenced the broker.
+
+use crate::api::Admission;
+use crate::api::inter_broker::InterBrokerApi;
+use crate::api::services::Services;
+use crate::api::startup_gate::StartupGate;
+use crate::bootstrap::discovery::{self, BootstrapMode, FoundingState};
+use crate::bootstrap::error::StartError;
+use crate::bootstrap::{quorum, rack};
+use crate::cleaner::Cleaner;
+use crate::config::BrokerConfig;
+use crate::fetcher::ReplicaFetcherManager;
+use crate::groups::lag::LagMeter;
+use crate::groups::{GroupCoordinator, GroupMetrics};
+use crate::membership::identity::Identity;
+use crate::membership::lifecycle::Lifecycle;
+use crate::membership::registration::Registration;
+use crate::metadata::Metadata;
+use crate::network::{BindError, BoundListener, Server};
+use crate::observability::diagnostics::Diagnostics;
+use crate::observability::diagnostics::quorum::QuorumMonitor;
+use crate::observability::health::BrokerHealth;
+use crate::observability::http::{HttpServer, HttpState};
+use crate::observability::logging::{self, Banner, Levels};
+use crate::observability::metrics::{Metrics, MetricsOptions};
+use crate::process::clock::Clock;
+use crate::process::signals::StopSignals;
+use crate::process::{Host, memory};
+use crate::replicas::Replicas;
+use crate::replicas::maintenance::{self, Inbox, Maintenance};
+use crate::replicas::move_dirs::DirMover;
+use crate::replicas::reporter::ReplicaReporter;
+use crate::rpc::Peers;
+use ottla_core::diagnostics::ClusterEvents;
+use ottla_core::fetch_session::{self, Cache};
+use ottla_storage::{DirsError, DirsOptions, LogDirs};
+use ottla_types::broker_key;
+use parking_lot::Mutex;
+use std::io::Write;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::task::JoinSet;
+
+/// A fetch session that has been idle for this long may be evicted by any new one.
+const SESSION_EVICTION_MS: u64 = 120_000;
+
+/// Runs a broker as this process, blocking until a stop signal or a fatal error.
+pub fn run(mut config: BrokerConfig) -> Result<(), StartError> {
+    memory::tune_allocator();
+    let levels = logging::init(config.log_format, &config.log_level)?;
+    match crate::network::raise_descriptor_limit() {
+        Ok(limit) => {
+            config.net.max_connections =
+                config.net.max_connections.min(crate::network::connections_within(limit))
+        }
+        Err(error) => tracing::warn!(%error, "cannot raise the open file limit; check ulimit -n"),
+    }
+    let mut runtime = tokio::runtime::Builder::new_multi_thread();
+    if let Some(threads) = config.worker_threads {
+        runtime.worker_threads(threads);
+    }
+    let runtime = runtime.enable_all().thread_name("ottla-worker").build()?;
+    let stopped = runtime.block_on(serve(config, levels));
+    // A name lookup or a sync that hangs must not keep the process alive.
+    runtime.shutdown_background();
+    stopped
+}
+
+async fn serve(config: BrokerConfig, levels: Levels) -> Result<(), StartError> {
+    let mut signals = StopSignals::install()?;
+    let mut broker = tokio::select! {
+        biased;
+        started = Broker::start(config, levels, Host::local()) => started?,
+        () = signals.recv() => {
+            tracing::info!("stopped during startup");
+            return Ok(());
+        }
+    };
+    broker.print_banner();
+    memory::drop_startup_pages();
+    let stopped = tokio::select! {
+        () = signals.recv() => Ok(()),
+        error = broker.failed() => Err(error),
+    };
+    if stopped.is_ok() {
+        broker.leave(signals.recv()).await;
+    }
+    broker.stop().await;
+    stopped
+}
+
+/// A broker that is registered and serves clients.
+pub struct Broker {
+    services: Arc<Services>,
+    lifecycle: Arc<Lifecycle>,
+    fetchers: Arc<ReplicaFetcherManager>,
+    background: Background,
+    node: quorum::RunningNode,
+    server: Server,
+    http: Option<HttpServer>,
+}
+
+impl Broker {
+    /// Starts a broker on the current runtime and returns once it serves clients.
+    pub async fn start(config: BrokerConfig, levels: Levels, host: Host) -> Result<Self, StartError> {
+        warn_of_ignored_settings(&config);
+        let config = rack::resolve(config, &*host.disk).await;
+        let clock = host.clock;
+        let listeners = bind_all(&config)?;
+        let http =
+            config.http.as_ref().map(|at| BoundListener::bind("HTTP", &at.host, at.port, 128)).transpose()?;
+        let config = Arc::new(config.with_bound_ports(&listeners));
+
+        let metrics = Arc::new(Metrics::new(MetricsOptions {
+            topics_max: config.metrics_topics_max,
+            partitions: config.partition_metrics,
+        }));
+        let (peers, disconnects) = Peers::new(config.node_id, &config.inter_broker_listener);
+        let registration = Arc::new(Registration::new(config.node_id));
+        let replicas = Arc::new(Replicas::default());
+        let founding = Arc::new(FoundingState::default());
+        let inter_broker =
+            InterBrokerApi::new(peers.clone(), founding.clone(), registration.clone(), replicas.clone());
+        let gate = StartupGate::new(inter_broker.clone());
+        let server = Server::start(config.net.clone(), listeners, gate.clone(), metrics.clone())?;
+        server.report_to(&metrics);
+        let state = HttpState { metrics: metrics.clone(), health: gate.clone(), levels: levels.clone() };
+        let http = http.map(|http| HttpServer::start(http, state)).transpose()?;
+
+        let mut tasks = JoinSet::new();
+        tasks.spawn(config.quorum.clone().report_unresolved());
+        let mode = discovery::discover(&config, &host.disk, &peers, &founding).await?;
+        let dirs = Arc::new(open_dirs(&config, &host, &mode)?);
+        rack::cache(&config, &*host.disk);
+        peers.set_cluster_id(dirs.cluster_id());
+
+        let identity = Identity::new(host, &config.log_dirs, &dirs);
+        let (outbox, inbox) = maintenance::channels();
+        let fetchers =
+            ReplicaFetcherManager::new(&config, clock, replicas.clone(), registration.clone(), peers.clone());
+        let dependencies = quorum::NodeDependencies {
+            config: &config,
+            clock,
+            dirs: &dirs,
+            replicas: &replicas,
+            metrics: &metrics,
+            outbox: &outbox,
+            fetchers: &fetchers,
+            peers: (!config.quorum.is_empty()).then(|| peers.clone()),
+        };
+        let mut node = quorum::start(&dependencies, &identity, &mode).await?;
+        let metadata = node.metadata.clone();
+        inter_broker.attach(metadata.clone());
+        founding.finish();
+        tasks.spawn(metadata.clone().report_disconnects(disconnects));
+        tasks.spawn(discovery::probe_seeds(config.quorum.clone(), peers.clone(), metadata.clone()));
+
+        let base = Base { config, clock, metrics, peers, registration, replicas, dirs, metadata };
+        let services = base.services(levels, node.events.clone());
+        let health = base.health(services.diagnostics.clone());
+        let background = base.start_background(&services, inbox, tasks);
+        let lifecycle =
+            Lifecycle::new(identity, base.config, base.metadata, base.registration, base.replicas, base.dirs);
+        tokio::select! {
+            registered = lifecycle.register(&outbox) => registered?,
+            error = node.failure.wait() => return Err(error),
+        }
+        gate.open(services.clone(), health);
+        services.dir_mover.resume();
+        Ok(Self { services, lifecycle, fetchers, background, node, server, http })
+    }
+
+    /// The components behind the API, for inspection by tests.
+    pub fn services(&self) -> &Arc<Services> {
+        &self.services
+    }
+
+    /// Waits for an error after which the broker must be stopped. Cancel safe.
+    pub async fn failed(&mut self) -> StartError {
+        self.node.failure.wait().await
+    }
+
+    /// Performs a controlled shutdown, which is abandoned when `abort` resolves. Call [`Self::stop`] next.
+    pub async fn leave(&self, abort: impl Future<Output = ()>) {
+        self.lifecycle.leave(&self.services.shutdown_clearance, abort).await;
+    }
+
+    /// Stops accepting requests, completes those in flight, and closes the logs.
+    pub async fn stop(self) {
+        let Self { services, fetchers, mut background, node, server, .. } = self;
+        services.diagnostics.flush();
+        tracing::info!("stopping");
+        for replica in services.replicas.partitions() {
+            replica.lock().fail_waiters(replica.id, ottla_types::ErrorCode::NotLeaderOrFollower);
+        }
+        server.shutdown(services.config.shutdown_timeout.min(Duration::from_millis(500))).await;
+        fetchers.stop();
+        background.cleaner.stop();
+        background.tasks.shutdown().await;
+        services.metadata.stop();
+        let _ = tokio::task::spawn_blocking(move || {
+            background.maintenance.save_high_watermarks();
+            // The publisher may still be creating logs, so it has to end before they are closed.
+            for thread in node.threads {
+                let _ = thread.join();
+            }
+            services.dirs.shutdown(4);
+        })
+        .await;
+        tracing::info!("stopped");
+    }
+
+    fn print_banner(&self) {
+        let banner = Banner {
+            config: &self.services.config,
+            cluster_id: self.services.dirs.cluster_id(),
+            http: self.http.as_ref().map(HttpServer::address),
+        };
+        // A closed stdout is no reason to stop.
+        let _ = std::io::stdout().write_all(format!("{}\n", logging::banner(&banner)).as_bytes());
+    }
+}
+
+/// The components that work without being asked by a request.
+struct Background {
+    cleaner: Arc<Cleaner>,
+    maintenance: Arc<Maintenance>,
+    tasks: JoinSet<()>,
+}
+
+/// The components that exist once the metadata node runs, from which the remaining ones are built.
+struct Base {
+    config: Arc<BrokerConfig>,
+    clock: Clock,
+    metrics: Arc<Metrics>,
+    peers: Arc<Peers>,
+    registration: Arc<Registration>,
+    replicas: Arc<Replicas>,
+    dirs: Arc<LogDirs>,
+    metadata: Arc<Metadata>,
+}
+
+impl Base {
+    fn services(&self, levels: Levels, events: Arc<Mutex<ClusterEvents>>) -> Arc<Services> {
+        let Self { config, metrics, peers, registration, replicas, dirs, metadata, .. } = self;
+        let clock = self.clock;
+        let groups = GroupCoordinator::new(
+            config.clone(),
+            clock,
+            metadata.clone(),
+            registration.clone(),
+            replicas.clone(),
+        );
+        let lag =
+            LagMeter { clock, metadata: metadata.clone(), replicas: replicas.clone(), peers: peers.clone() };
+        let group_metrics = GroupMetrics::new(config.clone(), metadata.clone(), groups.clone(), lag);
+        group_metrics.register(metrics);
+        let limits = fetch_session::CacheLimits {
+            slots: config.settings.get(broker_key!("max.incremental.fetch.session.cache.slots")),
+            partitions: config.memory.elements(),
+            eviction_ms: SESSION_EVICTION_MS,
+        };
+        Arc::new(Services {
+            config: config.clone(),
+            clock,
+            metadata: metadata.clone(),
+            registration: registration.clone(),
+            shutdown_clearance: Default::default(),
+            replicas: replicas.clone(),
+            dirs: dirs.clone(),
+            dir_mover: Arc::new(DirMover { clock, dirs: dirs.clone(), replicas: replicas.clone() }),
+            metrics: metrics.clone(),
+            diagnostics: Diagnostics::new(clock, metadata.clone(), replicas.clone(), groups.clone(), events),
+            quorum_monitor: Arc::new(QuorumMonitor {
+                config: config.clone(),
+                metadata: metadata.clone(),
+                peers: peers.clone(),
+                registration: registration.clone(),
+            }),
+            groups,
+            group_metrics,
+            levels,
+            fetch_sessions: Mutex::new(Cache::new(limits, rand::random())),
+            admission: Admission::new(&config.memory),
+            producer_ids: Default::default(),
+        })
+    }
+
+    fn health(&self, diagnostics: Arc<Diagnostics>) -> Arc<BrokerHealth> {
+        let health = Arc::new(BrokerHealth {
+            config: self.config.clone(),
+            metadata: self.metadata.clone(),
+            registration: self.registration.clone(),
+            replicas: self.replicas.clone(),
+            dirs: self.dirs.clone(),
+            diagnostics,
+        });
+        self.metrics.set_partition_source(health.clone());
+        let scraped = health.clone();
+        self.metrics.set_cluster_source(move || scraped.cluster_sample());
+        health
+    }
+
+    fn start_background(&self, services: &Services, inbox: Inbox, mut tasks: JoinSet<()>) -> Background {
+        let Self { config, registration, replicas, dirs, metadata, .. } = self;
+        let clock = self.clock;
+        let maintenance = Arc::new(Maintenance {
+            config: config.clone(),
+            clock,
+            replicas: replicas.clone(),
+            dirs: dirs.clone(),
+        });
+        maintenance.schedule(&mut tasks);
+        tasks.spawn(maintenance.clone().flush_on_demand(inbox.flush));
+
+        let reporter = Arc::new(ReplicaReporter {
+            clock,
+            metadata: metadata.clone(),
+            registration: registration.clone(),
+        });
+        tasks.spawn(reporter.clone().send_isr_changes(inbox.proposals));
+        tasks.spawn(reporter.send_assignments(inbox.locations, inbox.unconfirmed_locations));
+
+        let cleaner = Cleaner::new(config.clone(), clock, metadata.clone(), replicas.clone());
+        let scraped = cleaner.clone();
+        self.metrics.add_source(move |out| scraped.write_metrics(out));
+        tasks.spawn(cleaner.clone().run());
+
+        tasks.spawn(services.groups.clone().follow_metadata());
+        tasks.spawn(services.groups.clone().run_timers());
+        tasks.spawn(services.diagnostics.clone().run());
+        tasks.spawn(services.quorum_monitor.clone().run());
+        Background { cleaner, maintenance, tasks }
+    }
+}
+
+fn warn_of_ignored_settings(config: &BrokerConfig) {
+    for ignored in config.settings.without_effect() {
+        let note = if ignored.planned { "has no effect yet" } else { "has no effect" };
+        tracing::warn!("{} is set ({}) and {note}", ignored.key, ignored.origin);
+    }
+}
+
+fn bind_all(config: &BrokerConfig) -> Result<Vec<BoundListener>, BindError> {
+    let backlog = config.net.backlog;
+    config.listeners.iter().map(|at| BoundListener::bind(&at.name, &at.host, at.port, backlog)).collect()
+}
+
+fn open_dirs(config: &BrokerConfig, host: &Host, mode: &BootstrapMode) -> Result<LogDirs, DirsError> {
+    let cluster_id = match mode {
+        BootstrapMode::Standalone => config.cluster_id.clone(),
+        BootstrapMode::Rejoin(id) | BootstrapMode::Join(id) | BootstrapMode::Found(id) => Some(id.clone()),
+    };
+    let options = DirsOptions {
+        dirs: config.log_dirs.clone(),
+        node_id: config.node_id,
+        cluster_id,
+        boot_id: host.boot_id.clone(),
+    };
+    LogDirs::open(host.disk.clone(), &options)
+}

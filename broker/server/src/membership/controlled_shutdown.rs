@@ -1,0 +1,100 @@
+//! Controlled shutdown: obtain a restart permit, then have the controller move this broker's leaderships.
+
+use super::lifecycle::{HEARTBEAT_TIMEOUT, Lifecycle, RETRY_BACKOFF};
+use super::shutdown_clearance::ShutdownClearance;
+use ottla_core::controller::{AskPermit, PermitAnswer, Reply, Request};
+use ottla_types::broker_key;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// How long the other brokers have to take over the leaderships.
+const HANDOVER_TIMEOUT: Duration = Duration::from_secs(10);
+
+impl Lifecycle {
+    /// Returns when the broker may stop: after the handover, with a `clearance`, or when `abort` resolves.
+    pub async fn leave(&self, clearance: &ShutdownClearance, abort: impl Future<Output = ()>) {
+        let is_alone = self.metadata.image().brokers().len() <= 1;
+        if is_alone || self.registration.epoch().is_none() {
+            return;
+        }
+        tokio::select! {
+            () = self.hand_over() => {}
+            () = clearance.granted() => {
+                tracing::info!("the whole cluster stops and has no controller any more: nobody to ask");
+            }
+            () = abort => tracing::warn!("told twice to stop: stopping at once"),
+        }
+    }
+
+    async fn hand_over(&self) {
+        self.await_permit().await;
+        if !self.config.settings.get(broker_key!("controlled.shutdown.enable")) {
+            return;
+        }
+        self.is_leaving.store(true, Ordering::Release);
+        let started = Instant::now();
+        while started.elapsed() < HANDOVER_TIMEOUT {
+            if self.metadata.image().everybody_stops() {
+                tracing::info!("the whole cluster stops: nobody to hand leaders over to");
+                return;
+            }
+            let request = Request::BrokerHeartbeat(self.heartbeat_request());
+            match self.metadata.submit_within(request, HEARTBEAT_TIMEOUT).await {
+                Ok(Reply::BrokerHeartbeat(Ok(reply))) if reply.should_shutdown => {
+                    tracing::info!(ms = started.elapsed().as_millis() as u64, "leaders handed over");
+                    self.metadata.resign();
+                    tokio::time::sleep(RETRY_BACKOFF).await;
+                    return;
+                }
+                Ok(Reply::BrokerHeartbeat(Err(error))) => {
+                    tracing::warn!(%error, "the controller does not let this broker hand over");
+                    return;
+                }
+                _ => tokio::time::sleep(RETRY_BACKOFF / 2).await,
+            }
+        }
+        tracing::error!("STOPPING WITHOUT a handover: the controller did not agree in time");
+    }
+
+    async fn await_permit(&self) {
+        let timeout_ms = self.config.settings.get(broker_key!("ottla.shutdown.permit.timeout.ms"));
+        let deadline = Instant::now() + Duration::from_millis(timeout_ms);
+        let mut has_warned = false;
+        // During a full cluster shutdown the controller may disappear at any moment.
+        while !self.metadata.image().everybody_stops() {
+            let request = AskPermit {
+                broker: self.config.node_id,
+                broker_epoch: self.registration.epoch(),
+                duration_ms: 300_000,
+                force: false,
+                dry_run: false,
+                reason: "stop".to_owned(),
+                single_replica: None,
+                is_stopping: true,
+            };
+            let left = deadline.saturating_duration_since(Instant::now()).max(RETRY_BACKOFF);
+            match self.metadata.submit_within(Request::AskPermit(request), left.min(HANDOVER_TIMEOUT)).await {
+                Ok(Reply::Permit(PermitAnswer::Granted { epoch, .. } | PermitAnswer::Held { epoch })) => {
+                    tracing::info!(epoch, "permit to stop");
+                    return;
+                }
+                Ok(Reply::Permit(PermitAnswer::NotNeeded)) => {
+                    tracing::info!("nobody misses this broker: no permit needed");
+                    return;
+                }
+                Ok(Reply::Permit(PermitAnswer::Refused(reasons))) if !has_warned => {
+                    let first = reasons.named.first().map(ToString::to_string).unwrap_or_default();
+                    tracing::warn!(reasons = reasons.total, first, "may not stop yet, waiting");
+                    has_warned = true;
+                }
+                _ => {}
+            }
+            if Instant::now() >= deadline {
+                tracing::error!("STOPPING WITHOUT A PERMIT: it was refused for {timeout_ms} ms");
+                return;
+            }
+            tokio::time::sleep(RETRY_BACKOFF * 4).await;
+        }
+    }
+}

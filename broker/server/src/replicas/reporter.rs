@@ -1,0 +1,125 @@
+//! Reports the ISR changes and directory assignments of the local replicas to the controller.
+
+use super::{IsrProposal, ReplicaLocation};
+use crate::membership::registration::Registration;
+use crate::metadata::Metadata;
+use crate::process::clock::Clock;
+use ottla_core::controller::{AlteredPartitions, AssignReplicas, IsrChange, Reply, Request};
+use ottla_core::replication::Altered;
+use ottla_types::{ErrorCode, TopicId, TopicIdPartition};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{mpsc, watch};
+
+/// The most partitions in one request to the controller.
+const MAX_PARTITIONS: usize = 5_000;
+const ALTER_PARTITION_TIMEOUT: Duration = Duration::from_secs(3);
+const RETRY_BACKOFF: Duration = Duration::from_millis(500);
+
+/// Batches the reports, like Kafka's `AlterPartitionManager` and `AssignmentsManager`.
+#[derive(Debug)]
+pub struct ReplicaReporter {
+    pub clock: Clock,
+    pub metadata: Arc<Metadata>,
+    pub registration: Arc<Registration>,
+}
+
+impl ReplicaReporter {
+    /// Sends AlterPartition requests one at a time; changes proposed meanwhile share the next request.
+    pub async fn send_isr_changes(self: Arc<Self>, mut proposals: mpsc::UnboundedReceiver<IsrProposal>) {
+        while let Some(first) = proposals.recv().await {
+            let mut batch = vec![first];
+            while batch.len() < MAX_PARTITIONS
+                && let Ok(next) = proposals.try_recv()
+            {
+                batch.push(next);
+            }
+            let mut topics: BTreeMap<TopicId, Vec<IsrChange>> = BTreeMap::new();
+            for IsrProposal { partition, request } in &batch {
+                topics.entry(partition.id.topic_id).or_default().push(IsrChange {
+                    partition: partition.id.partition,
+                    leader_epoch: request.leader_epoch,
+                    partition_epoch: request.partition_epoch,
+                    isr: request.new_isr.iter().map(|member| (member.broker, member.broker_epoch)).collect(),
+                    recovering: false,
+                });
+            }
+            let request = Request::AlterPartition {
+                broker: self.metadata.broker_id(),
+                epoch: self.registration.epoch(),
+                topics: topics.into_iter().collect(),
+            };
+            let results = match self.metadata.submit_within(request, ALTER_PARTITION_TIMEOUT).await {
+                Ok(Reply::AlterPartition(Ok(results))) => Ok(results),
+                Ok(Reply::AlterPartition(Err(error))) => Err(error.code),
+                Ok(_) => Err(ErrorCode::UnknownServerError),
+                // The change may have been committed; the leader learns that from the metadata, or retries.
+                Err(_) => Err(ErrorCode::NetworkException),
+            };
+            complete_proposals(self.clock.now_ms(), batch, results);
+        }
+    }
+
+    /// Reports the log directories of replicas, and lost replicas, until the controller accepts them (KIP-858).
+    pub async fn send_assignments(
+        self: Arc<Self>,
+        mut locations: mpsc::UnboundedReceiver<(TopicIdPartition, ReplicaLocation)>,
+        unconfirmed: watch::Sender<usize>,
+    ) {
+        let mut received = Vec::new();
+        while let count @ 1.. = locations.recv_many(&mut received, MAX_PARTITIONS).await {
+            let batch: BTreeMap<_, _> = received.drain(..).collect();
+            while self.registration.epoch().is_none() {
+                tokio::time::sleep(RETRY_BACKOFF / 10).await;
+            }
+            loop {
+                let request = Request::AssignReplicas(AssignReplicas {
+                    broker: self.metadata.broker_id(),
+                    epoch: self.registration.epoch(),
+                    replicas: batch.iter().map(|(id, location)| (*id, location.directory)).collect(),
+                    found: batch
+                        .iter()
+                        .filter(|(_, location)| location.recovered)
+                        .map(|(id, _)| *id)
+                        .collect(),
+                });
+                match self.metadata.submit(request).await {
+                    Ok(Reply::AssignReplicas(Ok(_))) => break,
+                    Ok(Reply::AssignReplicas(Err(error))) => {
+                        tracing::warn!(%error, "the controller rejected the replica directory assignments; retrying");
+                    }
+                    Ok(_) | Err(_) => {}
+                }
+                tokio::time::sleep(RETRY_BACKOFF).await;
+            }
+            unconfirmed.send_modify(|unconfirmed| *unconfirmed -= count);
+        }
+    }
+}
+
+fn complete_proposals(now_ms: u64, batch: Vec<IsrProposal>, results: Result<AlteredPartitions, ErrorCode>) {
+    let results = results.map(|topics| {
+        let each = topics.into_iter().flat_map(|(topic_id, partitions)| {
+            partitions
+                .into_iter()
+                .map(move |(partition, result)| (TopicIdPartition { topic_id, partition }, result))
+        });
+        each.collect::<BTreeMap<_, _>>()
+    });
+    for IsrProposal { partition, request } in batch {
+        let result = match &results {
+            Err(code) => Err(*code),
+            Ok(results) => match results.get(&partition.id) {
+                Some(Ok(now)) => Ok(Altered {
+                    leader_epoch: now.leader_epoch,
+                    partition_epoch: now.partition_epoch,
+                    isr: now.isr.clone(),
+                }),
+                Some(Err(code)) => Err(*code),
+                None => Err(ErrorCode::UnknownServerError),
+            },
+        };
+        partition.complete_proposal(now_ms, request.proposal, result);
+    }
+}
