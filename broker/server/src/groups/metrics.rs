@@ -141,7 +141,7 @@ impl GroupMetrics {
     /// Adds the group metrics to every scrape of `metrics`.
     pub fn register(self: &Arc<Self>, metrics: &Metrics) {
         let this = self.clone();
-        metrics.set_preparation(move || {
+        metrics.set_pre_scrape_hook(move || {
             let this = this.clone();
             Box::pin(async move { this.refresh().await })
         });

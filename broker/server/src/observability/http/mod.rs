@@ -1,13 +1,9 @@
-//! The HTTP server beside the broker: metrics, health, and the log level.
+//! The broker's HTTP endpoints. Connection limits are enforced by [`ottla_observability::http`].
 //!
-//! | path | method | answer |
-//! |---|---|---|
-//! | `/metrics` | GET | all metrics, Prometheus text format |
-//! | `/livez` | GET | 200 while the process works, else 503 and why |
-//! | `/readyz` | GET | 200 when traffic and restarts of others are welcome, else 503 and why |
-//! | `/loglevel` | GET, PUT | the levels in force; PUT, from localhost only, takes `info` or `info,ottla_server::network=debug` |
-//!
-//! Bounds: [`CONNECTIONS`] at a time, heads within [`HEAD_TIMEOUT`], bodies of [`BODY_BYTES`].
+//! - `GET /metrics`: all metrics in the Prometheus text format.
+//! - `GET /livez`: 200, or 503 with a reason if the broker needs a restart.
+//! - `GET /readyz`: 200 if the broker is registered and in sync, otherwise 503 with a reason.
+//! - `GET /loglevel`: the current filter directives. `PUT` replaces them, from localhost only.
 
 mod routes;
 
@@ -37,10 +33,10 @@ const HEAD_TIMEOUT: Duration = Duration::from_secs(10);
 /// Longest life of one connection.
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(300);
 /// Largest body of a request.
-const BODY_BYTES: usize = 4096;
+const MAX_BODY_BYTES: usize = 4096;
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// A running HTTP server; stops when dropped.
+/// A running HTTP server, which stops accepting connections when dropped.
 #[derive(Debug)]
 pub struct HttpServer {
     address: SocketAddr,
@@ -48,17 +44,13 @@ pub struct HttpServer {
 }
 
 impl HttpServer {
-    /// Serves on `listener` from now on. Must be called on a tokio runtime.
-    ///
-    /// # Errors
-    /// If the runtime cannot watch the socket.
+    /// Starts serving on the current tokio runtime. Fails if the socket cannot be registered with it.
     pub fn start(listener: BoundListener, state: HttpState) -> std::io::Result<Self> {
         let address = listener.address();
         let socket = TcpListener::from_std(listener.into_socket())?;
         Ok(Self { address, task: tokio::spawn(accept_loop(socket, Arc::new(state))) })
     }
 
-    /// Where it listens.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
@@ -99,7 +91,7 @@ async fn serve(stream: TcpStream, peer: SocketAddr, state: Arc<HttpState>, scrap
     // Sidecar proxies forward remote clients from other loopback addresses, such as 127.0.0.6.
     let is_local =
         peer.ip().to_canonical().is_loopback() && stream.local_addr().is_ok_and(|own| own.ip() == peer.ip());
-    let service = service_fn(|request| routes::answer(&state, &scrapes, is_local, request));
+    let service = service_fn(|request| routes::respond(&state, &scrapes, is_local, request));
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
         .max_buf_size(HEAD_BYTES)

@@ -1,4 +1,4 @@
-//! From a path to its answer.
+//! Routing and handlers for the HTTP endpoints.
 
 use std::convert::Infallible;
 use std::io::Write;
@@ -10,56 +10,54 @@ use hyper::body::Incoming;
 use hyper::header::{ACCEPT_ENCODING, ALLOW, CONTENT_ENCODING, CONTENT_TYPE, HeaderValue, VARY};
 use hyper::{Method, Request, Response, StatusCode};
 
-use super::BODY_BYTES;
+use super::MAX_BODY_BYTES;
 use crate::observability::logging::Levels;
 use crate::observability::metrics::{self, Metrics};
 
-const INDEX: &str = "Ottla\n\n/metrics   metrics for Prometheus\n/livez     whether the process works\n\
-                     /readyz    whether it takes traffic\n/loglevel  log level (GET, PUT)\n";
+const INDEX: &str = "Ottla\n\n/metrics   metrics for Prometheus\n/livez     liveness probe\n\
+                     /readyz    readiness probe\n/loglevel  log level (GET, PUT)\n";
 
-/// Knows how the broker is. Asked at each probe: must be cheap and must not block.
+/// The checks behind the probes. They must be cheap, must not block, and fail with a one-line reason.
 pub trait Health: Send + Sync {
-    /// `Err` if only a restart helps; one line.
+    /// Fails if only a restart can recover the broker.
     fn live(&self) -> Result<(), String>;
-    /// `Err` if it does not take traffic, or is not fully in sync; one line.
+    /// Fails if the broker is not serving or has replicas out of sync.
     fn ready(&self) -> Result<(), String>;
 }
 
-/// What the server answers from.
+/// The state shared by all HTTP handlers.
 #[derive(Clone)]
 pub struct HttpState {
-    /// Behind `/metrics`.
     pub metrics: Arc<Metrics>,
-    /// Behind `/livez` and `/readyz`.
     pub health: Arc<dyn Health>,
-    /// Behind `/loglevel`.
     pub levels: Levels,
 }
 
-type Answer = Response<Full<Bytes>>;
+type HttpResponse = Response<Full<Bytes>>;
 
-/// The most memory in responses of `/metrics` that clients have not read yet, before the newest one is reused.
+/// Once unread `/metrics` responses exceed this size, the newest is reused instead of rendering another. This
+/// bounds the memory that slow clients can hold.
 const UNREAD_BYTES: usize = 8 << 20;
 
 /// Renders the metrics for one client at a time, and tracks the responses that are still being sent.
 #[derive(Debug, Default)]
-pub(super) struct Scrapes(tokio::sync::Mutex<Sent>);
+pub(super) struct Scrapes(tokio::sync::Mutex<InFlightBodies>);
 
 #[derive(Debug, Default)]
-struct Sent {
+struct InFlightBodies {
     plain: Vec<Weak<[u8]>>,
     gzip: Vec<Weak<[u8]>>,
 }
 
 impl Scrapes {
-    async fn answer(&self, metrics: &Metrics, is_gzip: bool) -> Answer {
-        let mut answer =
+    async fn respond(&self, metrics: &Metrics, is_gzip: bool) -> HttpResponse {
+        let mut response =
             with_type(StatusCode::OK, metrics::CONTENT_TYPE, self.render(metrics, is_gzip).await);
-        answer.headers_mut().insert(VARY, HeaderValue::from_name(ACCEPT_ENCODING));
+        response.headers_mut().insert(VARY, HeaderValue::from_name(ACCEPT_ENCODING));
         if is_gzip {
-            answer.headers_mut().insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
+            response.headers_mut().insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
         }
-        answer
+        response
     }
 
     async fn render(&self, metrics: &Metrics, is_gzip: bool) -> Bytes {
@@ -80,12 +78,12 @@ impl Scrapes {
     }
 }
 
-pub(super) async fn answer(
+pub(super) async fn respond(
     state: &HttpState,
     scrapes: &Scrapes,
     is_local: bool,
     request: Request<Incoming>,
-) -> Result<Answer, Infallible> {
+) -> Result<HttpResponse, Infallible> {
     let get = matches!(*request.method(), Method::GET | Method::HEAD);
     let path = request.uri().path().trim_end_matches('/').to_owned();
     Ok(match path.as_str() {
@@ -98,7 +96,7 @@ pub(super) async fn answer(
         "/loglevel" => not_allowed("GET, HEAD, PUT"),
         "" | "/metrics" | "/livez" | "/readyz" if !get => not_allowed("GET, HEAD"),
         "" => text(StatusCode::OK, INDEX),
-        "/metrics" => scrapes.answer(&state.metrics, accepts_gzip(&request)).await,
+        "/metrics" => scrapes.respond(&state.metrics, accepts_gzip(&request)).await,
         "/livez" => health(state.health.live()),
         "/readyz" => health(state.health.ready()),
         _ => text(StatusCode::NOT_FOUND, "not found\n"),
@@ -120,13 +118,13 @@ fn gzip(text: &[u8]) -> Vec<u8> {
     encoder.write_all(text).and_then(|()| encoder.finish()).expect("writing to a Vec cannot fail")
 }
 
-async fn set_level(state: &HttpState, body: Incoming) -> Answer {
-    let Ok(body) = Limited::new(body, BODY_BYTES).collect().await else {
-        return text(StatusCode::PAYLOAD_TOO_LARGE, format!("at most {BODY_BYTES} bytes\n"));
+async fn set_level(state: &HttpState, body: Incoming) -> HttpResponse {
+    let Ok(body) = Limited::new(body, MAX_BODY_BYTES).collect().await else {
+        return text(StatusCode::PAYLOAD_TOO_LARGE, format!("the body exceeds {MAX_BODY_BYTES} bytes\n"));
     };
     let bytes = body.to_bytes();
     let Ok(directives) = std::str::from_utf8(&bytes) else {
-        return text(StatusCode::BAD_REQUEST, "not UTF-8\n");
+        return text(StatusCode::BAD_REQUEST, "the body is not valid UTF-8\n");
     };
     match state.levels.set(directives.trim()) {
         Ok(()) => {
@@ -138,26 +136,26 @@ async fn set_level(state: &HttpState, body: Incoming) -> Answer {
     }
 }
 
-fn health(state: Result<(), String>) -> Answer {
+fn health(state: Result<(), String>) -> HttpResponse {
     match state {
         Ok(()) => text(StatusCode::OK, "ok\n"),
         Err(reason) => text(StatusCode::SERVICE_UNAVAILABLE, reason + "\n"),
     }
 }
 
-fn not_allowed(methods: &'static str) -> Answer {
-    let mut answer = text(StatusCode::METHOD_NOT_ALLOWED, "method not allowed\n");
-    answer.headers_mut().insert(ALLOW, HeaderValue::from_static(methods));
-    answer
+fn not_allowed(methods: &'static str) -> HttpResponse {
+    let mut response = text(StatusCode::METHOD_NOT_ALLOWED, "method not allowed\n");
+    response.headers_mut().insert(ALLOW, HeaderValue::from_static(methods));
+    response
 }
 
-fn text(status: StatusCode, body: impl Into<Bytes>) -> Answer {
+fn text(status: StatusCode, body: impl Into<Bytes>) -> HttpResponse {
     with_type(status, "text/plain; charset=utf-8", body)
 }
 
-fn with_type(status: StatusCode, kind: &'static str, body: impl Into<Bytes>) -> Answer {
-    let mut answer = Response::new(Full::new(body.into()));
-    *answer.status_mut() = status;
-    answer.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(kind));
-    answer
+fn with_type(status: StatusCode, kind: &'static str, body: impl Into<Bytes>) -> HttpResponse {
+    let mut response = Response::new(Full::new(body.into()));
+    *response.status_mut() = status;
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(kind));
+    response
 }

@@ -4,9 +4,9 @@ use super::*;
 use crate::observability::logging::Levels;
 use crate::observability::metrics::{Metrics, MetricsOptions};
 
-struct Sick;
+struct NotReady;
 
-impl Health for Sick {
+impl Health for NotReady {
     fn live(&self) -> Result<(), String> {
         Ok(())
     }
@@ -20,7 +20,7 @@ fn start() -> (HttpServer, Levels) {
     // The level can be changed only as long as its filter exists.
     std::mem::forget(filter);
     let metrics = Arc::new(Metrics::new(MetricsOptions::default()));
-    let state = HttpState { metrics, health: Arc::new(Sick), levels: levels.clone() };
+    let state = HttpState { metrics, health: Arc::new(NotReady), levels: levels.clone() };
     let listener = BoundListener::bind("HTTP", "127.0.0.1", 0, 16).unwrap();
     (HttpServer::start(listener, state).unwrap(), levels)
 }
@@ -33,13 +33,13 @@ fn request(server: &HttpServer, head: &str, body: &str) -> String {
         "{head} HTTP/1.1\r\nhost: x\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n{body}"
     )
     .unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).unwrap();
-    answer
+    let mut response = String::new();
+    stream.read_to_string(&mut response).unwrap();
+    response
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_path_answers() {
+async fn every_path_responds() {
     let (server, _) = start();
     let metrics = request(&server, "GET /metrics", "");
     assert!(metrics.starts_with("HTTP/1.1 200") && metrics.contains("version=0.0.4"), "{metrics}");
@@ -62,7 +62,7 @@ async fn the_log_level_can_be_read_and_set() {
     assert!(request(&server, "PUT /loglevel", "debug,a::b=trace").ends_with("debug,a::b=trace\n"));
     assert_eq!(levels.current(), "debug,a::b=trace");
     assert!(request(&server, "PUT /loglevel", "loud").starts_with("HTTP/1.1 400"));
-    let long = "x".repeat(BODY_BYTES + 1);
+    let long = "x".repeat(MAX_BODY_BYTES + 1);
     assert!(request(&server, "PUT /loglevel", &long).starts_with("HTTP/1.1 413"));
     assert_eq!(levels.current(), "debug,a::b=trace");
 }

@@ -1,22 +1,19 @@
-//! The first screen: what runs, where it is reached, where the data is, how to try it.
+//! The startup banner: version, addresses, data directories and an example command.
 
 use std::fmt::Write;
 use std::net::SocketAddr;
 
 use crate::config::BrokerConfig;
 
-/// What the screen needs beside the configuration.
 #[derive(Debug, Clone)]
 pub struct Banner<'a> {
-    /// The broker's configuration.
     pub config: &'a BrokerConfig,
-    /// The cluster's id.
     pub cluster_id: &'a str,
-    /// Where the HTTP server really listens, if it does.
+    /// The bound address of the HTTP server, if it is enabled.
     pub http: Option<SocketAddr>,
 }
 
-/// The text to print once the broker serves.
+/// Renders the text to print once the broker is serving.
 pub fn banner(banner: &Banner<'_>) -> String {
     let config = banner.config;
     let mut out = format!("Ottla {} is up.\n\n", env!("CARGO_PKG_VERSION"));

@@ -1,4 +1,4 @@
-//! The levels in force, and how they are changed.
+//! Log levels that can be changed at runtime.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -10,25 +10,24 @@ use tracing::level_filters::LevelFilter;
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::{Registry, reload};
 
-/// A level or directive that cannot be understood.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
     "{text:?} is not a log level; use off, error, warn, info, debug or trace, and target=level for one target"
 )]
-pub struct BadLevel {
-    /// The malformed part.
+pub struct InvalidLevel {
+    /// The level or directive that failed to parse.
     pub text: String,
 }
 
-/// Changes levels while the process runs. Clones change the same levels.
+/// A shared handle to the log filter of the process.
 #[derive(Clone)]
 pub struct Levels {
-    state: Arc<Mutex<State>>,
+    state: Arc<Mutex<Directives>>,
     handle: reload::Handle<Targets, Registry>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct State {
+struct Directives {
     base: LevelFilter,
     targets: BTreeMap<String, LevelFilter>,
 }
@@ -40,35 +39,29 @@ impl fmt::Debug for Levels {
 }
 
 impl Levels {
-    pub(crate) fn new(directives: &str) -> Result<(Self, reload::Layer<Targets, Registry>), BadLevel> {
-        let state: State = directives.parse()?;
+    pub(crate) fn new(directives: &str) -> Result<(Self, reload::Layer<Targets, Registry>), InvalidLevel> {
+        let state: Directives = directives.parse()?;
         let (layer, handle) = reload::Layer::new(state.filter());
         Ok((Self { state: Arc::new(Mutex::new(state)), handle }, layer))
     }
 
-    /// The levels in force, as they would be set.
+    /// The current levels, in the syntax that [`Self::set`] accepts.
     pub fn current(&self) -> String {
         self.state.lock().to_string()
     }
 
-    /// Replaces all levels.
-    ///
-    /// # Errors
-    /// If `directives` are malformed; nothing has changed then.
-    pub fn set(&self, directives: &str) -> Result<(), BadLevel> {
-        let new: State = directives.parse()?;
+    /// Replaces all levels. Malformed directives leave them unchanged.
+    pub fn set(&self, directives: &str) -> Result<(), InvalidLevel> {
+        let new: Directives = directives.parse()?;
         let mut state = self.state.lock();
         *state = new;
         self.apply(&state);
         Ok(())
     }
 
-    /// Sets the level of one target (a module path), or with `None` lets it follow the others again.
-    /// The target `root` is the base level.
-    ///
-    /// # Errors
-    /// If there is no such level; nothing has changed then.
-    pub fn set_target(&self, target: &str, level: Option<&str>) -> Result<(), BadLevel> {
+    /// Sets the level of one target (a module path), or removes its override if `level` is `None`. The target
+    /// `root` denotes the base level.
+    pub fn set_target(&self, target: &str, level: Option<&str>) -> Result<(), InvalidLevel> {
         let level = level.map(parse_level).transpose()?;
         let mut state = self.state.lock();
         match (target, level) {
@@ -84,37 +77,37 @@ impl Levels {
         Ok(())
     }
 
-    /// Levels by target, the base level as `root`.
+    /// The level of each target, with the base level under `root`.
     pub fn targets(&self) -> BTreeMap<String, String> {
         let state = self.state.lock();
         let targets = state.targets.iter().map(|(target, level)| (target.clone(), level.to_string()));
         targets.chain([("root".to_owned(), state.base.to_string())]).collect()
     }
 
-    fn apply(&self, state: &State) {
+    fn apply(&self, state: &Directives) {
         if let Err(error) = self.handle.modify(|filter| *filter = state.filter()) {
-            tracing::error!("log levels could not be changed: {error}");
+            tracing::error!("failed to change log levels: {error}");
         }
     }
 }
 
-impl State {
+impl Directives {
     fn filter(&self) -> Targets {
         Targets::new().with_default(self.base).with_targets(self.targets.clone())
     }
 }
 
-impl FromStr for State {
-    type Err = BadLevel;
+impl FromStr for Directives {
+    type Err = InvalidLevel;
 
-    fn from_str(directives: &str) -> Result<Self, BadLevel> {
+    fn from_str(directives: &str) -> Result<Self, InvalidLevel> {
         let mut state = Self { base: LevelFilter::INFO, targets: BTreeMap::new() };
         for directive in directives.split(',').map(str::trim).filter(|directive| !directive.is_empty()) {
             match directive.split_once('=') {
                 Some((target, level)) if !target.trim().is_empty() => {
                     state.targets.insert(target.trim().to_owned(), parse_level(level)?);
                 }
-                Some(_) => return Err(BadLevel { text: directive.to_owned() }),
+                Some(_) => return Err(InvalidLevel { text: directive.to_owned() }),
                 None => state.base = parse_level(directive)?,
             }
         }
@@ -122,15 +115,15 @@ impl FromStr for State {
     }
 }
 
-impl fmt::Display for State {
+impl fmt::Display for Directives {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.base)?;
         self.targets.iter().try_for_each(|(target, level)| write!(f, ",{target}={level}"))
     }
 }
 
-/// Also takes Kafka's `FATAL`, which is nearest to `error`.
-fn parse_level(text: &str) -> Result<LevelFilter, BadLevel> {
+/// Accepts Log4j's `FATAL` as an alias of `error`.
+fn parse_level(text: &str) -> Result<LevelFilter, InvalidLevel> {
     match text.trim().to_ascii_lowercase().as_str() {
         "off" => Ok(LevelFilter::OFF),
         "error" | "fatal" => Ok(LevelFilter::ERROR),
@@ -138,6 +131,6 @@ fn parse_level(text: &str) -> Result<LevelFilter, BadLevel> {
         "info" => Ok(LevelFilter::INFO),
         "debug" => Ok(LevelFilter::DEBUG),
         "trace" => Ok(LevelFilter::TRACE),
-        _ => Err(BadLevel { text: text.trim().to_owned() }),
+        _ => Err(InvalidLevel { text: text.trim().to_owned() }),
     }
 }

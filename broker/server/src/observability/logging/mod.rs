@@ -1,13 +1,13 @@
-//! Logs: tracing to stderr, as text or JSON, with levels that can change while the process runs.
+//! Logging to stderr through `tracing`, as text or JSON.
 //!
-//! A level is a base level plus levels of single targets (`info,ottla_server::network=debug`). The handle
-//! changes all of them or one; an event below its level costs a comparison.
+//! The filter is a base level plus per-target overrides (`info,ottla_server::network=debug`), and can be
+//! changed at runtime. A disabled event costs one comparison.
 
 mod banner;
 mod levels;
 
 pub use banner::{Banner, banner};
-pub use levels::{BadLevel, Levels};
+pub use levels::{InvalidLevel, Levels};
 
 use std::io::IsTerminal;
 
@@ -19,25 +19,19 @@ use crate::config::LogFormat;
 
 type Filtered = Layered<reload::Layer<tracing_subscriber::filter::Targets, Registry>, Registry>;
 
-/// Why logs cannot be written.
 #[derive(Debug, thiserror::Error)]
 pub enum LoggingError {
-    /// A level that does not exist.
     #[error(transparent)]
-    BadLevel(#[from] BadLevel),
-    /// Somebody has set up logs already.
-    #[error("logs are already set up")]
-    AlreadySet,
+    InvalidLevel(#[from] InvalidLevel),
+    #[error("logging is already initialized")]
+    AlreadyInitialized,
 }
 
-/// Starts logging for the whole process.
-///
-/// # Errors
-/// If `level` is malformed, or logs have been set up before.
+/// Installs the global subscriber. Fails if `level` is malformed or one is already installed.
 pub fn init(format: LogFormat, level: &str) -> Result<Levels, LoggingError> {
     let (levels, filter) = Levels::new(level)?;
     let subscriber = tracing_subscriber::registry().with(filter).with(output(format, std::io::stderr));
-    subscriber.try_init().map_err(|_| LoggingError::AlreadySet)?;
+    subscriber.try_init().map_err(|_| LoggingError::AlreadyInitialized)?;
     Ok(levels)
 }
 

@@ -85,7 +85,7 @@ fn json_logs_are_one_object_a_line() {
 }
 
 #[test]
-fn the_first_screen_says_where_what_is_and_how_to_try_it() {
+fn the_banner_shows_addresses_and_an_example() {
     let config = BrokerConfig::load(&Sources::default()).unwrap();
     let http = Some("127.0.0.1:9644".parse().unwrap());
     let text = banner(&Banner { config: &config, cluster_id: "abcDEF", http });

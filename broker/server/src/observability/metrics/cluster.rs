@@ -1,4 +1,4 @@
-//! The cluster as its active controller sees it, and this broker's disks.
+//! Metrics of the cluster, of follower lag and of this broker's log directories.
 
 use super::exposition::Exposition;
 use ottla_core::diagnostics::{EventCounts, Lag, PartitionHealth};
@@ -7,14 +7,13 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// What a scrape finds out about the cluster.
+/// The state that is sampled once per scrape.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub struct ClusterSample {
-    /// What only the active controller tells, so that each cluster has it once; else `None`.
+    /// Set only on the active controller, so that a sum over all brokers counts the cluster once.
     pub controller: Option<ControllerSample>,
-    /// Data directories of this broker.
     pub dirs: Vec<DirSample>,
-    /// What was committed while this broker was the active controller.
+    /// The changes committed while this broker was the active controller.
     pub events: EventCounts,
     /// The followers of the partitions that this broker leads.
     pub followers: BTreeMap<BrokerId, Lag>,
@@ -23,36 +22,32 @@ pub struct ClusterSample {
 /// Counts over the whole cluster.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub struct ControllerSample {
-    /// Registered, and neither fenced nor on their way out.
+    /// Brokers that are neither fenced nor in controlled shutdown.
     pub active_brokers: usize,
     /// Whether each registered broker is fenced.
     pub is_fenced: BTreeMap<BrokerId, bool>,
     /// The number of partitions that are not in sync, by state and topic.
     pub unhealthy: BTreeMap<(PartitionHealth, Arc<str>), usize>,
-    /// Partitions that their first replica does not lead.
+    /// Partitions that are not led by their preferred replica.
     pub not_preferred_leaders: usize,
-    /// Voters of the metadata quorum.
     pub voters: usize,
-    /// All topics.
     pub topics: usize,
-    /// Partitions of all topics.
     pub partitions: usize,
-    /// Those of them without a leader.
+    /// Partitions without a leader.
     pub offline_partitions: usize,
 }
 
-/// A data directory.
+/// The state of one log directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DirSample {
-    /// Where it is.
     pub path: PathBuf,
-    /// Its disk failed: what is there is not served.
+    /// The disk failed, and its replicas are not served.
     pub is_offline: bool,
-    /// It refuses writes for lack of space.
+    /// Writes are rejected for lack of space.
     pub is_full: bool,
-    /// Room left on its disk; -1 if not known.
+    /// Free space on the volume, or -1 if unknown.
     pub free_bytes: i64,
-    /// Size of its disk; -1 if not known.
+    /// Size of the volume, or -1 if unknown.
     pub total_bytes: i64,
 }
 
@@ -127,7 +122,7 @@ fn write_followers(followers: &BTreeMap<BrokerId, Lag>, out: &mut Exposition) {
         "Longest time the follower was behind this leader recently.",
         |lag| lag.ms as f64 / 1000.0,
     );
-    write("ottla_follower_lag_records", "Most records the follower lacks in a partition led here.", |lag| {
+    write("ottla_follower_lag_records", "Maximum offset lag of the follower behind this leader.", |lag| {
         lag.records as f64
     });
 }
@@ -135,11 +130,11 @@ fn write_followers(followers: &BTreeMap<BrokerId, Lag>, out: &mut Exposition) {
 fn write_dirs(dirs: &[DirSample], out: &mut Exposition) {
     type Row = (&'static str, &'static str, fn(&DirSample) -> i64);
     let rows: [Row; 4] = [
-        ("ottla_data_dir_full", "1 while the directory refuses writes for lack of space.", |dir| {
+        ("ottla_data_dir_full", "1 while the directory rejects writes for lack of space.", |dir| {
             i64::from(dir.is_full)
         }),
         ("ottla_data_dir_offline", "1 if the directory's disk failed.", |dir| i64::from(dir.is_offline)),
-        ("ottla_data_dir_free_bytes", "Room left on the directory's disk.", |dir| dir.free_bytes),
+        ("ottla_data_dir_free_bytes", "Free space on the directory's disk.", |dir| dir.free_bytes),
         ("ottla_data_dir_total_bytes", "Size of the directory's disk.", |dir| dir.total_bytes),
     ];
     for (name, help, value) in rows {
@@ -170,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_whose_room_is_not_known_has_no_room_series() {
+    fn unknown_free_space_has_no_series() {
         let dir = |path: &str, free_bytes| DirSample {
             path: path.into(),
             is_offline: false,

@@ -1,20 +1,22 @@
-//! Prometheus's text format, written straight into one string.
+//! A streaming writer for the Prometheus text format.
+//!
+//! The `prometheus` crate allocates a metric and its labels for every series before encoding. With up to nine
+//! series per partition, this writer appends to one buffer instead.
 
 use std::fmt::{Display, Write};
 
-/// The text under construction. Families must be whole: all samples of one follow its head.
+/// The body of a scrape. All samples of a family must directly follow its header.
 #[derive(Debug, Default)]
 pub struct Exposition {
     text: String,
 }
 
 impl Exposition {
-    /// Begins a family. `kind` is `counter`, `gauge` or `histogram`; `help` is one line.
+    /// Writes a family header. `kind` is `counter`, `gauge` or `histogram`; `help` must be one line.
     pub fn family(&mut self, name: &str, kind: &str, help: &str) {
         let _ = writeln!(self.text, "# HELP {name} {help}\n# TYPE {name} {kind}");
     }
 
-    /// Adds a sample.
     pub fn sample(&mut self, name: &str, labels: &[(&str, &str)], value: impl Display) {
         self.text.push_str(name);
         for (index, (label, text)) in labels.iter().enumerate() {
@@ -30,7 +32,6 @@ impl Exposition {
         let _ = writeln!(self.text, " {value}");
     }
 
-    /// The text.
     pub fn into_text(self) -> String {
         self.text
     }

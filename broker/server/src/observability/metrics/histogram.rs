@@ -1,4 +1,7 @@
-//! A histogram of durations made of relaxed atomics: two additions for each observation.
+//! A latency histogram for the request path.
+//!
+//! Each request records six durations. An observation costs two relaxed additions here; in the `prometheus`
+//! crate it costs three additions and a compare-and-swap loop.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
@@ -27,7 +30,7 @@ const BOUNDS: [(u64, &str); 18] = [
     (30_000_000, "30"),
 ];
 
-/// Counts by bucket, and their sum in nanoseconds.
+/// Non-cumulative bucket counts, and the sum of all observations.
 #[derive(Debug, Default)]
 pub struct DurationHistogram {
     buckets: [AtomicU64; BOUNDS.len() + 1],
@@ -35,7 +38,6 @@ pub struct DurationHistogram {
 }
 
 impl DurationHistogram {
-    /// Counts one duration.
     pub fn observe(&self, duration: Duration) {
         let micros = duration.as_micros() as u64;
         let bucket = BOUNDS.partition_point(|(bound, _)| micros > *bound);

@@ -1,12 +1,11 @@
-//! Counters, gauges and histograms, and their exposition for Prometheus.
+//! The broker's Prometheus metrics. `docs/metrics.md` lists them with their Kafka equivalents.
 //!
-//! The hot path adds to plain relaxed atomics behind handles that were looked up once (one for each API,
-//! one for each topic); nothing is formatted, locked or sorted before somebody scrapes. What can be read
-//! off the broker's state (log sizes, offsets, replicas) is read at the scrape, by callbacks.
+//! The request path only increments relaxed atomics, through handles that are resolved once per API or topic.
+//! Values derived from the broker's state are read by callbacks at scrape time. Both kinds are written
+//! through [`Exposition`]; all other metrics belong in the [`Registry`].
 //!
-//! Bounds: APIs and error codes are Kafka's tables; topics beyond
-//! [`MetricsOptions::topics_max`] count under the one name [`OTHER_TOPICS`]; series of partitions can be
-//! switched off. `docs/metrics.md` lists all names and Kafka's names for them.
+//! Cardinality is bounded: topics beyond [`MetricsOptions::topics_max`] are aggregated under
+//! [`OTHER_TOPICS`], and per-partition series can be disabled.
 
 mod cluster;
 mod connections;
@@ -38,17 +37,17 @@ use crate::network::{BoxFuture, CloseReason, Observer, RequestDone};
 use connections::ConnectionMetrics;
 use process::ProcessMetrics;
 use requests::RequestMetrics;
-use topics::TopicsMetrics;
+use topics::TopicMetricsMap;
 
 /// The content type of [`Metrics::render`].
 pub const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
-/// How much is exposed.
+/// Limits on the number of series.
 #[derive(Debug, Clone, Copy)]
 pub struct MetricsOptions {
-    /// Topics with series of their own.
+    /// The maximum number of topics with their own series.
     pub topics_max: usize,
-    /// Whether partitions have series.
+    /// Enables the per-partition series.
     pub partitions: bool,
 }
 
@@ -59,19 +58,19 @@ impl Default for MetricsOptions {
 }
 
 type Source = Box<dyn Fn(&mut Exposition) + Send + Sync>;
-type Preparation = Arc<dyn Fn() -> BoxFuture<()> + Send + Sync>;
+type PreScrapeHook = Arc<dyn Fn() -> BoxFuture<()> + Send + Sync>;
 
 /// All metrics of this process.
 pub struct Metrics {
     options: MetricsOptions,
     registry: Registry,
     requests: RequestMetrics,
-    topics: TopicsMetrics,
+    topics: TopicMetricsMap,
     connections: ConnectionMetrics,
     process: ProcessMetrics,
     partitions: ArcSwapOption<Arc<dyn PartitionSource>>,
     sources: Mutex<Vec<Source>>,
-    preparation: ArcSwapOption<Preparation>,
+    pre_scrape_hook: ArcSwapOption<PreScrapeHook>,
 }
 
 impl fmt::Debug for Metrics {
@@ -81,32 +80,31 @@ impl fmt::Debug for Metrics {
 }
 
 impl Metrics {
-    /// Empty metrics.
     pub fn new(options: MetricsOptions) -> Self {
         Self {
             options,
             registry: Registry::new(),
             requests: RequestMetrics::default(),
-            topics: TopicsMetrics::new(options.topics_max),
+            topics: TopicMetricsMap::new(options.topics_max),
             connections: ConnectionMetrics::default(),
             process: ProcessMetrics::new(),
             partitions: ArcSwapOption::empty(),
             sources: Mutex::default(),
-            preparation: ArcSwapOption::empty(),
+            pre_scrape_hook: ArcSwapOption::empty(),
         }
     }
 
-    /// For metrics that their owners keep themselves.
+    /// The registry for low-cardinality metrics outside the request path.
     pub fn registry(&self) -> &Registry {
         &self.registry
     }
 
-    /// The counters of a topic; to be kept by whoever serves the topic, not looked up for each request.
+    /// The counters of a topic. The lookup locks, so callers should cache the handle.
     pub fn topic(&self, name: &str) -> Arc<TopicMetrics> {
         self.topics.topic(name)
     }
 
-    /// Ends the series of a deleted topic.
+    /// Removes the series of a deleted topic.
     pub fn remove_topic(&self, name: &str) {
         self.topics.remove(name);
     }
@@ -116,17 +114,16 @@ impl Metrics {
         self.requests.error(api_key, code);
     }
 
-    /// Where partitions are read at each scrape.
     pub fn set_partition_source(&self, source: Arc<dyn PartitionSource>) {
         self.partitions.store(Some(Arc::new(source)));
     }
 
-    /// Adds something that writes its own families at each scrape. Must not block.
+    /// Adds a callback that writes its own families on each scrape. The callback must not block.
     pub fn add_source(&self, source: impl Fn(&mut Exposition) + Send + Sync + 'static) {
         self.sources.lock().push(Box::new(source));
     }
 
-    /// Where the cluster and the disks are read at each scrape. Must not block for long.
+    /// Adds the callback that samples the cluster and the disks. The callback must not block for long.
     pub fn set_cluster_source(&self, read: impl Fn() -> ClusterSample + Send + Sync + 'static) {
         self.add_source(move |out| cluster::write(&read(), out));
     }
@@ -144,20 +141,20 @@ impl Metrics {
         });
     }
 
-    /// What is waited for before each scrape, so that sources have something to show.
-    pub fn set_preparation(&self, prepare: impl Fn() -> BoxFuture<()> + Send + Sync + 'static) {
-        self.preparation.store(Some(Arc::new(Arc::new(prepare))));
+    /// Sets a hook that is awaited before each scrape, for sources that must first query other brokers.
+    pub fn set_pre_scrape_hook(&self, prepare: impl Fn() -> BoxFuture<()> + Send + Sync + 'static) {
+        self.pre_scrape_hook.store(Some(Arc::new(Arc::new(prepare))));
     }
 
-    /// Prepares, then renders.
+    /// Runs the pre-scrape hook, then renders without stalling the runtime's other tasks.
     pub async fn scrape(&self) -> String {
-        if let Some(prepare) = self.preparation.load_full() {
+        if let Some(prepare) = self.pre_scrape_hook.load_full() {
             prepare().await;
         }
         crate::process::blocking::run_if(true, || self.render())
     }
 
-    /// Everything, in Prometheus's text format.
+    /// Renders all metrics in the Prometheus text format.
     pub fn render(&self) -> String {
         let mut out = Exposition::default();
         build_info(&mut out);
@@ -173,7 +170,7 @@ impl Metrics {
         }
         let mut text = out.into_text();
         if let Err(error) = TextEncoder::new().encode_utf8(&self.registry.gather(), &mut text) {
-            tracing::error!("some metrics could not be written: {error}");
+            tracing::error!("failed to encode metrics: {error}");
         }
         text
     }

@@ -1,53 +1,48 @@
-//! Series of partitions, read off the replicas at each scrape.
+//! Partition metrics, sampled from the local replicas on each scrape.
 
 use super::exposition::Exposition;
 
 /// One replica on this broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PartitionSample<'a> {
-    /// The topic.
     pub topic: &'a str,
-    /// The partition's number.
     pub partition: i32,
-    /// First offset.
     pub log_start_offset: i64,
-    /// Offset after the last record.
     pub log_end_offset: i64,
-    /// Offset up to which consumers may read.
     pub high_watermark: i64,
-    /// Bytes of all segments.
+    /// The total size of all segments.
     pub size_bytes: u64,
-    /// Number of segments.
     pub segments: u64,
-    /// What only the leader knows.
+    /// Set if this broker leads the partition.
     pub leader: Option<LeaderSample>,
 }
 
-/// What the leader of a partition knows.
+/// The replica counts of a partition that this broker leads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LeaderSample {
-    /// Replicas of the partition.
     pub replicas: u32,
-    /// Those of them that are in sync.
     pub in_sync_replicas: u32,
-    /// `min.insync.replicas` of the topic.
     pub min_insync_replicas: u32,
 }
 
-/// Knows the replicas on this broker.
+/// Provides samples of the replicas on this broker.
 pub trait PartitionSource: Send + Sync {
-    /// Shows every replica, in any order. Called once for a scrape.
-    fn visit(&self, show: &mut dyn FnMut(&PartitionSample<'_>));
+    /// Calls `visitor` for every replica, in any order. Invoked once per scrape.
+    fn visit(&self, visitor: &mut dyn FnMut(&PartitionSample<'_>));
 }
 
-type Row = (&'static str, &'static str, fn(&Held) -> i64);
+type Row = (&'static str, &'static str, fn(&OwnedSample) -> i64);
 
 const ROWS: [Row; 5] = [
-    ("ottla_partition_log_start_offset", "First offset of the replica.", |held| held.log_start_offset),
-    ("ottla_partition_log_end_offset", "Offset after the replica's last record.", |held| held.log_end_offset),
-    ("ottla_partition_high_watermark", "Offset up to which consumers may read.", |held| held.high_watermark),
-    ("ottla_partition_size_bytes", "Bytes of the replica's segments.", |held| held.size_bytes as i64),
-    ("ottla_partition_segments", "Segments of the replica.", |held| held.segments as i64),
+    ("ottla_partition_log_start_offset", "First offset of the replica.", |sample| sample.log_start_offset),
+    ("ottla_partition_log_end_offset", "Offset after the replica's last record.", |sample| {
+        sample.log_end_offset
+    }),
+    ("ottla_partition_high_watermark", "Offset up to which consumers may read.", |sample| {
+        sample.high_watermark
+    }),
+    ("ottla_partition_size_bytes", "Bytes of the replica's segments.", |sample| sample.size_bytes as i64),
+    ("ottla_partition_segments", "Segments of the replica.", |sample| sample.segments as i64),
 ];
 
 type LeaderRow = (&'static str, &'static str, fn(&LeaderSample) -> u32);
@@ -69,8 +64,8 @@ const LEADER_ROWS: [LeaderRow; 4] = [
     ),
 ];
 
-/// A sample that outlives the visit; the topic's name is shared by its partitions.
-struct Held {
+/// An owned copy of a [`PartitionSample`]. `topic` indexes a shared list of names.
+struct OwnedSample {
     topic: usize,
     partition: String,
     log_start_offset: i64,
@@ -112,8 +107,8 @@ impl Totals {
                 "Partitions led here with replicas out of sync.",
                 self.under_replicated,
             ),
-            ("ottla_at_min_isr", "Partitions led here that one more lost replica stops.", self.at_min_isr),
-            ("ottla_under_min_isr", "Partitions led here that refuse acks=all.", self.under_min_isr),
+            ("ottla_at_min_isr", "Partitions led here whose ISR is at the minimum.", self.at_min_isr),
+            ("ottla_under_min_isr", "Partitions led here that reject acks=all.", self.under_min_isr),
         ] {
             let name = format!("{name}_partitions");
             out.family(&name, "gauge", help);
@@ -122,20 +117,20 @@ impl Totals {
     }
 }
 
-/// Writes the totals, and with `each` the series of every partition.
-pub(super) fn write(source: &dyn PartitionSource, each: bool, out: &mut Exposition) {
+/// Writes the broker's totals and, optionally, the series of each partition.
+pub(super) fn write(source: &dyn PartitionSource, per_partition: bool, out: &mut Exposition) {
     let mut totals = Totals::default();
     let mut topics: Vec<String> = Vec::new();
-    let mut held = Vec::new();
+    let mut samples = Vec::new();
     source.visit(&mut |sample| {
         totals.add(sample);
-        if !each {
+        if !per_partition {
             return;
         }
         if topics.last().is_none_or(|topic| topic != sample.topic) {
             topics.push(sample.topic.to_owned());
         }
-        held.push(Held {
+        samples.push(OwnedSample {
             topic: topics.len() - 1,
             partition: sample.partition.to_string(),
             log_start_offset: sample.log_start_offset,
@@ -147,22 +142,22 @@ pub(super) fn write(source: &dyn PartitionSource, each: bool, out: &mut Expositi
         });
     });
     totals.write(out);
-    if each {
-        write_each(&topics, &held, out);
+    if per_partition {
+        write_per_partition(&topics, &samples, out);
     }
 }
 
-fn write_each(topics: &[String], held: &[Held], out: &mut Exposition) {
+fn write_per_partition(topics: &[String], samples: &[OwnedSample], out: &mut Exposition) {
     for (name, help, value) in ROWS {
         out.family(name, "gauge", help);
-        for sample in held {
+        for sample in samples {
             let labels = [("topic", &*topics[sample.topic]), ("partition", &*sample.partition)];
             out.sample(name, &labels, value(sample));
         }
     }
     for (name, help, value) in LEADER_ROWS {
         out.family(name, "gauge", help);
-        for sample in held {
+        for sample in samples {
             if let Some(leader) = &sample.leader {
                 let labels = [("topic", &*topics[sample.topic]), ("partition", &*sample.partition)];
                 out.sample(name, &labels, value(leader));

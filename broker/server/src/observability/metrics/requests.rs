@@ -1,4 +1,4 @@
-//! Requests by API and version, their times by stage, their bytes, and errors by code.
+//! Request counts, sizes, latencies and errors per API.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -12,14 +12,14 @@ use crate::network::RequestDone;
 
 /// API keys with metrics; Kafka's keys end at 92.
 const APIS: usize = 128;
-/// Versions counted one by one; higher ones count as the last.
+/// The number of distinct version labels. Higher versions share the last one.
 const VERSIONS: usize = 24;
-/// Error codes counted one by one, beginning with -1; higher ones count as the last.
+/// The number of distinct error codes, starting at -1. Higher codes share the last one.
 const ERRORS: usize = 192;
 
 const STAGES: [&str; 6] = ["queue", "local", "remote", "response_queue", "send", "total"];
 
-/// The metrics of all APIs; those of one come into being with its first request.
+/// The metrics of all APIs. Each entry is allocated on the API's first request.
 #[derive(Debug)]
 pub(super) struct RequestMetrics {
     apis: [OnceLock<Box<ApiMetrics>>; APIS],
@@ -74,15 +74,15 @@ impl RequestMetrics {
 
     pub(super) fn write(&self, out: &mut Exposition) {
         self.write_requests(out);
-        self.write_bytes(out, "ottla_request_bytes_total", "Request frames received.", |api| {
+        self.write_bytes(out, "ottla_request_bytes_total", "Request bytes received.", |api| {
             &api.request_bytes
         });
-        self.write_bytes(out, "ottla_response_bytes_total", "Response frames sent.", |api| {
+        self.write_bytes(out, "ottla_response_bytes_total", "Response bytes sent.", |api| {
             &api.response_bytes
         });
         self.write_errors(out);
         const TIMES: &str = "ottla_request_duration_seconds";
-        out.family(TIMES, "histogram", "Time of requests by stage; total is all stages together.");
+        out.family(TIMES, "histogram", "Request latency by stage; total is the sum of all stages.");
         for (name, api) in self.used() {
             for (stage, times) in STAGES.iter().zip(&api.stages) {
                 times.write(out, TIMES, &[("api", name), ("stage", stage)]);
@@ -92,7 +92,7 @@ impl RequestMetrics {
 
     fn write_requests(&self, out: &mut Exposition) {
         const NAME: &str = "ottla_requests_total";
-        out.family(NAME, "counter", "Requests answered.");
+        out.family(NAME, "counter", "Requests completed.");
         for (api, metrics) in self.used() {
             for (version, count) in metrics.versions.iter().enumerate() {
                 let count = count.load(Relaxed);
@@ -103,10 +103,16 @@ impl RequestMetrics {
         }
     }
 
-    fn write_bytes(&self, out: &mut Exposition, name: &str, help: &str, of: fn(&ApiMetrics) -> &AtomicU64) {
+    fn write_bytes(
+        &self,
+        out: &mut Exposition,
+        name: &str,
+        help: &str,
+        counter: fn(&ApiMetrics) -> &AtomicU64,
+    ) {
         out.family(name, "counter", help);
         for (api, metrics) in self.used() {
-            out.sample(name, &[("api", api)], of(metrics).load(Relaxed));
+            out.sample(name, &[("api", api)], counter(metrics).load(Relaxed));
         }
     }
 

@@ -1,4 +1,4 @@
-//! Traffic by topic.
+//! Per-topic traffic counters (Kafka's `BrokerTopicMetrics`).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,35 +8,24 @@ use parking_lot::Mutex;
 
 use super::exposition::Exposition;
 
-/// Stands for all topics beyond the bound. No topic can have this name.
+/// The label shared by topics beyond the limit. The value is not a legal topic name.
 pub const OTHER_TOPICS: &str = "(other)";
 
-/// The counters of one topic on this broker.
+/// The counters of one topic on this broker. `ROWS` describes each of them.
 #[derive(Debug, Default)]
 pub struct TopicMetrics {
-    /// Records appended for producers.
     pub messages_in: AtomicU64,
-    /// Bytes of record batches appended for producers.
     pub bytes_in: AtomicU64,
-    /// Bytes of record batches sent to consumers.
     pub bytes_out: AtomicU64,
-    /// Bytes of record batches refused.
     pub bytes_rejected: AtomicU64,
-    /// Bytes of record batches copied from leaders.
     pub replication_bytes_in: AtomicU64,
-    /// Bytes of record batches sent to followers.
     pub replication_bytes_out: AtomicU64,
-    /// Produce requests that named the topic, once for each partition.
     pub produce_requests: AtomicU64,
-    /// Fetch requests that named the topic, once for each partition.
     pub fetch_requests: AtomicU64,
-    /// Those of `produce_requests` that failed.
     pub failed_produce_requests: AtomicU64,
-    /// Those of `fetch_requests` that failed.
     pub failed_fetch_requests: AtomicU64,
-    /// Produce requests whose batches were compressed anew.
     pub produce_conversions: AtomicU64,
-    /// Batches refused for their checksum, format, sequence or a missing key.
+    /// Batches rejected for their checksum, format, sequence number or a missing key.
     pub invalid_batches: AtomicU64,
 }
 
@@ -46,7 +35,7 @@ const ROWS: [Row; 12] = [
     ("ottla_topic_messages_in_total", "Records appended for producers.", |topic| &topic.messages_in),
     ("ottla_topic_bytes_in_total", "Bytes appended for producers.", |topic| &topic.bytes_in),
     ("ottla_topic_bytes_out_total", "Bytes sent to consumers.", |topic| &topic.bytes_out),
-    ("ottla_topic_bytes_rejected_total", "Bytes refused.", |topic| &topic.bytes_rejected),
+    ("ottla_topic_bytes_rejected_total", "Bytes rejected.", |topic| &topic.bytes_rejected),
     ("ottla_topic_replication_bytes_in_total", "Bytes copied from leaders.", |topic| {
         &topic.replication_bytes_in
     }),
@@ -63,21 +52,21 @@ const ROWS: [Row; 12] = [
     ("ottla_topic_failed_fetch_requests_total", "Failed fetch requests, by partition.", |topic| {
         &topic.failed_fetch_requests
     }),
-    ("ottla_topic_produce_conversions_total", "Produce requests compressed anew.", |topic| {
+    ("ottla_topic_produce_conversions_total", "Produce requests that were recompressed.", |topic| {
         &topic.produce_conversions
     }),
-    ("ottla_topic_invalid_batches_total", "Batches refused as malformed.", |topic| &topic.invalid_batches),
+    ("ottla_topic_invalid_batches_total", "Batches rejected as malformed.", |topic| &topic.invalid_batches),
 ];
 
 /// The counters of all topics.
 #[derive(Debug)]
-pub(super) struct TopicsMetrics {
+pub(super) struct TopicMetricsMap {
     max: usize,
     topics: Mutex<BTreeMap<String, Arc<TopicMetrics>>>,
     other: Arc<TopicMetrics>,
 }
 
-impl TopicsMetrics {
+impl TopicMetricsMap {
     pub(super) fn new(max: usize) -> Self {
         Self { max, topics: Mutex::default(), other: Arc::default() }
     }
