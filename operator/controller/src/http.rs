@@ -1,76 +1,30 @@
-//! Metrics and health over HTTP: `/metrics`, `/livez`, `/readyz`.
+//! The operator's HTTP endpoints: `/metrics`, `/livez` and `/readyz`.
 
-use crate::metrics::Metrics;
-use http_body_util::Full;
-use hyper::body::{Bytes, Incoming};
-use hyper::server::conn::http1;
-use hyper::service::service_fn;
-use hyper::{Method, Request, Response, StatusCode};
-use hyper_util::rt::{TokioIo, TokioTimer};
-use std::convert::Infallible;
+use crate::context::Context;
+use hyper::{Method, StatusCode};
+use ottla_observability::http::{self, HttpResponse, text};
+use std::future::ready;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::net::TcpListener;
-use tokio::sync::Semaphore;
 
-/// Connections served at a time; more wait.
-const CONNECTIONS: usize = 16;
-/// Time a client has to send a request's head.
-const HEAD_TIMEOUT: Duration = Duration::from_secs(10);
-/// Longest life of one connection.
-const CONNECTION_TIMEOUT: Duration = Duration::from_secs(60);
-
-/// Serves on `listener` for ever.
-pub async fn serve(listener: TcpListener, metrics: Arc<dyn Fn() -> String + Send + Sync>) {
-    let room = Arc::new(Semaphore::new(CONNECTIONS));
-    loop {
-        let Ok(place) = room.clone().acquire_owned().await else { return };
-        let stream = match listener.accept().await {
-            Ok((stream, _)) => stream,
-            Err(error) => {
-                tracing::warn!(%error, "a connection could not be accepted");
-                tokio::time::sleep(HEAD_TIMEOUT / 100).await;
-                continue;
-            }
-        };
-        let metrics = metrics.clone();
-        tokio::spawn(async move {
-            let answer = service_fn(move |request: Request<Incoming>| {
-                let response = respond(request.method(), request.uri().path(), &*metrics);
-                async move { Ok::<_, Infallible>(response) }
-            });
-            let connection = http1::Builder::new()
-                .timer(TokioTimer::new())
-                .header_read_timeout(HEAD_TIMEOUT)
-                .serve_connection(TokioIo::new(stream), answer);
-            let _ = tokio::time::timeout(CONNECTION_TIMEOUT, connection).await;
-            drop(place);
-        });
-    }
+/// Serves the endpoints until the future is dropped.
+pub async fn serve(listener: TcpListener, context: Arc<Context>) {
+    http::serve(listener, move |request, _| {
+        ready(respond(request.method(), request.uri().path(), &|| context.metrics.text()))
+    })
+    .await;
 }
 
-/// Metrics as text.
-#[must_use]
-pub fn of(context: Arc<crate::context::Context>) -> Arc<dyn Fn() -> String + Send + Sync> {
-    Arc::new(move || Metrics::text(&context.metrics))
-}
-
-fn respond(method: &Method, path: &str, metrics: &dyn Fn() -> String) -> Response<Full<Bytes>> {
-    let (status, kind, body) = match (method, path) {
-        (&Method::GET, "/metrics") => (StatusCode::OK, "text/plain; version=0.0.4", metrics()),
-        // An operator that waits for the Lease is well: it is there if the other one goes.
-        (&Method::GET, "/livez" | "/readyz") => (StatusCode::OK, "text/plain", "ok\n".to_owned()),
+fn respond(method: &Method, path: &str, metrics: &dyn Fn() -> String) -> HttpResponse {
+    match (method, path) {
+        (&Method::GET, "/metrics") => http::metrics(metrics()),
+        // A standby replica that is waiting for the Lease counts as ready.
+        (&Method::GET, "/livez" | "/readyz") => text(StatusCode::OK, "ok\n"),
         (_, "/metrics" | "/livez" | "/readyz") => {
-            (StatusCode::METHOD_NOT_ALLOWED, "text/plain", "only GET\n".to_owned())
+            text(StatusCode::METHOD_NOT_ALLOWED, "method not allowed\n")
         }
-        _ => (StatusCode::NOT_FOUND, "text/plain", "there are /metrics, /livez and /readyz\n".to_owned()),
-    };
-    let mut response = Response::new(Full::new(Bytes::from(body)));
-    *response.status_mut() = status;
-    if let Ok(kind) = kind.parse() {
-        response.headers_mut().insert(hyper::header::CONTENT_TYPE, kind);
+        _ => text(StatusCode::NOT_FOUND, "not found; try /metrics, /livez or /readyz\n"),
     }
-    response
 }
 
 #[cfg(test)]

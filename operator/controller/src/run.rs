@@ -68,7 +68,7 @@ pub async fn run(args: Args, stop: Stop) -> anyhow::Result<()> {
     });
     if let Some(address) = args.http() {
         let listener = bind(address).await.with_context(|| format!("cannot listen on {address}"))?;
-        tokio::spawn(http::serve(listener, http::of(context.clone())));
+        tokio::spawn(http::serve(listener, context.clone()));
     }
     let mut candidate = args.leader_elect.then(|| {
         let leases = Api::namespaced(client, &args.lease_namespace);

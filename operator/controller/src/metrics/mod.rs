@@ -1,13 +1,11 @@
 //! Metrics of the operator, among them what nobody else tells: why a roll waits, what is left of a drain, how long a
 //! spec takes to become true, and when records were last at risk.
 
-mod process;
-
 use crate::context::LookError;
+use ottla_observability::ProcessCollector;
 use ottla_operator_core::cluster::ClusterStatus;
 use ottla_operator_core::conditions;
 use ottla_operator_core::plan::Wait;
-use process::Process;
 use prometheus::{
     Encoder, GaugeVec, HistogramOpts, HistogramVec, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry,
     TextEncoder,
@@ -39,7 +37,6 @@ pub struct Metrics {
     cluster_problem: IntGaugeVec,
     topics_not_ready: IntGaugeVec,
     since_unsafe: GaugeVec,
-    process: Process,
     ready: Mutex<Counts>,
 }
 
@@ -62,6 +59,7 @@ impl Metrics {
     /// If a name is used twice.
     pub fn new() -> Result<Self, prometheus::Error> {
         let registry = Registry::new();
+        ProcessCollector::register(&registry)?;
         let looks = vec![0.005, 0.025, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0];
         let changes = vec![0.5, 1.0, 2.0, 5.0, 10.0, 20.0, 30.0, 60.0, 120.0, 300.0, 600.0, 3600.0];
         let histogram = |name: &str, help: &str, buckets: Vec<f64>| {
@@ -127,7 +125,6 @@ impl Metrics {
                 "Topics of the cluster that are not ready.",
                 &OF_CLUSTER,
             )?,
-            process: Process::new(&registry)?,
             ready: Mutex::default(),
             registry,
         };
@@ -268,7 +265,6 @@ impl Metrics {
     /// All of them, in Prometheus' text format.
     #[must_use]
     pub fn text(&self) -> String {
-        self.process.look();
         let mut text = Vec::new();
         if let Err(error) = TextEncoder::new().encode(&self.registry.gather(), &mut text) {
             tracing::error!(%error, "metrics cannot be written");

@@ -1,18 +1,18 @@
 //! Routing and handlers for the HTTP endpoints.
 
-use std::convert::Infallible;
 use std::io::Write;
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
-use http_body_util::{BodyExt, Full, Limited};
+use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
-use hyper::header::{ACCEPT_ENCODING, ALLOW, CONTENT_ENCODING, CONTENT_TYPE, HeaderValue, VARY};
-use hyper::{Method, Request, Response, StatusCode};
+use hyper::header::{ACCEPT_ENCODING, ALLOW, CONTENT_ENCODING, HeaderValue, VARY};
+use hyper::{Method, Request, StatusCode};
+use ottla_observability::http::{self, HttpResponse, Peer, text};
 
 use super::MAX_BODY_BYTES;
 use crate::observability::logging::Levels;
-use crate::observability::metrics::{self, Metrics};
+use crate::observability::metrics::Metrics;
 
 const INDEX: &str = "Ottla\n\n/metrics   metrics for Prometheus\n/livez     liveness probe\n\
                      /readyz    readiness probe\n/loglevel  log level (GET, PUT)\n";
@@ -33,8 +33,6 @@ pub struct HttpState {
     pub levels: Levels,
 }
 
-type HttpResponse = Response<Full<Bytes>>;
-
 /// Once unread `/metrics` responses exceed this size, the newest is reused instead of rendering another. This
 /// bounds the memory that slow clients can hold.
 const UNREAD_BYTES: usize = 8 << 20;
@@ -51,8 +49,7 @@ struct InFlightBodies {
 
 impl Scrapes {
     async fn respond(&self, metrics: &Metrics, is_gzip: bool) -> HttpResponse {
-        let mut response =
-            with_type(StatusCode::OK, metrics::CONTENT_TYPE, self.render(metrics, is_gzip).await);
+        let mut response = http::metrics(self.render(metrics, is_gzip).await);
         response.headers_mut().insert(VARY, HeaderValue::from_name(ACCEPT_ENCODING));
         if is_gzip {
             response.headers_mut().insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
@@ -79,19 +76,19 @@ impl Scrapes {
 }
 
 pub(super) async fn respond(
-    state: &HttpState,
-    scrapes: &Scrapes,
-    is_local: bool,
+    state: HttpState,
+    scrapes: Arc<Scrapes>,
+    peer: Peer,
     request: Request<Incoming>,
-) -> Result<HttpResponse, Infallible> {
+) -> HttpResponse {
     let get = matches!(*request.method(), Method::GET | Method::HEAD);
     let path = request.uri().path().trim_end_matches('/').to_owned();
-    Ok(match path.as_str() {
-        "/loglevel" if request.method() == Method::PUT && !is_local => text(
+    match path.as_str() {
+        "/loglevel" if request.method() == Method::PUT && peer == Peer::Remote => text(
             StatusCode::FORBIDDEN,
             "the log level can be changed only from localhost; use kubectl port-forward\n",
         ),
-        "/loglevel" if request.method() == Method::PUT => set_level(state, request.into_body()).await,
+        "/loglevel" if request.method() == Method::PUT => set_level(&state, request.into_body()).await,
         "/loglevel" if get => text(StatusCode::OK, state.levels.current() + "\n"),
         "/loglevel" => not_allowed("GET, HEAD, PUT"),
         "" | "/metrics" | "/livez" | "/readyz" if !get => not_allowed("GET, HEAD"),
@@ -100,7 +97,7 @@ pub(super) async fn respond(
         "/livez" => health(state.health.live()),
         "/readyz" => health(state.health.ready()),
         _ => text(StatusCode::NOT_FOUND, "not found\n"),
-    })
+    }
 }
 
 fn accepts_gzip(request: &Request<Incoming>) -> bool {
@@ -146,16 +143,5 @@ fn health(state: Result<(), String>) -> HttpResponse {
 fn not_allowed(methods: &'static str) -> HttpResponse {
     let mut response = text(StatusCode::METHOD_NOT_ALLOWED, "method not allowed\n");
     response.headers_mut().insert(ALLOW, HeaderValue::from_static(methods));
-    response
-}
-
-fn text(status: StatusCode, body: impl Into<Bytes>) -> HttpResponse {
-    with_type(status, "text/plain; charset=utf-8", body)
-}
-
-fn with_type(status: StatusCode, kind: &'static str, body: impl Into<Bytes>) -> HttpResponse {
-    let mut response = Response::new(Full::new(body.into()));
-    *response.status_mut() = status;
-    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(kind));
     response
 }

@@ -1,62 +1,39 @@
-//! Connections by listener.
+//! Connection counts per listener.
 
-use std::collections::BTreeMap;
+use prometheus::{IntCounterVec, IntGaugeVec, Registry, opts};
 
-use parking_lot::Mutex;
-
-use super::exposition::Exposition;
 use crate::network::CloseReason;
 
-/// The connections of all listeners. The lock is taken when a connection begins or ends.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct ConnectionMetrics {
-    listeners: Mutex<BTreeMap<String, OfListener>>,
-}
-
-#[derive(Debug, Default, Clone)]
-struct OfListener {
-    opened: u64,
-    closed: [u64; CloseReason::ALL.len()],
+    open: IntGaugeVec,
+    opened: IntCounterVec,
+    closed: IntCounterVec,
 }
 
 impl ConnectionMetrics {
+    pub(super) fn register(registry: &Registry) -> prometheus::Result<Self> {
+        let open = opts!("ottla_connections", "Open client connections.");
+        let opened = opts!("ottla_connections_opened_total", "Client connections accepted.");
+        let closed = opts!("ottla_connections_closed_total", "Client connections closed, by reason.");
+        Ok(Self {
+            open: prometheus::register_int_gauge_vec_with_registry!(open, &["listener"], registry)?,
+            opened: prometheus::register_int_counter_vec_with_registry!(opened, &["listener"], registry)?,
+            closed: prometheus::register_int_counter_vec_with_registry!(
+                closed,
+                &["listener", "reason"],
+                registry
+            )?,
+        })
+    }
+
     pub(super) fn opened(&self, listener: &str) {
-        self.change(listener, |of| of.opened += 1);
+        self.open.with_label_values(&[listener]).inc();
+        self.opened.with_label_values(&[listener]).inc();
     }
 
     pub(super) fn closed(&self, listener: &str, reason: CloseReason) {
-        self.change(listener, |of| of.closed[reason as usize] += 1);
-    }
-
-    fn change(&self, listener: &str, change: impl FnOnce(&mut OfListener)) {
-        let mut listeners = self.listeners.lock();
-        match listeners.get_mut(listener) {
-            Some(of) => change(of),
-            None => change(listeners.entry(listener.to_owned()).or_default()),
-        }
-    }
-
-    pub(super) fn write(&self, out: &mut Exposition) {
-        let listeners = self.listeners.lock().clone();
-        const OPEN: &str = "ottla_connections";
-        out.family(OPEN, "gauge", "Open client connections.");
-        for (listener, of) in &listeners {
-            out.sample(OPEN, &[("listener", listener)], of.opened - of.closed.iter().sum::<u64>());
-        }
-        const OPENED: &str = "ottla_connections_opened_total";
-        out.family(OPENED, "counter", "Client connections accepted.");
-        for (listener, of) in &listeners {
-            out.sample(OPENED, &[("listener", listener)], of.opened);
-        }
-        const CLOSED: &str = "ottla_connections_closed_total";
-        out.family(CLOSED, "counter", "Client connections ended, by reason.");
-        for (listener, of) in &listeners {
-            for reason in CloseReason::ALL {
-                let count = of.closed[reason as usize];
-                if count > 0 {
-                    out.sample(CLOSED, &[("listener", listener), ("reason", reason.name())], count);
-                }
-            }
-        }
+        self.open.with_label_values(&[listener]).dec();
+        self.closed.with_label_values(&[listener, reason.name()]).inc();
     }
 }

@@ -12,7 +12,6 @@ mod connections;
 mod exposition;
 mod histogram;
 mod partitions;
-mod process;
 mod requests;
 mod topics;
 
@@ -29,18 +28,15 @@ use std::fmt;
 use std::sync::Arc;
 
 use arc_swap::ArcSwapOption;
+use ottla_observability::ProcessCollector;
 use ottla_types::ErrorCode;
 use parking_lot::Mutex;
 use prometheus::{Registry, TextEncoder};
 
 use crate::network::{BoxFuture, CloseReason, Observer, RequestDone};
 use connections::ConnectionMetrics;
-use process::ProcessMetrics;
 use requests::RequestMetrics;
 use topics::TopicMetricsMap;
-
-/// The content type of [`Metrics::render`].
-pub const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 /// Limits on the number of series.
 #[derive(Debug, Clone, Copy)]
@@ -67,7 +63,6 @@ pub struct Metrics {
     requests: RequestMetrics,
     topics: TopicMetricsMap,
     connections: ConnectionMetrics,
-    process: ProcessMetrics,
     partitions: ArcSwapOption<Arc<dyn PartitionSource>>,
     sources: Mutex<Vec<Source>>,
     pre_scrape_hook: ArcSwapOption<PreScrapeHook>,
@@ -81,13 +76,15 @@ impl fmt::Debug for Metrics {
 
 impl Metrics {
     pub fn new(options: MetricsOptions) -> Self {
+        let registry = Registry::new();
+        ProcessCollector::register(&registry).expect("the registry is empty");
+        let connections = ConnectionMetrics::register(&registry).expect("the metric names are unique");
         Self {
             options,
-            registry: Registry::new(),
+            registry,
             requests: RequestMetrics::default(),
             topics: TopicMetricsMap::new(options.topics_max),
-            connections: ConnectionMetrics::default(),
-            process: ProcessMetrics::new(),
+            connections,
             partitions: ArcSwapOption::empty(),
             sources: Mutex::default(),
             pre_scrape_hook: ArcSwapOption::empty(),
@@ -158,8 +155,6 @@ impl Metrics {
     pub fn render(&self) -> String {
         let mut out = Exposition::default();
         build_info(&mut out);
-        self.process.write(&mut out);
-        self.connections.write(&mut out);
         self.requests.write(&mut out);
         self.topics.write(&mut out);
         if let Some(source) = &*self.partitions.load() {
@@ -192,7 +187,7 @@ impl Observer for Metrics {
 
 fn build_info(out: &mut Exposition) {
     const NAME: &str = "ottla_build_info";
-    out.family(NAME, "gauge", "Always 1; the labels tell what runs.");
+    out.family(NAME, "gauge", "Always 1; the labels identify the build.");
     let commit = option_env!("OTTLA_COMMIT").unwrap_or("unknown");
     out.sample(NAME, &[("version", env!("CARGO_PKG_VERSION")), ("commit", commit)], 1);
 }

@@ -153,6 +153,8 @@ fn every_family_has_one_header_and_every_sample_a_family() {
 fn every_family_is_in_the_documentation() {
     let metrics = Metrics::new(MetricsOptions::default());
     metrics.set_partition_source(Arc::new(TwoPartitions));
+    metrics.connection_opened("A");
+    metrics.connection_closed("A", CloseReason::Idle);
     let documentation = include_str!("../../../../../docs/metrics.md");
     for line in metrics.render().lines() {
         if let Some(family) = line.strip_prefix("# TYPE ").and_then(|rest| rest.split(' ').next()) {
