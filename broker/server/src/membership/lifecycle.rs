@@ -147,7 +147,7 @@ impl Lifecycle {
 
     async fn send_heartbeats(self: Arc<Self>) {
         let interval = Duration::from_millis(
-            self.config.settings.get::<u64>(broker_key!("self.heartbeat.interval.ms")).max(1),
+            self.config.settings.get::<u64>(broker_key!("broker.heartbeat.interval.ms")).max(1),
         );
         let mut controller = self.metadata.watch_controller();
         let mut published = self.metadata.watch_published();
