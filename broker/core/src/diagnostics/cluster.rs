@@ -4,7 +4,7 @@ use super::{Examples, Message};
 use crate::metadata::{
     BrokerImage, Image, ImageDelta, MIN_INSYNC_REPLICAS, PartitionImage, StaticSettings, TopicImage,
 };
-use ottla_types::BrokerId;
+use ottla_types::{BrokerId, topic_key};
 use std::collections::BTreeMap;
 
 /// The state of a partition, from best to worst.
@@ -30,8 +30,8 @@ impl PartitionHealth {
         if partition.replicas.iter().all(|id| partition.isr.contains(id) || partition.adding.contains(id)) {
             return Self::InSync;
         }
-        let minimum = image.topic_value(&topic.name, MIN_INSYNC_REPLICAS, BrokerId::NONE, file);
-        let minimum = minimum.and_then(|value| value.trim().parse().ok()).unwrap_or(1);
+        let minimum: usize =
+            image.topic_config(&topic.name, topic_key!(MIN_INSYNC_REPLICAS), BrokerId::NONE, file);
         if partition.isr.len() < minimum { Self::UnderMinIsr } else { Self::UnderReplicated }
     }
 }
