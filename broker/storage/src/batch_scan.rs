@@ -1,8 +1,8 @@
-//! Walks the batches of a segment file: headers only, or with their CRC.
+//! Iterates over the batch headers of a segment file, optionally verifying checksums.
 //!
-//! Reads little: a window that grows where batches are small and shrinks where they are large, so that a header costs
-//! at most one read. Never trusts what it reads: lengths are bounded by the file, offsets must rise and
-//! leader epochs must not fall.
+//! The read buffer grows for small batches and shrinks for large ones, so a header costs at most one read.
+//! The data is untrusted: lengths must fit the file, offsets must increase and leader epochs must not
+//! decrease.
 
 use crate::disk::{DiskFile, read_full_at};
 use crc_fast::{CrcAlgorithm, Digest};
@@ -12,27 +12,26 @@ use std::io;
 
 const MIN_WINDOW_BYTES: usize = 256;
 const MAX_WINDOW_BYTES: usize = 64 << 10;
-/// Bytes of a batch that its CRC does not cover.
+/// The length of the batch prefix that the CRC does not cover.
 const BEFORE_CRC_BYTES: u64 = 21;
 
-/// What the scan met.
 #[derive(Debug)]
 pub(crate) enum Step {
-    /// A batch that lies wholly within the file.
+    /// A batch that lies entirely within the file.
     Batch { position: u64, header: BatchHeader },
-    /// The end of the file, exactly behind a batch.
+    /// The file ends at a batch boundary.
     End,
-    /// Something else than a whole batch.
+    /// The bytes at `position` are not a valid batch.
     Bad { position: u64, reason: String },
 }
 
-/// A walk over `position..end` of a file.
+/// A scan over `position..end` of a file.
 pub(crate) struct BatchScan<'a> {
     file: &'a dyn DiskFile,
     position: u64,
     end: u64,
     next_offset: Offset,
-    /// A segment's offsets lie within what its index can say: 31 bits from its base offset.
+    /// The largest offset that the segment's indexes can represent: the base offset plus 31 bits.
     offset_limit: Offset,
     epoch: i32,
     window: Vec<u8>,
@@ -42,7 +41,7 @@ pub(crate) struct BatchScan<'a> {
 }
 
 impl<'a> BatchScan<'a> {
-    /// Starts at `position`, where a batch begins whose offset is at least `min_offset`.
+    /// Starts at the batch boundary `position`. Offsets below `min_offset` are invalid.
     pub(crate) fn new(file: &'a dyn DiskFile, position: u64, end: u64, min_offset: Offset) -> Self {
         Self {
             file,
@@ -58,12 +57,12 @@ impl<'a> BatchScan<'a> {
         }
     }
 
-    /// Where the next batch begins.
+    /// The position of the next batch.
     pub(crate) fn position(&self) -> u64 {
         self.position
     }
 
-    /// The next batch, its CRC not looked at.
+    /// Advances by one batch without verifying its CRC.
     pub(crate) fn step(&mut self) -> io::Result<Step> {
         let position = self.position;
         if position >= self.end {
@@ -87,7 +86,7 @@ impl<'a> BatchScan<'a> {
         Ok(Step::Batch { position, header })
     }
 
-    /// The next batch, with its CRC checked.
+    /// Advances by one batch and verifies its CRC.
     pub(crate) fn step_checked(&mut self) -> io::Result<Step> {
         let step = self.step()?;
         let Step::Batch { position, header } = &step else { return Ok(step) };
@@ -121,7 +120,7 @@ impl<'a> BatchScan<'a> {
         None
     }
 
-    /// The bytes at `position`, at least a header's.
+    /// The buffered bytes at `position`, refilled if they do not cover a header.
     fn head(&mut self, position: u64) -> io::Result<&[u8]> {
         let window_end = self.window_start + self.window.len() as u64;
         if position < self.window_start || position + HEADER_BYTES as u64 > window_end {
@@ -141,7 +140,7 @@ impl<'a> BatchScan<'a> {
     }
 }
 
-/// Why the batch at `position` does not match its CRC, if it does not.
+/// Verifies the CRC of the batch at `position` and describes the mismatch, if any.
 pub(crate) fn check_crc(
     file: &dyn DiskFile,
     position: u64,

@@ -1,6 +1,5 @@
-//! Kafka's small text files: offset checkpoints, leader epochs, `meta.properties`, `partition.metadata`.
-//!
-//! Each is replaced whole: written beside its place, synced, renamed. A reader sees the old or the new one.
+//! Kafka's small text files: offset and leader epoch checkpoints, `meta.properties` and `partition.metadata`.
+//! Parse errors are descriptions meant for a log message.
 
 use crate::disk::{Disk, write_all_at};
 use crate::error::{DiskError, IoContext};
@@ -10,19 +9,16 @@ use std::fmt::Write as _;
 use std::io;
 use std::path::Path;
 
-/// Whether a replaced file must survive a crash of the machine at once.
+/// Whether a replaced file must survive a power loss.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Durability {
-    /// Content and name are synced before the call returns.
+    /// The file and its directory are synced before the call returns.
     Synced,
-    /// Left to the system; a crash of the process alone loses nothing.
+    /// The file is left in the page cache, where it survives a process crash.
     Cached,
 }
 
-/// Replaces `path` by `content`.
-///
-/// # Errors
-/// The disk's; the old file is still there then.
+/// Atomically replaces `path` by writing a temporary file and renaming it.
 pub fn replace_file(
     disk: &dyn Disk,
     path: &Path,
@@ -47,8 +43,8 @@ pub fn replace_file(
     written.during("write", path)
 }
 
-/// Reads a small text file; `None` if it is not there. Invalid UTF-8 is damaged content and not a failing disk, so it
-/// is left for the file's parser to reject.
+/// Reads a small text file; `None` if it does not exist. Invalid UTF-8 indicates damaged content rather than
+/// a failing disk, so it is left for the parser to reject.
 pub(crate) fn read_text(disk: &dyn Disk, path: &Path) -> Result<Option<String>, DiskError> {
     match disk.read_all(path) {
         Ok(bytes) => Ok(Some(String::from_utf8_lossy(&bytes).into_owned())),
@@ -57,9 +53,9 @@ pub(crate) fn read_text(disk: &dyn Disk, path: &Path) -> Result<Option<String>, 
     }
 }
 
-/// The lines of a checkpoint file (`CheckpointFile`: version 0, count, entries), or why it is not one.
+/// Splits Kafka's `CheckpointFile` format (version 0, entry count, entries) into its entries.
 fn checkpoint_lines(text: &str) -> Result<Vec<&str>, String> {
-    // A number that lost its last digits is a number still; only the line's end says that it is whole.
+    // A truncated number still parses, so only the final newline proves that the file is complete.
     if !text.ends_with('\n') {
         return Err("the last line is cut off".to_owned());
     }
@@ -76,7 +72,7 @@ fn checkpoint_lines(text: &str) -> Result<Vec<&str>, String> {
     Ok(entries)
 }
 
-/// Text of an offset checkpoint (`OffsetCheckpointFile`).
+/// Formats offsets like Kafka's `OffsetCheckpointFile`.
 #[must_use]
 pub fn format_offsets(offsets: &BTreeMap<TopicPartition, Offset>) -> String {
     let mut text = format!("0\n{}\n", offsets.len());
@@ -86,10 +82,6 @@ pub fn format_offsets(offsets: &BTreeMap<TopicPartition, Offset>) -> String {
     text
 }
 
-/// Reads an offset checkpoint back.
-///
-/// # Errors
-/// What is wrong with the text.
 pub fn parse_offsets(text: &str) -> Result<BTreeMap<TopicPartition, Offset>, String> {
     let mut offsets = BTreeMap::new();
     for line in checkpoint_lines(text)? {
@@ -103,7 +95,7 @@ pub fn parse_offsets(text: &str) -> Result<BTreeMap<TopicPartition, Offset>, Str
     Ok(offsets)
 }
 
-/// Text of a leader-epoch checkpoint (`LeaderEpochCheckpointFile`).
+/// Formats epochs like Kafka's `LeaderEpochCheckpointFile`.
 #[must_use]
 pub fn format_epochs(entries: &[(LeaderEpoch, Offset)]) -> String {
     let mut text = format!("0\n{}\n", entries.len());
@@ -113,10 +105,6 @@ pub fn format_epochs(entries: &[(LeaderEpoch, Offset)]) -> String {
     text
 }
 
-/// Reads a leader-epoch checkpoint back.
-///
-/// # Errors
-/// What is wrong with the text.
 pub fn parse_epochs(text: &str) -> Result<Vec<(LeaderEpoch, Offset)>, String> {
     let mut entries = Vec::new();
     for line in checkpoint_lines(text)? {
@@ -129,16 +117,12 @@ pub fn parse_epochs(text: &str) -> Result<Vec<(LeaderEpoch, Offset)>, String> {
     Ok(entries)
 }
 
-/// Text of `partition.metadata` (KIP-516).
+/// Formats the `partition.metadata` file of KIP-516.
 #[must_use]
 pub fn format_partition_metadata(topic_id: TopicId) -> String {
     format!("version: 0\ntopic_id: {topic_id}")
 }
 
-/// Reads `partition.metadata` back.
-///
-/// # Errors
-/// What is wrong with the text.
 pub fn parse_partition_metadata(text: &str) -> Result<TopicId, String> {
     let mut lines = text.lines();
     if lines.next().map(str::trim) != Some("version: 0") {
@@ -148,7 +132,7 @@ pub fn parse_partition_metadata(text: &str) -> Result<TopicId, String> {
     id.trim().parse().map_err(|error: ottla_types::InvalidUuid| error.to_string())
 }
 
-/// Text of a Java properties file without anything to escape.
+/// Formats a Java properties file. Keys and values are not escaped.
 #[must_use]
 pub fn format_properties(properties: &BTreeMap<String, String>) -> String {
     let mut text = String::from("#\n");
@@ -158,7 +142,7 @@ pub fn format_properties(properties: &BTreeMap<String, String>) -> String {
     text
 }
 
-/// Reads a Java properties file of simple `key=value` lines.
+/// Parses the plain `key=value` lines of a Java properties file.
 #[must_use]
 pub fn parse_properties(text: &str) -> BTreeMap<String, String> {
     text.lines()

@@ -1,50 +1,50 @@
-//! The settings of one log, already resolved. Keys and meanings are Kafka's topic settings.
+//! The resolved topic configuration of a log, with Kafka's semantics and defaults.
 
 use ottla_records::TimestampType;
 
-/// The settings of one log. Shared by all logs of a topic; replaced whole by [`crate::Log::set_config`].
+/// Shared by all logs of a topic and replaced as a whole by [`crate::Log::set_config`].
 #[derive(Debug, Clone, PartialEq)]
 pub struct LogConfig {
-    /// `segment.bytes`: roll before a segment grows past this.
+    /// `segment.bytes`: the log rolls before a segment would exceed this size.
     pub segment_bytes: u64,
-    /// `segment.ms`: roll when the active segment spans this much time.
+    /// `segment.ms`: the log rolls when the active segment spans this much time.
     pub segment_ms: i64,
-    /// `segment.jitter.ms`: at most so much is taken off `segment_ms`, different for each segment.
+    /// `segment.jitter.ms`: upper bound of the per-segment amount subtracted from `segment_ms`.
     pub segment_jitter_ms: i64,
-    /// `segment.index.bytes`: roll when an index reaches this.
+    /// `segment.index.bytes`: the log rolls when an index reaches this size.
     pub segment_index_bytes: u32,
-    /// `index.interval.bytes`: one index entry for about so many bytes of batches.
+    /// `index.interval.bytes`: approximate distance between index entries.
     pub index_interval_bytes: u32,
-    /// `retention.ms`; -1 keeps for ever.
+    /// `retention.ms`, or -1 for no limit.
     pub retention_ms: i64,
-    /// `retention.bytes`; -1 keeps all.
+    /// `retention.bytes`, or -1 for no limit.
     pub retention_bytes: i64,
-    /// `cleanup.policy` has `delete`.
+    /// True if `cleanup.policy` includes `delete`.
     pub delete: bool,
-    /// `cleanup.policy` has `compact`.
+    /// True if `cleanup.policy` includes `compact`.
     pub compact: bool,
-    /// `delete.retention.ms`: tombstones stay so long after they were first cleaned.
+    /// `delete.retention.ms`: how long a tombstone is retained after it was first cleaned.
     pub delete_retention_ms: i64,
-    /// `min.compaction.lag.ms`: a record stays as it is for so long.
+    /// `min.compaction.lag.ms`: the minimum time that a record remains uncompacted.
     pub min_compaction_lag_ms: i64,
-    /// `max.compaction.lag.ms`: a record does not stay as it is for longer; also bounds `segment_ms`.
+    /// `max.compaction.lag.ms`: the maximum time that a record remains ineligible for compaction.
     pub max_compaction_lag_ms: i64,
-    /// `min.cleanable.dirty.ratio`: the share of the log that must be dirty.
+    /// `min.cleanable.dirty.ratio`: the dirty fraction above which the log is compacted.
     pub min_cleanable_ratio: f64,
-    /// `file.delete.delay.ms`.
+    /// `file.delete.delay.ms`: the delay between deleting a segment and unlinking its files.
     pub file_delete_delay_ms: i64,
-    /// `flush.messages`: sync when so many records wait.
+    /// `flush.messages`: the number of unflushed records that triggers a sync.
     pub flush_messages: u64,
-    /// `flush.ms`: sync when the oldest unsynced record waits so long.
+    /// `flush.ms`: the age of the oldest unflushed record that triggers a sync.
     pub flush_ms: u64,
-    /// `message.timestamp.type`.
     pub timestamp_type: TimestampType,
-    /// `producer.id.expiration.ms` (a broker setting).
+    /// The broker setting `producer.id.expiration.ms`.
     pub producer_expiration_ms: i64,
 }
 
 impl LogConfig {
-    /// The time an active segment may span: a record that must be compacted in time must leave it in time.
+    /// The effective `segment.ms`. The active segment is never compacted, so the maximum compaction lag caps
+    /// it.
     #[must_use]
     pub fn roll_ms(&self) -> i64 {
         match self.max_compaction_lag_ms {
@@ -55,7 +55,6 @@ impl LogConfig {
 }
 
 impl Default for LogConfig {
-    /// Kafka's defaults.
     fn default() -> Self {
         Self {
             segment_bytes: 1 << 30,

@@ -1,51 +1,50 @@
-//! A file of fixed-size entries that only grows at its end: the shape of Kafka's sparse indexes.
+//! An append-only file of fixed-size entries, the format of all three segment indexes.
 //!
-//! Entries wait in memory in a small block and go to the file together. Nothing else is kept in memory: a search reads
-//! the file, first single entries, then one block. So an index of any size costs a few bytes until it is used.
+//! New entries are buffered and written in blocks. The file is neither cached nor mapped: a binary search
+//! reads single entries and finally one block, so an idle index costs a few bytes of memory whatever its
+//! size.
 
 use crate::disk::{Disk, DiskFile, read_full_at, write_all_at};
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-/// Entries that wait before they are written.
+/// The number of entries per buffered write and per block read.
 const BLOCK_ENTRIES: usize = 64;
 const MAX_ENTRY_BYTES: usize = 34;
 
-/// An entry with a fixed encoding.
+/// An index entry with a fixed-size encoding.
 pub(crate) trait Entry: Copy {
     const BYTES: usize;
     fn encode(&self, out: &mut [u8]);
     fn decode(bytes: &[u8]) -> Self;
 }
 
-/// Where the file of an index is.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct EntryPlace<'a> {
     pub(crate) disk: &'a dyn Disk,
     pub(crate) path: &'a Path,
 }
 
-/// The entries of one index.
 #[derive(Debug)]
 pub(crate) struct EntryFile<E> {
     file: Option<Arc<dyn DiskFile>>,
-    /// Entries in the file; `exists` says whether there is one at all.
+    /// The number of entries in the file, excluding those buffered in `tail`.
     persisted: u32,
     exists: bool,
-    /// Written since the last sync.
+    /// True if the file was written since the last sync.
     dirty: bool,
     tail: Vec<E>,
     used: bool,
 }
 
 impl<E: Entry> EntryFile<E> {
-    /// An index without a file yet.
+    /// An empty index whose file is created on first use.
     pub(crate) fn new() -> Self {
         Self { file: None, persisted: 0, exists: false, dirty: false, tail: Vec::new(), used: false }
     }
 
-    /// The index in a file of `len_bytes`. A part of an entry at its end does not count.
+    /// An index backed by a file of `len_bytes`. A partial entry at the end is ignored.
     pub(crate) fn existing(len_bytes: u64) -> Self {
         let persisted = u32::try_from(len_bytes / E::BYTES as u64).unwrap_or(u32::MAX);
         Self { exists: true, persisted, ..Self::new() }
@@ -63,7 +62,7 @@ impl<E: Entry> EntryFile<E> {
         self.exists
     }
 
-    /// Adds an entry; true when the block is full and [`Self::flush`] is due.
+    /// Buffers an entry. Returns true if the buffer is full and [`Self::flush`] is due.
     pub(crate) fn push(&mut self, entry: E) -> bool {
         if self.tail.capacity() == 0 {
             self.tail.reserve_exact(BLOCK_ENTRIES);
@@ -72,12 +71,10 @@ impl<E: Entry> EntryFile<E> {
         self.tail.len() >= BLOCK_ENTRIES
     }
 
-    /// True if entries wait to be written.
     pub(crate) fn waits(&self) -> bool {
         !self.tail.is_empty()
     }
 
-    /// Writes what waits.
     pub(crate) fn flush(&mut self, place: EntryPlace<'_>) -> io::Result<()> {
         if self.tail.is_empty() {
             return Ok(());
@@ -111,7 +108,7 @@ impl<E: Entry> EntryFile<E> {
         }
     }
 
-    /// The last entry for which `is_before` holds, and its index; it must hold for a prefix of the entries.
+    /// The last entry that satisfies `is_before`, and its index. The predicate must partition the entries.
     pub(crate) fn last_where(
         &mut self,
         place: EntryPlace<'_>,
@@ -138,7 +135,7 @@ impl<E: Entry> EntryFile<E> {
         Ok(entries.take_while(is_before).enumerate().last().map(|(index, entry)| (low + index, entry)))
     }
 
-    /// All entries, for small indexes.
+    /// Reads every entry separately, so it suits only small indexes.
     pub(crate) fn all(&mut self, place: EntryPlace<'_>) -> io::Result<Vec<E>> {
         (0..self.len()).map(|index| self.get(place, index)).collect()
     }
@@ -158,7 +155,7 @@ impl<E: Entry> EntryFile<E> {
         Ok(())
     }
 
-    /// The file to sync, if anything was written to it; it counts as synced from now on.
+    /// Clears the dirty flag and, if it was set, returns the file for the caller to sync.
     pub(crate) fn take_dirty(&mut self, place: EntryPlace<'_>) -> io::Result<Option<Arc<dyn DiskFile>>> {
         if !std::mem::take(&mut self.dirty) {
             return Ok(None);
@@ -166,12 +163,12 @@ impl<E: Entry> EntryFile<E> {
         self.file(place).map(Some)
     }
 
-    /// Makes the file, if there is none yet.
+    /// Creates the file if it does not exist.
     pub(crate) fn ensure(&mut self, place: EntryPlace<'_>) -> io::Result<()> {
         self.file(place).map(drop)
     }
 
-    /// Gives file and memory back if not used since the last call. What waits must have been flushed.
+    /// Releases the handle and the empty buffer if the file was not used since the previous call.
     pub(crate) fn cool(&mut self) {
         if !std::mem::take(&mut self.used) && self.tail.is_empty() {
             self.file = None;
@@ -179,7 +176,7 @@ impl<E: Entry> EntryFile<E> {
         }
     }
 
-    /// Gives the file back at once, and the memory if nothing waits in it.
+    /// Releases the handle immediately, and the buffer if it is empty.
     pub(crate) fn release(&mut self) {
         self.used = false;
         self.file = None;

@@ -1,6 +1,4 @@
-//! Where each leader epoch starts (`LeaderEpochFileCache`, KIP-101).
-//!
-//! Invariant: epochs and start offsets both rise strictly from entry to entry.
+//! The start offset of each leader epoch (KIP-101). Epochs and start offsets are both strictly increasing.
 
 use ottla_types::{LeaderEpoch, Offset};
 
@@ -11,7 +9,7 @@ pub struct LeaderEpochCache {
 }
 
 impl LeaderEpochCache {
-    /// A cache of entries read from a checkpoint; those that break the order are dropped.
+    /// Builds a cache from checkpoint entries, dropping those that are out of order.
     #[must_use]
     pub fn from_entries(entries: Vec<(LeaderEpoch, Offset)>) -> Self {
         let mut cache = Self::default();
@@ -21,26 +19,24 @@ impl LeaderEpochCache {
         cache
     }
 
-    /// All entries, oldest first.
     #[must_use]
     pub fn entries(&self) -> &[(LeaderEpoch, Offset)] {
         &self.entries
     }
 
-    /// The newest epoch.
     #[must_use]
     pub fn latest(&self) -> Option<LeaderEpoch> {
         self.entries.last().map(|entry| entry.0)
     }
 
-    /// Whether the record at `offset` is the first of the newest epoch.
+    /// True if the latest epoch starts at `offset`.
     #[must_use]
     pub fn latest_begins_at(&self, offset: Offset) -> bool {
         self.entries.last().is_some_and(|last| last.1 == offset)
     }
 
-    /// Notes that `epoch` starts at `start_offset`; returns true if that was news. An epoch that is already there keeps
-    /// its start; epochs that would start at or after the new one never got a record and go.
+    /// Starts `epoch` at `start_offset` and returns true, unless it is not newer than the latest epoch.
+    /// Epochs that start at or after `start_offset` have no records and are dropped.
     pub fn assign(&mut self, epoch: LeaderEpoch, start_offset: Offset) -> bool {
         if epoch.is_none() || self.latest().is_some_and(|latest| latest >= epoch) {
             return false;
@@ -52,14 +48,15 @@ impl LeaderEpochCache {
         true
     }
 
-    /// Drops epochs that start at or after `end_offset`; true if any did.
+    /// Drops epochs that start at or after `end_offset`. Returns true if the cache changed.
     pub fn truncate_from_end(&mut self, end_offset: Offset) -> bool {
         let before = self.entries.len();
         self.entries.retain(|entry| entry.1 < end_offset);
         self.entries.len() != before
     }
 
-    /// Forgets what lies wholly before `start_offset`; the epoch in force there starts there. True if anything changed.
+    /// Drops epochs that end before `start_offset` and trims the one containing it. Returns true if the cache
+    /// changed.
     pub fn truncate_from_start(&mut self, start_offset: Offset) -> bool {
         let in_force = self.entries.partition_point(|entry| entry.1 <= start_offset);
         if in_force == 0 || (in_force == 1 && self.entries[0].1 == start_offset) {
@@ -70,13 +67,12 @@ impl LeaderEpochCache {
         true
     }
 
-    /// Forgets everything.
     pub fn clear(&mut self) {
         self.entries.clear();
     }
 
-    /// The largest epoch not above `epoch`, and where it ends (`OffsetForLeaderEpoch`). `None` if unknown:
-    /// no epochs at all, or `epoch` is newer than all of them.
+    /// The largest epoch not above `epoch` and its end offset, for `OffsetForLeaderEpoch`. Returns `None` if
+    /// the cache is empty or `epoch` is newer than the latest.
     #[must_use]
     pub fn end_offset_for(
         &self,
@@ -92,12 +88,12 @@ impl LeaderEpochCache {
         }
         let next = self.entries.partition_point(|entry| entry.0 <= epoch);
         let end_offset = self.entries[next].1;
-        // Older than everything we know: Kafka answers the asked epoch and the first start.
+        // For an epoch older than the cache, Kafka returns the requested epoch and the first start offset.
         let found = if next == 0 { epoch } else { self.entries[next - 1].0 };
         Some((found, end_offset))
     }
 
-    /// The epoch of the record at `offset`.
+    /// The leader epoch of the record at `offset`.
     #[must_use]
     pub fn epoch_at(&self, offset: Offset) -> Option<LeaderEpoch> {
         let after = self.entries.partition_point(|entry| entry.1 <= offset);

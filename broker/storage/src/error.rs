@@ -1,4 +1,5 @@
-//! What can go wrong, one enum for each kind of operation. Corruption is never reported as an IO error.
+//! One error type per kind of operation, each with a `code()` that maps it to a Kafka error code. Corruption
+//! is never reported as an I/O error.
 
 use crate::producer_state::ProducerStateError;
 use ottla_records::BatchError;
@@ -6,15 +7,14 @@ use ottla_types::{ErrorCode, LeaderEpoch, Offset};
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// A failed call to the disk.
+/// An I/O error with the operation and path that caused it. Unless the error is transient or confined to one
+/// log, it takes the log directory offline.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot {action} {}: {source}", path.display())]
 pub struct DiskError {
-    /// What was tried, as in "cannot {action} ...".
+    /// The verb in "cannot {action} {path}".
     pub action: &'static str,
-    /// The file or directory.
     pub path: PathBuf,
-    /// The system's error.
     pub source: io::Error,
 }
 
@@ -23,37 +23,35 @@ impl DiskError {
         Self { action, path: path.into(), source }
     }
 
-    /// True if there was no room (volume full or quota used up).
+    /// True if the volume is full or its quota is exhausted.
     #[must_use]
     pub fn is_full(&self) -> bool {
         is_full(&self.source)
     }
 
-    /// True if it is not the disk's fault: too many files are open. Nothing was changed; it may work in a moment.
+    /// True for `EMFILE` and `ENFILE`. The failed call changed nothing on disk.
     #[must_use]
     pub fn is_out_of_descriptors(&self) -> bool {
         matches!(self.source.raw_os_error(), Some(libc::EMFILE | libc::ENFILE))
     }
 
-    /// True if the same call may succeed later: space or file descriptors ran out.
+    /// True if a retry may succeed because only space or file descriptors ran out.
     #[must_use]
     pub fn is_transient(&self) -> bool {
         self.is_full() || self.is_out_of_descriptors()
     }
 
-    /// Kafka's error code.
     #[must_use]
     pub fn code(&self) -> ErrorCode {
         ErrorCode::KafkaStorageError
     }
 }
 
-/// True if an IO error means that there is no room.
 pub(crate) fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }
 
-/// Adds what was tried to an IO result.
+/// Attaches the operation and path to an I/O error.
 pub(crate) trait IoContext<T> {
     fn during(self, action: &'static str, path: &Path) -> Result<T, DiskError>;
 }
@@ -64,107 +62,56 @@ impl<T> IoContext<T> for io::Result<T> {
     }
 }
 
-/// Why a log cannot be used at all.
+/// A log could not be opened and must not be served.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
-    /// The disk refused.
     #[error(transparent)]
     Disk(#[from] DiskError),
-    /// Data that was written completely does not read back as it was. The log must not serve.
+    /// Data that had been written completely is damaged.
     #[error("{}: corrupt at byte {position}: {reason}", path.display())]
-    Corrupt {
-        /// The segment.
-        path: PathBuf,
-        /// Where the bad batch begins.
-        position: u64,
-        /// What is wrong with it.
-        reason: String,
-    },
-    /// The log ends before an offset that it is known to have reached. It must not serve.
+    Corrupt { path: PathBuf, position: u64, reason: String },
+    /// The log ends before an offset that it is known to have reached.
     #[error("{}: records are missing: the log ends at offset {found} but had reached offset {expected}", path.display())]
-    Truncated {
-        /// The directory of the log.
-        path: PathBuf,
-        /// The end of the readable records.
-        found: Offset,
-        /// The lowest end that the log must have.
-        expected: Offset,
-    },
-    /// Its data directory is offline.
+    Truncated { path: PathBuf, found: Offset, expected: Offset },
     #[error("log directory {} is offline: {reason}", dir.display())]
-    Offline {
-        /// The data directory.
-        dir: PathBuf,
-        /// The error that took it offline.
-        reason: String,
-    },
+    Offline { dir: PathBuf, reason: String },
 }
 
 impl OpenError {
-    /// Kafka's error code.
     #[must_use]
     pub fn code(&self) -> ErrorCode {
         ErrorCode::KafkaStorageError
     }
 }
 
-/// Why an append did not happen. The log is as it was before.
+/// An append was rejected or failed.
 #[derive(Debug, thiserror::Error)]
 pub enum AppendError {
-    /// No room on the volume; nothing of the append is left. Try again later.
+    /// The volume is full. The partial write was rolled back and the append can be retried.
     #[error("log directory {} is full", dir.display())]
-    DiskFull {
-        /// The data directory.
-        dir: PathBuf,
-    },
-    /// The disk refused; the data directory is offline from now on.
+    DiskFull { dir: PathBuf },
     #[error(transparent)]
     Disk(#[from] DiskError),
-    /// The log or its data directory is offline.
     #[error("{} is offline: {reason}", path.display())]
-    Offline {
-        /// The data directory or the log.
-        path: PathBuf,
-        /// Why.
-        reason: String,
-    },
+    Offline { path: PathBuf, reason: String },
     /// All batches of one append must fit into one segment.
     #[error("an append of {bytes} bytes does not fit into a segment of {segment_bytes} bytes")]
-    TooLarge {
-        /// Bytes of the append.
-        bytes: u64,
-        /// The topic's `segment.bytes`.
-        segment_bytes: u64,
-    },
-    /// A follower's append that does not continue its log.
+    TooLarge { bytes: u64, segment_bytes: u64 },
+    /// A fetched batch overlaps the follower's log.
     #[error("batch at offset {base_offset} does not follow log end offset {log_end_offset}")]
-    OutOfOrder {
-        /// The batch's first offset.
-        base_offset: Offset,
-        /// Where the log ends.
-        log_end_offset: Offset,
-    },
-    /// A batch of an older leader than the log already has.
+    OutOfOrder { base_offset: Offset, log_end_offset: Offset },
     #[error("batch of leader epoch {epoch} after leader epoch {latest}")]
-    StaleEpoch {
-        /// The batch's.
-        epoch: LeaderEpoch,
-        /// The log's latest.
-        latest: LeaderEpoch,
-    },
-    /// The bytes are not whole record batches.
+    StaleEpoch { epoch: LeaderEpoch, latest: LeaderEpoch },
     #[error(transparent)]
     Batch(#[from] BatchError),
-    /// Sequence, epoch or transaction state of the producer does not allow it.
     #[error(transparent)]
     Producer(#[from] ProducerStateError),
-    /// A batch of the same producer that comes before it was refused with this, and has to be taken first.
+    /// An earlier batch of the same producer was rejected with this code and must be retried first.
     #[error("the batch before it was refused: {0}")]
     Behind(ErrorCode),
 }
 
 impl AppendError {
-    /// Kafka's error code.
     #[must_use]
     pub fn code(&self) -> ErrorCode {
         match self {
@@ -181,44 +128,21 @@ impl AppendError {
     }
 }
 
-/// Why a look into the log failed.
+/// A read or an offset lookup failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
-    /// Below the log start offset or above the log end offset.
     #[error("offset {offset} is outside of {log_start_offset}..{log_end_offset}")]
-    OffsetOutOfRange {
-        /// Asked for.
-        offset: Offset,
-        /// First readable offset.
-        log_start_offset: Offset,
-        /// One past the last offset.
-        log_end_offset: Offset,
-    },
-    /// The disk refused; the data directory is offline from now on.
+    OffsetOutOfRange { offset: Offset, log_start_offset: Offset, log_end_offset: Offset },
     #[error(transparent)]
     Disk(#[from] DiskError),
-    /// The log or its data directory is offline.
     #[error("{} is offline: {reason}", path.display())]
-    Offline {
-        /// The data directory or the log.
-        path: PathBuf,
-        /// Why.
-        reason: String,
-    },
-    /// The log does not read back as it was written; it is offline from now on.
+    Offline { path: PathBuf, reason: String },
+    /// The segment is damaged, which takes this log offline.
     #[error("{}: corrupt at byte {position}: {reason}", path.display())]
-    Corrupt {
-        /// The segment.
-        path: PathBuf,
-        /// Where the bad batch begins.
-        position: u64,
-        /// What is wrong with it.
-        reason: String,
-    },
+    Corrupt { path: PathBuf, position: u64, reason: String },
 }
 
 impl ReadError {
-    /// Kafka's error code.
     #[must_use]
     pub fn code(&self) -> ErrorCode {
         match self {
@@ -230,23 +154,15 @@ impl ReadError {
     }
 }
 
-/// Why the log could not be changed (truncated, rolled, flushed, cleaned).
+/// A truncation, roll, flush or retention pass failed.
 #[derive(Debug, thiserror::Error)]
 pub enum LogError {
-    /// The disk refused; the data directory is offline from now on (unless it was only full).
     #[error(transparent)]
     Disk(#[from] DiskError),
-    /// Looking into the log failed.
     #[error(transparent)]
     Read(#[from] ReadError),
-    /// The log or its data directory is offline.
     #[error("{} is offline: {reason}", path.display())]
-    Offline {
-        /// The data directory or the log.
-        path: PathBuf,
-        /// Why.
-        reason: String,
-    },
+    Offline { path: PathBuf, reason: String },
 }
 
 impl LogError {
@@ -256,7 +172,6 @@ impl LogError {
         matches!(self, Self::Disk(error) | Self::Read(ReadError::Disk(error)) if error.is_transient())
     }
 
-    /// Kafka's error code.
     #[must_use]
     pub fn code(&self) -> ErrorCode {
         match self {

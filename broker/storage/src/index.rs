@@ -5,32 +5,28 @@ use crate::entry_file::Entry;
 use bytes::{Buf, BufMut};
 use ottla_types::{Offset, ProducerId, TimestampMs};
 
-/// `.index`: the batch that ends at an offset begins at a position.
+/// An `.index` entry, which maps a batch's last offset to the batch's position.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct OffsetEntry {
-    /// The batch's last offset less the segment's base offset.
     pub(crate) relative_offset: u32,
-    /// Where the batch begins in the segment.
     pub(crate) position: u32,
 }
 
-/// `.timeindex`: no record up to an offset has a larger timestamp.
+/// A `.timeindex` entry: the largest timestamp so far and the last offset of the batch that contains it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct TimeEntry {
-    /// The largest timestamp so far.
     pub(crate) timestamp: TimestampMs,
-    /// Last offset of the batch that has it, less the segment's base offset.
     pub(crate) relative_offset: u32,
 }
 
-/// `.txnindex`: an aborted transaction whose marker is in the segment.
+/// A `.txnindex` entry: an aborted transaction whose marker is in this segment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct AbortedEntry {
     pub(crate) producer_id: ProducerId,
     pub(crate) first_offset: Offset,
-    /// The marker's.
+    /// The offset of the abort marker.
     pub(crate) last_offset: Offset,
-    /// The last stable offset once this transaction had ended.
+    /// The last stable offset immediately after the abort.
     pub(crate) last_stable_offset: Offset,
 }
 
@@ -68,7 +64,7 @@ impl Entry for AbortedEntry {
     const BYTES: usize = 34;
 
     fn encode(&self, mut out: &mut [u8]) {
-        // Version 0 of the format comes first.
+        // Each entry starts with its format version.
         out.put_i16(0);
         for number in [self.producer_id.0, self.first_offset, self.last_offset, self.last_stable_offset] {
             out.put_i64(number);

@@ -1,9 +1,10 @@
-//! Log segments, indexes, recovery and retention over a [`Disk`].
+//! Log segments, indexes, recovery, retention and compaction on top of a [`Disk`].
 //!
-//! Blocking on purpose: whoever calls decides on which thread. Nothing here knows of sockets, of replicas or of time:
-//! the clock is an argument (milliseconds since the Unix epoch).
+//! [`LogDirs`] manages a broker's log directories and hosts one [`Log`] per partition. [`MetadataLog`] stores
+//! the Raft log of the metadata quorum.
 //!
-//! Files and formats are Kafka's, so that Kafka's `kafka-dump-log` reads them.
+//! All calls block, so the caller chooses the thread. The crate never reads a clock: `now` is passed in as
+//! milliseconds since the Unix epoch. File formats are Kafka's and can be read with `kafka-dump-log`.
 
 mod batch_scan;
 mod checkpoint;

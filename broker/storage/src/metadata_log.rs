@@ -1,10 +1,12 @@
-//! The raft log of the metadata quorum: entries, hard state and snapshots, each durable when it has to be.
+//! Raft storage for the metadata quorum: entries, hard state and snapshots.
 //!
-//! Entries are batches of one record in Kafka's format; their offset is the raft index and their leader epoch the raft
-//! term. A snapshot is a file of such batches, named as in KIP-630 and put into place by a rename.
+//! Each entry is a Kafka batch of one record, with the Raft index as its offset and the term as its leader
+//! epoch.
 //!
-//! Invariants: a snapshot is durable before the entries it replaces go; entries are durable after [`MetadataLog::sync`]
-//! and not before; of two hard states the older stays readable until the newer is durable.
+//! Invariants:
+//! - a snapshot is durable before the entries that it covers are deleted;
+//! - entries are durable only after [`MetadataLog::sync`];
+//! - the previous hard state stays readable until its successor is durable.
 
 mod hard_state;
 mod snapshot;
@@ -21,52 +23,35 @@ use ottla_types::{Offset, TimestampMs, TopicPartition};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// An entry: raft index, raft term, data.
+/// A Raft index, term and payload.
 pub type Entry = (u64, u64, Bytes);
 
 const QUORUM_STATE: &str = "quorum-state";
 const SEGMENT_BYTES: u64 = 64 << 20;
 const READ_BYTES: u64 = 4 << 20;
-/// An entry that decompresses to more is damaged; entries are written uncompressed.
+/// Entries are written uncompressed, so one that decompresses to more than this is corrupt.
 const MAX_ENTRY_BYTES: usize = 256 << 20;
 
-/// Why the metadata log did not do what it was asked to.
+/// An operation on the metadata log failed.
 #[derive(Debug, thiserror::Error)]
 pub enum MetadataLogError {
-    /// It cannot be opened.
     #[error(transparent)]
     Open(#[from] OpenError),
-    /// The disk refused.
     #[error(transparent)]
     Disk(#[from] DiskError),
-    /// The log refused a change.
     #[error(transparent)]
     Log(#[from] LogError),
-    /// The log refused an entry.
     #[error(transparent)]
     Append(#[from] AppendError),
-    /// The log does not read back.
     #[error(transparent)]
     Read(#[from] ReadError),
-    /// An entry could not be encoded, or does not read back.
     #[error(transparent)]
     Batch(#[from] BatchError),
-    /// An index or term beyond what the format holds.
+    /// The index or term does not fit the record batch format.
     #[error("raft index {index} of term {term} is out of range")]
-    OutOfRange {
-        /// The index.
-        index: u64,
-        /// The term.
-        term: u64,
-    },
-    /// A file is not what it should be.
+    OutOfRange { index: u64, term: u64 },
     #[error("{}: {reason}", path.display())]
-    Damaged {
-        /// The file.
-        path: PathBuf,
-        /// What is wrong.
-        reason: String,
-    },
+    Damaged { path: PathBuf, reason: String },
 }
 
 impl MetadataLogError {
@@ -82,34 +67,31 @@ impl MetadataLogError {
     }
 }
 
-/// What was there when the log was opened.
+/// The Raft state found on disk at startup.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Recovered {
-    /// The entries behind the snapshot, in order.
+    /// The entries after the snapshot, in index order.
     pub entries: Vec<Entry>,
-    /// The last hard state that was saved.
     pub hard_state: Option<Bytes>,
-    /// The newest snapshot: raft index and term it stands for, and its content.
+    /// The last included index and term of the newest snapshot, and its content.
     pub snapshot: Option<Entry>,
 }
 
-/// The raft log of the metadata quorum.
+/// The Raft log of the metadata quorum.
 #[derive(Debug)]
 pub struct MetadataLog {
     log: Log,
     hard_state: HardStateFile,
-    /// Holds `applied_index`, see [`names::METADATA_APPLIED`].
+    /// Persists `applied_index` in [`names::METADATA_APPLIED`].
     applied: HardStateFile,
     applied_index: u64,
-    /// Indexes and terms of the snapshots there are, rising.
+    /// The index and term of each snapshot file, in ascending order.
     snapshots: Vec<(u64, u64)>,
 }
 
 impl MetadataLog {
-    /// Opens the metadata log of a data directory, making it if it is not there. `trust_written` as in [`Recovery`].
-    ///
-    /// # Errors
-    /// [`MetadataLogError`]: the broker must not start.
+    /// Opens or creates the metadata log; see [`Recovery`] for `trust_written`. The broker must not start if
+    /// this fails.
     pub fn open(
         log_dir: Arc<LogDir>,
         trust_written: bool,
@@ -149,13 +131,14 @@ impl MetadataLog {
             return Err(MetadataLogError::Damaged { path: dir, reason });
         }
         if log.size_bytes() > 0 {
-            // The quorum takes recovered entries as durable, and the last process may have died before its sync.
+            // Raft treats recovered entries as durable, but the previous process may have crashed before its
+            // sync.
             log.sync()?;
         }
         let (hard_state, saved) = HardStateFile::open(Arc::clone(&disk), dir.clone(), QUORUM_STATE)?;
         let mut metadata_log = Self { log, hard_state, applied, applied_index, snapshots };
         if let Some((index, term, _)) = &snapshot {
-            // A crash between the snapshot and what it replaces.
+            // A crash may have interrupted `save_snapshot` before it dropped the conflicting entries.
             metadata_log.drop_conflicting(*index, *term, now)?;
         }
         let first = snapshot.as_ref().map_or(0, |(index, ..)| index + 1);
@@ -163,10 +146,7 @@ impl MetadataLog {
         Ok((metadata_log, Recovered { entries, hard_state: saved, snapshot }))
     }
 
-    /// Appends entries; their indexes follow the last one. Not durable before [`Self::sync`].
-    ///
-    /// # Errors
-    /// [`MetadataLogError`]; nothing of them is in the log then.
+    /// Appends entries that continue the log. They are not durable until [`Self::sync`].
     pub fn append(&mut self, entries: &[Entry], now: TimestampMs) -> Result<(), MetadataLogError> {
         let mut bytes = BytesMut::new();
         for (index, term, data) in entries {
@@ -176,38 +156,26 @@ impl MetadataLog {
         Ok(())
     }
 
-    /// Makes all entries durable.
-    ///
-    /// # Errors
-    /// [`MetadataLogError`]; what is durable is unknown then, and the data directory offline.
+    /// Makes all entries durable. A failed sync takes the log directory offline.
     pub fn sync(&mut self) -> Result<(), MetadataLogError> {
         Ok(self.log.sync()?)
     }
 
-    /// Drops the entry at `index` and all behind it.
-    ///
-    /// # Errors
-    /// [`MetadataLogError`].
+    /// Removes the entry at `index` and all later ones.
     pub fn truncate_from(&mut self, index: u64, now: TimestampMs) -> Result<(), MetadataLogError> {
         let offset = offset_of(index, 0)?;
         Ok(self.log.truncate_to(offset, now)?)
     }
 
-    /// Replaces the hard state. With `must_sync` (term or vote changed) it is durable when this returns; without, the
-    /// previous durable one stays readable.
-    ///
-    /// # Errors
-    /// The disk's.
+    /// Replaces the hard state. With `must_sync` (the term or vote changed) it is durable on return;
+    /// otherwise a power loss may revert it to the last synced state.
     pub fn save_hard_state(&mut self, state: &[u8], must_sync: bool) -> Result<(), MetadataLogError> {
         let saved = self.hard_state.save(state, must_sync);
         Ok(saved.inspect_err(|error| self.log.log_dir().note(error))?)
     }
 
-    /// Records that the broker acts on the durable entries up to `index`. [`Self::open`] refuses a log that lacks them.
-    /// The record is not synced: a power loss can only lower it.
-    ///
-    /// # Errors
-    /// The disk's; the previous record stays valid.
+    /// Records that the broker has applied the entries up to `index`, so that [`Self::open`] rejects a log
+    /// that lacks them. The value is not synced, since a power loss can only lower it.
     pub fn record_applied(&mut self, index: u64) -> Result<(), MetadataLogError> {
         if index > self.applied_index {
             self.applied.save(&index.to_be_bytes(), false)?;
@@ -216,17 +184,14 @@ impl MetadataLog {
         Ok(())
     }
 
-    /// The last index given to [`Self::record_applied`], also by an earlier process; 0 if there is none.
+    /// The highest index passed to [`Self::record_applied`], including before a restart, or 0.
     #[must_use]
     pub fn applied_index(&self) -> u64 {
         self.applied_index
     }
 
-    /// Saves a snapshot of everything up to `index`, durably. Entries up to there stay until [`Self::compact_to`],
-    /// unless they are not the ones the snapshot was made of: then all go.
-    ///
-    /// # Errors
-    /// [`MetadataLogError`]; the older snapshot counts then.
+    /// Durably saves a snapshot that ends at `index`. The covered entries remain until [`Self::compact_to`],
+    /// unless the log conflicts with the snapshot and is discarded.
     pub fn save_snapshot(
         &mut self,
         index: u64,
@@ -242,10 +207,7 @@ impl MetadataLog {
         self.drop_conflicting(index, term, now)
     }
 
-    /// Lets entries up to `index` go, which a snapshot must cover, and all snapshots but the newest.
-    ///
-    /// # Errors
-    /// [`MetadataLogError`].
+    /// Deletes the entries up to `index` that the newest snapshot covers, and all older snapshots.
     pub fn compact_to(&mut self, index: u64, now: TimestampMs) -> Result<(), MetadataLogError> {
         let covered = self.snapshots.last().map_or(0, |newest| newest.0);
         let start = offset_of(index.min(covered) + 1, 0)?.min(self.log.log_end_offset());
@@ -260,10 +222,7 @@ impl MetadataLog {
         Ok(())
     }
 
-    /// Entries with `first <= index < end`, up to about `max_bytes` but at least one, if they are still there.
-    ///
-    /// # Errors
-    /// [`MetadataLogError`].
+    /// Reads the available entries in `first..end`, up to about `max_bytes` but at least one.
     pub fn entries(&mut self, first: u64, end: u64, max_bytes: u64) -> Result<Vec<Entry>, MetadataLogError> {
         let mut entries = Vec::new();
         let mut bytes_read = 0;
@@ -287,33 +246,28 @@ impl MetadataLog {
         Ok(entries)
     }
 
-    /// One past the last index.
+    /// The index that follows the last entry.
     #[must_use]
     pub fn end_index(&self) -> u64 {
         self.log.log_end_offset().unsigned_abs()
     }
 
-    /// The first index that is still there.
+    /// The first index that has not been compacted.
     #[must_use]
     pub fn first_index(&self) -> u64 {
         self.log.log_start_offset().unsigned_abs()
     }
 
-    /// Bytes of entries.
     #[must_use]
     pub fn size_bytes(&self) -> u64 {
         self.log.size_bytes()
     }
 
-    /// Ends the use of the log.
-    ///
-    /// # Errors
-    /// The disk's; nothing durable is lost.
     pub fn close(self) -> Result<(), MetadataLogError> {
         Ok(self.log.close()?)
     }
 
-    /// Drops all entries if the log does not have the entry that the snapshot ends with.
+    /// Discards the log unless it contains the snapshot's last included entry.
     fn drop_conflicting(&mut self, index: u64, term: u64, now: TimestampMs) -> Result<(), MetadataLogError> {
         let last = offset_of(index, term)?;
         let matches = last < self.log.log_end_offset()
@@ -334,7 +288,6 @@ fn offset_of(index: u64, term: u64) -> Result<Offset, MetadataLogError> {
     if in_range { Ok(index as Offset) } else { Err(MetadataLogError::OutOfRange { index, term }) }
 }
 
-/// One record in one batch.
 fn batch(index: u64, term: u64, data: &[u8], now: TimestampMs) -> Result<Bytes, MetadataLogError> {
     keyed_batch((index, term), None, data, now)
 }

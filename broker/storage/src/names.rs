@@ -1,65 +1,53 @@
-//! Kafka's names of files and directories (`LogFileUtils`, `UnifiedLog`).
+//! File and directory names. Those without an `.ottla` prefix follow Kafka's `LogFileUtils` and `UnifiedLog`.
 
 use ottla_types::{Offset, TopicPartition};
 
-/// Record batches.
 pub const LOG: &str = ".log";
-/// Offset to position.
 pub const INDEX: &str = ".index";
-/// Timestamp to offset.
 pub const TIME_INDEX: &str = ".timeindex";
-/// Aborted transactions.
 pub const TXN_INDEX: &str = ".txnindex";
-/// Producer state.
+/// The suffix of a producer state snapshot.
 pub const SNAPSHOT: &str = ".snapshot";
-/// Waits for its asynchronous removal.
+/// Marks a segment file that awaits asynchronous removal.
 pub const DELETED: &str = ".deleted";
-/// Half-written output of the log cleaner.
+/// Marks log cleaner output that may be incomplete.
 pub const CLEANED: &str = ".cleaned";
-/// Complete output of the log cleaner, about to take its place.
+/// Marks complete log cleaner output that is being swapped in.
 pub const SWAP: &str = ".swap";
-/// Suffix of a partition's directory that waits for its asynchronous removal.
+/// Marks a partition directory that awaits asynchronous removal.
 pub const DELETE_DIR: &str = "-delete";
-/// Suffix of a partition's directory that is being filled from another data directory.
+/// Marks a partition directory that is being copied from another log directory.
 pub const FUTURE_DIR: &str = "-future";
-/// Suffix of a partition's directory that does not belong here.
+/// Marks a partition directory that was set aside for an administrator.
 pub const STRAY_DIR: &str = "-stray";
-/// Leader epochs and where they start.
 pub const LEADER_EPOCH_CHECKPOINT: &str = "leader-epoch-checkpoint";
-/// The topic's id.
+/// Contains the id of the partition's topic.
 pub const PARTITION_METADATA: &str = "partition.metadata";
-/// Up to where each log is known to be on disk.
 pub const RECOVERY_POINT_CHECKPOINT: &str = "recovery-point-offset-checkpoint";
-/// Each log's start.
 pub const LOG_START_CHECKPOINT: &str = "log-start-offset-checkpoint";
-/// Up to where each log was compacted.
 pub const CLEANER_CHECKPOINT: &str = "cleaner-offset-checkpoint";
-/// Each partition's high watermark.
 pub const HIGH_WATERMARK_CHECKPOINT: &str = "replication-offset-checkpoint";
-/// Identity of a data directory.
 pub const META_PROPERTIES: &str = "meta.properties";
-/// Held while a broker uses a data directory.
+/// Locked while a broker uses the log directory.
 pub const LOCK: &str = ".lock";
-/// Written by a clean shutdown, removed at start.
+/// Written by a clean shutdown and removed at startup.
 pub const CLEAN_SHUTDOWN: &str = ".kafka_cleanshutdown";
-/// The boot of the machine in which the directory was last used.
+/// Contains the kernel boot id under which the log directory was last used.
 pub const BOOT_ID: &str = ".ottla_boot";
-/// Bytes given back when the volume is full.
+/// Preallocated space that is released when the volume fills up.
 pub const RESERVE: &str = ".ottla_reserve";
-/// The replicas that were ever made in the directories of this broker.
+/// Lists the replicas created on this broker.
 pub const MADE: &str = ".ottla_replicas";
 /// The last metadata offset that the broker applied. It is kept outside of [`METADATA_DIR`] to outlive its loss.
 pub const METADATA_APPLIED: &str = ".ottla_metadata_offset";
-/// The metadata log's directory.
 pub const METADATA_DIR: &str = "__cluster_metadata-0";
 
-/// `<20 digits><suffix>`.
 #[must_use]
 pub fn segment_file(base_offset: Offset, suffix: &str) -> String {
     format!("{base_offset:020}{suffix}")
 }
 
-/// The offset in a segment file's name, if it ends in `suffix` and has nothing else.
+/// Parses the base offset from a name produced by [`segment_file`] with the same `suffix`.
 #[must_use]
 pub fn segment_offset(name: &str, suffix: &str) -> Option<Offset> {
     let digits = name.strip_suffix(suffix)?;
@@ -69,7 +57,7 @@ pub fn segment_offset(name: &str, suffix: &str) -> Option<Offset> {
     digits.parse().ok()
 }
 
-/// `topic-0` read back.
+/// Parses a directory name of the form `topic-0`.
 #[must_use]
 pub fn parse_partition_dir(name: &str) -> Option<TopicPartition> {
     let (topic, partition) = name.rsplit_once('-')?;

@@ -1,8 +1,8 @@
-//! One segment: its file of batches and the two sparse indexes beside it.
+//! A log segment: one file of record batches with its offset, time and transaction indexes.
 //!
-//! Invariants: `size_bytes` ends behind a whole batch; index entries name batches below it; files are opened when
-//! needed and given back when cold. What an index says is checked against the batch it points to, so that a damaged
-//! index costs time and never a wrong answer.
+//! `size_bytes` is always a batch boundary, and index entries point below it. Files are opened on demand and
+//! closed when idle. An offset index entry is verified against its batch before use, so a damaged index
+//! causes a rebuild and never a wrong read.
 
 use crate::disk::{Disk, DiskFile};
 use crate::entry_file::{EntryFile, EntryPlace};
@@ -15,12 +15,12 @@ use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// Where a log's files are.
+/// The location of segment files. Segments do not store paths, so their directory can be renamed.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Place<'a> {
     pub(crate) disk: &'a dyn Disk,
     pub(crate) dir: &'a Path,
-    /// What stands behind the files' names: nothing for a segment of the log.
+    /// An extra file name suffix such as `.cleaned`; empty for live segments.
     pub(crate) ending: &'static str,
 }
 
@@ -32,46 +32,43 @@ impl Place<'_> {
     }
 }
 
-/// An open file and its path.
+/// An open file with its path, for error messages.
 pub(crate) type NamedFile = (PathBuf, Arc<dyn DiskFile>);
 
-/// A batch found in a segment.
+/// A batch header and its byte position in the segment.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Found {
     pub(crate) position: u64,
     pub(crate) header: BatchHeader,
 }
 
-/// One segment of a log.
 #[derive(Debug)]
 pub(crate) struct Segment {
     pub(crate) base_offset: Offset,
     pub(crate) size_bytes: u64,
-    /// Wall clock of its creation, or of when it was opened; what the time to roll counts from where records carry no
-    /// timestamps.
+    /// The time of creation or opening, used for `segment.ms` if records have no timestamps.
     pub(crate) created_ms: TimestampMs,
-    /// Wall clock of its last change; its age where records carry no timestamps.
+    /// The time of the last write, used for `retention.ms` if records have no timestamps.
     pub(crate) modified_ms: TimestampMs,
-    /// Timestamp of its first batch, from which the time to roll counts.
+    /// The timestamp of the first batch, from which `segment.ms` is measured.
     pub(crate) first_timestamp: Option<TimestampMs>,
-    /// Largest timestamp and the last offset of its batch; `None` until asked for.
+    /// The largest timestamp and the last offset of its batch, loaded lazily.
     pub(crate) max_timestamp: Option<(TimestampMs, Offset)>,
     pub(crate) offsets: EntryFile<OffsetEntry>,
     pub(crate) times: EntryFile<TimeEntry>,
     pub(crate) aborted: EntryFile<AbortedEntry>,
-    /// Timestamp of the last entry of `times`.
+    /// The timestamp of the last entry in `times`.
     pub(crate) last_time_entry: Option<TimestampMs>,
     pub(crate) bytes_since_entry: u32,
     file: Option<Arc<dyn DiskFile>>,
     used: bool,
-    /// Written since the last sync.
     pub(crate) dirty: bool,
-    /// It has batches but was found without an index.
+    /// True if the segment has batches but its offset index was missing at startup.
     pub(crate) unindexed: bool,
 }
 
 impl Segment {
-    /// A segment as it was found, or a new one (`size_bytes` 0).
+    /// Describes an existing segment file without opening it.
     pub(crate) fn new(base_offset: Offset, size_bytes: u64, modified_ms: TimestampMs) -> Self {
         Self {
             base_offset,
@@ -92,14 +89,13 @@ impl Segment {
         }
     }
 
-    /// Creates the segment's file.
     pub(crate) fn create(place: Place<'_>, base_offset: Offset, now: TimestampMs) -> Result<Self, DiskError> {
         let path = place.file(base_offset, names::LOG);
         let file = place.disk.create(&path).during("create", &path)?;
         Ok(Self { file: Some(file), used: true, dirty: true, ..Self::new(base_offset, 0, now) })
     }
 
-    /// The file of batches, opened if need be.
+    /// The `.log` file, opened on demand.
     pub(crate) fn file(&mut self, place: Place<'_>) -> Result<Arc<dyn DiskFile>, DiskError> {
         self.used = true;
         if let Some(file) = &self.file {
@@ -111,7 +107,7 @@ impl Segment {
         Ok(file)
     }
 
-    /// Writes all slices behind what is there. If that fails nothing of them stays.
+    /// Appends `slices`, rolling back a partial write on failure.
     pub(crate) fn write(
         &mut self,
         place: Place<'_>,
@@ -124,20 +120,20 @@ impl Segment {
             let path = place.file(self.base_offset, names::LOG);
             let cut = file.set_len(self.size_bytes).during("cut a failed write off", &path);
             let error = DiskError::new("append to", path, error);
-            // Being full is no damage, but a torn batch that stays is.
+            // A full disk is recoverable only if the rollback succeeded.
             return Err(cut.err().filter(|_| error.is_full()).unwrap_or(error));
         }
         self.size_bytes += total_bytes;
         Ok(())
     }
 
-    /// Enters a batch that lies at `position` into the indexes. True if their blocks should be written.
+    /// Indexes the batch at `position`. Returns true if the index buffers should be flushed.
     pub(crate) fn index_batch(&mut self, position: u64, batch: &BatchSummary, interval_bytes: u32) -> bool {
         let mut flush_due = false;
         if position == 0 {
             self.first_timestamp = Some(batch.max_timestamp);
         }
-        // A batch that compaction emptied has nobody's time.
+        // A batch emptied by compaction keeps a timestamp that no record has.
         if let Some(max) = &mut self.max_timestamp
             && batch.record_count > 0
             && batch.max_timestamp > max.0
@@ -168,25 +164,25 @@ impl Segment {
         u32::try_from(offset - self.base_offset).unwrap_or(u32::MAX)
     }
 
-    /// Writes the indexes' last entries: nothing more is appended for now.
+    /// Adds the final time index entry and flushes the indexes, on roll or close.
     pub(crate) fn seal(&mut self, place: Place<'_>) -> Result<(), DiskError> {
         self.push_max_timestamp();
         self.flush_indexes(place)
     }
 
-    /// Writes index entries that wait. Times first: they must never lag behind the offsets in the files.
+    /// Writes buffered index entries. The time index is written first: recovery resumes at the last offset
+    /// entry and would miss earlier timestamps.
     pub(crate) fn flush_indexes(&mut self, place: Place<'_>) -> Result<(), DiskError> {
         if !self.times.waits() && !self.offsets.waits() {
             return Ok(());
         }
         self.with_times(place, EntryFile::flush)
             .map_err(|(path, error)| DiskError::new("write", path, error))?;
-        // Kafka's tools want both files or none.
+        // Kafka's tools expect both index files or neither.
         self.with_offsets(place, |index, at| index.ensure(at).and_then(|()| index.flush(at)))
             .map_err(|(path, error)| DiskError::new("write", path, error))
     }
 
-    /// Calls into the offset index with its place.
     pub(crate) fn with_offsets<T>(
         &mut self,
         place: Place<'_>,
@@ -196,7 +192,6 @@ impl Segment {
         call(&mut self.offsets, EntryPlace { disk: place.disk, path: &path }).map_err(|error| (path, error))
     }
 
-    /// Calls into the time index with its place.
     pub(crate) fn with_times<T>(
         &mut self,
         place: Place<'_>,
@@ -206,7 +201,6 @@ impl Segment {
         call(&mut self.times, EntryPlace { disk: place.disk, path: &path }).map_err(|error| (path, error))
     }
 
-    /// Calls into the index of aborted transactions with its place.
     pub(crate) fn with_aborted<T>(
         &mut self,
         place: Place<'_>,
@@ -217,13 +211,13 @@ impl Segment {
         result.during("use", &path)
     }
 
-    /// True if an index has no room for another entry.
+    /// True if another entry would make an index exceed `index_bytes`.
     pub(crate) fn indexes_full(&self, index_bytes: u32) -> bool {
         self.offsets.len_bytes() + 8 > u64::from(index_bytes)
             || self.times.len_bytes() + 12 > u64::from(index_bytes)
     }
 
-    /// Gives back files and memory that were not used since the last call. What waits must have been flushed.
+    /// Releases file handles and buffers that were not used since the previous call.
     pub(crate) fn cool(&mut self) {
         if !std::mem::take(&mut self.used) {
             self.file = None;
@@ -233,7 +227,7 @@ impl Segment {
         self.aborted.cool();
     }
 
-    /// Gives all files back at once.
+    /// Closes all file handles immediately.
     pub(crate) fn release(&mut self) {
         self.used = false;
         self.file = None;
@@ -242,7 +236,7 @@ impl Segment {
         self.aborted.release();
     }
 
-    /// The suffixes of the files it has.
+    /// The suffixes of the files that exist for this segment.
     pub(crate) fn suffixes(&self) -> impl Iterator<Item = &'static str> + use<> {
         let there = [
             (true, names::LOG),
@@ -253,14 +247,13 @@ impl Segment {
         there.into_iter().filter_map(|(exists, suffix)| exists.then_some(suffix))
     }
 
-    /// Gives the indexes' files back at once.
     pub(crate) fn release_indexes(&mut self) {
         self.offsets.release();
         self.times.release();
         self.aborted.release();
     }
 
-    /// The index files that were written since they were last asked for, to be synced.
+    /// The index files written since the previous call, which the caller must sync.
     pub(crate) fn dirty_indexes(&mut self, place: Place<'_>) -> Result<Vec<NamedFile>, DiskError> {
         let open = |(path, error)| DiskError::new("open", path, error);
         let dirty = [

@@ -1,4 +1,4 @@
-//! Finding things in a segment: through its sparse indexes, then from header to header.
+//! Lookups in a segment, which search a sparse index and then scan batch headers, and index repair.
 
 use crate::batch_scan::{BatchScan, Step};
 use crate::disk::read_full_at;
@@ -13,14 +13,12 @@ use ottla_types::{Offset, TimestampMs};
 use std::io;
 use std::path::Path;
 
-/// What the end of a segment looks like.
+/// The result of scanning a segment from its last index entry.
 #[derive(Debug)]
 pub(crate) struct Tail {
-    /// One past the last offset.
     pub(crate) next_offset: Offset,
-    /// The last batch.
     pub(crate) last: Option<Found>,
-    /// Where whole batches end before the file does, and why.
+    /// The position and defect of the first invalid batch.
     pub(crate) bad: Option<(u64, String)>,
 }
 
@@ -46,7 +44,7 @@ impl Segment {
         }
     }
 
-    /// Where the batches below `offset` end. Looks at nothing behind, and takes no index entry for granted.
+    /// The position at which the batches below `offset` end. Later data, which may be torn, is not parsed.
     pub(crate) fn end_of_known(&mut self, place: Place<'_>, offset: Offset) -> Result<u64, ReadError> {
         let relative = self.relative(offset);
         let entry =
@@ -68,7 +66,7 @@ impl Segment {
         Ok(scan.position())
     }
 
-    /// The last boundary between batches in `from..=limit`, and the offset that follows it.
+    /// The last batch boundary in `from..=limit`, and the offset that follows it.
     pub(crate) fn boundary_before(
         &mut self,
         place: Place<'_>,
@@ -94,7 +92,7 @@ impl Segment {
         Ok(boundary)
     }
 
-    /// Largest timestamp in the segment and the last offset of its batch; (-1, ..) if there is none.
+    /// The largest timestamp in the segment (-1 if none) and the last offset of its batch.
     pub(crate) fn max_timestamp(
         &mut self,
         place: Place<'_>,
@@ -107,7 +105,7 @@ impl Segment {
         let indexed =
             last.map(|entry| (entry.timestamp, self.base_offset + i64::from(entry.relative_offset)));
         let max = match indexed {
-            // The age of a segment decides over its life: the index must be right.
+            // Retention deletes data based on this value, so the index entry is verified first.
             Some((timestamp, offset)) if self.has_batch(place, timestamp, offset, interval_bytes)? => {
                 (timestamp, offset)
             }
@@ -120,7 +118,7 @@ impl Segment {
         Ok(max)
     }
 
-    /// True if a batch that ends at `last_offset` has this largest timestamp.
+    /// True if the batch that ends at `last_offset` has `timestamp` as its maximum.
     fn has_batch(
         &mut self,
         place: Place<'_>,
@@ -134,7 +132,7 @@ impl Segment {
         }))
     }
 
-    /// The first batch that holds a timestamp of at least `target`, looked for from where the time index says.
+    /// The first batch at or after offset `from` whose maximum timestamp is at least `target`.
     pub(crate) fn find_timestamp(
         &mut self,
         place: Place<'_>,
@@ -160,14 +158,13 @@ impl Segment {
         Ok(None)
     }
 
-    /// The batch that begins at `position`.
     pub(crate) fn batch_at(&mut self, place: Place<'_>, position: u64) -> Result<Option<Found>, ReadError> {
         let path = place.file(self.base_offset, names::LOG);
         let file = self.file(place)?;
         next_batch(&mut BatchScan::new(&*file, position, self.size_bytes, self.base_offset), &path)
     }
 
-    /// The whole batch at `position`; `None` if it is not there.
+    /// Reads the batch at `position`; `None` if it is incomplete or malformed.
     pub(crate) fn read_batch(
         &mut self,
         place: Place<'_>,
@@ -181,7 +178,7 @@ impl Segment {
         Ok(RecordBatch::new(&Bytes::from(bytes)).ok())
     }
 
-    /// Reads the part behind the last index entry, and takes the segment's state from it and from the indexes.
+    /// Restores the in-memory state from the indexes and the batches after the last index entry.
     pub(crate) fn load_tail(&mut self, place: Place<'_>, interval_bytes: u32) -> Result<Tail, DiskError> {
         let start = match self.last_valid_entry(place)? {
             Some(entry) => u64::from(entry.position),
@@ -220,7 +217,7 @@ impl Segment {
         Ok(tail)
     }
 
-    /// A batch that the index has already.
+    /// Accounts for the batch that the last index entry points to.
     fn adopt_indexed(&mut self, header: &BatchHeader) {
         self.bytes_since_entry = header.total_bytes() as u32;
         if header.record_count > 0 && self.max_timestamp.is_none_or(|max| header.max_timestamp > max.0) {
@@ -228,7 +225,6 @@ impl Segment {
         }
     }
 
-    /// The timestamp of its first batch.
     pub(crate) fn read_first_timestamp(
         &mut self,
         place: Place<'_>,
@@ -241,7 +237,6 @@ impl Segment {
         }
     }
 
-    /// Makes both indexes anew from the batches.
     pub(crate) fn rebuild_indexes(&mut self, place: Place<'_>, interval_bytes: u32) -> Result<(), ReadError> {
         tracing::info!(dir = %place.dir.display(), base_offset = self.base_offset, "rebuilding the segment's indexes");
         self.forget_indexes(place)?;
@@ -256,7 +251,7 @@ impl Segment {
         Ok(self.seal(place)?)
     }
 
-    /// Empties the indexes and all that was derived from them.
+    /// Empties the offset and time indexes and resets the state derived from them.
     pub(crate) fn forget_indexes(&mut self, place: Place<'_>) -> Result<(), DiskError> {
         let disk_error = |(path, error)| DiskError::new("truncate", path, error);
         self.with_offsets(place, |index, at| index.truncate(at, 0)).map_err(disk_error)?;
@@ -268,7 +263,7 @@ impl Segment {
         Ok(())
     }
 
-    /// Durably cuts everything from `position` on, where a batch ends and `next_offset` would follow.
+    /// Durably truncates the segment at `position`, the batch boundary before `next_offset`.
     pub(crate) fn truncate(
         &mut self,
         place: Place<'_>,
@@ -278,7 +273,7 @@ impl Segment {
     ) -> Result<(), DiskError> {
         let path = place.file(self.base_offset, names::LOG);
         let file = self.file(place)?;
-        // Durably: what is cut off must not come back between batches that are written in its place.
+        // Without the sync, a power loss could mix the old batches with those that overwrite them.
         file.set_len(position).and_then(|()| file.sync_data()).during("truncate", &path)?;
         self.size_bytes = position;
         self.dirty = true;
@@ -286,7 +281,7 @@ impl Segment {
         self.load_tail(place, interval_bytes).map(drop)
     }
 
-    /// Drops index entries for what lies at or behind `position` and `next_offset`.
+    /// Drops index entries at or after `position` and `next_offset`.
     pub(crate) fn cut_indexes(
         &mut self,
         place: Place<'_>,
@@ -311,7 +306,7 @@ impl Segment {
         }
     }
 
-    /// Takes the largest timestamp from the time index and cuts entries off that point behind the segment's end.
+    /// Restores the largest timestamp from the last time index entry.
     fn restore_times(&mut self, place: Place<'_>) -> Result<(), DiskError> {
         let last = self.with_times(place, EntryFile::last);
         let last = last.map_err(|(path, error)| DiskError::new("read", path, error))?;
@@ -324,7 +319,7 @@ impl Segment {
         Ok(())
     }
 
-    /// The last offset entry, if it points to a batch that ends at its offset.
+    /// The last offset index entry, if it matches the batch that it points to.
     fn last_valid_entry(&mut self, place: Place<'_>) -> Result<Option<OffsetEntry>, DiskError> {
         let Ok(Some(entry)) = self.with_offsets(place, EntryFile::last) else { return Ok(None) };
         Ok((entry.position > 0 && self.is_valid(place, entry)?).then_some(entry))
@@ -341,7 +336,7 @@ impl Segment {
         })
     }
 
-    /// Where to start looking: at the last entry for which `is_before` holds, or at 0.
+    /// The position of the last index entry that satisfies `is_before`, or 0. Rebuilds a damaged index.
     fn start_from(
         &mut self,
         place: Place<'_>,
@@ -362,7 +357,7 @@ impl Segment {
     }
 }
 
-/// The next batch of a scan of the segment at `path`.
+/// Advances `scan`, reporting an invalid batch as corruption of `path`.
 pub(crate) fn next_batch(scan: &mut BatchScan<'_>, path: &Path) -> Result<Option<Found>, ReadError> {
     match scan.step() {
         Ok(Step::Batch { position, header }) => Ok(Some(Found { position, header })),
@@ -374,7 +369,7 @@ pub(crate) fn next_batch(scan: &mut BatchScan<'_>, path: &Path) -> Result<Option
     }
 }
 
-/// Errors that come from the index file itself being gone or too short.
+/// True if the index file is missing or too short, which a rebuild repairs.
 fn is_index_damage(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::UnexpectedEof)
 }

@@ -1,14 +1,12 @@
-//! A disk in memory that crashes, tears, fails and fills up on demand. Everything it does follows from its seed.
+//! A deterministic in-memory disk with fault injection. It guarantees no more than [`Disk`] requires:
+//! - in [`SimDisk::crash_machine`] each unsynced sector survives or not, depending on the seed, and a file
+//!   that grew may keep its new length with zeros in place of lost data;
+//! - directory changes form one journal per [`SimDisk::mount`], as in ext4 and XFS, and a crash keeps a
+//!   prefix that includes everything covered by `sync_dir`;
+//! - [`SimDisk::crash_process`] loses only the tail of a write in progress.
 //!
-//! What it promises is what [`Disk`] promises, and no more:
-//! - `sync_data` makes a file's content survive [`SimDisk::crash_machine`]; of what was written since, each sector
-//!   survives or not, as the seed says; a file that grew may keep its new length with zeros where content was lost;
-//! - changes of directories form one journal, as in ext4 and XFS: a crash keeps a prefix of it, which holds at least
-//!   what `sync_dir` was called for; below each [`SimDisk::mount`] is a file system with a journal of its own;
-//! - the end of the process ([`SimDisk::crash_process`]) loses nothing but the end of a write that was under way.
-//!
-//! [`SimDisk::crash_at`] makes the disk stop at a certain operation: it is done in part, and everything after it fails
-//! until a crash is chosen.
+//! [`SimDisk::crash_at`] stops the disk partway through a chosen operation. All calls then fail until one of
+//! the two crashes is applied.
 
 mod file;
 mod state;
@@ -21,55 +19,54 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// A disk in memory.
+/// A handle to a simulated disk. Clones share the same state.
 #[derive(Debug, Clone)]
 pub struct SimDisk {
     state: Arc<Mutex<State>>,
 }
 
 impl SimDisk {
-    /// An empty disk whose accidents follow from `seed`.
+    /// An empty disk whose random faults are determined by `seed`.
     #[must_use]
     pub fn new(seed: u64) -> Self {
         Self { state: Arc::new(Mutex::new(State::new(seed))) }
     }
 
-    /// Another disk with the same content and the same accidents to come.
+    /// An independent disk with the same content and random state.
     #[must_use]
     pub fn copy(&self) -> Self {
         Self { state: Arc::new(Mutex::new(self.state.lock().clone())) }
     }
 
-    /// Makes the directory `root`, durably, with a file system of its own in it: what a crash keeps of it has nothing to do
-    /// with what it keeps elsewhere, and nothing can be renamed from one to the other. Not within another one.
+    /// Mounts a separate file system at `root`. It has its own journal, and renames cannot cross it. Mounts
+    /// must not be nested.
     pub fn mount(&self, root: &Path) {
         self.state.lock().mount(root);
     }
 
-    /// Operations that changed something, or tried to, so far.
+    /// The number of mutating operations attempted so far.
     #[must_use]
     pub fn operations(&self) -> u64 {
         self.state.lock().operations
     }
 
-    /// Stops the disk at the given operation, counted as by [`Self::operations`] from now on (0 is the next one).
+    /// Stops the disk after `operation` more mutating operations; 0 interrupts the next one.
     pub fn crash_at(&self, operation: u64) {
         let mut state = self.state.lock();
         state.stop_at = Some(state.operations + operation);
     }
 
-    /// True once the disk has stopped.
     #[must_use]
     pub fn has_stopped(&self) -> bool {
         self.state.lock().stopped
     }
 
-    /// The process ended: the disk goes on with everything it was given. Open files and locks are gone.
+    /// Simulates a process crash: written data survives, while open files and locks become invalid.
     pub fn crash_process(&self) {
         self.state.lock().restart();
     }
 
-    /// The machine ended: the disk goes on with what was synced and, by chance, some of the rest.
+    /// Simulates a power loss: synced data and a random part of the rest survive.
     pub fn crash_machine(&self) {
         let mut state = self.state.lock();
         state.lose_unsynced();
@@ -81,8 +78,8 @@ impl SimDisk {
         std::mem::replace(&mut self.state.lock().is_out_of_descriptors, exhausted)
     }
 
-    /// From now on every sync fails (or works again). As on Linux, the pages of a failed sync stay readable and count
-    /// as clean: a later sync succeeds without writing them.
+    /// Makes syncs fail or work again. As on Linux, the pages of a failed sync stay readable but are marked
+    /// clean, so a later sync succeeds without writing them.
     pub fn fail_syncs(&self, fail: bool) {
         self.state.lock().fail_syncs = fail;
     }
@@ -94,26 +91,22 @@ impl SimDisk {
         state.fail_syncs || state.is_out_of_descriptors
     }
 
-    /// From now on everything below `path` fails with an IO error.
+    /// Makes all operations under `path` fail with `EIO`.
     pub fn fail_path(&self, path: &Path) {
         self.state.lock().failing = Some(path.to_owned());
     }
 
-    /// Limits the disk to so many bytes of file content.
+    /// Limits the total size of all files.
     pub fn set_capacity(&self, capacity_bytes: u64) {
         self.state.lock().capacity_bytes = capacity_bytes;
     }
 
-    /// Bytes of file content.
     #[must_use]
     pub fn used_bytes(&self) -> u64 {
         self.state.lock().used_bytes()
     }
 
-    /// Flips a bit of a file, synced or not.
-    ///
-    /// # Errors
-    /// `NotFound`.
+    /// Flips a bit in both the cached and the durable content of a file.
     pub fn flip_bit(&self, path: &Path, position: u64, bit: u8) -> io::Result<()> {
         self.state.lock().flip_bit(path, position, bit)
     }

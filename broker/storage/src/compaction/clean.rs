@@ -1,4 +1,4 @@
-//! One pass over one log.
+//! One cleaning pass over one log.
 
 use super::fate::Rules;
 use super::filter::{Counts, Filter, Kept, decoded, read_marker, unreadable};
@@ -14,60 +14,49 @@ use ottla_records::{BatchError, BatchHeader, RecordRefs};
 use ottla_types::{Offset, TimestampMs};
 use parking_lot::Mutex;
 
-/// How a pass is to be done.
+/// The bounds and resources of a cleaning pass.
 #[derive(Debug, Clone, Copy)]
 pub struct CleanOptions {
-    /// The log's high watermark: what is above is not committed.
     pub high_watermark: Offset,
-    /// Every replica has what is below: tombstones from here on must stay.
+    /// All replicas have the records below this offset. Tombstones at or above it are retained.
     pub replicated_offset: Offset,
-    /// Wall clock.
     pub now: TimestampMs,
-    /// Memory for keys.
+    /// The memory limit of the key map.
     pub key_bytes: usize,
-    /// How full that memory may get, up to 0.95.
+    /// The maximum load factor of the key map, capped at 0.95.
     pub load_factor: f64,
-    /// Memory for reading and as much again for writing; a batch that is larger takes more.
+    /// The size of the read buffer and of the write buffer. Each grows to fit a larger batch.
     pub buffer_bytes: usize,
-    /// A secret.
     pub hash_key: HashKey,
 }
 
-/// What a pass did.
+/// Statistics of a completed cleaning pass.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct CleanReport {
-    /// Where the pass began to collect keys.
     pub first_dirty_offset: Offset,
-    /// Where it ended: the next pass begins here.
+    /// The first dirty offset of the next pass.
     pub end_offset: Offset,
-    /// Bytes of segments that were read for their keys.
+    /// Bytes read to build the key map.
     pub key_bytes_read: u64,
-    /// Bytes of segments that were read to be rewritten.
+    /// Bytes read to rewrite segments.
     pub read_bytes: u64,
-    /// Bytes of the segments that took their place.
     pub written_bytes: u64,
-    /// Records in what was rewritten.
     pub records_seen: u64,
-    /// Records that are left of them.
     pub records_kept: u64,
-    /// Segments before.
     pub segments_before: usize,
-    /// Segments after.
     pub segments_after: usize,
-    /// Share of the memory for keys that was used.
+    /// The fraction of the key map's memory limit that was used.
     pub buffer_utilization: f64,
-    /// Share of the records whose keys fit: below 1 another pass is needed.
+    /// False if the key map filled up and another pass is needed.
     pub complete: bool,
 }
 
-/// What a pass asks after each piece: how many bytes were read or written. It may wait; false ends the pass.
+/// Called with the size of each read or write. It may sleep to limit the rate, or return false to stop the
+/// pass.
 pub type GoOn<'a> = &'a dyn Fn(u64) -> bool;
 
-/// Cleans the log up to where memory suffices. `None` if there is nothing to clean. Blocks; the log is locked only
-/// to plan and to replace segments.
-///
-/// # Errors
-/// [`CleanError`].
+/// Compacts as much of the log as the key map allows; `None` if nothing is dirty. The log is locked only to
+/// plan the pass and to swap segments.
 pub fn clean(
     log: &Mutex<Log>,
     options: &CleanOptions,
@@ -75,7 +64,7 @@ pub fn clean(
 ) -> Result<Option<CleanReport>, CleanError> {
     let planned = log.lock().clean_plan(options.high_watermark, options.now)?;
     let Some(plan) = planned else { return Ok(None) };
-    // What replaces an older record must be as safe as that one was.
+    // A record must be durable before the older records that it supersedes are removed.
     sync_through(log, plan.standing.end_offset)?;
     let pass = Pass { log, plan: &plan, options, go_on };
     pass.run().map(Some).map_err(|error| {
@@ -140,7 +129,7 @@ impl Pass<'_> {
         Ok(BatchReader::new(file, path, source.size_bytes, source.base_offset, window))
     }
 
-    /// The first part: the keys of what is dirty.
+    /// Phase one: maps each key in the dirty range to its latest offset.
     fn collect_keys(&self, report: &mut CleanReport) -> Result<KeyMap, CleanError> {
         let from = self.plan.standing.first_dirty_offset;
         let room = Room { bytes: self.options.key_bytes, load_factor: self.options.load_factor };
@@ -167,7 +156,7 @@ impl Pass<'_> {
         Ok(map)
     }
 
-    /// The second part: one segment of what survives of a group.
+    /// Phase two: copies the retained records of `group` into one new segment.
     fn rewrite(
         &self,
         group: &[Source],
@@ -206,7 +195,7 @@ impl Pass<'_> {
         output.finish(&std::mem::take(&mut filter.aborted))
     }
 
-    /// A full volume is for producers and for deletions, not for copies.
+    /// Refuses to start a copy that could fill the volume and block producers.
     fn check_room(&self, group: &[Source]) -> Result<(), CleanError> {
         let needed_bytes = group.iter().map(|source| source.size_bytes).sum::<u64>() + 2 * RESERVE_BYTES;
         let (free_bytes, _) =
@@ -215,10 +204,10 @@ impl Pass<'_> {
     }
 }
 
-/// Room that is left to others.
+/// Twice this much space must remain free after the copy.
 const RESERVE_BYTES: u64 = 8 << 20;
 
-/// Notes the keys of a batch; false if there is no room for one of them.
+/// Adds a batch's keys to the map. Returns false if the map is full.
 fn note_keys(
     map: &mut KeyMap,
     transactions: &mut Transactions,
@@ -249,7 +238,7 @@ fn note_keys(
 }
 
 impl CleanPlan {
-    /// Removes what a pass that ended early left; opening the log would do it too.
+    /// Removes the output of a failed pass. Recovery removes any files that remain.
     fn discard_outputs(&self) {
         for source in &self.sources {
             if let Err(error) = discard(&*self.disk, &self.dir, source.base_offset) {

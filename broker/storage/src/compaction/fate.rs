@@ -1,34 +1,30 @@
-//! Which records and batches survive (`Cleaner.shouldRetainRecord`, `checkBatchRetention`). Pure.
+//! Decides which records and batches compaction retains (Kafka's `Cleaner.shouldRetainRecord`).
 
 use super::key_map::{HashedKey, KeyMap};
 use ottla_records::{BatchHeader, RecordRef};
 use ottla_types::{Offset, ProducerEpoch, ProducerId, TimestampMs};
 use std::collections::BTreeMap;
 
-/// The last that is known of a producer: the batch that must stay so that its sequence or its epoch is not forgotten.
+/// Identifies the batch that compaction must retain to preserve a producer's sequence or epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct LastBatch {
-    /// Last offset of its newest batch of records, if one is known.
+    /// The last offset of the producer's latest data batch, if known.
     pub(crate) last_offset: Option<Offset>,
-    /// Its epoch.
     pub(crate) epoch: ProducerEpoch,
 }
 
-/// What decides.
 #[derive(Debug)]
 pub(crate) struct Rules<'a> {
-    /// The latest offset of each key.
+    /// The latest offset of each key in the dirty range.
     pub(crate) latest: &'a KeyMap,
-    /// Producers that are known.
     pub(crate) producers: &'a BTreeMap<ProducerId, LastBatch>,
-    /// Every replica has what is below: tombstones and markers from here on must stay.
+    /// All replicas have the records below this offset. Tombstones and markers at or above it are retained.
     pub(crate) replicated_offset: Offset,
-    /// Wall clock.
     pub(crate) now: TimestampMs,
 }
 
 impl Rules<'_> {
-    /// True if the record, with its key's hash, stays. `tombstones_may_go` is what [`Self::tombstones_may_go`] says of its batch.
+    /// True if the record is retained. The last argument is [`Self::tombstones_may_go`] for its batch.
     pub(crate) fn keeps(
         &self,
         header: &BatchHeader,
@@ -39,20 +35,19 @@ impl Rules<'_> {
         if offset >= self.latest.next_offset() {
             return true;
         }
-        // Without a key it belongs to nothing that could be asked for.
+        // Compaction discards records without a key, as in Kafka.
         let Some(key) = key else { return false };
         self.latest.get(key).is_none_or(|latest| offset >= latest)
             && (record.value.is_some() || !tombstones_may_go)
     }
 
-    /// True if the tombstones and markers in a batch have stayed for `delete.retention.ms` since they were first
-    /// cleaned, and every replica has them.
+    /// True if the batch's delete horizon has passed and all replicas have the batch.
     pub(crate) fn tombstones_may_go(&self, header: &BatchHeader) -> bool {
         header.delete_horizon_ms().is_some_and(|horizon| self.now >= horizon)
             && header.last_offset() < self.replicated_offset
     }
 
-    /// True if the producer's state is read off this batch: it stays, even without records.
+    /// True if the producer's state is rebuilt from this batch, which is then retained even if empty.
     pub(crate) fn is_last_of_producer(&self, header: &BatchHeader) -> bool {
         if !header.has_producer() {
             return false;

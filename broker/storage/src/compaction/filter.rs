@@ -1,4 +1,4 @@
-//! What becomes of one batch: copied, rewritten with fewer records, emptied or left out.
+//! Filters one batch, which is copied, rewritten with fewer records, emptied or dropped.
 
 use super::fate::Rules;
 use super::transactions::{Ended, Transactions};
@@ -13,38 +13,33 @@ use ottla_records::{
 use ottla_types::TimestampMs;
 use std::borrow::Cow;
 
-/// What was done with a batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kept {
-    /// Nothing of it is left.
     Nothing,
-    /// The batch with this header was appended to the output.
+    /// A batch with this header was appended to the output.
     Batch(BatchHeader),
 }
 
-/// Counts of records.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Counts {
     pub(super) seen: u64,
     pub(super) kept: u64,
 }
 
-/// The state of one pass over the log.
+/// The filtering state that spans all segments of a pass.
 pub(super) struct Filter<'a> {
     pub(super) rules: Rules<'a>,
     pub(super) transactions: Transactions,
-    /// `delete.retention.ms` from now.
+    /// The delete horizon for tombstones that this pass cleans for the first time.
     pub(super) horizon: TimestampMs,
     pub(super) counts: Counts,
-    /// Aborted transactions that the current output's index must name.
+    /// Entries for the transaction index of the current output segment.
     pub(super) aborted: Vec<AbortedEntry>,
 }
 
 impl Filter<'_> {
-    /// Appends to `out` what is to be kept of a batch. `must_stay` keeps the batch even if no record of it stays.
-    ///
-    /// # Errors
-    /// If its records cannot be read or written.
+    /// Appends the retained part of a batch to `out`. With `must_stay`, the header is retained even if no
+    /// record is.
     pub(super) fn apply(
         &mut self,
         header: &BatchHeader,
@@ -53,7 +48,7 @@ impl Filter<'_> {
         out: &mut Vec<u8>,
     ) -> Result<Kept, BatchError> {
         let may_go = self.rules.tombstones_may_go(header);
-        // A marker whose transaction is gone, or a batch of an aborted one.
+        // Aborted batches are obsolete, and so are markers whose transaction has no batches left.
         let is_useless = if header.is_control() {
             self.is_empty_marker(header, bytes)
         } else {
@@ -104,24 +99,23 @@ impl Filter<'_> {
     }
 }
 
-/// How a marker's transaction ended; `None` for any other control batch, and for one that was emptied.
+/// The transaction marker in a batch; `None` for other control batches and for emptied ones.
 pub(super) fn read_marker(bytes: &[u8]) -> Option<Marker> {
     let batch = RecordBatch::new(&Bytes::copy_from_slice(bytes)).ok()?;
     marker_of(&batch).map(|(marker, _)| marker)
 }
 
-/// A batch's records without their codec.
+/// The decompressed record data of a batch.
 pub(super) fn decoded<'a>(header: &BatchHeader, bytes: &'a [u8]) -> Result<Cow<'a, [u8]>, BatchError> {
     let body = &bytes[HEADER_BYTES..];
     Ok(match header.compression() {
         Compression::None => Cow::Borrowed(body),
-        // Nothing was compressed into nothing.
+        // An emptied batch has no compressed stream to decode.
         _ if header.record_count == 0 => Cow::Borrowed(&[]),
         codec => codec.decompress(body, MAX_DECOMPRESSED_BYTES)?.into(),
     })
 }
 
-/// Damage that [`Filter::apply`] found, as an error of the pass.
 pub(super) fn unreadable(error: &BatchError, path: &std::path::Path, position: u64) -> CleanError {
     CleanError::Corrupt { path: path.to_owned(), position, reason: error.to_string() }
 }

@@ -1,23 +1,20 @@
-//! Which segments become one (`Cleaner.groupSegmentsBySize`). Pure.
+//! Chooses which segments are merged (Kafka's `Cleaner.groupSegmentsBySize`).
 
 use ottla_types::Offset;
 use std::ops::Range;
 
-/// A segment, as far as grouping goes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Sizes {
-    /// Its first offset.
     pub(crate) base_offset: Offset,
-    /// The first offset of the next one.
+    /// The base offset of the next segment.
     pub(crate) end_offset: Offset,
-    /// Bytes of batches.
     pub(crate) log_bytes: u64,
-    /// Bytes of its larger index.
+    /// The size of the larger of the offset and time indexes.
     pub(crate) index_bytes: u64,
 }
 
-/// Neighbours that together stay below `segment_bytes` and `index_bytes`, and whose offsets an index can hold.
-/// Ranges of `segments`, in order, without gaps.
+/// Partitions `segments` into consecutive ranges that fit `segment_bytes`, `index_bytes` and the 31-bit
+/// relative offsets of an index.
 pub(crate) fn group(segments: &[Sizes], segment_bytes: u64, index_bytes: u64) -> Vec<Range<usize>> {
     let mut groups = Vec::new();
     let mut start = 0;

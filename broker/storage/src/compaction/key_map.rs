@@ -1,43 +1,39 @@
-//! The latest offset of each key, in bounded memory.
+//! Maps each key to its latest offset in bounded memory (Kafka's `OffsetMap`).
 //!
-//! Keys are kept as 96 bits of a keyed hash (SipHash-1-3 with 128 bits), sixteen bytes for each key with its offset. Two
-//! keys are taken for one with a probability of about n^2 / 2^97: for a hundred million keys less than 10^-13. The hash's
-//! key is the caller's secret, so that nobody can choose keys that collide.
+//! An entry takes 16 bytes: a relative offset and 96 bits of SipHash-1-3. The collision probability is about
+//! n^2 / 2^97, below 10^-13 for a hundred million keys. The hash key is secret, so producers cannot craft
+//! collisions.
 //!
-//! When the map is full the pass ends there, and the next one goes on: the memory bounds the pass, never the log.
+//! A full map ends the pass and the next pass continues from there, so memory never limits the size of a log.
 
 use ottla_records::{BatchError, RecordRef, RecordRefs};
 use ottla_types::Offset;
 use siphasher::sip128::{Hasher128, SipHasher13};
 use std::hash::Hasher;
 
-/// Bytes of memory for each key.
 const SLOT_BYTES: usize = 16;
-/// Parts of the map, each of which grows by itself: little is held twice while one does.
+/// Shards grow independently, which keeps the extra memory of a resize small.
 const SHARDS: usize = 256;
-/// Slots of a part at first.
 const FIRST_SLOTS: usize = 64;
-/// With less memory there is one part, of its full size.
+/// Below this memory limit the map is a single shard allocated in full.
 const LEAST_SHARDED_BYTES: usize = 1 << 20;
 
-/// A secret for the hash.
+/// The SipHash key, which must be unpredictable to producers.
 pub type HashKey = (u64, u64);
 
-/// Keys that are looked up together: their slots come from memory at the same time, not one after the other.
+/// The number of keys whose slots are prefetched together.
 const TOGETHER: usize = 32;
 
-/// What is kept of a key: three words of its hash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct HashedKey([u32; 3]);
 
-/// Three words of hash, and the offset less the map's first one plus 1 (0: free).
+/// Three hash words and `offset - first_offset + 1`, where 0 marks a free slot.
 type Slot = [u32; 4];
 
-/// Keys and their latest offsets.
 #[derive(Debug)]
 pub(crate) struct KeyMap {
     shards: Vec<Shard>,
-    /// Slots of all shards together, and how many there may be.
+    /// The number of slots allocated across all shards.
     slots: usize,
     max_slots: usize,
     load_factor: f64,
@@ -46,24 +42,21 @@ pub(crate) struct KeyMap {
     next_offset: Offset,
 }
 
-/// One part: linear probing, never full.
+/// A linear-probing table that always has a free slot.
 #[derive(Debug)]
 struct Shard {
     slots: Vec<Slot>,
     len: usize,
 }
 
-/// How much a map may hold.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Room {
-    /// Memory.
     pub(crate) bytes: usize,
-    /// Share of the slots that may be taken.
     pub(crate) load_factor: f64,
 }
 
 impl KeyMap {
-    /// An empty map for records from `first_offset` on.
+    /// An empty map for records at or above `first_offset`.
     pub(crate) fn new(first_offset: Offset, room: Room, hash_key: HashKey) -> Self {
         let max_slots = (room.bytes / SLOT_BYTES).max(16);
         let (count, each) =
@@ -74,22 +67,21 @@ impl KeyMap {
         Self { shards, slots: count * each, max_slots, load_factor, hash_key, first_offset, next_offset }
     }
 
-    /// Every record below was taken into account.
+    /// The exclusive end of the offset range that the map covers.
     pub(crate) fn next_offset(&self) -> Offset {
         self.next_offset
     }
 
-    /// Notes that all records below were taken into account.
+    /// Extends the covered range to `next_offset`.
     pub(crate) fn covers(&mut self, next_offset: Offset) {
         self.next_offset = self.next_offset.max(next_offset);
     }
 
-    /// Share of the memory it may have that holds keys.
+    /// The fraction of the memory limit that is occupied.
     pub(crate) fn utilization(&self) -> f64 {
         self.shards.iter().map(|shard| shard.len).sum::<usize>() as f64 / self.max_slots as f64
     }
 
-    /// A key as this map knows it.
     pub(crate) fn hash(&self, key: &[u8]) -> HashedKey {
         let mut hasher = SipHasher13::new_with_keys(self.hash_key.0, self.hash_key.1);
         hasher.write(key);
@@ -97,12 +89,9 @@ impl KeyMap {
         HashedKey([(hash.h1 >> 32) as u32, hash.h1 as u32, hash.h2 as u32])
     }
 
-    /// Takes the next records into `some`, with what this map knows their keys as; false if none are left. Their slots
-    /// are read already: most of the time of a look-up is waiting for memory, and reads that do not depend on each
-    /// other wait at the same time.
-    ///
-    /// # Errors
-    /// If a record cannot be read.
+    /// Replaces `some` with the next records and their hashed keys; returns false if none are left. Lookups
+    /// are dominated by cache misses, so the slots are touched here with independent loads that the CPU
+    /// overlaps.
     pub(crate) fn take_some<'a>(
         &self,
         records: &mut RecordRefs<'a>,
@@ -122,7 +111,8 @@ impl KeyMap {
         Ok(!some.is_empty())
     }
 
-    /// Notes a key's record; records come in the order of their offsets. False if there is no room: nothing was noted.
+    /// Records a key's latest offset; offsets must increase. Returns false, changing nothing, if the map is
+    /// full.
     pub(crate) fn put(&mut self, HashedKey(words): HashedKey, offset: Offset) -> bool {
         let Ok(place) = u32::try_from(offset - self.first_offset + 1) else { return false };
         let at = shard_of(words, self.shards.len());
@@ -141,7 +131,6 @@ impl KeyMap {
         true
     }
 
-    /// The offset of the key's latest record, if it has one here.
     pub(crate) fn get(&self, HashedKey(words): HashedKey) -> Option<Offset> {
         let shard = &self.shards[shard_of(words, self.shards.len())];
         match shard.slots[shard.find(words)][3] {
@@ -150,11 +139,11 @@ impl KeyMap {
         }
     }
 
-    /// Makes a shard half as large again; false if the memory does not allow it.
+    /// Grows a shard by half. Returns false if that would exceed the memory limit.
     fn grow(&mut self, at: usize) -> bool {
         let old = self.shards[at].slots.len();
         let new = old + old / 2;
-        // While it grows it is there twice.
+        // The old and the new table coexist during the resize.
         if self.slots + new > self.max_slots {
             return false;
         }
@@ -164,7 +153,7 @@ impl KeyMap {
     }
 }
 
-/// By the last word, of which the slot's place in its shard takes no bit.
+/// Selects by the last hash word, which is independent of the slot index within the shard.
 fn shard_of(words: [u32; 3], shards: usize) -> usize {
     if shards == 1 { 0 } else { words[2] as usize % SHARDS }
 }
@@ -174,13 +163,13 @@ impl Shard {
         (self.len + 1) as f64 > self.slots.len() as f64 * load_factor
     }
 
-    /// Where a hash's slot would be if nothing else was there.
+    /// The slot at which probing starts.
     fn place(&self, words: [u32; 3]) -> usize {
         let hash = u64::from(words[0]) << 32 | u64::from(words[1]);
         ((u128::from(hash) * self.slots.len() as u128) >> 64) as usize
     }
 
-    /// The hash's slot, or the free one where it belongs. There is always a free one.
+    /// The slot that holds the hash, or the free slot where it would be inserted.
     fn find(&self, words: [u32; 3]) -> usize {
         let mut index = self.place(words);
         loop {

@@ -1,20 +1,20 @@
-//! Compaction: a log is rewritten so that of each key only the latest record is left (`LogCleaner`, `Cleaner`).
+//! Log compaction, which retains only the latest record of each key (Kafka's `Cleaner`).
 //!
-//! A pass has two parts. First the keys of the records that were never cleaned go into a map of bounded size, up to
-//! where it is full. Then every segment up to there is read again, from the log's start, and what survives goes to new
-//! segments, several small ones into one. Each takes the place of its sources at once, before the next one is begun.
-//! Where the pass ended is noted last, so that a pass that was cut short is done again and never half believed.
+//! A pass first maps the keys of the dirty range to their latest offsets, until the map is full. It then
+//! copies the retained records, from the log start up to that point, into new segments, merging small ones.
+//! Each new segment is swapped in before the next is started. The cleaner checkpoint is written last, so an
+//! interrupted pass is repeated.
 //!
-//! The log is locked to plan and to replace, never while something is read or written. What happens to it meanwhile
-//! is found out when a segment is to be replaced: truncated or gone, the pass ends there.
+//! The log is not locked while records are copied. A concurrent truncation or deletion is detected at the
+//! swap and ends the pass.
 //!
 //! Invariants:
-//! - the active segment, and whatever may still be cut off (not committed, not synced), is never touched;
-//! - every record that is left keeps its offset; a segment's last batch stays, without records if need be, so that it
-//!   still reaches to the next segment;
-//! - a producer's last batch stays, without records if need be;
-//! - tombstones and markers stay until their delete horizon (KIP-534) has passed and every replica has them;
-//! - the new segment is on disk before it is named, and named before the old ones are gone.
+//! - the active segment and uncommitted or unsynced records are never modified;
+//! - retained records keep their offsets;
+//! - the last batch of an output segment and of each producer is retained, even if empty;
+//! - tombstones and markers are retained until their delete horizon (KIP-534) has passed and all replicas
+//!   have them;
+//! - a new segment is synced before it is renamed, and renamed before its sources are deleted.
 
 mod clean;
 mod fate;
@@ -38,48 +38,31 @@ use crate::error::{DiskError, LogError};
 use ottla_types::{ErrorCode, limits};
 use std::path::PathBuf;
 
-/// A batch that decompresses to more cannot be cleaned.
+/// A batch that decompresses to more than this cannot be cleaned.
 const MAX_DECOMPRESSED_BYTES: usize = limits::DECOMPRESSED_BATCH_BYTES;
 
-/// Why a pass ended early. What was replaced before stays replaced; the log is whole.
+/// A cleaning pass ended early. Segments that were already swapped in remain valid.
 #[derive(Debug, thiserror::Error)]
 pub enum CleanError {
-    /// Whoever asked for it wants it to end.
+    /// The caller's throttle cancelled the pass.
     #[error("cleaning was stopped")]
     Stopped,
-    /// The log was truncated, or segments of it were deleted, meanwhile. The next pass sees what is left.
+    /// The log was truncated or lost segments to retention during the pass.
     #[error("the log was changed while it was cleaned")]
     Changed,
-    /// The volume has no room for a second copy of a segment.
     #[error(
         "no room for a second copy of a segment: {needed_bytes} bytes are needed and {free_bytes} are free"
     )]
-    NoRoom {
-        /// Bytes of the copy.
-        needed_bytes: u64,
-        /// Bytes that are free.
-        free_bytes: u64,
-    },
-    /// A batch does not read back as it was written. Cleaning again would find the same.
+    NoRoom { needed_bytes: u64, free_bytes: u64 },
     #[error("{}: corrupt at byte {position}: {reason}", path.display())]
-    Corrupt {
-        /// The segment.
-        path: PathBuf,
-        /// Where the batch begins.
-        position: u64,
-        /// What is wrong with it.
-        reason: String,
-    },
-    /// The disk refused.
+    Corrupt { path: PathBuf, position: u64, reason: String },
     #[error(transparent)]
     Disk(#[from] DiskError),
-    /// The log refused.
     #[error(transparent)]
     Log(#[from] LogError),
 }
 
 impl CleanError {
-    /// Kafka's error code.
     #[must_use]
     pub fn code(&self) -> ErrorCode {
         match self {
@@ -88,7 +71,7 @@ impl CleanError {
         }
     }
 
-    /// True if the next pass may well succeed.
+    /// True if a later pass may succeed.
     #[must_use]
     pub fn is_out_of_descriptors(&self) -> bool {
         match self {

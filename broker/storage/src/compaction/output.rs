@@ -1,4 +1,4 @@
-//! The segment that takes the place of a group: its files end in `.cleaned` until it is whole and on disk.
+//! Writes the segment that replaces a group. Its files end in `.cleaned` until it is swapped in.
 
 use super::CleanError;
 use crate::disk::Disk;
@@ -12,20 +12,18 @@ use ottla_types::{Offset, TimestampMs};
 use std::io::{self, IoSlice};
 use std::path::Path;
 
-/// The endings of a segment's files, those that must follow the batches' last.
 pub(crate) const SUFFIXES: [&str; 4] = [names::INDEX, names::TIME_INDEX, names::TXN_INDEX, names::LOG];
 
-/// A segment being written.
 pub(super) struct Output<'a> {
     place: Place<'a>,
     segment: Segment,
-    /// Batches that wait to be written.
+    /// Batches that have not been written yet.
     pub(super) buffer: Vec<u8>,
     interval_bytes: u32,
 }
 
 impl<'a> Output<'a> {
-    /// Makes the files anew, whatever an earlier pass left of them.
+    /// Creates the segment, removing any output left by an earlier pass.
     pub(super) fn create(
         (disk, dir): (&'a dyn Disk, &'a Path),
         base_offset: Offset,
@@ -38,7 +36,7 @@ impl<'a> Output<'a> {
         Ok(Self { place, segment, buffer: Vec::new(), interval_bytes })
     }
 
-    /// Enters a batch that was appended to the buffer, where it begins at `start`.
+    /// Indexes the batch that was just appended to the buffer at `start`.
     pub(super) fn note(&mut self, header: &BatchHeader, start: usize) -> Result<(), CleanError> {
         let position = self.segment.size_bytes + start as u64;
         if self.segment.index_batch(position, &BatchSummary::from(header), self.interval_bytes) {
@@ -47,7 +45,7 @@ impl<'a> Output<'a> {
         Ok(())
     }
 
-    /// Writes what waits; returns its bytes.
+    /// Writes the buffer and returns its size.
     pub(super) fn flush(&mut self) -> Result<u64, CleanError> {
         let bytes = self.buffer.len() as u64;
         if bytes > 0 {
@@ -57,12 +55,11 @@ impl<'a> Output<'a> {
         Ok(bytes)
     }
 
-    /// Bytes of the segment so far.
     pub(super) fn size_bytes(&self) -> u64 {
         self.segment.size_bytes + self.buffer.len() as u64
     }
 
-    /// Brings everything to disk. The segment's files still end in `.cleaned`.
+    /// Writes and syncs the segment and its indexes.
     pub(super) fn finish(mut self, aborted: &[AbortedEntry]) -> Result<Segment, CleanError> {
         self.flush()?;
         self.segment.seal(self.place)?;
@@ -86,7 +83,7 @@ impl<'a> Output<'a> {
     }
 }
 
-/// Removes the files of an output that is not needed.
+/// Removes the `.cleaned` files of the segment at `base_offset`.
 pub(super) fn discard(disk: &dyn Disk, dir: &Path, base_offset: Offset) -> Result<(), DiskError> {
     let place = Place { disk, dir, ending: names::CLEANED };
     for suffix in SUFFIXES {

@@ -1,4 +1,4 @@
-//! The batches of one segment, whole and checked, in the order of their offsets.
+//! A buffered reader that yields the complete, CRC-verified batches of a segment.
 
 use super::CleanError;
 use crate::disk::{DiskFile, read_full_at};
@@ -9,25 +9,23 @@ use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// Where a batch's CRC begins to count.
+/// The position in a batch of the first byte that the CRC covers.
 const CRC_START: usize = 21;
 
-/// Reads a segment through one buffer.
 pub(super) struct BatchReader {
     file: Arc<dyn DiskFile>,
     path: PathBuf,
-    /// Where the buffer begins in the file.
+    /// The file position of the start of `buffer`.
     position: u64,
     end: u64,
     buffer: Vec<u8>,
-    /// What of the buffer was not given yet.
     unread: Range<usize>,
     next_offset: Offset,
     window_bytes: usize,
 }
 
 impl BatchReader {
-    /// Reads the first `end` bytes of a segment that begins at `base_offset`.
+    /// Reads the first `end` bytes of the segment at `base_offset`.
     pub(super) fn new(
         file: Arc<dyn DiskFile>,
         path: PathBuf,
@@ -47,10 +45,7 @@ impl BatchReader {
         }
     }
 
-    /// The next batch. `read` hears of every byte that is read from the disk.
-    ///
-    /// # Errors
-    /// [`CleanError`]: the disk's, or damage.
+    /// Returns the next batch, calling `read` with the size of each disk read.
     pub(super) fn next(
         &mut self,
         read: &mut dyn FnMut(u64) -> Result<(), CleanError>,
@@ -82,17 +77,16 @@ impl BatchReader {
         Ok(Some((header, &self.buffer[range])))
     }
 
-    /// Where the next batch begins.
+    /// The file position of the next batch.
     pub(super) fn at(&self) -> u64 {
         self.position + self.unread.start as u64
     }
 
-    /// What is wrong with the batch that begins at [`Self::at`].
     pub(super) fn corrupt(&self, reason: String) -> CleanError {
         CleanError::Corrupt { path: self.path.clone(), position: self.at(), reason }
     }
 
-    /// Makes at least `bytes` unread bytes be there.
+    /// Ensures that at least `bytes` unread bytes are buffered.
     fn fill(
         &mut self,
         bytes: usize,

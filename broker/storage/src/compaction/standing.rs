@@ -1,63 +1,53 @@
-//! How much of a log there is to clean, and whether it is time (`LogCleanerManager`). Pure.
+//! Computes a log's cleanable range and its priority for compaction (Kafka's `LogCleanerManager`).
 
 use ottla_types::{Offset, TimestampMs};
 use std::cmp::Ordering;
 
-/// A segment below the active one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Sealed {
-    /// Its first offset.
     pub(crate) base_offset: Offset,
-    /// The first offset of the next segment.
+    /// The base offset of the next segment.
     pub(crate) end_offset: Offset,
-    /// Bytes of batches.
     pub(crate) bytes: u64,
-    /// Timestamp of its first batch; below 0 if there is none or nobody asked.
+    /// The timestamp of the first batch; negative if it has none or was not read.
     pub(crate) first_timestamp: TimestampMs,
-    /// Its newest record's timestamp; that of its last change where records have none, or nobody asked.
+    /// The largest record timestamp, or the modification time if there is none or it was not read.
     pub(crate) newest_ms: TimestampMs,
 }
 
-/// What is known about a log.
+/// The inputs from which [`Standing`] is computed.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Facts<'a> {
-    /// All segments but the active one, in order.
+    /// All segments except the active one, in offset order.
     pub(crate) sealed: &'a [Sealed],
-    /// First offset of the active segment.
+    /// The base offset of the active segment.
     pub(crate) active_offset: Offset,
-    /// One past the last offset.
     pub(crate) log_end_offset: Offset,
-    /// First offset.
     pub(crate) log_start_offset: Offset,
-    /// Where the last cleaning ended, if there was one.
+    /// The log's entry in the cleaner checkpoint.
     pub(crate) cleaned_to: Option<Offset>,
-    /// Everything below is committed and no open transaction's.
     pub(crate) last_stable_offset: Offset,
-    /// `min.compaction.lag.ms`.
     pub(crate) min_lag_ms: i64,
-    /// `max.compaction.lag.ms`.
     pub(crate) max_lag_ms: i64,
-    /// Wall clock.
     pub(crate) now: TimestampMs,
 }
 
-/// How a log stands.
+/// The cleanable range of a log and how dirty it is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Standing {
-    /// Records from here on were never cleaned.
+    /// Records at or above this offset have never been cleaned.
     pub first_dirty_offset: Offset,
-    /// Records from here on must stay as they are for now; a segment begins here.
+    /// The first uncleanable offset, which is a segment boundary.
     pub end_offset: Offset,
     /// Bytes below the first dirty offset.
     pub clean_bytes: u64,
-    /// Bytes between the two.
+    /// Bytes from the first dirty offset to `end_offset`.
     pub dirty_bytes: u64,
-    /// How long ago `max.compaction.lag.ms` ran out; 0 if it did not.
+    /// The time by which `max.compaction.lag.ms` is exceeded, or 0.
     pub overdue_ms: i64,
 }
 
 impl Standing {
-    /// Judges a log.
     pub(crate) fn of(facts: &Facts<'_>) -> Self {
         let first_dirty_offset = first_dirty(facts);
         let end_offset = end(facts, first_dirty_offset);
@@ -76,20 +66,19 @@ impl Standing {
         }
     }
 
-    /// Share of what may be cleaned that never was.
     #[must_use]
     pub fn dirty_ratio(&self) -> f64 {
         let total = self.clean_bytes + self.dirty_bytes;
         if total == 0 { 0.0 } else { self.dirty_bytes as f64 / total as f64 }
     }
 
-    /// True if it is time: enough is dirty, or something has been for too long.
+    /// True if the dirty ratio or the maximum compaction lag is exceeded.
     #[must_use]
     pub fn is_due(&self, min_cleanable_ratio: f64) -> bool {
         self.dirty_bytes > 0 && (self.overdue_ms > 0 || self.dirty_ratio() > min_cleanable_ratio)
     }
 
-    /// Which of two logs is to be cleaned first (`Greater`): one that is overdue, then the dirtier one.
+    /// Orders logs so that the greater is cleaned first: overdue logs, then dirtier ones.
     #[must_use]
     pub fn urgency(&self, other: &Self) -> Ordering {
         let overdue = |standing: &Self| standing.overdue_ms > 0 && standing.dirty_bytes > 0;
@@ -100,7 +89,7 @@ impl Standing {
     }
 }
 
-/// A checkpoint that lies outside of the log says nothing about it.
+/// The checkpointed offset, or the log start offset if the checkpoint is out of range.
 fn first_dirty(facts: &Facts<'_>) -> Offset {
     let start = facts.log_start_offset;
     facts.cleaned_to.filter(|at| (start..=facts.log_end_offset).contains(at)).unwrap_or(start)
@@ -113,7 +102,7 @@ fn end(facts: &Facts<'_>, first_dirty: Offset) -> Offset {
         let young = |segment: &&Sealed| segment.newest_ms > facts.now.saturating_sub(facts.min_lag_ms);
         end = dirty.clone().find(young).map_or(end, |segment| end.min(segment.base_offset));
     }
-    // Whole segments only.
+    // Round down to a segment boundary.
     let whole = facts.sealed.iter().take_while(|segment| segment.end_offset <= end);
     whole.last().map_or(facts.log_start_offset.min(end), |segment| segment.end_offset)
 }

@@ -1,7 +1,7 @@
-//! Which batches of transactions still matter (`CleanedTransactionMetadata`). Pure.
+//! Tracks transactions during a cleaning pass (Kafka's `CleanedTransactionMetadata`).
 //!
-//! Records of aborted transactions go. The marker that ended a transaction may go once none of its batches is left;
-//! it then waits for its delete horizon as a tombstone does.
+//! Aborted records are dropped. Once no batch of a transaction remains, its marker is treated like a
+//! tombstone.
 
 use crate::index::AbortedEntry;
 use ottla_records::BatchHeader;
@@ -9,30 +9,28 @@ use ottla_records::control::Marker;
 use ottla_types::{Offset, ProducerId};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What is known while the batches pass by in the order of their offsets.
+/// Must observe all batches in offset order.
 #[derive(Debug, Default)]
 pub(crate) struct Transactions {
-    /// Aborted ones that did not begin yet, the next one last.
+    /// Aborted transactions not reached yet, in descending order of first offset.
     ahead: Vec<AbortedEntry>,
-    /// Aborted ones that have begun, and whether a batch of them was seen.
+    /// Ongoing aborted transactions, and whether any of their batches was seen.
     aborted: BTreeMap<ProducerId, (AbortedEntry, bool)>,
-    /// Producers with batches of a transaction that was not aborted and has not ended yet.
+    /// Producers with batches in an ongoing transaction that is not aborted.
     committed: BTreeSet<ProducerId>,
 }
 
-/// What a marker means for the new segment.
+/// The state of a transaction when its marker is reached.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Ended {
-    /// Nothing of its transaction is left: the marker may go.
+    /// No batch remains, so the marker can be discarded.
     Empty,
-    /// Batches of the transaction were there.
     Committed,
-    /// Batches of an aborted transaction were there, which the index must name.
+    /// Aborted batches were seen, so the new segment needs this transaction index entry.
     Aborted(AbortedEntry),
 }
 
 impl Transactions {
-    /// Transactions that were aborted, in any order.
     pub(crate) fn new(mut aborted: Vec<AbortedEntry>) -> Self {
         aborted.sort_unstable_by_key(|entry| std::cmp::Reverse(entry.first_offset));
         Self { ahead: aborted, ..Self::default() }
@@ -44,7 +42,7 @@ impl Transactions {
         }
     }
 
-    /// A batch of records; true if it belongs to an aborted transaction.
+    /// Observes a data batch and returns true if it was aborted.
     pub(crate) fn see_batch(&mut self, header: &BatchHeader) -> bool {
         self.advance(header.last_offset());
         if !header.is_transactional() {
@@ -59,7 +57,6 @@ impl Transactions {
         false
     }
 
-    /// A marker.
     pub(crate) fn see_marker(&mut self, header: &BatchHeader, marker: Marker) -> Ended {
         self.advance(header.last_offset());
         let producer_id = ProducerId(header.producer_id);

@@ -1,8 +1,8 @@
-//! Moving a log to another data directory of the broker while it is in use (KIP-113, `AlterReplicaLogDirs`).
+//! Moves a live log between log directories (KIP-113, `AlterReplicaLogDirs`).
 //!
-//! The log is copied into a directory whose name ends in `-future`; when the copy has everything, the two change places
-//! and the old one is deleted. Invariants: the log in use is never the one that lacks something; a copy that was
-//! interrupted by the end of the process begins anew.
+//! The log is copied into a `-future` directory. Once the future log has caught up, it replaces the current
+//! log, which is then deleted. An incomplete copy is never served, and a move interrupted by a restart starts
+//! over.
 
 use super::lifecycle::unique_dir_name;
 use super::{HostedLog, LogDir, LogDirs, LogHandle};
@@ -15,40 +15,24 @@ use parking_lot::Mutex;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// Why a log does not move.
+/// A move could not be started or continued; the current log stays in use.
 #[derive(Debug, thiserror::Error)]
 pub enum MoveError {
-    /// The directory is not one of `log.dirs`.
     #[error("{} is not in log.dirs", dir.display())]
-    NoDirectory {
-        /// The directory.
-        dir: PathBuf,
-    },
-    /// The directory does not work.
+    NoDirectory { dir: PathBuf },
     #[error("log directory {} is offline", dir.display())]
-    Offline {
-        /// The directory.
-        dir: PathBuf,
-    },
-    /// The broker has no log of the partition.
+    Offline { dir: PathBuf },
     #[error("{partition} is not here")]
-    NotHere {
-        /// The partition.
-        partition: TopicPartition,
-    },
-    /// The log in use, or its copy, failed.
+    NotHere { partition: TopicPartition },
     #[error(transparent)]
     Log(#[from] LogError),
-    /// The copy could not be written.
     #[error(transparent)]
     Append(#[from] AppendError),
-    /// The disk refused.
     #[error(transparent)]
     Disk(#[from] DiskError),
 }
 
 impl MoveError {
-    /// Kafka's error code.
     #[must_use]
     pub fn code(&self) -> ErrorCode {
         match self {
@@ -65,44 +49,38 @@ impl From<ReadError> for MoveError {
     }
 }
 
-/// A copy in the making.
+/// The copy of a log in its destination directory.
 #[derive(Debug, Clone)]
 pub(super) struct Future {
     log: LogHandle,
-    /// Index of its data directory.
+    /// The index of the destination in `LogDirs::dirs`.
     pub(super) dir: usize,
-    /// Truncations of the log in use that the copy knows of.
+    /// The current log's truncation count when the copy last started.
     truncations: u64,
 }
 
-/// A copy as `DescribeLogDirs` shows it.
+/// A future log as reported by `DescribeLogDirs`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FutureView {
-    /// The partition.
     pub partition: TopicPartition,
-    /// Bytes copied.
     pub bytes: u64,
-    /// Offsets that are missing.
+    /// The number of offsets still to be copied.
     pub lag: Offset,
 }
 
-/// What one step of copying did.
+/// The result of one copy step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Copied {
-    /// So many bytes; there is more.
+    /// This many bytes were copied, and more may remain.
     Bytes(u64),
-    /// Everything is there: [`LogDirs::finish_move`] may be called.
+    /// The copy is complete and [`LogDirs::finish_move`] can be called.
     CaughtUp,
-    /// The move was cancelled.
     Cancelled,
 }
 
 impl LogDirs {
-    /// Begins to move a partition's log into the data directory at `to`; false if it is there already. A move that is
-    /// under way elsewhere is cancelled.
-    ///
-    /// # Errors
-    /// [`MoveError`]; then the log stays where it is.
+    /// Starts moving a log to the directory `to`, cancelling a move to any other directory. Returns false if
+    /// the log is already in `to`.
     pub fn begin_move(
         &self,
         partition: &TopicPartition,
@@ -151,11 +129,11 @@ impl LogDirs {
         Ok(Future { log: Arc::new(Mutex::new(log)), dir: index, truncations })
     }
 
-    /// Cancels a move; the copy is deleted.
+    /// Cancels a move and deletes the future log.
     pub fn cancel_move(&self, partition: &TopicPartition) {
         let Some(future) = self.future.lock().remove(partition) else { return };
         let mut log = future.log.lock();
-        // Under its old name the next start would take it for a move that was interrupted.
+        // The next startup would resume the move if it found the `-future` directory.
         let aside = log.dir().with_file_name(unique_dir_name(partition, names::DELETE_DIR));
         if let Err(error) = log.rename_to(aside) {
             tracing::warn!(%partition, %error, "a cancelled move may begin again after a restart");
@@ -164,10 +142,7 @@ impl LogDirs {
         self.removals.lock().push((log.dir().to_owned(), 0));
     }
 
-    /// Copies at most about `max_bytes`.
-    ///
-    /// # Errors
-    /// [`MoveError`]; the move cannot go on.
+    /// Copies up to `max_bytes`, but at least one batch, to the future log.
     pub fn copy_some(
         &self,
         partition: &TopicPartition,
@@ -181,7 +156,7 @@ impl LogDirs {
             let mut log = current.lock();
             let (start, end) = (log.log_start_offset(), log.log_end_offset());
             if log.truncations() != future.truncations || copy.log_end_offset() < start {
-                // What was copied may not be what is there now.
+                // The copy may have diverged from the current log, or retention has overtaken it.
                 copy.truncate_fully_and_start_at(start, now)?;
                 if let Some(known) = self.future.lock().get_mut(partition) {
                     known.truncations = log.truncations();
@@ -199,10 +174,7 @@ impl LogDirs {
         Ok(Copied::Bytes(slice.bytes))
     }
 
-    /// Syncs what was copied, so that the copy is as safe as the log that it replaces. May take long.
-    ///
-    /// # Errors
-    /// The disk's.
+    /// Syncs the future log, so that replacing the current log does not reduce durability. This can be slow.
     pub fn sync_move(&self, partition: &TopicPartition) -> Result<(), MoveError> {
         let Some(future) = self.future.lock().get(partition).cloned() else { return Ok(()) };
         let end = future.log.lock().log_end_offset();
@@ -210,11 +182,8 @@ impl LogDirs {
         Ok(())
     }
 
-    /// Lets the copy take the log's place, if it has everything; returns it. Nobody may append meanwhile: the caller
-    /// holds the replica. None if there is more to copy.
-    ///
-    /// # Errors
-    /// The disk's; the log in use is the old one.
+    /// Replaces the current log with the future log and returns it; `None` if more must be copied first. The
+    /// caller must hold the replica's lock to prevent appends.
     pub fn finish_move(
         &self,
         partition: &TopicPartition,
@@ -234,11 +203,11 @@ impl LogDirs {
         let unplaced = copy.dir().to_owned();
         let placed = self.put_in_place(&mut copy, partition).and_then(|()| old.rename_to(aside.clone()));
         if let Err(error) = placed {
-            // The next start would find two, and could not tell which one was in use.
+            // Roll back, or the next startup would find two logs and not know which is current.
             let _ = copy.rename_to(unplaced);
             return Err(error.into());
         }
-        // Or it could come back, and be taken for the log instead of the one that was written to since.
+        // Without this sync, a power loss could restore the old log and shadow later appends.
         let _ = self.sync_root(old.log_dir());
         old.detach("the log moved to another directory");
         self.removals.lock().push((aside, now + old.config().file_delete_delay_ms));
@@ -248,26 +217,25 @@ impl LogDirs {
         Ok(Some((future.log, self.dirs[future.dir].id)))
     }
 
-    /// Gives a copy the log's name, durably: the old log, which may be on another disk, goes next.
+    /// Durably renames the future log. This must complete before the old log, possibly on another disk, is
+    /// renamed.
     fn put_in_place(&self, copy: &mut Log, partition: &TopicPartition) -> Result<(), DiskError> {
         copy.rename_to(copy.log_dir().path().join(partition.to_string()))?;
         self.sync_root(copy.log_dir())
     }
 
-    /// Makes the names in a data directory survive a crash of the machine. It is offline if that fails: what the disk has is
-    /// unknown then.
+    /// Syncs a log directory's entries, taking it offline on failure.
     fn sync_root(&self, log_dir: &LogDir) -> Result<(), DiskError> {
         let synced = self.disk.sync_dir(log_dir.path()).during("sync", log_dir.path());
         synced.inspect_err(|error| log_dir.fail(&error.to_string()))
     }
 
-    /// Copies that were under way when the broker stopped, and where to.
+    /// Drains the moves that the last shutdown interrupted, with their destinations.
     #[must_use]
     pub fn interrupted_moves(&self) -> Vec<(TopicPartition, PathBuf)> {
         std::mem::take(&mut *self.interrupted.lock())
     }
 
-    /// The copies in the data directory of that index.
     pub(super) fn futures_in(&self, dir: usize) -> Vec<FutureView> {
         let futures: Vec<_> = {
             let all = self.future.lock();
@@ -283,7 +251,7 @@ impl LogDirs {
     }
 }
 
-/// The partition in `topic-0.<unique>-future`.
+/// Parses a directory name of the form `topic-0.<unique>-future`.
 pub(super) fn partition_of(name: &str) -> Option<TopicPartition> {
     let (partition, _) = name.strip_suffix(names::FUTURE_DIR)?.rsplit_once('.')?;
     names::parse_partition_dir(partition)

@@ -1,4 +1,4 @@
-//! What is done now and then: syncing, checkpoints, giving memory back, removing what was deleted; and the end.
+//! Periodic maintenance of the log directories, and shutdown.
 
 use super::{Dir, FutureView, HostedLog, LogDir, LogDirs, LogHandle};
 use crate::checkpoint::{Durability, format_offsets, replace_file};
@@ -9,29 +9,28 @@ use ottla_types::{DirectoryId, Offset, TimestampMs, TopicPartition};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-/// A data directory as `DescribeLogDirs` shows it.
+/// A log directory as reported by `DescribeLogDirs`.
 #[derive(Debug, Clone)]
 pub struct DirView {
-    /// Its path.
     pub path: PathBuf,
-    /// Its id; zero if it was never read.
+    /// Zero if `meta.properties` could not be read.
     pub id: DirectoryId,
-    /// Why it does not work, if so.
+    /// The error that took the directory offline.
     pub offline: Option<String>,
-    /// True while produce requests are refused for want of room.
+    /// True while produce requests are rejected for lack of space.
     pub full: bool,
-    /// Free bytes of its volume; -1 if unknown.
+    /// Free space on the volume, or -1 if unknown.
     pub free_bytes: i64,
-    /// Size of its volume in bytes; -1 if unknown.
+    /// The size of the volume, or -1 if unknown.
     pub total_bytes: i64,
-    /// Its partitions and the bytes of their logs.
+    /// Each hosted partition with its size in bytes.
     pub logs: Vec<(TopicPartition, u64)>,
-    /// Copies of logs that move here.
+    /// Logs that are being moved into this directory.
     pub future: Vec<FutureView>,
 }
 
 impl LogDirs {
-    /// Syncs everything of every log and saves the checkpoints.
+    /// Syncs all logs with their indexes, then writes the checkpoints.
     pub fn flush_all(&self) {
         for handle in self.handles() {
             let plan = handle.lock().checkpoint_plan();
@@ -42,7 +41,7 @@ impl LogDirs {
         self.checkpoint();
     }
 
-    /// Saves recovery points and log starts where they changed.
+    /// Writes the recovery point and log start offset checkpoints if they have changed.
     pub fn checkpoint(&self) {
         for (index, dir) in self.dirs.iter().enumerate() {
             if dir.log_dir.offline_reason().is_some() {
@@ -61,8 +60,8 @@ impl LogDirs {
         }
     }
 
-    /// The offsets of the logs in a directory. Of one that could not be opened what was noted before stays: without it
-    /// the next start would not see what is missing.
+    /// Collects one offset per log in a directory. A log that failed to load keeps its checkpointed value,
+    /// which the next startup needs to detect the same data loss.
     fn offsets_in(
         &self,
         dir: usize,
@@ -84,8 +83,8 @@ impl LogDirs {
         offsets
     }
 
-    /// Gives files and memory of idle logs back, removes deleted partitions and looks whether
-    /// a full volume has room again. To be called every few seconds.
+    /// Releases the resources of idle logs, removes deleted partitions and rechecks full volumes. Call this
+    /// every few seconds.
     pub fn maintain(&self, now: TimestampMs) {
         self.remove_deleted(now);
         let logs: Vec<HostedLog> = self.hosted.read().values().cloned().collect();
@@ -114,8 +113,8 @@ impl LogDirs {
         }
     }
 
-    /// If all logs together know more than `max` producers, the logs with the most forget their least recent ones.
-    /// Returns how many were forgotten. A retry from one of those is no longer recognized.
+    /// Bounds the total number of producers by evicting the least recent ones from the logs that have the
+    /// most. Returns the number evicted. Retries from an evicted producer are no longer deduplicated.
     pub fn limit_producers(&self, max: usize) -> usize {
         const KEPT_PER_LOG: usize = 256;
         let logs = self.handles();
@@ -132,7 +131,7 @@ impl LogDirs {
         total_with(usize::MAX) - total_with(each)
     }
 
-    /// The saved high watermarks.
+    /// The checkpointed high watermarks of all directories.
     #[must_use]
     pub fn high_watermarks(&self) -> BTreeMap<TopicPartition, Offset> {
         let mut all = BTreeMap::new();
@@ -144,7 +143,7 @@ impl LogDirs {
         all
     }
 
-    /// Saves high watermarks, each beside its log.
+    /// Checkpoints each high watermark in the directory of its log.
     pub fn save_high_watermarks(&self, high_watermarks: &BTreeMap<TopicPartition, Offset>) {
         let mut by_dir = vec![BTreeMap::new(); self.dirs.len()];
         for (partition, hosted) in self.hosted.read().iter() {
@@ -161,7 +160,6 @@ impl LogDirs {
         }
     }
 
-    /// The directories as `DescribeLogDirs` shows them.
     #[must_use]
     pub fn describe(&self) -> Vec<DirView> {
         let mut views: Vec<DirView> = self.dirs.iter().map(Dir::view).collect();
@@ -175,8 +173,8 @@ impl LogDirs {
         views
     }
 
-    /// Closes all logs, with `threads` at a time, and notes that nothing needs to be looked at as long as the machine
-    /// runs on. Nothing is synced. Logs are unusable afterwards.
+    /// Closes all logs on up to `threads` threads and writes the clean shutdown marker. Segments are not
+    /// synced, so the marker is trusted only until the next reboot.
     pub fn shutdown(&self, threads: usize) {
         self.checkpoint();
         let logs: Vec<_> = std::mem::take(&mut *self.hosted.write()).into_values().collect();
@@ -195,7 +193,7 @@ impl LogDirs {
     }
 }
 
-/// Closes logs; the directories of those that failed.
+/// Closes `logs` and returns the directory indexes of those that failed.
 fn close_all(logs: &[HostedLog]) -> Vec<usize> {
     let mut failed = Vec::new();
     for hosted in logs {
@@ -228,7 +226,7 @@ impl Dir {
         Ok(())
     }
 
-    /// Durably forgets the high watermark of a partition whose log is made anew.
+    /// Durably removes a partition from the high watermark checkpoint.
     pub(super) fn forget_high_watermark(&self, partition: &TopicPartition) -> Result<(), DiskError> {
         let mut saved = self.high_watermarks.lock();
         match saved.remove(partition) {

@@ -1,4 +1,4 @@
-//! Making partitions and letting them go.
+//! Creation and deletion of partition logs.
 
 use super::{Dir, HostedLog, LogDirs, LogHandle};
 use crate::checkpoint::{Durability, format_partition_metadata, replace_file};
@@ -11,47 +11,29 @@ use parking_lot::Mutex;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// The longest name a file system takes.
+/// The file name limit on Linux (`NAME_MAX`).
 const MAX_NAME_BYTES: usize = 255;
 
-/// Why a partition's log could not be made.
+/// A partition's log could not be created.
 #[derive(Debug, thiserror::Error)]
 pub enum CreateError {
-    /// It is there already, of another topic.
+    /// The directory belongs to another topic of the same name.
     #[error("{partition} is here already, with topic id {found}")]
-    OtherTopic {
-        /// The partition.
-        partition: TopicPartition,
-        /// The topic id on disk.
-        found: TopicId,
-    },
-    /// It is there and cannot be opened.
+    OtherTopic { partition: TopicPartition, found: TopicId },
+    /// The log exists but failed to load.
     #[error("{partition} is offline: {reason}")]
-    Offline {
-        /// The partition.
-        partition: TopicPartition,
-        /// Why.
-        reason: String,
-    },
-    /// It was made here before and its files are gone: an empty log would hide that.
+    Offline { partition: TopicPartition, reason: String },
+    /// The log once existed here. Recreating it empty would hide the data loss.
     #[error("{partition} was here, and its log is missing")]
-    Lost {
-        /// The partition.
-        partition: TopicPartition,
-    },
-    /// No data directory works, or not the one asked for.
+    Lost { partition: TopicPartition },
+    /// The requested log directory is unknown or offline, or all of them are offline.
     #[error("no data directory for {partition}")]
-    NoDirectory {
-        /// The partition.
-        partition: TopicPartition,
-    },
-    /// The disk refused.
+    NoDirectory { partition: TopicPartition },
     #[error(transparent)]
     Disk(#[from] DiskError),
 }
 
 impl CreateError {
-    /// Kafka's error code.
     #[must_use]
     pub fn code(&self) -> ErrorCode {
         match self {
@@ -63,10 +45,8 @@ impl CreateError {
 }
 
 impl LogDirs {
-    /// The partition's log, made if it is not here: in `directory`, or in the directory with the fewest logs.
-    ///
-    /// # Errors
-    /// [`CreateError`]; nothing is left of a failed try.
+    /// Returns the partition's log, creating it if necessary in `directory` or else in the directory with the
+    /// fewest logs. A failed creation is rolled back.
     pub fn create(
         &self,
         partition: &TopicPartition,
@@ -109,7 +89,7 @@ impl LogDirs {
         Ok(log)
     }
 
-    /// Writes the topic's id beside a log that lost it in a crash.
+    /// Rewrites a `partition.metadata` file that was lost in a crash.
     fn name_topic(
         &self,
         hosted: &mut HostedLog,
@@ -125,7 +105,7 @@ impl LogDirs {
         Ok(())
     }
 
-    /// Moves a directory out of the way that nobody knows of.
+    /// Renames the partition's directory, if it exists, to a `-stray` name.
     pub(super) fn set_stray_aside(&self, dir: usize, partition: &TopicPartition) -> Result<(), DiskError> {
         let root = self.dirs[dir].log_dir.path();
         let path = root.join(partition.to_string());
@@ -147,7 +127,7 @@ impl LogDirs {
     ) -> Result<Log, DiskError> {
         self.set_stray_aside(dir, partition)?;
         let dir = &self.dirs[dir];
-        // What a deleted partition of the same name left behind must not speak for this one.
+        // Checkpoints may still list a deleted partition of the same name.
         let created = dir.forget(partition).and_then(|()| {
             Log::create_in(Arc::clone(&dir.log_dir), partition.clone(), topic_id, config, now)
         });
@@ -162,10 +142,8 @@ impl LogDirs {
         })
     }
 
-    /// Takes a partition's log away: it is gone at once, its files a little later. False if it is not here.
-    ///
-    /// # Errors
-    /// The disk's.
+    /// Deletes a log; its files are removed after `file.delete.delay.ms`. Returns false if there is no such
+    /// log.
     pub fn delete(&self, partition: &TopicPartition, now: TimestampMs) -> Result<bool, DiskError> {
         self.cancel_move(partition);
         let mut hosted = self.hosted.write();
@@ -193,11 +171,8 @@ impl LogDirs {
         Ok(true)
     }
 
-    /// Gives up what is left of a partition's log, so that it can be made anew: a damaged one is set aside, one whose
-    /// files are gone is forgotten. Only for whoever knows that others have what it held.
-    ///
-    /// # Errors
-    /// The disk's.
+    /// Sets a damaged log aside, or forgets a missing one, so that it can be recreated empty. The caller must
+    /// know that another replica has the data.
     pub fn give_up(&self, partition: &TopicPartition, topic_id: TopicId) -> Result<(), DiskError> {
         self.cancel_move(partition);
         let mut hosted = self.hosted.write();
@@ -212,7 +187,7 @@ impl LogDirs {
         self.made.lock().remove(&*self.disk, (topic_id, partition.partition))
     }
 
-    /// Removes directories of deleted partitions whose time has come.
+    /// Removes the directories of deleted partitions whose delay has passed.
     pub(super) fn remove_deleted(&self, now: TimestampMs) {
         let due: Vec<PathBuf> = {
             let mut removals = self.removals.lock();
@@ -229,7 +204,7 @@ impl LogDirs {
 }
 
 impl Dir {
-    /// Durably forgets what the checkpoints say of a partition.
+    /// Durably removes a partition from all checkpoints.
     pub(super) fn forget(&self, partition: &TopicPartition) -> Result<(), DiskError> {
         self.log_dir.lower_recovery_point(partition, 0)?;
         self.log_dir.lower_log_start(partition, 0)?;
@@ -237,8 +212,7 @@ impl Dir {
         self.forget_high_watermark(partition)
     }
 
-    /// Durably notes where a log begins that comes from another directory, and nothing else of it: what the checkpoints
-    /// say of a stay here before is not true of it.
+    /// Checkpoints the log start offset of a log that moves in, and clears entries left from an earlier stay.
     pub(super) fn expect(&self, partition: &TopicPartition, log_start: Offset) -> Result<(), DiskError> {
         let noted = self.forget(partition).and_then(|()| match log_start {
             0 => Ok(()),
@@ -248,7 +222,8 @@ impl Dir {
     }
 }
 
-/// `topic-0.<unique>-delete` and the like, the topic cut where the name would be too long (`LocalLog.logDeleteDirName`).
+/// Builds a name such as `topic-0.<unique>-delete`, shortening the topic to fit
+/// (`LocalLog.logDeleteDirName`).
 pub(super) fn unique_dir_name(partition: &TopicPartition, ending: &str) -> String {
     let suffix = format!("-{}.{}{}", partition.partition, Uuid::new_v4().simple(), ending);
     let room = MAX_NAME_BYTES - suffix.len();

@@ -1,4 +1,4 @@
-//! Opening all logs at start, several at a time.
+//! Loads all logs in parallel at startup.
 
 use super::future::partition_of;
 use super::made::Key;
@@ -13,31 +13,26 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// A log that could not be opened. It stays out; the others serve.
+/// A log that failed to load. Its replica stays offline without affecting the others.
 #[derive(Debug, Clone)]
 pub struct FailedLog {
-    /// The topic's id, if the directory says it.
+    /// `None` if `partition.metadata` is missing or malformed.
     pub topic_id: Option<TopicId>,
-    /// Kafka's error code.
     pub code: ErrorCode,
-    /// What is wrong.
     pub reason: String,
-    /// Index of its data directory.
+    /// An index into `LogDirs::dirs`.
     pub(super) dir: usize,
 }
 
-/// What loading took.
+/// Totals of the [`RecoveryReport`]s of all logs.
 #[derive(Debug, Clone, Default)]
 pub struct LoadReport {
-    /// Logs opened.
+    /// The number of logs loaded.
     pub logs: usize,
-    /// Logs that stay out, and why.
+    /// The logs that failed to load, with the reason.
     pub failed: Vec<(TopicPartition, String)>,
-    /// Bytes whose checksums were verified.
     pub verified_bytes: u64,
-    /// Bytes passed over from header to header.
     pub walked_bytes: u64,
-    /// Bytes cut off torn ends.
     pub truncated_bytes: u64,
 }
 
@@ -49,7 +44,7 @@ struct Candidate {
 }
 
 impl LogDirs {
-    /// Opens every log in every directory that works, with `threads` at a time. `config_of` says each one's settings.
+    /// Loads every log in the online directories on up to `threads` threads.
     pub fn load(
         &self,
         threads: usize,
@@ -63,7 +58,7 @@ impl LogDirs {
             self.load_one(candidate, now, config_of, &report)
         });
         for (index, dir) in self.dirs.iter().enumerate() {
-            // A log that stays out was not found to be whole: the next start must look again.
+            // The boot id lets the next startup skip verification, which a failed log has not passed.
             let whole = !self.failed.read().values().any(|failed| failed.dir == index);
             if dir.log_dir.offline_reason().is_none()
                 && !self.boot_id.is_empty()
@@ -92,7 +87,7 @@ impl LogDirs {
     }
 
     fn read_made(&self) {
-        // What nothing was flushed of may be gone with the run of the machine that made it.
+        // A log that was never flushed may legitimately disappear in a reboot.
         let counts = |partition: &TopicPartition| {
             let mut dirs = self.online();
             dirs.any(|dir| dir.trust_written || dir.log_dir.recovery_point(partition).is_some())
@@ -102,7 +97,7 @@ impl LogDirs {
         }
     }
 
-    /// Notes what was found, and says what is missing.
+    /// Adds the logs found on disk to the replica journal and reports those that are missing.
     fn write_made(&self) {
         let mut here: BTreeMap<Key, &TopicPartition> = BTreeMap::new();
         let (hosted, failed) = (self.hosted.read(), self.failed.read());
@@ -164,7 +159,7 @@ impl LogDirs {
         candidates
     }
 
-    /// One that is out of use must not be taken for the log when the other one's directory is not there.
+    /// Renames a duplicate log, which would otherwise be loaded if the current log's directory went offline.
     fn set_twin_aside(&self, twin: &Candidate) {
         if let Err(error) = self.set_stray_aside(twin.dir, &twin.partition) {
             tracing::error!(%error, "it stays");

@@ -1,4 +1,4 @@
-//! One data directory as its logs see it: is it online, is it full, what is durably noted about them.
+//! The state that all logs in one log directory share: its health, reserved space and offset checkpoints.
 
 use super::noted::Noted;
 use crate::disk::Disk;
@@ -11,47 +11,44 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
-/// Room set aside in each data directory for what must be written when it is full.
+/// Space preallocated in each log directory and released for essential writes when the volume fills up.
 const RESERVE_BYTES: u64 = 8 << 20;
 
-/// A data directory, shared by all of its logs.
+/// One of the directories in `log.dirs`.
 #[derive(Debug)]
 pub struct LogDir {
     disk: Arc<dyn Disk>,
     path: PathBuf,
-    /// Set once, by the error that took the directory offline.
+    /// Set once, to the error that took the directory offline.
     offline: OnceLock<String>,
     full: AtomicBool,
     had_io_error: bool,
     unflushed_bytes: AtomicU64,
-    /// Set when a call failed for lack of file descriptors, until the next maintenance reports it.
+    /// Set when a call fails for lack of file descriptors, and cleared by the next maintenance pass.
     lacks_descriptors: AtomicBool,
     recovery_points: Noted,
     log_starts: Noted,
     cleaned: Noted,
 }
 
-/// What the checkpoints of a data directory say.
+/// The contents of a log directory's checkpoint files at startup.
 #[derive(Debug, Default)]
 pub struct Checkpoints {
-    /// Below this everything is on disk.
     pub recovery_points: BTreeMap<TopicPartition, Offset>,
-    /// Where the logs start.
     pub log_starts: BTreeMap<TopicPartition, Offset>,
-    /// Up to where they were compacted.
+    /// The first dirty offset of each compacted log.
     pub cleaned: BTreeMap<TopicPartition, Offset>,
     /// The previous process took the directory offline, so the page cache may hold data that the disk lacks.
     pub had_io_error: bool,
 }
 
 impl LogDir {
-    /// A directory without checkpoints, for a log that stands alone.
+    /// A directory whose checkpoints are kept only in memory.
     #[must_use]
     pub fn standalone(disk: Arc<dyn Disk>, path: PathBuf) -> Arc<Self> {
         Self::new(disk, path, None)
     }
 
-    /// A directory with checkpoints.
     #[must_use]
     pub fn with_checkpoints(disk: Arc<dyn Disk>, path: PathBuf, checkpoints: Checkpoints) -> Arc<Self> {
         Self::new(disk, path, Some(checkpoints))
@@ -76,25 +73,22 @@ impl LogDir {
         })
     }
 
-    /// Its disk.
     #[must_use]
     pub fn disk(&self) -> &Arc<dyn Disk> {
         &self.disk
     }
 
-    /// Its path.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// The error that took it offline, if it is.
     #[must_use]
     pub fn offline_reason(&self) -> Option<&str> {
         self.offline.get().map(String::as_str)
     }
 
-    /// True while appends are refused for want of room.
+    /// True while appends are rejected for lack of space.
     #[must_use]
     pub fn is_full(&self) -> bool {
         self.full.load(Ordering::Relaxed)
@@ -104,7 +98,7 @@ impl LogDir {
         self.full.swap(full, Ordering::Relaxed)
     }
 
-    /// Takes appends again if it was full and its volume has room. To be called every few seconds.
+    /// Accepts appends again if a full volume has regained space. Call this every few seconds.
     pub fn look_for_room(&self) {
         if self.offline_reason().is_some() || !self.is_full() {
             return;
@@ -116,12 +110,12 @@ impl LogDir {
         }
     }
 
-    /// Takes the directory offline for good.
+    /// Takes the directory offline until the broker restarts.
     pub fn fail(&self, reason: &str) {
         if self.offline.set(reason.to_owned()).is_ok() {
             tracing::error!(dir = %self.path.display(), reason, "log directory is offline");
-            // Without its boot id the next start distrusts the page cache. A removal needs no space and no sync, and
-            // it is visible for as long as that page cache exists.
+            // Without the boot id, the next startup distrusts the page cache. An unlink needs neither space
+            // nor a sync, and stays visible for as long as that page cache exists.
             let _ = self.disk.remove_file(&self.path.join(names::BOOT_ID));
         }
     }
@@ -131,7 +125,7 @@ impl LogDir {
         self.had_io_error
     }
 
-    /// An estimate of the bytes that its logs have left to the page cache, a few seconds old.
+    /// An estimate of the dirty page cache of this directory's logs, a few seconds old.
     pub(crate) fn unflushed_bytes(&self) -> u64 {
         self.unflushed_bytes.load(Ordering::Relaxed)
     }
@@ -153,7 +147,8 @@ impl LogDir {
             && self.disk.exists(&self.path.join(names::META_PROPERTIES))
     }
 
-    /// Notes a failed call: no room makes the directory full, anything but too many open files takes it offline.
+    /// Handles an I/O error. Lack of space marks the directory full, lack of file descriptors is only logged,
+    /// and any other error takes the directory offline.
     pub(crate) fn note(&self, error: &DiskError) {
         if error.is_out_of_descriptors() {
             if !self.lacks_descriptors.swap(true, Ordering::Relaxed) {
@@ -168,21 +163,20 @@ impl LogDir {
         if !self.set_full(true) {
             tracing::warn!(dir = %self.path.display(), "log directory is full: produce requests are refused");
         }
-        // Room for what must still be written: checkpoints, metadata, the marks of deletions.
+        // Releasing the reserve leaves space for checkpoints, metadata and the renames of deletions.
         let _ = self.disk.remove_file(&self.path.join(names::RESERVE));
     }
 
-    /// The durable recovery point of a partition.
     pub(crate) fn recovery_point(&self, partition: &TopicPartition) -> Option<Offset> {
         self.recovery_points.get(partition)
     }
 
-    /// The durable start of a partition's log.
     pub(crate) fn log_start(&self, partition: &TopicPartition) -> Option<Offset> {
         self.log_starts.get(partition)
     }
 
-    /// Durably records the end that a damaged log should have, so that every later start finds it damaged too.
+    /// Checkpoints the end offset that a damaged log should have, so that every later startup detects the
+    /// loss.
     pub(super) fn set_recovery_point(
         &self,
         partition: &TopicPartition,
@@ -191,7 +185,7 @@ impl LogDir {
         self.recovery_points.set(&*self.disk, partition, offset)
     }
 
-    /// Durably lowers a recovery point, before the log behind it is changed.
+    /// Durably lowers a recovery point. This must precede any change to the records above `offset`.
     pub(crate) fn lower_recovery_point(
         &self,
         partition: &TopicPartition,
@@ -200,8 +194,8 @@ impl LogDir {
         self.recovery_points.lower(&*self.disk, partition, offset)
     }
 
-    /// Durably lowers a log's start, before it goes back below it: a log that ends below its start is taken for an empty
-    /// one when it is opened.
+    /// Durably lowers a log start offset before a truncation below it. Recovery would otherwise discard the
+    /// log because it ends below its start.
     pub(crate) fn lower_log_start(
         &self,
         partition: &TopicPartition,
@@ -210,15 +204,10 @@ impl LogDir {
         self.log_starts.lower(&*self.disk, partition, offset)
     }
 
-    /// Durably notes where a log starts.
-    ///
-    /// # Errors
-    /// The disk's.
     pub(crate) fn set_log_start(&self, partition: &TopicPartition, offset: Offset) -> Result<(), DiskError> {
         self.log_starts.set(&*self.disk, partition, offset)
     }
 
-    /// Durably replaces all recovery points by what `collect` finds, if they changed.
     pub(crate) fn save_recovery_points(
         &self,
         collect: impl Fn() -> BTreeMap<TopicPartition, Offset>,
@@ -226,7 +215,6 @@ impl LogDir {
         self.recovery_points.save(&*self.disk, collect)
     }
 
-    /// Durably replaces all log starts by what `collect` finds, if they changed.
     pub(crate) fn save_log_starts(
         &self,
         collect: impl Fn() -> BTreeMap<TopicPartition, Offset>,
@@ -234,18 +222,16 @@ impl LogDir {
         self.log_starts.save(&*self.disk, collect)
     }
 
-    /// Up to where a partition's log was compacted.
+    /// The offset up to which a log has been compacted.
     pub(crate) fn cleaned_to(&self, partition: &TopicPartition) -> Option<Offset> {
         self.cleaned.get(partition)
     }
 
-    /// Durably notes how far a log is compacted.
     pub(crate) fn set_cleaned_to(&self, partition: &TopicPartition, offset: Offset) -> Result<(), DiskError> {
         self.cleaned.set(&*self.disk, partition, offset)
     }
 
-    /// Durably lowers how far a log counts as compacted, before what is above `offset` is cut off. With 0 nothing is
-    /// known of the log any more.
+    /// Durably lowers the cleaner checkpoint before a truncation to `offset`; 0 removes the entry.
     pub(crate) fn lower_cleaned_to(
         &self,
         partition: &TopicPartition,
@@ -255,11 +241,11 @@ impl LogDir {
     }
 }
 
-/// Sets room aside if there is plenty. False if the volume is full.
+/// Preallocates the reserve if space is plentiful. Returns false if the volume is full.
 pub(super) fn set_reserve(disk: &dyn Disk, dir: &Path) -> bool {
     let path = dir.join(names::RESERVE);
     let Ok((free_bytes, _)) = disk.space_bytes(dir) else { return true };
-    // A crash may have left the file without its room.
+    // A crash may have left the file without its allocation.
     let is_set = disk.open(&path).and_then(|file| file.len()).is_ok_and(|len| len >= RESERVE_BYTES);
     if !is_set && free_bytes > 4 * RESERVE_BYTES {
         let made = disk.create(&path).and_then(|file| file.allocate(RESERVE_BYTES));

@@ -1,11 +1,11 @@
-//! Which replicas were ever made in these directories.
+//! A journal of the replicas created on this broker.
 //!
-//! A replica that the metadata names and that has no files is either new or lost, and a lost one must not begin again
-//! as an empty log: it could be the last that has the records. A journal in the directory of the metadata log tells
-//! the two apart. It is not synced: it has to survive the process, as the logs do. After a restart of the machine a
-//! replica counts as lost only if some of it had been flushed.
+//! An assigned replica without files is either new or lost. A lost one must not restart as an empty log,
+//! because it may have held the last copy of its records. The journal, kept next to the metadata log,
+//! distinguishes the two cases. Like the logs it is not synced, so after a reboot a replica counts as lost
+//! only if it had been flushed.
 //!
-//! One line for each change: `+` or `-`, the topic's id, its name, the partition. A line that is cut off counts for nothing.
+//! Each line is `+` or `-`, the topic id, the topic name and the partition index. A partial line is ignored.
 
 use crate::checkpoint::{Durability, read_text, replace_file};
 use crate::disk::{Disk, DiskFile, write_all_at};
@@ -15,30 +15,28 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// Lines beyond four for each replica, before the journal is written anew.
+/// The journal is rewritten when it exceeds four lines per replica by this many.
 const SPARE_LINES: usize = 100_000;
 
-/// A topic's id and a partition of it.
+/// A topic id and a partition index.
 pub(super) type Key = (TopicId, i32);
 
-/// The journal, open for writing.
 #[derive(Debug)]
 pub(super) struct Made {
     path: PathBuf,
     file: Option<Arc<dyn DiskFile>>,
     end_bytes: u64,
     lines: usize,
-    /// The topic's name beside each.
+    /// Maps each replica to its topic name.
     keys: BTreeMap<Key, String>,
 }
 
 impl Made {
-    /// A journal without lines.
     pub fn new(path: PathBuf) -> Self {
         Self { path, file: None, end_bytes: 0, lines: 0, keys: BTreeMap::new() }
     }
 
-    /// Reads what is there and takes what `counts`; a file that is missing says nothing.
+    /// Replays the file, if it exists, and keeps the replicas that satisfy the predicate.
     pub fn read(
         &mut self,
         disk: &dyn Disk,
@@ -60,26 +58,24 @@ impl Made {
         self.keys.contains_key(&key)
     }
 
-    /// All of them, with their topics' names.
     pub fn iter(&self) -> impl Iterator<Item = (Key, &str)> + '_ {
         self.keys.iter().map(|(key, topic)| (*key, &**topic))
     }
 
-    /// Notes replicas without writing it down.
+    /// Adds replicas in memory only; [`Self::rewrite`] persists them.
     pub fn extend(&mut self, keys: impl IntoIterator<Item = (Key, String)>) {
         self.keys.extend(keys);
     }
 
-    /// Notes that a replica was made.
     pub fn add(&mut self, disk: &dyn Disk, key: Key, topic: &str) -> Result<(), DiskError> {
         match self.keys.insert(key, topic.to_owned()) {
-            // A failed creation is retried, and must not look like a lost log then.
+            // A failed creation is retried and must not be mistaken for a lost log.
             None => self.append(disk, '+', key, topic).inspect_err(|_| _ = self.keys.remove(&key)),
             Some(_) => Ok(()),
         }
     }
 
-    /// Notes that a replica is not here any more and may be made anew.
+    /// Records that a replica was removed deliberately and may be created again.
     pub fn remove(&mut self, disk: &dyn Disk, key: Key) -> Result<(), DiskError> {
         match self.keys.remove(&key) {
             Some(topic) => self.append(disk, '-', key, &topic),
@@ -104,7 +100,7 @@ impl Made {
         Ok(())
     }
 
-    /// Writes one line for each replica, and nothing else.
+    /// Compacts the file to one line per replica.
     pub fn rewrite(&mut self, disk: &dyn Disk) -> Result<(), DiskError> {
         use std::fmt::Write as _;
         let mut text = String::new();

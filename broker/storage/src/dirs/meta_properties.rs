@@ -1,4 +1,4 @@
-//! `meta.properties`: whose data directory this is.
+//! The `meta.properties` file, which ties a log directory to a cluster and a broker.
 
 use crate::checkpoint::{Durability, format_properties, parse_properties, read_text, replace_file};
 use crate::disk::Disk;
@@ -8,22 +8,17 @@ use ottla_types::{BrokerId, DirectoryId};
 use std::collections::BTreeMap;
 use std::path::Path;
 
-/// Identity of a formatted data directory (`MetaProperties`, version 1).
+/// The identity of a formatted log directory, in version 1 of Kafka's format.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MetaProperties {
-    /// The cluster it belongs to.
     pub cluster_id: String,
-    /// The broker it belongs to.
     pub node_id: BrokerId,
-    /// Its own id, made when it was formatted.
+    /// Generated when the directory is formatted (KIP-858).
     pub directory_id: DirectoryId,
 }
 
 impl MetaProperties {
-    /// Reads the file; `None` in a directory that is not formatted. The inner error says what is wrong with it.
-    ///
-    /// # Errors
-    /// The disk's.
+    /// Reads the file; `None` if the directory is unformatted. The inner error describes malformed content.
     pub fn read(disk: &dyn Disk, dir: &Path) -> Result<Option<Result<Self, String>>, DiskError> {
         let text = read_text(disk, &dir.join(names::META_PROPERTIES))?;
         Ok(text.map(|text| Self::parse(&text)))
@@ -51,10 +46,7 @@ impl MetaProperties {
         })
     }
 
-    /// Writes the file, durably.
-    ///
-    /// # Errors
-    /// The disk's.
+    /// Replaces the file atomically and durably.
     pub fn write(&self, disk: &dyn Disk, dir: &Path) -> Result<(), DiskError> {
         let properties = BTreeMap::from([
             ("version".to_owned(), "1".to_owned()),

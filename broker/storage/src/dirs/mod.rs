@@ -1,9 +1,11 @@
-//! The data directories of a broker and the logs in them.
+//! The registry of a broker's log directories and logs (Kafka's `LogManager`).
 //!
-//! Invariants: a partition has one log, in one directory; a directory that fails takes its own logs offline and no
-//! others; what a checkpoint says is true whenever it can be read.
+//! Invariants:
+//! - a partition has one current log, in one directory;
+//! - a failed directory takes only its own logs offline;
+//! - a readable checkpoint never claims more than the log contains.
 //!
-//! The registry's lock is never held while a log is used or the disk is waited for, except to create, delete and move.
+//! The registry's lock is held across I/O or a log's lock only to create, delete or move a log.
 
 mod future;
 mod housekeeping;
@@ -33,35 +35,33 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// A log and its lock.
 pub type LogHandle = Arc<Mutex<Log>>;
 
-/// One data directory in use.
+/// A log directory with the state that only the registry needs.
 #[derive(Debug)]
 struct Dir {
     log_dir: Arc<LogDir>,
     id: DirectoryId,
     _lock: Option<Box<dyn DiskLock>>,
-    /// The machine has not restarted since it was last used.
+    /// True if the machine has not rebooted since the directory was last used.
     trust_written: bool,
-    /// It was closed in this run of the machine.
+    /// True if the directory was shut down cleanly during this boot.
     clean: bool,
-    /// What the high-watermark checkpoint says.
+    /// The contents of the high watermark checkpoint.
     high_watermarks: Mutex<BTreeMap<TopicPartition, Offset>>,
 }
 
-/// A log and where it is.
+/// A loaded log and its location.
 #[derive(Debug, Clone)]
 pub struct HostedLog {
-    /// The log.
     pub log: LogHandle,
-    /// The topic's id, if the directory says it.
+    /// `None` if `partition.metadata` is missing or malformed.
     pub topic_id: Option<TopicId>,
-    /// Index of its data directory.
+    /// An index into `LogDirs::dirs`.
     dir: usize,
 }
 
-/// The data directories of a broker.
+/// All log directories of a broker and the logs in them.
 #[derive(Debug)]
 pub struct LogDirs {
     disk: Arc<dyn Disk>,
@@ -69,32 +69,29 @@ pub struct LogDirs {
     cluster_id: String,
     boot_id: String,
     hosted: RwLock<BTreeMap<TopicPartition, HostedLog>>,
-    /// Logs that could not be opened, and why.
     failed: RwLock<BTreeMap<TopicPartition, FailedLog>>,
-    /// Replicas that were ever made here; those of them that are neither hosted nor failed are lost.
+    /// A journaled replica that is in neither `hosted` nor `failed` has been lost.
     made: Mutex<Made>,
-    /// Copies on their way to another directory.
     future: Mutex<BTreeMap<TopicPartition, Future>>,
-    /// Copies that were under way when the broker stopped, and where to.
+    /// The moves that the last shutdown interrupted, with their destinations.
     interrupted: Mutex<Vec<(TopicPartition, PathBuf)>>,
-    /// Renamed partition directories and when they may go.
+    /// Deleted partition directories and the time at which each may be removed.
     removals: Mutex<Vec<(PathBuf, TimestampMs)>>,
 }
 
 impl LogDirs {
-    /// The cluster the directories belong to.
     #[must_use]
     pub fn cluster_id(&self) -> &str {
         &self.cluster_id
     }
 
-    /// The ids of the directories that work, in the order of `log.dirs`.
+    /// The ids of the online directories, in the order of `log.dirs`.
     #[must_use]
     pub fn directory_ids(&self) -> Vec<DirectoryId> {
         self.online().map(|dir| dir.id).collect()
     }
 
-    /// Ids and errors of directories that do not work (id zero if it was never read).
+    /// The id (zero if unknown), path and error of each offline directory.
     #[must_use]
     pub fn offline_dirs(&self) -> Vec<(DirectoryId, PathBuf, String)> {
         let dirs = self.dirs.iter();
@@ -105,31 +102,29 @@ impl LogDirs {
         .collect()
     }
 
-    /// Directories that take no appends for want of room.
+    /// The directories that reject appends for lack of space.
     #[must_use]
     pub fn full_dirs(&self) -> Vec<DirectoryId> {
         self.dirs.iter().filter(|dir| dir.log_dir.is_full()).map(|dir| dir.id).collect()
     }
 
-    /// The log of a partition, if it is here and could be opened.
     #[must_use]
     pub fn get(&self, partition: &TopicPartition) -> Option<LogHandle> {
         self.hosted.read().get(partition).map(|hosted| Arc::clone(&hosted.log))
     }
 
-    /// True if the partition's log is here and not known to be damaged.
+    /// True if the partition's log is loaded and not known to be damaged.
     #[must_use]
     pub fn is_whole(&self, partition: &TopicPartition) -> bool {
         self.get(partition).is_some_and(|log| log.lock().damage().is_none())
     }
 
-    /// All logs, by partition.
     #[must_use]
     pub fn logs(&self) -> Vec<(TopicPartition, HostedLog)> {
         self.hosted.read().iter().map(|(partition, hosted)| (partition.clone(), hosted.clone())).collect()
     }
 
-    /// Every partition that has or had a log here, opened or not, with the id of its topic if that is known.
+    /// Every partition whose log is loaded, failed or lost, with its topic id if known.
     #[must_use]
     pub fn inventory(&self) -> BTreeMap<TopicPartition, Option<TopicId>> {
         let journaled = |((id, index), topic): (_, &str)| (TopicPartition::new(topic, index), Some(id));
@@ -143,24 +138,22 @@ impl LogDirs {
         all
     }
 
-    /// True if all that the previous process wrote is still there: the machine has not restarted and no I/O failed.
+    /// True if every write of the previous process survived, because there was no reboot and no I/O error.
     #[must_use]
     pub fn has_all_writes(&self) -> bool {
         self.online().all(|dir| dir.trust_written)
     }
 
-    /// All logs, without their names.
     fn handles(&self) -> Vec<LogHandle> {
         self.hosted.read().values().map(|hosted| Arc::clone(&hosted.log)).collect()
     }
 
-    /// Why the log of a partition could not be opened, if so.
+    /// The reason why the partition's log failed to load.
     #[must_use]
     pub fn failure(&self, partition: &TopicPartition) -> Option<FailedLog> {
         self.failed.read().get(partition).cloned()
     }
 
-    /// The data directory that a partition's log lies in.
     #[must_use]
     pub fn directory_of(&self, partition: &TopicPartition) -> Option<DirectoryId> {
         let index = match self.hosted.read().get(partition) {
@@ -170,7 +163,7 @@ impl LogDirs {
         Some(self.dirs[index].id)
     }
 
-    /// The data directory that holds the metadata log: the first one that works (`metadata.log.dir`).
+    /// The first online directory, which holds the metadata log, and whether its unsynced writes survived.
     #[must_use]
     pub fn metadata_dir(&self) -> Option<(Arc<LogDir>, bool)> {
         self.online().next().map(|dir| (Arc::clone(&dir.log_dir), dir.trust_written))

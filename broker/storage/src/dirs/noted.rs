@@ -1,5 +1,5 @@
-//! A checkpoint of offsets, one for each log of a data directory. Saved now and then as a whole, or set for one log, and
-//! lowered at once where a log goes back: it must not promise more than the log has.
+//! A checkpoint file with one offset per log. It may lag behind a log but never run ahead of it, so it is
+//! raised periodically and lowered synchronously.
 
 use crate::checkpoint::{Durability, format_offsets, replace_file};
 use crate::disk::Disk;
@@ -9,10 +9,9 @@ use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-/// What a checkpoint's file says.
 #[derive(Debug)]
 pub(super) struct Noted {
-    /// `None` if nothing is written down.
+    /// `None` keeps the checkpoint in memory only.
     path: Option<PathBuf>,
     state: Mutex<State>,
 }
@@ -20,7 +19,7 @@ pub(super) struct Noted {
 #[derive(Debug)]
 struct State {
     offsets: BTreeMap<TopicPartition, Offset>,
-    /// Counts the times a single offset was set or lowered, so that a slow collection does not undo it.
+    /// Counts single-partition updates, so that a concurrent `save` cannot undo one with stale offsets.
     changed: u64,
 }
 
@@ -33,7 +32,7 @@ impl Noted {
         self.state.lock().offsets.get(partition).copied()
     }
 
-    /// Durably notes a partition's offset.
+    /// Durably sets a partition's offset.
     pub(super) fn set(
         &self,
         disk: &dyn Disk,
@@ -48,7 +47,7 @@ impl Noted {
         self.replace(disk, &mut state, partition, Some(offset))
     }
 
-    /// Durably lowers a partition's offset, before the log goes back. With 0 nothing is known of it any more.
+    /// Durably lowers a partition's offset; 0 removes the entry.
     pub(super) fn lower(
         &self,
         disk: &dyn Disk,
@@ -81,7 +80,8 @@ impl Noted {
         Ok(())
     }
 
-    /// Durably replaces everything by what `collect` finds, if that is something else.
+    /// Durably replaces all offsets if they have changed. `collect` runs without the checkpoint's lock
+    /// because it locks the logs, which call [`Self::lower`] while locked.
     pub(super) fn save(
         &self,
         disk: &dyn Disk,

@@ -1,4 +1,4 @@
-//! Taking the data directories: locked, recognised or formatted, and what the last use left behind.
+//! Locks, validates and formats the log directories at startup.
 
 use super::log_dir::{self, Checkpoints};
 use super::made::Made;
@@ -15,64 +15,36 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// Which directories, and who we are.
+/// The directories to open and the identity that they must have.
 #[derive(Debug, Clone)]
 pub struct DirsOptions {
-    /// `log.dirs`, at least one.
+    /// The value of `log.dirs`, which must not be empty.
     pub dirs: Vec<PathBuf>,
-    /// `node.id`.
     pub node_id: BrokerId,
-    /// The cluster we must belong to; `None` takes what the directories say, or makes a new one.
+    /// The expected cluster id. `None` adopts the one on disk or generates a new one.
     pub cluster_id: Option<String>,
-    /// Names the run of the machine (`/proc/sys/kernel/random/boot_id`); empty if unknown, then nothing unsynced is
+    /// The kernel's boot id (`/proc/sys/kernel/random/boot_id`). If it is empty, unsynced data is never
     /// trusted.
     pub boot_id: String,
 }
 
-/// Why the data directories cannot be used.
+/// The log directories cannot be used and the broker must not start.
 #[derive(Debug, thiserror::Error)]
 pub enum DirsError {
-    /// Another process uses it.
     #[error("{} is used by another broker (its .lock file is held)", dir.display())]
-    Locked {
-        /// The directory.
-        dir: PathBuf,
-    },
-    /// It belongs to another cluster.
+    Locked { dir: PathBuf },
     #[error("{} belongs to cluster {found}, not to {expected}", dir.display())]
-    OtherCluster {
-        /// The directory.
-        dir: PathBuf,
-        /// In its `meta.properties`.
-        found: String,
-        /// The one expected.
-        expected: String,
-    },
-    /// It belongs to another broker.
+    OtherCluster { dir: PathBuf, found: String, expected: String },
     #[error("{} belongs to node.id {found}, not to {expected}", dir.display())]
-    OtherNode {
-        /// The directory.
-        dir: PathBuf,
-        /// In its `meta.properties`.
-        found: BrokerId,
-        /// The one expected.
-        expected: BrokerId,
-    },
-    /// `meta.properties` is damaged.
+    OtherNode { dir: PathBuf, found: BrokerId, expected: BrokerId },
+    /// `meta.properties` is missing or malformed.
     #[error("{}: {reason}", path.display())]
-    Meta {
-        /// The file.
-        path: PathBuf,
-        /// What is wrong.
-        reason: String,
-    },
-    /// Not one of the directories works.
+    Meta { path: PathBuf, reason: String },
     #[error("no data directory can be used: {0}")]
     NoneUsable(DiskError),
 }
 
 impl DirsError {
-    /// Kafka's error code.
     #[must_use]
     pub fn code(&self) -> ErrorCode {
         match self {
@@ -82,7 +54,7 @@ impl DirsError {
     }
 }
 
-/// A directory that is locked and read, not yet checked against the others.
+/// A directory whose identity has been read but not yet validated.
 struct Taken {
     path: PathBuf,
     lock: Box<dyn crate::disk::DiskLock>,
@@ -90,11 +62,8 @@ struct Taken {
 }
 
 impl LogDirs {
-    /// Locks the directories, makes and formats those that are new. A directory whose disk does not work is kept as
-    /// offline, unless none is left. Logs are not looked at yet: see [`LogDirs::load`].
-    ///
-    /// # Errors
-    /// [`DirsError`].
+    /// Locks the directories, creating and formatting new ones. A directory with I/O errors is marked
+    /// offline, as long as one remains usable. Logs are opened later by [`LogDirs::load`].
     pub fn open(disk: Arc<dyn Disk>, options: &DirsOptions) -> Result<Self, DirsError> {
         let mut taken = Vec::new();
         let mut failed: Vec<(PathBuf, DiskError)> = Vec::new();
@@ -139,7 +108,8 @@ impl LogDirs {
     }
 }
 
-/// Makes, locks and reads one directory. The inner error is of its disk alone.
+/// Creates, locks and identifies a directory. The outer error is fatal; the inner affects only this
+/// directory.
 fn take(disk: &dyn Disk, path: &Path) -> Result<Result<Taken, DiskError>, DirsError> {
     let locked = disk.create_dir_all(path).during("create", path).and_then(|()| {
         match disk.lock(&path.join(names::LOCK)) {
@@ -192,7 +162,7 @@ fn format_and_read(
     let meta = match taken.meta {
         Some(meta) => meta,
         None => {
-            // What an earlier life of the directory left behind says nothing about this one.
+            // Marker files from before the directory was wiped no longer apply.
             let _ = disk.remove_file(&path.join(names::MADE));
             let _ = disk.remove_file(&path.join(names::METADATA_APPLIED));
             let _ = disk.remove_file(&path.join(names::BOOT_ID));
@@ -234,7 +204,7 @@ fn format_and_read(
     })
 }
 
-/// Reads an offset checkpoint. A damaged one counts as missing: then more is looked at, and nothing is lost.
+/// Reads an offset checkpoint. A malformed file is treated as missing, which costs a longer recovery.
 fn read_checkpoint(disk: &dyn Disk, path: &Path) -> Result<BTreeMap<TopicPartition, Offset>, DiskError> {
     let Some(text) = read_text(disk, path)? else { return Ok(BTreeMap::new()) };
     Ok(parse_offsets(&text).unwrap_or_else(|reason| {
@@ -255,7 +225,7 @@ impl Dir {
         }
     }
 
-    /// Notes that everything in the directory was looked at in this run of the machine.
+    /// Records that all logs in the directory were verified during this boot.
     pub(super) fn save_boot_id(&self, boot_id: &str) -> Result<(), DiskError> {
         let path = self.log_dir.path().join(names::BOOT_ID);
         replace_file(&**self.log_dir.disk(), &path, boot_id.as_bytes(), Durability::Cached)

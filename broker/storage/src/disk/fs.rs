@@ -1,4 +1,4 @@
-//! The real file system.
+//! The [`Disk`] implementation for Linux file systems.
 
 use super::{DirEntry, Disk, DiskFile, DiskLock};
 use std::ffi::CString;
@@ -10,13 +10,13 @@ use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::Path;
 use std::sync::Arc;
 
-/// The most slices one `pwritev` takes (Linux `IOV_MAX`).
+/// The maximum number of slices per `pwritev` call (`IOV_MAX`).
 const MAX_SLICES: usize = 1_024;
 
 /// The `statfs` magic numbers of ext4, XFS, Btrfs and tmpfs.
 const SYNCFS_FILE_SYSTEMS: [u32; 4] = [0xEF53, 0x5846_5342, 0x9123_683E, 0x0102_1994];
 
-/// The file system of the machine.
+/// The host's real file system.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct FsDisk;
 
@@ -66,7 +66,7 @@ impl Disk for FsDisk {
             let Ok(name) = entry.file_name().into_string() else { continue };
             let metadata = match entry.metadata() {
                 Ok(metadata) => metadata,
-                // Removed between the listing and the look.
+                // The file was removed between `readdir` and `stat`.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
                 Err(error) => return Err(error),
             };
@@ -156,7 +156,7 @@ impl DiskFile for FsFile {
         if written == total {
             return Ok(());
         }
-        // Rare: a signal, a full disk, or more slices than one call takes.
+        // Short writes are rare: a signal, a full disk, or more than `IOV_MAX` slices.
         let mut rest = slices.to_vec();
         let mut rest = &mut rest[..];
         let mut last = written;

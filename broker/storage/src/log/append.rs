@@ -1,4 +1,4 @@
-//! Appending: offsets assigned, one write, then the books.
+//! The append path: validate, assign offsets, write once, then update indexes, epochs and producer state.
 
 use super::Log;
 use crate::error::{AppendError, DiskError};
@@ -9,20 +9,18 @@ use ottla_records::{BatchHeader, BatchSummary, RecordBatch, TimestampType, patch
 use ottla_types::{ErrorCode, LeaderEpoch, Offset, TimestampMs};
 use std::io::IoSlice;
 
-/// What an append did.
+/// The result of an append (Kafka's `LogAppendInfo`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Appended {
-    /// Offset of the first record.
     pub base_offset: Offset,
-    /// Offset of the last record.
     pub last_offset: Offset,
-    /// The time the records were stamped with, if the log stamps them.
+    /// The timestamp assigned by the broker, if the topic uses `LogAppendTime`.
     pub log_append_time: Option<TimestampMs>,
-    /// True if the batch was in the log already and nothing was written.
+    /// True if the batch was a retry of one already in the log, and nothing was written.
     pub duplicate: bool,
 }
 
-/// Bytes to write and what they are. Offsets are final.
+/// One vectored write of batches whose offsets are final.
 struct Write<'a, 'b> {
     slices: &'a [IoSlice<'b>],
     bytes: u64,
@@ -30,14 +28,12 @@ struct Write<'a, 'b> {
 }
 
 impl Log {
-    /// Appends batches that were validated, giving them their offsets and the leader's epoch. One write for all of
-    /// them, so they must fit into one segment together. Bodies are not read unless the log stamps its own time.
+    /// Assigns offsets and the leader epoch to validated batches and appends them in one write, so together
+    /// they must fit into a segment. Record data is read only to recompute the CRC for `LogAppendTime`.
     ///
-    /// A single batch that is in the log already is answered with its old offsets (`duplicate`). If there is no room for
-    /// one, those of its producer that come behind it are refused like it until it is taken.
-    ///
-    /// # Errors
-    /// [`AppendError`]; the log is as it was.
+    /// A retried batch is acknowledged with its original offsets. On error no record is appended; after a
+    /// disk error the producer's later batches fail with the same code until the rejected one has been
+    /// retried.
     pub fn append_as_leader(
         &mut self,
         batches: &[RecordBatch],
@@ -56,8 +52,8 @@ impl Log {
         appended
     }
 
-    /// A batch was refused before it came to the log, and its producer is told to send it again: those behind it are
-    /// refused like it until it is taken.
+    /// Records that a batch was rejected with a retriable `code`. The producer's later batches fail with the
+    /// same code until this one is appended.
     pub fn note_refused(&mut self, header: &BatchHeader, code: ErrorCode, now: TimestampMs) {
         if header.has_producer() && !header.is_control() {
             self.refused.note(&BatchSummary::from(header), code, now);
@@ -109,11 +105,10 @@ impl Log {
         Ok(Appended { base_offset, last_offset: next_offset - 1, log_append_time, duplicate: false })
     }
 
-    /// Appends batches copied from the leader as they are. Their offsets must rise from the log's end; gaps (left by
-    /// compaction) are kept. A batch cut off at the end of `bytes` is left out.
+    /// Appends fetched batches unchanged. Offsets must increase from the log end offset; gaps left by
+    /// compaction are preserved. A partial batch at the end of `bytes` is ignored.
     ///
-    /// # Errors
-    /// [`AppendError`]; batches before the failing one may have been appended, as the log end offset tells.
+    /// On error a prefix of the batches may have been appended, as the log end offset shows.
     pub fn append_as_follower(
         &mut self,
         bytes: Bytes,
@@ -161,13 +156,14 @@ impl Log {
         Ok(Some(Appended { base_offset, last_offset, log_append_time: None, duplicate: false }))
     }
 
-    /// Whether an empty log is to begin within a batch: that is where its leader's begins, and batches come whole.
+    /// True if the log is empty and starts inside this batch. `DeleteRecords` can move the leader's log start
+    /// offset into a batch, but a fetch always returns the complete batch.
     fn begins_within(&self, header: &BatchHeader) -> bool {
         let start = self.log_start_offset;
         start == self.log_end_offset && header.base_offset < start && header.last_offset() >= start
     }
 
-    /// How many of `batches` (at least one) fit into one segment together.
+    /// The number of leading `batches` that fit into one segment, at least one.
     fn fitting(&self, batches: &[RecordBatch]) -> usize {
         let mut bytes = 0;
         let fits = |batch: &&RecordBatch| {
@@ -201,7 +197,7 @@ impl Log {
         Ok(())
     }
 
-    /// The answer to a batch that is in the log already; an error if its producer may not append it.
+    /// Validates a batch against the producer state. Returns the original result if it is a duplicate.
     fn check_batch(&self, batch: &RecordBatch, now: TimestampMs) -> Result<Option<Appended>, AppendError> {
         if !batch.header.has_producer() {
             return Ok(None);
@@ -227,7 +223,7 @@ impl Log {
         })
     }
 
-    /// Writes behind the log's end, in a new segment if it is time for one.
+    /// Writes to the active segment, rolling first if necessary.
     fn write(&mut self, write: Write<'_, '_>, now: TimestampMs) -> Result<(), AppendError> {
         let (Some(first), Some(last)) = (write.batches.first(), write.batches.last()) else { return Ok(()) };
         let max_timestamp = write.batches.iter().map(|batch| batch.max_timestamp).max().unwrap_or(-1);
@@ -239,7 +235,7 @@ impl Log {
         }
         let mut written = self.write_active(&write, now);
         if self.uses_reserve && written.as_ref().is_err_and(DiskError::is_full) {
-            // The reserve is free now.
+            // Reporting the first failure released the directory's reserved space.
             written = self.write_active(&write, now);
         }
         written.map_err(|error| self.append_error(error))
@@ -260,8 +256,8 @@ impl Log {
         }
     }
 
-    /// Everything that follows from batches that are written. Failures here cannot take the append back: what could
-    /// not be written stays in memory and is tried again.
+    /// Updates indexes, leader epochs and producer state for batches just written. The append can no longer
+    /// fail: anything that cannot be written now stays in memory and is retried later.
     fn keep_books(&mut self, batches: &[RecordBatch], headers: &[BatchHeader], now: TimestampMs) {
         let total: u64 = headers.iter().map(|header| header.total_bytes() as u64).sum();
         let mut position = self.active().size_bytes - total;
@@ -286,7 +282,7 @@ impl Log {
         if flush_due {
             let (place, active) = self.active_mut();
             let flushed = active.flush_indexes(place);
-            // Seldom needed, and many partitions may be active: one open file for each is enough.
+            // Index writes are rare, so an active partition keeps only its segment file open.
             active.release_indexes();
             let _ = self.noted(flushed);
         }
@@ -313,7 +309,7 @@ impl Log {
     fn is_old(&self, active: &Segment, max_timestamp: TimestampMs, now: TimestampMs) -> bool {
         let jitter_ms = match self.config.segment_jitter_ms {
             0 => 0,
-            // Different for each segment, and the same whenever asked.
+            // Hashing the base offset gives each segment a stable jitter without storing it.
             jitter_ms => active.base_offset.wrapping_mul(2_654_435_761).rem_euclid(jitter_ms),
         };
         let limit_ms = self.config.roll_ms() - jitter_ms;

@@ -1,4 +1,4 @@
-//! The part of compaction that needs the log itself: what there is to clean, and one segment in the place of several.
+//! The steps of compaction that run under the log's lock: planning a pass and swapping in its output.
 
 use super::Log;
 use crate::batch_scan::{BatchScan, Step};
@@ -16,7 +16,7 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// A segment that is to be cleaned.
+/// An input segment of a cleaning pass.
 #[derive(Debug)]
 pub(crate) struct Source {
     pub(crate) path: PathBuf,
@@ -38,26 +38,23 @@ impl Source {
     }
 }
 
-/// What one pass works on, as it was when the pass began.
+/// The state of the log at the start of a cleaning pass.
 #[derive(Debug)]
 pub(crate) struct CleanPlan {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) dir: PathBuf,
     pub(crate) config: Arc<LogConfig>,
     pub(crate) standing: Standing,
-    /// Every segment below the standing's end.
+    /// All segments below the first uncleanable offset.
     pub(crate) sources: Vec<Source>,
     pub(crate) producers: BTreeMap<ProducerId, LastBatch>,
-    /// Aborted transactions whose markers are in the sources.
+    /// Aborted transactions whose markers are in `sources`.
     pub(crate) aborted: Vec<AbortedEntry>,
     truncations: u64,
 }
 
 impl Log {
-    /// How much there is to clean.
-    ///
-    /// # Errors
-    /// [`LogError`].
+    /// Computes the cleanable range of the log and how dirty it is.
     pub fn standing(&mut self, high_watermark: Offset, now: TimestampMs) -> Result<Standing, LogError> {
         self.check_online()?;
         let cleaned_to = self.log_dir.cleaned_to(&self.partition);
@@ -75,7 +72,8 @@ impl Log {
         }))
     }
 
-    /// The segments below the active one. Times are looked up only for dirty ones and if a setting asks for them.
+    /// Describes the inactive segments. Timestamps cost I/O, so they are read only for dirty segments and
+    /// only if a compaction lag is configured.
     fn sealed(&mut self, first_dirty: Offset) -> Result<Vec<Sealed>, LogError> {
         let interval_bytes = self.config.index_interval_bytes;
         let (has_min, has_max) =
@@ -107,7 +105,7 @@ impl Log {
         Ok(sealed)
     }
 
-    /// What a pass works on; `None` if nothing is dirty.
+    /// Plans a cleaning pass; `None` if nothing is dirty.
     pub(crate) fn clean_plan(
         &mut self,
         high_watermark: Offset,
@@ -150,8 +148,8 @@ impl Log {
         }))
     }
 
-    /// Puts a segment whose files end in `.cleaned` and are on disk in the place of `group`. The change is not on disk
-    /// before the directory is synced; opening the log after a crash ends it or finds that it has not begun.
+    /// Replaces `group` with a segment whose `.cleaned` files are already synced. The caller must sync the
+    /// directory afterwards. After a crash, recovery either completes the swap or discards the new segment.
     pub(crate) fn replace_segments(
         &mut self,
         plan: &CleanPlan,
@@ -180,14 +178,14 @@ impl Log {
         self.forget_hints();
         self.dir_changes += 1;
         if let Err(error) = self.finish_replacing(&replaced, (base_offset, &exists), now) {
-            // Half done; opening the log does the rest.
+            // The swap is half done, and only recovery can complete it.
             self.corrupt.get_or_init(|| error.to_string());
             return Err(error.into());
         }
         Ok(())
     }
 
-    /// From here on the new segment counts: the old ones go, the last one first, and it takes their names.
+    /// Deletes the replaced segments, newest first, and gives the `.swap` files their final names.
     fn finish_replacing(
         &mut self,
         replaced: &[Segment],
@@ -216,7 +214,7 @@ impl Log {
         place.disk.rename(&path, &renamed).during("rename", &path)
     }
 
-    /// Notes durably that a pass ended at `offset`.
+    /// Writes `offset` to the cleaner checkpoint at the end of a pass.
     pub(crate) fn cleaned_to(&mut self, plan: &CleanPlan, offset: Offset) -> Result<(), CleanError> {
         self.check_online()?;
         if plan.truncations != self.truncations {
@@ -226,9 +224,8 @@ impl Log {
         Ok(())
     }
 
-    /// Why a pass failed, knowing what happened to the log meanwhile: what was truncated reads as damage, and files are
-    /// gone that retention deleted, or that went with their partition. Having no room is no reason to refuse
-    /// producers: nothing but a copy was to be written.
+    /// Separates real failures from races: a concurrent truncation looks like corruption, and a concurrent
+    /// deletion like a missing file. Running out of space for a copy does not mark the log directory full.
     pub(crate) fn judge_clean_error(&self, plan: &CleanPlan, error: CleanError) -> CleanError {
         match error {
             CleanError::Corrupt { .. } if plan.truncations != self.truncations => CleanError::Changed,
@@ -243,8 +240,8 @@ impl Log {
         }
     }
 
-    /// Ends the replacing of segments that a crash cut short. Removes what it had not finished. Returns the files of the
-    /// directory, as they are then.
+    /// Completes interrupted swaps, removes incomplete cleaner output, and returns the resulting directory
+    /// listing.
     pub(super) fn finish_swaps(&self) -> Result<Vec<DirEntry>, OpenError> {
         let disk = &**self.log_dir.disk();
         let entries = disk.list(&self.dir).during("list", &self.dir)?;
@@ -265,7 +262,7 @@ impl Log {
                 self.finish_swap(base_offset, &names)?;
             }
         }
-        // Indexes of a segment that was not whole.
+        // Any remaining `.swap` files are indexes of a swap that was never committed.
         let left = disk.list(&self.dir).during("list", &self.dir)?;
         for entry in left.iter().filter(|entry| entry.name.ends_with(names::SWAP)) {
             remove(disk, &self.dir.join(&entry.name))?;
@@ -274,9 +271,8 @@ impl Log {
         Ok(disk.list(&self.dir).during("list", &self.dir)?)
     }
 
-    /// Gives the complete segment at `base_offset` its name, after all that it replaces is gone. Each step leaves
-    /// something that can be told from what was before: the old segment's batches go after its indexes, and the new
-    /// one's get their name after its indexes have theirs.
+    /// Removes the segments that the `.swap` segment at `base_offset` replaces, then renames it. The `.log`
+    /// file is handled last in both steps, so the procedure can be repeated after another crash.
     fn finish_swap(&self, base_offset: Offset, names: &[String]) -> Result<(), OpenError> {
         let swap = Place { ending: names::SWAP, ..self.place() };
         let end_offset = self.end_of_swap(swap, base_offset)?;
@@ -301,7 +297,7 @@ impl Log {
         Ok(())
     }
 
-    /// The offset that follows the segment's last batch: where what it replaces ends.
+    /// The end offset of a `.swap` segment, which is also the end of the range that it replaces.
     fn end_of_swap(&self, swap: Place<'_>, base_offset: Offset) -> Result<Offset, OpenError> {
         let path = swap.file(base_offset, names::LOG);
         let file = swap.disk.open(&path).during("open", &path)?;
@@ -312,7 +308,8 @@ impl Log {
             match scan.step().during("read", &path)? {
                 Step::Batch { header, .. } => end_offset = header.next_offset(),
                 Step::End => return Ok(end_offset),
-                // It was on disk before it got this name. What it was to replace may be gone: nothing is touched.
+                // The file was synced before its rename, and its sources may be deleted: it cannot be
+                // discarded.
                 Step::Bad { position, reason } => return Err(OpenError::Corrupt { path, position, reason }),
             }
         }

@@ -1,4 +1,5 @@
-//! Syncing, planned under the lock and done without it. Many appends share one sync.
+//! Flushing in three steps: plan under the log's lock, sync without it, report the result under the lock.
+//! Appends continue during the sync and share the next one.
 
 use super::Log;
 use crate::dirs::LogDir;
@@ -11,32 +12,28 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// What to sync.
+/// The files and directories to sync to make a log durable up to an offset.
 #[derive(Debug)]
 pub struct FlushPlan {
     pub(super) log_dir: Arc<LogDir>,
     files: Vec<NamedFile>,
     dirs: Vec<PathBuf>,
-    /// Everything below will be on disk.
     upto: Offset,
-    /// The indexes are part of it, so that recovery may start at `upto`.
     is_checkpoint: bool,
-    /// The log's truncations when the plan was made.
     truncations: u64,
-    /// The changes of the directory that are part of it.
     dir_changes: u64,
     dirty_bytes: u64,
     unflushed_since: Option<TimestampMs>,
 }
 
 impl FlushPlan {
-    /// Everything below will be on disk.
+    /// Records below this offset are durable once the plan has been synced.
     #[must_use]
     pub fn upto(&self) -> Offset {
         self.upto
     }
 
-    /// Adds a file, if there is one.
+    /// Adds the file at `path` if it exists.
     fn add(&mut self, path: PathBuf) -> Result<(), DiskError> {
         match self.log_dir.disk().open(&path) {
             Ok(file) => self.files.push((path, file)),
@@ -50,10 +47,8 @@ impl FlushPlan {
         self.files.iter().try_for_each(|(path, file)| file.check_writeback().during("sync", path))
     }
 
-    /// Syncs. To be called without the log's lock.
-    ///
-    /// # Errors
-    /// The disk's. The plan must not be given back to [`Log::flushed`] then: what the disk has is unknown.
+    /// Syncs the files, then the directories. Call this without the log's lock, and report the result to
+    /// [`Log::flushed`] or [`Log::flush_failed`].
     pub fn sync(&self) -> Result<(), DiskError> {
         for (path, file) in &self.files {
             file.sync_data().during("sync", path)?;
@@ -65,11 +60,8 @@ impl FlushPlan {
     }
 }
 
-/// Returns when everything below `upto` is on disk, and says up to where it is. The sync runs without the log's lock,
-/// and those who call while one is under way share the next one (group commit).
-///
-/// # Errors
-/// [`LogError`]; if the sync failed, the data directory is offline.
+/// Blocks until the records below `upto` are durable and returns the flushed offset. Callers that arrive
+/// during a sync share the next one (group commit). A failed sync takes the log directory offline.
 pub fn sync_through(log: &Mutex<Log>, upto: Offset) -> Result<Offset, LogError> {
     let turn = Arc::clone(&log.lock().sync_turn);
     let _turn = turn.lock();
@@ -97,14 +89,14 @@ pub fn sync_through(log: &Mutex<Log>, upto: Offset) -> Result<Offset, LogError> 
 }
 
 impl Log {
-    /// Whether as many records wait for a sync as `flush.messages` allows.
+    /// True if at least `flush.messages` records are unflushed.
     #[must_use]
     pub fn is_flush_full(&self) -> bool {
         let waiting = (self.log_end_offset - self.flushed_offset).unsigned_abs();
         waiting > 0 && waiting >= self.config.flush_messages
     }
 
-    /// Whether `flush.messages` or `flush.ms` asks for a sync now.
+    /// True if `flush.messages` or `flush.ms` requires a sync now.
     #[must_use]
     pub fn is_flush_due(&self, now: TimestampMs) -> bool {
         let is_old = |since: TimestampMs| (now - since).unsigned_abs() >= self.config.flush_ms;
@@ -112,18 +104,12 @@ impl Log {
             || (self.log_end_offset > self.flushed_offset && self.unflushed_since.is_some_and(is_old))
     }
 
-    /// What to sync by `flush.messages` and `flush.ms`, if it is time.
-    ///
-    /// # Errors
-    /// The disk's.
+    /// Plans a sync if the flush policy requires one.
     pub fn flush_plan(&mut self, now: TimestampMs) -> Result<Option<FlushPlan>, LogError> {
         if self.is_flush_due(now) { self.sync_plan() } else { Ok(None) }
     }
 
-    /// What to sync so that every record is on disk, whatever the settings are; `None` if all are.
-    ///
-    /// # Errors
-    /// [`LogError`] if the log is offline or its files cannot be opened.
+    /// Plans a sync of all unflushed records, regardless of the flush policy; `None` if there are none.
     pub fn sync_plan(&mut self) -> Result<Option<FlushPlan>, LogError> {
         if self.flushed_offset >= self.log_end_offset {
             return Ok(None);
@@ -133,10 +119,8 @@ impl Log {
         Ok(Some(self.noted(plan)?))
     }
 
-    /// What to sync so that the recovery point may move to the log's end; `None` if it is there.
-    ///
-    /// # Errors
-    /// The disk's.
+    /// Plans a sync that includes indexes and leader epochs, so that the recovery point can advance to the
+    /// log end offset; `None` if it already has.
     pub fn checkpoint_plan(&mut self) -> Result<Option<FlushPlan>, LogError> {
         if self.recovery_point >= self.log_end_offset {
             return Ok(None);
@@ -146,13 +130,13 @@ impl Log {
         Ok(Some(self.noted(plan)?))
     }
 
-    /// Bytes behind the recovery point: what a crash of the machine would have us verify, at most.
+    /// An upper bound of the bytes above the recovery point, which recovery would verify after a power loss.
     #[must_use]
     pub fn dirty_bytes(&self) -> u64 {
         self.dirty_bytes
     }
 
-    /// Wall clock of the oldest append that is not flushed.
+    /// The wall-clock time of the oldest append that no planned sync covers.
     #[must_use]
     pub fn unflushed_since(&self) -> Option<TimestampMs> {
         self.unflushed_since
@@ -164,7 +148,7 @@ impl Log {
         if self.epochs_dirty {
             self.save_epochs()?;
         }
-        // The snapshot need not be synced: without it more headers are read, and nothing is lost.
+        // The snapshot is not synced: if it is lost, recovery replays more batch headers.
         self.take_snapshot()?;
         let mut plan = self.plan(true)?;
         if self.epochs_unsynced {
@@ -211,10 +195,9 @@ impl Log {
         Ok(plan)
     }
 
-    /// Notes that a plan's sync succeeded.
+    /// Records that `plan` was synced successfully.
     pub fn flushed(&mut self, plan: &FlushPlan) {
         self.dir_changes_synced = self.dir_changes_synced.max(plan.dir_changes);
-        // After another sync has failed, this one may have succeeded without writing anything.
         if plan.truncations != self.truncations || self.offline_reason().is_some() {
             return;
         }
@@ -227,7 +210,8 @@ impl Log {
         }
     }
 
-    /// Notes that a plan's sync failed: the disk may have lost what it was given, so the data directory goes offline.
+    /// Records that syncing `plan` failed. The kernel may have dropped the dirty pages, so a retry would
+    /// prove nothing and the log directory is taken offline.
     pub fn flush_failed(&mut self, plan: &FlushPlan, error: &DiskError) {
         self.unflushed_since = plan.unflushed_since.or(self.unflushed_since);
         // A directory that could not be opened, or was renamed by a deletion, was not synced at all.
@@ -239,10 +223,7 @@ impl Log {
         }
     }
 
-    /// Syncs everything now, under the lock.
-    ///
-    /// # Errors
-    /// The disk's; the data directory is offline then.
+    /// Syncs all records while holding the lock. A failed sync takes the log directory offline.
     pub fn sync(&mut self) -> Result<(), LogError> {
         self.check_online()?;
         let plan = self.plan(false);

@@ -1,13 +1,12 @@
-//! One partition's log: segments in a row, and what is known about them.
+//! The log of one partition (Kafka's `UnifiedLog`).
 //!
-//! `Log` is used under its owner's lock and blocks; nothing in it waits for anybody else. What may take long (syncing)
-//! is handed out as a plan to be done without the lock.
+//! The state lives in [`parts`], where each type guards its own invariants. The other modules implement one
+//! operation each and decide the order of disk operations. A `Log` is used under its owner's lock; slow work
+//! such as syncing and compaction is returned as a plan and runs without the lock.
 //!
-//! Invariants:
-//! - there is always an active segment, the last one; segments are ordered and do not overlap;
-//! - `log_start_offset <= log_end_offset`, `recovery_point <= flushed_offset <= log_end_offset`;
-//! - a failed append leaves the log as it was, or takes its data directory offline;
-//! - everything below `recovery_point` is on disk, and the checkpoint never says more than that.
+//! Besides the in-memory invariants that [`Log::check`] asserts:
+//! - a failed write is rolled back, or takes the log directory offline;
+//! - everything below the recovery point is durable, and its checkpoint never runs ahead of it.
 
 mod append;
 mod clean;
@@ -47,46 +46,33 @@ use read::Hints;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
-/// A partition's log.
+/// The segments of a partition and the state derived from them.
 #[derive(Debug)]
 pub struct Log {
     log_dir: Arc<LogDir>,
     dir: PathBuf,
     partition: TopicPartition,
     config: Arc<LogConfig>,
-    /// Ordered by base offset; the last one is active.
     segments: Vec<Segment>,
     log_start_offset: Offset,
     log_end_offset: Offset,
-    /// Everything below is on disk with its indexes: recovery starts here.
     recovery_point: Offset,
-    /// The batches below are on disk.
     flushed_offset: Offset,
-    /// Wall clock of the oldest append that is not flushed.
     unflushed_since: Option<TimestampMs>,
-    /// Counts truncations: a sync planned before one says nothing about what came after.
     truncations: u64,
-    /// Held by the one who syncs; the others wait for it and find their records synced.
     sync_turn: Arc<Mutex<()>>,
-    /// Bytes appended behind the recovery point; after opening, what may be there at most.
     dirty_bytes: u64,
-    /// Counts changes of the directory's entries, and those that are on disk.
     dir_changes: u64,
     dir_changes_synced: u64,
     epochs: LeaderEpochCache,
-    /// The epochs in memory are not those in the file.
     epochs_dirty: bool,
-    /// The file's content may not be on disk.
     epochs_unsynced: bool,
     producers: ProducerStates,
     refused: RefusedBatches,
     snapshots: producers::Snapshots,
     hints: Hints,
-    /// Renamed files and when they may go.
     deleted_files: Vec<(PathBuf, TimestampMs)>,
-    /// May use the room that is set aside for when the volume is full.
     uses_reserve: bool,
-    /// Why it refuses to serve: damage, or because it was closed or deleted.
     corrupt: OnceLock<String>,
 }
 
@@ -95,83 +81,75 @@ impl Log {
         Place { disk: &**self.log_dir.disk(), dir: &self.dir, ending: "" }
     }
 
-    /// The partition.
     #[must_use]
     pub fn partition(&self) -> &TopicPartition {
         &self.partition
     }
 
-    /// Its directory.
+    /// The partition directory, which contains the segment files.
     #[must_use]
     pub fn dir(&self) -> &Path {
         &self.dir
     }
 
-    /// The data directory it lies in.
     #[must_use]
     pub fn log_dir(&self) -> &Arc<LogDir> {
         &self.log_dir
     }
 
-    /// Its settings.
     #[must_use]
     pub fn config(&self) -> &Arc<LogConfig> {
         &self.config
     }
 
-    /// Replaces its settings; they hold from the next operation on.
     pub fn set_config(&mut self, config: Arc<LogConfig>) {
         self.config = config;
     }
 
-    /// First offset that may be read.
     #[must_use]
     pub fn log_start_offset(&self) -> Offset {
         self.log_start_offset
     }
 
-    /// One past the last offset.
+    /// The offset that the next record will be assigned.
     #[must_use]
     pub fn log_end_offset(&self) -> Offset {
         self.log_end_offset
     }
 
-    /// What is below need not be looked at after a crash of the machine.
+    /// Records and index entries below this offset are durable, so recovery starts here.
     #[must_use]
     pub fn recovery_point(&self) -> Offset {
         self.recovery_point
     }
 
-    /// The batches below survive a crash of the machine.
+    /// Records below this offset survive a power loss.
     #[must_use]
     pub fn flushed_offset(&self) -> Offset {
         self.flushed_offset
     }
 
-    /// Bytes of batches in all segments.
+    /// The total size of all segments, excluding indexes.
     #[must_use]
     pub fn size_bytes(&self) -> u64 {
         self.segments.iter().map(|segment| segment.size_bytes).sum()
     }
 
-    /// Number of segments, the active one included.
     #[must_use]
     pub fn segment_count(&self) -> usize {
         self.segments.len()
     }
 
-    /// The newest leader epoch that wrote here.
     #[must_use]
     pub fn latest_epoch(&self) -> Option<LeaderEpoch> {
         self.epochs.latest()
     }
 
-    /// Counts the times that something was cut off.
+    /// The number of truncations so far. Work done without the lock compares it to detect that it is stale.
     pub(crate) fn truncations(&self) -> u64 {
         self.truncations
     }
 
-    /// Renames its directory.
     pub(crate) fn rename_to(&mut self, dir: PathBuf) -> Result<(), DiskError> {
         let renamed = self.log_dir.disk().rename(&self.dir, &dir).during("rename", &self.dir);
         self.noted(renamed)?;
@@ -180,53 +158,50 @@ impl Log {
         Ok(())
     }
 
-    /// All leader epochs with their first offsets, oldest first.
+    /// All leader epochs with their start offsets, oldest first.
     #[must_use]
     pub fn epochs(&self) -> &[(LeaderEpoch, Offset)] {
         self.epochs.entries()
     }
 
-    /// The largest epoch not above `epoch` and where it ends (`OffsetForLeaderEpoch`); `None` if unknown.
+    /// The largest epoch not above `epoch` and its end offset, for `OffsetForLeaderEpoch`.
     #[must_use]
     pub fn end_offset_for_epoch(&self, epoch: LeaderEpoch) -> Option<(LeaderEpoch, Offset)> {
         self.epochs.end_offset_for(epoch, self.log_end_offset)
     }
 
-    /// The epoch of the record at `offset`.
+    /// The leader epoch of the record at `offset`.
     #[must_use]
     pub fn epoch_at(&self, offset: Offset) -> Option<LeaderEpoch> {
         self.epochs.epoch_at(offset)
     }
 
-    /// Notes that `epoch` begins at the log's end (this replica became its leader). An epoch without records is not worth
-    /// a file: its first batch has it written, and until then every epoch ends where it would without it.
-    ///
-    /// # Errors
-    /// [`LogError::Offline`].
+    /// Starts `epoch` at the log end offset when this replica becomes leader. The checkpoint is written with
+    /// the epoch's first batch: losing an empty epoch does not change where any other epoch ends.
     pub fn begin_epoch(&mut self, epoch: LeaderEpoch) -> Result<(), LogError> {
         self.check_online()?;
         self.epochs.assign(epoch, self.log_end_offset);
         Ok(())
     }
 
-    /// Lets it write when its data directory is full for others: the metadata log.
+    /// Allows appends while the log directory is marked full. Only the metadata log uses this.
     pub(crate) fn use_reserve(&mut self) {
         self.uses_reserve = true;
     }
 
-    /// Why the log cannot be used, if so.
+    /// The reason why this log or its log directory is out of service.
     #[must_use]
     pub fn offline_reason(&self) -> Option<&str> {
         self.corrupt.get().map(String::as_str).or_else(|| self.log_dir.offline_reason())
     }
 
-    /// Why this log alone cannot be used, though its data directory works.
+    /// The reason why this log is out of service while its log directory is healthy.
     #[must_use]
     pub fn damage(&self) -> Option<&str> {
         self.corrupt.get().map(String::as_str).filter(|_| self.log_dir.offline_reason().is_none())
     }
 
-    /// Gives all files back, until they are needed.
+    /// Closes all file handles; they are reopened on demand.
     pub(crate) fn release_files(&mut self) {
         self.segments.iter_mut().for_each(Segment::release);
     }
@@ -238,7 +213,7 @@ impl Log {
         }
     }
 
-    /// Hands a disk error on, after the data directory has heard of it.
+    /// Passes `result` through, first applying an error to the state of the log or its log directory.
     fn noted<T>(&self, result: Result<T, DiskError>) -> Result<T, DiskError> {
         if let Err(error) = &result {
             self.handle_disk_error(error);
@@ -255,11 +230,10 @@ impl Log {
     }
 
     fn active(&self) -> &Segment {
-        // A log always has its active segment.
         &self.segments[self.segments.len() - 1]
     }
 
-    /// The place and the segment at `index`, borrowed together.
+    /// Borrows a segment together with the directory that its methods need.
     fn segment(&mut self, index: usize) -> (Place<'_>, &mut Segment) {
         let place = Place { disk: &**self.log_dir.disk(), dir: &self.dir, ending: "" };
         (place, &mut self.segments[index])
@@ -270,7 +244,6 @@ impl Log {
         self.segment(last)
     }
 
-    /// Index of the segment that holds `offset`, if it is not below all of them.
     fn segment_index(&self, offset: Offset) -> Option<usize> {
         self.segments.partition_point(|segment| segment.base_offset <= offset).checked_sub(1)
     }
@@ -286,10 +259,7 @@ impl Log {
         Ok(())
     }
 
-    /// Gives back files and memory that were not used since the last call.
-    ///
-    /// # Errors
-    /// The disk's, from index entries that had to be written first.
+    /// Writes buffered index entries, then releases handles and buffers unused since the previous call.
     pub fn cool(&mut self) -> Result<(), LogError> {
         if self.offline_reason().is_some() {
             return Ok(());

@@ -1,4 +1,4 @@
-//! Making and opening a log.
+//! Creating, opening and closing a log.
 
 use super::Log;
 use super::producers::Snapshots;
@@ -18,43 +18,39 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
-/// What was durably known about a log.
+/// The state of a log according to its directory's checkpoints and markers. Unknown offsets are 0.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Recovery {
-    /// Everything below was on disk. 0 if nothing is known.
+    /// Records and index entries below this offset were durable.
     pub recovery_point: Offset,
-    /// The log is known to have reached this offset durably, perhaps without its indexes. 0 if nothing is known.
+    /// The log durably reached this offset, possibly without its indexes.
     pub min_end_offset: Offset,
-    /// Where the log starts. 0 if nothing is known.
     pub log_start_offset: Offset,
-    /// The machine has not restarted since the log was written: what was written is there, synced or not. Only a write
-    /// that was cut off by the end of the process can be incomplete.
+    /// The machine has not rebooted since the log was written, so unsynced data is still in the page cache.
+    /// Only a write interrupted by a process crash can be incomplete.
     pub trust_written: bool,
-    /// The log was closed in that same run of the machine: not even that.
+    /// The log was closed cleanly during this boot, so no write is incomplete.
     pub clean: bool,
-    /// The log was made before and what was written is there. It began with a segment and keeps at least one: a
-    /// directory without any has lost them.
+    /// The log is known to have been created. A log always keeps a segment, so finding none means data loss.
     pub has_segments: bool,
 }
 
-/// What opening a log took.
+/// The work that recovery did for one log.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RecoveryReport {
-    /// Bytes of segments whose checksums were verified.
+    /// Bytes whose checksums were verified.
     pub verified_bytes: u64,
-    /// Bytes that were cut off the end, and why.
+    /// Bytes truncated from a torn tail.
     pub truncated_bytes: u64,
-    /// Why they were cut off.
+    /// The defect that caused the truncation.
     pub reason: Option<String>,
-    /// Bytes of segments passed over from header to header to know the producers.
+    /// Bytes whose batch headers were replayed to rebuild the producer state.
     pub walked_bytes: u64,
 }
 
 impl Log {
-    /// Opens the log in `dir`, whose parent counts as its data directory. Makes its first segment if there is none.
-    ///
-    /// # Errors
-    /// [`OpenError`]: the log must not be served.
+    /// Opens a standalone log in `dir`, treating the parent as its log directory. Creates the first segment
+    /// if there is none.
     pub fn open(
         disk: Arc<dyn Disk>,
         dir: &Path,
@@ -68,10 +64,7 @@ impl Log {
         Self::open_in(log_dir, dir.to_owned(), partition, config, recovery, now)
     }
 
-    /// Opens the log of `partition` in a data directory that it shares with others.
-    ///
-    /// # Errors
-    /// [`OpenError`]: the log must not be served.
+    /// Opens the log of `partition` in a log directory shared with other logs.
     pub fn open_beside(
         log_dir: &Arc<LogDir>,
         partition: TopicPartition,
@@ -83,10 +76,6 @@ impl Log {
         Self::open_in(Arc::clone(log_dir), dir, partition, config, recovery, now)
     }
 
-    /// Opens the log in `dir` of a data directory.
-    ///
-    /// # Errors
-    /// [`OpenError`]: the log must not be served.
     pub(crate) fn open_in(
         log_dir: Arc<LogDir>,
         dir: PathBuf,
@@ -122,16 +111,14 @@ impl Log {
         if log.recovery_point < log.log_end_offset {
             log.dirty_bytes = log.segments[first_dirty..].iter().map(|segment| segment.size_bytes).sum();
         }
-        // Many logs are opened, and few of them used at once.
+        // A broker may open more logs than it has file descriptors, and most of them are idle.
         log.release_files();
         Ok((log, report))
     }
 
-    /// Makes a new, empty log: its directory, the topic's id and an empty segment. Nothing is synced: an empty log that
-    /// is lost in a crash is made again from the metadata, and the first flush syncs file, directory and parent.
-    ///
-    /// # Errors
-    /// The disk's.
+    /// Creates the partition directory, `partition.metadata` and an empty segment. Nothing is synced: an
+    /// empty log lost in a crash is recreated from the metadata, and the first flush syncs file, directory
+    /// and parent.
     pub(crate) fn create_in(
         log_dir: Arc<LogDir>,
         partition: TopicPartition,
@@ -143,7 +130,7 @@ impl Log {
         Self::create_at(log_dir, dir, partition, topic_id, config, now)
     }
 
-    /// The same in a directory of another name.
+    /// Like [`Self::create_in`], with an explicit partition directory.
     pub(crate) fn create_at(
         log_dir: Arc<LogDir>,
         dir: PathBuf,
@@ -179,7 +166,6 @@ impl Log {
             truncations: 0,
             sync_turn: Arc::default(),
             dirty_bytes: 0,
-            // Who made the files may have died before the directory was synced.
             dir_changes: 1,
             dir_changes_synced: 0,
             epochs: LeaderEpochCache::default(),
@@ -195,7 +181,7 @@ impl Log {
         }
     }
 
-    /// Takes segments and snapshots from the directory's listing, and removes what a crash left half done.
+    /// Registers the segments and snapshots in a directory listing, and removes leftover temporary files.
     fn load_files(&mut self, entries: &[DirEntry]) -> Result<(), DiskError> {
         let mut indexes = BTreeMap::new();
         for entry in entries.iter().filter(|entry| !entry.is_dir) {
@@ -233,7 +219,6 @@ impl Log {
         Ok(())
     }
 
-    /// Reads the leader epochs; what is missing is taken from the batches later.
     fn load_epochs(&mut self) -> Result<(), DiskError> {
         let path = self.dir.join(names::LEADER_EPOCH_CHECKPOINT);
         let Some(text) = read_text(&**self.log_dir.disk(), &path)? else { return Ok(()) };
@@ -246,10 +231,7 @@ impl Log {
         Ok(())
     }
 
-    /// Reads a partition directory's topic id; `None` if it says none.
-    ///
-    /// # Errors
-    /// The disk's.
+    /// Reads the topic id from `partition.metadata`; `None` if the file is missing or malformed.
     pub fn read_topic_id(disk: &dyn Disk, dir: &Path) -> Result<Option<TopicId>, DiskError> {
         let path = dir.join(names::PARTITION_METADATA);
         let Some(text) = read_text(disk, &path)? else { return Ok(None) };
@@ -262,16 +244,13 @@ impl Log {
         }
     }
 
-    /// Ends the use of the log: writes what waits and a snapshot of the producers. Nothing is synced: what the machine
-    /// has not written yet is looked at again should it crash.
-    ///
-    /// # Errors
-    /// The disk's. The log is as safe as after a crash of the process.
+    /// Writes buffered index entries, leader epochs and a producer snapshot. Nothing is synced, because
+    /// recovery verifies unsynced data after a reboot. A failed close is equivalent to a process crash.
     pub fn close(mut self) -> Result<(), LogError> {
         self.close_in_place()
     }
 
-    /// The same where the log is shared; it refuses everything from then on.
+    /// Like [`Self::close`], for a log behind a shared handle. All later operations fail.
     pub(crate) fn close_in_place(&mut self) -> Result<(), LogError> {
         self.check_online()?;
         let (place, active) = self.active_mut();
@@ -288,7 +267,7 @@ impl Log {
         Ok(())
     }
 
-    /// Gives its files back and refuses everything from now on.
+    /// Takes the log out of service because it was deleted, moved or set aside.
     pub(crate) fn detach(&mut self, reason: &str) {
         self.corrupt.get_or_init(|| reason.to_owned());
         self.release_files();

@@ -1,7 +1,5 @@
-//! The log's producers: kept up with every append, written to snapshots now and then, rebuilt at start.
-//!
-//! A snapshot costs little and is not synced: it is there so that a start after a crash of the process reads only the
-//! last few hundred batch headers. The two newest are kept beside those at the segments' starts.
+//! Keeps the producer state in step with the log: updated on append, snapshotted periodically, and rebuilt
+//! after recovery or truncation.
 
 use super::Log;
 use crate::batch_scan::BatchScan;
@@ -17,29 +15,24 @@ use ottla_records::control::{ControlRecord, Marker, parse};
 use ottla_records::{BatchHeader, BatchSummary, RecordBatch};
 use ottla_types::{Offset, ProducerId, TimestampMs};
 
-/// Batches between snapshots (more where there are more producers than that).
 const SNAPSHOT_BATCHES: usize = 256;
-/// A marker is small; a control batch that decompresses to more is none.
+/// A control batch that decompresses to more than this is not a transaction marker.
 const MARKER_BYTES: usize = 4_096;
 
-/// The snapshot files there are.
 #[derive(Debug, Default)]
 pub(super) struct Snapshots {
-    /// Rising.
     pub(super) offsets: Vec<Offset>,
     batches_since: usize,
 }
 
-/// An aborted transaction as a fetch response lists it.
+/// An aborted transaction as listed in a fetch response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AbortedTransaction {
-    /// The producer.
     pub producer_id: ProducerId,
-    /// Offset of its first record.
     pub first_offset: Offset,
 }
 
-/// The marker in a control batch of a transaction: aborted or not, and the coordinator's epoch.
+/// The transaction marker in a control batch, with its coordinator epoch.
 pub(crate) fn marker_of(batch: &RecordBatch) -> Option<(Marker, i32)> {
     if !batch.header.is_control() || !batch.header.has_producer() {
         return None;
@@ -52,15 +45,12 @@ pub(crate) fn marker_of(batch: &RecordBatch) -> Option<(Marker, i32)> {
 }
 
 impl Log {
-    /// May this batch be appended now, or is it there already?
-    ///
-    /// # Errors
-    /// [`ProducerStateError`].
+    /// Validates a batch's producer epoch and sequence without appending it.
     pub fn check_producer(&self, batch: &BatchSummary) -> Result<Verdict, ProducerStateError> {
         self.producers.check(batch)
     }
 
-    /// The producers, as `DescribeProducers` shows them.
+    /// The active producers, for `DescribeProducers`.
     pub fn producers(&self) -> impl Iterator<Item = ProducerView> + '_ {
         self.producers.views()
     }
@@ -81,7 +71,7 @@ impl Log {
         self.producers.keep_recent(count);
     }
 
-    /// Up to where a `read_committed` consumer may read, given the high watermark.
+    /// The exclusive upper bound for `read_committed` consumers.
     pub fn last_stable_offset(&mut self, high_watermark: Offset) -> Offset {
         match self.producers.first_unstable_offset(high_watermark) {
             Some(offset) => offset.min(high_watermark),
@@ -89,10 +79,7 @@ impl Log {
         }
     }
 
-    /// Transactions that were aborted and have records in `start..end`.
-    ///
-    /// # Errors
-    /// The disk's.
+    /// The aborted transactions that overlap `start..end`.
     pub fn aborted_transactions(
         &mut self,
         start: Offset,
@@ -120,7 +107,7 @@ impl Log {
         Ok(found)
     }
 
-    /// Takes an appended batch into account. Offsets are those of `summary`.
+    /// Applies an appended batch. The assigned offsets are in `summary`, not in `batch`.
     pub(super) fn apply_to_producers(&mut self, summary: &BatchSummary, batch: &RecordBatch) {
         if !summary.has_producer() {
             return;
@@ -147,7 +134,7 @@ impl Log {
         let Some(index) = self.segment_index(ended.last_offset) else { return };
         let (place, segment) = self.segment(index);
         let written = segment.with_aborted(place, |aborted, at| {
-            // At recovery it may be there already.
+            // A replay during recovery may find the entry already indexed.
             if aborted.last(at)?.is_none_or(|last| last.last_offset < entry.last_offset) {
                 aborted.push(entry);
             }
@@ -164,7 +151,7 @@ impl Log {
         }
     }
 
-    /// Writes the producers as of the log's end.
+    /// Snapshots the producer state at the log end offset.
     pub(super) fn take_snapshot(&mut self) -> Result<(), DiskError> {
         self.snapshots.batches_since = 0;
         let offset = self.log_end_offset;
@@ -180,7 +167,6 @@ impl Log {
         Ok(())
     }
 
-    /// Keeps the two newest snapshots, and those at the start of a segment.
     fn remove_old_snapshots(&mut self) {
         let keep_from = self.snapshots.offsets.len().saturating_sub(2);
         let mut kept = Vec::with_capacity(self.snapshots.offsets.len());
@@ -196,7 +182,6 @@ impl Log {
         self.snapshots.offsets = kept;
     }
 
-    /// Removes snapshots that do not satisfy `keep`.
     pub(super) fn retain_snapshots(&mut self, keep: impl Fn(Offset) -> bool) {
         let offsets = std::mem::take(&mut self.snapshots.offsets);
         for &offset in offsets.iter().filter(|&&offset| !keep(offset)) {
@@ -205,8 +190,8 @@ impl Log {
         self.snapshots.offsets = offsets.into_iter().filter(|&offset| keep(offset)).collect();
     }
 
-    /// Takes the producers' state from a snapshot not above `limit` and the batches behind it. Returns the bytes of
-    /// segments it walked over.
+    /// Rebuilds the producer state from the newest snapshot not above `limit` and the batches after it.
+    /// Returns the number of bytes replayed.
     pub(super) fn load_producers(&mut self, limit: Offset) -> Result<u64, ReadError> {
         let end = self.log_end_offset;
         self.retain_snapshots(|offset| offset <= end);
@@ -231,7 +216,7 @@ impl Log {
         }
     }
 
-    /// Applies the batches from `start` on to producers and leader epochs.
+    /// Replays the batches from `start` into the producer state and the leader epochs.
     fn scan_batches(&mut self, start: Offset) -> Result<u64, ReadError> {
         if start >= self.log_end_offset {
             return Ok(0);
@@ -270,7 +255,7 @@ impl Log {
         Ok(())
     }
 
-    /// Writes a snapshot now if batches came since the last one.
+    /// Takes a snapshot if batches were appended since the last one.
     pub(super) fn snapshot_if_behind(&mut self) -> Result<(), LogError> {
         if self.snapshots.batches_since > 0 {
             let written = self.take_snapshot();

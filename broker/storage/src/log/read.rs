@@ -1,4 +1,4 @@
-//! Reading: a place in a file that can be sent without copying it.
+//! The read path, which resolves offsets to a file region for `sendfile`.
 
 use super::Log;
 use crate::disk::{DiskFile, EmptyFile, read_full_at};
@@ -10,16 +10,13 @@ use ottla_types::Offset;
 use std::io;
 use std::sync::Arc;
 
-/// Whole batches in a file. Stays readable whatever happens to the log meanwhile.
+/// A file region of complete batches. The open handle keeps it readable after the segment is deleted.
 #[derive(Debug, Clone)]
 pub struct LogSlice {
-    /// The segment's file.
     pub file: Arc<dyn DiskFile>,
-    /// Where the first batch begins.
     pub position: u64,
-    /// Length; 0 if there is nothing to read.
     pub bytes: u64,
-    /// Offset of the first batch (at most the one asked for); of what is to be read next, if nothing is there.
+    /// The base offset of the first batch, or the requested offset if the slice is empty.
     pub start: Offset,
     /// The offset that follows the last batch.
     pub next_offset: Offset,
@@ -30,16 +27,12 @@ impl LogSlice {
         Self { file: Arc::new(EmptyFile), position: 0, bytes: 0, start: offset, next_offset: offset }
     }
 
-    /// True if there is nothing to read.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.bytes == 0
     }
 
-    /// Copies the batches out, for those who cannot send from the file.
-    ///
-    /// # Errors
-    /// The disk's; `UnexpectedEof` if the log was truncated meanwhile.
+    /// Copies the batches into memory. Fails with `UnexpectedEof` if the log has since been truncated.
     pub fn read(&self) -> io::Result<Vec<u8>> {
         let mut bytes = vec![0; usize::try_from(self.bytes).map_err(io::Error::other)?];
         if read_full_at(&*self.file, &mut bytes, self.position)? < bytes.len() {
@@ -49,7 +42,7 @@ impl LogSlice {
     }
 }
 
-/// The boundary between two batches.
+/// The position at which `offset` starts in the segment with base offset `segment`.
 #[derive(Debug, Clone, Copy, Default)]
 struct Boundary {
     segment: Offset,
@@ -57,14 +50,13 @@ struct Boundary {
     position: u64,
 }
 
-/// A slice that is longer is not looked at: it would be a thousand empty batches in a row.
+/// Longer slices are assumed to contain records; this is the size of a thousand empty batches.
 const MOST_HEADERS_BYTES: u64 = 61_000;
 const HINTS: usize = 6;
 
-/// Boundaries that will probably be asked for: where reads ended and where appends began. With them a reader that goes
-/// on where it stopped, and a follower at the log's end, need neither index nor header.
-///
-/// Invariant: each names a true boundary; truncation forgets all.
+/// Recent batch boundaries, at which reads ended and appends began. They let sequential consumers and
+/// caught-up followers fetch without an index lookup. Must be cleared when a segment is truncated or
+/// replaced.
 #[derive(Debug, Default)]
 pub(super) struct Hints {
     appends: [Boundary; HINTS],
@@ -101,11 +93,8 @@ impl Log {
         self.hints = Hints::default();
     }
 
-    /// Batches from the one that holds `offset` on: whole ones, up to `max_bytes`, all within one segment and below
-    /// `end_offset`. If the first one alone is larger than `max_bytes` it comes with `min_one_batch`, else nothing.
-    ///
-    /// # Errors
-    /// [`ReadError`].
+    /// Returns complete batches from one segment, starting with the one that contains `offset` and limited by
+    /// `max_bytes` and `end_offset`. A first batch above `max_bytes` is returned only with `min_one_batch`.
     pub fn read(
         &mut self,
         offset: Offset,
@@ -121,7 +110,7 @@ impl Log {
         let Some(mut index) = self.segment_index(offset).filter(|_| offset < end_offset) else {
             return Ok(LogSlice::empty(offset));
         };
-        // A segment may end (after compaction) with offsets that have no batch.
+        // After compaction a segment's last offsets may have no batch, so the read continues in the next one.
         while index < self.segments.len() {
             if self.segments[index].base_offset >= end_offset {
                 break;
@@ -135,11 +124,8 @@ impl Log {
         Ok(LogSlice::empty(offset))
     }
 
-    /// The same for a client: batches without any record, which compaction leaves, do not come alone while others
-    /// follow. Some clients take them for a batch that was cut off, and ask for ever more bytes.
-    ///
-    /// # Errors
-    /// [`ReadError`].
+    /// Like [`Self::read`], but skips slices that consist only of batches emptied by compaction. Some
+    /// consumers mistake those for a truncated response and keep increasing their fetch size.
     pub fn read_records(
         &mut self,
         offset: Offset,
@@ -158,7 +144,6 @@ impl Log {
         Ok(slice)
     }
 
-    /// True if nothing but headers is in it.
     fn is_without_records(&mut self, slice: &LogSlice) -> Result<bool, ReadError> {
         if slice.is_empty()
             || !slice.bytes.is_multiple_of(HEADER_BYTES as u64)
@@ -173,7 +158,7 @@ impl Log {
         Ok(bytes.chunks(HEADER_BYTES).all(is_empty))
     }
 
-    /// `None` if the segment has nothing at or behind `offset`.
+    /// Returns `None` if the segment has no batch at or after `offset`.
     fn read_segment(
         &mut self,
         index: usize,
@@ -205,7 +190,7 @@ impl Log {
         let (place, segment) = self.segment(index);
         let base_offset = segment.base_offset;
         if next_offset <= offset {
-            // Only in a log whose batches overlap. A reader would come back for ever.
+            // Batches overlap, and a consumer would repeat this fetch forever.
             let path = place.file(base_offset, names::LOG);
             let reason = format!("the batch that holds offset {offset} is followed by offset {next_offset}");
             return Err(ReadError::Corrupt { path, position, reason });
@@ -215,7 +200,7 @@ impl Log {
         Ok(Some(LogSlice { file, position, bytes, start, next_offset }))
     }
 
-    /// Position and base offset of the batch that holds `offset`, or of the next one.
+    /// The position and base offset of the first batch that ends at or after `offset`.
     fn start_of(&mut self, index: usize, offset: Offset) -> Result<Option<(u64, Offset)>, ReadError> {
         let base_offset = self.segments[index].base_offset;
         if let Some(position) = self.hints.get(base_offset, offset) {
@@ -227,7 +212,7 @@ impl Log {
         Ok(found.map(|Found { position, header }| (position, header.base_offset)))
     }
 
-    /// Where the batches below `end_offset` end, and the offset that follows them.
+    /// The position at which the batches below `end_offset` end, and the offset that follows them.
     fn end_of(&mut self, index: usize, end_offset: Offset) -> Result<(u64, Offset), ReadError> {
         let base_offset = self.segments[index].base_offset;
         let segment_end = self.segments.get(index + 1).map_or(self.log_end_offset, |next| next.base_offset);
@@ -257,7 +242,7 @@ impl Log {
         }
     }
 
-    /// Hands a failed look into the log on: a disk error is the data directory's business, damage the log's.
+    /// Passes `result` through, first reporting a disk error or taking the log offline if it is corrupt.
     pub(super) fn judged<T>(&mut self, result: Result<T, ReadError>) -> Result<T, ReadError> {
         match &result {
             Err(ReadError::Disk(error)) => self.handle_disk_error(error),

@@ -1,11 +1,8 @@
-//! What opening a log has to look at.
+//! Log recovery. After a process restart only the tail of the active segment is checked. After a reboot the
+//! checksum of every batch above the recovery point is verified.
 //!
-//! | the log was closed, or its process died, in this run of the machine | the last batches: is the last one whole? |
-//! | the machine restarted | every batch behind the recovery point, with its checksum |
-//!
-//! What is found bad is cut off if it is the torn end of a write that nobody was promised. It is not, if whole batches
-//! follow and nothing between looks like a page that never reached the disk: then data was damaged later, and the log
-//! refuses to serve rather than lose what follows.
+//! An invalid batch is truncated only if it can be a torn write. If valid batches follow it and no sector in
+//! between looks unwritten, the data was damaged later, and the log stays offline rather than lose them.
 
 use super::open::{open_error, read_error};
 use super::{Log, Recovery, RecoveryReport};
@@ -20,19 +17,19 @@ use ottla_types::{LeaderEpoch, Offset};
 use std::io;
 
 const SECTOR_BYTES: u64 = 512;
-/// How far behind a bad batch whole ones are looked for.
+/// The distance after an invalid batch that is searched for valid ones.
 const SEARCH_BYTES: u64 = 64 << 20;
 
-/// A place where whole batches end before the file does.
+/// The point at which the valid batches of a segment end prematurely.
 struct Bad {
     position: u64,
-    /// The offset that would follow.
+    /// The offset that follows the last valid batch.
     next_offset: Offset,
     reason: String,
 }
 
 impl Log {
-    /// Finds the log's end, cutting off what is torn, and takes producers and epochs from what is there.
+    /// Finds the log end offset, truncates a torn tail, and rebuilds producer state and leader epochs.
     pub(super) fn recover(&mut self, known: Recovery) -> Result<RecoveryReport, OpenError> {
         let mut report = RecoveryReport::default();
         if !known.trust_written {
@@ -54,7 +51,7 @@ impl Log {
         self.epochs_dirty |= self.epochs.truncate_from_start(self.log_start_offset);
         if self.epochs_dirty && self.log_end_offset > 0 {
             match self.save_epochs() {
-                // The next batch has them written.
+                // The next append retries the write.
                 Err(error) if error.is_full() => {}
                 saved => saved?,
             }
@@ -62,7 +59,7 @@ impl Log {
         Ok(report)
     }
 
-    /// Verifies every batch behind the recovery point.
+    /// Verifies every batch above the recovery point.
     fn verify_unsynced(&mut self, known: Recovery, report: &mut RecoveryReport) -> Result<(), OpenError> {
         let first = self.segment_index(known.recovery_point).unwrap_or(0);
         for index in first..self.segments.len() {
@@ -87,7 +84,7 @@ impl Log {
         let start = if recovery_point <= segment.base_offset {
             0
         } else {
-            // What is before was on disk: if it cannot be followed now, it was damaged.
+            // Data below the recovery point was durable, so an error here is corruption and not a torn write.
             segment.end_of_known(place, recovery_point).map_err(read_error)?
         };
         let file = segment.file(place)?;
@@ -110,7 +107,7 @@ impl Log {
         }
         let Some(following) = following.filter(|_| bad.is_none()) else { return Ok(bad) };
         if next_offset < following {
-            // Cut off exactly behind a batch. A new segment starts where the last one ended.
+            // Uncompacted segments are contiguous, so this one was torn exactly at a batch boundary.
             let reason = format!("offsets {next_offset}..{following} are missing");
             return Ok(Some(Bad { position: segment.size_bytes, next_offset, reason }));
         }
@@ -121,7 +118,7 @@ impl Log {
         Ok(None)
     }
 
-    /// Looks at the end of the active segment and takes the log's end from it.
+    /// Checks the tail of the active segment and sets the log end offset from it.
     fn load_active(&mut self, known: Recovery, report: &mut RecoveryReport) -> Result<(), OpenError> {
         let interval_bytes = self.config.index_interval_bytes;
         loop {
@@ -137,7 +134,7 @@ impl Log {
                 let checked = check_crc(&*file, last.position, &last.header).during("read", &path)?;
                 report.verified_bytes += last.header.total_bytes() as u64;
                 if let Some(reason) = checked {
-                    // Whole, but not as it was written: no write that was cut off looks like this.
+                    // An interrupted write leaves a short batch, never a complete one with a wrong checksum.
                     return Err(OpenError::Corrupt { path, position: last.position, reason });
                 }
             }
@@ -147,7 +144,7 @@ impl Log {
         }
     }
 
-    /// Cuts the log off at `bad`, unless that would lose whole batches behind it.
+    /// Truncates the log at a torn write, or fails if the damage cannot be explained by one.
     fn cut_torn(
         &mut self,
         index: usize,
@@ -159,9 +156,10 @@ impl Log {
         let (place, segment) = self.segment(index);
         let path = place.file(segment.base_offset, names::LOG);
         let file = segment.file(place)?;
-        // From the segment's base: the offset of the batch in front may be what was damaged.
+        // The search accepts any offset of this segment: the preceding batch's offset may be the damaged
+        // part.
         let follows = whole_batch_behind(&*file, bad.position, segment.size_bytes, segment.base_offset);
-        // A batch begins with the zero bytes of its offset; at offset 0 those of a small length follow.
+        // A valid batch starts with the leading zeros of its offset and, at offset 0, of its length.
         let leading_zeros =
             if bad.next_offset > 0 { u64::from(bad.next_offset.leading_zeros() / 8) } else { 11 };
         if let Some(follows) = follows.during("read", &path)?
@@ -188,8 +186,8 @@ impl Log {
         Ok(())
     }
 
-    /// Drops what the indexes of aborted transactions say of `limit` and behind: the marker may not be there, or the entry may
-    /// not have reached the disk. What is there is entered again with the producers' state.
+    /// Drops transaction index entries at or above `limit`, since either the marker or the entry may have
+    /// been lost. Rebuilding the producer state restores the valid ones.
     fn cut_aborted(&mut self, limit: Offset) -> Result<(), DiskError> {
         for index in self.segment_index(limit).unwrap_or(0)..self.segments.len() {
             if !self.segments[index].aborted.exists() {
@@ -200,7 +198,8 @@ impl Log {
             segment.with_aborted(place, |aborted, at| {
                 let known = aborted.all(at)?;
                 let keep = known.iter().take_while(|entry| {
-                    // One that was lost is all zeros; a marker follows what it ends.
+                    // A lost entry reads as zeros, while a real marker follows its transaction's first
+                    // record.
                     let is_whole = entry.first_offset < entry.last_offset && entry.last_offset >= next_offset;
                     next_offset = entry.last_offset + 1;
                     is_whole && entry.last_offset < limit
@@ -212,8 +211,8 @@ impl Log {
         Ok(())
     }
 
-    /// Takes the leader epochs of what lies below the first one that is known from the batches: of all, if none is. One may
-    /// begin too late after a crash, where the log's start was raised and that was not noted, or lowered again.
+    /// Reads from the batches any leader epochs below the first checkpointed one. The checkpoint may be
+    /// missing, or start too late if a crash undid an advance of the log start offset.
     fn find_first_epochs(&mut self) -> Result<(), ReadError> {
         let (start, interval_bytes) = (self.log_start_offset, self.config.index_interval_bytes);
         let unknown = start..self.epochs.entries().first().map_or(self.log_end_offset, |first| first.1);
@@ -264,7 +263,7 @@ fn rewrite(file: &dyn DiskFile, start: u64, end: u64) -> io::Result<()> {
     file.sync_data()
 }
 
-/// Where behind `bad` the first whole batch with a matching checksum begins.
+/// The position of the first batch after `bad` that has a valid checksum.
 fn whole_batch_behind(
     file: &dyn DiskFile,
     bad: u64,
@@ -295,7 +294,7 @@ fn whole_batch_behind(
 }
 
 fn plausible(bytes: &[u8], base_offset: Offset, left: u64) -> Option<BatchHeader> {
-    // The magic byte first: nearly all places end here.
+    // The magic byte cheaply rules out almost every position.
     if bytes[16] != 2 {
         return None;
     }
@@ -304,10 +303,11 @@ fn plausible(bytes: &[u8], base_offset: Offset, left: u64) -> Option<BatchHeader
     (near && header.last_offset_delta >= 0 && header.total_bytes() as u64 <= left).then_some(header)
 }
 
-/// True if a sector that begins in `start..end` holds only zeros: it was never written to the disk. The first one may have
-/// been written when the file ended at `start`, so the rest of it counts as one, if it is longer than the `leading_zeros`
-/// that may be in front of a batch: the offset's and the length's leading bytes. The last one may reach into the whole batch at
-/// `end`: no checksum covers a batch's first bytes, so it seems whole without them.
+/// True if a sector in `start..end` is all zeros, which means that it never reached the disk.
+///
+/// The first sector may have been written while the file still ended at `start`, so its remainder counts if
+/// it is longer than the `leading_zeros` of a valid batch. The last sector may extend into the batch at
+/// `end`, which still looks valid because the checksum does not cover its first bytes.
 fn has_lost_sector(file: &dyn DiskFile, start: u64, end: u64, leading_zeros: u64) -> io::Result<bool> {
     let mut sector = [0; SECTOR_BYTES as usize];
     let mut at = start;

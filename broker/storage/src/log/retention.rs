@@ -1,4 +1,4 @@
-//! Rolling to new segments and letting old ones go.
+//! Segment rolling, retention and `DeleteRecords`.
 
 use super::Log;
 use crate::error::{DiskError, LogError};
@@ -6,10 +6,7 @@ use crate::segment::Segment;
 use ottla_types::{Offset, TimestampMs};
 
 impl Log {
-    /// Starts a new segment at the log's end, unless the active one is empty.
-    ///
-    /// # Errors
-    /// The disk's.
+    /// Starts a new segment at the log end offset, unless the active one is empty.
     pub fn roll(&mut self, now: TimestampMs) -> Result<(), LogError> {
         self.check_online()?;
         if self.active().size_bytes > 0 {
@@ -19,7 +16,8 @@ impl Log {
         Ok(())
     }
 
-    /// Starts a new segment at `base_offset`, which is not below the log's end. Replaces an empty active segment.
+    /// Starts a new segment at `base_offset`, at or above the log end offset. An empty active segment is
+    /// replaced.
     pub(super) fn roll_to(&mut self, base_offset: Offset, now: TimestampMs) -> Result<(), DiskError> {
         let (place, active) = self.active_mut();
         if active.size_bytes == 0 && active.base_offset == base_offset {
@@ -40,11 +38,9 @@ impl Log {
         self.take_snapshot()
     }
 
-    /// Lets segments go that are too old, too many bytes, or wholly below the log's start. Only what is below
-    /// `high_watermark` goes. Removes files whose time has come. Returns true if the log start offset moved.
-    ///
-    /// # Errors
-    /// [`LogError`].
+    /// Deletes segments below `high_watermark` that exceed `retention.ms` or `retention.bytes` or lie below
+    /// the log start offset, and unlinks files whose delay has passed. Returns true if the log start offset
+    /// advanced.
     pub fn apply_retention(&mut self, high_watermark: Offset, now: TimestampMs) -> Result<bool, LogError> {
         self.check_online()?;
         self.remove_deleted_files(now);
@@ -66,10 +62,8 @@ impl Log {
         Ok(self.log_start_offset != before)
     }
 
-    /// Raises the log's start (`DeleteRecords`); whole segments below go at the next retention. Returns the new start.
-    ///
-    /// # Errors
-    /// [`LogError`]; out of range if `offset` is above the high watermark's place, the log's end.
+    /// Advances the log start offset for `DeleteRecords` and returns it. The next retention pass deletes the
+    /// segments below it. Fails if `offset` is above the log end offset.
     pub fn delete_records_before(&mut self, offset: Offset) -> Result<Offset, LogError> {
         self.check_online()?;
         if offset > self.log_end_offset {
@@ -86,7 +80,7 @@ impl Log {
         }
     }
 
-    /// Offset that follows the segment at `index`.
+    /// The exclusive end offset of the segment at `index`.
     pub(super) fn segment_end(&self, index: usize) -> Offset {
         self.segments.get(index + 1).map_or(self.log_end_offset, |next| next.base_offset)
     }
@@ -133,7 +127,7 @@ impl Log {
 
     fn delete_first_segments(&mut self, count: usize, now: TimestampMs) -> Result<(), DiskError> {
         if count == self.segments.len() {
-            // The active one too: what comes next goes to a new segment.
+            // The active segment has expired too, and a log must always have one.
             self.roll_to(self.log_end_offset, now)?;
         }
         let start = self.segments[count].base_offset;
@@ -148,7 +142,6 @@ impl Log {
         }
         self.epochs_dirty |= self.epochs.truncate_from_start(self.log_start_offset);
         if self.epochs_dirty {
-            // Not worth failing for: what is behind the start is cut off again when the log is opened.
             let _ = self.save_epochs();
         }
         self.retain_snapshots(|offset| offset >= start);

@@ -1,4 +1,4 @@
-//! Finding offsets by time (`ListOffsets`).
+//! Offset lookup by timestamp, for `ListOffsets`.
 
 use super::Log;
 use crate::error::ReadError;
@@ -6,25 +6,19 @@ use crate::segment::Found;
 use ottla_records::{RecordBatch, TimestampType};
 use ottla_types::{LeaderEpoch, Offset, TimestampMs};
 
-/// A batch that decompresses to more is not looked into: its first offset is answered.
+/// Batches that decompress to more than this are not searched; the lookup returns their first offset.
 const MAX_DECOMPRESSED_BYTES: usize = 16 << 20;
 
-/// A record found by its time.
+/// The record that a timestamp lookup found.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TimestampOffset {
-    /// The record's timestamp.
     pub timestamp: TimestampMs,
-    /// Its offset.
     pub offset: Offset,
-    /// The epoch of the leader that appended it.
     pub leader_epoch: LeaderEpoch,
 }
 
 impl Log {
-    /// The first record at or behind the log's start whose timestamp is at least `target`.
-    ///
-    /// # Errors
-    /// [`ReadError`].
+    /// The first record at or above the log start offset whose timestamp is at least `target`.
     pub fn offset_for_timestamp(
         &mut self,
         target: TimestampMs,
@@ -60,17 +54,14 @@ impl Log {
                     leader_epoch: found.header.leader_epoch.into(),
                 }));
             }
-            // Its matching records lie below the log's start, or compaction took them.
+            // The batch's matching records are below the log start offset or were compacted away.
             from = from.max(found.header.next_offset());
         }
         Ok(None)
     }
 
-    /// When the batch that holds `offset`, or the first one behind it, was begun: the time of its first record, or
-    /// its append time. Looks at one header. `None` if there is no such batch.
-    ///
-    /// # Errors
-    /// [`ReadError`].
+    /// The first timestamp (or the append time) of the first batch that ends at or after `offset`. Only the
+    /// batch header is read.
     pub fn batch_time_at(&mut self, offset: Offset) -> Result<Option<TimestampMs>, ReadError> {
         self.check_readable()?;
         let offset = offset.max(self.log_start_offset);
@@ -87,10 +78,7 @@ impl Log {
         Ok(None)
     }
 
-    /// The first record with the largest timestamp (`ListOffsets` with -3).
-    ///
-    /// # Errors
-    /// [`ReadError`].
+    /// The first record with the largest timestamp, for `ListOffsets` with `MAX_TIMESTAMP` (KIP-734).
     pub fn max_timestamp_offset(&mut self) -> Result<Option<TimestampOffset>, ReadError> {
         self.check_readable()?;
         let interval_bytes = self.config.index_interval_bytes;

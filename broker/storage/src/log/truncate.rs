@@ -1,4 +1,4 @@
-//! Cutting the log's end off, and starting it anew.
+//! Truncation of the log's tail, and removal of segment files.
 
 use super::Log;
 use crate::compaction::SUFFIXES;
@@ -9,16 +9,12 @@ use ottla_types::{Offset, TimestampMs};
 use std::io;
 
 impl Log {
-    /// Cuts off everything from `offset` on; a batch that holds it goes whole. At or behind the end only an
-    /// epoch without records goes.
-    ///
-    /// # Errors
-    /// [`LogError`].
+    /// Removes all records at or above `offset`, including the entire batch that contains it.
     pub fn truncate_to(&mut self, offset: Offset, now: TimestampMs) -> Result<(), LogError> {
         self.check_online()?;
         if offset >= self.log_end_offset {
-            // An epoch that began here and got no records is not what the leader has: it goes all the same, or the
-            // logs would be found to diverge for ever.
+            // An empty epoch at the log end must still be dropped. The leader does not have it and would
+            // report a divergence on every fetch.
             self.epochs_dirty |= self.epochs.truncate_from_end(self.log_end_offset);
             self.save_epochs_if_dirty();
             return Ok(());
@@ -32,13 +28,13 @@ impl Log {
     }
 
     fn truncate_segments(&mut self, offset: Offset) -> Result<(), ReadError> {
-        // First the promise, then what it was about.
+        // Checkpoints are lowered first, so that after a crash they never cover records that were removed.
         self.lower_recovery_point(offset)?;
         self.log_dir.lower_cleaned_to(&self.partition, offset)?;
         self.log_dir.lower_log_start(&self.partition, offset)?;
         let cut = self.cut_segments(offset);
         if let Err(error) = &cut {
-            // What is in memory may not be what is on disk.
+            // Memory and disk may now disagree, and only recovery can reconcile them.
             self.corrupt.get_or_init(|| error.to_string());
         }
         cut
@@ -88,18 +84,15 @@ impl Log {
         Ok(())
     }
 
-    /// Epochs that the log does not have are left out when it is opened: without room for the file it stays as it is
-    /// until the next batch.
+    /// Writes the leader epoch checkpoint on a best-effort basis. Recovery drops epochs outside the log, and
+    /// the next append retries the write.
     fn save_epochs_if_dirty(&mut self) {
         if self.epochs_dirty {
             let _ = self.save_epochs();
         }
     }
 
-    /// Drops everything and goes on at `offset`, as a follower does whose leader has nothing older.
-    ///
-    /// # Errors
-    /// The disk's.
+    /// Discards all records and continues at `offset`, for a follower that is outside the leader's log.
     pub fn truncate_fully_and_start_at(&mut self, offset: Offset, now: TimestampMs) -> Result<(), LogError> {
         self.check_online()?;
         let restarted = self.restart_at(offset, now);
@@ -115,7 +108,7 @@ impl Log {
         self.truncations += 1;
         self.retain_snapshots(|_| false);
         self.remove_epochs_file()?;
-        // From the end: what a crash leaves is the beginning of the log.
+        // Segments are removed newest first, so that a crash leaves a prefix of the log.
         while self.segments.len() > 1 {
             let Some(segment) = self.segments.pop() else { break };
             if let Err(error) = self.remove_segment_files(&segment) {
@@ -138,13 +131,13 @@ impl Log {
         Ok(())
     }
 
-    /// Empties the only segment that is left and gives it another base offset. A log without any segment would count as
-    /// one that lost them.
+    /// Empties the only remaining segment and renames it to `base_offset`. Deleting it instead could leave a
+    /// directory without segments, which recovery treats as data loss.
     fn reuse_last_segment(&mut self, base_offset: Offset, now: TimestampMs) -> Result<(), DiskError> {
         let (place, segment) = self.segment(0);
         let old = place.file(segment.base_offset, names::LOG);
         let file = segment.file(place)?;
-        // Durably: what was in it must not come back under the new name.
+        // The sync precedes the rename so that the old records cannot reappear under the new name.
         file.set_len(0).and_then(|()| file.sync_data()).during("truncate", &old)?;
         let old_base = segment.base_offset;
         let suffixes: Vec<&str> = segment.suffixes().filter(|suffix| *suffix != names::LOG).collect();
@@ -169,7 +162,7 @@ impl Log {
         Ok(())
     }
 
-    /// Removes a segment's files at once; nobody needs them any more.
+    /// Unlinks a segment's files immediately.
     pub(super) fn remove_segment_files(&mut self, segment: &Segment) -> Result<(), DiskError> {
         self.dir_changes += 1;
         segment.suffixes().try_for_each(|suffix| self.remove_if_there(segment.base_offset, suffix))
@@ -183,7 +176,7 @@ impl Log {
         }
     }
 
-    /// Renames a segment's files so that they count as gone, and removes them when nobody can be reading them any more.
+    /// Deletes a segment, leaving its files to in-flight reads for `file.delete.delay.ms`.
     pub(super) fn delete_segment_later(
         &mut self,
         segment: &Segment,
@@ -192,7 +185,6 @@ impl Log {
         self.dir_changes += 1;
         let due = now + self.config.file_delete_delay_ms;
         let exists: Vec<&str> = segment.suffixes().collect();
-        // The batches last: while they are there the segment is.
         for suffix in SUFFIXES.into_iter().filter(|suffix| exists.contains(suffix)) {
             let path = self.place().file(segment.base_offset, suffix);
             let renamed = self.place().file(segment.base_offset, &format!("{suffix}{}", names::DELETED));
@@ -208,7 +200,6 @@ impl Log {
         Ok(())
     }
 
-    /// Removes renamed files whose time has come.
     pub(super) fn remove_deleted_files(&mut self, now: TimestampMs) {
         let disk = self.log_dir.disk();
         self.deleted_files.retain(|(path, due)| {

@@ -1,7 +1,7 @@
-//! A small value that is replaced in place, such as `quorum-state`: two slots, so that writing one never endangers the other.
+//! A small value, such as `quorum-state`, updated in place in two slots so that a torn write spares one.
 //!
-//! A slot is sequence number u64, length u32, CRC-32C u32 of both and the content, content. The valid slot with the
-//! higher number counts. A save that need not be durable goes over the last such one, never over the last durable one.
+//! A slot holds a sequence number (u64), the length (u32), a CRC-32C of both and the content (u32), and the
+//! content. The valid slot with the higher sequence number wins.
 
 use crate::disk::{Disk, DiskFile, read_full_at, write_all_at};
 use crate::error::{DiskError, IoContext};
@@ -21,12 +21,12 @@ pub(super) struct HardStateFile {
     path: PathBuf,
     file: Option<Arc<dyn DiskFile>>,
     sequence: u64,
-    /// The slot that must not be written: the last durable one.
+    /// The most recently synced slot, which must not be overwritten.
     durable_slot: usize,
 }
 
 impl HardStateFile {
-    /// Reads what is there.
+    /// Opens the file, if it exists, and returns its newest valid value.
     pub(super) fn open(
         disk: Arc<dyn Disk>,
         dir: PathBuf,
@@ -52,7 +52,8 @@ impl HardStateFile {
                     newest = Some(state);
                 }
             }
-            // It may be in memory only, and it is about to count as durable. A failed sync leaves its page clean.
+            // The slot is about to be treated as durable but may be only in the page cache. It is rewritten
+            // because a failed sync in the previous process would have left its page marked clean.
             if let Some(state) = &newest {
                 let position = (this.durable_slot * SLOT_BYTES) as u64;
                 write_all_at(&*file, &encode(this.sequence, state), position).during("write", &this.path)?;

@@ -1,7 +1,7 @@
-//! Snapshot files: `<20-digit index>-<10-digit term>.checkpoint` (KIP-630's naming).
+//! Snapshot files, named `<20-digit index>-<10-digit term>.checkpoint` as in KIP-630.
 //!
-//! The content lies in batches of one record each; the last record has the key `end` and the content's length, so that
-//! a file cut between batches is known as such.
+//! The content is split into single-record batches. A final record with the key `end` holds the total length,
+//! which exposes a file truncated at a batch boundary.
 
 use super::{Entry, MAX_ENTRY_BYTES, MetadataLogError, keyed_batch};
 use crate::disk::{Disk, write_all_at};
@@ -54,10 +54,10 @@ pub(super) fn write(
     Ok(())
 }
 
-/// Indexes and terms of all snapshots, and the newest one.
+/// The index and term of every snapshot, and the newest snapshot.
 type Loaded = (Vec<(u64, u64)>, Option<Entry>);
 
-/// The snapshots there are, and the newest one that reads back. Removes what a crash left half written.
+/// Lists the snapshots, reads the newest and removes partial files.
 pub(super) fn load_newest(disk: &dyn Disk, dir: &Path) -> Result<Loaded, MetadataLogError> {
     let mut found = Vec::new();
     for entry in disk.list(dir).during("list", dir)? {
@@ -74,8 +74,8 @@ pub(super) fn load_newest(disk: &dyn Disk, dir: &Path) -> Result<Loaded, Metadat
     Ok((found, Some((index, term, content))))
 }
 
-/// A snapshot was durable before it got its name, so one that does not read back is damaged, and nothing older is
-/// taken in its place: the entries between may be gone.
+/// Reads a snapshot. It was synced before its rename, so any defect is corruption. Falling back to an older
+/// snapshot is unsafe because the entries in between may have been deleted.
 fn read(disk: &dyn Disk, path: &Path) -> Result<Bytes, MetadataLogError> {
     let damaged = |reason: String| MetadataLogError::Damaged { path: path.to_owned(), reason };
     let mut content = BytesMut::new();

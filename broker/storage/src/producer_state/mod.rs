@@ -1,11 +1,8 @@
-//! What a partition knows of its producers: the sequence checks of KIP-98 (`ProducerStateManager`,
-//! `ProducerAppendInfo`) and the transactions that are open. Pure: no files, no clock.
+//! A partition's idempotent and transactional producers (KIP-98, Kafka's `ProducerStateManager`). This module
+//! does no I/O.
 //!
-//! Invariants: a producer's remembered batches have rising offsets and are at most five; `ongoing` holds exactly the
-//! producers with an open transaction, by its first offset.
-//!
-//! As in Kafka 4, a producer that is not known may begin with any sequence: its state may have expired. So
-//! `UNKNOWN_PRODUCER_ID` is not answered here.
+//! As in Kafka 4, an unknown producer may start at any sequence because its state may have expired, so
+//! `UNKNOWN_PRODUCER_ID` is never returned.
 
 mod refused;
 mod snapshot;
@@ -18,78 +15,48 @@ use ottla_records::BatchSummary;
 use ottla_types::{ErrorCode, Offset, ProducerEpoch, ProducerId, TimestampMs};
 use std::collections::BTreeMap;
 
-/// Batches remembered for each producer; also the most a producer may have in flight.
+/// The number of batches cached per producer, which is also its limit of in-flight batches.
 const BATCHES_KEPT: usize = 5;
 const NO_SEQUENCE: i32 = -1;
 
-/// Who appends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Origin {
-    /// A producer: everything is checked.
     Client,
-    /// The partition's leader, or our own log at recovery: it was checked there.
     Replication,
 }
 
-/// What is to be done with a batch.
+/// The result of validating an acceptable batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
-    /// Append it.
     Append,
-    /// It is in the log already: answer with these.
+    /// The batch is a retry and is acknowledged with its original offsets and timestamp.
     Duplicate {
-        /// Offset of its first record.
         base_offset: Offset,
-        /// Offset of its last record.
         last_offset: Offset,
-        /// Its timestamp in the log.
         timestamp: TimestampMs,
     },
 }
 
-/// Why a producer's batch is refused.
+/// A batch conflicts with its producer's state.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ProducerStateError {
-    /// Not the sequence that follows.
     #[error("producer {producer_id}: sequence {sequence} does not follow {last_sequence}")]
     OutOfOrderSequence {
-        /// The producer.
         producer_id: ProducerId,
-        /// The batch's first sequence.
         sequence: i32,
-        /// The last one in the log; -1 if there is none.
+        /// The last sequence in the log, or -1 if there is none.
         last_sequence: i32,
     },
-    /// A newer producer has the same id.
+    /// The producer was fenced by a newer epoch.
     #[error("producer {producer_id}: epoch {epoch} is older than {current}")]
-    InvalidEpoch {
-        /// The producer.
-        producer_id: ProducerId,
-        /// The batch's.
-        epoch: ProducerEpoch,
-        /// The log's.
-        current: ProducerEpoch,
-    },
-    /// A batch outside of the transaction its producer has open.
+    InvalidEpoch { producer_id: ProducerId, epoch: ProducerEpoch, current: ProducerEpoch },
     #[error("producer {producer_id}: a batch outside of its open transaction")]
-    InvalidTransactionState {
-        /// The producer.
-        producer_id: ProducerId,
-    },
-    /// A marker of a transaction coordinator that is no longer it.
+    InvalidTransactionState { producer_id: ProducerId },
     #[error("producer {producer_id}: marker of coordinator epoch {epoch} after {current}")]
-    CoordinatorFenced {
-        /// The producer.
-        producer_id: ProducerId,
-        /// The marker's.
-        epoch: i32,
-        /// The log's.
-        current: i32,
-    },
+    CoordinatorFenced { producer_id: ProducerId, epoch: i32, current: i32 },
 }
 
 impl ProducerStateError {
-    /// Kafka's error code.
     #[must_use]
     pub fn code(&self) -> ErrorCode {
         match self {
@@ -101,7 +68,6 @@ impl ProducerStateError {
     }
 }
 
-/// A batch of a producer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct ProducerBatch {
     last_sequence: i32,
@@ -120,7 +86,6 @@ impl ProducerBatch {
     }
 }
 
-/// One producer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Producer {
     epoch: ProducerEpoch,
@@ -158,33 +123,25 @@ impl Producer {
     }
 }
 
-/// A producer as `DescribeProducers` shows it.
+/// A producer as reported by `DescribeProducers`. Absent values are -1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ProducerView {
-    /// The producer.
     pub producer_id: ProducerId,
-    /// Its epoch.
     pub producer_epoch: ProducerEpoch,
-    /// Sequence of its last record; -1 if none is known.
     pub last_sequence: i32,
-    /// Timestamp of its last batch.
     pub last_timestamp: TimestampMs,
-    /// Epoch of the coordinator that wrote its last marker; -1 if none.
+    /// The epoch of the coordinator that wrote the last marker.
     pub coordinator_epoch: i32,
-    /// Where its open transaction starts; -1 if none.
     pub transaction_start_offset: Offset,
 }
 
-/// A transaction that a marker ended.
+/// A transaction that was ended by a marker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CompletedTransaction {
-    /// The producer.
     pub producer_id: ProducerId,
-    /// Offset of its first record.
     pub first_offset: Offset,
-    /// Offset of the marker.
+    /// The offset of the marker.
     pub last_offset: Offset,
-    /// Aborted, not committed.
     pub aborted: bool,
 }
 
@@ -192,29 +149,24 @@ pub struct CompletedTransaction {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ProducerStates {
     producers: BTreeMap<ProducerId, Producer>,
-    /// First offset to producer of open transactions.
+    /// The open transactions, keyed by first offset.
     ongoing: BTreeMap<Offset, ProducerId>,
-    /// First to last offset of ended transactions whose marker may not be replicated yet.
+    /// First and last offsets of completed transactions whose marker may still be above the high watermark.
     unreplicated: BTreeMap<Offset, Offset>,
 }
 
 impl ProducerStates {
-    /// True if no producer is known.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.producers.is_empty()
     }
 
-    /// Known producers.
     #[must_use]
     pub fn len(&self) -> usize {
         self.producers.len()
     }
 
-    /// May this batch of a client be appended now?
-    ///
-    /// # Errors
-    /// [`ProducerStateError`]: the batch is refused and nothing has changed.
+    /// Validates the epoch, sequence and transaction state of a client's batch.
     pub fn check(&self, batch: &BatchSummary) -> Result<Verdict, ProducerStateError> {
         let Some(producer) = self.producers.get(&batch.producer_id).filter(|_| batch.has_producer()) else {
             return Ok(Verdict::Append);
@@ -250,7 +202,7 @@ impl ProducerStates {
         Ok(Verdict::Append)
     }
 
-    /// True if batches of its producer are missing before this one, or may be: the producer is not known.
+    /// True if earlier batches of the producer are missing, or may be because the producer is unknown.
     pub(crate) fn is_gap(&self, batch: &BatchSummary) -> bool {
         match self.check(batch) {
             Ok(Verdict::Append) => !self.producers.contains_key(&batch.producer_id),
@@ -259,10 +211,7 @@ impl ProducerStates {
         }
     }
 
-    /// May this marker of a transaction coordinator be appended now?
-    ///
-    /// # Errors
-    /// [`ProducerStateError::CoordinatorFenced`] or [`ProducerStateError::InvalidEpoch`].
+    /// Validates a marker's producer epoch and its coordinator `epoch`.
     pub fn check_marker(&self, marker: &BatchSummary, epoch: i32) -> Result<(), ProducerStateError> {
         self.check(marker)?;
         let producer_id = marker.producer_id;
@@ -275,7 +224,7 @@ impl ProducerStates {
         }
     }
 
-    /// Takes a batch that was appended into account. Markers go to [`Self::apply_marker`].
+    /// Applies an appended data batch. Use [`Self::apply_marker`] for markers.
     pub fn apply(&mut self, batch: &BatchSummary) {
         if !batch.has_producer() || batch.is_control {
             return;
@@ -300,7 +249,7 @@ impl ProducerStates {
         }
     }
 
-    /// Takes an appended marker into account; returns the transaction it ended, if one was open.
+    /// Applies an appended marker and returns the transaction that it completed, if any.
     pub fn apply_marker(
         &mut self,
         batch: &BatchSummary,
@@ -320,7 +269,7 @@ impl ProducerStates {
         Some(CompletedTransaction { producer_id: batch.producer_id, first_offset, last_offset, aborted })
     }
 
-    /// First offset of the oldest transaction that is open, or whose end is not yet below `high_watermark`.
+    /// The first offset of the oldest transaction that is open or whose marker is not below `high_watermark`.
     pub fn first_unstable_offset(&mut self, high_watermark: Offset) -> Option<Offset> {
         if !self.unreplicated.is_empty() {
             self.unreplicated.retain(|_, last_offset| *last_offset >= high_watermark);
@@ -333,13 +282,13 @@ impl ProducerStates {
         }
     }
 
-    /// First offset of the oldest open transaction.
+    /// The first offset of the oldest open transaction.
     #[must_use]
     pub fn first_open_offset(&self) -> Option<Offset> {
         self.ongoing.keys().next().copied()
     }
 
-    /// Forgets producers that were silent for `expiration_ms` and have no open transaction.
+    /// Removes producers that have been idle for `expiration_ms` and have no open transaction.
     pub fn expire(&mut self, now: TimestampMs, expiration_ms: i64) {
         self.producers.retain(|_, producer| {
             let idle_since = *producer.idle_since.get_or_insert(now);
@@ -351,7 +300,7 @@ impl ProducerStates {
         self.producers.len()
     }
 
-    /// Forgets all but the `count` producers that appended last, and those with an open transaction.
+    /// Retains only the `count` most recent producers and those with an open transaction.
     pub(crate) fn keep_recent(&mut self, count: usize) {
         let Some(excess) = self.producers.len().checked_sub(count + 1) else { return };
         let last_offset = |producer: &Producer| producer.batches.last().map(|batch| batch.last_offset);
@@ -362,7 +311,6 @@ impl ProducerStates {
         });
     }
 
-    /// The batch of each producer that its state is read off.
     pub(crate) fn last_batches(&self) -> impl Iterator<Item = (ProducerId, LastBatch)> + '_ {
         self.producers.iter().map(|(&producer_id, producer)| {
             let last_offset = producer.batches.last().map(|batch| batch.last_offset);
@@ -370,7 +318,6 @@ impl ProducerStates {
         })
     }
 
-    /// Every producer, by id.
     pub fn views(&self) -> impl Iterator<Item = ProducerView> + '_ {
         self.producers.iter().map(|(&producer_id, producer)| ProducerView {
             producer_id,

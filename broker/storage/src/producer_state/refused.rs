@@ -1,24 +1,24 @@
-//! Batches that were refused for a moment, so that those behind them are not told that a batch is missing.
+//! Keeps a retriable error from turning into `OUT_OF_ORDER_SEQUENCE_NUMBER` for the batches in flight behind
+//! it.
 //!
-//! A producer has several batches on their way. If the first is refused because there is no room, too few replicas are
-//! in sync or somebody else leads, and that is over when the second comes, then the second does not follow. Told so
-//! (`OUT_OF_ORDER_SEQUENCE_NUMBER`), librdkafka begins anew with another epoch in all partitions, and sends what is
-//! unanswered in the others once more under it: stored twice, if it was stored there. So the second gets the answer of
-//! the first, and both come again in their order. The same where the producer is not known yet and any sequence would
-//! be taken.
+//! A batch may be rejected for a reason (full disk, too few in-sync replicas, leader change) that has cleared
+//! when the next batch arrives, which then looks like a sequence gap. librdkafka reacts by bumping its epoch
+//! on all partitions and resending unacknowledged batches, which duplicates those already stored. Later
+//! batches therefore fail with the first batch's error, so that all are retried in order. This also keeps the
+//! first batches of an unknown producer in order.
 //!
-//! Pure, and forgotten with the process: it changes no more than which error a refused batch is answered with.
+//! The state is not persisted.
 
 use ottla_records::BatchSummary;
 use ottla_types::{ErrorCode, ProducerEpoch, ProducerId, TimestampMs};
 use std::collections::BTreeMap;
 
-/// Producers remembered for each partition; beyond that the oldest is forgotten.
+/// The per-partition limit, beyond which the oldest entry is evicted.
 const PRODUCERS_KEPT: usize = 1_000;
-/// How long: `delivery.timeout.ms` of a client that does not change it. It has given up its batch by then.
+/// The default `delivery.timeout.ms`, after which a client no longer retries the batch.
 const KEPT_MS: i64 = 120_000;
 
-/// The first of a producer's batches that was refused and not taken since.
+/// A producer's earliest rejected batch that has not been appended since.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Refused {
     epoch: ProducerEpoch,
@@ -27,20 +27,18 @@ struct Refused {
     at: TimestampMs,
 }
 
-/// What was refused in one partition.
 #[derive(Debug, Default)]
 pub(crate) struct RefusedBatches {
     producers: BTreeMap<ProducerId, Refused>,
 }
 
 impl RefusedBatches {
-    /// True if nothing is remembered: the usual case.
     #[inline]
     pub(crate) fn is_empty(&self) -> bool {
         self.producers.is_empty()
     }
 
-    /// This batch was refused with `code`, which tells its producer to send it again.
+    /// Records that `batch` was rejected with the retriable error `code`.
     pub(crate) fn note(&mut self, batch: &BatchSummary, code: ErrorCode, now: TimestampMs) {
         let id = batch.producer_id;
         let refused = Refused { epoch: batch.producer_epoch, sequence: batch.base_sequence, code, at: now };
@@ -70,7 +68,7 @@ impl RefusedBatches {
         }
     }
 
-    /// The answer of the refused batch that comes before this one, if there is such.
+    /// The error of the rejected batch that precedes `batch`, if any.
     pub(crate) fn before(&self, batch: &BatchSummary, now: TimestampMs) -> Option<ErrorCode> {
         let refused = self.producers.get(&batch.producer_id).filter(|refused| is_fresh(refused, now))?;
         let is_before =
@@ -78,7 +76,7 @@ impl RefusedBatches {
         is_before.then_some(refused.code)
     }
 
-    /// This batch is in the log: it does not wait for an earlier one any more.
+    /// Clears the producer's entry once the rejected batch, or a later one, has been appended.
     pub(crate) fn taken(&mut self, batch: &BatchSummary) {
         if let Some(refused) = self.producers.get(&batch.producer_id)
             && (refused.epoch != batch.producer_epoch || !precedes(batch.base_sequence, refused.sequence))
@@ -92,7 +90,7 @@ fn is_fresh(refused: &Refused, now: TimestampMs) -> bool {
     now.saturating_sub(refused.at).abs() < KEPT_MS
 }
 
-/// Sequences wrap from `i32::MAX` to 0; of two of them the one is before the other that is less than half a turn away.
+/// Compares sequences with serial number arithmetic, because they wrap from `i32::MAX` to 0.
 fn precedes(one: i32, other: i32) -> bool {
     let distance = other.wrapping_sub(one) & i32::MAX;
     (1..=i32::MAX / 2).contains(&distance)

@@ -1,9 +1,9 @@
-//! Kafka's producer snapshot file, version 1: version i16, CRC-32C u32 of all that follows, entries.
+//! Version 1 of Kafka's producer snapshot: version (i16), CRC-32C of the remainder (u32), entries.
 //!
-//! Kafka's entry holds only the producer's last batch, so that a retry of an earlier one is not known after loading.
-//! Behind the entries, where Kafka does not look, come the others: a mark, then for each entry in order a count u8 and
-//! so many batches, oldest first. A second mark follows, then for each entry the broker's time since which the
-//! producer is idle (i64, -1 if unknown).
+//! Kafka stores only each producer's last batch and cannot deduplicate earlier ones after a restart. Ottla
+//! appends two sections that Kafka ignores, each a marker followed by one item per entry:
+//! 1. a count (u8) and that many earlier batches, oldest first;
+//! 2. the broker time since which the producer has been idle (i64, -1 if unknown).
 
 use super::{BATCHES_KEPT, Producer, ProducerBatch, ProducerStates};
 use bytes::{Buf, BufMut};
@@ -13,28 +13,24 @@ use ottla_types::{ProducerEpoch, ProducerId};
 const VERSION: i16 = 1;
 const ENTRIES_AT: usize = 6;
 const ENTRY_BYTES: usize = 46;
-/// "more" of version 1.
+/// The ASCII text "mor" and version 1.
 const MORE_MARK: u32 = 0x6D6F_7201;
 /// The ASCII text "idl" and version 1.
 const IDLE_MARK: u32 = 0x6964_6C01;
 const BATCH_BYTES: usize = 24;
 
-/// Why a file is not a snapshot.
+/// A producer snapshot could not be decoded.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SnapshotError {
-    /// Cut off.
     #[error("the snapshot is cut off")]
     Truncated,
-    /// Another format.
     #[error("snapshot version {0} is not known")]
     UnknownVersion(i16),
-    /// Damaged.
     #[error("the snapshot's CRC does not match")]
     Crc,
 }
 
 impl ProducerStates {
-    /// The snapshot's bytes.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(ENTRIES_AT + 4 + self.producers.len() * ENTRY_BYTES);
@@ -63,10 +59,6 @@ impl ProducerStates {
         out
     }
 
-    /// Reads a snapshot back.
-    ///
-    /// # Errors
-    /// [`SnapshotError`] for anything but a whole, undamaged snapshot.
     pub fn decode(bytes: &[u8]) -> Result<Self, SnapshotError> {
         let mut rest = bytes;
         if rest.len() < ENTRIES_AT + 4 {
@@ -127,7 +119,7 @@ impl ProducerStates {
     }
 }
 
-/// All batches but the last one, which is in the entry.
+/// Encodes all batches except the last, which is part of Kafka's entry.
 fn encode_older(batches: &[ProducerBatch], out: &mut Vec<u8>) {
     let older = &batches[..batches.len().saturating_sub(1)];
     out.put_u8(older.len() as u8);

@@ -57,7 +57,7 @@ impl DiskFile for SimFile {
         let grows_by = (position + bytes).saturating_sub(state.files[self.id].len());
         let free = state.free_bytes();
         if grows_by > free {
-            // As much as fits, as a real disk does.
+            // A real file system also writes the part that fits.
             let written = bytes - (grows_by - free).min(bytes);
             state.write(self.id, slices, written as usize, position as usize);
             return Err(io::ErrorKind::StorageFull.into());

@@ -1,4 +1,4 @@
-//! What the simulated disk knows: files with their synced and unsynced content, and the journals of directories.
+//! The simulated disk's state: cached and durable file content, and the directory journals.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IoSlice};
@@ -7,15 +7,14 @@ use std::path::{Path, PathBuf};
 
 const SECTOR_BYTES: u64 = 512;
 
-/// Something in a directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Node {
     Dir,
-    /// Index into the files.
+    /// An index into `State::files`.
     File(usize),
 }
 
-/// A change of a directory.
+/// An entry of a directory journal.
 #[derive(Debug, Clone)]
 pub(super) enum Change {
     Put(PathBuf, Node),
@@ -24,7 +23,7 @@ pub(super) enum Change {
 }
 
 impl Change {
-    /// The directory it is in; of a rename, the one it leads to.
+    /// The affected directory; for a rename, the destination.
     fn dir(&self) -> &Path {
         let (Self::Put(path, _) | Self::Remove(path) | Self::Rename(_, path)) = self;
         path.parent().unwrap_or(path)
@@ -63,14 +62,13 @@ impl Change {
     }
 }
 
-/// A file's content.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Content {
     live: Vec<u8>,
     synced: Vec<u8>,
-    /// Where the two may differ, but for their lengths.
+    /// The byte range that the next sync copies from `live` to `synced`.
     dirty: Range<usize>,
-    /// It is in a directory, and so takes room.
+    /// True if a directory refers to the file, so that it counts as used space.
     is_linked: bool,
 }
 
@@ -117,7 +115,7 @@ impl Content {
         self.dirty = 0..0;
     }
 
-    /// Keeps what was synced, and of what differs from it each sector or not.
+    /// Keeps the synced content and a random subset of the unsynced sectors.
     fn lose_unsynced(&mut self, chance: &mut Chance) {
         if self.live == self.synced {
             return;
@@ -145,7 +143,7 @@ impl Content {
     }
 }
 
-/// Cuts, or extends by zeros. Copied: builds for tests would write them one by one.
+/// Like `Vec::resize` with zeros, which writes byte by byte in unoptimized builds.
 fn resize(bytes: &mut Vec<u8>, len: usize) {
     let missing = vec![0; len.saturating_sub(bytes.len())];
     bytes.truncate(len);
@@ -169,9 +167,9 @@ impl Chance {
 #[derive(Debug, Clone)]
 pub(super) struct State {
     pub(super) live: BTreeMap<PathBuf, Node>,
-    /// The directories as of the last change that is on disk for sure.
+    /// The durable state of all directories.
     synced: BTreeMap<PathBuf, Node>,
-    /// Changes since, of each file system: its root, and what happened in it in order.
+    /// The root of each file system and its unsynced directory changes, in order.
     journals: Vec<(PathBuf, Vec<Change>)>,
     pub(super) files: Vec<Content>,
     pub(super) locks: BTreeSet<PathBuf>,
@@ -183,9 +181,8 @@ pub(super) struct State {
     pub(super) is_out_of_descriptors: bool,
     pub(super) failing: Option<PathBuf>,
     pub(super) capacity_bytes: u64,
-    /// Of the files in directories.
     used_bytes: u64,
-    /// Counts crashes: files opened in an earlier life are dead.
+    /// Incremented by each crash to invalidate open files and locks.
     pub(super) life: u64,
 }
 
@@ -211,7 +208,7 @@ impl State {
         }
     }
 
-    /// Counts an operation; fails if the disk has stopped or stops now.
+    /// Counts a mutating operation and fails if the disk has stopped or stops now.
     pub(super) fn change(&mut self, path: &Path) -> io::Result<()> {
         self.check_readable(path)?;
         if self.stops_now() {
@@ -220,7 +217,7 @@ impl State {
         Ok(())
     }
 
-    /// Counts an operation; true if it is the one to stop at.
+    /// Counts a mutating operation and returns true if the disk stops at it.
     pub(super) fn stops_now(&mut self) -> bool {
         let now = self.operations;
         self.operations += 1;
@@ -273,14 +270,13 @@ impl State {
         self.journal_of(change.dir()).push(change);
     }
 
-    /// Makes a directory that is the root of a file system of its own, with its own journal.
     pub(super) fn mount(&mut self, root: &Path) {
         self.live.insert(root.to_owned(), Node::Dir);
         self.synced.insert(root.to_owned(), Node::Dir);
         self.journals.push((root.to_owned(), Vec::new()));
     }
 
-    /// The root of the file system that the entries of `dir` are in.
+    /// The root of the file system that contains `dir`.
     pub(super) fn root_of(&self, dir: &Path) -> &Path {
         let mounted = self.journals[1..].iter().find(|(root, _)| dir.starts_with(root));
         &mounted.unwrap_or(&self.journals[0]).0
@@ -301,7 +297,7 @@ impl State {
         }
     }
 
-    /// Changes a file's content.
+    /// Modifies a file's content and updates the used space.
     fn alter(&mut self, id: usize, change: impl FnOnce(&mut Content)) {
         let content = &mut self.files[id];
         let before = content.len();
@@ -315,7 +311,7 @@ impl State {
         self.alter(id, |content| content.set_len(len));
     }
 
-    /// Writes the first `bytes` of the slices.
+    /// Writes the first `bytes` bytes of `slices`.
     pub(super) fn write(&mut self, id: usize, slices: &[IoSlice<'_>], bytes: usize, position: usize) {
         self.alter(id, |content| {
             let (mut position, mut left) = (position, bytes);
@@ -356,7 +352,6 @@ impl State {
         self.capacity_bytes.saturating_sub(self.used_bytes)
     }
 
-    /// Counts what is in the directories anew.
     fn count_used(&mut self) {
         self.files.iter_mut().for_each(|content| content.is_linked = false);
         self.used_bytes = 0;
