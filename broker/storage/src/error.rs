@@ -180,3 +180,44 @@ impl LogError {
         }
     }
 }
+
+/// A cleaning pass ended early. Segments that were already swapped in remain valid.
+#[derive(Debug, thiserror::Error)]
+pub enum CleanError {
+    /// The caller's throttle cancelled the pass.
+    #[error("cleaning was stopped")]
+    Stopped,
+    /// The log was truncated or lost segments to retention during the pass.
+    #[error("the log was changed while it was cleaned")]
+    Changed,
+    #[error(
+        "no room for a second copy of a segment: {needed_bytes} bytes are needed and {free_bytes} are free"
+    )]
+    NoRoom { needed_bytes: u64, free_bytes: u64 },
+    #[error("{}: corrupt at byte {position}: {reason}", path.display())]
+    Corrupt { path: PathBuf, position: u64, reason: String },
+    #[error(transparent)]
+    Disk(#[from] DiskError),
+    #[error(transparent)]
+    Log(#[from] LogError),
+}
+
+impl CleanError {
+    #[must_use]
+    pub fn code(&self) -> ErrorCode {
+        match self {
+            Self::Corrupt { .. } => ErrorCode::CorruptMessage,
+            _ => ErrorCode::KafkaStorageError,
+        }
+    }
+
+    /// True if a later pass may succeed.
+    #[must_use]
+    pub fn is_transient(&self) -> bool {
+        match self {
+            Self::Stopped | Self::Changed | Self::NoRoom { .. } => true,
+            Self::Corrupt { .. } | Self::Log(_) => false,
+            Self::Disk(error) => error.is_transient(),
+        }
+    }
+}

@@ -6,29 +6,26 @@
 //! All calls block, so the caller chooses the thread. The crate never reads a clock: `now` is passed in as
 //! milliseconds since the Unix epoch. File formats are Kafka's and can be read with `kafka-dump-log`.
 
-mod batch_scan;
 mod checkpoint;
 pub mod compaction;
 mod config;
 mod dirs;
 mod disk;
-mod entry_file;
 mod epoch_cache;
 mod error;
-mod index;
 mod log;
+mod log_dir;
 mod metadata_log;
 pub mod names;
 pub mod producer_state;
 mod segment;
-mod segment_lookup;
 pub mod sim_disk;
 
 pub use checkpoint::{Durability, replace_file};
 pub use config::LogConfig;
 pub use dirs::{
     Copied, CreateError, DirView, DirsError, DirsOptions, FailedLog, FutureView, HostedLog, LoadReport,
-    LogDir, LogDirs, LogHandle, MetaProperties, MoveError,
+    LogDirs, LogHandle, MetaProperties, MoveError,
 };
 pub use disk::{DirEntry, Disk, DiskFile, DiskLock, EmptyFile, FsDisk, read_full_at, write_all_at};
 pub use epoch_cache::LeaderEpochCache;
@@ -37,4 +34,5 @@ pub use log::{
     AbortedTransaction, Appended, FlushPlan, Log, LogSlice, Recovery, RecoveryReport, TimestampOffset,
     sync_through, sync_together,
 };
+pub use log_dir::LogDir;
 pub use metadata_log::{Entry as MetadataEntry, MetadataLog, MetadataLogError, Recovered};

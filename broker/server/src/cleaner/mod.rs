@@ -208,7 +208,7 @@ impl Job {
             return;
         }
         // The failure of an offline or deleted log has already been reported.
-        if error.is_out_of_descriptors() || self.candidate.log.lock().offline_reason().is_some() {
+        if error.is_transient() || self.candidate.log.lock().offline_reason().is_some() {
             tracing::warn!(%partition, %error, "cleaning ended early and is tried again");
             let retry_ms = self.cleaner.clock.now_ms() + settings.backoff.as_millis() as u64;
             self.cleaner.state.lock().retry_at_ms.insert(partition.id, retry_ms);

@@ -1,12 +1,13 @@
 //! One cleaning pass over one log.
 
-use super::fate::Rules;
+use super::CleanError;
 use super::filter::{Counts, Filter, Kept, decoded, read_marker, unreadable};
+use super::groups::{Sizes, group};
 use super::key_map::{HashKey, KeyMap, Room};
 use super::output::{Output, discard};
 use super::reader::BatchReader;
+use super::retain::Rules;
 use super::transactions::Transactions;
-use super::{CleanError, Sizes, group};
 use crate::error::{DiskError, IoContext};
 use crate::log::{CleanPlan, Log, Source, sync_through};
 use crate::segment::Segment;
@@ -235,6 +236,17 @@ fn note_keys(
     }
     map.covers(header.next_offset());
     Ok(true)
+}
+
+impl Source {
+    fn sizes(&self) -> Sizes {
+        Sizes {
+            base_offset: self.base_offset,
+            end_offset: self.end_offset,
+            log_bytes: self.size_bytes,
+            index_bytes: self.index_bytes,
+        }
+    }
 }
 
 impl CleanPlan {

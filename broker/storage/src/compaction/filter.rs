@@ -1,10 +1,10 @@
 //! Filters one batch, which is copied, rewritten with fewer records, emptied or dropped.
 
-use super::fate::Rules;
+use super::retain::Rules;
 use super::transactions::{Ended, Transactions};
 use super::{CleanError, MAX_DECOMPRESSED_BYTES};
-use crate::index::AbortedEntry;
 use crate::log::marker_of;
+use crate::segment::index::AbortedEntry;
 use bytes::Bytes;
 use ottla_records::control::Marker;
 use ottla_records::{

@@ -2,17 +2,15 @@
 
 use super::CleanError;
 use crate::disk::Disk;
-use crate::entry_file::EntryFile;
 use crate::error::{DiskError, IoContext};
-use crate::index::AbortedEntry;
 use crate::names;
+use crate::segment::index::AbortedEntry;
+use crate::segment::index_file::EntryFile;
 use crate::segment::{Place, Segment};
 use ottla_records::{BatchHeader, BatchSummary};
 use ottla_types::{Offset, TimestampMs};
 use std::io::{self, IoSlice};
 use std::path::Path;
-
-pub(crate) const SUFFIXES: [&str; 4] = [names::INDEX, names::TIME_INDEX, names::TXN_INDEX, names::LOG];
 
 pub(super) struct Output<'a> {
     place: Place<'a>,
@@ -86,7 +84,7 @@ impl<'a> Output<'a> {
 /// Removes the `.cleaned` files of the segment at `base_offset`.
 pub(super) fn discard(disk: &dyn Disk, dir: &Path, base_offset: Offset) -> Result<(), DiskError> {
     let place = Place { disk, dir, ending: names::CLEANED };
-    for suffix in SUFFIXES {
+    for suffix in names::SEGMENT_SUFFIXES {
         let path = place.file(base_offset, suffix);
         match disk.remove_file(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}

@@ -3,7 +3,7 @@
 //! Aborted records are dropped. Once no batch of a transaction remains, its marker is treated like a
 //! tombstone.
 
-use crate::index::AbortedEntry;
+use crate::segment::index::AbortedEntry;
 use ottla_records::BatchHeader;
 use ottla_records::control::Marker;
 use ottla_types::{Offset, ProducerId};

@@ -5,10 +5,11 @@
 //! over.
 
 use super::lifecycle::unique_dir_name;
-use super::{HostedLog, LogDir, LogDirs, LogHandle};
+use super::{HostedLog, LogDirs, LogHandle};
 use crate::disk::read_full_at;
 use crate::error::{AppendError, DiskError, IoContext, LogError, ReadError};
 use crate::log::{Log, sync_through};
+use crate::log_dir::LogDir;
 use crate::names;
 use ottla_types::{DirectoryId, ErrorCode, Offset, TimestampMs, TopicPartition};
 use parking_lot::Mutex;

@@ -1,9 +1,10 @@
 //! Periodic maintenance of the log directories, and shutdown.
 
-use super::{Dir, FutureView, HostedLog, LogDir, LogDirs, LogHandle};
+use super::{Dir, FutureView, HostedLog, LogDirs, LogHandle};
 use crate::checkpoint::{Durability, format_offsets, replace_file};
 use crate::error::DiskError;
 use crate::log::{FlushPlan, Log};
+use crate::log_dir::LogDir;
 use crate::names;
 use ottla_types::{DirectoryId, Offset, TimestampMs, TopicPartition};
 use std::collections::BTreeMap;

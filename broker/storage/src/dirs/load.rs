@@ -1,7 +1,7 @@
 //! Loads all logs in parallel at startup.
 
 use super::future::partition_of;
-use super::made::Key;
+use super::replica_journal::Key;
 use super::{Dir, HostedLog, LogDirs};
 use crate::config::LogConfig;
 use crate::error::{IoContext, OpenError};

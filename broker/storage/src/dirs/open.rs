@@ -1,12 +1,13 @@
 //! Locks, validates and formats the log directories at startup.
 
-use super::log_dir::{self, Checkpoints};
-use super::made::Made;
 use super::meta_properties::MetaProperties;
-use super::{Dir, LogDir, LogDirs};
+use super::replica_journal::Made;
+use super::{Dir, LogDirs};
 use crate::checkpoint::{Durability, parse_offsets, read_text, replace_file};
 use crate::disk::Disk;
 use crate::error::{DiskError, IoContext};
+use crate::log_dir::LogDir;
+use crate::log_dir::{self, Checkpoints};
 use crate::names;
 use ottla_types::{BrokerId, DirectoryId, ErrorCode, Offset, TopicPartition, Uuid, base64_uuid};
 use parking_lot::{Mutex, RwLock};

@@ -1,14 +1,15 @@
 //! The steps of compaction that run under the log's lock: planning a pass and swapping in its output.
 
 use super::Log;
-use crate::batch_scan::{BatchScan, Step};
-use crate::compaction::{CleanError, Facts, LastBatch, SUFFIXES, Sealed, Sizes, Standing};
+use super::cleanable::{Facts, Sealed, Standing};
 use crate::config::LogConfig;
 use crate::disk::{DirEntry, Disk};
-use crate::entry_file::EntryFile;
-use crate::error::{DiskError, IoContext, LogError, OpenError};
-use crate::index::AbortedEntry;
+use crate::error::{CleanError, DiskError, IoContext, LogError, OpenError};
 use crate::names;
+use crate::producer_state::LastBatch;
+use crate::segment::index::AbortedEntry;
+use crate::segment::index_file::EntryFile;
+use crate::segment::scan::{BatchScan, Step};
 use crate::segment::{Place, Segment};
 use ottla_types::{Offset, ProducerId, TimestampMs};
 use std::collections::BTreeMap;
@@ -23,19 +24,8 @@ pub(crate) struct Source {
     pub(crate) base_offset: Offset,
     pub(crate) end_offset: Offset,
     pub(crate) size_bytes: u64,
-    index_bytes: u64,
+    pub(crate) index_bytes: u64,
     pub(crate) modified_ms: TimestampMs,
-}
-
-impl Source {
-    pub(crate) fn sizes(&self) -> Sizes {
-        Sizes {
-            base_offset: self.base_offset,
-            end_offset: self.end_offset,
-            log_bytes: self.size_bytes,
-            index_bytes: self.index_bytes,
-        }
-    }
 }
 
 /// The state of the log at the start of a cleaning pass.
@@ -171,7 +161,7 @@ impl Log {
             return Err(CleanError::Changed);
         };
         let exists: Vec<&str> = cleaned.suffixes().collect();
-        for suffix in SUFFIXES.into_iter().filter(|suffix| exists.contains(suffix)) {
+        for suffix in names::SEGMENT_SUFFIXES.into_iter().filter(|suffix| exists.contains(suffix)) {
             self.change_ending(base_offset, suffix, names::CLEANED, names::SWAP)?;
         }
         let replaced: Vec<Segment> = self.segments.splice(at..at + group.len(), [cleaned]).collect();
@@ -195,7 +185,7 @@ impl Log {
         for segment in replaced.iter().rev() {
             self.delete_segment_later(segment, now)?;
         }
-        for suffix in SUFFIXES.into_iter().filter(|suffix| exists.contains(suffix)) {
+        for suffix in names::SEGMENT_SUFFIXES.into_iter().filter(|suffix| exists.contains(suffix)) {
             self.change_ending(base_offset, suffix, names::SWAP, "")?;
         }
         Ok(())
@@ -284,11 +274,11 @@ impl Log {
             .collect();
         replaced.sort_unstable();
         for offset in replaced.into_iter().rev() {
-            for suffix in SUFFIXES {
+            for suffix in names::SEGMENT_SUFFIXES {
                 remove(swap.disk, &self.place().file(offset, suffix))?;
             }
         }
-        for suffix in SUFFIXES {
+        for suffix in names::SEGMENT_SUFFIXES {
             let path = swap.file(base_offset, suffix);
             if swap.disk.exists(&path) {
                 self.change_ending(base_offset, suffix, names::SWAP, "")?;

@@ -2,8 +2,8 @@
 //! Appends continue during the sync and share the next one.
 
 use super::Log;
-use crate::dirs::LogDir;
 use crate::error::{DiskError, IoContext, LogError};
+use crate::log_dir::LogDir;
 use crate::names;
 use crate::segment::NamedFile;
 use ottla_types::{Offset, TimestampMs};

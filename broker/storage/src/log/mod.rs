@@ -10,6 +10,7 @@
 
 mod append;
 mod clean;
+mod cleanable;
 mod flush;
 mod group_sync;
 mod integrity;
@@ -23,6 +24,7 @@ mod truncate;
 
 pub use append::Appended;
 pub(crate) use clean::{CleanPlan, Source};
+pub use cleanable::Standing;
 pub use flush::{FlushPlan, sync_through};
 pub(crate) use group_sync::for_each_in_parallel;
 pub use group_sync::sync_together;
@@ -34,9 +36,9 @@ pub use timestamps::TimestampOffset;
 
 use crate::checkpoint::{Durability, format_epochs, replace_file};
 use crate::config::LogConfig;
-use crate::dirs::LogDir;
 use crate::epoch_cache::LeaderEpochCache;
 use crate::error::{DiskError, IoContext, LogError};
+use crate::log_dir::LogDir;
 use crate::names;
 use crate::producer_state::{ProducerStates, RefusedBatches};
 use crate::segment::{Place, Segment};

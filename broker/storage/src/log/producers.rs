@@ -2,15 +2,15 @@
 //! after recovery or truncation.
 
 use super::Log;
-use crate::batch_scan::BatchScan;
 use crate::disk::write_all_at;
-use crate::entry_file::EntryFile;
 use crate::error::{DiskError, IoContext, LogError, ReadError};
-use crate::index::AbortedEntry;
 use crate::names;
 use crate::producer_state::{ProducerStateError, ProducerStates, ProducerView, Verdict};
+use crate::segment::index::AbortedEntry;
+use crate::segment::index_file::EntryFile;
+use crate::segment::lookup::next_batch;
+use crate::segment::scan::BatchScan;
 use crate::segment::{Found, Place};
-use crate::segment_lookup::next_batch;
 use ottla_records::control::{ControlRecord, Marker, parse};
 use ottla_records::{BatchHeader, BatchSummary, RecordBatch};
 use ottla_types::{Offset, ProducerId, TimestampMs};

@@ -6,12 +6,12 @@
 
 use super::open::{open_error, read_error};
 use super::{Log, Recovery, RecoveryReport};
-use crate::batch_scan::{BatchScan, Step, check_crc};
 use crate::disk::{DiskFile, read_full_at, write_all_at};
 use crate::epoch_cache::LeaderEpochCache;
 use crate::error::{DiskError, IoContext, OpenError, ReadError};
 use crate::names;
-use crate::segment_lookup::next_batch;
+use crate::segment::lookup::next_batch;
+use crate::segment::scan::{BatchScan, Step, check_crc};
 use ottla_records::{BatchHeader, HEADER_BYTES};
 use ottla_types::{LeaderEpoch, Offset};
 use std::io;

@@ -1,7 +1,6 @@
 //! Truncation of the log's tail, and removal of segment files.
 
 use super::Log;
-use crate::compaction::SUFFIXES;
 use crate::error::{DiskError, IoContext, LogError, ReadError};
 use crate::names;
 use crate::segment::Segment;
@@ -185,7 +184,7 @@ impl Log {
         self.dir_changes += 1;
         let due = now + self.config.file_delete_delay_ms;
         let exists: Vec<&str> = segment.suffixes().collect();
-        for suffix in SUFFIXES.into_iter().filter(|suffix| exists.contains(suffix)) {
+        for suffix in names::SEGMENT_SUFFIXES.into_iter().filter(|suffix| exists.contains(suffix)) {
             let path = self.place().file(segment.base_offset, suffix);
             let renamed = self.place().file(segment.base_offset, &format!("{suffix}{}", names::DELETED));
             self.deleted_files.retain(|(known, _)| *known != renamed);

@@ -4,13 +4,12 @@
 //! As in Kafka 4, an unknown producer may start at any sequence because its state may have expired, so
 //! `UNKNOWN_PRODUCER_ID` is never returned.
 
-mod refused;
+mod rejected;
 mod snapshot;
 
-pub(crate) use refused::RefusedBatches;
+pub(crate) use rejected::RefusedBatches;
 pub use snapshot::SnapshotError;
 
-use crate::compaction::LastBatch;
 use ottla_records::BatchSummary;
 use ottla_types::{ErrorCode, Offset, ProducerEpoch, ProducerId, TimestampMs};
 use std::collections::BTreeMap;
@@ -18,12 +17,6 @@ use std::collections::BTreeMap;
 /// The number of batches cached per producer, which is also its limit of in-flight batches.
 const BATCHES_KEPT: usize = 5;
 const NO_SEQUENCE: i32 = -1;
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Origin {
-    Client,
-    Replication,
-}
 
 /// The result of validating an acceptable batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -143,6 +136,14 @@ pub struct CompletedTransaction {
     /// The offset of the marker.
     pub last_offset: Offset,
     pub aborted: bool,
+}
+
+/// Identifies the batch that compaction must retain to preserve a producer's sequence or epoch.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct LastBatch {
+    /// The last offset of the producer's latest data batch, if known.
+    pub(crate) last_offset: Option<Offset>,
+    pub(crate) epoch: ProducerEpoch,
 }
 
 /// All producers of one partition.

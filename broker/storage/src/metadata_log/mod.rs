@@ -12,9 +12,9 @@ mod hard_state;
 mod snapshot;
 
 use crate::config::LogConfig;
-use crate::dirs::LogDir;
 use crate::error::{AppendError, DiskError, IoContext, LogError, OpenError, ReadError};
 use crate::log::{Log, Recovery};
+use crate::log_dir::LogDir;
 use crate::names;
 use bytes::{Bytes, BytesMut};
 use hard_state::HardStateFile;

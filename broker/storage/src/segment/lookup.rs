@@ -1,12 +1,12 @@
 //! Lookups in a segment, which search a sparse index and then scan batch headers, and index repair.
 
-use crate::batch_scan::{BatchScan, Step};
+use super::index::OffsetEntry;
+use super::index_file::EntryFile;
+use super::scan::{BatchScan, Step};
+use super::{Found, Place, Segment};
 use crate::disk::read_full_at;
-use crate::entry_file::EntryFile;
 use crate::error::{DiskError, IoContext, ReadError};
-use crate::index::OffsetEntry;
 use crate::names;
-use crate::segment::{Found, Place, Segment};
 use bytes::Bytes;
 use ottla_records::{BatchHeader, BatchSummary, RecordBatch};
 use ottla_types::{Offset, TimestampMs};

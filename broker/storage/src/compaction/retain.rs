@@ -1,17 +1,10 @@
 //! Decides which records and batches compaction retains (Kafka's `Cleaner.shouldRetainRecord`).
 
 use super::key_map::{HashedKey, KeyMap};
+use crate::producer_state::LastBatch;
 use ottla_records::{BatchHeader, RecordRef};
-use ottla_types::{Offset, ProducerEpoch, ProducerId, TimestampMs};
+use ottla_types::{Offset, ProducerId, TimestampMs};
 use std::collections::BTreeMap;
-
-/// Identifies the batch that compaction must retain to preserve a producer's sequence or epoch.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct LastBatch {
-    /// The last offset of the producer's latest data batch, if known.
-    pub(crate) last_offset: Option<Offset>,
-    pub(crate) epoch: ProducerEpoch,
-}
 
 #[derive(Debug)]
 pub(crate) struct Rules<'a> {
@@ -65,6 +58,7 @@ mod tests {
     use super::super::key_map::Room;
     use super::*;
     use ottla_records::{BuilderOptions, RecordBatch, RecordBatchBuilder};
+    use ottla_types::ProducerEpoch;
 
     fn batch(base_offset: Offset, control: bool) -> RecordBatch {
         let options = BuilderOptions {

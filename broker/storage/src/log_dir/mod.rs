@@ -1,9 +1,11 @@
 //! The state that all logs in one log directory share: its health, reserved space and offset checkpoints.
 
-use super::noted::Noted;
+mod offset_checkpoint;
+
 use crate::disk::Disk;
 use crate::error::DiskError;
 use crate::names;
+use offset_checkpoint::Noted;
 use ottla_types::{Offset, TopicPartition};
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -130,12 +132,12 @@ impl LogDir {
         self.unflushed_bytes.load(Ordering::Relaxed)
     }
 
-    pub(super) fn set_unflushed_bytes(&self, bytes: u64) {
+    pub(crate) fn set_unflushed_bytes(&self, bytes: u64) {
         self.unflushed_bytes.store(bytes, Ordering::Relaxed);
     }
 
     /// True if file descriptors ran out since the last call.
-    pub(super) fn take_lack_of_descriptors(&self) -> bool {
+    pub(crate) fn take_lack_of_descriptors(&self) -> bool {
         self.lacks_descriptors.swap(false, Ordering::Relaxed)
     }
 
@@ -177,7 +179,7 @@ impl LogDir {
 
     /// Checkpoints the end offset that a damaged log should have, so that every later startup detects the
     /// loss.
-    pub(super) fn set_recovery_point(
+    pub(crate) fn set_recovery_point(
         &self,
         partition: &TopicPartition,
         offset: Offset,
@@ -242,7 +244,7 @@ impl LogDir {
 }
 
 /// Preallocates the reserve if space is plentiful. Returns false if the volume is full.
-pub(super) fn set_reserve(disk: &dyn Disk, dir: &Path) -> bool {
+pub(crate) fn set_reserve(disk: &dyn Disk, dir: &Path) -> bool {
     let path = dir.join(names::RESERVE);
     let Ok((free_bytes, _)) = disk.space_bytes(dir) else { return true };
     // A crash may have left the file without its allocation.

@@ -1,7 +1,7 @@
 //! The entries of Kafka's indexes (`OffsetIndex`, `TimeIndex`, `TransactionIndex`). Offsets in the first two are
 //! relative to the segment's base offset.
 
-use crate::entry_file::Entry;
+use super::index_file::Entry;
 use bytes::{Buf, BufMut};
 use ottla_types::{Offset, ProducerId, TimestampMs};
 

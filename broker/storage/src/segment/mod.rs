@@ -4,11 +4,16 @@
 //! closed when idle. An offset index entry is verified against its batch before use, so a damaged index
 //! causes a rebuild and never a wrong read.
 
+pub(crate) mod index;
+pub(crate) mod index_file;
+pub(crate) mod lookup;
+pub(crate) mod scan;
+
 use crate::disk::{Disk, DiskFile};
-use crate::entry_file::{EntryFile, EntryPlace};
 use crate::error::{DiskError, IoContext};
-use crate::index::{AbortedEntry, OffsetEntry, TimeEntry};
 use crate::names;
+use index::{AbortedEntry, OffsetEntry, TimeEntry};
+use index_file::{EntryFile, EntryPlace};
 use ottla_records::{BatchHeader, BatchSummary};
 use ottla_types::{Offset, TimestampMs};
 use std::io::{self, IoSlice};

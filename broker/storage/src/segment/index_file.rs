@@ -209,7 +209,7 @@ fn read_entry<E: Entry>(file: &dyn DiskFile, index: usize) -> io::Result<E> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::index::OffsetEntry;
+    use crate::segment::index::OffsetEntry;
     use crate::sim_disk::SimDisk;
     use proptest::prelude::*;
 
