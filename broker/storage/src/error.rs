@@ -108,7 +108,7 @@ pub enum AppendError {
     Producer(#[from] ProducerStateError),
     /// An earlier batch of the same producer was rejected with this code and must be retried first.
     #[error("the batch before it was refused: {0}")]
-    Behind(ErrorCode),
+    PredecessorRejected(ErrorCode),
 }
 
 impl AppendError {
@@ -123,7 +123,7 @@ impl AppendError {
             AppendError::StaleEpoch { .. } => ErrorCode::FencedLeaderEpoch,
             AppendError::Batch(_) => ErrorCode::CorruptMessage,
             AppendError::Producer(error) => error.code(),
-            AppendError::Behind(code) => *code,
+            AppendError::PredecessorRejected(code) => *code,
         }
     }
 }
@@ -193,7 +193,7 @@ pub enum CleanError {
     #[error(
         "no room for a second copy of a segment: {needed_bytes} bytes are needed and {free_bytes} are free"
     )]
-    NoRoom { needed_bytes: u64, free_bytes: u64 },
+    InsufficientSpace { needed_bytes: u64, free_bytes: u64 },
     #[error("{}: corrupt at byte {position}: {reason}", path.display())]
     Corrupt { path: PathBuf, position: u64, reason: String },
     #[error(transparent)]
@@ -215,7 +215,7 @@ impl CleanError {
     #[must_use]
     pub fn is_transient(&self) -> bool {
         match self {
-            Self::Stopped | Self::Changed | Self::NoRoom { .. } => true,
+            Self::Stopped | Self::Changed | Self::InsufficientSpace { .. } => true,
             Self::Corrupt { .. } | Self::Log(_) => false,
             Self::Disk(error) => error.is_transient(),
         }

@@ -24,15 +24,15 @@ pub mod sim_disk;
 pub use checkpoint::{Durability, replace_file};
 pub use config::LogConfig;
 pub use dirs::{
-    Copied, CreateError, DirView, DirsError, DirsOptions, FailedLog, FutureView, HostedLog, LoadReport,
-    LogDirs, LogHandle, MetaProperties, MoveError,
+    CopyProgress, CreateError, DirsError, DirsOptions, FailedLog, FutureLogDescription, HostedLog,
+    LoadReport, LogDirDescription, LogDirs, LogHandle, MetaProperties, MoveError,
 };
 pub use disk::{DirEntry, Disk, DiskFile, DiskLock, EmptyFile, FsDisk, read_full_at, write_all_at};
 pub use epoch_cache::LeaderEpochCache;
 pub use error::{AppendError, DiskError, LogError, OpenError, ReadError};
 pub use log::{
-    AbortedTransaction, Appended, FlushPlan, Log, LogSlice, Recovery, RecoveryReport, TimestampOffset,
+    AbortedTransaction, AppendInfo, FlushPlan, Log, LogSlice, Recovery, RecoveryReport, TimestampOffset,
     sync_through, sync_together,
 };
 pub use log_dir::LogDir;
-pub use metadata_log::{Entry as MetadataEntry, MetadataLog, MetadataLogError, Recovered};
+pub use metadata_log::{Entry as MetadataEntry, MetadataLog, MetadataLogError, RecoveredMetadata};

@@ -40,7 +40,7 @@ pub const BOOT_ID: &str = ".ottla_boot";
 /// Preallocated space that is released when the volume fills up.
 pub const RESERVE: &str = ".ottla_reserve";
 /// Lists the replicas created on this broker.
-pub const MADE: &str = ".ottla_replicas";
+pub const REPLICA_JOURNAL: &str = ".ottla_replicas";
 /// The last metadata offset that the broker applied. It is kept outside of [`METADATA_DIR`] to outlive its loss.
 pub const METADATA_APPLIED: &str = ".ottla_metadata_offset";
 pub const METADATA_DIR: &str = "__cluster_metadata-0";

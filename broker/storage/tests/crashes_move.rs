@@ -7,7 +7,7 @@ mod common;
 use common::life::{Life, run_with_crash};
 use common::values::check;
 use common::{Machine, first_that_runs_through, partition};
-use ottla_storage::{Copied, LogConfig};
+use ottla_storage::{CopyProgress, LogConfig};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -26,12 +26,12 @@ fn begin_move(life: &Life, to: &str) -> Option<()> {
     life.dirs.begin_move(&partition(), Path::new(to), NOW).ok().filter(|begun| *begun).map(drop)
 }
 
-fn copy_step(life: &Life) -> Option<Copied> {
-    life.dirs.copy_some(&partition(), 500, NOW).ok()
+fn copy_step(life: &Life) -> Option<CopyProgress> {
+    life.dirs.copy_step(&partition(), 500, NOW).ok()
 }
 
 fn finish_move(life: &Life) -> Option<()> {
-    while copy_step(life)? != Copied::CaughtUp {}
+    while copy_step(life)? != CopyProgress::CaughtUp {}
     life.dirs.sync_move(&partition()).ok()?;
     life.dirs.finish_move(&partition(), NOW).ok()?.map(drop)
 }
@@ -100,7 +100,7 @@ fn a_copy_whose_name_may_not_be_on_disk_does_not_take_the_logs_place() {
     finish_move(&life).unwrap();
     // Of two logs the first directory's would be kept.
     begin_move(&life, "/a").unwrap();
-    while copy_step(&life) != Some(Copied::CaughtUp) {}
+    while copy_step(&life) != Some(CopyProgress::CaughtUp) {}
     life.dirs.sync_move(&partition()).unwrap();
     machine.disk.fail_syncs(true);
     assert!(life.dirs.finish_move(&partition(), NOW).is_err());

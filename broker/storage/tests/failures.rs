@@ -104,7 +104,7 @@ fn a_full_disk_leaves_the_order_of_a_producers_batches_alone_and_knows_those_it_
     disk.set_capacity(100 * MEGABYTE);
     dirs.maintain(NOW);
     // There is room again, but the one before has to come first.
-    assert!(matches!(append(2), Err(AppendError::Behind(ErrorCode::KafkaStorageError))));
+    assert!(matches!(append(2), Err(AppendError::PredecessorRejected(ErrorCode::KafkaStorageError))));
     append(1).unwrap();
     append(2).unwrap();
 }

@@ -3,7 +3,7 @@
 
 use ottla_records::{BuilderOptions, RecordBatch, RecordBatchBuilder};
 use ottla_storage::{
-    Copied, CreateError, DirsError, DirsOptions, FsDisk, LoadReport, LogConfig, LogDirs, MoveError,
+    CopyProgress, CreateError, DirsError, DirsOptions, FsDisk, LoadReport, LogConfig, LogDirs, MoveError,
 };
 use ottla_types::{BrokerId, LeaderEpoch, TopicId, TopicPartition, Uuid};
 use std::collections::BTreeMap;
@@ -187,9 +187,9 @@ fn a_directory_in_use_of_another_cluster_or_of_another_broker_is_refused() {
     assert!(matches!(again, Err(DirsError::Locked { .. })));
     drop(dirs);
     let other = DirsOptions { cluster_id: Some("other".to_owned()), ..options(&paths, "boot") };
-    assert!(matches!(LogDirs::open(Arc::new(FsDisk), &other), Err(DirsError::OtherCluster { .. })));
+    assert!(matches!(LogDirs::open(Arc::new(FsDisk), &other), Err(DirsError::ClusterIdMismatch { .. })));
     let other = DirsOptions { node_id: BrokerId(2), ..options(&paths, "boot") };
-    assert!(matches!(LogDirs::open(Arc::new(FsDisk), &other), Err(DirsError::OtherNode { .. })));
+    assert!(matches!(LogDirs::open(Arc::new(FsDisk), &other), Err(DirsError::NodeIdMismatch { .. })));
 }
 
 #[test]
@@ -232,7 +232,7 @@ fn a_lost_topic_id_is_written_again_and_a_stray_directory_is_set_aside() {
     assert_eq!(dirs.logs()[0].1.topic_id, None);
     create(&dirs, 1);
     let other = dirs.create(&partition(0), topic(2), None, Arc::new(LogConfig::default()), 1_000);
-    assert!(matches!(other, Err(CreateError::OtherTopic { .. })));
+    assert!(matches!(other, Err(CreateError::TopicIdMismatch { .. })));
     std::fs::create_dir(paths[0].join("topic-1")).unwrap();
     create(&dirs, 2);
     append_many(&dirs, 1, 1);
@@ -280,7 +280,7 @@ fn a_log_whose_files_are_gone_is_not_made_again_before_it_is_given_up() {
         drop(dirs);
         let (dirs, _) = open(&paths, boot);
         assert!(matches!(create_again(&dirs), Err(CreateError::Lost { .. })), "after one more start");
-        dirs.give_up(&partition(0), topic(1)).unwrap();
+        dirs.forget_replica(&partition(0), topic(1)).unwrap();
         create_again(&dirs).unwrap();
         // Another topic of that name is another matter.
         assert!(dirs.delete(&partition(0), 1_000).unwrap());
@@ -323,7 +323,7 @@ fn a_log_that_lost_its_segments_or_what_was_flushed_of_it_stays_out_until_it_is_
         assert_eq!(report.logs, 0);
         assert!(report.failed[0].1.contains(reason), "{:?}", report.failed);
         assert!(matches!(create_again(&dirs), Err(CreateError::Offline { .. })));
-        dirs.give_up(&partition(0), topic(1)).unwrap();
+        dirs.forget_replica(&partition(0), topic(1)).unwrap();
         create_again(&dirs).unwrap();
         let aside = std::fs::read_dir(&paths[0])
             .unwrap()
@@ -334,7 +334,7 @@ fn a_log_that_lost_its_segments_or_what_was_flushed_of_it_stays_out_until_it_is_
 }
 
 fn copy_all(dirs: &LogDirs) {
-    while let Copied::Bytes(_) = dirs.copy_some(&partition(0), 300, 1_000).unwrap() {}
+    while let CopyProgress::Bytes(_) = dirs.copy_step(&partition(0), 300, 1_000).unwrap() {}
 }
 
 #[test]
@@ -393,13 +393,13 @@ fn moves_are_refused_cancelled_and_found_again() {
     append_many(&dirs, 0, 5);
     let nowhere = dirs.begin_move(&partition(0), &root.path().join("c"), 1_000);
     assert!(matches!(nowhere, Err(MoveError::NoDirectory { .. })));
-    assert!(matches!(dirs.begin_move(&partition(7), &paths[1], 1_000), Err(MoveError::NotHere { .. })));
+    assert!(matches!(dirs.begin_move(&partition(7), &paths[1], 1_000), Err(MoveError::NotHosted { .. })));
     assert!(!dirs.begin_move(&partition(0), &paths[0], 1_000).unwrap(), "it is there");
     dirs.begin_move(&partition(0), &paths[1], 1_000).unwrap();
     assert!(!dirs.begin_move(&partition(0), &paths[0], 1_000).unwrap(), "back again");
-    assert_eq!(dirs.copy_some(&partition(0), 300, 1_000).unwrap(), Copied::Cancelled);
+    assert_eq!(dirs.copy_step(&partition(0), 300, 1_000).unwrap(), CopyProgress::Cancelled);
     dirs.begin_move(&partition(0), &paths[1], 1_000).unwrap();
-    dirs.copy_some(&partition(0), 300, 1_000).unwrap();
+    dirs.copy_step(&partition(0), 300, 1_000).unwrap();
     drop(dirs);
     let (dirs, _) = open(&paths, "boot");
     assert_eq!(dirs.interrupted_moves(), [(partition(0), paths[1].clone())]);

@@ -6,7 +6,7 @@ mod common;
 use bytes::Bytes;
 use common::first_that_runs_through;
 use ottla_storage::sim_disk::SimDisk;
-use ottla_storage::{Disk, LogDir, MetadataEntry, MetadataLog, MetadataLogError, Recovered};
+use ottla_storage::{Disk, LogDir, MetadataEntry, MetadataLog, MetadataLogError, RecoveredMetadata};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ const AHEAD: u64 = 1_000;
 
 type Live = fn(&mut MetadataLog, &mut Promise) -> Result<(), MetadataLogError>;
 
-fn open(disk: &SimDisk, trust: bool) -> Result<(MetadataLog, Recovered), MetadataLogError> {
+fn open(disk: &SimDisk, trust: bool) -> Result<(MetadataLog, RecoveredMetadata), MetadataLogError> {
     MetadataLog::open(LogDir::standalone(Arc::new(disk.clone()), "/d".into()), trust, NOW)
 }
 
@@ -106,7 +106,7 @@ fn append_some(
     Ok(())
 }
 
-fn check(recovered: &Recovered, promise: &Promise, trace: &str) {
+fn check(recovered: &RecoveredMetadata, promise: &Promise, trace: &str) {
     let snapshot = recovered.snapshot.as_ref().map(|(index, term, _)| (*index, *term));
     assert!(snapshot == promise.snapshot || snapshot == promise.later_snapshot, "{trace}: {snapshot:?}");
     if let Some((index, _, content)) = &recovered.snapshot {

@@ -3,11 +3,11 @@
 
 use bytes::Bytes;
 use ottla_storage::sim_disk::SimDisk;
-use ottla_storage::{Disk, FsDisk, LogDir, MetadataEntry, MetadataLog, Recovered};
+use ottla_storage::{Disk, FsDisk, LogDir, MetadataEntry, MetadataLog, RecoveredMetadata};
 use std::path::Path;
 use std::sync::Arc;
 
-fn open(dir: &Path, trust: bool) -> (MetadataLog, Recovered) {
+fn open(dir: &Path, trust: bool) -> (MetadataLog, RecoveredMetadata) {
     MetadataLog::open(LogDir::standalone(Arc::new(FsDisk), dir.to_owned()), trust, 1_000).unwrap()
 }
 
@@ -20,7 +20,7 @@ fn entries_and_hard_state_are_there_again() {
     for trust in [true, false] {
         let dir = tempfile::tempdir().unwrap();
         let (mut log, recovered) = open(dir.path(), trust);
-        assert_eq!(recovered, Recovered::default());
+        assert_eq!(recovered, RecoveredMetadata::default());
         log.append(&entries(1..10, 1), 1_000).unwrap();
         log.append(&[(10, 2, Bytes::new())], 1_000).unwrap();
         log.save_hard_state(b"vote 3", true).unwrap();

@@ -135,7 +135,7 @@ impl Pair {
             Step::Append { batches } => self.append(batches),
             Step::Truncate { back } => self.truncate((self.end - i64::from(*back)).max(self.start)),
             Step::Roll => self.log().roll(now).unwrap(),
-            Step::Cool => self.log().cool().unwrap(),
+            Step::Cool => self.log().release_idle().unwrap(),
             Step::Flush => self.log().sync().unwrap(),
             Step::Reopen { close, trust } => {
                 let log = self.log.take().unwrap();

@@ -18,7 +18,7 @@ use crate::process::clock::Clock;
 use crate::replicas::Partition;
 use crate::replicas::Replicas;
 use ottla_storage::LogHandle;
-use ottla_storage::compaction::{CleanError, CleanOptions, CleanReport, Standing, clean};
+use ottla_storage::compaction::{CleanError, CleanOptions, CleanReport, LogToClean, clean};
 use ottla_types::{Offset, TopicIdPartition};
 use parking_lot::Mutex;
 use stats::{Progress, Stats};
@@ -62,7 +62,7 @@ struct State {
 struct Candidate {
     partition: Arc<Partition>,
     log: LogHandle,
-    standing: Standing,
+    standing: LogToClean,
     high_watermark: Offset,
     replicated_offset: Offset,
 }
@@ -156,7 +156,7 @@ impl Cleaner {
 
 impl Job {
     fn run(&self, settings: &CleanerSettings) {
-        let Standing { first_dirty_offset, end_offset, dirty_bytes, clean_bytes, .. } =
+        let LogToClean { first_dirty_offset, end_offset, dirty_bytes, clean_bytes, .. } =
             self.candidate.standing;
         let partition = &*self.candidate.partition;
         tracing::info!(
@@ -253,7 +253,7 @@ struct Reporter<'a> {
 
 impl<'a> Reporter<'a> {
     fn new(job: &'a Job, started: Instant) -> Self {
-        let Standing { clean_bytes, dirty_bytes, .. } = job.candidate.standing;
+        let LogToClean { clean_bytes, dirty_bytes, .. } = job.candidate.standing;
         // Dirty bytes are read twice; what is written is not known yet.
         let expected_bytes = 2 * clean_bytes + 2 * dirty_bytes;
         let progress = Progress { done_bytes: 0, expected_bytes };

@@ -3,7 +3,7 @@
 use super::stats::ScanSummary;
 use super::{Candidate, Cleaner, Job, State};
 use crate::replicas::{Partition, Topic};
-use ottla_storage::compaction::Standing;
+use ottla_storage::compaction::LogToClean;
 use ottla_types::TopicIdPartition;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -59,11 +59,11 @@ impl Cleaner {
             let guard = partition.lock();
             (guard.log.clone().ok()?, guard.high_watermark(), guard.replicated_offset())
         };
-        let standing = log.lock().standing(high_watermark, self.clock.wall_ms()).ok()?;
+        let standing = log.lock().log_to_clean(high_watermark, self.clock.wall_ms()).ok()?;
         Some(Candidate { partition, log, standing, high_watermark, replicated_offset })
     }
 }
 
-fn is_due(topic: &Topic, standing: &Standing) -> bool {
+fn is_due(topic: &Topic, standing: &LogToClean) -> bool {
     standing.is_due(topic.settings.load().log.min_cleanable_ratio)
 }

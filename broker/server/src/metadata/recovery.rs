@@ -4,7 +4,7 @@ use crate::process::clock::Clock;
 use ottla_core::metadata::record::{Cluster, FeatureLevel};
 use ottla_core::metadata::{Image, NodeId, feature};
 use ottla_core::quorum::{Recovered, StoredEntry, StoredSnapshot};
-use ottla_storage::{MetadataLog, MetadataLogError, Recovered as Stored};
+use ottla_storage::{MetadataLog, MetadataLogError, RecoveredMetadata as Stored};
 
 /// Converts the stored state for the quorum. If there is none and this broker `founds` the cluster, persists
 /// and returns a first snapshot with `me` as the only voter. A joining broker starts empty.

@@ -59,7 +59,7 @@ impl Partition {
         let leader = match writable_leader(&mut state.role, acks) {
             Ok(leader) => leader,
             Err(code) => {
-                log.note_refused(&batch.batch().header, code, now.wall_ms);
+                log.record_rejected(&batch.batch().header, code, now.wall_ms);
                 return Err(ProduceFailed::Refused(code));
             }
         };
@@ -69,7 +69,7 @@ impl Partition {
             leader.handle_append(now.now_ms, log.log_end_offset());
         }
         let log_start_offset = log.log_start_offset();
-        let flush_due = log.is_flush_full() && log.flushed_offset() <= appended.last_offset;
+        let flush_due = log.reached_flush_messages() && log.flushed_offset() <= appended.last_offset;
         drop(log);
         self.run_effects(state);
         let wait = self.wait_for(state, appended.last_offset, acks, flush_due);
@@ -84,7 +84,7 @@ impl Partition {
     /// Rejects a batch with a retriable error and records the rejection in the log's producer state.
     pub fn refuse(&self, batch: &BatchHeader, code: ErrorCode, now: Timestamps) -> ProduceFailed {
         if let Ok(mut log) = self.lock().log() {
-            log.note_refused(batch, code, now.wall_ms);
+            log.record_rejected(batch, code, now.wall_ms);
         }
         ProduceFailed::Refused(code)
     }

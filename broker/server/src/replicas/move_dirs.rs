@@ -4,7 +4,7 @@ use super::{Partition, ReplicaLocation};
 use crate::process::clock::Clock;
 use crate::replicas::Replicas;
 use ottla_storage::LogDirs;
-use ottla_storage::{Copied, MoveError};
+use ottla_storage::{CopyProgress, MoveError};
 use ottla_types::{ErrorCode, TopicPartition};
 use std::path::Path;
 use std::sync::Arc;
@@ -58,7 +58,7 @@ impl DirMover {
             }
             let (here, partition) = (self.clone(), name.clone());
             let step = tokio::task::spawn_blocking(move || {
-                here.dirs.copy_some(&partition, STEP_BYTES, here.clock.wall_ms())
+                here.dirs.copy_step(&partition, STEP_BYTES, here.clock.wall_ms())
             });
             // A panic while copying leaves the current log intact, so cancelling is safe.
             let Ok(copied) = step.await else {
@@ -66,9 +66,9 @@ impl DirMover {
                 return Ok(());
             };
             match copied? {
-                Copied::Bytes(bytes) => self.replicas.quotas.between_dirs.record(now_ms, bytes),
-                Copied::Cancelled => return Ok(()),
-                Copied::CaughtUp => {
+                CopyProgress::Bytes(bytes) => self.replicas.quotas.between_dirs.record(now_ms, bytes),
+                CopyProgress::Cancelled => return Ok(()),
+                CopyProgress::CaughtUp => {
                     if self.complete_move(name).await? {
                         return Ok(());
                     }

@@ -77,7 +77,7 @@ impl Process {
             Ok(leader) => leader,
             Err(code) => {
                 if !planted::is(Bug::ForgetRefusedBatches) {
-                    replica.log.note_refused(&batch.header, code, cx.wall_ms());
+                    replica.log.record_rejected(&batch.header, code, cx.wall_ms());
                 }
                 return Err(code);
             }

@@ -125,7 +125,7 @@ impl Process {
         self.asked_controller = true;
         for replica in self.replicas.values_mut() {
             replica.log.expire_producers(cx.wall_ms());
-            let _ = replica.log.cool();
+            let _ = replica.log.release_idle();
         }
         let full_directories = self.note_full(cx);
         if self.epoch.is_none() {
@@ -158,7 +158,7 @@ impl Process {
 
     /// The directory if it has no room; then another broker should be the controller, as others lead partitions.
     fn note_full(&mut self, cx: &mut Context<'_>) -> Vec<DirectoryId> {
-        self.log_dir.look_for_room();
+        self.log_dir.recheck_free_space();
         let is_full = self.log_dir.is_full();
         let was_full = std::mem::replace(&mut self.was_full, is_full);
         if is_full != was_full {

@@ -181,7 +181,8 @@ impl Process {
             cx.disk_failed(id);
             return false;
         }
-        match Log::open_beside(&self.log_dir, partition, Arc::clone(&settings.log), recovery, cx.wall_ms()) {
+        match Log::open_partition(&self.log_dir, partition, Arc::clone(&settings.log), recovery, cx.wall_ms())
+        {
             Ok((log, report)) => {
                 let numbers = [i64::from(id.partition), log.log_end_offset(), report.truncated_bytes as i64];
                 cx.trace("p{}: opened, ends at {}, {} bytes cut off", &numbers);

@@ -1,15 +1,15 @@
 //! One cleaning pass over one log.
 
 use super::CleanError;
-use super::filter::{Counts, Filter, Kept, decoded, read_marker, unreadable};
-use super::groups::{Sizes, group};
-use super::key_map::{HashKey, KeyMap, Room};
+use super::filter::{Filter, RecordCounts, Retained, decoded, read_marker, unreadable};
+use super::groups::{SegmentSizes, group};
+use super::key_map::{HashKey, KeyMap, MapLimits};
 use super::output::{Output, discard};
 use super::reader::BatchReader;
-use super::retain::Rules;
+use super::retain::RetainPolicy;
 use super::transactions::Transactions;
 use crate::error::{DiskError, IoContext};
-use crate::log::{CleanPlan, Log, Source, sync_through};
+use crate::log::{CleanPlan, Log, SourceSegment, sync_through};
 use crate::segment::Segment;
 use ottla_records::{BatchError, BatchHeader, RecordRefs};
 use ottla_types::{Offset, TimestampMs};
@@ -54,23 +54,23 @@ pub struct CleanReport {
 
 /// Called with the size of each read or write. It may sleep to limit the rate, or return false to stop the
 /// pass.
-pub type GoOn<'a> = &'a dyn Fn(u64) -> bool;
+pub type Throttle<'a> = &'a dyn Fn(u64) -> bool;
 
 /// Compacts as much of the log as the key map allows; `None` if nothing is dirty. The log is locked only to
 /// plan the pass and to swap segments.
 pub fn clean(
     log: &Mutex<Log>,
     options: &CleanOptions,
-    go_on: GoOn<'_>,
+    throttle: Throttle<'_>,
 ) -> Result<Option<CleanReport>, CleanError> {
     let planned = log.lock().clean_plan(options.high_watermark, options.now)?;
     let Some(plan) = planned else { return Ok(None) };
     // A record must be durable before the older records that it supersedes are removed.
-    sync_through(log, plan.standing.end_offset)?;
-    let pass = Pass { log, plan: &plan, options, go_on };
+    sync_through(log, plan.cleanable.end_offset)?;
+    let pass = Pass { log, plan: &plan, options, throttle };
     pass.run().map(Some).map_err(|error| {
         plan.discard_outputs();
-        log.lock().judge_clean_error(&plan, error)
+        log.lock().classify_clean_error(&plan, error)
     })
 }
 
@@ -78,20 +78,20 @@ struct Pass<'a> {
     log: &'a Mutex<Log>,
     plan: &'a CleanPlan,
     options: &'a CleanOptions,
-    go_on: GoOn<'a>,
+    throttle: Throttle<'a>,
 }
 
 impl Pass<'_> {
     fn run(&self) -> Result<CleanReport, CleanError> {
-        let standing = &self.plan.standing;
+        let cleanable = &self.plan.cleanable;
         let mut report =
-            CleanReport { first_dirty_offset: standing.first_dirty_offset, ..CleanReport::default() };
+            CleanReport { first_dirty_offset: cleanable.first_dirty_offset, ..CleanReport::default() };
         let map = self.collect_keys(&mut report)?;
         report.end_offset = map.next_offset();
         report.buffer_utilization = map.utilization();
-        report.complete = map.next_offset() >= standing.end_offset;
+        report.complete = map.next_offset() >= cleanable.end_offset;
         let mut filter = Filter {
-            rules: Rules {
+            policy: RetainPolicy {
                 latest: &map,
                 producers: &self.plan.producers,
                 replicated_offset: self.options.replicated_offset,
@@ -99,16 +99,16 @@ impl Pass<'_> {
             },
             transactions: Transactions::new(self.plan.aborted.clone()),
             horizon: self.options.now.saturating_add(self.plan.config.delete_retention_ms),
-            counts: Counts::default(),
+            counts: RecordCounts::default(),
             aborted: Vec::new(),
         };
         let sources = &self.plan.sources;
         let count = sources.iter().take_while(|source| source.base_offset < map.next_offset()).count();
-        let sizes: Vec<Sizes> = sources[..count].iter().map(Source::sizes).collect();
+        let sizes: Vec<SegmentSizes> = sources[..count].iter().map(SourceSegment::sizes).collect();
         let config = &self.plan.config;
         for range in group(&sizes, config.segment_bytes, u64::from(config.segment_index_bytes)) {
             let group = &sources[range];
-            self.check_room(group)?;
+            self.check_space(group)?;
             let cleaned = self.rewrite(group, &mut filter, &mut report)?;
             self.log.lock().replace_segments(self.plan, group, cleaned, self.options.now)?;
             self.plan.sync_dir()?;
@@ -121,10 +121,10 @@ impl Pass<'_> {
     }
 
     fn pace(&self, bytes: u64) -> Result<(), CleanError> {
-        if (self.go_on)(bytes) { Ok(()) } else { Err(CleanError::Stopped) }
+        if (self.throttle)(bytes) { Ok(()) } else { Err(CleanError::Stopped) }
     }
 
-    fn reader(&self, source: &Source) -> Result<BatchReader, CleanError> {
+    fn reader(&self, source: &SourceSegment) -> Result<BatchReader, CleanError> {
         let file = self.plan.disk.open(&source.path).during("open", &source.path)?;
         let (path, window) = (source.path.clone(), self.options.buffer_bytes);
         Ok(BatchReader::new(file, path, source.size_bytes, source.base_offset, window))
@@ -132,9 +132,9 @@ impl Pass<'_> {
 
     /// Phase one: maps each key in the dirty range to its latest offset.
     fn collect_keys(&self, report: &mut CleanReport) -> Result<KeyMap, CleanError> {
-        let from = self.plan.standing.first_dirty_offset;
-        let room = Room { bytes: self.options.key_bytes, load_factor: self.options.load_factor };
-        let mut map = KeyMap::new(from, room, self.options.hash_key);
+        let from = self.plan.cleanable.first_dirty_offset;
+        let limits = MapLimits { bytes: self.options.key_bytes, load_factor: self.options.load_factor };
+        let mut map = KeyMap::new(from, limits, self.options.hash_key);
         let aborted = self.plan.aborted.iter().filter(|entry| entry.last_offset >= from);
         let mut transactions = Transactions::new(aborted.copied().collect());
         for source in self.plan.sources.iter().filter(|source| source.end_offset > from) {
@@ -145,14 +145,14 @@ impl Pass<'_> {
             };
             let mut position = reader.at();
             while let Some((header, bytes)) = reader.next(&mut read)? {
-                let fits = note_keys(&mut map, &mut transactions, (&header, bytes), from)
+                let fits = map_keys(&mut map, &mut transactions, (&header, bytes), from)
                     .map_err(|error| unreadable(&error, &source.path, position))?;
                 if !fits {
                     return Ok(map);
                 }
                 position = reader.at();
             }
-            map.covers(source.end_offset);
+            map.advance_to(source.end_offset);
         }
         Ok(map)
     }
@@ -160,7 +160,7 @@ impl Pass<'_> {
     /// Phase two: copies the retained records of `group` into one new segment.
     fn rewrite(
         &self,
-        group: &[Source],
+        group: &[SourceSegment],
         filter: &mut Filter<'_>,
         report: &mut CleanReport,
     ) -> Result<Segment, CleanError> {
@@ -183,8 +183,8 @@ impl Pass<'_> {
                 let kept = filter
                     .apply(&header, bytes, is_last_source && ends, &mut output.buffer)
                     .map_err(|error| unreadable(&error, &source.path, position))?;
-                if let Kept::Batch(header) = kept {
-                    output.note(&header, start)?;
+                if let Retained::Batch(header) = kept {
+                    output.index_batch(&header, start)?;
                 }
                 position = reader.at();
                 if output.buffer.len() >= self.options.buffer_bytes {
@@ -197,11 +197,15 @@ impl Pass<'_> {
     }
 
     /// Refuses to start a copy that could fill the volume and block producers.
-    fn check_room(&self, group: &[Source]) -> Result<(), CleanError> {
+    fn check_space(&self, group: &[SourceSegment]) -> Result<(), CleanError> {
         let needed_bytes = group.iter().map(|source| source.size_bytes).sum::<u64>() + 2 * RESERVE_BYTES;
         let (free_bytes, _) =
             self.plan.disk.space_bytes(&self.plan.dir).during("look for room in", &self.plan.dir)?;
-        if free_bytes < needed_bytes { Err(CleanError::NoRoom { needed_bytes, free_bytes }) } else { Ok(()) }
+        if free_bytes < needed_bytes {
+            Err(CleanError::InsufficientSpace { needed_bytes, free_bytes })
+        } else {
+            Ok(())
+        }
     }
 }
 
@@ -209,7 +213,7 @@ impl Pass<'_> {
 const RESERVE_BYTES: u64 = 8 << 20;
 
 /// Adds a batch's keys to the map. Returns false if the map is full.
-fn note_keys(
+fn map_keys(
     map: &mut KeyMap,
     transactions: &mut Transactions,
     (header, bytes): (&BatchHeader, &[u8]),
@@ -217,14 +221,14 @@ fn note_keys(
 ) -> Result<bool, BatchError> {
     if header.is_control() {
         if let Some(marker) = read_marker(bytes) {
-            transactions.see_marker(header, marker);
+            transactions.observe_marker(header, marker);
         }
-    } else if !transactions.see_batch(header) {
+    } else if !transactions.observe_batch(header) {
         let records = decoded(header, bytes)?;
         let mut records = RecordRefs::new(&records, header.record_count);
-        let mut some = Vec::new();
-        while map.take_some(&mut records, &mut some)? {
-            for (record, key) in some.drain(..) {
+        let mut chunk = Vec::new();
+        while map.prefetch_chunk(&mut records, &mut chunk)? {
+            for (record, key) in chunk.drain(..) {
                 let offset = header.base_offset + i64::from(record.offset_delta);
                 if let Some(key) = key.filter(|_| offset >= from)
                     && !map.put(key, offset)
@@ -234,13 +238,13 @@ fn note_keys(
             }
         }
     }
-    map.covers(header.next_offset());
+    map.advance_to(header.next_offset());
     Ok(true)
 }
 
-impl Source {
-    fn sizes(&self) -> Sizes {
-        Sizes {
+impl SourceSegment {
+    fn sizes(&self) -> SegmentSizes {
+        SegmentSizes {
             base_offset: self.base_offset,
             end_offset: self.end_offset,
             log_bytes: self.size_bytes,

@@ -4,7 +4,7 @@ use ottla_types::Offset;
 use std::ops::Range;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Sizes {
+pub(crate) struct SegmentSizes {
     pub(crate) base_offset: Offset,
     /// The base offset of the next segment.
     pub(crate) end_offset: Offset,
@@ -15,7 +15,7 @@ pub(crate) struct Sizes {
 
 /// Partitions `segments` into consecutive ranges that fit `segment_bytes`, `index_bytes` and the 31-bit
 /// relative offsets of an index.
-pub(crate) fn group(segments: &[Sizes], segment_bytes: u64, index_bytes: u64) -> Vec<Range<usize>> {
+pub(crate) fn group(segments: &[SegmentSizes], segment_bytes: u64, index_bytes: u64) -> Vec<Range<usize>> {
     let mut groups = Vec::new();
     let mut start = 0;
     while start < segments.len() {
@@ -41,11 +41,15 @@ pub(crate) fn group(segments: &[Sizes], segment_bytes: u64, index_bytes: u64) ->
 mod tests {
     use super::*;
 
-    fn segments(sizes: &[(Offset, u64)]) -> Vec<Sizes> {
+    fn segments(sizes: &[(Offset, u64)]) -> Vec<SegmentSizes> {
         let mut base_offset = 0;
         let each = sizes.iter().map(|&(span, log_bytes)| {
-            let segment =
-                Sizes { base_offset, end_offset: base_offset + span, log_bytes, index_bytes: log_bytes / 10 };
+            let segment = SegmentSizes {
+                base_offset,
+                end_offset: base_offset + span,
+                log_bytes,
+                index_bytes: log_bytes / 10,
+            };
             base_offset += span;
             segment
         });

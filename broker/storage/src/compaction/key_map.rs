@@ -14,15 +14,15 @@ use std::hash::Hasher;
 const SLOT_BYTES: usize = 16;
 /// Shards grow independently, which keeps the extra memory of a resize small.
 const SHARDS: usize = 256;
-const FIRST_SLOTS: usize = 64;
+const INITIAL_SLOTS: usize = 64;
 /// Below this memory limit the map is a single shard allocated in full.
-const LEAST_SHARDED_BYTES: usize = 1 << 20;
+const MIN_SHARDED_BYTES: usize = 1 << 20;
 
 /// The SipHash key, which must be unpredictable to producers.
 pub type HashKey = (u64, u64);
 
 /// The number of keys whose slots are prefetched together.
-const TOGETHER: usize = 32;
+const PREFETCH_KEYS: usize = 32;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct HashedKey([u32; 3]);
@@ -50,19 +50,19 @@ struct Shard {
 }
 
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Room {
+pub(crate) struct MapLimits {
     pub(crate) bytes: usize,
     pub(crate) load_factor: f64,
 }
 
 impl KeyMap {
     /// An empty map for records at or above `first_offset`.
-    pub(crate) fn new(first_offset: Offset, room: Room, hash_key: HashKey) -> Self {
-        let max_slots = (room.bytes / SLOT_BYTES).max(16);
+    pub(crate) fn new(first_offset: Offset, limits: MapLimits, hash_key: HashKey) -> Self {
+        let max_slots = (limits.bytes / SLOT_BYTES).max(16);
         let (count, each) =
-            if room.bytes < LEAST_SHARDED_BYTES { (1, max_slots) } else { (SHARDS, FIRST_SLOTS) };
+            if limits.bytes < MIN_SHARDED_BYTES { (1, max_slots) } else { (SHARDS, INITIAL_SLOTS) };
         let shards = (0..count).map(|_| Shard { slots: vec![[0; 4]; each], len: 0 }).collect();
-        let load_factor = room.load_factor.clamp(0.05, 0.95);
+        let load_factor = limits.load_factor.clamp(0.05, 0.95);
         let next_offset = first_offset;
         Self { shards, slots: count * each, max_slots, load_factor, hash_key, first_offset, next_offset }
     }
@@ -73,7 +73,7 @@ impl KeyMap {
     }
 
     /// Extends the covered range to `next_offset`.
-    pub(crate) fn covers(&mut self, next_offset: Offset) {
+    pub(crate) fn advance_to(&mut self, next_offset: Offset) {
         self.next_offset = self.next_offset.max(next_offset);
     }
 
@@ -89,32 +89,32 @@ impl KeyMap {
         HashedKey([(hash.h1 >> 32) as u32, hash.h1 as u32, hash.h2 as u32])
     }
 
-    /// Replaces `some` with the next records and their hashed keys; returns false if none are left. Lookups
+    /// Replaces `chunk` with the next records and their hashed keys; returns false if none are left. Lookups
     /// are dominated by cache misses, so the slots are touched here with independent loads that the CPU
     /// overlaps.
-    pub(crate) fn take_some<'a>(
+    pub(crate) fn prefetch_chunk<'a>(
         &self,
         records: &mut RecordRefs<'a>,
-        some: &mut Vec<(RecordRef<'a>, Option<HashedKey>)>,
+        chunk: &mut Vec<(RecordRef<'a>, Option<HashedKey>)>,
     ) -> Result<bool, BatchError> {
-        some.clear();
+        chunk.clear();
         let mut seen = 0;
-        for record in records.by_ref().take(TOGETHER) {
+        for record in records.by_ref().take(PREFETCH_KEYS) {
             let record = record?;
-            some.push((record, record.key.map(|key| self.hash(key))));
+            chunk.push((record, record.key.map(|key| self.hash(key))));
         }
-        for HashedKey(words) in some.iter().filter_map(|(_, key)| *key) {
+        for HashedKey(words) in chunk.iter().filter_map(|(_, key)| *key) {
             let shard = &self.shards[shard_of(words, self.shards.len())];
-            seen ^= shard.slots[shard.place(words)][3];
+            seen ^= shard.slots[shard.home_slot(words)][3];
         }
         std::hint::black_box(seen);
-        Ok(!some.is_empty())
+        Ok(!chunk.is_empty())
     }
 
     /// Records a key's latest offset; offsets must increase. Returns false, changing nothing, if the map is
     /// full.
     pub(crate) fn put(&mut self, HashedKey(words): HashedKey, offset: Offset) -> bool {
-        let Ok(place) = u32::try_from(offset - self.first_offset + 1) else { return false };
+        let Ok(relative) = u32::try_from(offset - self.first_offset + 1) else { return false };
         let at = shard_of(words, self.shards.len());
         let mut index = self.shards[at].find(words);
         if self.shards[at].slots[index][3] == 0 {
@@ -126,7 +126,7 @@ impl KeyMap {
             }
             self.shards[at].len += 1;
         }
-        self.shards[at].slots[index] = [words[0], words[1], words[2], place];
+        self.shards[at].slots[index] = [words[0], words[1], words[2], relative];
         self.next_offset = offset + 1;
         true
     }
@@ -135,7 +135,7 @@ impl KeyMap {
         let shard = &self.shards[shard_of(words, self.shards.len())];
         match shard.slots[shard.find(words)][3] {
             0 => None,
-            place => Some(self.first_offset + i64::from(place) - 1),
+            relative => Some(self.first_offset + i64::from(relative) - 1),
         }
     }
 
@@ -164,14 +164,14 @@ impl Shard {
     }
 
     /// The slot at which probing starts.
-    fn place(&self, words: [u32; 3]) -> usize {
+    fn home_slot(&self, words: [u32; 3]) -> usize {
         let hash = u64::from(words[0]) << 32 | u64::from(words[1]);
         ((u128::from(hash) * self.slots.len() as u128) >> 64) as usize
     }
 
     /// The slot that holds the hash, or the free slot where it would be inserted.
     fn find(&self, words: [u32; 3]) -> usize {
-        let mut index = self.place(words);
+        let mut index = self.home_slot(words);
         loop {
             let slot = &self.slots[index];
             if slot[3] == 0 || slot[..3] == words {
@@ -202,7 +202,7 @@ mod tests {
     proptest! {
         #[test]
         fn it_is_a_map_until_it_is_full(keys in prop::collection::vec(0..300u16, 0..600), bytes in 256..8_000usize) {
-            let mut map = KeyMap::new(1_000, Room { bytes, load_factor: 0.9 }, (1, 2));
+            let mut map = KeyMap::new(1_000, MapLimits { bytes, load_factor: 0.9 }, (1, 2));
             let mut model = HashMap::new();
             for (offset, key) in (1_000..).zip(&keys) {
                 if !map.put(map.hash(&key.to_be_bytes()), offset) {
@@ -222,7 +222,7 @@ mod tests {
     #[test]
     fn it_grows_with_its_keys_up_to_its_bound() {
         let bytes = 2 << 20;
-        let mut map = KeyMap::new(0, Room { bytes, load_factor: 0.9 }, (1, 2));
+        let mut map = KeyMap::new(0, MapLimits { bytes, load_factor: 0.9 }, (1, 2));
         assert!(map.slots * SLOT_BYTES < bytes / 4, "little at first");
         let mut count = 0i64;
         while map.put(map.hash(&count.to_be_bytes()), count) {

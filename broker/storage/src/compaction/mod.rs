@@ -26,7 +26,7 @@ mod retain;
 mod transactions;
 
 pub use crate::error::CleanError;
-pub use crate::log::Standing;
+pub use crate::log::LogToClean;
 pub use clean::{CleanOptions, CleanReport, clean};
 pub use key_map::HashKey;
 

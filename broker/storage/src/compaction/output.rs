@@ -5,15 +5,15 @@ use crate::disk::Disk;
 use crate::error::{DiskError, IoContext};
 use crate::names;
 use crate::segment::index::AbortedEntry;
-use crate::segment::index_file::EntryFile;
-use crate::segment::{Place, Segment};
+use crate::segment::index_file::IndexFile;
+use crate::segment::{Segment, SegmentDir};
 use ottla_records::{BatchHeader, BatchSummary};
 use ottla_types::{Offset, TimestampMs};
 use std::io::{self, IoSlice};
 use std::path::Path;
 
 pub(super) struct Output<'a> {
-    place: Place<'a>,
+    dir: SegmentDir<'a>,
     segment: Segment,
     /// Batches that have not been written yet.
     pub(super) buffer: Vec<u8>,
@@ -29,16 +29,16 @@ impl<'a> Output<'a> {
         modified_ms: TimestampMs,
     ) -> Result<Self, CleanError> {
         discard(disk, dir, base_offset)?;
-        let place = Place { disk, dir, ending: names::CLEANED };
-        let segment = Segment::create(place, base_offset, modified_ms)?;
-        Ok(Self { place, segment, buffer: Vec::new(), interval_bytes })
+        let dir = SegmentDir { disk, path: dir, extra_suffix: names::CLEANED };
+        let segment = Segment::create(dir, base_offset, modified_ms)?;
+        Ok(Self { dir, segment, buffer: Vec::new(), interval_bytes })
     }
 
     /// Indexes the batch that was just appended to the buffer at `start`.
-    pub(super) fn note(&mut self, header: &BatchHeader, start: usize) -> Result<(), CleanError> {
+    pub(super) fn index_batch(&mut self, header: &BatchHeader, start: usize) -> Result<(), CleanError> {
         let position = self.segment.size_bytes + start as u64;
         if self.segment.index_batch(position, &BatchSummary::from(header), self.interval_bytes) {
-            self.segment.flush_indexes(self.place)?;
+            self.segment.flush_indexes(self.dir)?;
         }
         Ok(())
     }
@@ -47,7 +47,7 @@ impl<'a> Output<'a> {
     pub(super) fn flush(&mut self) -> Result<u64, CleanError> {
         let bytes = self.buffer.len() as u64;
         if bytes > 0 {
-            self.segment.write(self.place, &[IoSlice::new(&self.buffer)], bytes)?;
+            self.segment.write(self.dir, &[IoSlice::new(&self.buffer)], bytes)?;
             self.buffer.clear();
         }
         Ok(bytes)
@@ -60,19 +60,19 @@ impl<'a> Output<'a> {
     /// Writes and syncs the segment and its indexes.
     pub(super) fn finish(mut self, aborted: &[AbortedEntry]) -> Result<Segment, CleanError> {
         self.flush()?;
-        self.segment.seal(self.place)?;
+        self.segment.seal(self.dir)?;
         let named = |(path, error)| DiskError::new("create", path, error);
-        self.segment.with_offsets(self.place, EntryFile::ensure).map_err(named)?;
-        self.segment.with_times(self.place, EntryFile::ensure).map_err(named)?;
+        self.segment.with_offsets(self.dir, IndexFile::ensure).map_err(named)?;
+        self.segment.with_times(self.dir, IndexFile::ensure).map_err(named)?;
         if !aborted.is_empty() {
-            self.segment.with_aborted(self.place, |index, at| {
+            self.segment.with_aborted(self.dir, |index, at| {
                 aborted.iter().for_each(|entry| _ = index.push(*entry));
                 index.flush(at)
             })?;
         }
-        let mut files = self.segment.dirty_indexes(self.place)?;
-        let path = self.place.file(self.segment.base_offset, names::LOG);
-        files.push((path, self.segment.file(self.place)?));
+        let mut files = self.segment.dirty_indexes(self.dir)?;
+        let path = self.dir.file(self.segment.base_offset, names::LOG);
+        files.push((path, self.segment.file(self.dir)?));
         for (path, file) in files {
             file.sync_data().during("sync", &path)?;
         }
@@ -83,9 +83,9 @@ impl<'a> Output<'a> {
 
 /// Removes the `.cleaned` files of the segment at `base_offset`.
 pub(super) fn discard(disk: &dyn Disk, dir: &Path, base_offset: Offset) -> Result<(), DiskError> {
-    let place = Place { disk, dir, ending: names::CLEANED };
+    let dir = SegmentDir { disk, path: dir, extra_suffix: names::CLEANED };
     for suffix in names::SEGMENT_SUFFIXES {
-        let path = place.file(base_offset, suffix);
+        let path = dir.file(base_offset, suffix);
         match disk.remove_file(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             other => other.during("remove", &path)?,

@@ -7,7 +7,7 @@ use ottla_types::{Offset, ProducerId, TimestampMs};
 use std::collections::BTreeMap;
 
 #[derive(Debug)]
-pub(crate) struct Rules<'a> {
+pub(crate) struct RetainPolicy<'a> {
     /// The latest offset of each key in the dirty range.
     pub(crate) latest: &'a KeyMap,
     pub(crate) producers: &'a BTreeMap<ProducerId, LastBatch>,
@@ -16,13 +16,13 @@ pub(crate) struct Rules<'a> {
     pub(crate) now: TimestampMs,
 }
 
-impl Rules<'_> {
-    /// True if the record is retained. The last argument is [`Self::tombstones_may_go`] for its batch.
-    pub(crate) fn keeps(
+impl RetainPolicy<'_> {
+    /// True if the record is retained. The last argument is [`Self::can_drop_tombstones`] for its batch.
+    pub(crate) fn should_retain(
         &self,
         header: &BatchHeader,
         (record, key): (&RecordRef<'_>, Option<HashedKey>),
-        tombstones_may_go: bool,
+        can_drop_tombstones: bool,
     ) -> bool {
         let offset = header.base_offset + i64::from(record.offset_delta);
         if offset >= self.latest.next_offset() {
@@ -31,11 +31,11 @@ impl Rules<'_> {
         // Compaction discards records without a key, as in Kafka.
         let Some(key) = key else { return false };
         self.latest.get(key).is_none_or(|latest| offset >= latest)
-            && (record.value.is_some() || !tombstones_may_go)
+            && (record.value.is_some() || !can_drop_tombstones)
     }
 
     /// True if the batch's delete horizon has passed and all replicas have the batch.
-    pub(crate) fn tombstones_may_go(&self, header: &BatchHeader) -> bool {
+    pub(crate) fn can_drop_tombstones(&self, header: &BatchHeader) -> bool {
         header.delete_horizon_ms().is_some_and(|horizon| self.now >= horizon)
             && header.last_offset() < self.replicated_offset
     }
@@ -55,7 +55,7 @@ impl Rules<'_> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::key_map::Room;
+    use super::super::key_map::MapLimits;
     use super::*;
     use ottla_records::{BuilderOptions, RecordBatch, RecordBatchBuilder};
     use ottla_types::ProducerEpoch;
@@ -75,42 +75,42 @@ mod tests {
         RecordBatch::new(&builder.build()).unwrap()
     }
 
-    fn kept(rules: &Rules<'_>, batch: &RecordBatch, tombstones_may_go: bool) -> Vec<bool> {
+    fn kept(policy: &RetainPolicy<'_>, batch: &RecordBatch, can_drop_tombstones: bool) -> Vec<bool> {
         let records = batch.records(1 << 20).unwrap();
-        let keeps = |record: RecordRef<'_>| {
-            let key = record.key.map(|key| rules.latest.hash(key));
-            rules.keeps(&batch.header, (&record, key), tombstones_may_go)
+        let should_retain = |record: RecordRef<'_>| {
+            let key = record.key.map(|key| policy.latest.hash(key));
+            policy.should_retain(&batch.header, (&record, key), can_drop_tombstones)
         };
-        records.refs().map(|record| keeps(record.unwrap())).collect()
+        records.refs().map(|record| should_retain(record.unwrap())).collect()
     }
 
     fn map(puts: &[(&[u8], Offset)], covers: Offset) -> KeyMap {
-        let mut map = KeyMap::new(0, Room { bytes: 1_024, load_factor: 0.9 }, (0, 0));
+        let mut map = KeyMap::new(0, MapLimits { bytes: 1_024, load_factor: 0.9 }, (0, 0));
         puts.iter().for_each(|(key, offset)| assert!(map.put(map.hash(key), *offset)));
-        map.covers(covers);
+        map.advance_to(covers);
         map
     }
 
     #[test]
     fn the_latest_of_each_key_stays_and_a_tombstone_until_it_may_go() {
         let (latest, producers) = (map(&[(b"a", 0), (b"b", 1)], 3), BTreeMap::new());
-        let rules = Rules { latest: &latest, producers: &producers, replicated_offset: 0, now: 0 };
-        assert_eq!(kept(&rules, &batch(0, false), false), [true, true, false]);
-        assert_eq!(kept(&rules, &batch(0, false), true), [true, false, false]);
+        let policy = RetainPolicy { latest: &latest, producers: &producers, replicated_offset: 0, now: 0 };
+        assert_eq!(kept(&policy, &batch(0, false), false), [true, true, false]);
+        assert_eq!(kept(&policy, &batch(0, false), true), [true, false, false]);
     }
 
     #[test]
     fn what_a_later_record_replaced_goes() {
         let (latest, producers) = (map(&[(b"a", 8)], 9), BTreeMap::new());
-        let rules = Rules { latest: &latest, producers: &producers, replicated_offset: 0, now: 0 };
-        assert_eq!(kept(&rules, &batch(0, false), false), [false, true, false]);
+        let policy = RetainPolicy { latest: &latest, producers: &producers, replicated_offset: 0, now: 0 };
+        assert_eq!(kept(&policy, &batch(0, false), false), [false, true, false]);
     }
 
     #[test]
     fn what_the_pass_did_not_look_at_stays() {
         let (latest, producers) = (map(&[(b"a", 8)], 9), BTreeMap::new());
-        let rules = Rules { latest: &latest, producers: &producers, replicated_offset: 0, now: 0 };
-        assert_eq!(kept(&rules, &batch(9, false), true), [true, true, true]);
+        let policy = RetainPolicy { latest: &latest, producers: &producers, replicated_offset: 0, now: 0 };
+        assert_eq!(kept(&policy, &batch(9, false), true), [true, true, true]);
     }
 
     #[test]
@@ -121,12 +121,16 @@ mod tests {
         let all: Vec<_> = records.refs().map(Result::unwrap).collect();
         let mut out = Vec::new();
         let header = ottla_records::rewrite::append_kept(&plain.header, &all, Some(1_000), &mut out).unwrap();
-        let rules =
-            |replicated_offset, now| Rules { latest: &latest, producers: &producers, replicated_offset, now };
-        assert!(!rules(100, 5_000).tombstones_may_go(&plain.header), "was never cleaned");
-        assert!(!rules(100, 999).tombstones_may_go(&header));
-        assert!(rules(3, 1_000).tombstones_may_go(&header));
-        assert!(!rules(2, 1_000).tombstones_may_go(&header), "a replica has only two of the three");
+        let policy = |replicated_offset, now| RetainPolicy {
+            latest: &latest,
+            producers: &producers,
+            replicated_offset,
+            now,
+        };
+        assert!(!policy(100, 5_000).can_drop_tombstones(&plain.header), "was never cleaned");
+        assert!(!policy(100, 999).can_drop_tombstones(&header));
+        assert!(policy(3, 1_000).can_drop_tombstones(&header));
+        assert!(!policy(2, 1_000).can_drop_tombstones(&header), "a replica has only two of the three");
     }
 
     #[test]
@@ -135,7 +139,7 @@ mod tests {
         let is_last = |last_offset, epoch, batch: &RecordBatch| {
             let last = LastBatch { last_offset, epoch: ProducerEpoch(epoch) };
             let producers = BTreeMap::from([(ProducerId(7), last)]);
-            Rules { latest: &latest, producers: &producers, replicated_offset: 0, now: 0 }
+            RetainPolicy { latest: &latest, producers: &producers, replicated_offset: 0, now: 0 }
                 .is_last_of_producer(&batch.header)
         };
         assert!(is_last(Some(12), 2, &batch(10, false)));

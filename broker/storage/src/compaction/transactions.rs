@@ -22,7 +22,7 @@ pub(crate) struct Transactions {
 
 /// The state of a transaction when its marker is reached.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Ended {
+pub(crate) enum TransactionEnd {
     /// No batch remains, so the marker can be discarded.
     Empty,
     Committed,
@@ -43,7 +43,7 @@ impl Transactions {
     }
 
     /// Observes a data batch and returns true if it was aborted.
-    pub(crate) fn see_batch(&mut self, header: &BatchHeader) -> bool {
+    pub(crate) fn observe_batch(&mut self, header: &BatchHeader) -> bool {
         self.advance(header.last_offset());
         if !header.is_transactional() {
             return false;
@@ -57,16 +57,16 @@ impl Transactions {
         false
     }
 
-    pub(crate) fn see_marker(&mut self, header: &BatchHeader, marker: Marker) -> Ended {
+    pub(crate) fn observe_marker(&mut self, header: &BatchHeader, marker: Marker) -> TransactionEnd {
         self.advance(header.last_offset());
         let producer_id = ProducerId(header.producer_id);
         match marker {
             Marker::Abort => match self.aborted.remove(&producer_id) {
-                Some((entry, true)) => Ended::Aborted(entry),
-                Some((_, false)) | None => Ended::Empty,
+                Some((entry, true)) => TransactionEnd::Aborted(entry),
+                Some((_, false)) | None => TransactionEnd::Empty,
             },
-            Marker::Commit if self.committed.remove(&producer_id) => Ended::Committed,
-            Marker::Commit => Ended::Empty,
+            Marker::Commit if self.committed.remove(&producer_id) => TransactionEnd::Committed,
+            Marker::Commit => TransactionEnd::Empty,
         }
     }
 }
@@ -96,21 +96,21 @@ mod tests {
     #[test]
     fn batches_between_the_first_offset_and_the_marker_are_aborted() {
         let mut transactions = Transactions::new(vec![aborted(1, 10, 14)]);
-        assert!(!transactions.see_batch(&header(8, 1)), "an older transaction");
-        assert_eq!(transactions.see_marker(&header(9, 1), Marker::Commit), Ended::Committed);
-        assert!(transactions.see_batch(&header(10, 1)));
-        assert!(!transactions.see_batch(&header(12, 2)), "another producer");
+        assert!(!transactions.observe_batch(&header(8, 1)), "an older transaction");
+        assert_eq!(transactions.observe_marker(&header(9, 1), Marker::Commit), TransactionEnd::Committed);
+        assert!(transactions.observe_batch(&header(10, 1)));
+        assert!(!transactions.observe_batch(&header(12, 2)), "another producer");
         assert_eq!(
-            transactions.see_marker(&header(14, 1), Marker::Abort),
-            Ended::Aborted(aborted(1, 10, 14))
+            transactions.observe_marker(&header(14, 1), Marker::Abort),
+            TransactionEnd::Aborted(aborted(1, 10, 14))
         );
-        assert!(!transactions.see_batch(&header(15, 1)), "a later transaction");
+        assert!(!transactions.observe_batch(&header(15, 1)), "a later transaction");
     }
 
     #[test]
     fn a_marker_without_batches_is_of_no_use() {
         let mut transactions = Transactions::new(vec![aborted(1, 10, 14)]);
-        assert_eq!(transactions.see_marker(&header(14, 1), Marker::Abort), Ended::Empty);
-        assert_eq!(transactions.see_marker(&header(20, 2), Marker::Commit), Ended::Empty);
+        assert_eq!(transactions.observe_marker(&header(14, 1), Marker::Abort), TransactionEnd::Empty);
+        assert_eq!(transactions.observe_marker(&header(20, 2), Marker::Commit), TransactionEnd::Empty);
     }
 }

@@ -24,7 +24,7 @@ pub enum MoveError {
     #[error("log directory {} is offline", dir.display())]
     Offline { dir: PathBuf },
     #[error("{partition} is not here")]
-    NotHere { partition: TopicPartition },
+    NotHosted { partition: TopicPartition },
     #[error(transparent)]
     Log(#[from] LogError),
     #[error(transparent)]
@@ -38,7 +38,7 @@ impl MoveError {
     pub fn code(&self) -> ErrorCode {
         match self {
             Self::NoDirectory { .. } => ErrorCode::LogDirNotFound,
-            Self::NotHere { .. } => ErrorCode::ReplicaNotAvailable,
+            Self::NotHosted { .. } => ErrorCode::ReplicaNotAvailable,
             _ => ErrorCode::KafkaStorageError,
         }
     }
@@ -52,7 +52,7 @@ impl From<ReadError> for MoveError {
 
 /// The copy of a log in its destination directory.
 #[derive(Debug, Clone)]
-pub(super) struct Future {
+pub(super) struct FutureLog {
     log: LogHandle,
     /// The index of the destination in `LogDirs::dirs`.
     pub(super) dir: usize,
@@ -62,7 +62,7 @@ pub(super) struct Future {
 
 /// A future log as reported by `DescribeLogDirs`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct FutureView {
+pub struct FutureLogDescription {
     pub partition: TopicPartition,
     pub bytes: u64,
     /// The number of offsets still to be copied.
@@ -71,7 +71,7 @@ pub struct FutureView {
 
 /// The result of one copy step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Copied {
+pub enum CopyProgress {
     /// This many bytes were copied, and more may remain.
     Bytes(u64),
     /// The copy is complete and [`LogDirs::finish_move`] can be called.
@@ -95,27 +95,27 @@ impl LogDirs {
         }
         let hosted = self.hosted.read();
         let current =
-            hosted.get(partition).ok_or_else(|| MoveError::NotHere { partition: partition.clone() })?;
-        let under_way = self.future.lock().get(partition).map(|future| future.dir);
-        if under_way == Some(index) {
+            hosted.get(partition).ok_or_else(|| MoveError::NotHosted { partition: partition.clone() })?;
+        let destination = self.future.lock().get(partition).map(|future| future.dir);
+        if destination == Some(index) {
             return Ok(true);
         }
         self.cancel_move(partition);
         if current.dir == index {
             return Ok(false);
         }
-        let future = self.make_future(partition, current, index, now)?;
+        let future = self.create_future(partition, current, index, now)?;
         self.future.lock().insert(partition.clone(), future);
         Ok(true)
     }
 
-    fn make_future(
+    fn create_future(
         &self,
         partition: &TopicPartition,
         current: &HostedLog,
         index: usize,
         now: TimestampMs,
-    ) -> Result<Future, MoveError> {
+    ) -> Result<FutureLog, MoveError> {
         let log_dir = Arc::clone(&self.dirs[index].log_dir);
         let path = log_dir.path().join(unique_dir_name(partition, names::FUTURE_DIR));
         let (config, start, truncations) = {
@@ -127,7 +127,7 @@ impl LogDirs {
         if start > 0 {
             log.truncate_fully_and_start_at(start, now)?;
         }
-        Ok(Future { log: Arc::new(Mutex::new(log)), dir: index, truncations })
+        Ok(FutureLog { log: Arc::new(Mutex::new(log)), dir: index, truncations })
     }
 
     /// Cancels a move and deletes the future log.
@@ -144,14 +144,16 @@ impl LogDirs {
     }
 
     /// Copies up to `max_bytes`, but at least one batch, to the future log.
-    pub fn copy_some(
+    pub fn copy_step(
         &self,
         partition: &TopicPartition,
         max_bytes: u64,
         now: TimestampMs,
-    ) -> Result<Copied, MoveError> {
-        let Some(future) = self.future.lock().get(partition).cloned() else { return Ok(Copied::Cancelled) };
-        let Some(current) = self.get(partition) else { return Ok(Copied::Cancelled) };
+    ) -> Result<CopyProgress, MoveError> {
+        let Some(future) = self.future.lock().get(partition).cloned() else {
+            return Ok(CopyProgress::Cancelled);
+        };
+        let Some(current) = self.get(partition) else { return Ok(CopyProgress::Cancelled) };
         let mut copy = future.log.lock();
         let slice = {
             let mut log = current.lock();
@@ -164,7 +166,7 @@ impl LogDirs {
                 }
             }
             if copy.log_end_offset() >= end {
-                return Ok(Copied::CaughtUp);
+                return Ok(CopyProgress::CaughtUp);
             }
             log.read(copy.log_end_offset(), max_bytes, true, end)?
         };
@@ -172,7 +174,7 @@ impl LogDirs {
         let read = read_full_at(&*slice.file, &mut bytes, slice.position).during("read", copy.dir())?;
         bytes.truncate(read);
         copy.append_as_follower(bytes.into(), now)?;
-        Ok(Copied::Bytes(slice.bytes))
+        Ok(CopyProgress::Bytes(slice.bytes))
     }
 
     /// Syncs the future log, so that replacing the current log does not reduce durability. This can be slow.
@@ -199,10 +201,10 @@ impl LogDirs {
         }
         copy.delete_records_before(old.log_start_offset())?;
         copy.set_config(Arc::clone(old.config()));
-        self.dirs[future.dir].expect(partition, old.log_start_offset())?;
+        self.dirs[future.dir].prepare_move_in(partition, old.log_start_offset())?;
         let aside = self.dirs[current.dir].log_dir.path().join(unique_dir_name(partition, names::DELETE_DIR));
         let unplaced = copy.dir().to_owned();
-        let placed = self.put_in_place(&mut copy, partition).and_then(|()| old.rename_to(aside.clone()));
+        let placed = self.promote_future(&mut copy, partition).and_then(|()| old.rename_to(aside.clone()));
         if let Err(error) = placed {
             // Roll back, or the next startup would find two logs and not know which is current.
             let _ = copy.rename_to(unplaced);
@@ -220,7 +222,7 @@ impl LogDirs {
 
     /// Durably renames the future log. This must complete before the old log, possibly on another disk, is
     /// renamed.
-    fn put_in_place(&self, copy: &mut Log, partition: &TopicPartition) -> Result<(), DiskError> {
+    fn promote_future(&self, copy: &mut Log, partition: &TopicPartition) -> Result<(), DiskError> {
         copy.rename_to(copy.log_dir().path().join(partition.to_string()))?;
         self.sync_root(copy.log_dir())
     }
@@ -237,16 +239,20 @@ impl LogDirs {
         std::mem::take(&mut *self.interrupted.lock())
     }
 
-    pub(super) fn futures_in(&self, dir: usize) -> Vec<FutureView> {
+    pub(super) fn futures_in(&self, dir: usize) -> Vec<FutureLogDescription> {
         let futures: Vec<_> = {
             let all = self.future.lock();
-            let here = all.iter().filter(|(_, future)| future.dir == dir);
-            here.map(|(partition, future)| (partition.clone(), future.log.clone())).collect()
+            let present = all.iter().filter(|(_, future)| future.dir == dir);
+            present.map(|(partition, future)| (partition.clone(), future.log.clone())).collect()
         };
         let view = |(partition, log): (TopicPartition, LogHandle)| {
             let end = self.get(&partition).map_or(0, |current| current.lock().log_end_offset());
             let log = log.lock();
-            FutureView { bytes: log.size_bytes(), lag: (end - log.log_end_offset()).max(0), partition }
+            FutureLogDescription {
+                bytes: log.size_bytes(),
+                lag: (end - log.log_end_offset()).max(0),
+                partition,
+            }
         };
         futures.into_iter().map(view).collect()
     }

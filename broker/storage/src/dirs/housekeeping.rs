@@ -1,6 +1,6 @@
 //! Periodic maintenance of the log directories, and shutdown.
 
-use super::{Dir, FutureView, HostedLog, LogDirs, LogHandle};
+use super::{Dir, FutureLogDescription, HostedLog, LogDirs, LogHandle};
 use crate::checkpoint::{Durability, format_offsets, replace_file};
 use crate::error::DiskError;
 use crate::log::{FlushPlan, Log};
@@ -12,7 +12,7 @@ use std::path::PathBuf;
 
 /// A log directory as reported by `DescribeLogDirs`.
 #[derive(Debug, Clone)]
-pub struct DirView {
+pub struct LogDirDescription {
     pub path: PathBuf,
     /// Zero if `meta.properties` could not be read.
     pub id: DirectoryId,
@@ -27,7 +27,7 @@ pub struct DirView {
     /// Each hosted partition with its size in bytes.
     pub logs: Vec<(TopicPartition, u64)>,
     /// Logs that are being moved into this directory.
-    pub future: Vec<FutureView>,
+    pub future: Vec<FutureLogDescription>,
 }
 
 impl LogDirs {
@@ -56,7 +56,7 @@ impl LogDirs {
                     dir.log_dir.save_log_starts(collect)
                 });
             if let Err(error) = saved {
-                dir.log_dir.note(&error);
+                dir.log_dir.handle_error(&error);
             }
         }
     }
@@ -67,13 +67,13 @@ impl LogDirs {
         &self,
         dir: usize,
         offset_of: impl Fn(&Log) -> Offset,
-        noted: impl Fn(&LogDir, &TopicPartition) -> Option<Offset>,
+        recorded: impl Fn(&LogDir, &TopicPartition) -> Option<Offset>,
     ) -> BTreeMap<TopicPartition, Offset> {
         let mut offsets: BTreeMap<TopicPartition, Offset> = {
             let failed = self.failed.read();
             let failed = failed.iter().filter(|(_, failed)| failed.dir == dir);
             let kept = failed.filter_map(|(partition, _)| {
-                Some((partition.clone(), noted(&self.dirs[dir].log_dir, partition)?))
+                Some((partition.clone(), recorded(&self.dirs[dir].log_dir, partition)?))
             });
             kept.collect()
         };
@@ -94,7 +94,7 @@ impl LogDirs {
             let mut unflushed_bytes = 0;
             for hosted in logs.iter().filter(|hosted| hosted.dir == index) {
                 let mut log = hosted.log.lock();
-                let _ = log.cool();
+                let _ = log.release_idle();
                 if lacks_descriptors {
                     log.release_files();
                 }
@@ -103,7 +103,7 @@ impl LogDirs {
                 }
             }
             dir.log_dir.set_unflushed_bytes(unflushed_bytes);
-            dir.log_dir.look_for_room();
+            dir.log_dir.recheck_free_space();
         }
     }
 
@@ -156,14 +156,14 @@ impl LogDirs {
             if dir.log_dir.offline_reason().is_none()
                 && let Err(error) = dir.save_high_watermarks(offsets)
             {
-                dir.log_dir.note(&error);
+                dir.log_dir.handle_error(&error);
             }
         }
     }
 
     #[must_use]
-    pub fn describe(&self) -> Vec<DirView> {
-        let mut views: Vec<DirView> = self.dirs.iter().map(Dir::view).collect();
+    pub fn describe(&self) -> Vec<LogDirDescription> {
+        let mut views: Vec<LogDirDescription> = self.dirs.iter().map(Dir::view).collect();
         for (partition, hosted) in self.logs() {
             let bytes = hosted.log.lock().size_bytes();
             views[hosted.dir].logs.push((partition, bytes));
@@ -247,10 +247,10 @@ impl Dir {
         replace_file(&**self.log_dir.disk(), &path, format_offsets(offsets).as_bytes(), durability)
     }
 
-    fn view(&self) -> DirView {
+    fn view(&self) -> LogDirDescription {
         let space = self.log_dir.disk().space_bytes(self.log_dir.path()).ok();
         let bytes = |bytes: Option<u64>| bytes.and_then(|bytes| i64::try_from(bytes).ok()).unwrap_or(-1);
-        DirView {
+        LogDirDescription {
             path: self.log_dir.path().to_owned(),
             id: self.id,
             offline: self.log_dir.offline_reason().map(str::to_owned),

@@ -19,7 +19,7 @@ const MAX_NAME_BYTES: usize = 255;
 pub enum CreateError {
     /// The directory belongs to another topic of the same name.
     #[error("{partition} is here already, with topic id {found}")]
-    OtherTopic { partition: TopicPartition, found: TopicId },
+    TopicIdMismatch { partition: TopicPartition, found: TopicId },
     /// The log exists but failed to load.
     #[error("{partition} is offline: {reason}")]
     Offline { partition: TopicPartition, reason: String },
@@ -37,7 +37,7 @@ impl CreateError {
     #[must_use]
     pub fn code(&self) -> ErrorCode {
         match self {
-            Self::OtherTopic { .. } => ErrorCode::InconsistentTopicId,
+            Self::TopicIdMismatch { .. } => ErrorCode::InconsistentTopicId,
             Self::NoDirectory { .. } => ErrorCode::LogDirNotFound,
             Self::Offline { .. } | Self::Lost { .. } | Self::Disk(_) => ErrorCode::KafkaStorageError,
         }
@@ -62,14 +62,14 @@ impl LogDirs {
         if let Some(existing) = hosted.get_mut(partition) {
             match existing.topic_id {
                 Some(found) if found != topic_id => {
-                    return Err(CreateError::OtherTopic { partition: partition.clone(), found });
+                    return Err(CreateError::TopicIdMismatch { partition: partition.clone(), found });
                 }
                 Some(_) => {}
-                None => self.name_topic(existing, partition, topic_id)?,
+                None => self.restore_topic_id(existing, partition, topic_id)?,
             }
             return Ok(Arc::clone(&existing.log));
         }
-        if self.made.lock().contains((topic_id, partition.partition)) {
+        if self.journal.lock().contains((topic_id, partition.partition)) {
             return Err(CreateError::Lost { partition: partition.clone() });
         }
         let mut counts = vec![0usize; self.dirs.len()];
@@ -90,7 +90,7 @@ impl LogDirs {
     }
 
     /// Rewrites a `partition.metadata` file that was lost in a crash.
-    fn name_topic(
+    fn restore_topic_id(
         &self,
         hosted: &mut HostedLog,
         partition: &TopicPartition,
@@ -100,7 +100,7 @@ impl LogDirs {
         let path = dir.path().join(partition.to_string()).join(names::PARTITION_METADATA);
         let text = format_partition_metadata(topic_id);
         let written = replace_file(&*self.disk, &path, text.as_bytes(), Durability::Synced);
-        written.inspect_err(|error| dir.note(error))?;
+        written.inspect_err(|error| dir.handle_error(error))?;
         hosted.topic_id = Some(topic_id);
         Ok(())
     }
@@ -128,15 +128,15 @@ impl LogDirs {
         self.set_stray_aside(dir, partition)?;
         let dir = &self.dirs[dir];
         // Checkpoints may still list a deleted partition of the same name.
-        let created = dir.forget(partition).and_then(|()| {
+        let created = dir.clear_checkpoints(partition).and_then(|()| {
             Log::create_in(Arc::clone(&dir.log_dir), partition.clone(), topic_id, config, now)
         });
-        let noted = created.and_then(|log| {
-            self.made.lock().add(&*self.disk, (topic_id, partition.partition), &partition.topic)?;
+        let recorded = created.and_then(|log| {
+            self.journal.lock().add(&*self.disk, (topic_id, partition.partition), &partition.topic)?;
             Ok(log)
         });
-        noted.inspect_err(|error| {
-            dir.log_dir.note(error);
+        recorded.inspect_err(|error| {
+            dir.log_dir.handle_error(error);
             let path = dir.log_dir.path().join(partition.to_string());
             let _ = self.disk.remove_dir_all(&path);
         })
@@ -159,13 +159,13 @@ impl LogDirs {
         let to = dir.log_dir.path().join(unique_dir_name(partition, names::DELETE_DIR));
         let forgotten = dir.log_dir.lower_cleaned_to(partition, 0);
         let renamed = forgotten.and_then(|()| self.disk.rename(&from, &to).during("rename", &from));
-        renamed.inspect_err(|error| dir.log_dir.note(error))?;
-        if let Some(gone) = hosted.remove(partition) {
-            gone.log.lock().detach("the partition was deleted");
+        renamed.inspect_err(|error| dir.log_dir.handle_error(error))?;
+        if let Some(removed) = hosted.remove(partition) {
+            removed.log.lock().detach("the partition was deleted");
         }
         self.failed.write().remove(partition);
         if let Some(topic_id) = topic_id {
-            self.made.lock().remove(&*self.disk, (topic_id, partition.partition))?;
+            self.journal.lock().remove(&*self.disk, (topic_id, partition.partition))?;
         }
         self.removals.lock().push((to, now + delay_ms));
         Ok(true)
@@ -173,18 +173,18 @@ impl LogDirs {
 
     /// Sets a damaged log aside, or forgets a missing one, so that it can be recreated empty. The caller must
     /// know that another replica has the data.
-    pub fn give_up(&self, partition: &TopicPartition, topic_id: TopicId) -> Result<(), DiskError> {
+    pub fn forget_replica(&self, partition: &TopicPartition, topic_id: TopicId) -> Result<(), DiskError> {
         self.cancel_move(partition);
         let mut hosted = self.hosted.write();
         let failed = self.failed.read().get(partition).map(|failed| failed.dir);
         if let Some(dir) = hosted.get(partition).map(|log| log.dir).or(failed) {
             self.set_stray_aside(dir, partition)?;
         }
-        if let Some(gone) = hosted.remove(partition) {
-            gone.log.lock().detach("the log was given up");
+        if let Some(removed) = hosted.remove(partition) {
+            removed.log.lock().detach("the log was given up");
         }
         self.failed.write().remove(partition);
-        self.made.lock().remove(&*self.disk, (topic_id, partition.partition))
+        self.journal.lock().remove(&*self.disk, (topic_id, partition.partition))
     }
 
     /// Removes the directories of deleted partitions whose delay has passed.
@@ -205,7 +205,7 @@ impl LogDirs {
 
 impl Dir {
     /// Durably removes a partition from all checkpoints.
-    pub(super) fn forget(&self, partition: &TopicPartition) -> Result<(), DiskError> {
+    pub(super) fn clear_checkpoints(&self, partition: &TopicPartition) -> Result<(), DiskError> {
         self.log_dir.lower_recovery_point(partition, 0)?;
         self.log_dir.lower_log_start(partition, 0)?;
         self.log_dir.lower_cleaned_to(partition, 0)?;
@@ -213,19 +213,23 @@ impl Dir {
     }
 
     /// Checkpoints the log start offset of a log that moves in, and clears entries left from an earlier stay.
-    pub(super) fn expect(&self, partition: &TopicPartition, log_start: Offset) -> Result<(), DiskError> {
-        let noted = self.forget(partition).and_then(|()| match log_start {
+    pub(super) fn prepare_move_in(
+        &self,
+        partition: &TopicPartition,
+        log_start: Offset,
+    ) -> Result<(), DiskError> {
+        let recorded = self.clear_checkpoints(partition).and_then(|()| match log_start {
             0 => Ok(()),
             _ => self.log_dir.set_log_start(partition, log_start),
         });
-        noted.inspect_err(|error| self.log_dir.note(error))
+        recorded.inspect_err(|error| self.log_dir.handle_error(error))
     }
 }
 
 /// Builds a name such as `topic-0.<unique>-delete`, shortening the topic to fit
 /// (`LocalLog.logDeleteDirName`).
-pub(super) fn unique_dir_name(partition: &TopicPartition, ending: &str) -> String {
-    let suffix = format!("-{}.{}{}", partition.partition, Uuid::new_v4().simple(), ending);
+pub(super) fn unique_dir_name(partition: &TopicPartition, extra_suffix: &str) -> String {
+    let suffix = format!("-{}.{}{}", partition.partition, Uuid::new_v4().simple(), extra_suffix);
     let room = MAX_NAME_BYTES - suffix.len();
     let topic: String = partition.topic.chars().take(room.min(partition.topic.len())).collect();
     format!("{topic}{suffix}")

@@ -1,7 +1,7 @@
 //! Loads all logs in parallel at startup.
 
 use super::future::partition_of;
-use super::replica_journal::Key;
+use super::replica_journal::ReplicaKey;
 use super::{Dir, HostedLog, LogDirs};
 use crate::config::LogConfig;
 use crate::error::{IoContext, OpenError};
@@ -52,23 +52,23 @@ impl LogDirs {
         config_of: &(dyn Fn(&TopicPartition, Option<TopicId>) -> Arc<LogConfig> + Sync),
     ) -> LoadReport {
         let candidates = self.candidates(now);
-        self.read_made();
+        self.load_journal();
         let report = Mutex::new(LoadReport::default());
         for_each_in_parallel(&candidates, threads, |candidate| {
             self.load_one(candidate, now, config_of, &report)
         });
         for (index, dir) in self.dirs.iter().enumerate() {
             // The boot id lets the next startup skip verification, which a failed log has not passed.
-            let whole = !self.failed.read().values().any(|failed| failed.dir == index);
+            let all_loaded = !self.failed.read().values().any(|failed| failed.dir == index);
             if dir.log_dir.offline_reason().is_none()
                 && !self.boot_id.is_empty()
-                && (whole || dir.trust_written)
+                && (all_loaded || dir.trust_written)
                 && let Err(error) = dir.save_boot_id(&self.boot_id)
             {
-                dir.log_dir.note(&error);
+                dir.log_dir.handle_error(&error);
             }
         }
-        self.write_made();
+        self.reconcile_journal();
         report.into_inner()
     }
 
@@ -86,33 +86,33 @@ impl LogDirs {
         })
     }
 
-    fn read_made(&self) {
+    fn load_journal(&self) {
         // A log that was never flushed may legitimately disappear in a reboot.
         let counts = |partition: &TopicPartition| {
             let mut dirs = self.online();
             dirs.any(|dir| dir.trust_written || dir.log_dir.recovery_point(partition).is_some())
         };
-        if let Err(error) = self.made.lock().read(&*self.disk, counts) {
+        if let Err(error) = self.journal.lock().read(&*self.disk, counts) {
             tracing::error!(%error, "it is not known which replicas were made here");
         }
     }
 
     /// Adds the logs found on disk to the replica journal and reports those that are missing.
-    fn write_made(&self) {
-        let mut here: BTreeMap<Key, &TopicPartition> = BTreeMap::new();
+    fn reconcile_journal(&self) {
+        let mut present: BTreeMap<ReplicaKey, &TopicPartition> = BTreeMap::new();
         let (hosted, failed) = (self.hosted.read(), self.failed.read());
         let found = hosted.iter().map(|(partition, log)| (partition, log.topic_id));
         for (partition, topic_id) in
             found.chain(failed.iter().map(|(partition, log)| (partition, log.topic_id)))
         {
-            here.extend(topic_id.map(|topic_id| ((topic_id, partition.partition), partition)));
+            present.extend(topic_id.map(|topic_id| ((topic_id, partition.partition), partition)));
         }
-        let mut made = self.made.lock();
-        for ((_, partition), topic) in made.iter().filter(|(key, _)| !here.contains_key(key)) {
+        let mut journal = self.journal.lock();
+        for ((_, partition), topic) in journal.iter().filter(|(key, _)| !present.contains_key(key)) {
             tracing::error!(topic, partition, "the log of a replica is missing");
         }
-        made.extend(here.into_iter().map(|(key, partition)| (key, partition.topic.to_string())));
-        if let Err(error) = made.rewrite(&*self.disk) {
+        journal.extend(present.into_iter().map(|(key, partition)| (key, partition.topic.to_string())));
+        if let Err(error) = journal.rewrite(&*self.disk) {
             tracing::error!(%error, "what was found could not be noted");
         }
     }
@@ -127,7 +127,7 @@ impl LogDirs {
             let entries = match self.disk.list(path).during("list", path) {
                 Ok(entries) => entries,
                 Err(error) => {
-                    dir.log_dir.note(&error);
+                    dir.log_dir.handle_error(&error);
                     continue;
                 }
             };
@@ -152,7 +152,7 @@ impl LogDirs {
             let twice = later.partition == first.partition;
             if twice {
                 tracing::error!(path = %later.path.display(), kept = %first.path.display(), "a partition has two logs");
-                self.set_twin_aside(later);
+                self.set_duplicate_aside(later);
             }
             twice
         });
@@ -160,8 +160,8 @@ impl LogDirs {
     }
 
     /// Renames a duplicate log, which would otherwise be loaded if the current log's directory went offline.
-    fn set_twin_aside(&self, twin: &Candidate) {
-        if let Err(error) = self.set_stray_aside(twin.dir, &twin.partition) {
+    fn set_duplicate_aside(&self, duplicate: &Candidate) {
+        if let Err(error) = self.set_stray_aside(duplicate.dir, &duplicate.partition) {
             tracing::error!(%error, "it stays");
         }
     }
@@ -175,8 +175,8 @@ impl LogDirs {
     ) {
         let Candidate { dir, path, partition } = candidate;
         let topic_id = Log::read_topic_id(&*self.disk, path).unwrap_or_default();
-        let was_made = topic_id.is_some_and(|id| self.made.lock().contains((id, partition.partition)));
-        let recovery = self.dirs[*dir].recovery_of(partition, was_made);
+        let is_journaled = topic_id.is_some_and(|id| self.journal.lock().contains((id, partition.partition)));
+        let recovery = self.dirs[*dir].recovery_of(partition, is_journaled);
         let log_dir = Arc::clone(&self.dirs[*dir].log_dir);
         let config = config_of(partition, topic_id);
         match Log::open_in(log_dir, path.clone(), partition.clone(), config, recovery, now) {
@@ -211,25 +211,25 @@ impl Dir {
     fn handle_open_error(&self, log: &Candidate, error: &OpenError) {
         match error {
             OpenError::Disk(error) if !self.log_dir.is_confined_to(&log.path, error) => {
-                self.log_dir.note(error)
+                self.log_dir.handle_error(error)
             }
             OpenError::Truncated { expected, .. } => {
                 if let Err(error) = self.log_dir.set_recovery_point(&log.partition, *expected) {
-                    self.log_dir.note(&error);
+                    self.log_dir.handle_error(&error);
                 }
             }
             _ => {}
         }
     }
 
-    fn recovery_of(&self, partition: &TopicPartition, was_made: bool) -> Recovery {
+    fn recovery_of(&self, partition: &TopicPartition, is_journaled: bool) -> Recovery {
         Recovery {
             recovery_point: self.log_dir.recovery_point(partition).unwrap_or(0),
             log_start_offset: self.log_dir.log_start(partition).unwrap_or(0),
             min_end_offset: 0,
             trust_written: self.trust_written,
             clean: self.clean,
-            has_segments: was_made && self.trust_written,
+            has_segments: is_journaled && self.trust_written,
         }
     }
 }

@@ -15,8 +15,8 @@ mod meta_properties;
 mod open;
 mod replica_journal;
 
-pub use future::{Copied, FutureView, MoveError};
-pub use housekeeping::DirView;
+pub use future::{CopyProgress, FutureLogDescription, MoveError};
+pub use housekeeping::LogDirDescription;
 pub use lifecycle::CreateError;
 pub use load::{FailedLog, LoadReport};
 pub use meta_properties::MetaProperties;
@@ -25,10 +25,10 @@ pub use open::{DirsError, DirsOptions};
 use crate::disk::{Disk, DiskLock};
 use crate::log::Log;
 use crate::log_dir::LogDir;
-use future::Future;
+use future::FutureLog;
 use ottla_types::{DirectoryId, Offset, TimestampMs, TopicId, TopicPartition};
 use parking_lot::{Mutex, RwLock};
-use replica_journal::Made;
+use replica_journal::ReplicaJournal;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -69,8 +69,8 @@ pub struct LogDirs {
     hosted: RwLock<BTreeMap<TopicPartition, HostedLog>>,
     failed: RwLock<BTreeMap<TopicPartition, FailedLog>>,
     /// A journaled replica that is in neither `hosted` nor `failed` has been lost.
-    made: Mutex<Made>,
-    future: Mutex<BTreeMap<TopicPartition, Future>>,
+    journal: Mutex<ReplicaJournal>,
+    future: Mutex<BTreeMap<TopicPartition, FutureLog>>,
     /// The moves that the last shutdown interrupted, with their destinations.
     interrupted: Mutex<Vec<(TopicPartition, PathBuf)>>,
     /// Deleted partition directories and the time at which each may be removed.
@@ -113,7 +113,7 @@ impl LogDirs {
 
     /// True if the partition's log is loaded and not known to be damaged.
     #[must_use]
-    pub fn is_whole(&self, partition: &TopicPartition) -> bool {
+    pub fn is_intact(&self, partition: &TopicPartition) -> bool {
         self.get(partition).is_some_and(|log| log.lock().damage().is_none())
     }
 
@@ -126,7 +126,7 @@ impl LogDirs {
     #[must_use]
     pub fn inventory(&self) -> BTreeMap<TopicPartition, Option<TopicId>> {
         let journaled = |((id, index), topic): (_, &str)| (TopicPartition::new(topic, index), Some(id));
-        let mut all: BTreeMap<_, _> = self.made.lock().iter().map(journaled).collect();
+        let mut all: BTreeMap<_, _> = self.journal.lock().iter().map(journaled).collect();
         let (hosted, failed) = (self.hosted.read(), self.failed.read());
         let opened = hosted.iter().map(|(partition, log)| (partition, log.topic_id));
         for (partition, id) in opened.chain(failed.iter().map(|(partition, log)| (partition, log.topic_id))) {

@@ -1,7 +1,7 @@
 //! Locks, validates and formats the log directories at startup.
 
 use super::meta_properties::MetaProperties;
-use super::replica_journal::Made;
+use super::replica_journal::ReplicaJournal;
 use super::{Dir, LogDirs};
 use crate::checkpoint::{Durability, parse_offsets, read_text, replace_file};
 use crate::disk::Disk;
@@ -35,9 +35,9 @@ pub enum DirsError {
     #[error("{} is used by another broker (its .lock file is held)", dir.display())]
     Locked { dir: PathBuf },
     #[error("{} belongs to cluster {found}, not to {expected}", dir.display())]
-    OtherCluster { dir: PathBuf, found: String, expected: String },
+    ClusterIdMismatch { dir: PathBuf, found: String, expected: String },
     #[error("{} belongs to node.id {found}, not to {expected}", dir.display())]
-    OtherNode { dir: PathBuf, found: BrokerId, expected: BrokerId },
+    NodeIdMismatch { dir: PathBuf, found: BrokerId, expected: BrokerId },
     /// `meta.properties` is missing or malformed.
     #[error("{}: {reason}", path.display())]
     Meta { path: PathBuf, reason: String },
@@ -49,14 +49,14 @@ impl DirsError {
     #[must_use]
     pub fn code(&self) -> ErrorCode {
         match self {
-            Self::OtherCluster { .. } => ErrorCode::InconsistentClusterId,
+            Self::ClusterIdMismatch { .. } => ErrorCode::InconsistentClusterId,
             _ => ErrorCode::KafkaStorageError,
         }
     }
 }
 
 /// A directory whose identity has been read but not yet validated.
-struct Taken {
+struct LockedDir {
     path: PathBuf,
     lock: Box<dyn crate::disk::DiskLock>,
     meta: Option<MetaProperties>,
@@ -66,17 +66,17 @@ impl LogDirs {
     /// Locks the directories, creating and formatting new ones. A directory with I/O errors is marked
     /// offline, as long as one remains usable. Logs are opened later by [`LogDirs::load`].
     pub fn open(disk: Arc<dyn Disk>, options: &DirsOptions) -> Result<Self, DirsError> {
-        let mut taken = Vec::new();
+        let mut locked = Vec::new();
         let mut failed: Vec<(PathBuf, DiskError)> = Vec::new();
         for path in &options.dirs {
-            match take(&*disk, path)? {
-                Ok(dir) => taken.push(dir),
+            match lock_dir(&*disk, path)? {
+                Ok(dir) => locked.push(dir),
                 Err(error) => failed.push((path.clone(), error)),
             }
         }
-        let cluster_id = agreed_cluster_id(&taken, options)?;
+        let cluster_id = agreed_cluster_id(&locked, options)?;
         let mut dirs = Vec::new();
-        for dir in taken {
+        for dir in locked {
             let path = dir.path.clone();
             match format_and_read(&disk, dir, &cluster_id, options) {
                 Ok(dir) => dirs.push(dir),
@@ -93,7 +93,7 @@ impl LogDirs {
             dirs.push(Dir::offline(log_dir));
         }
         let home = dirs.iter().find(|dir| dir.log_dir.offline_reason().is_none()).unwrap_or(&dirs[0]);
-        let made = Made::new(home.log_dir.path().join(names::MADE));
+        let journal = ReplicaJournal::new(home.log_dir.path().join(names::REPLICA_JOURNAL));
         Ok(Self {
             disk,
             dirs,
@@ -101,7 +101,7 @@ impl LogDirs {
             boot_id: options.boot_id.clone(),
             hosted: RwLock::default(),
             failed: RwLock::default(),
-            made: Mutex::new(made),
+            journal: Mutex::new(journal),
             future: Mutex::default(),
             interrupted: Mutex::default(),
             removals: Mutex::default(),
@@ -111,7 +111,7 @@ impl LogDirs {
 
 /// Creates, locks and identifies a directory. The outer error is fatal; the inner affects only this
 /// directory.
-fn take(disk: &dyn Disk, path: &Path) -> Result<Result<Taken, DiskError>, DirsError> {
+fn lock_dir(disk: &dyn Disk, path: &Path) -> Result<Result<LockedDir, DiskError>, DirsError> {
     let locked = disk.create_dir_all(path).during("create", path).and_then(|()| {
         match disk.lock(&path.join(names::LOCK)) {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(None),
@@ -128,25 +128,25 @@ fn take(disk: &dyn Disk, path: &Path) -> Result<Result<Taken, DiskError>, DirsEr
             path: path.join(names::META_PROPERTIES),
             reason: "the file is missing although the directory holds a metadata log; restore it".to_owned(),
         }),
-        Ok(None) => Ok(Ok(Taken { path: path.to_owned(), lock, meta: None })),
-        Ok(Some(Ok(meta))) => Ok(Ok(Taken { path: path.to_owned(), lock, meta: Some(meta) })),
+        Ok(None) => Ok(Ok(LockedDir { path: path.to_owned(), lock, meta: None })),
+        Ok(Some(Ok(meta))) => Ok(Ok(LockedDir { path: path.to_owned(), lock, meta: Some(meta) })),
         Ok(Some(Err(reason))) => Err(DirsError::Meta { path: path.join(names::META_PROPERTIES), reason }),
         Err(error) => Ok(Err(error)),
     }
 }
 
-fn agreed_cluster_id(taken: &[Taken], options: &DirsOptions) -> Result<String, DirsError> {
+fn agreed_cluster_id(locked: &[LockedDir], options: &DirsOptions) -> Result<String, DirsError> {
     let mut cluster_id = options.cluster_id.clone();
-    for dir in taken {
+    for dir in locked {
         let Some(meta) = &dir.meta else { continue };
         let expected = cluster_id.get_or_insert_with(|| meta.cluster_id.clone());
         if *expected != meta.cluster_id {
             let (dir, found) = (dir.path.clone(), meta.cluster_id.clone());
-            return Err(DirsError::OtherCluster { dir, found, expected: expected.clone() });
+            return Err(DirsError::ClusterIdMismatch { dir, found, expected: expected.clone() });
         }
         if meta.node_id != options.node_id {
             let (dir, expected) = (dir.path.clone(), options.node_id);
-            return Err(DirsError::OtherNode { dir, found: meta.node_id, expected });
+            return Err(DirsError::NodeIdMismatch { dir, found: meta.node_id, expected });
         }
     }
     Ok(cluster_id.unwrap_or_else(|| base64_uuid(Uuid::new_v4())))
@@ -154,17 +154,17 @@ fn agreed_cluster_id(taken: &[Taken], options: &DirsOptions) -> Result<String, D
 
 fn format_and_read(
     disk: &Arc<dyn Disk>,
-    taken: Taken,
+    locked: LockedDir,
     cluster_id: &str,
     options: &DirsOptions,
 ) -> Result<Dir, DiskError> {
-    let path = &taken.path;
-    let has_room = log_dir::set_reserve(&**disk, path);
-    let meta = match taken.meta {
+    let path = &locked.path;
+    let has_space = log_dir::set_reserve(&**disk, path);
+    let meta = match locked.meta {
         Some(meta) => meta,
         None => {
             // Marker files from before the directory was wiped no longer apply.
-            let _ = disk.remove_file(&path.join(names::MADE));
+            let _ = disk.remove_file(&path.join(names::REPLICA_JOURNAL));
             let _ = disk.remove_file(&path.join(names::METADATA_APPLIED));
             let _ = disk.remove_file(&path.join(names::BOOT_ID));
             let meta = MetaProperties {
@@ -191,14 +191,14 @@ fn format_and_read(
     };
     let high_watermarks = read_checkpoint(&**disk, &path.join(names::HIGH_WATERMARK_CHECKPOINT))?;
     let log_dir = LogDir::with_checkpoints(Arc::clone(disk), path.clone(), checkpoints);
-    if !has_room {
+    if !has_space {
         tracing::warn!(dir = %path.display(), "log directory is full: produce requests are refused");
         log_dir.set_full(true);
     }
     Ok(Dir {
         log_dir,
         id: meta.directory_id,
-        _lock: Some(taken.lock),
+        _lock: Some(locked.lock),
         trust_written,
         clean: clean && trust_written,
         high_watermarks: Mutex::new(high_watermarks),

@@ -19,29 +19,25 @@ use std::sync::Arc;
 const SPARE_LINES: usize = 100_000;
 
 /// A topic id and a partition index.
-pub(super) type Key = (TopicId, i32);
+pub(super) type ReplicaKey = (TopicId, i32);
 
 #[derive(Debug)]
-pub(super) struct Made {
+pub(super) struct ReplicaJournal {
     path: PathBuf,
     file: Option<Arc<dyn DiskFile>>,
     end_bytes: u64,
     lines: usize,
     /// Maps each replica to its topic name.
-    keys: BTreeMap<Key, String>,
+    keys: BTreeMap<ReplicaKey, String>,
 }
 
-impl Made {
+impl ReplicaJournal {
     pub fn new(path: PathBuf) -> Self {
         Self { path, file: None, end_bytes: 0, lines: 0, keys: BTreeMap::new() }
     }
 
     /// Replays the file, if it exists, and keeps the replicas that satisfy the predicate.
-    pub fn read(
-        &mut self,
-        disk: &dyn Disk,
-        counts: impl Fn(&TopicPartition) -> bool,
-    ) -> Result<(), DiskError> {
+    pub fn read(&mut self, disk: &dyn Disk, keep: impl Fn(&TopicPartition) -> bool) -> Result<(), DiskError> {
         let text = read_text(disk, &self.path)?.unwrap_or_default();
         for line in text.split_inclusive('\n') {
             match parse(line) {
@@ -50,24 +46,24 @@ impl Made {
                 None => {}
             }
         }
-        self.keys.retain(|key, topic| counts(&TopicPartition::new(&**topic, key.1)));
+        self.keys.retain(|key, topic| keep(&TopicPartition::new(&**topic, key.1)));
         Ok(())
     }
 
-    pub fn contains(&self, key: Key) -> bool {
+    pub fn contains(&self, key: ReplicaKey) -> bool {
         self.keys.contains_key(&key)
     }
 
-    pub fn iter(&self) -> impl Iterator<Item = (Key, &str)> + '_ {
+    pub fn iter(&self) -> impl Iterator<Item = (ReplicaKey, &str)> + '_ {
         self.keys.iter().map(|(key, topic)| (*key, &**topic))
     }
 
     /// Adds replicas in memory only; [`Self::rewrite`] persists them.
-    pub fn extend(&mut self, keys: impl IntoIterator<Item = (Key, String)>) {
+    pub fn extend(&mut self, keys: impl IntoIterator<Item = (ReplicaKey, String)>) {
         self.keys.extend(keys);
     }
 
-    pub fn add(&mut self, disk: &dyn Disk, key: Key, topic: &str) -> Result<(), DiskError> {
+    pub fn add(&mut self, disk: &dyn Disk, key: ReplicaKey, topic: &str) -> Result<(), DiskError> {
         match self.keys.insert(key, topic.to_owned()) {
             // A failed creation is retried and must not be mistaken for a lost log.
             None => self.append(disk, '+', key, topic).inspect_err(|_| _ = self.keys.remove(&key)),
@@ -76,7 +72,7 @@ impl Made {
     }
 
     /// Records that a replica was removed deliberately and may be created again.
-    pub fn remove(&mut self, disk: &dyn Disk, key: Key) -> Result<(), DiskError> {
+    pub fn remove(&mut self, disk: &dyn Disk, key: ReplicaKey) -> Result<(), DiskError> {
         match self.keys.remove(&key) {
             Some(topic) => self.append(disk, '-', key, &topic),
             None => Ok(()),
@@ -87,7 +83,7 @@ impl Made {
         &mut self,
         disk: &dyn Disk,
         sign: char,
-        (topic_id, partition): Key,
+        (topic_id, partition): ReplicaKey,
         topic: &str,
     ) -> Result<(), DiskError> {
         let Some(file) = self.file.clone().filter(|_| self.lines <= SPARE_LINES + 4 * self.keys.len()) else {
@@ -116,16 +112,16 @@ impl Made {
     }
 }
 
-fn parse(line: &str) -> Option<(bool, &str, Key)> {
+fn parse(line: &str) -> Option<(bool, &str, ReplicaKey)> {
     let mut words = line.strip_suffix('\n')?.split(' ');
-    let is_made = match words.next()? {
+    let is_added = match words.next()? {
         "+" => true,
         "-" => false,
         _ => return None,
     };
     let (topic_id, topic, partition) = (words.next()?, words.next()?, words.next()?);
     let key = (topic_id.parse().ok()?, partition.parse().ok()?);
-    words.next().is_none().then_some((is_made, topic, key))
+    words.next().is_none().then_some((is_added, topic, key))
 }
 
 #[cfg(test)]
@@ -134,7 +130,7 @@ mod tests {
     use crate::disk::FsDisk;
     use ottla_types::Uuid;
 
-    fn key(number: u128) -> Key {
+    fn key(number: u128) -> ReplicaKey {
         (TopicId(Uuid::from_u128(number)), 3)
     }
 
@@ -142,17 +138,17 @@ mod tests {
     fn the_journal_reads_back_and_a_line_cut_off_counts_for_nothing() {
         let root = tempfile::tempdir().unwrap();
         let path = root.path().join("journal");
-        let mut made = Made::new(path.clone());
+        let mut journal = ReplicaJournal::new(path.clone());
         for number in 1..=3 {
-            made.add(&FsDisk, key(number), "topic").unwrap();
+            journal.add(&FsDisk, key(number), "topic").unwrap();
         }
-        made.remove(&FsDisk, key(2)).unwrap();
-        made.add(&FsDisk, key(1), "topic").unwrap();
+        journal.remove(&FsDisk, key(2)).unwrap();
+        journal.add(&FsDisk, key(1), "topic").unwrap();
         let text = std::fs::read_to_string(&path).unwrap();
         std::fs::write(&path, &text[..text.len() - 2]).unwrap();
-        let mut again = Made::new(path);
+        let mut again = ReplicaJournal::new(path);
         again.read(&FsDisk, |_| true).unwrap();
         assert_eq!(again.iter().map(|(key, _)| key).collect::<Vec<_>>(), [key(1), key(2), key(3)]);
-        assert!(made.contains(key(1)) && !made.contains(key(2)));
+        assert!(journal.contains(key(1)) && !journal.contains(key(2)));
     }
 }

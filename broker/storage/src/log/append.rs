@@ -2,7 +2,7 @@
 
 use super::Log;
 use crate::error::{AppendError, DiskError};
-use crate::producer_state::Verdict;
+use crate::producer_state::SequenceCheck;
 use crate::segment::Segment;
 use bytes::Bytes;
 use ottla_records::{BatchHeader, BatchSummary, RecordBatch, TimestampType, patch, split};
@@ -11,7 +11,7 @@ use std::io::IoSlice;
 
 /// The result of an append (Kafka's `LogAppendInfo`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Appended {
+pub struct AppendInfo {
     pub base_offset: Offset,
     pub last_offset: Offset,
     /// The timestamp assigned by the broker, if the topic uses `LogAppendTime`.
@@ -39,13 +39,13 @@ impl Log {
         batches: &[RecordBatch],
         leader_epoch: LeaderEpoch,
         now: TimestampMs,
-    ) -> Result<Appended, AppendError> {
+    ) -> Result<AppendInfo, AppendError> {
         let appended = self.append_in_order(batches, leader_epoch, now);
         match &appended {
-            Ok(_) if self.refused.is_empty() => {}
-            Ok(_) => batches.iter().for_each(|batch| self.refused.taken(&batch.summary())),
+            Ok(_) if self.rejected.is_empty() => {}
+            Ok(_) => batches.iter().for_each(|batch| self.rejected.clear(&batch.summary())),
             Err(error @ (AppendError::DiskFull { .. } | AppendError::Disk(_))) => {
-                batches.iter().for_each(|batch| self.note_refused(&batch.header, error.code(), now));
+                batches.iter().for_each(|batch| self.record_rejected(&batch.header, error.code(), now));
             }
             Err(_) => {}
         }
@@ -54,9 +54,9 @@ impl Log {
 
     /// Records that a batch was rejected with a retriable `code`. The producer's later batches fail with the
     /// same code until this one is appended.
-    pub fn note_refused(&mut self, header: &BatchHeader, code: ErrorCode, now: TimestampMs) {
+    pub fn record_rejected(&mut self, header: &BatchHeader, code: ErrorCode, now: TimestampMs) {
         if header.has_producer() && !header.is_control() {
-            self.refused.note(&BatchSummary::from(header), code, now);
+            self.rejected.record(&BatchSummary::from(header), code, now);
         }
     }
 
@@ -65,7 +65,7 @@ impl Log {
         batches: &[RecordBatch],
         leader_epoch: LeaderEpoch,
         now: TimestampMs,
-    ) -> Result<Appended, AppendError> {
+    ) -> Result<AppendInfo, AppendError> {
         self.check_not_offline()?;
         if let Some(latest) = self.epochs.latest()
             && leader_epoch < latest
@@ -77,7 +77,7 @@ impl Log {
                 return Ok(duplicate);
             }
         }
-        self.check_room()?;
+        self.check_space()?;
         let log_append_time = (self.config.timestamp_type == TimestampType::LogAppendTime).then_some(now);
         let base_offset = self.log_end_offset;
         let mut heads = Vec::with_capacity(batches.len());
@@ -101,8 +101,8 @@ impl Log {
             return Err(AppendError::TooLarge { bytes, segment_bytes: self.config.segment_bytes });
         }
         self.write(Write { slices: &slices, bytes, batches: &headers }, now)?;
-        self.keep_books(batches, &headers, now);
-        Ok(Appended { base_offset, last_offset: next_offset - 1, log_append_time, duplicate: false })
+        self.track_appended(batches, &headers, now);
+        Ok(AppendInfo { base_offset, last_offset: next_offset - 1, log_append_time, duplicate: false })
     }
 
     /// Appends fetched batches unchanged. Offsets must increase from the log end offset; gaps left by
@@ -113,9 +113,9 @@ impl Log {
         &mut self,
         bytes: Bytes,
         now: TimestampMs,
-    ) -> Result<Option<Appended>, AppendError> {
+    ) -> Result<Option<AppendInfo>, AppendError> {
         self.check_not_offline()?;
-        self.check_room()?;
+        self.check_space()?;
         let mut batches = Vec::new();
         let mut next_offset = self.log_end_offset;
         for batch in split(bytes) {
@@ -144,16 +144,16 @@ impl Log {
         let log_start_offset = self.log_start_offset;
         if base_offset < self.log_end_offset {
             let restarted = self.restart_at(base_offset, now);
-            self.noted(restarted).map_err(|error| self.append_error(error))?;
+            self.report_disk_error(restarted).map_err(|error| self.append_error(error))?;
         }
         let mut rest = &batches[..];
         while !rest.is_empty() {
-            let (group, behind) = rest.split_at(self.fitting(rest));
+            let (group, following) = rest.split_at(self.count_fitting(rest));
             self.append_group(group, now)?;
-            rest = behind;
+            rest = following;
         }
         self.raise_log_start(log_start_offset);
-        Ok(Some(Appended { base_offset, last_offset, log_append_time: None, duplicate: false }))
+        Ok(Some(AppendInfo { base_offset, last_offset, log_append_time: None, duplicate: false }))
     }
 
     /// True if the log is empty and starts inside this batch. `DeleteRecords` can move the leader's log start
@@ -164,7 +164,7 @@ impl Log {
     }
 
     /// The number of leading `batches` that fit into one segment, at least one.
-    fn fitting(&self, batches: &[RecordBatch]) -> usize {
+    fn count_fitting(&self, batches: &[RecordBatch]) -> usize {
         let mut bytes = 0;
         let fits = |batch: &&RecordBatch| {
             bytes += batch.bytes.len() as u64;
@@ -179,7 +179,7 @@ impl Log {
         let slices: Vec<IoSlice<'_>> = batches.iter().map(|batch| IoSlice::new(&batch.bytes)).collect();
         let bytes = batches.iter().map(|batch| batch.bytes.len() as u64).sum();
         self.write(Write { slices: &slices, bytes, batches: &headers }, now)?;
-        self.keep_books(batches, &headers, now);
+        self.track_appended(batches, &headers, now);
         Ok(())
     }
 
@@ -190,7 +190,7 @@ impl Log {
         }
     }
 
-    fn check_room(&self) -> Result<(), AppendError> {
+    fn check_space(&self) -> Result<(), AppendError> {
         if self.log_dir.is_full() && !self.uses_reserve {
             return Err(AppendError::DiskFull { dir: self.log_dir.path().to_owned() });
         }
@@ -198,27 +198,27 @@ impl Log {
     }
 
     /// Validates a batch against the producer state. Returns the original result if it is a duplicate.
-    fn check_batch(&self, batch: &RecordBatch, now: TimestampMs) -> Result<Option<Appended>, AppendError> {
+    fn check_batch(&self, batch: &RecordBatch, now: TimestampMs) -> Result<Option<AppendInfo>, AppendError> {
         if !batch.header.has_producer() {
             return Ok(None);
         }
         let summary = batch.summary();
         if let Some((_, coordinator_epoch)) = super::producers::marker_of(batch) {
-            self.producers.check_marker(&summary, coordinator_epoch)?;
+            self.producers.validate_marker(&summary, coordinator_epoch)?;
             return Ok(None);
         }
-        if !self.refused.is_empty()
-            && let Some(code) = self.refused.before(&summary, now)
+        if !self.rejected.is_empty()
+            && let Some(code) = self.rejected.predecessor_error(&summary, now)
             && self.producers.is_gap(&summary)
         {
-            return Err(AppendError::Behind(code));
+            return Err(AppendError::PredecessorRejected(code));
         }
-        Ok(match self.producers.check(&summary)? {
-            Verdict::Append => None,
-            Verdict::Duplicate { base_offset, last_offset, timestamp } => {
+        Ok(match self.producers.validate(&summary)? {
+            SequenceCheck::Append => None,
+            SequenceCheck::Duplicate { base_offset, last_offset, timestamp } => {
                 let stamped = self.config.timestamp_type == TimestampType::LogAppendTime;
                 let log_append_time = stamped.then_some(timestamp);
-                Some(Appended { base_offset, last_offset, log_append_time, duplicate: true })
+                Some(AppendInfo { base_offset, last_offset, log_append_time, duplicate: true })
             }
         })
     }
@@ -231,7 +231,7 @@ impl Log {
             let gap = last.last_offset() - self.log_end_offset > i64::from(i32::MAX);
             let base_offset = if gap { first.base_offset } else { self.log_end_offset };
             let rolled = self.roll_to(base_offset, now);
-            self.noted(rolled).map_err(|error| self.append_error(error))?;
+            self.report_disk_error(rolled).map_err(|error| self.append_error(error))?;
         }
         let mut written = self.write_active(&write, now);
         if self.uses_reserve && written.as_ref().is_err_and(DiskError::is_full) {
@@ -242,10 +242,10 @@ impl Log {
     }
 
     fn write_active(&mut self, write: &Write<'_, '_>, now: TimestampMs) -> Result<(), DiskError> {
-        let (place, active) = self.active_mut();
-        let written = active.write(place, write.slices, write.bytes);
+        let (dir, active) = self.active_mut();
+        let written = active.write(dir, write.slices, write.bytes);
         active.modified_ms = now;
-        self.noted(written)
+        self.report_disk_error(written)
     }
 
     fn append_error(&self, error: DiskError) -> AppendError {
@@ -258,11 +258,11 @@ impl Log {
 
     /// Updates indexes, leader epochs and producer state for batches just written. The append can no longer
     /// fail: anything that cannot be written now stays in memory and is retried later.
-    fn keep_books(&mut self, batches: &[RecordBatch], headers: &[BatchHeader], now: TimestampMs) {
+    fn track_appended(&mut self, batches: &[RecordBatch], headers: &[BatchHeader], now: TimestampMs) {
         let total: u64 = headers.iter().map(|header| header.total_bytes() as u64).sum();
         let mut position = self.active().size_bytes - total;
         let base_offset = headers.first().map_or(self.log_end_offset, |header| header.base_offset);
-        self.hints.note_append(self.active().base_offset, base_offset, position);
+        self.hints.record_append(self.active().base_offset, base_offset, position);
         let interval_bytes = self.config.index_interval_bytes;
         let mut flush_due = false;
         for (header, batch) in headers.iter().zip(batches) {
@@ -280,11 +280,11 @@ impl Log {
             let _ = self.save_epochs();
         }
         if flush_due {
-            let (place, active) = self.active_mut();
-            let flushed = active.flush_indexes(place);
+            let (dir, active) = self.active_mut();
+            let flushed = active.flush_indexes(dir);
             // Index writes are rare, so an active partition keeps only its segment file open.
             active.release_indexes();
-            let _ = self.noted(flushed);
+            let _ = self.report_disk_error(flushed);
         }
         self.count_for_snapshot(headers.len());
     }

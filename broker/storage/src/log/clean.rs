@@ -1,16 +1,16 @@
 //! The steps of compaction that run under the log's lock: planning a pass and swapping in its output.
 
 use super::Log;
-use super::cleanable::{Facts, Sealed, Standing};
+use super::cleanable::{CleanableInputs, InactiveSegment, LogToClean};
 use crate::config::LogConfig;
 use crate::disk::{DirEntry, Disk};
 use crate::error::{CleanError, DiskError, IoContext, LogError, OpenError};
 use crate::names;
 use crate::producer_state::LastBatch;
 use crate::segment::index::AbortedEntry;
-use crate::segment::index_file::EntryFile;
-use crate::segment::scan::{BatchScan, Step};
-use crate::segment::{Place, Segment};
+use crate::segment::index_file::IndexFile;
+use crate::segment::scan::{BatchScan, ScanStep};
+use crate::segment::{Segment, SegmentDir};
 use ottla_types::{Offset, ProducerId, TimestampMs};
 use std::collections::BTreeMap;
 use std::io;
@@ -19,7 +19,7 @@ use std::sync::Arc;
 
 /// An input segment of a cleaning pass.
 #[derive(Debug)]
-pub(crate) struct Source {
+pub(crate) struct SourceSegment {
     pub(crate) path: PathBuf,
     pub(crate) base_offset: Offset,
     pub(crate) end_offset: Offset,
@@ -34,9 +34,9 @@ pub(crate) struct CleanPlan {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) dir: PathBuf,
     pub(crate) config: Arc<LogConfig>,
-    pub(crate) standing: Standing,
+    pub(crate) cleanable: LogToClean,
     /// All segments below the first uncleanable offset.
-    pub(crate) sources: Vec<Source>,
+    pub(crate) sources: Vec<SourceSegment>,
     pub(crate) producers: BTreeMap<ProducerId, LastBatch>,
     /// Aborted transactions whose markers are in `sources`.
     pub(crate) aborted: Vec<AbortedEntry>,
@@ -45,11 +45,11 @@ pub(crate) struct CleanPlan {
 
 impl Log {
     /// Computes the cleanable range of the log and how dirty it is.
-    pub fn standing(&mut self, high_watermark: Offset, now: TimestampMs) -> Result<Standing, LogError> {
+    pub fn log_to_clean(&mut self, high_watermark: Offset, now: TimestampMs) -> Result<LogToClean, LogError> {
         self.check_online()?;
         let cleaned_to = self.log_dir.cleaned_to(&self.partition);
-        let sealed = self.sealed(cleaned_to.unwrap_or(0))?;
-        Ok(Standing::of(&Facts {
+        let sealed = self.inactive_segments(cleaned_to.unwrap_or(0))?;
+        Ok(LogToClean::of(&CleanableInputs {
             sealed: &sealed,
             active_offset: self.active().base_offset,
             log_end_offset: self.log_end_offset,
@@ -64,7 +64,7 @@ impl Log {
 
     /// Describes the inactive segments. Timestamps cost I/O, so they are read only for dirty segments and
     /// only if a compaction lag is configured.
-    fn sealed(&mut self, first_dirty: Offset) -> Result<Vec<Sealed>, LogError> {
+    fn inactive_segments(&mut self, first_dirty: Offset) -> Result<Vec<InactiveSegment>, LogError> {
         let interval_bytes = self.config.index_interval_bytes;
         let (has_min, has_max) =
             (self.config.min_compaction_lag_ms > 0, self.config.max_compaction_lag_ms < i64::MAX);
@@ -72,8 +72,8 @@ impl Log {
         for index in 0..self.segments.len() - 1 {
             let end_offset = self.segment_end(index);
             let is_dirty = end_offset > first_dirty;
-            let (place, segment) = self.segment(index);
-            let mut facts = Sealed {
+            let (dir, segment) = self.segment(index);
+            let mut inputs = InactiveSegment {
                 base_offset: segment.base_offset,
                 end_offset,
                 bytes: segment.size_bytes,
@@ -81,16 +81,16 @@ impl Log {
                 newest_ms: segment.modified_ms,
             };
             if is_dirty && has_max {
-                let first = segment.read_first_timestamp(place);
-                facts.first_timestamp = self.noted(first)?.unwrap_or(-1);
+                let first = segment.read_first_timestamp(dir);
+                inputs.first_timestamp = self.report_disk_error(first)?.unwrap_or(-1);
             }
-            let (place, segment) = self.segment(index);
+            let (dir, segment) = self.segment(index);
             if is_dirty && has_min {
-                let newest = segment.max_timestamp(place, interval_bytes);
-                let newest = self.judged(newest)?.0;
-                facts.newest_ms = if newest >= 0 { newest } else { facts.newest_ms };
+                let newest = segment.max_timestamp(dir, interval_bytes);
+                let newest = self.report_read_error(newest)?.0;
+                inputs.newest_ms = if newest >= 0 { newest } else { inputs.newest_ms };
             }
-            sealed.push(facts);
+            sealed.push(inputs);
         }
         Ok(sealed)
     }
@@ -101,20 +101,20 @@ impl Log {
         high_watermark: Offset,
         now: TimestampMs,
     ) -> Result<Option<CleanPlan>, LogError> {
-        let standing = self.standing(high_watermark, now)?;
-        if standing.dirty_bytes == 0 {
+        let cleanable = self.log_to_clean(high_watermark, now)?;
+        if cleanable.dirty_bytes == 0 {
             return Ok(None);
         }
         let mut sources = Vec::new();
         let mut aborted = Vec::new();
         for index in 0..self.segments.len() - 1 {
             let end_offset = self.segment_end(index);
-            if end_offset > standing.end_offset {
+            if end_offset > cleanable.end_offset {
                 break;
             }
-            let (place, segment) = self.segment(index);
-            sources.push(Source {
-                path: place.file(segment.base_offset, names::LOG),
+            let (dir, segment) = self.segment(index);
+            sources.push(SourceSegment {
+                path: dir.file(segment.base_offset, names::LOG),
                 base_offset: segment.base_offset,
                 end_offset,
                 size_bytes: segment.size_bytes,
@@ -122,15 +122,15 @@ impl Log {
                 modified_ms: segment.modified_ms,
             });
             if segment.aborted.exists() {
-                let entries = segment.with_aborted(place, EntryFile::all);
-                aborted.extend(self.noted(entries)?);
+                let entries = segment.with_aborted(dir, IndexFile::all);
+                aborted.extend(self.report_disk_error(entries)?);
             }
         }
         Ok(Some(CleanPlan {
             disk: Arc::clone(self.log_dir.disk()),
             dir: self.dir.clone(),
             config: Arc::clone(&self.config),
-            standing,
+            cleanable,
             sources,
             producers: self.producers.last_batches().collect(),
             aborted,
@@ -143,26 +143,26 @@ impl Log {
     pub(crate) fn replace_segments(
         &mut self,
         plan: &CleanPlan,
-        group: &[Source],
+        group: &[SourceSegment],
         cleaned: Segment,
         now: TimestampMs,
     ) -> Result<(), CleanError> {
         self.check_online()?;
         let base_offset = cleaned.base_offset;
         let at = self.segments.iter().position(|segment| segment.base_offset == base_offset);
-        let is_there = |&(segment, source): &(&Segment, &Source)| {
+        let is_unchanged = |&(segment, source): &(&Segment, &SourceSegment)| {
             segment.base_offset == source.base_offset && segment.size_bytes == source.size_bytes
         };
         let at = at.filter(|&at| {
-            let behind = &self.segments[at..self.segments.len() - 1];
-            behind.len() >= group.len() && behind.iter().zip(group).all(|pair| is_there(&pair))
+            let following = &self.segments[at..self.segments.len() - 1];
+            following.len() >= group.len() && following.iter().zip(group).all(|pair| is_unchanged(&pair))
         });
         let Some(at) = at.filter(|_| plan.truncations == self.truncations) else {
             return Err(CleanError::Changed);
         };
         let exists: Vec<&str> = cleaned.suffixes().collect();
         for suffix in names::SEGMENT_SUFFIXES.into_iter().filter(|suffix| exists.contains(suffix)) {
-            self.change_ending(base_offset, suffix, names::CLEANED, names::SWAP)?;
+            self.change_suffix(base_offset, suffix, names::CLEANED, names::SWAP)?;
         }
         let replaced: Vec<Segment> = self.segments.splice(at..at + group.len(), [cleaned]).collect();
         self.forget_hints();
@@ -186,22 +186,22 @@ impl Log {
             self.delete_segment_later(segment, now)?;
         }
         for suffix in names::SEGMENT_SUFFIXES.into_iter().filter(|suffix| exists.contains(suffix)) {
-            self.change_ending(base_offset, suffix, names::SWAP, "")?;
+            self.change_suffix(base_offset, suffix, names::SWAP, "")?;
         }
         Ok(())
     }
 
-    fn change_ending(
+    fn change_suffix(
         &self,
         base_offset: Offset,
         suffix: &str,
         from: &'static str,
         to: &'static str,
     ) -> Result<(), DiskError> {
-        let place = self.place();
-        let path = Place { ending: from, ..place }.file(base_offset, suffix);
-        let renamed = Place { ending: to, ..place }.file(base_offset, suffix);
-        place.disk.rename(&path, &renamed).during("rename", &path)
+        let dir = self.segment_dir();
+        let path = SegmentDir { extra_suffix: from, ..dir }.file(base_offset, suffix);
+        let renamed = SegmentDir { extra_suffix: to, ..dir }.file(base_offset, suffix);
+        dir.disk.rename(&path, &renamed).during("rename", &path)
     }
 
     /// Writes `offset` to the cleaner checkpoint at the end of a pass.
@@ -216,7 +216,7 @@ impl Log {
 
     /// Separates real failures from races: a concurrent truncation looks like corruption, and a concurrent
     /// deletion like a missing file. Running out of space for a copy does not mark the log directory full.
-    pub(crate) fn judge_clean_error(&self, plan: &CleanPlan, error: CleanError) -> CleanError {
+    pub(crate) fn classify_clean_error(&self, plan: &CleanPlan, error: CleanError) -> CleanError {
         match error {
             CleanError::Corrupt { .. } if plan.truncations != self.truncations => CleanError::Changed,
             CleanError::Disk(error) if error.source.kind() == io::ErrorKind::NotFound => CleanError::Changed,
@@ -235,17 +235,19 @@ impl Log {
     pub(super) fn finish_swaps(&self) -> Result<Vec<DirEntry>, OpenError> {
         let disk = &**self.log_dir.disk();
         let entries = disk.list(&self.dir).during("list", &self.dir)?;
-        let is_cut_short =
-            |name: &str| [names::CLEANED, names::SWAP].iter().any(|ending| name.ends_with(ending));
-        if !entries.iter().any(|entry| is_cut_short(&entry.name)) {
+        let is_cleaner_output = |name: &str| {
+            [names::CLEANED, names::SWAP].iter().any(|extra_suffix| name.ends_with(extra_suffix))
+        };
+        if !entries.iter().any(|entry| is_cleaner_output(&entry.name)) {
             return Ok(entries);
         }
         let names: Vec<String> = entries.into_iter().map(|entry| entry.name).collect();
-        let with_ending = |ending: &'static str| names.iter().filter(move |name| name.ends_with(ending));
-        for name in with_ending(names::CLEANED) {
+        let with_suffix =
+            |extra_suffix: &'static str| names.iter().filter(move |name| name.ends_with(extra_suffix));
+        for name in with_suffix(names::CLEANED) {
             remove(disk, &self.dir.join(name))?;
         }
-        for name in with_ending(names::SWAP) {
+        for name in with_suffix(names::SWAP) {
             let whole =
                 name.strip_suffix(names::SWAP).and_then(|name| names::segment_offset(name, names::LOG));
             if let Some(base_offset) = whole {
@@ -264,7 +266,7 @@ impl Log {
     /// Removes the segments that the `.swap` segment at `base_offset` replaces, then renames it. The `.log`
     /// file is handled last in both steps, so the procedure can be repeated after another crash.
     fn finish_swap(&self, base_offset: Offset, names: &[String]) -> Result<(), OpenError> {
-        let swap = Place { ending: names::SWAP, ..self.place() };
+        let swap = SegmentDir { extra_suffix: names::SWAP, ..self.segment_dir() };
         let end_offset = self.end_of_swap(swap, base_offset)?;
         tracing::info!(dir = %self.dir.display(), base_offset, end_offset, "a compacted segment takes its place");
         let mut replaced: Vec<Offset> = names
@@ -275,20 +277,20 @@ impl Log {
         replaced.sort_unstable();
         for offset in replaced.into_iter().rev() {
             for suffix in names::SEGMENT_SUFFIXES {
-                remove(swap.disk, &self.place().file(offset, suffix))?;
+                remove(swap.disk, &self.segment_dir().file(offset, suffix))?;
             }
         }
         for suffix in names::SEGMENT_SUFFIXES {
             let path = swap.file(base_offset, suffix);
             if swap.disk.exists(&path) {
-                self.change_ending(base_offset, suffix, names::SWAP, "")?;
+                self.change_suffix(base_offset, suffix, names::SWAP, "")?;
             }
         }
         Ok(())
     }
 
     /// The end offset of a `.swap` segment, which is also the end of the range that it replaces.
-    fn end_of_swap(&self, swap: Place<'_>, base_offset: Offset) -> Result<Offset, OpenError> {
+    fn end_of_swap(&self, swap: SegmentDir<'_>, base_offset: Offset) -> Result<Offset, OpenError> {
         let path = swap.file(base_offset, names::LOG);
         let file = swap.disk.open(&path).during("open", &path)?;
         let size_bytes = file.len().during("look at", &path)?;
@@ -296,11 +298,13 @@ impl Log {
         let mut end_offset = base_offset;
         loop {
             match scan.step().during("read", &path)? {
-                Step::Batch { header, .. } => end_offset = header.next_offset(),
-                Step::End => return Ok(end_offset),
+                ScanStep::Batch { header, .. } => end_offset = header.next_offset(),
+                ScanStep::End => return Ok(end_offset),
                 // The file was synced before its rename, and its sources may be deleted: it cannot be
                 // discarded.
-                Step::Bad { position, reason } => return Err(OpenError::Corrupt { path, position, reason }),
+                ScanStep::Invalid { position, reason } => {
+                    return Err(OpenError::Corrupt { path, position, reason });
+                }
             }
         }
     }

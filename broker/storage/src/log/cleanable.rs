@@ -4,7 +4,7 @@ use ottla_types::{Offset, TimestampMs};
 use std::cmp::Ordering;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Sealed {
+pub(crate) struct InactiveSegment {
     pub(crate) base_offset: Offset,
     /// The base offset of the next segment.
     pub(crate) end_offset: Offset,
@@ -15,11 +15,11 @@ pub(crate) struct Sealed {
     pub(crate) newest_ms: TimestampMs,
 }
 
-/// The inputs from which [`Standing`] is computed.
+/// The inputs from which [`LogToClean`] is computed.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Facts<'a> {
+pub(crate) struct CleanableInputs<'a> {
     /// All segments except the active one, in offset order.
-    pub(crate) sealed: &'a [Sealed],
+    pub(crate) sealed: &'a [InactiveSegment],
     /// The base offset of the active segment.
     pub(crate) active_offset: Offset,
     pub(crate) log_end_offset: Offset,
@@ -34,7 +34,7 @@ pub(crate) struct Facts<'a> {
 
 /// The cleanable range of a log and how dirty it is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Standing {
+pub struct LogToClean {
     /// Records at or above this offset have never been cleaned.
     pub first_dirty_offset: Offset,
     /// The first uncleanable offset, which is a segment boundary.
@@ -47,22 +47,23 @@ pub struct Standing {
     pub overdue_ms: i64,
 }
 
-impl Standing {
-    pub(crate) fn of(facts: &Facts<'_>) -> Self {
-        let first_dirty_offset = first_dirty(facts);
-        let end_offset = end(facts, first_dirty_offset);
-        let below = |segment: &&Sealed| segment.end_offset <= end_offset;
+impl LogToClean {
+    pub(crate) fn of(inputs: &CleanableInputs<'_>) -> Self {
+        let first_dirty_offset = first_dirty(inputs);
+        let end_offset = end(inputs, first_dirty_offset);
+        let below = |segment: &&InactiveSegment| segment.end_offset <= end_offset;
         let bytes = |clean: bool| {
-            let wanted =
-                |segment: &&Sealed| (segment.end_offset <= first_dirty_offset.min(end_offset)) == clean;
-            facts.sealed.iter().filter(below).filter(wanted).map(|segment| segment.bytes).sum()
+            let wanted = |segment: &&InactiveSegment| {
+                (segment.end_offset <= first_dirty_offset.min(end_offset)) == clean
+            };
+            inputs.sealed.iter().filter(below).filter(wanted).map(|segment| segment.bytes).sum()
         };
         Self {
             first_dirty_offset,
             end_offset,
             clean_bytes: bytes(true),
             dirty_bytes: bytes(false),
-            overdue_ms: overdue(facts, first_dirty_offset),
+            overdue_ms: overdue(inputs, first_dirty_offset),
         }
     }
 
@@ -81,7 +82,7 @@ impl Standing {
     /// Orders logs so that the greater is cleaned first: overdue logs, then dirtier ones.
     #[must_use]
     pub fn urgency(&self, other: &Self) -> Ordering {
-        let overdue = |standing: &Self| standing.overdue_ms > 0 && standing.dirty_bytes > 0;
+        let overdue = |cleanable: &Self| cleanable.overdue_ms > 0 && cleanable.dirty_bytes > 0;
         overdue(self)
             .cmp(&overdue(other))
             .then(self.dirty_ratio().total_cmp(&other.dirty_ratio()))
@@ -90,27 +91,28 @@ impl Standing {
 }
 
 /// The checkpointed offset, or the log start offset if the checkpoint is out of range.
-fn first_dirty(facts: &Facts<'_>) -> Offset {
-    let start = facts.log_start_offset;
-    facts.cleaned_to.filter(|at| (start..=facts.log_end_offset).contains(at)).unwrap_or(start)
+fn first_dirty(inputs: &CleanableInputs<'_>) -> Offset {
+    let start = inputs.log_start_offset;
+    inputs.cleaned_to.filter(|at| (start..=inputs.log_end_offset).contains(at)).unwrap_or(start)
 }
 
-fn end(facts: &Facts<'_>, first_dirty: Offset) -> Offset {
-    let mut end = facts.last_stable_offset.min(facts.active_offset);
-    if facts.min_lag_ms > 0 {
-        let dirty = facts.sealed.iter().filter(|segment| segment.end_offset > first_dirty);
-        let young = |segment: &&Sealed| segment.newest_ms > facts.now.saturating_sub(facts.min_lag_ms);
+fn end(inputs: &CleanableInputs<'_>, first_dirty: Offset) -> Offset {
+    let mut end = inputs.last_stable_offset.min(inputs.active_offset);
+    if inputs.min_lag_ms > 0 {
+        let dirty = inputs.sealed.iter().filter(|segment| segment.end_offset > first_dirty);
+        let young =
+            |segment: &&InactiveSegment| segment.newest_ms > inputs.now.saturating_sub(inputs.min_lag_ms);
         end = dirty.clone().find(young).map_or(end, |segment| end.min(segment.base_offset));
     }
     // Round down to a segment boundary.
-    let whole = facts.sealed.iter().take_while(|segment| segment.end_offset <= end);
-    whole.last().map_or(facts.log_start_offset.min(end), |segment| segment.end_offset)
+    let whole = inputs.sealed.iter().take_while(|segment| segment.end_offset <= end);
+    whole.last().map_or(inputs.log_start_offset.min(end), |segment| segment.end_offset)
 }
 
-fn overdue(facts: &Facts<'_>, first_dirty: Offset) -> i64 {
-    let dirty = facts.sealed.iter().filter(|segment| segment.end_offset > first_dirty);
+fn overdue(inputs: &CleanableInputs<'_>, first_dirty: Offset) -> i64 {
+    let dirty = inputs.sealed.iter().filter(|segment| segment.end_offset > first_dirty);
     let oldest = dirty.map(|segment| segment.first_timestamp).filter(|&timestamp| timestamp > 0).min();
-    let limit = facts.now.saturating_sub(facts.max_lag_ms.max(0));
+    let limit = inputs.now.saturating_sub(inputs.max_lag_ms.max(0));
     oldest.map_or(0, |oldest| limit.saturating_sub(oldest).max(0))
 }
 
@@ -118,10 +120,15 @@ fn overdue(facts: &Facts<'_>, first_dirty: Offset) -> i64 {
 mod tests {
     use super::*;
 
-    const SEALED: [Sealed; 4] = [sealed(0, 400), sealed(100, 300), sealed(200, 200), sealed(300, 100)];
+    const SEALED: [InactiveSegment; 4] = [
+        inactive_segments(0, 400),
+        inactive_segments(100, 300),
+        inactive_segments(200, 200),
+        inactive_segments(300, 100),
+    ];
 
-    const fn sealed(base_offset: Offset, bytes: u64) -> Sealed {
-        Sealed {
+    const fn inactive_segments(base_offset: Offset, bytes: u64) -> InactiveSegment {
+        InactiveSegment {
             base_offset,
             end_offset: base_offset + 100,
             bytes,
@@ -130,8 +137,8 @@ mod tests {
         }
     }
 
-    fn facts() -> Facts<'static> {
-        Facts {
+    fn inputs() -> CleanableInputs<'static> {
+        CleanableInputs {
             sealed: &SEALED,
             active_offset: 400,
             log_end_offset: 500,
@@ -146,50 +153,50 @@ mod tests {
 
     #[test]
     fn a_log_that_was_never_cleaned_is_dirty_up_to_its_active_segment() {
-        let standing = Standing::of(&facts());
-        assert_eq!((standing.first_dirty_offset, standing.end_offset), (0, 400));
-        assert_eq!((standing.clean_bytes, standing.dirty_bytes), (0, 1_000));
-        assert!(standing.is_due(0.99));
+        let cleanable = LogToClean::of(&inputs());
+        assert_eq!((cleanable.first_dirty_offset, cleanable.end_offset), (0, 400));
+        assert_eq!((cleanable.clean_bytes, cleanable.dirty_bytes), (0, 1_000));
+        assert!(cleanable.is_due(0.99));
     }
 
     #[test]
     fn what_was_cleaned_counts_against_what_was_not() {
-        let standing = Standing::of(&Facts { cleaned_to: Some(200), ..facts() });
-        assert_eq!((standing.clean_bytes, standing.dirty_bytes), (700, 300));
-        assert!(standing.is_due(0.29) && !standing.is_due(0.3));
-        let done = Standing::of(&Facts { cleaned_to: Some(400), ..facts() });
+        let cleanable = LogToClean::of(&CleanableInputs { cleaned_to: Some(200), ..inputs() });
+        assert_eq!((cleanable.clean_bytes, cleanable.dirty_bytes), (700, 300));
+        assert!(cleanable.is_due(0.29) && !cleanable.is_due(0.3));
+        let done = LogToClean::of(&CleanableInputs { cleaned_to: Some(400), ..inputs() });
         assert!(!done.is_due(0.0));
     }
 
     #[test]
     fn only_whole_segments_of_committed_records_are_cleaned() {
-        let standing = Standing::of(&Facts { last_stable_offset: 250, ..facts() });
-        assert_eq!((standing.end_offset, standing.dirty_bytes), (200, 700));
-        let nothing = Standing::of(&Facts { last_stable_offset: 50, ..facts() });
+        let cleanable = LogToClean::of(&CleanableInputs { last_stable_offset: 250, ..inputs() });
+        assert_eq!((cleanable.end_offset, cleanable.dirty_bytes), (200, 700));
+        let nothing = LogToClean::of(&CleanableInputs { last_stable_offset: 50, ..inputs() });
         assert_eq!(nothing.dirty_bytes, 0);
         assert!(!nothing.is_due(0.0));
     }
 
     #[test]
     fn young_records_stay_as_they_are() {
-        let standing = Standing::of(&Facts { min_lag_ms: 2_500, ..facts() });
-        assert_eq!(standing.end_offset, 200, "newer than 2500 at 5000: those of the segment at 200");
+        let cleanable = LogToClean::of(&CleanableInputs { min_lag_ms: 2_500, ..inputs() });
+        assert_eq!(cleanable.end_offset, 200, "newer than 2500 at 5000: those of the segment at 200");
     }
 
     #[test]
     fn a_record_that_waits_for_too_long_makes_it_urgent() {
-        let mostly_clean = Facts { cleaned_to: Some(300), max_lag_ms: 1_000, ..facts() };
-        let standing = Standing::of(&mostly_clean);
-        assert_eq!(standing.overdue_ms, 5_000 - 1_000 - 3_001);
-        assert!(standing.is_due(0.9));
-        assert!(!Standing::of(&Facts { max_lag_ms: 3_000, ..mostly_clean }).is_due(0.9));
+        let mostly_clean = CleanableInputs { cleaned_to: Some(300), max_lag_ms: 1_000, ..inputs() };
+        let cleanable = LogToClean::of(&mostly_clean);
+        assert_eq!(cleanable.overdue_ms, 5_000 - 1_000 - 3_001);
+        assert!(cleanable.is_due(0.9));
+        assert!(!LogToClean::of(&CleanableInputs { max_lag_ms: 3_000, ..mostly_clean }).is_due(0.9));
     }
 
     #[test]
     fn a_checkpoint_from_outside_of_the_log_is_not_believed() {
         for cleaned_to in [5, 501] {
-            let facts = Facts { log_start_offset: 10, cleaned_to: Some(cleaned_to), ..facts() };
-            assert_eq!(Standing::of(&facts).first_dirty_offset, 10);
+            let inputs = CleanableInputs { log_start_offset: 10, cleaned_to: Some(cleaned_to), ..inputs() };
+            assert_eq!(LogToClean::of(&inputs).first_dirty_offset, 10);
         }
     }
 }

@@ -72,7 +72,7 @@ pub fn sync_through(log: &Mutex<Log>, upto: Offset) -> Result<Offset, LogError> 
         }
         log.check_online()?;
         let plan = log.plan(false);
-        log.noted(plan)?
+        log.report_disk_error(plan)?
     };
     let synced = plan.sync();
     let mut log = log.lock();
@@ -91,7 +91,7 @@ pub fn sync_through(log: &Mutex<Log>, upto: Offset) -> Result<Offset, LogError> 
 impl Log {
     /// True if at least `flush.messages` records are unflushed.
     #[must_use]
-    pub fn is_flush_full(&self) -> bool {
+    pub fn reached_flush_messages(&self) -> bool {
         let waiting = (self.log_end_offset - self.flushed_offset).unsigned_abs();
         waiting > 0 && waiting >= self.config.flush_messages
     }
@@ -100,7 +100,7 @@ impl Log {
     #[must_use]
     pub fn is_flush_due(&self, now: TimestampMs) -> bool {
         let is_old = |since: TimestampMs| (now - since).unsigned_abs() >= self.config.flush_ms;
-        self.is_flush_full()
+        self.reached_flush_messages()
             || (self.log_end_offset > self.flushed_offset && self.unflushed_since.is_some_and(is_old))
     }
 
@@ -116,7 +116,7 @@ impl Log {
         }
         self.check_online()?;
         let plan = self.plan(false);
-        Ok(Some(self.noted(plan)?))
+        Ok(Some(self.report_disk_error(plan)?))
     }
 
     /// Plans a sync that includes indexes and leader epochs, so that the recovery point can advance to the
@@ -127,7 +127,7 @@ impl Log {
         }
         self.check_online()?;
         let plan = self.checkpoint();
-        Ok(Some(self.noted(plan)?))
+        Ok(Some(self.report_disk_error(plan)?))
     }
 
     /// An upper bound of the bytes above the recovery point, which recovery would verify after a power loss.
@@ -143,8 +143,8 @@ impl Log {
     }
 
     fn checkpoint(&mut self) -> Result<FlushPlan, DiskError> {
-        let (place, active) = self.active_mut();
-        active.flush_indexes(place)?;
+        let (dir, active) = self.active_mut();
+        active.flush_indexes(dir)?;
         if self.epochs_dirty {
             self.save_epochs()?;
         }
@@ -161,11 +161,11 @@ impl Log {
         let mut files = Vec::new();
         let from = if is_checkpoint { self.recovery_point } else { self.flushed_offset };
         for index in self.segment_index(from).unwrap_or(0)..self.segments.len() {
-            let (place, segment) = self.segment(index);
+            let (dir, segment) = self.segment(index);
             let base_offset = segment.base_offset;
-            files.push((place.file(base_offset, names::LOG), segment.file(place)?));
+            files.push((dir.file(base_offset, names::LOG), segment.file(dir)?));
             if is_checkpoint {
-                files.extend(segment.dirty_indexes(place)?);
+                files.extend(segment.dirty_indexes(dir)?);
             }
         }
         let mut dirs = Vec::new();
@@ -227,7 +227,7 @@ impl Log {
     pub fn sync(&mut self) -> Result<(), LogError> {
         self.check_online()?;
         let plan = self.plan(false);
-        let plan = self.noted(plan)?;
+        let plan = self.report_disk_error(plan)?;
         match plan.sync() {
             Ok(()) => {
                 self.flushed(&plan);

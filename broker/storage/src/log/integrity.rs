@@ -10,9 +10,9 @@ use ottla_types::Offset;
 
 impl Log {
     /// The offset that the log is known to have reached. Called before recovery changes any file.
-    pub(super) fn expected_end(&self, known: Recovery) -> Offset {
-        let durable = known.recovery_point.max(known.min_end_offset);
-        if !known.trust_written || !(known.clean || self.active().size_bytes == 0) {
+    pub(super) fn expected_end(&self, recovery: Recovery) -> Offset {
+        let durable = recovery.recovery_point.max(recovery.min_end_offset);
+        if !recovery.trust_written || !(recovery.clean || self.active().size_bytes == 0) {
             return durable;
         }
         // The leader epoch file is written with the first record.
@@ -29,15 +29,15 @@ impl Log {
     }
 
     /// Fails if a closed segment is empty although its index has entries.
-    pub(super) fn check_closed_segments(&self, known: Recovery) -> Result<(), OpenError> {
+    pub(super) fn check_closed_segments(&self, recovery: Recovery) -> Result<(), OpenError> {
         for (segment, next) in self.segments.iter().zip(&self.segments[1..]) {
-            let was_stored = known.trust_written || next.base_offset <= known.recovery_point;
+            let was_stored = recovery.trust_written || next.base_offset <= recovery.recovery_point;
             if was_stored
                 && segment.size_bytes == 0
                 && segment.times.len_bytes() > 0
                 && next.base_offset > self.log_start_offset
             {
-                let path = self.place().file(segment.base_offset, names::LOG);
+                let path = self.segment_dir().file(segment.base_offset, names::LOG);
                 let reason = "the segment is empty although its index has entries".to_owned();
                 return Err(OpenError::Corrupt { path, position: 0, reason });
             }

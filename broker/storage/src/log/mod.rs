@@ -22,9 +22,9 @@ mod retention;
 mod timestamps;
 mod truncate;
 
-pub use append::Appended;
-pub(crate) use clean::{CleanPlan, Source};
-pub use cleanable::Standing;
+pub use append::AppendInfo;
+pub(crate) use clean::{CleanPlan, SourceSegment};
+pub use cleanable::LogToClean;
 pub use flush::{FlushPlan, sync_through};
 pub(crate) use group_sync::for_each_in_parallel;
 pub use group_sync::sync_together;
@@ -40,11 +40,11 @@ use crate::epoch_cache::LeaderEpochCache;
 use crate::error::{DiskError, IoContext, LogError};
 use crate::log_dir::LogDir;
 use crate::names;
-use crate::producer_state::{ProducerStates, RefusedBatches};
-use crate::segment::{Place, Segment};
+use crate::producer_state::{ProducerStates, RejectedBatches};
+use crate::segment::{Segment, SegmentDir};
 use ottla_types::{LeaderEpoch, Offset, TimestampMs, TopicPartition};
 use parking_lot::Mutex;
-use read::Hints;
+use read::PositionCache;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
@@ -70,17 +70,17 @@ pub struct Log {
     epochs_dirty: bool,
     epochs_unsynced: bool,
     producers: ProducerStates,
-    refused: RefusedBatches,
+    rejected: RejectedBatches,
     snapshots: producers::Snapshots,
-    hints: Hints,
+    hints: PositionCache,
     deleted_files: Vec<(PathBuf, TimestampMs)>,
     uses_reserve: bool,
     corrupt: OnceLock<String>,
 }
 
 impl Log {
-    fn place(&self) -> Place<'_> {
-        Place { disk: &**self.log_dir.disk(), dir: &self.dir, ending: "" }
+    fn segment_dir(&self) -> SegmentDir<'_> {
+        SegmentDir { disk: &**self.log_dir.disk(), path: &self.dir, extra_suffix: "" }
     }
 
     #[must_use]
@@ -154,7 +154,7 @@ impl Log {
 
     pub(crate) fn rename_to(&mut self, dir: PathBuf) -> Result<(), DiskError> {
         let renamed = self.log_dir.disk().rename(&self.dir, &dir).during("rename", &self.dir);
-        self.noted(renamed)?;
+        self.report_disk_error(renamed)?;
         self.dir = dir;
         self.dir_changes += 1;
         Ok(())
@@ -216,7 +216,7 @@ impl Log {
     }
 
     /// Passes `result` through, first applying an error to the state of the log or its log directory.
-    fn noted<T>(&self, result: Result<T, DiskError>) -> Result<T, DiskError> {
+    fn report_disk_error<T>(&self, result: Result<T, DiskError>) -> Result<T, DiskError> {
         if let Err(error) = &result {
             self.handle_disk_error(error);
         }
@@ -227,7 +227,7 @@ impl Log {
         if self.log_dir.is_confined_to(&self.dir, error) {
             self.corrupt.get_or_init(|| error.to_string());
         } else {
-            self.log_dir.note(error);
+            self.log_dir.handle_error(error);
         }
     }
 
@@ -236,12 +236,12 @@ impl Log {
     }
 
     /// Borrows a segment together with the directory that its methods need.
-    fn segment(&mut self, index: usize) -> (Place<'_>, &mut Segment) {
-        let place = Place { disk: &**self.log_dir.disk(), dir: &self.dir, ending: "" };
-        (place, &mut self.segments[index])
+    fn segment(&mut self, index: usize) -> (SegmentDir<'_>, &mut Segment) {
+        let dir = SegmentDir { disk: &**self.log_dir.disk(), path: &self.dir, extra_suffix: "" };
+        (dir, &mut self.segments[index])
     }
 
-    fn active_mut(&mut self) -> (Place<'_>, &mut Segment) {
+    fn active_mut(&mut self) -> (SegmentDir<'_>, &mut Segment) {
         let last = self.segments.len() - 1;
         self.segment(last)
     }
@@ -254,7 +254,7 @@ impl Log {
         let path = self.dir.join(names::LEADER_EPOCH_CHECKPOINT);
         let text = format_epochs(self.epochs.entries());
         let written = replace_file(&**self.log_dir.disk(), &path, text.as_bytes(), Durability::Cached);
-        self.noted(written)?;
+        self.report_disk_error(written)?;
         self.epochs_dirty = false;
         self.epochs_unsynced = true;
         self.dir_changes += 1;
@@ -262,15 +262,15 @@ impl Log {
     }
 
     /// Writes buffered index entries, then releases handles and buffers unused since the previous call.
-    pub fn cool(&mut self) -> Result<(), LogError> {
+    pub fn release_idle(&mut self) -> Result<(), LogError> {
         if self.offline_reason().is_some() {
             return Ok(());
         }
-        let (place, active) = self.active_mut();
-        let flushed = active.flush_indexes(place);
-        self.noted(flushed)?;
+        let (dir, active) = self.active_mut();
+        let flushed = active.flush_indexes(dir);
+        self.report_disk_error(flushed)?;
         for segment in &mut self.segments {
-            segment.cool();
+            segment.release_idle();
         }
         Ok(())
     }

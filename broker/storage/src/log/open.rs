@@ -2,7 +2,7 @@
 
 use super::Log;
 use super::producers::Snapshots;
-use super::read::Hints;
+use super::read::PositionCache;
 use crate::checkpoint::{format_partition_metadata, parse_epochs, parse_partition_metadata, read_text};
 use crate::config::LogConfig;
 use crate::disk::{DirEntry, Disk, write_all_at};
@@ -10,9 +10,9 @@ use crate::epoch_cache::LeaderEpochCache;
 use crate::error::{DiskError, IoContext, LogError, OpenError, ReadError};
 use crate::log_dir::LogDir;
 use crate::names;
-use crate::producer_state::{ProducerStates, RefusedBatches};
+use crate::producer_state::{ProducerStates, RejectedBatches};
 use crate::segment::Segment;
-use crate::segment::index_file::EntryFile;
+use crate::segment::index_file::IndexFile;
 use ottla_types::{Offset, TimestampMs, TopicId, TopicPartition};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -65,7 +65,7 @@ impl Log {
     }
 
     /// Opens the log of `partition` in a log directory shared with other logs.
-    pub fn open_beside(
+    pub fn open_partition(
         log_dir: &Arc<LogDir>,
         partition: TopicPartition,
         config: Arc<LogConfig>,
@@ -93,7 +93,7 @@ impl Log {
                 return Err(OpenError::Corrupt { path: log.dir, position: 0, reason });
             }
             log.check_end(recovery.log_start_offset, recovery.min_end_offset)?;
-            let segment = Segment::create(log.place(), recovery.log_start_offset, now)?;
+            let segment = Segment::create(log.segment_dir(), recovery.log_start_offset, now)?;
             log.segments.push(segment);
         }
         for segment in &mut log.segments {
@@ -145,7 +145,7 @@ impl Log {
         let file = disk.create(&path).during("create", &path)?;
         write_all_at(&*file, format_partition_metadata(topic_id).as_bytes(), 0).during("write", &path)?;
         let mut log = Self::empty(log_dir, dir, partition, config);
-        let mut segment = Segment::create(log.place(), 0, now)?;
+        let mut segment = Segment::create(log.segment_dir(), 0, now)?;
         segment.release();
         log.segments.push(segment);
         Ok(log)
@@ -172,9 +172,9 @@ impl Log {
             epochs_dirty: false,
             epochs_unsynced: true,
             producers: ProducerStates::default(),
-            refused: RefusedBatches::default(),
+            rejected: RejectedBatches::default(),
             snapshots: Snapshots::default(),
-            hints: Hints::default(),
+            hints: PositionCache::default(),
             deleted_files: Vec::new(),
             uses_reserve: false,
             corrupt: OnceLock::new(),
@@ -206,14 +206,14 @@ impl Log {
         for segment in &mut self.segments {
             segment.unindexed = segment.size_bytes > 0;
             if let Some(&len) = indexes.get(&(segment.base_offset, 0)) {
-                segment.offsets = EntryFile::existing(len);
+                segment.offsets = IndexFile::existing(len);
                 segment.unindexed = false;
             }
             if let Some(&len) = indexes.get(&(segment.base_offset, 1)) {
-                segment.times = EntryFile::existing(len);
+                segment.times = IndexFile::existing(len);
             }
             if let Some(&len) = indexes.get(&(segment.base_offset, 2)) {
-                segment.aborted = EntryFile::existing(len);
+                segment.aborted = IndexFile::existing(len);
             }
         }
         Ok(())
@@ -253,9 +253,9 @@ impl Log {
     /// Like [`Self::close`], for a log behind a shared handle. All later operations fail.
     pub(crate) fn close_in_place(&mut self) -> Result<(), LogError> {
         self.check_online()?;
-        let (place, active) = self.active_mut();
-        let sealed = active.seal(place);
-        self.noted(sealed)?;
+        let (dir, active) = self.active_mut();
+        let sealed = active.seal(dir);
+        self.report_disk_error(sealed)?;
         if self.epochs_dirty && self.log_end_offset > 0 {
             self.save_epochs()?;
         }

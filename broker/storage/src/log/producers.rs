@@ -5,12 +5,12 @@ use super::Log;
 use crate::disk::write_all_at;
 use crate::error::{DiskError, IoContext, LogError, ReadError};
 use crate::names;
-use crate::producer_state::{ProducerStateError, ProducerStates, ProducerView, Verdict};
+use crate::producer_state::{ActiveProducer, ProducerStateError, ProducerStates, SequenceCheck};
 use crate::segment::index::AbortedEntry;
-use crate::segment::index_file::EntryFile;
+use crate::segment::index_file::IndexFile;
 use crate::segment::lookup::next_batch;
 use crate::segment::scan::BatchScan;
-use crate::segment::{Found, Place};
+use crate::segment::{BatchPosition, SegmentDir};
 use ottla_records::control::{ControlRecord, Marker, parse};
 use ottla_records::{BatchHeader, BatchSummary, RecordBatch};
 use ottla_types::{Offset, ProducerId, TimestampMs};
@@ -46,12 +46,12 @@ pub(crate) fn marker_of(batch: &RecordBatch) -> Option<(Marker, i32)> {
 
 impl Log {
     /// Validates a batch's producer epoch and sequence without appending it.
-    pub fn check_producer(&self, batch: &BatchSummary) -> Result<Verdict, ProducerStateError> {
-        self.producers.check(batch)
+    pub fn check_producer(&self, batch: &BatchSummary) -> Result<SequenceCheck, ProducerStateError> {
+        self.producers.validate(batch)
     }
 
     /// The active producers, for `DescribeProducers`.
-    pub fn producers(&self) -> impl Iterator<Item = ProducerView> + '_ {
+    pub fn producers(&self) -> impl Iterator<Item = ActiveProducer> + '_ {
         self.producers.views()
     }
 
@@ -91,9 +91,9 @@ impl Log {
             if !self.segments[index].aborted.exists() {
                 continue;
             }
-            let (place, segment) = self.segment(index);
-            let entries = segment.with_aborted(place, EntryFile::all);
-            let entries = self.noted(entries)?;
+            let (dir, segment) = self.segment(index);
+            let entries = segment.with_aborted(dir, IndexFile::all);
+            let entries = self.report_disk_error(entries)?;
             for entry in &entries {
                 if entry.last_offset >= start && entry.first_offset < end {
                     let AbortedEntry { producer_id, first_offset, .. } = *entry;
@@ -132,22 +132,22 @@ impl Log {
             last_stable_offset: self.producers.first_open_offset().unwrap_or(ended.last_offset + 1),
         };
         let Some(index) = self.segment_index(ended.last_offset) else { return };
-        let (place, segment) = self.segment(index);
-        let written = segment.with_aborted(place, |aborted, at| {
+        let (dir, segment) = self.segment(index);
+        let written = segment.with_aborted(dir, |aborted, at| {
             // A replay during recovery may find the entry already indexed.
             if aborted.last(at)?.is_none_or(|last| last.last_offset < entry.last_offset) {
                 aborted.push(entry);
             }
             aborted.flush(at)
         });
-        let _ = self.noted(written);
+        let _ = self.report_disk_error(written);
     }
 
     pub(super) fn count_for_snapshot(&mut self, batches: usize) {
         self.snapshots.batches_since += batches;
         if self.snapshots.batches_since >= SNAPSHOT_BATCHES.max(self.producers.len()) {
             let written = self.take_snapshot();
-            let _ = self.noted(written);
+            let _ = self.report_disk_error(written);
         }
     }
 
@@ -158,9 +158,9 @@ impl Log {
         if self.snapshots.offsets.last() == Some(&offset) {
             return Ok(());
         }
-        let place = self.place();
-        let path = place.file(offset, names::SNAPSHOT);
-        let file = place.disk.create(&path).during("create", &path)?;
+        let dir = self.segment_dir();
+        let path = dir.file(offset, names::SNAPSHOT);
+        let file = dir.disk.create(&path).during("create", &path)?;
         write_all_at(&*file, &self.producers.encode(), 0).during("write", &path)?;
         self.snapshots.offsets.push(offset);
         self.remove_old_snapshots();
@@ -176,7 +176,7 @@ impl Log {
             if index >= keep_from || starts_segment {
                 kept.push(offset);
             } else {
-                remove_snapshot(self.place(), offset);
+                remove_snapshot(self.segment_dir(), offset);
             }
         }
         self.snapshots.offsets = kept;
@@ -185,7 +185,7 @@ impl Log {
     pub(super) fn retain_snapshots(&mut self, keep: impl Fn(Offset) -> bool) {
         let offsets = std::mem::take(&mut self.snapshots.offsets);
         for &offset in offsets.iter().filter(|&&offset| !keep(offset)) {
-            remove_snapshot(self.place(), offset);
+            remove_snapshot(self.segment_dir(), offset);
         }
         self.snapshots.offsets = offsets.into_iter().filter(|&offset| keep(offset)).collect();
     }
@@ -201,11 +201,11 @@ impl Log {
             .find_map(|(offset, states)| Some((offset, states?)));
         let (start, states) = newest.unwrap_or((self.log_start_offset, ProducerStates::default()));
         self.producers = states;
-        self.scan_batches(start.max(self.log_start_offset))
+        self.replay_batches(start.max(self.log_start_offset))
     }
 
     fn read_snapshot(&self, offset: Offset) -> Option<ProducerStates> {
-        let path = self.place().file(offset, names::SNAPSHOT);
+        let path = self.segment_dir().file(offset, names::SNAPSHOT);
         let bytes = self.log_dir.disk().read_all(&path).ok()?;
         match ProducerStates::decode(&bytes) {
             Ok(states) => Some(states),
@@ -217,38 +217,38 @@ impl Log {
     }
 
     /// Replays the batches from `start` into the producer state and the leader epochs.
-    fn scan_batches(&mut self, start: Offset) -> Result<u64, ReadError> {
+    fn replay_batches(&mut self, start: Offset) -> Result<u64, ReadError> {
         if start >= self.log_end_offset {
             return Ok(0);
         }
         let interval_bytes = self.config.index_interval_bytes;
-        let mut walked = 0;
+        let mut replayed = 0;
         for index in self.segment_index(start).unwrap_or(0)..self.segments.len() {
-            let (place, segment) = self.segment(index);
-            let Some(found) = segment.find(place, start, interval_bytes)? else { continue };
-            let path = place.file(segment.base_offset, names::LOG);
-            let (file, size_bytes) = (segment.file(place)?, segment.size_bytes);
-            walked += size_bytes - found.position;
+            let (dir, segment) = self.segment(index);
+            let Some(found) = segment.find(dir, start, interval_bytes)? else { continue };
+            let path = dir.file(segment.base_offset, names::LOG);
+            let (file, size_bytes) = (segment.file(dir)?, segment.size_bytes);
+            replayed += size_bytes - found.position;
             let mut scan = BatchScan::new(&*file, found.position, size_bytes, segment.base_offset);
-            while let Some(Found { position, header }) = next_batch(&mut scan, &path)? {
+            while let Some(BatchPosition { position, header }) = next_batch(&mut scan, &path)? {
                 self.snapshots.batches_since += 1;
                 self.epochs_dirty |= self.epochs.assign(header.leader_epoch.into(), header.base_offset);
                 if header.has_producer() {
-                    self.apply_found(index, position, &header)?;
+                    self.replay_batch(index, position, &header)?;
                 }
             }
         }
-        Ok(walked)
+        Ok(replayed)
     }
 
-    fn apply_found(&mut self, index: usize, position: u64, header: &BatchHeader) -> Result<(), ReadError> {
+    fn replay_batch(&mut self, index: usize, position: u64, header: &BatchHeader) -> Result<(), ReadError> {
         let summary = BatchSummary::from(header);
         if !header.is_control() {
             self.producers.apply(&summary);
             return Ok(());
         }
-        let (place, segment) = self.segment(index);
-        let batch = segment.read_batch(place, position, header)?;
+        let (dir, segment) = self.segment(index);
+        let batch = segment.read_batch(dir, position, header)?;
         if let Some((marker, coordinator_epoch)) = batch.as_ref().and_then(marker_of) {
             self.apply_marker(&summary, marker, coordinator_epoch);
         }
@@ -259,15 +259,15 @@ impl Log {
     pub(super) fn snapshot_if_behind(&mut self) -> Result<(), LogError> {
         if self.snapshots.batches_since > 0 {
             let written = self.take_snapshot();
-            self.noted(written)?;
+            self.report_disk_error(written)?;
         }
         Ok(())
     }
 }
 
-fn remove_snapshot(place: Place<'_>, offset: Offset) {
-    let path = place.file(offset, names::SNAPSHOT);
-    if let Err(error) = place.disk.remove_file(&path) {
+fn remove_snapshot(dir: SegmentDir<'_>, offset: Offset) {
+    let path = dir.file(offset, names::SNAPSHOT);
+    if let Err(error) = dir.disk.remove_file(&path) {
         tracing::warn!(path = %path.display(), %error, "cannot remove an old producer snapshot");
     }
 }

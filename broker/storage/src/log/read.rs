@@ -4,7 +4,7 @@ use super::Log;
 use crate::disk::{DiskFile, EmptyFile, read_full_at};
 use crate::error::{IoContext, LogError, ReadError};
 use crate::names;
-use crate::segment::Found;
+use crate::segment::BatchPosition;
 use ottla_records::{BatchHeader, HEADER_BYTES};
 use ottla_types::Offset;
 use std::io;
@@ -51,27 +51,27 @@ struct Boundary {
 }
 
 /// Longer slices are assumed to contain records; this is the size of a thousand empty batches.
-const MOST_HEADERS_BYTES: u64 = 61_000;
+const MAX_EMPTY_SLICE_BYTES: u64 = 61_000;
 const HINTS: usize = 6;
 
 /// Recent batch boundaries, at which reads ended and appends began. They let sequential consumers and
 /// caught-up followers fetch without an index lookup. Must be cleared when a segment is truncated or
 /// replaced.
 #[derive(Debug, Default)]
-pub(super) struct Hints {
+pub(super) struct PositionCache {
     appends: [Boundary; HINTS],
     reads: [Boundary; HINTS],
     next_append: u8,
     next_read: u8,
 }
 
-impl Hints {
-    pub(super) fn note_append(&mut self, segment: Offset, offset: Offset, position: u64) {
+impl PositionCache {
+    pub(super) fn record_append(&mut self, segment: Offset, offset: Offset, position: u64) {
         self.appends[usize::from(self.next_append)] = Boundary { segment, offset, position };
         self.next_append = (self.next_append + 1) % HINTS as u8;
     }
 
-    fn note_read(&mut self, segment: Offset, offset: Offset, position: u64) {
+    fn record_read(&mut self, segment: Offset, offset: Offset, position: u64) {
         if self.get(segment, offset).is_none() {
             self.reads[usize::from(self.next_read)] = Boundary { segment, offset, position };
             self.next_read = (self.next_read + 1) % HINTS as u8;
@@ -90,7 +90,7 @@ impl Hints {
 
 impl Log {
     pub(super) fn forget_hints(&mut self) {
-        self.hints = Hints::default();
+        self.hints = PositionCache::default();
     }
 
     /// Returns complete batches from one segment, starting with the one that contains `offset` and limited by
@@ -116,7 +116,7 @@ impl Log {
                 break;
             }
             let slice = self.read_segment(index, offset, (max_bytes, min_one_batch), end_offset);
-            if let Some(slice) = self.judged(slice)? {
+            if let Some(slice) = self.report_read_error(slice)? {
                 return Ok(slice);
             }
             index += 1;
@@ -134,26 +134,26 @@ impl Log {
         end_offset: Offset,
     ) -> Result<LogSlice, ReadError> {
         let mut slice = self.read(offset, max_bytes, min_one_batch, end_offset)?;
-        while self.is_without_records(&slice)? && slice.next_offset < end_offset {
-            let behind = self.read(slice.next_offset, max_bytes, min_one_batch, end_offset)?;
-            if behind.is_empty() {
+        while self.has_only_empty_batches(&slice)? && slice.next_offset < end_offset {
+            let following = self.read(slice.next_offset, max_bytes, min_one_batch, end_offset)?;
+            if following.is_empty() {
                 break;
             }
-            slice = behind;
+            slice = following;
         }
         Ok(slice)
     }
 
-    fn is_without_records(&mut self, slice: &LogSlice) -> Result<bool, ReadError> {
+    fn has_only_empty_batches(&mut self, slice: &LogSlice) -> Result<bool, ReadError> {
         if slice.is_empty()
             || !slice.bytes.is_multiple_of(HEADER_BYTES as u64)
-            || slice.bytes > MOST_HEADERS_BYTES
+            || slice.bytes > MAX_EMPTY_SLICE_BYTES
         {
             return Ok(false);
         }
-        let path = self.place().file(slice.start, names::LOG);
+        let path = self.segment_dir().file(slice.start, names::LOG);
         let bytes = slice.read().during("read", &path);
-        let bytes = self.noted(bytes)?;
+        let bytes = self.report_disk_error(bytes)?;
         let is_empty = |head: &[u8]| BatchHeader::parse(head).is_ok_and(|header| header.record_count == 0);
         Ok(bytes.chunks(HEADER_BYTES).all(is_empty))
     }
@@ -174,8 +174,8 @@ impl Log {
         let mut bytes = end - position;
         if bytes > max_bytes {
             let interval_bytes = self.config.index_interval_bytes;
-            let (place, segment) = self.segment(index);
-            let Some(first) = segment.batch_at(place, position)? else { return Ok(None) };
+            let (dir, segment) = self.segment(index);
+            let Some(first) = segment.batch_at(dir, position)? else { return Ok(None) };
             let first_bytes = first.header.total_bytes() as u64;
             if first_bytes > max_bytes {
                 if !min_one_batch {
@@ -183,20 +183,20 @@ impl Log {
                 }
                 (bytes, next_offset) = (first_bytes, first.header.next_offset());
             } else {
-                let boundary = segment.boundary_before(place, first, position + max_bytes, interval_bytes)?;
+                let boundary = segment.boundary_before(dir, first, position + max_bytes, interval_bytes)?;
                 (bytes, next_offset) = (boundary.0 - position, boundary.1);
             }
         }
-        let (place, segment) = self.segment(index);
+        let (dir, segment) = self.segment(index);
         let base_offset = segment.base_offset;
         if next_offset <= offset {
             // Batches overlap, and a consumer would repeat this fetch forever.
-            let path = place.file(base_offset, names::LOG);
+            let path = dir.file(base_offset, names::LOG);
             let reason = format!("the batch that holds offset {offset} is followed by offset {next_offset}");
             return Err(ReadError::Corrupt { path, position, reason });
         }
-        let file = segment.file(place)?;
-        self.hints.note_read(base_offset, next_offset, position + bytes);
+        let file = segment.file(dir)?;
+        self.hints.record_read(base_offset, next_offset, position + bytes);
         Ok(Some(LogSlice { file, position, bytes, start, next_offset }))
     }
 
@@ -207,9 +207,9 @@ impl Log {
             return Ok((position < self.segments[index].size_bytes).then_some((position, offset)));
         }
         let interval_bytes = self.config.index_interval_bytes;
-        let (place, segment) = self.segment(index);
-        let found = segment.find(place, offset, interval_bytes)?;
-        Ok(found.map(|Found { position, header }| (position, header.base_offset)))
+        let (dir, segment) = self.segment(index);
+        let found = segment.find(dir, offset, interval_bytes)?;
+        Ok(found.map(|BatchPosition { position, header }| (position, header.base_offset)))
     }
 
     /// The position at which the batches below `end_offset` end, and the offset that follows them.
@@ -223,9 +223,9 @@ impl Log {
             return Ok((position, end_offset));
         }
         let interval_bytes = self.config.index_interval_bytes;
-        let (place, segment) = self.segment(index);
-        Ok(match segment.find(place, end_offset, interval_bytes)? {
-            Some(Found { position, header }) => (position, header.base_offset.min(end_offset)),
+        let (dir, segment) = self.segment(index);
+        Ok(match segment.find(dir, end_offset, interval_bytes)? {
+            Some(BatchPosition { position, header }) => (position, header.base_offset.min(end_offset)),
             None => (segment.size_bytes, segment_end),
         })
     }
@@ -243,7 +243,7 @@ impl Log {
     }
 
     /// Passes `result` through, first reporting a disk error or taking the log offline if it is corrupt.
-    pub(super) fn judged<T>(&mut self, result: Result<T, ReadError>) -> Result<T, ReadError> {
+    pub(super) fn report_read_error<T>(&mut self, result: Result<T, ReadError>) -> Result<T, ReadError> {
         match &result {
             Err(ReadError::Disk(error)) => self.handle_disk_error(error),
             Err(error @ ReadError::Corrupt { .. }) if self.corrupt.get().is_none() => {

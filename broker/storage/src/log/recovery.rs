@@ -11,7 +11,7 @@ use crate::epoch_cache::LeaderEpochCache;
 use crate::error::{DiskError, IoContext, OpenError, ReadError};
 use crate::names;
 use crate::segment::lookup::next_batch;
-use crate::segment::scan::{BatchScan, Step, check_crc};
+use crate::segment::scan::{BatchScan, ScanStep, check_crc};
 use ottla_records::{BatchHeader, HEADER_BYTES};
 use ottla_types::{LeaderEpoch, Offset};
 use std::io;
@@ -21,7 +21,7 @@ const SECTOR_BYTES: u64 = 512;
 const SEARCH_BYTES: u64 = 64 << 20;
 
 /// The point at which the valid batches of a segment end prematurely.
-struct Bad {
+struct InvalidTail {
     position: u64,
     /// The offset that follows the last valid batch.
     next_offset: Offset,
@@ -30,22 +30,23 @@ struct Bad {
 
 impl Log {
     /// Finds the log end offset, truncates a torn tail, and rebuilds producer state and leader epochs.
-    pub(super) fn recover(&mut self, known: Recovery) -> Result<RecoveryReport, OpenError> {
+    pub(super) fn recover(&mut self, recovery: Recovery) -> Result<RecoveryReport, OpenError> {
         let mut report = RecoveryReport::default();
-        if !known.trust_written {
-            self.verify_unsynced(known, &mut report)?;
+        if !recovery.trust_written {
+            self.verify_unsynced(recovery, &mut report)?;
         }
-        self.load_active(known, &mut report)?;
-        self.check_end(self.log_end_offset, known.min_end_offset)?;
+        self.load_active(recovery, &mut report)?;
+        self.check_end(self.log_end_offset, recovery.min_end_offset)?;
         if self.log_end_offset == 0 {
             self.remove_epochs_file()?;
         }
         self.epochs_dirty |= self.epochs.truncate_from_end(self.log_end_offset);
-        self.recovery_point =
-            known.recovery_point.clamp(self.log_start_offset.min(self.log_end_offset), self.log_end_offset);
+        self.recovery_point = recovery
+            .recovery_point
+            .clamp(self.log_start_offset.min(self.log_end_offset), self.log_end_offset);
         self.flushed_offset = self.recovery_point;
-        let limit = if known.trust_written { self.log_end_offset } else { self.recovery_point };
-        self.cut_aborted(limit)?;
+        let limit = if recovery.trust_written { self.log_end_offset } else { self.recovery_point };
+        self.truncate_txn_indexes(limit)?;
         report.walked_bytes = self.load_producers(limit).map_err(read_error)?;
         self.find_first_epochs().map_err(read_error)?;
         self.epochs_dirty |= self.epochs.truncate_from_start(self.log_start_offset);
@@ -60,11 +61,11 @@ impl Log {
     }
 
     /// Verifies every batch above the recovery point.
-    fn verify_unsynced(&mut self, known: Recovery, report: &mut RecoveryReport) -> Result<(), OpenError> {
-        let first = self.segment_index(known.recovery_point).unwrap_or(0);
+    fn verify_unsynced(&mut self, recovery: Recovery, report: &mut RecoveryReport) -> Result<(), OpenError> {
+        let first = self.segment_index(recovery.recovery_point).unwrap_or(0);
         for index in first..self.segments.len() {
-            if let Some(bad) = self.verify_segment(index, known.recovery_point, report)? {
-                self.cut_torn(index, bad, known, report)?;
+            if let Some(bad) = self.verify_segment(index, recovery.recovery_point, report)? {
+                self.truncate_torn_tail(index, bad, recovery, report)?;
                 break;
             }
         }
@@ -76,25 +77,27 @@ impl Log {
         index: usize,
         recovery_point: Offset,
         report: &mut RecoveryReport,
-    ) -> Result<Option<Bad>, OpenError> {
+    ) -> Result<Option<InvalidTail>, OpenError> {
         let following = self.segments.get(index + 1).map(|next| next.base_offset);
         let had_io_error = self.log_dir.had_io_error();
-        let (place, segment) = self.segment(index);
-        let path = place.file(segment.base_offset, names::LOG);
+        let (dir, segment) = self.segment(index);
+        let path = dir.file(segment.base_offset, names::LOG);
         let start = if recovery_point <= segment.base_offset {
             0
         } else {
             // Data below the recovery point was durable, so an error here is corruption and not a torn write.
-            segment.end_of_known(place, recovery_point).map_err(read_error)?
+            segment.end_of_durable(dir, recovery_point).map_err(read_error)?
         };
-        let file = segment.file(place)?;
+        let file = segment.file(dir)?;
         let mut scan = BatchScan::new(&*file, start, segment.size_bytes, segment.base_offset);
         let mut next_offset = recovery_point.max(segment.base_offset);
         let bad = loop {
             match scan.step_checked().during("read", &path)? {
-                Step::End => break None,
-                Step::Batch { header, .. } => next_offset = header.next_offset(),
-                Step::Bad { position, reason } => break Some(Bad { position, next_offset, reason }),
+                ScanStep::End => break None,
+                ScanStep::Batch { header, .. } => next_offset = header.next_offset(),
+                ScanStep::Invalid { position, reason } => {
+                    break Some(InvalidTail { position, next_offset, reason });
+                }
             }
         };
         report.verified_bytes += scan.position() - start;
@@ -102,35 +105,35 @@ impl Log {
             rewrite(&*file, start, scan.position()).during("rewrite", &path)?;
         }
         match start {
-            0 => segment.forget_indexes(place)?,
-            _ => segment.cut_indexes(place, start, recovery_point)?,
+            0 => segment.reset_indexes(dir)?,
+            _ => segment.truncate_indexes(dir, start, recovery_point)?,
         }
         let Some(following) = following.filter(|_| bad.is_none()) else { return Ok(bad) };
         if next_offset < following {
             // Uncompacted segments are contiguous, so this one was torn exactly at a batch boundary.
             let reason = format!("offsets {next_offset}..{following} are missing");
-            return Ok(Some(Bad { position: segment.size_bytes, next_offset, reason }));
+            return Ok(Some(InvalidTail { position: segment.size_bytes, next_offset, reason }));
         }
         let interval_bytes = self.config.index_interval_bytes;
-        let (place, segment) = self.segment(index);
-        segment.load_tail(place, interval_bytes)?;
-        segment.seal(place)?;
+        let (dir, segment) = self.segment(index);
+        segment.load_tail(dir, interval_bytes)?;
+        segment.seal(dir)?;
         Ok(None)
     }
 
     /// Checks the tail of the active segment and sets the log end offset from it.
-    fn load_active(&mut self, known: Recovery, report: &mut RecoveryReport) -> Result<(), OpenError> {
+    fn load_active(&mut self, recovery: Recovery, report: &mut RecoveryReport) -> Result<(), OpenError> {
         let interval_bytes = self.config.index_interval_bytes;
         loop {
             let index = self.segments.len() - 1;
-            let (place, segment) = self.segment(index);
-            let path = place.file(segment.base_offset, names::LOG);
-            let tail = segment.load_tail(place, interval_bytes)?;
+            let (dir, segment) = self.segment(index);
+            let path = dir.file(segment.base_offset, names::LOG);
+            let tail = segment.load_tail(dir, interval_bytes)?;
             let mut bad = tail.bad.map(|(position, reason)| (position, reason, tail.next_offset));
             if bad.is_none()
-                && let Some(last) = tail.last.filter(|_| !known.clean)
+                && let Some(last) = tail.last.filter(|_| !recovery.clean)
             {
-                let file = segment.file(place)?;
+                let file = segment.file(dir)?;
                 let checked = check_crc(&*file, last.position, &last.header).during("read", &path)?;
                 report.verified_bytes += last.header.total_bytes() as u64;
                 if let Some(reason) = checked {
@@ -140,25 +143,25 @@ impl Log {
             }
             self.log_end_offset = tail.next_offset;
             let Some((position, reason, next_offset)) = bad.take() else { return Ok(()) };
-            self.cut_torn(index, Bad { position, next_offset, reason }, known, report)?;
+            self.truncate_torn_tail(index, InvalidTail { position, next_offset, reason }, recovery, report)?;
         }
     }
 
     /// Truncates the log at a torn write, or fails if the damage cannot be explained by one.
-    fn cut_torn(
+    fn truncate_torn_tail(
         &mut self,
         index: usize,
-        bad: Bad,
-        known: Recovery,
+        bad: InvalidTail,
+        recovery: Recovery,
         report: &mut RecoveryReport,
     ) -> Result<(), OpenError> {
         let interval_bytes = self.config.index_interval_bytes;
-        let (place, segment) = self.segment(index);
-        let path = place.file(segment.base_offset, names::LOG);
-        let file = segment.file(place)?;
+        let (dir, segment) = self.segment(index);
+        let path = dir.file(segment.base_offset, names::LOG);
+        let file = segment.file(dir)?;
         // The search accepts any offset of this segment: the preceding batch's offset may be the damaged
         // part.
-        let follows = whole_batch_behind(&*file, bad.position, segment.size_bytes, segment.base_offset);
+        let follows = next_valid_batch(&*file, bad.position, segment.size_bytes, segment.base_offset);
         // A valid batch starts with the leading zeros of its offset and, at offset 0, of its length.
         let leading_zeros =
             if bad.next_offset > 0 { u64::from(bad.next_offset.leading_zeros() / 8) } else { 11 };
@@ -168,10 +171,10 @@ impl Log {
             let reason = format!("{}; whole batches follow at byte {follows}", bad.reason);
             return Err(OpenError::Corrupt { path, position: bad.position, reason });
         }
-        self.check_end(bad.next_offset, known.min_end_offset)?;
-        let (place, segment) = self.segment(index);
+        self.check_end(bad.next_offset, recovery.min_end_offset)?;
+        let (dir, segment) = self.segment(index);
         let mut cut_bytes = segment.size_bytes - bad.position;
-        segment.truncate(place, bad.position, bad.next_offset, interval_bytes)?;
+        segment.truncate(dir, bad.position, bad.next_offset, interval_bytes)?;
         while self.segments.len() > index + 1 {
             let Some(later) = self.segments.pop() else { break };
             cut_bytes += later.size_bytes;
@@ -188,16 +191,16 @@ impl Log {
 
     /// Drops transaction index entries at or above `limit`, since either the marker or the entry may have
     /// been lost. Rebuilding the producer state restores the valid ones.
-    fn cut_aborted(&mut self, limit: Offset) -> Result<(), DiskError> {
+    fn truncate_txn_indexes(&mut self, limit: Offset) -> Result<(), DiskError> {
         for index in self.segment_index(limit).unwrap_or(0)..self.segments.len() {
             if !self.segments[index].aborted.exists() {
                 continue;
             }
-            let (place, segment) = self.segment(index);
+            let (dir, segment) = self.segment(index);
             let mut next_offset = segment.base_offset;
-            segment.with_aborted(place, |aborted, at| {
-                let known = aborted.all(at)?;
-                let keep = known.iter().take_while(|entry| {
+            segment.with_aborted(dir, |aborted, at| {
+                let entries = aborted.all(at)?;
+                let keep = entries.iter().take_while(|entry| {
                     // A lost entry reads as zeros, while a real marker follows its transaction's first
                     // record.
                     let is_whole = entry.first_offset < entry.last_offset && entry.last_offset >= next_offset;
@@ -205,7 +208,7 @@ impl Log {
                     is_whole && entry.last_offset < limit
                 });
                 let keep = keep.count();
-                if keep < known.len() { aborted.truncate(at, keep) } else { Ok(()) }
+                if keep < entries.len() { aborted.truncate(at, keep) } else { Ok(()) }
             })?;
         }
         Ok(())
@@ -221,13 +224,13 @@ impl Log {
         }
         let mut found = Vec::new();
         for index in self.segment_index(start).unwrap_or(0)..self.segments.len() {
-            let (place, segment) = self.segment(index);
+            let (dir, segment) = self.segment(index);
             if segment.base_offset >= unknown.end {
                 break;
             }
-            let path = place.file(segment.base_offset, names::LOG);
-            let Some(first) = segment.find(place, start, interval_bytes)? else { continue };
-            let file = segment.file(place).map_err(ReadError::Disk)?;
+            let path = dir.file(segment.base_offset, names::LOG);
+            let Some(first) = segment.find(dir, start, interval_bytes)? else { continue };
+            let file = segment.file(dir).map_err(ReadError::Disk)?;
             let mut scan = BatchScan::new(&*file, first.position, segment.size_bytes, segment.base_offset);
             while let Some(batch) = next_batch(&mut scan, &path)? {
                 if batch.header.base_offset >= unknown.end {
@@ -264,12 +267,7 @@ fn rewrite(file: &dyn DiskFile, start: u64, end: u64) -> io::Result<()> {
 }
 
 /// The position of the first batch after `bad` that has a valid checksum.
-fn whole_batch_behind(
-    file: &dyn DiskFile,
-    bad: u64,
-    end: u64,
-    base_offset: Offset,
-) -> io::Result<Option<u64>> {
+fn next_valid_batch(file: &dyn DiskFile, bad: u64, end: u64, base_offset: Offset) -> io::Result<Option<u64>> {
     const WINDOW_BYTES: usize = 1 << 20;
     let end_of_search = end.min(bad.saturating_add(SEARCH_BYTES));
     let mut window = vec![0; WINDOW_BYTES.min((end_of_search - bad) as usize)];

@@ -11,7 +11,7 @@ impl Log {
         self.check_online()?;
         if self.active().size_bytes > 0 {
             let rolled = self.roll_to(self.log_end_offset, now);
-            self.noted(rolled)?;
+            self.report_disk_error(rolled)?;
         }
         Ok(())
     }
@@ -19,15 +19,15 @@ impl Log {
     /// Starts a new segment at `base_offset`, at or above the log end offset. An empty active segment is
     /// replaced.
     pub(super) fn roll_to(&mut self, base_offset: Offset, now: TimestampMs) -> Result<(), DiskError> {
-        let (place, active) = self.active_mut();
+        let (dir, active) = self.active_mut();
         if active.size_bytes == 0 && active.base_offset == base_offset {
             return Ok(());
         }
         if active.size_bytes > 0 {
-            active.seal(place)?;
+            active.seal(dir)?;
             active.release_indexes();
         }
-        let segment = Segment::create(self.place(), base_offset, now)?;
+        let segment = Segment::create(self.segment_dir(), base_offset, now)?;
         self.segments.push(segment);
         self.dir_changes += 1;
         let before = self.segments.len() - 2;
@@ -58,7 +58,7 @@ impl Log {
         }
         let before = self.log_start_offset;
         let deleted = self.delete_first_segments(count, now);
-        self.noted(deleted)?;
+        self.report_disk_error(deleted)?;
         Ok(self.log_start_offset != before)
     }
 
@@ -96,13 +96,13 @@ impl Log {
         }
         let interval_bytes = self.config.index_interval_bytes;
         for index in 0..self.segments.len() {
-            let (place, segment) = self.segment(index);
+            let (dir, segment) = self.segment(index);
             if segment.size_bytes == 0 {
                 return Ok(index);
             }
-            let timestamp = segment.max_timestamp(place, interval_bytes);
+            let timestamp = segment.max_timestamp(dir, interval_bytes);
             let modified_ms = segment.modified_ms;
-            let (timestamp, _) = self.judged(timestamp)?;
+            let (timestamp, _) = self.report_read_error(timestamp)?;
             let timestamp = if timestamp >= 0 { timestamp } else { modified_ms };
             if now.saturating_sub(timestamp) <= self.config.retention_ms {
                 return Ok(index);
@@ -132,8 +132,8 @@ impl Log {
         }
         let start = self.segments[count].base_offset;
         self.log_start_offset = self.log_start_offset.max(start);
-        let gone: Vec<Segment> = self.segments.drain(..count).collect();
-        for segment in &gone {
+        let removed: Vec<Segment> = self.segments.drain(..count).collect();
+        for segment in &removed {
             tracing::info!(
                 partition = %self.partition, base_offset = segment.base_offset, bytes = segment.size_bytes,
                 "deleting a segment"

@@ -2,7 +2,7 @@
 
 use super::Log;
 use crate::error::ReadError;
-use crate::segment::Found;
+use crate::segment::BatchPosition;
 use ottla_records::{RecordBatch, TimestampType};
 use ottla_types::{LeaderEpoch, Offset, TimestampMs};
 
@@ -27,7 +27,7 @@ impl Log {
         let interval_bytes = self.config.index_interval_bytes;
         for index in self.segment_index(self.log_start_offset).unwrap_or(0)..self.segments.len() {
             let found = self.timestamp_in_segment(index, target, interval_bytes);
-            if let Some(found) = self.judged(found)? {
+            if let Some(found) = self.report_read_error(found)? {
                 return Ok(Some(found));
             }
         }
@@ -41,12 +41,12 @@ impl Log {
         interval_bytes: u32,
     ) -> Result<Option<TimestampOffset>, ReadError> {
         let mut from = self.log_start_offset;
-        let (place, segment) = self.segment(index);
-        if segment.max_timestamp(place, interval_bytes)?.0 < target {
+        let (dir, segment) = self.segment(index);
+        if segment.max_timestamp(dir, interval_bytes)?.0 < target {
             return Ok(None);
         }
-        while let Some(found) = segment.find_timestamp(place, target, from, interval_bytes)? {
-            let batch = segment.read_batch(place, found.position, &found.header)?;
+        while let Some(found) = segment.find_timestamp(dir, target, from, interval_bytes)? {
+            let batch = segment.read_batch(dir, found.position, &found.header)?;
             if let Some((timestamp, offset)) = first_record(batch, &found, target, from) {
                 return Ok(Some(TimestampOffset {
                     timestamp,
@@ -67,9 +67,9 @@ impl Log {
         let offset = offset.max(self.log_start_offset);
         let interval_bytes = self.config.index_interval_bytes;
         for index in self.segment_index(offset).unwrap_or(0)..self.segments.len() {
-            let (place, segment) = self.segment(index);
-            let found = segment.find(place, offset, interval_bytes);
-            if let Some(Found { header, .. }) = self.judged(found)? {
+            let (dir, segment) = self.segment(index);
+            let found = segment.find(dir, offset, interval_bytes);
+            if let Some(BatchPosition { header, .. }) = self.report_read_error(found)? {
                 let is_base = header.timestamp_type() == TimestampType::CreateTime
                     && header.delete_horizon_ms().is_none();
                 return Ok(Some(if is_base { header.base_timestamp } else { header.max_timestamp }));
@@ -84,9 +84,9 @@ impl Log {
         let interval_bytes = self.config.index_interval_bytes;
         let mut largest = -1;
         for index in self.segment_index(self.log_start_offset).unwrap_or(0)..self.segments.len() {
-            let (place, segment) = self.segment(index);
-            let max = segment.max_timestamp(place, interval_bytes);
-            largest = largest.max(self.judged(max)?.0);
+            let (dir, segment) = self.segment(index);
+            let max = segment.max_timestamp(dir, interval_bytes);
+            largest = largest.max(self.report_read_error(max)?.0);
         }
         if largest < 0 { Ok(None) } else { self.offset_for_timestamp(largest) }
     }
@@ -94,7 +94,7 @@ impl Log {
 
 fn first_record(
     batch: Option<RecordBatch>,
-    found: &Found,
+    found: &BatchPosition,
     target: TimestampMs,
     from: Offset,
 ) -> Option<(TimestampMs, Offset)> {

@@ -22,7 +22,7 @@ impl Log {
             return self.truncate_fully_and_start_at(offset, now);
         }
         let truncated = self.truncate_segments(offset);
-        self.judged(truncated)?;
+        self.report_read_error(truncated)?;
         Ok(())
     }
 
@@ -31,7 +31,7 @@ impl Log {
         self.lower_recovery_point(offset)?;
         self.log_dir.lower_cleaned_to(&self.partition, offset)?;
         self.log_dir.lower_log_start(&self.partition, offset)?;
-        let cut = self.cut_segments(offset);
+        let cut = self.remove_tail(offset);
         if let Err(error) = &cut {
             // Memory and disk may now disagree, and only recovery can reconcile them.
             self.corrupt.get_or_init(|| error.to_string());
@@ -39,7 +39,7 @@ impl Log {
         cut
     }
 
-    fn cut_segments(&mut self, offset: Offset) -> Result<(), ReadError> {
+    fn remove_tail(&mut self, offset: Offset) -> Result<(), ReadError> {
         let index = self.segment_index(offset).unwrap_or(0);
         let interval_bytes = self.config.index_interval_bytes;
         self.forget_hints();
@@ -53,8 +53,8 @@ impl Log {
         if removes {
             self.log_dir.disk().sync_dir(&self.dir).during("sync", &self.dir)?;
         }
-        let (place, segment) = self.segment(index);
-        let cut = segment.find(place, offset, interval_bytes)?;
+        let (dir, segment) = self.segment(index);
+        let cut = segment.find(dir, offset, interval_bytes)?;
         let mut end_offset = offset;
         if let Some(cut) = cut {
             end_offset = cut.header.base_offset.min(offset);
@@ -64,11 +64,11 @@ impl Log {
             if end_offset == 0 {
                 self.remove_epochs_file()?;
             }
-            let (place, segment) = self.segment(index);
-            segment.truncate(place, cut.position, end_offset, interval_bytes)?;
+            let (dir, segment) = self.segment(index);
+            segment.truncate(dir, cut.position, end_offset, interval_bytes)?;
         }
-        let (place, segment) = self.segment(index);
-        segment.with_aborted(place, |aborted, at| {
+        let (dir, segment) = self.segment(index);
+        segment.with_aborted(dir, |aborted, at| {
             let keep = aborted.all(at)?.iter().take_while(|entry| entry.last_offset < end_offset).count();
             if keep < aborted.len() { aborted.truncate(at, keep) } else { Ok(()) }
         })?;
@@ -95,7 +95,7 @@ impl Log {
     pub fn truncate_fully_and_start_at(&mut self, offset: Offset, now: TimestampMs) -> Result<(), LogError> {
         self.check_online()?;
         let restarted = self.restart_at(offset, now);
-        self.noted(restarted)?;
+        self.report_disk_error(restarted)?;
         Ok(())
     }
 
@@ -133,9 +133,9 @@ impl Log {
     /// Empties the only remaining segment and renames it to `base_offset`. Deleting it instead could leave a
     /// directory without segments, which recovery treats as data loss.
     fn reuse_last_segment(&mut self, base_offset: Offset, now: TimestampMs) -> Result<(), DiskError> {
-        let (place, segment) = self.segment(0);
-        let old = place.file(segment.base_offset, names::LOG);
-        let file = segment.file(place)?;
+        let (dir, segment) = self.segment(0);
+        let old = dir.file(segment.base_offset, names::LOG);
+        let file = segment.file(dir)?;
         // The sync precedes the rename so that the old records cannot reappear under the new name.
         file.set_len(0).and_then(|()| file.sync_data()).during("truncate", &old)?;
         let old_base = segment.base_offset;
@@ -144,7 +144,7 @@ impl Log {
             self.remove_if_there(old_base, suffix)?;
         }
         if old_base != base_offset {
-            let new = self.place().file(base_offset, names::LOG);
+            let new = self.segment_dir().file(base_offset, names::LOG);
             self.log_dir.disk().rename(&old, &new).during("rename", &old)?;
         }
         self.segments[0] = Segment::new(base_offset, 0, now);
@@ -168,7 +168,7 @@ impl Log {
     }
 
     fn remove_if_there(&self, base_offset: Offset, suffix: &str) -> Result<(), DiskError> {
-        let path = self.place().file(base_offset, suffix);
+        let path = self.segment_dir().file(base_offset, suffix);
         match self.log_dir.disk().remove_file(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
             other => other.during("remove", &path),
@@ -185,8 +185,9 @@ impl Log {
         let due = now + self.config.file_delete_delay_ms;
         let exists: Vec<&str> = segment.suffixes().collect();
         for suffix in names::SEGMENT_SUFFIXES.into_iter().filter(|suffix| exists.contains(suffix)) {
-            let path = self.place().file(segment.base_offset, suffix);
-            let renamed = self.place().file(segment.base_offset, &format!("{suffix}{}", names::DELETED));
+            let path = self.segment_dir().file(segment.base_offset, suffix);
+            let renamed =
+                self.segment_dir().file(segment.base_offset, &format!("{suffix}{}", names::DELETED));
             self.deleted_files.retain(|(known, _)| *known != renamed);
             match self.log_dir.disk().rename(&path, &renamed) {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}

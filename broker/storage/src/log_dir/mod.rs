@@ -5,7 +5,7 @@ mod offset_checkpoint;
 use crate::disk::Disk;
 use crate::error::DiskError;
 use crate::names;
-use offset_checkpoint::Noted;
+use offset_checkpoint::OffsetCheckpoint;
 use ottla_types::{Offset, TopicPartition};
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -28,9 +28,9 @@ pub struct LogDir {
     unflushed_bytes: AtomicU64,
     /// Set when a call fails for lack of file descriptors, and cleared by the next maintenance pass.
     lacks_descriptors: AtomicBool,
-    recovery_points: Noted,
-    log_starts: Noted,
-    cleaned: Noted,
+    recovery_points: OffsetCheckpoint,
+    log_starts: OffsetCheckpoint,
+    cleaned: OffsetCheckpoint,
 }
 
 /// The contents of a log directory's checkpoint files at startup.
@@ -63,9 +63,9 @@ impl LogDir {
         let file = |name| has_checkpoints.then(|| path.join(name));
         Arc::new(Self {
             disk,
-            recovery_points: Noted::new(file(names::RECOVERY_POINT_CHECKPOINT), recovery_points),
-            log_starts: Noted::new(file(names::LOG_START_CHECKPOINT), log_starts),
-            cleaned: Noted::new(file(names::CLEANER_CHECKPOINT), cleaned),
+            recovery_points: OffsetCheckpoint::new(file(names::RECOVERY_POINT_CHECKPOINT), recovery_points),
+            log_starts: OffsetCheckpoint::new(file(names::LOG_START_CHECKPOINT), log_starts),
+            cleaned: OffsetCheckpoint::new(file(names::CLEANER_CHECKPOINT), cleaned),
             offline: OnceLock::new(),
             full: AtomicBool::new(false),
             had_io_error,
@@ -101,7 +101,7 @@ impl LogDir {
     }
 
     /// Accepts appends again if a full volume has regained space. Call this every few seconds.
-    pub fn look_for_room(&self) {
+    pub fn recheck_free_space(&self) {
         if self.offline_reason().is_some() || !self.is_full() {
             return;
         }
@@ -151,7 +151,7 @@ impl LogDir {
 
     /// Handles an I/O error. Lack of space marks the directory full, lack of file descriptors is only logged,
     /// and any other error takes the directory offline.
-    pub(crate) fn note(&self, error: &DiskError) {
+    pub(crate) fn handle_error(&self, error: &DiskError) {
         if error.is_out_of_descriptors() {
             if !self.lacks_descriptors.swap(true, Ordering::Relaxed) {
                 tracing::warn!(%error, "out of file descriptors; the operation will be retried (see ulimit -n)");

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 #[derive(Debug)]
-pub(super) struct Noted {
+pub(super) struct OffsetCheckpoint {
     /// `None` keeps the checkpoint in memory only.
     path: Option<PathBuf>,
     state: Mutex<State>,
@@ -23,7 +23,7 @@ struct State {
     changed: u64,
 }
 
-impl Noted {
+impl OffsetCheckpoint {
     pub(super) fn new(path: Option<PathBuf>, offsets: BTreeMap<TopicPartition, Offset>) -> Self {
         Self { path, state: Mutex::new(State { offsets, changed: 0 }) }
     }
@@ -56,7 +56,7 @@ impl Noted {
     ) -> Result<(), DiskError> {
         let mut state = self.state.lock();
         state.changed += 1;
-        if state.offsets.get(partition).is_none_or(|&noted| noted <= offset) {
+        if state.offsets.get(partition).is_none_or(|&recorded| recorded <= offset) {
             return Ok(());
         }
         self.replace(disk, &mut state, partition, (offset > 0).then_some(offset))

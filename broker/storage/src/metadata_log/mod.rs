@@ -69,7 +69,7 @@ impl MetadataLogError {
 
 /// The Raft state found on disk at startup.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Recovered {
+pub struct RecoveredMetadata {
     /// The entries after the snapshot, in index order.
     pub entries: Vec<Entry>,
     pub hard_state: Option<Bytes>,
@@ -96,7 +96,7 @@ impl MetadataLog {
         log_dir: Arc<LogDir>,
         trust_written: bool,
         now: TimestampMs,
-    ) -> Result<(Self, Recovered), MetadataLogError> {
+    ) -> Result<(Self, RecoveredMetadata), MetadataLogError> {
         let disk = Arc::clone(log_dir.disk());
         let dir = log_dir.path().join(names::METADATA_DIR);
         let (applied, saved) =
@@ -143,7 +143,7 @@ impl MetadataLog {
         }
         let first = snapshot.as_ref().map_or(0, |(index, ..)| index + 1);
         let entries = metadata_log.entries(first, u64::MAX, u64::MAX)?;
-        Ok((metadata_log, Recovered { entries, hard_state: saved, snapshot }))
+        Ok((metadata_log, RecoveredMetadata { entries, hard_state: saved, snapshot }))
     }
 
     /// Appends entries that continue the log. They are not durable until [`Self::sync`].
@@ -171,7 +171,7 @@ impl MetadataLog {
     /// otherwise a power loss may revert it to the last synced state.
     pub fn save_hard_state(&mut self, state: &[u8], must_sync: bool) -> Result<(), MetadataLogError> {
         let saved = self.hard_state.save(state, must_sync);
-        Ok(saved.inspect_err(|error| self.log.log_dir().note(error))?)
+        Ok(saved.inspect_err(|error| self.log.log_dir().handle_error(error))?)
     }
 
     /// Records that the broker has applied the entries up to `index`, so that [`Self::open`] rejects a log

@@ -7,7 +7,7 @@
 mod rejected;
 mod snapshot;
 
-pub(crate) use rejected::RefusedBatches;
+pub(crate) use rejected::RejectedBatches;
 pub use snapshot::SnapshotError;
 
 use ottla_records::BatchSummary;
@@ -20,7 +20,7 @@ const NO_SEQUENCE: i32 = -1;
 
 /// The result of validating an acceptable batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Verdict {
+pub enum SequenceCheck {
     Append,
     /// The batch is a retry and is acknowledged with its original offsets and timestamp.
     Duplicate {
@@ -118,7 +118,7 @@ impl Producer {
 
 /// A producer as reported by `DescribeProducers`. Absent values are -1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ProducerView {
+pub struct ActiveProducer {
     pub producer_id: ProducerId,
     pub producer_epoch: ProducerEpoch,
     pub last_sequence: i32,
@@ -168,9 +168,9 @@ impl ProducerStates {
     }
 
     /// Validates the epoch, sequence and transaction state of a client's batch.
-    pub fn check(&self, batch: &BatchSummary) -> Result<Verdict, ProducerStateError> {
+    pub fn validate(&self, batch: &BatchSummary) -> Result<SequenceCheck, ProducerStateError> {
         let Some(producer) = self.producers.get(&batch.producer_id).filter(|_| batch.has_producer()) else {
-            return Ok(Verdict::Append);
+            return Ok(SequenceCheck::Append);
         };
         let producer_id = batch.producer_id;
         if batch.producer_epoch < producer.epoch {
@@ -178,14 +178,14 @@ impl ProducerStates {
             return Err(ProducerStateError::InvalidEpoch { producer_id, epoch, current });
         }
         if batch.is_control {
-            return Ok(Verdict::Append);
+            return Ok(SequenceCheck::Append);
         }
         if batch.producer_epoch == producer.epoch
             && let Some(known) = producer.batches.iter().find(|known| {
                 known.first_sequence() == batch.base_sequence && known.last_sequence == batch.last_sequence
             })
         {
-            return Ok(Verdict::Duplicate {
+            return Ok(SequenceCheck::Duplicate {
                 base_offset: known.base_offset(),
                 last_offset: known.last_offset,
                 timestamp: known.timestamp,
@@ -200,21 +200,21 @@ impl ProducerStates {
         if producer.transaction_start.is_some() && !batch.is_transactional {
             return Err(ProducerStateError::InvalidTransactionState { producer_id });
         }
-        Ok(Verdict::Append)
+        Ok(SequenceCheck::Append)
     }
 
     /// True if earlier batches of the producer are missing, or may be because the producer is unknown.
     pub(crate) fn is_gap(&self, batch: &BatchSummary) -> bool {
-        match self.check(batch) {
-            Ok(Verdict::Append) => !self.producers.contains_key(&batch.producer_id),
+        match self.validate(batch) {
+            Ok(SequenceCheck::Append) => !self.producers.contains_key(&batch.producer_id),
             Err(ProducerStateError::OutOfOrderSequence { .. }) => true,
-            Ok(Verdict::Duplicate { .. }) | Err(_) => false,
+            Ok(SequenceCheck::Duplicate { .. }) | Err(_) => false,
         }
     }
 
     /// Validates a marker's producer epoch and its coordinator `epoch`.
-    pub fn check_marker(&self, marker: &BatchSummary, epoch: i32) -> Result<(), ProducerStateError> {
-        self.check(marker)?;
+    pub fn validate_marker(&self, marker: &BatchSummary, epoch: i32) -> Result<(), ProducerStateError> {
+        self.validate(marker)?;
         let producer_id = marker.producer_id;
         match self.producers.get(&producer_id) {
             Some(producer) if producer.coordinator_epoch > epoch => {
@@ -319,8 +319,8 @@ impl ProducerStates {
         })
     }
 
-    pub fn views(&self) -> impl Iterator<Item = ProducerView> + '_ {
-        self.producers.iter().map(|(&producer_id, producer)| ProducerView {
+    pub fn views(&self) -> impl Iterator<Item = ActiveProducer> + '_ {
+        self.producers.iter().map(|(&producer_id, producer)| ActiveProducer {
             producer_id,
             producer_epoch: producer.epoch,
             last_sequence: producer.last_sequence(),

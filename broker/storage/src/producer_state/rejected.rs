@@ -20,7 +20,7 @@ const KEPT_MS: i64 = 120_000;
 
 /// A producer's earliest rejected batch that has not been appended since.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Refused {
+struct Rejection {
     epoch: ProducerEpoch,
     sequence: i32,
     code: ErrorCode,
@@ -28,66 +28,67 @@ struct Refused {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct RefusedBatches {
-    producers: BTreeMap<ProducerId, Refused>,
+pub(crate) struct RejectedBatches {
+    producers: BTreeMap<ProducerId, Rejection>,
 }
 
-impl RefusedBatches {
+impl RejectedBatches {
     #[inline]
     pub(crate) fn is_empty(&self) -> bool {
         self.producers.is_empty()
     }
 
     /// Records that `batch` was rejected with the retriable error `code`.
-    pub(crate) fn note(&mut self, batch: &BatchSummary, code: ErrorCode, now: TimestampMs) {
+    pub(crate) fn record(&mut self, batch: &BatchSummary, code: ErrorCode, now: TimestampMs) {
         let id = batch.producer_id;
-        let refused = Refused { epoch: batch.producer_epoch, sequence: batch.base_sequence, code, at: now };
+        let rejected =
+            Rejection { epoch: batch.producer_epoch, sequence: batch.base_sequence, code, at: now };
         match self.producers.get_mut(&id) {
-            Some(known) if known.epoch > refused.epoch => {}
-            Some(known) if known.epoch == refused.epoch && precedes(known.sequence, refused.sequence) => {
-                *known = Refused { sequence: known.sequence, ..refused };
+            Some(known) if known.epoch > rejected.epoch => {}
+            Some(known) if known.epoch == rejected.epoch && precedes(known.sequence, rejected.sequence) => {
+                *known = Rejection { sequence: known.sequence, ..rejected };
             }
-            Some(known) => *known = refused,
+            Some(known) => *known = rejected,
             None => {
-                self.make_room(now);
-                self.producers.insert(id, refused);
+                self.evict_if_full(now);
+                self.producers.insert(id, rejected);
             }
         }
     }
 
-    fn make_room(&mut self, now: TimestampMs) {
+    fn evict_if_full(&mut self, now: TimestampMs) {
         if self.producers.len() < PRODUCERS_KEPT {
             return;
         }
-        self.producers.retain(|_, refused| is_fresh(refused, now));
+        self.producers.retain(|_, rejected| is_fresh(rejected, now));
         if self.producers.len() >= PRODUCERS_KEPT
             && let Some(oldest) =
-                self.producers.iter().min_by_key(|(_, refused)| refused.at).map(|(&id, _)| id)
+                self.producers.iter().min_by_key(|(_, rejected)| rejected.at).map(|(&id, _)| id)
         {
             self.producers.remove(&oldest);
         }
     }
 
     /// The error of the rejected batch that precedes `batch`, if any.
-    pub(crate) fn before(&self, batch: &BatchSummary, now: TimestampMs) -> Option<ErrorCode> {
-        let refused = self.producers.get(&batch.producer_id).filter(|refused| is_fresh(refused, now))?;
+    pub(crate) fn predecessor_error(&self, batch: &BatchSummary, now: TimestampMs) -> Option<ErrorCode> {
+        let rejected = self.producers.get(&batch.producer_id).filter(|rejected| is_fresh(rejected, now))?;
         let is_before =
-            refused.epoch == batch.producer_epoch && precedes(refused.sequence, batch.base_sequence);
-        is_before.then_some(refused.code)
+            rejected.epoch == batch.producer_epoch && precedes(rejected.sequence, batch.base_sequence);
+        is_before.then_some(rejected.code)
     }
 
     /// Clears the producer's entry once the rejected batch, or a later one, has been appended.
-    pub(crate) fn taken(&mut self, batch: &BatchSummary) {
-        if let Some(refused) = self.producers.get(&batch.producer_id)
-            && (refused.epoch != batch.producer_epoch || !precedes(batch.base_sequence, refused.sequence))
+    pub(crate) fn clear(&mut self, batch: &BatchSummary) {
+        if let Some(rejected) = self.producers.get(&batch.producer_id)
+            && (rejected.epoch != batch.producer_epoch || !precedes(batch.base_sequence, rejected.sequence))
         {
             self.producers.remove(&batch.producer_id);
         }
     }
 }
 
-fn is_fresh(refused: &Refused, now: TimestampMs) -> bool {
-    now.saturating_sub(refused.at).abs() < KEPT_MS
+fn is_fresh(rejected: &Rejection, now: TimestampMs) -> bool {
+    now.saturating_sub(rejected.at).abs() < KEPT_MS
 }
 
 /// Compares sequences with serial number arithmetic, because they wrap from `i32::MAX` to 0.
@@ -103,58 +104,61 @@ mod tests {
 
     const CODE: ErrorCode = ErrorCode::NotEnoughReplicas;
 
-    fn refused(sequence: i32) -> RefusedBatches {
-        let mut refused = RefusedBatches::default();
-        refused.note(&batch(0, sequence, 2, 0), CODE, 1_000);
-        refused
+    fn rejected(sequence: i32) -> RejectedBatches {
+        let mut rejected = RejectedBatches::default();
+        rejected.record(&batch(0, sequence, 2, 0), CODE, 1_000);
+        rejected
     }
 
     #[test]
     fn batches_behind_a_refused_one_get_its_answer_and_it_itself_does_not() {
-        let refused = refused(4);
-        assert_eq!(refused.before(&batch(0, 6, 2, 0), 1_001), Some(CODE));
-        assert_eq!(refused.before(&batch(0, 4, 2, 0), 1_001), None);
-        assert_eq!(refused.before(&batch(0, 2, 2, 0), 1_001), None);
-        assert_eq!(refused.before(&batch(1, 6, 2, 0), 1_001), None);
+        let rejected = rejected(4);
+        assert_eq!(rejected.predecessor_error(&batch(0, 6, 2, 0), 1_001), Some(CODE));
+        assert_eq!(rejected.predecessor_error(&batch(0, 4, 2, 0), 1_001), None);
+        assert_eq!(rejected.predecessor_error(&batch(0, 2, 2, 0), 1_001), None);
+        assert_eq!(rejected.predecessor_error(&batch(1, 6, 2, 0), 1_001), None);
     }
 
     #[test]
     fn the_first_refused_batch_counts_until_it_is_taken() {
-        let mut refused = refused(4);
-        refused.note(&batch(0, 6, 2, 0), ErrorCode::NotLeaderOrFollower, 1_001);
-        refused.taken(&batch(0, 2, 2, 0));
-        assert_eq!(refused.before(&batch(0, 6, 2, 0), 1_002), Some(ErrorCode::NotLeaderOrFollower));
-        refused.taken(&batch(0, 4, 2, 0));
-        assert!(refused.is_empty());
+        let mut rejected = rejected(4);
+        rejected.record(&batch(0, 6, 2, 0), ErrorCode::NotLeaderOrFollower, 1_001);
+        rejected.clear(&batch(0, 2, 2, 0));
+        assert_eq!(
+            rejected.predecessor_error(&batch(0, 6, 2, 0), 1_002),
+            Some(ErrorCode::NotLeaderOrFollower)
+        );
+        rejected.clear(&batch(0, 4, 2, 0));
+        assert!(rejected.is_empty());
     }
 
     #[test]
     fn a_new_epoch_begins_anew() {
-        let mut refused = refused(4);
-        refused.note(&batch(1, 0, 2, 0), CODE, 1_001);
-        refused.note(&batch(0, 6, 2, 0), CODE, 1_002);
-        assert_eq!(refused.before(&batch(0, 8, 2, 0), 1_003), None);
-        assert_eq!(refused.before(&batch(1, 2, 2, 0), 1_003), Some(CODE));
-        refused.taken(&batch(2, 0, 1, 0));
-        assert!(refused.is_empty());
+        let mut rejected = rejected(4);
+        rejected.record(&batch(1, 0, 2, 0), CODE, 1_001);
+        rejected.record(&batch(0, 6, 2, 0), CODE, 1_002);
+        assert_eq!(rejected.predecessor_error(&batch(0, 8, 2, 0), 1_003), None);
+        assert_eq!(rejected.predecessor_error(&batch(1, 2, 2, 0), 1_003), Some(CODE));
+        rejected.clear(&batch(2, 0, 1, 0));
+        assert!(rejected.is_empty());
     }
 
     #[test]
     fn sequences_wrap() {
-        let refused = refused(i32::MAX - 1);
-        assert_eq!(refused.before(&batch(0, 0, 2, 0), 1_001), Some(CODE));
+        let rejected = rejected(i32::MAX - 1);
+        assert_eq!(rejected.predecessor_error(&batch(0, 0, 2, 0), 1_001), Some(CODE));
     }
 
     #[test]
     fn nothing_is_remembered_for_ever_and_not_more_than_a_thousand_producers() {
-        let mut refused = refused(4);
-        assert_eq!(refused.before(&batch(0, 6, 2, 0), 1_000 + KEPT_MS), None);
+        let mut rejected = rejected(4);
+        assert_eq!(rejected.predecessor_error(&batch(0, 6, 2, 0), 1_000 + KEPT_MS), None);
         for id in 0..2_000 {
             let producer_id = ProducerId(100 + id);
-            refused.note(&BatchSummary { producer_id, ..batch(0, 4, 2, 0) }, CODE, 2_000 + id);
+            rejected.record(&BatchSummary { producer_id, ..batch(0, 4, 2, 0) }, CODE, 2_000 + id);
         }
-        assert_eq!(refused.producers.len(), PRODUCERS_KEPT);
+        assert_eq!(rejected.producers.len(), PRODUCERS_KEPT);
         let last = BatchSummary { producer_id: ProducerId(2_099), ..batch(0, 6, 2, 0) };
-        assert_eq!(refused.before(&last, 4_000), Some(CODE));
+        assert_eq!(rejected.predecessor_error(&last, 4_000), Some(CODE));
     }
 }

@@ -14,9 +14,9 @@ const VERSION: i16 = 1;
 const ENTRIES_AT: usize = 6;
 const ENTRY_BYTES: usize = 46;
 /// The ASCII text "mor" and version 1.
-const MORE_MARK: u32 = 0x6D6F_7201;
+const OLDER_BATCHES_MARKER: u32 = 0x6D6F_7201;
 /// The ASCII text "idl" and version 1.
-const IDLE_MARK: u32 = 0x6964_6C01;
+const IDLE_MARKER: u32 = 0x6964_6C01;
 const BATCH_BYTES: usize = 24;
 
 /// A producer snapshot could not be decoded.
@@ -49,9 +49,9 @@ impl ProducerStates {
             out.put_i64(producer.transaction_start.unwrap_or(-1));
         }
         if !self.producers.is_empty() {
-            out.put_u32(MORE_MARK);
+            out.put_u32(OLDER_BATCHES_MARKER);
             self.producers.values().for_each(|producer| encode_older(&producer.batches, &mut out));
-            out.put_u32(IDLE_MARK);
+            out.put_u32(IDLE_MARKER);
             self.producers.values().for_each(|producer| out.put_i64(producer.idle_since.unwrap_or(-1)));
         }
         let crc = crc32c(&out[ENTRIES_AT..]);
@@ -81,7 +81,7 @@ impl ProducerStates {
         for _ in 0..count {
             ids.push(states.decode_entry(&mut rest));
         }
-        if rest.len() >= 4 && rest.get_u32() == MORE_MARK {
+        if rest.len() >= 4 && rest.get_u32() == OLDER_BATCHES_MARKER {
             for id in ids {
                 let older = decode_older(&mut rest).ok_or(SnapshotError::Truncated)?;
                 if let Some(producer) = states.producers.get_mut(&id) {
@@ -89,7 +89,7 @@ impl ProducerStates {
                 }
             }
         }
-        if rest.len() >= 4 + 8 * count && rest.get_u32() == IDLE_MARK {
+        if rest.len() >= 4 + 8 * count && rest.get_u32() == IDLE_MARKER {
             for producer in states.producers.values_mut() {
                 producer.idle_since = Some(rest.get_i64()).filter(|since| *since >= 0);
             }
@@ -132,8 +132,8 @@ fn encode_older(batches: &[ProducerBatch], out: &mut Vec<u8>) {
 }
 
 fn decode_older(rest: &mut &[u8]) -> Option<Vec<ProducerBatch>> {
-    let (&count, behind) = rest.split_first()?;
-    *rest = behind;
+    let (&count, remainder) = rest.split_first()?;
+    *rest = remainder;
     if usize::from(count) >= BATCHES_KEPT || rest.len() / BATCH_BYTES < count.into() {
         return None;
     }

@@ -1,7 +1,7 @@
 //! The entries of Kafka's indexes (`OffsetIndex`, `TimeIndex`, `TransactionIndex`). Offsets in the first two are
 //! relative to the segment's base offset.
 
-use super::index_file::Entry;
+use super::index_file::IndexEntry;
 use bytes::{Buf, BufMut};
 use ottla_types::{Offset, ProducerId, TimestampMs};
 
@@ -30,7 +30,7 @@ pub(crate) struct AbortedEntry {
     pub(crate) last_stable_offset: Offset,
 }
 
-impl Entry for OffsetEntry {
+impl IndexEntry for OffsetEntry {
     const BYTES: usize = 8;
 
     fn encode(&self, out: &mut [u8]) {
@@ -44,7 +44,7 @@ impl Entry for OffsetEntry {
     }
 }
 
-impl Entry for TimeEntry {
+impl IndexEntry for TimeEntry {
     const BYTES: usize = 12;
 
     fn encode(&self, out: &mut [u8]) {
@@ -60,7 +60,7 @@ impl Entry for TimeEntry {
     }
 }
 
-impl Entry for AbortedEntry {
+impl IndexEntry for AbortedEntry {
     const BYTES: usize = 34;
 
     fn encode(&self, mut out: &mut [u8]) {

@@ -14,20 +14,20 @@ const BLOCK_ENTRIES: usize = 64;
 const MAX_ENTRY_BYTES: usize = 34;
 
 /// An index entry with a fixed-size encoding.
-pub(crate) trait Entry: Copy {
+pub(crate) trait IndexEntry: Copy {
     const BYTES: usize;
     fn encode(&self, out: &mut [u8]);
     fn decode(bytes: &[u8]) -> Self;
 }
 
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct EntryPlace<'a> {
+pub(crate) struct IndexPath<'a> {
     pub(crate) disk: &'a dyn Disk,
     pub(crate) path: &'a Path,
 }
 
 #[derive(Debug)]
-pub(crate) struct EntryFile<E> {
+pub(crate) struct IndexFile<E> {
     file: Option<Arc<dyn DiskFile>>,
     /// The number of entries in the file, excluding those buffered in `tail`.
     persisted: u32,
@@ -38,7 +38,7 @@ pub(crate) struct EntryFile<E> {
     used: bool,
 }
 
-impl<E: Entry> EntryFile<E> {
+impl<E: IndexEntry> IndexFile<E> {
     /// An empty index whose file is created on first use.
     pub(crate) fn new() -> Self {
         Self { file: None, persisted: 0, exists: false, dirty: false, tail: Vec::new(), used: false }
@@ -71,11 +71,11 @@ impl<E: Entry> EntryFile<E> {
         self.tail.len() >= BLOCK_ENTRIES
     }
 
-    pub(crate) fn waits(&self) -> bool {
+    pub(crate) fn has_buffered(&self) -> bool {
         !self.tail.is_empty()
     }
 
-    pub(crate) fn flush(&mut self, place: EntryPlace<'_>) -> io::Result<()> {
+    pub(crate) fn flush(&mut self, at: IndexPath<'_>) -> io::Result<()> {
         if self.tail.is_empty() {
             return Ok(());
         }
@@ -84,7 +84,7 @@ impl<E: Entry> EntryFile<E> {
             entry.encode(out);
         }
         let position = u64::from(self.persisted) * E::BYTES as u64;
-        let file = self.file(place)?;
+        let file = self.file(at)?;
         write_all_at(&*file, &bytes, position)?;
         self.persisted += self.tail.len() as u32;
         self.tail.clear();
@@ -93,25 +93,25 @@ impl<E: Entry> EntryFile<E> {
     }
 
     /// The entry at `index`, which must be below [`Self::len`].
-    pub(crate) fn get(&mut self, place: EntryPlace<'_>, index: usize) -> io::Result<E> {
+    pub(crate) fn get(&mut self, at: IndexPath<'_>, index: usize) -> io::Result<E> {
         if let Some(in_tail) = index.checked_sub(self.persisted as usize) {
             return Ok(self.tail[in_tail]);
         }
-        let file = self.file(place)?;
+        let file = self.file(at)?;
         read_entry(&*file, index)
     }
 
-    pub(crate) fn last(&mut self, place: EntryPlace<'_>) -> io::Result<Option<E>> {
+    pub(crate) fn last(&mut self, at: IndexPath<'_>) -> io::Result<Option<E>> {
         match self.len() {
             0 => Ok(None),
-            len => self.get(place, len - 1).map(Some),
+            len => self.get(at, len - 1).map(Some),
         }
     }
 
     /// The last entry that satisfies `is_before`, and its index. The predicate must partition the entries.
     pub(crate) fn last_where(
         &mut self,
-        place: EntryPlace<'_>,
+        at: IndexPath<'_>,
         is_before: impl Fn(&E) -> bool,
     ) -> io::Result<Option<(usize, E)>> {
         let persisted = self.persisted as usize;
@@ -122,7 +122,7 @@ impl<E: Entry> EntryFile<E> {
         if persisted == 0 {
             return Ok(None);
         }
-        let file = self.file(place)?;
+        let file = self.file(at)?;
         let (mut low, mut high) = (0, persisted);
         while high - low > BLOCK_ENTRIES {
             let middle = low + (high - low) / 2;
@@ -136,12 +136,12 @@ impl<E: Entry> EntryFile<E> {
     }
 
     /// Reads every entry separately, so it suits only small indexes.
-    pub(crate) fn all(&mut self, place: EntryPlace<'_>) -> io::Result<Vec<E>> {
-        (0..self.len()).map(|index| self.get(place, index)).collect()
+    pub(crate) fn all(&mut self, at: IndexPath<'_>) -> io::Result<Vec<E>> {
+        (0..self.len()).map(|index| self.get(at, index)).collect()
     }
 
     /// Keeps the first `len` entries.
-    pub(crate) fn truncate(&mut self, place: EntryPlace<'_>, len: usize) -> io::Result<()> {
+    pub(crate) fn truncate(&mut self, at: IndexPath<'_>, len: usize) -> io::Result<()> {
         if let Some(in_tail) = len.checked_sub(self.persisted as usize) {
             self.tail.truncate(in_tail);
         } else {
@@ -149,27 +149,27 @@ impl<E: Entry> EntryFile<E> {
             self.persisted = len as u32;
         }
         if self.exists {
-            self.file(place)?.set_len(u64::from(self.persisted) * E::BYTES as u64)?;
+            self.file(at)?.set_len(u64::from(self.persisted) * E::BYTES as u64)?;
             self.dirty = true;
         }
         Ok(())
     }
 
     /// Clears the dirty flag and, if it was set, returns the file for the caller to sync.
-    pub(crate) fn take_dirty(&mut self, place: EntryPlace<'_>) -> io::Result<Option<Arc<dyn DiskFile>>> {
+    pub(crate) fn take_dirty(&mut self, at: IndexPath<'_>) -> io::Result<Option<Arc<dyn DiskFile>>> {
         if !std::mem::take(&mut self.dirty) {
             return Ok(None);
         }
-        self.file(place).map(Some)
+        self.file(at).map(Some)
     }
 
     /// Creates the file if it does not exist.
-    pub(crate) fn ensure(&mut self, place: EntryPlace<'_>) -> io::Result<()> {
-        self.file(place).map(drop)
+    pub(crate) fn ensure(&mut self, at: IndexPath<'_>) -> io::Result<()> {
+        self.file(at).map(drop)
     }
 
     /// Releases the handle and the empty buffer if the file was not used since the previous call.
-    pub(crate) fn cool(&mut self) {
+    pub(crate) fn release_idle(&mut self) {
         if !std::mem::take(&mut self.used) && self.tail.is_empty() {
             self.file = None;
             self.tail = Vec::new();
@@ -185,19 +185,19 @@ impl<E: Entry> EntryFile<E> {
         }
     }
 
-    fn file(&mut self, place: EntryPlace<'_>) -> io::Result<Arc<dyn DiskFile>> {
+    fn file(&mut self, at: IndexPath<'_>) -> io::Result<Arc<dyn DiskFile>> {
         self.used = true;
         if let Some(file) = &self.file {
             return Ok(Arc::clone(file));
         }
-        let file = if self.exists { place.disk.open(place.path)? } else { place.disk.create(place.path)? };
+        let file = if self.exists { at.disk.open(at.path)? } else { at.disk.create(at.path)? };
         self.exists = true;
         self.file = Some(Arc::clone(&file));
         Ok(file)
     }
 }
 
-fn read_entry<E: Entry>(file: &dyn DiskFile, index: usize) -> io::Result<E> {
+fn read_entry<E: IndexEntry>(file: &dyn DiskFile, index: usize) -> io::Result<E> {
     let mut bytes = [0; MAX_ENTRY_BYTES];
     let read = read_full_at(file, &mut bytes[..E::BYTES], (index * E::BYTES) as u64)?;
     if read < E::BYTES {
@@ -222,8 +222,8 @@ mod tests {
             reopen: bool,
         ) {
             let disk = SimDisk::new(1);
-            let place = EntryPlace { disk: &disk, path: Path::new("/00000000000000000000.index") };
-            let mut file = EntryFile::new();
+            let at = IndexPath { disk: &disk, path: Path::new("/00000000000000000000.index") };
+            let mut file = IndexFile::new();
             let mut entries = Vec::new();
             let mut offset = 0;
             for (index, step) in steps.iter().enumerate() {
@@ -231,23 +231,23 @@ mod tests {
                 let entry = OffsetEntry { relative_offset: offset, position: offset * 10 };
                 entries.push(entry);
                 if file.push(entry) || flushes.contains(&index) {
-                    file.flush(place).unwrap();
+                    file.flush(at).unwrap();
                     file.release();
                 }
             }
             if let Some(cut) = cut.filter(|cut| *cut < entries.len()) {
-                file.truncate(place, cut).unwrap();
+                file.truncate(at, cut).unwrap();
                 entries.truncate(cut);
             }
             if reopen && !entries.is_empty() {
-                file.flush(place).unwrap();
-                file = EntryFile::existing(disk.open(place.path).unwrap().len().unwrap());
+                file.flush(at).unwrap();
+                file = IndexFile::existing(disk.open(at.path).unwrap().len().unwrap());
             }
-            prop_assert_eq!(file.all(place).unwrap(), entries.clone());
-            prop_assert_eq!(file.last(place).unwrap(), entries.last().copied());
+            prop_assert_eq!(file.all(at).unwrap(), entries.clone());
+            prop_assert_eq!(file.last(at).unwrap(), entries.last().copied());
             for target in (0..offset + 60).step_by(7) {
                 let expected = entries.iter().enumerate().rfind(|(_, entry)| entry.relative_offset <= target);
-                let found = file.last_where(place, |entry| entry.relative_offset <= target).unwrap();
+                let found = file.last_where(at, |entry| entry.relative_offset <= target).unwrap();
                 prop_assert_eq!(found, expected.map(|(index, entry)| (index, *entry)));
             }
         }

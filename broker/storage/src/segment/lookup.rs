@@ -1,9 +1,9 @@
 //! Lookups in a segment, which search a sparse index and then scan batch headers, and index repair.
 
 use super::index::OffsetEntry;
-use super::index_file::EntryFile;
-use super::scan::{BatchScan, Step};
-use super::{Found, Place, Segment};
+use super::index_file::IndexFile;
+use super::scan::{BatchScan, ScanStep};
+use super::{BatchPosition, Segment, SegmentDir};
 use crate::disk::read_full_at;
 use crate::error::{DiskError, IoContext, ReadError};
 use crate::names;
@@ -17,7 +17,7 @@ use std::path::Path;
 #[derive(Debug)]
 pub(crate) struct Tail {
     pub(crate) next_offset: Offset,
-    pub(crate) last: Option<Found>,
+    pub(crate) last: Option<BatchPosition>,
     /// The position and defect of the first invalid batch.
     pub(crate) bad: Option<(u64, String)>,
 }
@@ -26,14 +26,14 @@ impl Segment {
     /// The first batch whose last offset is at least `target`.
     pub(crate) fn find(
         &mut self,
-        place: Place<'_>,
+        dir: SegmentDir<'_>,
         target: Offset,
         interval_bytes: u32,
-    ) -> Result<Option<Found>, ReadError> {
+    ) -> Result<Option<BatchPosition>, ReadError> {
         let relative = self.relative(target.max(self.base_offset));
-        let start = self.start_from(place, interval_bytes, |entry| entry.relative_offset <= relative)?;
-        let path = place.file(self.base_offset, names::LOG);
-        let file = self.file(place)?;
+        let start = self.start_from(dir, interval_bytes, |entry| entry.relative_offset <= relative)?;
+        let path = dir.file(self.base_offset, names::LOG);
+        let file = self.file(dir)?;
         let mut scan = BatchScan::new(&*file, start, self.size_bytes, self.base_offset);
         loop {
             match next_batch(&mut scan, &path)? {
@@ -45,16 +45,16 @@ impl Segment {
     }
 
     /// The position at which the batches below `offset` end. Later data, which may be torn, is not parsed.
-    pub(crate) fn end_of_known(&mut self, place: Place<'_>, offset: Offset) -> Result<u64, ReadError> {
+    pub(crate) fn end_of_durable(&mut self, dir: SegmentDir<'_>, offset: Offset) -> Result<u64, ReadError> {
         let relative = self.relative(offset);
         let entry =
-            self.with_offsets(place, |index, at| index.last_where(at, |e| e.relative_offset < relative));
+            self.with_offsets(dir, |index, at| index.last_where(at, |e| e.relative_offset < relative));
         let start = match entry {
-            Ok(Some((_, entry))) if self.is_valid(place, entry)? => u64::from(entry.position),
+            Ok(Some((_, entry))) if self.is_valid(dir, entry)? => u64::from(entry.position),
             _ => 0,
         };
-        let path = place.file(self.base_offset, names::LOG);
-        let file = self.file(place)?;
+        let path = dir.file(self.base_offset, names::LOG);
+        let file = self.file(dir)?;
         let mut scan = BatchScan::new(&*file, start, self.size_bytes, self.base_offset);
         let mut next_offset = self.base_offset;
         while next_offset < offset {
@@ -69,15 +69,15 @@ impl Segment {
     /// The last batch boundary in `from..=limit`, and the offset that follows it.
     pub(crate) fn boundary_before(
         &mut self,
-        place: Place<'_>,
-        from: Found,
+        dir: SegmentDir<'_>,
+        from: BatchPosition,
         limit: u64,
         interval_bytes: u32,
     ) -> Result<(u64, Offset), ReadError> {
         let position_limit = u32::try_from(limit).unwrap_or(u32::MAX);
-        let start = self.start_from(place, interval_bytes, |entry| entry.position <= position_limit)?;
-        let path = place.file(self.base_offset, names::LOG);
-        let file = self.file(place)?;
+        let start = self.start_from(dir, interval_bytes, |entry| entry.position <= position_limit)?;
+        let path = dir.file(self.base_offset, names::LOG);
+        let file = self.file(dir)?;
         let start = start.max(from.position);
         let mut scan = BatchScan::new(&*file, start, self.size_bytes, self.base_offset);
         let mut boundary = (from.position, from.header.base_offset);
@@ -95,22 +95,22 @@ impl Segment {
     /// The largest timestamp in the segment (-1 if none) and the last offset of its batch.
     pub(crate) fn max_timestamp(
         &mut self,
-        place: Place<'_>,
+        dir: SegmentDir<'_>,
         interval_bytes: u32,
     ) -> Result<(TimestampMs, Offset), ReadError> {
         if let Some(max) = self.max_timestamp {
             return Ok(max);
         }
-        let last = self.with_times(place, EntryFile::last).unwrap_or_default();
+        let last = self.with_times(dir, IndexFile::last).unwrap_or_default();
         let indexed =
             last.map(|entry| (entry.timestamp, self.base_offset + i64::from(entry.relative_offset)));
         let max = match indexed {
             // Retention deletes data based on this value, so the index entry is verified first.
-            Some((timestamp, offset)) if self.has_batch(place, timestamp, offset, interval_bytes)? => {
+            Some((timestamp, offset)) if self.has_batch(dir, timestamp, offset, interval_bytes)? => {
                 (timestamp, offset)
             }
             _ => {
-                self.rebuild_indexes(place, interval_bytes)?;
+                self.rebuild_indexes(dir, interval_bytes)?;
                 self.max_timestamp.unwrap_or((-1, self.base_offset - 1))
             }
         };
@@ -121,12 +121,12 @@ impl Segment {
     /// True if the batch that ends at `last_offset` has `timestamp` as its maximum.
     fn has_batch(
         &mut self,
-        place: Place<'_>,
+        dir: SegmentDir<'_>,
         timestamp: TimestampMs,
         last_offset: Offset,
         interval_bytes: u32,
     ) -> Result<bool, ReadError> {
-        let found = self.find(place, last_offset, interval_bytes)?;
+        let found = self.find(dir, last_offset, interval_bytes)?;
         Ok(found.is_some_and(|found| {
             found.header.max_timestamp == timestamp && found.header.last_offset() == last_offset
         }))
@@ -135,20 +135,19 @@ impl Segment {
     /// The first batch at or after offset `from` whose maximum timestamp is at least `target`.
     pub(crate) fn find_timestamp(
         &mut self,
-        place: Place<'_>,
+        dir: SegmentDir<'_>,
         target: TimestampMs,
         from: Offset,
         interval_bytes: u32,
-    ) -> Result<Option<Found>, ReadError> {
-        let entry =
-            self.with_times(place, |times, at| times.last_where(at, |entry| entry.timestamp < target));
+    ) -> Result<Option<BatchPosition>, ReadError> {
+        let entry = self.with_times(dir, |times, at| times.last_where(at, |entry| entry.timestamp < target));
         let after = match entry {
             Ok(Some((_, entry))) => self.base_offset + i64::from(entry.relative_offset),
             _ => self.base_offset,
         };
-        let Some(first) = self.find(place, after.max(from), interval_bytes)? else { return Ok(None) };
-        let path = place.file(self.base_offset, names::LOG);
-        let file = self.file(place)?;
+        let Some(first) = self.find(dir, after.max(from), interval_bytes)? else { return Ok(None) };
+        let path = dir.file(self.base_offset, names::LOG);
+        let file = self.file(dir)?;
         let mut scan = BatchScan::new(&*file, first.position, self.size_bytes, self.base_offset);
         while let Some(found) = next_batch(&mut scan, &path)? {
             if found.header.max_timestamp >= target {
@@ -158,61 +157,65 @@ impl Segment {
         Ok(None)
     }
 
-    pub(crate) fn batch_at(&mut self, place: Place<'_>, position: u64) -> Result<Option<Found>, ReadError> {
-        let path = place.file(self.base_offset, names::LOG);
-        let file = self.file(place)?;
+    pub(crate) fn batch_at(
+        &mut self,
+        dir: SegmentDir<'_>,
+        position: u64,
+    ) -> Result<Option<BatchPosition>, ReadError> {
+        let path = dir.file(self.base_offset, names::LOG);
+        let file = self.file(dir)?;
         next_batch(&mut BatchScan::new(&*file, position, self.size_bytes, self.base_offset), &path)
     }
 
     /// Reads the batch at `position`; `None` if it is incomplete or malformed.
     pub(crate) fn read_batch(
         &mut self,
-        place: Place<'_>,
+        dir: SegmentDir<'_>,
         position: u64,
         header: &BatchHeader,
     ) -> Result<Option<RecordBatch>, DiskError> {
-        let path = place.file(self.base_offset, names::LOG);
+        let path = dir.file(self.base_offset, names::LOG);
         let mut bytes = vec![0; header.total_bytes()];
-        let read = read_full_at(&*self.file(place)?, &mut bytes, position).during("read", &path)?;
+        let read = read_full_at(&*self.file(dir)?, &mut bytes, position).during("read", &path)?;
         bytes.truncate(read);
         Ok(RecordBatch::new(&Bytes::from(bytes)).ok())
     }
 
     /// Restores the in-memory state from the indexes and the batches after the last index entry.
-    pub(crate) fn load_tail(&mut self, place: Place<'_>, interval_bytes: u32) -> Result<Tail, DiskError> {
-        let start = match self.last_valid_entry(place)? {
+    pub(crate) fn load_tail(&mut self, dir: SegmentDir<'_>, interval_bytes: u32) -> Result<Tail, DiskError> {
+        let start = match self.last_valid_entry(dir)? {
             Some(entry) => u64::from(entry.position),
             None => {
-                self.forget_indexes(place)?;
+                self.reset_indexes(dir)?;
                 0
             }
         };
-        self.restore_times(place)?;
+        self.restore_times(dir)?;
         self.bytes_since_entry = 0;
-        let path = place.file(self.base_offset, names::LOG);
-        let file = self.file(place)?;
+        let path = dir.file(self.base_offset, names::LOG);
+        let file = self.file(dir)?;
         let mut tail = Tail { next_offset: self.base_offset, last: None, bad: None };
         let mut scan = BatchScan::new(&*file, start, self.size_bytes, self.base_offset);
         loop {
             match scan.step().during("read", &path)? {
-                Step::End => break,
-                Step::Bad { position, reason } => {
+                ScanStep::End => break,
+                ScanStep::Invalid { position, reason } => {
                     tail.bad = Some((position, reason));
                     break;
                 }
-                Step::Batch { position, header } => {
+                ScanStep::Batch { position, header } => {
                     if tail.last.is_some() || start == 0 {
                         self.index_batch(position, &BatchSummary::from(&header), interval_bytes);
                     } else {
                         self.adopt_indexed(&header);
                     }
                     tail.next_offset = header.next_offset();
-                    tail.last = Some(Found { position, header });
+                    tail.last = Some(BatchPosition { position, header });
                 }
             }
         }
         if start > 0 {
-            self.first_timestamp = self.read_first_timestamp(place)?;
+            self.first_timestamp = self.read_first_timestamp(dir)?;
         }
         Ok(tail)
     }
@@ -227,35 +230,39 @@ impl Segment {
 
     pub(crate) fn read_first_timestamp(
         &mut self,
-        place: Place<'_>,
+        dir: SegmentDir<'_>,
     ) -> Result<Option<TimestampMs>, DiskError> {
-        let path = place.file(self.base_offset, names::LOG);
-        let file = self.file(place)?;
+        let path = dir.file(self.base_offset, names::LOG);
+        let file = self.file(dir)?;
         match BatchScan::new(&*file, 0, self.size_bytes, self.base_offset).step().during("read", &path)? {
-            Step::Batch { header, .. } => Ok(Some(header.max_timestamp)),
-            Step::End | Step::Bad { .. } => Ok(None),
+            ScanStep::Batch { header, .. } => Ok(Some(header.max_timestamp)),
+            ScanStep::End | ScanStep::Invalid { .. } => Ok(None),
         }
     }
 
-    pub(crate) fn rebuild_indexes(&mut self, place: Place<'_>, interval_bytes: u32) -> Result<(), ReadError> {
-        tracing::info!(dir = %place.dir.display(), base_offset = self.base_offset, "rebuilding the segment's indexes");
-        self.forget_indexes(place)?;
-        let path = place.file(self.base_offset, names::LOG);
-        let file = self.file(place)?;
+    pub(crate) fn rebuild_indexes(
+        &mut self,
+        dir: SegmentDir<'_>,
+        interval_bytes: u32,
+    ) -> Result<(), ReadError> {
+        tracing::info!(dir = %dir.path.display(), base_offset = self.base_offset, "rebuilding the segment's indexes");
+        self.reset_indexes(dir)?;
+        let path = dir.file(self.base_offset, names::LOG);
+        let file = self.file(dir)?;
         let mut scan = BatchScan::new(&*file, 0, self.size_bytes, self.base_offset);
         while let Some(found) = next_batch(&mut scan, &path)? {
             if self.index_batch(found.position, &BatchSummary::from(&found.header), interval_bytes) {
-                self.flush_indexes(place)?;
+                self.flush_indexes(dir)?;
             }
         }
-        Ok(self.seal(place)?)
+        Ok(self.seal(dir)?)
     }
 
     /// Empties the offset and time indexes and resets the state derived from them.
-    pub(crate) fn forget_indexes(&mut self, place: Place<'_>) -> Result<(), DiskError> {
+    pub(crate) fn reset_indexes(&mut self, dir: SegmentDir<'_>) -> Result<(), DiskError> {
         let disk_error = |(path, error)| DiskError::new("truncate", path, error);
-        self.with_offsets(place, |index, at| index.truncate(at, 0)).map_err(disk_error)?;
-        self.with_times(place, |index, at| index.truncate(at, 0)).map_err(disk_error)?;
+        self.with_offsets(dir, |index, at| index.truncate(at, 0)).map_err(disk_error)?;
+        self.with_times(dir, |index, at| index.truncate(at, 0)).map_err(disk_error)?;
         self.max_timestamp = Some((-1, self.base_offset - 1));
         self.last_time_entry = None;
         self.bytes_since_entry = 0;
@@ -266,49 +273,49 @@ impl Segment {
     /// Durably truncates the segment at `position`, the batch boundary before `next_offset`.
     pub(crate) fn truncate(
         &mut self,
-        place: Place<'_>,
+        dir: SegmentDir<'_>,
         position: u64,
         next_offset: Offset,
         interval_bytes: u32,
     ) -> Result<(), DiskError> {
-        let path = place.file(self.base_offset, names::LOG);
-        let file = self.file(place)?;
+        let path = dir.file(self.base_offset, names::LOG);
+        let file = self.file(dir)?;
         // Without the sync, a power loss could mix the old batches with those that overwrite them.
         file.set_len(position).and_then(|()| file.sync_data()).during("truncate", &path)?;
         self.size_bytes = position;
         self.dirty = true;
-        self.cut_indexes(place, position, next_offset)?;
-        self.load_tail(place, interval_bytes).map(drop)
+        self.truncate_indexes(dir, position, next_offset)?;
+        self.load_tail(dir, interval_bytes).map(drop)
     }
 
     /// Drops index entries at or after `position` and `next_offset`.
-    pub(crate) fn cut_indexes(
+    pub(crate) fn truncate_indexes(
         &mut self,
-        place: Place<'_>,
+        dir: SegmentDir<'_>,
         position: u64,
         next_offset: Offset,
     ) -> Result<(), DiskError> {
         let relative = self.relative(next_offset.max(self.base_offset));
-        let cut = self.with_offsets(place, |index, at| {
+        let cut = self.with_offsets(dir, |index, at| {
             let keep = index.last_where(at, |entry| u64::from(entry.position) < position)?;
             index.truncate(at, keep.map_or(0, |(last, _)| last + 1))
         });
         let cut = cut.and_then(|()| {
-            self.with_times(place, |index, at| {
+            self.with_times(dir, |index, at| {
                 let keep = index.last_where(at, |entry| entry.relative_offset < relative)?;
                 index.truncate(at, keep.map_or(0, |(last, _)| last + 1))
             })
         });
         match cut {
-            Err((_, error)) if is_index_damage(&error) => self.forget_indexes(place),
+            Err((_, error)) if is_index_damage(&error) => self.reset_indexes(dir),
             Err((path, error)) => Err(DiskError::new("truncate", path, error)),
             Ok(()) => Ok(()),
         }
     }
 
     /// Restores the largest timestamp from the last time index entry.
-    fn restore_times(&mut self, place: Place<'_>) -> Result<(), DiskError> {
-        let last = self.with_times(place, EntryFile::last);
+    fn restore_times(&mut self, dir: SegmentDir<'_>) -> Result<(), DiskError> {
+        let last = self.with_times(dir, IndexFile::last);
         let last = last.map_err(|(path, error)| DiskError::new("read", path, error))?;
         let base_offset = self.base_offset;
         self.last_time_entry = last.map(|entry| entry.timestamp);
@@ -320,37 +327,37 @@ impl Segment {
     }
 
     /// The last offset index entry, if it matches the batch that it points to.
-    fn last_valid_entry(&mut self, place: Place<'_>) -> Result<Option<OffsetEntry>, DiskError> {
-        let Ok(Some(entry)) = self.with_offsets(place, EntryFile::last) else { return Ok(None) };
-        Ok((entry.position > 0 && self.is_valid(place, entry)?).then_some(entry))
+    fn last_valid_entry(&mut self, dir: SegmentDir<'_>) -> Result<Option<OffsetEntry>, DiskError> {
+        let Ok(Some(entry)) = self.with_offsets(dir, IndexFile::last) else { return Ok(None) };
+        Ok((entry.position > 0 && self.is_valid(dir, entry)?).then_some(entry))
     }
 
-    fn is_valid(&mut self, place: Place<'_>, entry: OffsetEntry) -> Result<bool, DiskError> {
-        let path = place.file(self.base_offset, names::LOG);
+    fn is_valid(&mut self, dir: SegmentDir<'_>, entry: OffsetEntry) -> Result<bool, DiskError> {
+        let path = dir.file(self.base_offset, names::LOG);
         let expected = self.base_offset + i64::from(entry.relative_offset);
-        let file = self.file(place)?;
+        let file = self.file(dir)?;
         let mut scan = BatchScan::new(&*file, u64::from(entry.position), self.size_bytes, self.base_offset);
         Ok(match scan.step().during("read", &path)? {
-            Step::Batch { header, .. } => header.last_offset() == expected,
-            Step::End | Step::Bad { .. } => false,
+            ScanStep::Batch { header, .. } => header.last_offset() == expected,
+            ScanStep::End | ScanStep::Invalid { .. } => false,
         })
     }
 
     /// The position of the last index entry that satisfies `is_before`, or 0. Rebuilds a damaged index.
     fn start_from(
         &mut self,
-        place: Place<'_>,
+        dir: SegmentDir<'_>,
         interval_bytes: u32,
         is_before: impl Fn(&OffsetEntry) -> bool,
     ) -> Result<u64, ReadError> {
         for _ in 0..2 {
-            match self.with_offsets(place, |index, at| index.last_where(at, &is_before)) {
+            match self.with_offsets(dir, |index, at| index.last_where(at, &is_before)) {
                 Ok(None) if !self.unindexed => return Ok(0),
-                Ok(Some((_, entry))) if self.is_valid(place, entry)? => return Ok(u64::from(entry.position)),
+                Ok(Some((_, entry))) if self.is_valid(dir, entry)? => return Ok(u64::from(entry.position)),
                 Err((path, error)) if !is_index_damage(&error) => {
                     return Err(DiskError::new("read", path, error).into());
                 }
-                Ok(_) | Err(_) => self.rebuild_indexes(place, interval_bytes)?,
+                Ok(_) | Err(_) => self.rebuild_indexes(dir, interval_bytes)?,
             }
         }
         Ok(0)
@@ -358,11 +365,11 @@ impl Segment {
 }
 
 /// Advances `scan`, reporting an invalid batch as corruption of `path`.
-pub(crate) fn next_batch(scan: &mut BatchScan<'_>, path: &Path) -> Result<Option<Found>, ReadError> {
+pub(crate) fn next_batch(scan: &mut BatchScan<'_>, path: &Path) -> Result<Option<BatchPosition>, ReadError> {
     match scan.step() {
-        Ok(Step::Batch { position, header }) => Ok(Some(Found { position, header })),
-        Ok(Step::End) => Ok(None),
-        Ok(Step::Bad { position, reason }) => {
+        Ok(ScanStep::Batch { position, header }) => Ok(Some(BatchPosition { position, header })),
+        Ok(ScanStep::End) => Ok(None),
+        Ok(ScanStep::Invalid { position, reason }) => {
             Err(ReadError::Corrupt { path: path.to_owned(), position, reason })
         }
         Err(error) => Err(DiskError::new("read", path, error).into()),

@@ -13,7 +13,7 @@ use crate::disk::{Disk, DiskFile};
 use crate::error::{DiskError, IoContext};
 use crate::names;
 use index::{AbortedEntry, OffsetEntry, TimeEntry};
-use index_file::{EntryFile, EntryPlace};
+use index_file::{IndexFile, IndexPath};
 use ottla_records::{BatchHeader, BatchSummary};
 use ottla_types::{Offset, TimestampMs};
 use std::io::{self, IoSlice};
@@ -22,18 +22,18 @@ use std::sync::Arc;
 
 /// The location of segment files. Segments do not store paths, so their directory can be renamed.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Place<'a> {
+pub(crate) struct SegmentDir<'a> {
     pub(crate) disk: &'a dyn Disk,
-    pub(crate) dir: &'a Path,
+    pub(crate) path: &'a Path,
     /// An extra file name suffix such as `.cleaned`; empty for live segments.
-    pub(crate) ending: &'static str,
+    pub(crate) extra_suffix: &'static str,
 }
 
-impl Place<'_> {
+impl SegmentDir<'_> {
     pub(crate) fn file(&self, base_offset: Offset, suffix: &str) -> PathBuf {
         let mut name = names::segment_file(base_offset, suffix);
-        name.push_str(self.ending);
-        self.dir.join(name)
+        name.push_str(self.extra_suffix);
+        self.path.join(name)
     }
 }
 
@@ -42,7 +42,7 @@ pub(crate) type NamedFile = (PathBuf, Arc<dyn DiskFile>);
 
 /// A batch header and its byte position in the segment.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Found {
+pub(crate) struct BatchPosition {
     pub(crate) position: u64,
     pub(crate) header: BatchHeader,
 }
@@ -59,9 +59,9 @@ pub(crate) struct Segment {
     pub(crate) first_timestamp: Option<TimestampMs>,
     /// The largest timestamp and the last offset of its batch, loaded lazily.
     pub(crate) max_timestamp: Option<(TimestampMs, Offset)>,
-    pub(crate) offsets: EntryFile<OffsetEntry>,
-    pub(crate) times: EntryFile<TimeEntry>,
-    pub(crate) aborted: EntryFile<AbortedEntry>,
+    pub(crate) offsets: IndexFile<OffsetEntry>,
+    pub(crate) times: IndexFile<TimeEntry>,
+    pub(crate) aborted: IndexFile<AbortedEntry>,
     /// The timestamp of the last entry in `times`.
     pub(crate) last_time_entry: Option<TimestampMs>,
     pub(crate) bytes_since_entry: u32,
@@ -82,9 +82,9 @@ impl Segment {
             modified_ms,
             first_timestamp: None,
             max_timestamp: (size_bytes == 0).then_some((-1, base_offset - 1)),
-            offsets: EntryFile::new(),
-            times: EntryFile::new(),
-            aborted: EntryFile::new(),
+            offsets: IndexFile::new(),
+            times: IndexFile::new(),
+            aborted: IndexFile::new(),
             last_time_entry: None,
             bytes_since_entry: 0,
             file: None,
@@ -94,20 +94,24 @@ impl Segment {
         }
     }
 
-    pub(crate) fn create(place: Place<'_>, base_offset: Offset, now: TimestampMs) -> Result<Self, DiskError> {
-        let path = place.file(base_offset, names::LOG);
-        let file = place.disk.create(&path).during("create", &path)?;
+    pub(crate) fn create(
+        dir: SegmentDir<'_>,
+        base_offset: Offset,
+        now: TimestampMs,
+    ) -> Result<Self, DiskError> {
+        let path = dir.file(base_offset, names::LOG);
+        let file = dir.disk.create(&path).during("create", &path)?;
         Ok(Self { file: Some(file), used: true, dirty: true, ..Self::new(base_offset, 0, now) })
     }
 
     /// The `.log` file, opened on demand.
-    pub(crate) fn file(&mut self, place: Place<'_>) -> Result<Arc<dyn DiskFile>, DiskError> {
+    pub(crate) fn file(&mut self, dir: SegmentDir<'_>) -> Result<Arc<dyn DiskFile>, DiskError> {
         self.used = true;
         if let Some(file) = &self.file {
             return Ok(Arc::clone(file));
         }
-        let path = place.file(self.base_offset, names::LOG);
-        let file = place.disk.open(&path).during("open", &path)?;
+        let path = dir.file(self.base_offset, names::LOG);
+        let file = dir.disk.open(&path).during("open", &path)?;
         self.file = Some(Arc::clone(&file));
         Ok(file)
     }
@@ -115,14 +119,14 @@ impl Segment {
     /// Appends `slices`, rolling back a partial write on failure.
     pub(crate) fn write(
         &mut self,
-        place: Place<'_>,
+        dir: SegmentDir<'_>,
         slices: &[IoSlice<'_>],
         total_bytes: u64,
     ) -> Result<(), DiskError> {
-        let file = self.file(place)?;
+        let file = self.file(dir)?;
         self.dirty = true;
         if let Err(error) = file.write_all_at(slices, self.size_bytes) {
-            let path = place.file(self.base_offset, names::LOG);
+            let path = dir.file(self.base_offset, names::LOG);
             let cut = file.set_len(self.size_bytes).during("cut a failed write off", &path);
             let error = DiskError::new("append to", path, error);
             // A full disk is recoverable only if the rollback succeeded.
@@ -170,49 +174,49 @@ impl Segment {
     }
 
     /// Adds the final time index entry and flushes the indexes, on roll or close.
-    pub(crate) fn seal(&mut self, place: Place<'_>) -> Result<(), DiskError> {
+    pub(crate) fn seal(&mut self, dir: SegmentDir<'_>) -> Result<(), DiskError> {
         self.push_max_timestamp();
-        self.flush_indexes(place)
+        self.flush_indexes(dir)
     }
 
     /// Writes buffered index entries. The time index is written first: recovery resumes at the last offset
     /// entry and would miss earlier timestamps.
-    pub(crate) fn flush_indexes(&mut self, place: Place<'_>) -> Result<(), DiskError> {
-        if !self.times.waits() && !self.offsets.waits() {
+    pub(crate) fn flush_indexes(&mut self, dir: SegmentDir<'_>) -> Result<(), DiskError> {
+        if !self.times.has_buffered() && !self.offsets.has_buffered() {
             return Ok(());
         }
-        self.with_times(place, EntryFile::flush)
+        self.with_times(dir, IndexFile::flush)
             .map_err(|(path, error)| DiskError::new("write", path, error))?;
         // Kafka's tools expect both index files or neither.
-        self.with_offsets(place, |index, at| index.ensure(at).and_then(|()| index.flush(at)))
+        self.with_offsets(dir, |index, at| index.ensure(at).and_then(|()| index.flush(at)))
             .map_err(|(path, error)| DiskError::new("write", path, error))
     }
 
     pub(crate) fn with_offsets<T>(
         &mut self,
-        place: Place<'_>,
-        call: impl FnOnce(&mut EntryFile<OffsetEntry>, EntryPlace<'_>) -> io::Result<T>,
+        dir: SegmentDir<'_>,
+        call: impl FnOnce(&mut IndexFile<OffsetEntry>, IndexPath<'_>) -> io::Result<T>,
     ) -> Result<T, (PathBuf, io::Error)> {
-        let path = place.file(self.base_offset, names::INDEX);
-        call(&mut self.offsets, EntryPlace { disk: place.disk, path: &path }).map_err(|error| (path, error))
+        let path = dir.file(self.base_offset, names::INDEX);
+        call(&mut self.offsets, IndexPath { disk: dir.disk, path: &path }).map_err(|error| (path, error))
     }
 
     pub(crate) fn with_times<T>(
         &mut self,
-        place: Place<'_>,
-        call: impl FnOnce(&mut EntryFile<TimeEntry>, EntryPlace<'_>) -> io::Result<T>,
+        dir: SegmentDir<'_>,
+        call: impl FnOnce(&mut IndexFile<TimeEntry>, IndexPath<'_>) -> io::Result<T>,
     ) -> Result<T, (PathBuf, io::Error)> {
-        let path = place.file(self.base_offset, names::TIME_INDEX);
-        call(&mut self.times, EntryPlace { disk: place.disk, path: &path }).map_err(|error| (path, error))
+        let path = dir.file(self.base_offset, names::TIME_INDEX);
+        call(&mut self.times, IndexPath { disk: dir.disk, path: &path }).map_err(|error| (path, error))
     }
 
     pub(crate) fn with_aborted<T>(
         &mut self,
-        place: Place<'_>,
-        call: impl FnOnce(&mut EntryFile<AbortedEntry>, EntryPlace<'_>) -> io::Result<T>,
+        dir: SegmentDir<'_>,
+        call: impl FnOnce(&mut IndexFile<AbortedEntry>, IndexPath<'_>) -> io::Result<T>,
     ) -> Result<T, DiskError> {
-        let path = place.file(self.base_offset, names::TXN_INDEX);
-        let result = call(&mut self.aborted, EntryPlace { disk: place.disk, path: &path });
+        let path = dir.file(self.base_offset, names::TXN_INDEX);
+        let result = call(&mut self.aborted, IndexPath { disk: dir.disk, path: &path });
         result.during("use", &path)
     }
 
@@ -223,13 +227,13 @@ impl Segment {
     }
 
     /// Releases file handles and buffers that were not used since the previous call.
-    pub(crate) fn cool(&mut self) {
+    pub(crate) fn release_idle(&mut self) {
         if !std::mem::take(&mut self.used) {
             self.file = None;
         }
-        self.offsets.cool();
-        self.times.cool();
-        self.aborted.cool();
+        self.offsets.release_idle();
+        self.times.release_idle();
+        self.aborted.release_idle();
     }
 
     /// Closes all file handles immediately.
@@ -243,13 +247,13 @@ impl Segment {
 
     /// The suffixes of the files that exist for this segment.
     pub(crate) fn suffixes(&self) -> impl Iterator<Item = &'static str> + use<> {
-        let there = [
+        let files = [
             (true, names::LOG),
             (self.offsets.exists(), names::INDEX),
             (self.times.exists(), names::TIME_INDEX),
             (self.aborted.exists(), names::TXN_INDEX),
         ];
-        there.into_iter().filter_map(|(exists, suffix)| exists.then_some(suffix))
+        files.into_iter().filter_map(|(exists, suffix)| exists.then_some(suffix))
     }
 
     pub(crate) fn release_indexes(&mut self) {
@@ -259,17 +263,17 @@ impl Segment {
     }
 
     /// The index files written since the previous call, which the caller must sync.
-    pub(crate) fn dirty_indexes(&mut self, place: Place<'_>) -> Result<Vec<NamedFile>, DiskError> {
+    pub(crate) fn dirty_indexes(&mut self, dir: SegmentDir<'_>) -> Result<Vec<NamedFile>, DiskError> {
         let open = |(path, error)| DiskError::new("open", path, error);
         let dirty = [
-            (names::INDEX, self.with_offsets(place, EntryFile::take_dirty).map_err(open)?),
-            (names::TIME_INDEX, self.with_times(place, EntryFile::take_dirty).map_err(open)?),
-            (names::TXN_INDEX, self.with_aborted(place, EntryFile::take_dirty)?),
+            (names::INDEX, self.with_offsets(dir, IndexFile::take_dirty).map_err(open)?),
+            (names::TIME_INDEX, self.with_times(dir, IndexFile::take_dirty).map_err(open)?),
+            (names::TXN_INDEX, self.with_aborted(dir, IndexFile::take_dirty)?),
         ];
         let base_offset = self.base_offset;
         Ok(dirty
             .into_iter()
-            .filter_map(|(suffix, file)| Some((place.file(base_offset, suffix), file?)))
+            .filter_map(|(suffix, file)| Some((dir.file(base_offset, suffix), file?)))
             .collect())
     }
 }

@@ -16,13 +16,13 @@ const MAX_WINDOW_BYTES: usize = 64 << 10;
 const BEFORE_CRC_BYTES: u64 = 21;
 
 #[derive(Debug)]
-pub(crate) enum Step {
+pub(crate) enum ScanStep {
     /// A batch that lies entirely within the file.
     Batch { position: u64, header: BatchHeader },
     /// The file ends at a batch boundary.
     End,
     /// The bytes at `position` are not a valid batch.
-    Bad { position: u64, reason: String },
+    Invalid { position: u64, reason: String },
 }
 
 /// A scan over `position..end` of a file.
@@ -63,43 +63,46 @@ impl<'a> BatchScan<'a> {
     }
 
     /// Advances by one batch without verifying its CRC.
-    pub(crate) fn step(&mut self) -> io::Result<Step> {
+    pub(crate) fn step(&mut self) -> io::Result<ScanStep> {
         let position = self.position;
         if position >= self.end {
-            return Ok(Step::End);
+            return Ok(ScanStep::End);
         }
         let left = self.end - position;
         if left < HEADER_BYTES as u64 {
-            return Ok(Step::Bad { position, reason: format!("{left} bytes are left, less than a header") });
+            return Ok(ScanStep::Invalid {
+                position,
+                reason: format!("{left} bytes are left, less than a header"),
+            });
         }
         let head = self.head(position)?;
         let header = match BatchHeader::parse(head) {
             Ok(header) => header,
-            Err(error) => return Ok(Step::Bad { position, reason: error.to_string() }),
+            Err(error) => return Ok(ScanStep::Invalid { position, reason: error.to_string() }),
         };
-        if let Some(reason) = self.implausible(&header, left) {
-            return Ok(Step::Bad { position, reason });
+        if let Some(reason) = self.header_defect(&header, left) {
+            return Ok(ScanStep::Invalid { position, reason });
         }
         self.position = position + header.total_bytes() as u64;
         self.next_offset = header.next_offset();
         self.epoch = header.leader_epoch;
-        Ok(Step::Batch { position, header })
+        Ok(ScanStep::Batch { position, header })
     }
 
     /// Advances by one batch and verifies its CRC.
-    pub(crate) fn step_checked(&mut self) -> io::Result<Step> {
+    pub(crate) fn step_checked(&mut self) -> io::Result<ScanStep> {
         let step = self.step()?;
-        let Step::Batch { position, header } = &step else { return Ok(step) };
+        let ScanStep::Batch { position, header } = &step else { return Ok(step) };
         match check_crc(self.file, *position, header)? {
             None => Ok(step),
             Some(reason) => {
                 self.position = *position;
-                Ok(Step::Bad { position: *position, reason })
+                Ok(ScanStep::Invalid { position: *position, reason })
             }
         }
     }
 
-    fn implausible(&self, header: &BatchHeader, left: u64) -> Option<String> {
+    fn header_defect(&self, header: &BatchHeader, left: u64) -> Option<String> {
         let bytes = header.total_bytes() as u64;
         if bytes > left {
             return Some(format!("a batch of {bytes} bytes where {left} are left"));

@@ -13,7 +13,7 @@ pub(super) struct SimFile {
     state: Arc<Mutex<State>>,
     path: PathBuf,
     id: usize,
-    life: u64,
+    generation: u64,
 }
 
 impl SimFile {
@@ -23,11 +23,11 @@ impl SimFile {
         path: &Path,
         id: usize,
     ) -> Arc<dyn DiskFile> {
-        Arc::new(Self { state: Arc::clone(shared), path: path.to_owned(), id, life: state.life })
+        Arc::new(Self { state: Arc::clone(shared), path: path.to_owned(), id, generation: state.generation })
     }
 
     fn check(&self, state: &State) -> io::Result<()> {
-        if state.life != self.life {
+        if state.generation != self.generation {
             return Err(stopped());
         }
         state.check_readable(&self.path)

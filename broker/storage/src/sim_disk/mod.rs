@@ -265,8 +265,8 @@ impl Disk for SimDisk {
         if !state.locks.insert(path.to_owned()) {
             return Err(io::ErrorKind::WouldBlock.into());
         }
-        let life = state.life;
-        Ok(Box::new(SimLock { state: Arc::clone(&self.state), path: path.to_owned(), life }))
+        let generation = state.generation;
+        Ok(Box::new(SimLock { state: Arc::clone(&self.state), path: path.to_owned(), generation }))
     }
 }
 
@@ -274,7 +274,7 @@ impl Disk for SimDisk {
 struct SimLock {
     state: Arc<Mutex<State>>,
     path: PathBuf,
-    life: u64,
+    generation: u64,
 }
 
 impl DiskLock for SimLock {}
@@ -282,7 +282,7 @@ impl DiskLock for SimLock {}
 impl Drop for SimLock {
     fn drop(&mut self) {
         let mut state = self.state.lock();
-        if state.life == self.life {
+        if state.generation == self.generation {
             state.locks.remove(&self.path);
         }
     }

@@ -82,7 +82,7 @@ impl Content {
     }
 
     fn set_len(&mut self, len: usize) {
-        self.note_dirty(self.live.len().min(len)..len);
+        self.mark_dirty(self.live.len().min(len)..len);
         resize(&mut self.live, len);
     }
 
@@ -91,11 +91,11 @@ impl Content {
         if self.live.len() < end {
             self.set_len(end);
         }
-        self.note_dirty(position..end);
+        self.mark_dirty(position..end);
         self.live[position..end].copy_from_slice(bytes);
     }
 
-    fn note_dirty(&mut self, range: Range<usize>) {
+    fn mark_dirty(&mut self, range: Range<usize>) {
         self.dirty = if self.dirty.is_empty() {
             range
         } else {
@@ -183,7 +183,7 @@ pub(super) struct State {
     pub(super) capacity_bytes: u64,
     used_bytes: u64,
     /// Incremented by each crash to invalidate open files and locks.
-    pub(super) life: u64,
+    pub(super) generation: u64,
 }
 
 impl State {
@@ -204,7 +204,7 @@ impl State {
             failing: None,
             capacity_bytes: 1 << 40,
             used_bytes: 0,
-            life: 0,
+            generation: 0,
         }
     }
 
@@ -260,8 +260,8 @@ impl State {
         match &change {
             Change::Put(_, Node::File(id)) => self.link(*id, true),
             Change::Put(..) => {}
-            Change::Remove(gone) | Change::Rename(_, gone) => {
-                if let Some(Node::File(id)) = self.live.get(gone).copied() {
+            Change::Remove(removed) | Change::Rename(_, removed) => {
+                if let Some(Node::File(id)) = self.live.get(removed).copied() {
                     self.link(id, false);
                 }
             }
@@ -378,7 +378,7 @@ impl State {
     }
 
     pub(super) fn restart(&mut self) {
-        self.life += 1;
+        self.generation += 1;
         self.locks.clear();
         self.stop_at = None;
         self.stopped = false;

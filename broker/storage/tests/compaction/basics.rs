@@ -267,7 +267,7 @@ fn without_room_for_a_copy_nothing_is_begun() {
     roll(&log);
     append(&log, &[("z", Some("1"))]);
     disk.set_capacity(10 << 20);
-    assert!(matches!(clean_now(&log, &options(NOW)), Err(CleanError::NoRoom { .. })));
+    assert!(matches!(clean_now(&log, &options(NOW)), Err(CleanError::InsufficientSpace { .. })));
     disk.set_capacity(64 << 20);
     assert!(clean_now(&log, &options(NOW)).unwrap().is_some());
 }

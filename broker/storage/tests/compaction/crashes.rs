@@ -102,8 +102,8 @@ impl Run {
             ..options(NOW)
         };
         for _ in 0..3 {
-            let standing = log.lock().standing(options.high_watermark, NOW).ok()?;
-            self.model.untouched_from = self.model.untouched_from.max(standing.end_offset as usize);
+            let cleanable = log.lock().log_to_clean(options.high_watermark, NOW).ok()?;
+            self.model.untouched_from = self.model.untouched_from.max(cleanable.end_offset as usize);
             let report = clean(&log, &options, &|_| true).ok()?;
             let merged = report.is_some_and(|report| report.segments_before > report.segments_after);
             self.merges += usize::from(merged);
@@ -156,8 +156,8 @@ fn check(dirs: &LogDirs, model: &Model, promised: usize, trace: &str) -> usize {
         return 0;
     };
     let end = log.lock().log_end_offset() as usize;
-    let standing = log.lock().standing(end as Offset, NOW).unwrap();
-    assert!(standing.first_dirty_offset as usize <= end, "{trace}: clean up to more than {end}");
+    let cleanable = log.lock().log_to_clean(end as Offset, NOW).unwrap();
+    assert!(cleanable.first_dirty_offset as usize <= end, "{trace}: clean up to more than {end}");
     assert!(end >= promised, "{trace}: ends at {end}, {promised} promised");
     assert!(end <= model.records.len(), "{trace}: {end} is more than was written");
     let found = content(&log);
@@ -263,7 +263,7 @@ fn go_on(dirs: LogDirs, mut model: Model, end: usize, trace: &str) {
     let found = content(&log);
     let keys: BTreeSet<&String> = found.iter().map(|record| &record.1).collect();
     assert_eq!(keys.len(), found.len(), "{trace}: a key is there twice: {found:?}");
-    assert_eq!(log.lock().standing(end as Offset, NOW).unwrap().dirty_bytes, 0, "{trace}");
+    assert_eq!(log.lock().log_to_clean(end as Offset, NOW).unwrap().dirty_bytes, 0, "{trace}");
 }
 
 #[test]

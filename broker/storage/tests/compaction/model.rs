@@ -160,7 +160,7 @@ impl Pair {
             key_bytes: usize::from(key_slots) * 16,
             ..options(self.now)
         };
-        let before = self.log.lock().standing(options.high_watermark, self.now).unwrap();
+        let before = self.log.lock().log_to_clean(options.high_watermark, self.now).unwrap();
         let report = clean_now(&self.log, &options).unwrap();
         if report.is_some() {
             self.synced = self.synced.max(before.end_offset as usize);

@@ -7,7 +7,7 @@ use kafka_protocol::messages::describe_log_dirs_response::{
 };
 use kafka_protocol::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse, TopicName};
 use ottla_protocol::{StrBytes, extra};
-use ottla_storage::DirView;
+use ottla_storage::LogDirDescription;
 use ottla_types::{ErrorCode, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -34,7 +34,7 @@ pub fn handle(context: &Context, request: &DescribeLogDirsRequest) -> Response {
 
 fn result(
     context: &Context,
-    view: &DirView,
+    view: &LogDirDescription,
     wanted: Option<&BTreeSet<TopicPartition>>,
 ) -> DescribeLogDirsResult {
     let result =

@@ -148,8 +148,10 @@ impl ReplicaApplier {
     }
 
     fn delete_log(&self, name: &TopicPartition, topic_id: TopicId) {
-        let deleted =
-            self.dirs.delete(name, self.clock.wall_ms()).and_then(|_| self.dirs.give_up(name, topic_id));
+        let deleted = self
+            .dirs
+            .delete(name, self.clock.wall_ms())
+            .and_then(|_| self.dirs.forget_replica(name, topic_id));
         match deleted {
             Ok(()) => tracing::debug!(%name, "replica removed"),
             Err(error) => tracing::error!(%error, %name, "cannot delete the replica's log"),

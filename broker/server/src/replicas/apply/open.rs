@@ -106,12 +106,12 @@ impl ReplicaApplier {
         id: TopicIdPartition,
         partition: &PartitionImage,
     ) -> Result<LogHandle, CreateError> {
-        if self.dirs.is_whole(name) {
+        if self.dirs.is_intact(name) {
             // The log was already recreated, but the controller has not recorded its directory yet.
             return self.open_log(topic, name, id, partition, None);
         }
         tracing::warn!(%name, leader = %partition.leader, "recreating a missing log; refetching from the leader");
-        self.dirs.give_up(name, id.topic_id)?;
+        self.dirs.forget_replica(name, id.topic_id)?;
         self.open_log(topic, name, id, partition, None)
     }
 
@@ -124,13 +124,13 @@ impl ReplicaApplier {
         wanted: Option<DirectoryId>,
     ) -> Result<LogHandle, CreateError> {
         let known = partition.directory(self.me);
-        let was_here = self.dirs.is_whole(name);
+        let was_here = self.dirs.is_intact(name);
         let settings = topic.settings.load();
         let now = self.clock.wall_ms();
         let mut created = self.dirs.create(name, id.topic_id, wanted, settings.log.clone(), now);
-        if let Err(CreateError::OtherTopic { found, .. }) = &created {
+        if let Err(CreateError::TopicIdMismatch { found, .. }) = &created {
             // Logs of deleted topics are removed before this point, so this one is unaccounted for and is kept.
-            self.dirs.give_up(name, *found)?;
+            self.dirs.forget_replica(name, *found)?;
             created = self.dirs.create(name, id.topic_id, wanted, settings.log.clone(), now);
         }
         let log = created?;

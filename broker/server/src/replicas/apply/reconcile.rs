@@ -19,7 +19,7 @@ impl ReplicaApplier {
                 }
                 LogDisposition::Stray => {
                     tracing::warn!(%partition, %topic_id, "found a log that is unknown to the cluster metadata");
-                    if let Err(error) = self.dirs.give_up(&partition, topic_id) {
+                    if let Err(error) = self.dirs.forget_replica(&partition, topic_id) {
                         tracing::error!(%partition, %error, "cannot rename a stray log");
                     }
                 }
