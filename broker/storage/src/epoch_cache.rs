@@ -67,6 +67,13 @@ impl LeaderEpochCache {
         true
     }
 
+    pub(crate) fn check(&self) {
+        assert!(
+            self.entries.is_sorted_by(|a, b| a.0 < b.0 && a.1 < b.1),
+            "epochs are out of order: {self:?}"
+        );
+    }
+
     pub fn clear(&mut self) {
         self.entries.clear();
     }

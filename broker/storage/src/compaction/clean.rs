@@ -10,7 +10,7 @@ use super::retain::RetainPolicy;
 use super::transactions::Transactions;
 use crate::error::{DiskError, IoContext};
 use crate::log::{CleanPlan, Log, SourceSegment, sync_through};
-use crate::segment::Segment;
+use crate::segment::{Segment, SegmentDir};
 use ottla_records::{BatchError, BatchHeader, RecordRefs};
 use ottla_types::{Offset, TimestampMs};
 use parking_lot::Mutex;
@@ -145,7 +145,7 @@ impl Pass<'_> {
             };
             let mut position = reader.at();
             while let Some((header, bytes)) = reader.next(&mut read)? {
-                let fits = map_keys(&mut map, &mut transactions, (&header, bytes), from)
+                let fits = map_keys(&mut map, &mut transactions, &header, bytes, from)
                     .map_err(|error| unreadable(&error, &source.path, position))?;
                 if !fits {
                     return Ok(map);
@@ -166,9 +166,9 @@ impl Pass<'_> {
     ) -> Result<Segment, CleanError> {
         let modified_ms = group.iter().map(|source| source.modified_ms).max().unwrap_or(self.options.now);
         let base_offset = group[0].base_offset;
-        let place = (&*self.plan.disk, &*self.plan.dir);
+        let dir = SegmentDir::new(&self.plan.disk, &self.plan.dir);
         let interval_bytes = self.plan.config.index_interval_bytes;
-        let mut output = Output::create(place, base_offset, interval_bytes, modified_ms)?;
+        let mut output = Output::create(dir, base_offset, interval_bytes, modified_ms)?;
         for (index, source) in group.iter().enumerate() {
             let is_last_source = index + 1 == group.len();
             let mut reader = self.reader(source)?;
@@ -216,7 +216,8 @@ const RESERVE_BYTES: u64 = 8 << 20;
 fn map_keys(
     map: &mut KeyMap,
     transactions: &mut Transactions,
-    (header, bytes): (&BatchHeader, &[u8]),
+    header: &BatchHeader,
+    bytes: &[u8],
     from: Offset,
 ) -> Result<bool, BatchError> {
     if header.is_control() {
@@ -257,7 +258,7 @@ impl CleanPlan {
     /// Removes the output of a failed pass. Recovery removes any files that remain.
     fn discard_outputs(&self) {
         for source in &self.sources {
-            if let Err(error) = discard(&*self.disk, &self.dir, source.base_offset) {
+            if let Err(error) = discard(SegmentDir::new(&self.disk, &self.dir), source.base_offset) {
                 tracing::debug!(%error, "cannot remove a half-written segment");
             }
         }

@@ -1,16 +1,14 @@
 //! Writes the segment that replaces a group. Its files end in `.cleaned` until it is swapped in.
 
 use super::CleanError;
-use crate::disk::Disk;
 use crate::error::{DiskError, IoContext};
 use crate::names;
 use crate::segment::index::AbortedEntry;
 use crate::segment::index_file::IndexFile;
-use crate::segment::{Segment, SegmentDir};
+use crate::segment::{Segment, SegmentDir, remove_if_exists};
 use ottla_records::{BatchHeader, BatchSummary};
 use ottla_types::{Offset, TimestampMs};
-use std::io::{self, IoSlice};
-use std::path::Path;
+use std::io::IoSlice;
 
 pub(super) struct Output<'a> {
     dir: SegmentDir<'a>,
@@ -23,13 +21,13 @@ pub(super) struct Output<'a> {
 impl<'a> Output<'a> {
     /// Creates the segment, removing any output left by an earlier pass.
     pub(super) fn create(
-        (disk, dir): (&'a dyn Disk, &'a Path),
+        dir: SegmentDir<'a>,
         base_offset: Offset,
         interval_bytes: u32,
         modified_ms: TimestampMs,
     ) -> Result<Self, CleanError> {
-        discard(disk, dir, base_offset)?;
-        let dir = SegmentDir { disk, path: dir, extra_suffix: names::CLEANED };
+        discard(dir, base_offset)?;
+        let dir = dir.with_suffix(names::CLEANED);
         let segment = Segment::create(dir, base_offset, modified_ms)?;
         Ok(Self { dir, segment, buffer: Vec::new(), interval_bytes })
     }
@@ -82,14 +80,8 @@ impl<'a> Output<'a> {
 }
 
 /// Removes the `.cleaned` files of the segment at `base_offset`.
-pub(super) fn discard(disk: &dyn Disk, dir: &Path, base_offset: Offset) -> Result<(), DiskError> {
-    let dir = SegmentDir { disk, path: dir, extra_suffix: names::CLEANED };
-    for suffix in names::SEGMENT_SUFFIXES {
-        let path = dir.file(base_offset, suffix);
-        match disk.remove_file(&path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-            other => other.during("remove", &path)?,
-        }
-    }
-    Ok(())
+pub(super) fn discard(dir: SegmentDir<'_>, base_offset: Offset) -> Result<(), DiskError> {
+    names::SEGMENT_SUFFIXES.iter().try_for_each(|suffix| {
+        remove_if_exists(dir.disk, &dir.with_suffix(names::CLEANED).file(base_offset, suffix))
+    })
 }

@@ -1,9 +1,9 @@
 //! Periodic maintenance of the log directories, and shutdown.
 
-use super::{Dir, FutureLogDescription, HostedLog, LogDirs, LogHandle};
+use super::{Dir, FutureLogDescription, HostedLog, LogDirs};
 use crate::checkpoint::{Durability, format_offsets, replace_file};
 use crate::error::DiskError;
-use crate::log::{FlushPlan, Log};
+use crate::log::Log;
 use crate::log_dir::LogDir;
 use crate::names;
 use ottla_types::{DirectoryId, Offset, TimestampMs, TopicPartition};
@@ -36,7 +36,8 @@ impl LogDirs {
         for handle in self.handles() {
             let plan = handle.lock().checkpoint_plan();
             if let Ok(Some(plan)) = plan {
-                let _ = finish(&handle, &plan);
+                let synced = plan.sync();
+                let _ = handle.lock().finish_sync(&plan, synced);
             }
         }
         self.checkpoint();
@@ -205,16 +206,6 @@ fn close_all(logs: &[HostedLog]) -> Vec<usize> {
         }
     }
     failed
-}
-
-fn finish(handle: &LogHandle, plan: &FlushPlan) -> Result<(), DiskError> {
-    let synced = plan.sync();
-    let mut log = handle.lock();
-    match &synced {
-        Ok(()) => log.flushed(plan),
-        Err(error) => log.flush_failed(plan, error),
-    }
-    synced
 }
 
 impl Dir {

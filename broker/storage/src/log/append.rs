@@ -49,6 +49,7 @@ impl Log {
             }
             Err(_) => {}
         }
+        self.debug_check();
         appended
     }
 
@@ -79,7 +80,7 @@ impl Log {
         }
         self.check_space()?;
         let log_append_time = (self.config.timestamp_type == TimestampType::LogAppendTime).then_some(now);
-        let base_offset = self.log_end_offset;
+        let base_offset = self.offsets.end();
         let mut heads = Vec::with_capacity(batches.len());
         let mut headers = Vec::with_capacity(batches.len());
         let mut next_offset = base_offset;
@@ -117,7 +118,7 @@ impl Log {
         self.check_not_offline()?;
         self.check_space()?;
         let mut batches = Vec::new();
-        let mut next_offset = self.log_end_offset;
+        let mut next_offset = self.offsets.end();
         for batch in split(bytes) {
             let batch = match batch {
                 Ok(batch) => batch,
@@ -141,8 +142,8 @@ impl Log {
         }
         let (Some(first), Some(last)) = (batches.first(), batches.last()) else { return Ok(None) };
         let (base_offset, last_offset) = (first.header.base_offset, last.header.last_offset());
-        let log_start_offset = self.log_start_offset;
-        if base_offset < self.log_end_offset {
+        let log_start_offset = self.offsets.start();
+        if base_offset < self.offsets.end() {
             let restarted = self.restart_at(base_offset, now);
             self.report_disk_error(restarted).map_err(|error| self.append_error(error))?;
         }
@@ -153,14 +154,15 @@ impl Log {
             rest = following;
         }
         self.raise_log_start(log_start_offset);
+        self.debug_check();
         Ok(Some(AppendInfo { base_offset, last_offset, log_append_time: None, duplicate: false }))
     }
 
     /// True if the log is empty and starts inside this batch. `DeleteRecords` can move the leader's log start
     /// offset into a batch, but a fetch always returns the complete batch.
     fn begins_within(&self, header: &BatchHeader) -> bool {
-        let start = self.log_start_offset;
-        start == self.log_end_offset && header.base_offset < start && header.last_offset() >= start
+        let start = self.offsets.start();
+        start == self.offsets.end() && header.base_offset < start && header.last_offset() >= start
     }
 
     /// The number of leading `batches` that fit into one segment, at least one.
@@ -228,8 +230,8 @@ impl Log {
         let (Some(first), Some(last)) = (write.batches.first(), write.batches.last()) else { return Ok(()) };
         let max_timestamp = write.batches.iter().map(|batch| batch.max_timestamp).max().unwrap_or(-1);
         if self.should_roll(write.bytes, last.last_offset(), max_timestamp, now) {
-            let gap = last.last_offset() - self.log_end_offset > i64::from(i32::MAX);
-            let base_offset = if gap { first.base_offset } else { self.log_end_offset };
+            let gap = last.last_offset() - self.offsets.end() > i64::from(i32::MAX);
+            let base_offset = if gap { first.base_offset } else { self.offsets.end() };
             let rolled = self.roll_to(base_offset, now);
             self.report_disk_error(rolled).map_err(|error| self.append_error(error))?;
         }
@@ -260,25 +262,21 @@ impl Log {
     /// fail: anything that cannot be written now stays in memory and is retried later.
     fn track_appended(&mut self, batches: &[RecordBatch], headers: &[BatchHeader], now: TimestampMs) {
         let total: u64 = headers.iter().map(|header| header.total_bytes() as u64).sum();
-        let mut position = self.active().size_bytes - total;
-        let base_offset = headers.first().map_or(self.log_end_offset, |header| header.base_offset);
-        self.hints.record_append(self.active().base_offset, base_offset, position);
+        let mut position = self.segments.active().size_bytes - total;
+        let base_offset = headers.first().map_or(self.offsets.end(), |header| header.base_offset);
+        self.positions.record_append(self.segments.active().base_offset, base_offset, position);
         let interval_bytes = self.config.index_interval_bytes;
         let mut flush_due = false;
         for (header, batch) in headers.iter().zip(batches) {
             let summary = BatchSummary::from(header);
             flush_due |= self.active_mut().1.index_batch(position, &summary, interval_bytes);
-            self.epochs.assign(summary.leader_epoch, summary.base_offset);
-            self.epochs_dirty |= self.epochs.latest_begins_at(summary.base_offset);
+            self.epochs.record_append(summary.leader_epoch, summary.base_offset);
             self.apply_to_producers(&summary, batch);
             position += summary.total_bytes as u64;
-            self.log_end_offset = summary.next_offset();
+            self.offsets.advance_end(summary.next_offset());
         }
-        self.dirty_bytes += total;
-        self.unflushed_since.get_or_insert(now);
-        if self.epochs_dirty {
-            let _ = self.save_epochs();
-        }
+        self.sync.record_append(total, now);
+        self.save_epochs_if_dirty();
         if flush_due {
             let (dir, active) = self.active_mut();
             let flushed = active.flush_indexes(dir);
@@ -296,7 +294,7 @@ impl Log {
         max_timestamp: TimestampMs,
         now: TimestampMs,
     ) -> bool {
-        let active = self.active();
+        let active = self.segments.active();
         if last_offset - active.base_offset > i64::from(i32::MAX) {
             return true;
         }

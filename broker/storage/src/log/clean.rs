@@ -2,15 +2,15 @@
 
 use super::Log;
 use super::cleanable::{CleanableInputs, InactiveSegment, LogToClean};
+use super::swap::change_suffix;
 use crate::config::LogConfig;
-use crate::disk::{DirEntry, Disk};
-use crate::error::{CleanError, DiskError, IoContext, LogError, OpenError};
+use crate::disk::Disk;
+use crate::error::{CleanError, DiskError, LogError};
 use crate::names;
 use crate::producer_state::LastBatch;
+use crate::segment::Segment;
 use crate::segment::index::AbortedEntry;
 use crate::segment::index_file::IndexFile;
-use crate::segment::scan::{BatchScan, ScanStep};
-use crate::segment::{Segment, SegmentDir};
 use ottla_types::{Offset, ProducerId, TimestampMs};
 use std::collections::BTreeMap;
 use std::io;
@@ -51,9 +51,9 @@ impl Log {
         let sealed = self.inactive_segments(cleaned_to.unwrap_or(0))?;
         Ok(LogToClean::of(&CleanableInputs {
             sealed: &sealed,
-            active_offset: self.active().base_offset,
-            log_end_offset: self.log_end_offset,
-            log_start_offset: self.log_start_offset,
+            active_offset: self.segments.active().base_offset,
+            log_end_offset: self.offsets.end(),
+            log_start_offset: self.offsets.start(),
             cleaned_to,
             last_stable_offset: self.last_stable_offset(high_watermark),
             min_lag_ms: self.config.min_compaction_lag_ms,
@@ -134,7 +134,7 @@ impl Log {
             sources,
             producers: self.producers.last_batches().collect(),
             aborted,
-            truncations: self.truncations,
+            truncations: self.sync.truncations(),
         }))
     }
 
@@ -157,19 +157,19 @@ impl Log {
             let following = &self.segments[at..self.segments.len() - 1];
             following.len() >= group.len() && following.iter().zip(group).all(|pair| is_unchanged(&pair))
         });
-        let Some(at) = at.filter(|_| plan.truncations == self.truncations) else {
+        let Some(at) = at.filter(|_| plan.truncations == self.sync.truncations()) else {
             return Err(CleanError::Changed);
         };
-        let exists: Vec<&str> = cleaned.suffixes().collect();
-        for suffix in names::SEGMENT_SUFFIXES.into_iter().filter(|suffix| exists.contains(suffix)) {
-            self.change_suffix(base_offset, suffix, names::CLEANED, names::SWAP)?;
+        for suffix in cleaned.suffixes_log_last() {
+            change_suffix(self.segment_dir(), base_offset, suffix, names::CLEANED, names::SWAP)?;
         }
-        let replaced: Vec<Segment> = self.segments.splice(at..at + group.len(), [cleaned]).collect();
-        self.forget_hints();
-        self.dir_changes += 1;
-        if let Err(error) = self.finish_replacing(&replaced, (base_offset, &exists), now) {
+        let replaced = self.segments.replace(at..at + group.len(), Some(cleaned));
+        self.positions.clear();
+        self.sync.record_dir_change();
+        self.debug_check();
+        if let Err(error) = self.finish_replacing(&replaced, at, now) {
             // The swap is half done, and only recovery can complete it.
-            self.corrupt.get_or_init(|| error.to_string());
+            self.mark_corrupt(&error);
             return Err(error.into());
         }
         Ok(())
@@ -179,35 +179,23 @@ impl Log {
     fn finish_replacing(
         &mut self,
         replaced: &[Segment],
-        (base_offset, exists): (Offset, &[&str]),
+        cleaned_index: usize,
         now: TimestampMs,
     ) -> Result<(), DiskError> {
         for segment in replaced.iter().rev() {
             self.delete_segment_later(segment, now)?;
         }
-        for suffix in names::SEGMENT_SUFFIXES.into_iter().filter(|suffix| exists.contains(suffix)) {
-            self.change_suffix(base_offset, suffix, names::SWAP, "")?;
+        let cleaned = &self.segments[cleaned_index];
+        for suffix in cleaned.suffixes_log_last() {
+            change_suffix(self.segment_dir(), cleaned.base_offset, suffix, names::SWAP, "")?;
         }
         Ok(())
-    }
-
-    fn change_suffix(
-        &self,
-        base_offset: Offset,
-        suffix: &str,
-        from: &'static str,
-        to: &'static str,
-    ) -> Result<(), DiskError> {
-        let dir = self.segment_dir();
-        let path = SegmentDir { extra_suffix: from, ..dir }.file(base_offset, suffix);
-        let renamed = SegmentDir { extra_suffix: to, ..dir }.file(base_offset, suffix);
-        dir.disk.rename(&path, &renamed).during("rename", &path)
     }
 
     /// Writes `offset` to the cleaner checkpoint at the end of a pass.
     pub(crate) fn cleaned_to(&mut self, plan: &CleanPlan, offset: Offset) -> Result<(), CleanError> {
         self.check_online()?;
-        if plan.truncations != self.truncations {
+        if plan.truncations != self.sync.truncations() {
             return Err(CleanError::Changed);
         }
         self.log_dir.set_cleaned_to(&self.partition, offset)?;
@@ -216,9 +204,9 @@ impl Log {
 
     /// Separates real failures from races: a concurrent truncation looks like corruption, and a concurrent
     /// deletion like a missing file. Running out of space for a copy does not mark the log directory full.
-    pub(crate) fn classify_clean_error(&self, plan: &CleanPlan, error: CleanError) -> CleanError {
+    pub(crate) fn classify_clean_error(&mut self, plan: &CleanPlan, error: CleanError) -> CleanError {
         match error {
-            CleanError::Corrupt { .. } if plan.truncations != self.truncations => CleanError::Changed,
+            CleanError::Corrupt { .. } if plan.truncations != self.sync.truncations() => CleanError::Changed,
             CleanError::Disk(error) if error.source.kind() == io::ErrorKind::NotFound => CleanError::Changed,
             CleanError::Disk(error) => {
                 if !error.is_full() {
@@ -228,91 +216,5 @@ impl Log {
             }
             other => other,
         }
-    }
-
-    /// Completes interrupted swaps, removes incomplete cleaner output, and returns the resulting directory
-    /// listing.
-    pub(super) fn finish_swaps(&self) -> Result<Vec<DirEntry>, OpenError> {
-        let disk = &**self.log_dir.disk();
-        let entries = disk.list(&self.dir).during("list", &self.dir)?;
-        let is_cleaner_output = |name: &str| {
-            [names::CLEANED, names::SWAP].iter().any(|extra_suffix| name.ends_with(extra_suffix))
-        };
-        if !entries.iter().any(|entry| is_cleaner_output(&entry.name)) {
-            return Ok(entries);
-        }
-        let names: Vec<String> = entries.into_iter().map(|entry| entry.name).collect();
-        let with_suffix =
-            |extra_suffix: &'static str| names.iter().filter(move |name| name.ends_with(extra_suffix));
-        for name in with_suffix(names::CLEANED) {
-            remove(disk, &self.dir.join(name))?;
-        }
-        for name in with_suffix(names::SWAP) {
-            let whole =
-                name.strip_suffix(names::SWAP).and_then(|name| names::segment_offset(name, names::LOG));
-            if let Some(base_offset) = whole {
-                self.finish_swap(base_offset, &names)?;
-            }
-        }
-        // Any remaining `.swap` files are indexes of a swap that was never committed.
-        let left = disk.list(&self.dir).during("list", &self.dir)?;
-        for entry in left.iter().filter(|entry| entry.name.ends_with(names::SWAP)) {
-            remove(disk, &self.dir.join(&entry.name))?;
-        }
-        disk.sync_dir(&self.dir).during("sync", &self.dir)?;
-        Ok(disk.list(&self.dir).during("list", &self.dir)?)
-    }
-
-    /// Removes the segments that the `.swap` segment at `base_offset` replaces, then renames it. The `.log`
-    /// file is handled last in both steps, so the procedure can be repeated after another crash.
-    fn finish_swap(&self, base_offset: Offset, names: &[String]) -> Result<(), OpenError> {
-        let swap = SegmentDir { extra_suffix: names::SWAP, ..self.segment_dir() };
-        let end_offset = self.end_of_swap(swap, base_offset)?;
-        tracing::info!(dir = %self.dir.display(), base_offset, end_offset, "a compacted segment takes its place");
-        let mut replaced: Vec<Offset> = names
-            .iter()
-            .filter_map(|name| names::segment_offset(name, names::LOG))
-            .filter(|offset| (base_offset..end_offset.max(base_offset + 1)).contains(offset))
-            .collect();
-        replaced.sort_unstable();
-        for offset in replaced.into_iter().rev() {
-            for suffix in names::SEGMENT_SUFFIXES {
-                remove(swap.disk, &self.segment_dir().file(offset, suffix))?;
-            }
-        }
-        for suffix in names::SEGMENT_SUFFIXES {
-            let path = swap.file(base_offset, suffix);
-            if swap.disk.exists(&path) {
-                self.change_suffix(base_offset, suffix, names::SWAP, "")?;
-            }
-        }
-        Ok(())
-    }
-
-    /// The end offset of a `.swap` segment, which is also the end of the range that it replaces.
-    fn end_of_swap(&self, swap: SegmentDir<'_>, base_offset: Offset) -> Result<Offset, OpenError> {
-        let path = swap.file(base_offset, names::LOG);
-        let file = swap.disk.open(&path).during("open", &path)?;
-        let size_bytes = file.len().during("look at", &path)?;
-        let mut scan = BatchScan::new(&*file, 0, size_bytes, base_offset);
-        let mut end_offset = base_offset;
-        loop {
-            match scan.step().during("read", &path)? {
-                ScanStep::Batch { header, .. } => end_offset = header.next_offset(),
-                ScanStep::End => return Ok(end_offset),
-                // The file was synced before its rename, and its sources may be deleted: it cannot be
-                // discarded.
-                ScanStep::Invalid { position, reason } => {
-                    return Err(OpenError::Corrupt { path, position, reason });
-                }
-            }
-        }
-    }
-}
-
-fn remove(disk: &dyn Disk, path: &std::path::Path) -> Result<(), DiskError> {
-    match disk.remove_file(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        other => other.during("remove", path),
     }
 }

@@ -2,6 +2,7 @@
 //! Appends continue during the sync and share the next one.
 
 use super::Log;
+use super::parts::{SyncKind, SyncTicket};
 use crate::error::{DiskError, IoContext, LogError};
 use crate::log_dir::LogDir;
 use crate::names;
@@ -18,29 +19,14 @@ pub struct FlushPlan {
     pub(super) log_dir: Arc<LogDir>,
     files: Vec<NamedFile>,
     dirs: Vec<PathBuf>,
-    upto: Offset,
-    is_checkpoint: bool,
-    truncations: u64,
-    dir_changes: u64,
-    dirty_bytes: u64,
-    unflushed_since: Option<TimestampMs>,
+    ticket: SyncTicket,
 }
 
 impl FlushPlan {
     /// Records below this offset are durable once the plan has been synced.
     #[must_use]
     pub fn upto(&self) -> Offset {
-        self.upto
-    }
-
-    /// Adds the file at `path` if it exists.
-    fn add(&mut self, path: PathBuf) -> Result<(), DiskError> {
-        match self.log_dir.disk().open(&path) {
-            Ok(file) => self.files.push((path, file)),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-            Err(error) => return Err(DiskError::new("open", path, error)),
-        }
-        Ok(())
+        self.ticket.upto
     }
 
     pub(super) fn check_writeback(&self) -> Result<(), DiskError> {
@@ -63,36 +49,28 @@ impl FlushPlan {
 /// Blocks until the records below `upto` are durable and returns the flushed offset. Callers that arrive
 /// during a sync share the next one (group commit). A failed sync takes the log directory offline.
 pub fn sync_through(log: &Mutex<Log>, upto: Offset) -> Result<Offset, LogError> {
-    let turn = Arc::clone(&log.lock().sync_turn);
-    let _turn = turn.lock();
+    let sync_lock = Arc::clone(&log.lock().sync_lock);
+    let _guard = sync_lock.lock();
     let plan = {
         let mut log = log.lock();
-        if log.flushed_offset >= upto {
-            return Ok(log.flushed_offset);
+        if log.sync.flushed_offset() >= upto {
+            return Ok(log.sync.flushed_offset());
         }
         log.check_online()?;
-        let plan = log.plan(false);
+        let plan = log.plan(SyncKind::Records);
         log.report_disk_error(plan)?
     };
     let synced = plan.sync();
     let mut log = log.lock();
-    match synced {
-        Ok(()) => {
-            log.flushed(&plan);
-            Ok(log.flushed_offset)
-        }
-        Err(error) => {
-            log.flush_failed(&plan, &error);
-            Err(error.into())
-        }
-    }
+    log.finish_sync(&plan, synced)?;
+    Ok(log.sync.flushed_offset())
 }
 
 impl Log {
     /// True if at least `flush.messages` records are unflushed.
     #[must_use]
     pub fn reached_flush_messages(&self) -> bool {
-        let waiting = (self.log_end_offset - self.flushed_offset).unsigned_abs();
+        let waiting = (self.offsets.end() - self.sync.flushed_offset()).unsigned_abs();
         waiting > 0 && waiting >= self.config.flush_messages
     }
 
@@ -101,7 +79,8 @@ impl Log {
     pub fn is_flush_due(&self, now: TimestampMs) -> bool {
         let is_old = |since: TimestampMs| (now - since).unsigned_abs() >= self.config.flush_ms;
         self.reached_flush_messages()
-            || (self.log_end_offset > self.flushed_offset && self.unflushed_since.is_some_and(is_old))
+            || (self.offsets.end() > self.sync.flushed_offset()
+                && self.sync.unflushed_since().is_some_and(is_old))
     }
 
     /// Plans a sync if the flush policy requires one.
@@ -111,18 +90,18 @@ impl Log {
 
     /// Plans a sync of all unflushed records, regardless of the flush policy; `None` if there are none.
     pub fn sync_plan(&mut self) -> Result<Option<FlushPlan>, LogError> {
-        if self.flushed_offset >= self.log_end_offset {
+        if self.sync.flushed_offset() >= self.offsets.end() {
             return Ok(None);
         }
         self.check_online()?;
-        let plan = self.plan(false);
+        let plan = self.plan(SyncKind::Records);
         Ok(Some(self.report_disk_error(plan)?))
     }
 
     /// Plans a sync that includes indexes and leader epochs, so that the recovery point can advance to the
     /// log end offset; `None` if it already has.
     pub fn checkpoint_plan(&mut self) -> Result<Option<FlushPlan>, LogError> {
-        if self.recovery_point >= self.log_end_offset {
+        if self.sync.recovery_point() >= self.offsets.end() {
             return Ok(None);
         }
         self.check_online()?;
@@ -133,34 +112,35 @@ impl Log {
     /// An upper bound of the bytes above the recovery point, which recovery would verify after a power loss.
     #[must_use]
     pub fn dirty_bytes(&self) -> u64 {
-        self.dirty_bytes
+        self.sync.dirty_bytes()
     }
 
     /// The wall-clock time of the oldest append that no planned sync covers.
     #[must_use]
     pub fn unflushed_since(&self) -> Option<TimestampMs> {
-        self.unflushed_since
+        self.sync.unflushed_since()
     }
 
     fn checkpoint(&mut self) -> Result<FlushPlan, DiskError> {
         let (dir, active) = self.active_mut();
         active.flush_indexes(dir)?;
-        if self.epochs_dirty {
+        if self.epochs.is_dirty() {
             self.save_epochs()?;
         }
         // The snapshot is not synced: if it is lost, recovery replays more batch headers.
         self.take_snapshot()?;
-        let mut plan = self.plan(true)?;
-        if self.epochs_unsynced {
-            plan.add(self.dir.join(names::LEADER_EPOCH_CHECKPOINT))?;
+        let mut plan = self.plan(SyncKind::Checkpoint)?;
+        if !self.epochs.is_synced() {
+            plan.files.extend(self.open_if_exists(names::LEADER_EPOCH_CHECKPOINT)?);
         }
         Ok(plan)
     }
 
-    fn plan(&mut self, is_checkpoint: bool) -> Result<FlushPlan, DiskError> {
+    fn plan(&mut self, kind: SyncKind) -> Result<FlushPlan, DiskError> {
+        let is_checkpoint = kind == SyncKind::Checkpoint;
         let mut files = Vec::new();
-        let from = if is_checkpoint { self.recovery_point } else { self.flushed_offset };
-        for index in self.segment_index(from).unwrap_or(0)..self.segments.len() {
+        let from = if is_checkpoint { self.sync.recovery_point() } else { self.sync.flushed_offset() };
+        for index in self.segments.indexes_from(from) {
             let (dir, segment) = self.segment(index);
             let base_offset = segment.base_offset;
             files.push((dir.file(base_offset, names::LOG), segment.file(dir)?));
@@ -169,51 +149,44 @@ impl Log {
             }
         }
         let mut dirs = Vec::new();
-        let is_first = self.dir_changes_synced == 0;
-        if self.dir_changes != self.dir_changes_synced || (is_checkpoint && self.epochs_unsynced) {
+        if !self.sync.is_dir_synced() || (is_checkpoint && !self.epochs.is_synced()) {
             dirs.push(self.dir.clone());
         }
-        if is_first {
+        if self.sync.is_first_sync() {
+            // Creating the log synced neither its topic id nor its entry in the log directory.
+            files.extend(self.open_if_exists(names::PARTITION_METADATA)?);
             dirs.push(self.log_dir.path().to_owned());
         }
-        let unflushed_since = self.unflushed_since;
-        let mut plan = FlushPlan {
-            log_dir: Arc::clone(&self.log_dir),
-            files,
-            dirs,
-            upto: self.log_end_offset,
-            is_checkpoint,
-            truncations: self.truncations,
-            dir_changes: self.dir_changes,
-            dirty_bytes: self.dirty_bytes,
-            unflushed_since,
-        };
-        if is_first {
-            plan.add(self.dir.join(names::PARTITION_METADATA))?;
+        let ticket = self.sync.begin(kind, self.offsets.end());
+        Ok(FlushPlan { log_dir: Arc::clone(&self.log_dir), files, dirs, ticket })
+    }
+
+    fn open_if_exists(&self, name: &str) -> Result<Option<NamedFile>, DiskError> {
+        let path = self.dir.join(name);
+        match self.log_dir.disk().open(&path) {
+            Ok(file) => Ok(Some((path, file))),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(DiskError::new("open", path, error)),
         }
-        self.unflushed_since = None;
-        Ok(plan)
     }
 
     /// Records that `plan` was synced successfully.
     pub fn flushed(&mut self, plan: &FlushPlan) {
-        self.dir_changes_synced = self.dir_changes_synced.max(plan.dir_changes);
-        if plan.truncations != self.truncations || self.offline_reason().is_some() {
+        // After another sync has failed, this one may have succeeded without writing anything.
+        if self.offline_reason().is_some() {
             return;
         }
-        let upto = plan.upto.min(self.log_end_offset);
-        self.flushed_offset = self.flushed_offset.max(upto);
-        if plan.is_checkpoint {
-            self.dirty_bytes = self.dirty_bytes.saturating_sub(plan.dirty_bytes);
-            self.epochs_unsynced &= self.dir_changes != plan.dir_changes;
-            self.recovery_point = self.recovery_point.max(upto);
+        // Rewriting the epoch file changes the directory, so an unchanged directory means that it was covered.
+        if self.sync.complete(&plan.ticket) {
+            self.epochs.mark_synced();
         }
+        self.debug_check();
     }
 
     /// Records that syncing `plan` failed. The kernel may have dropped the dirty pages, so a retry would
     /// prove nothing and the log directory is taken offline.
     pub fn flush_failed(&mut self, plan: &FlushPlan, error: &DiskError) {
-        self.unflushed_since = plan.unflushed_since.or(self.unflushed_since);
+        self.sync.abort(&plan.ticket);
         // A directory that could not be opened, or was renamed by a deletion, was not synced at all.
         let was_attempted = !error.is_out_of_descriptors() && error.source.kind() != io::ErrorKind::NotFound;
         if was_attempted {
@@ -226,17 +199,21 @@ impl Log {
     /// Syncs all records while holding the lock. A failed sync takes the log directory offline.
     pub fn sync(&mut self) -> Result<(), LogError> {
         self.check_online()?;
-        let plan = self.plan(false);
+        let plan = self.plan(SyncKind::Records);
         let plan = self.report_disk_error(plan)?;
-        match plan.sync() {
-            Ok(()) => {
-                self.flushed(&plan);
-                Ok(())
-            }
-            Err(error) => {
-                self.flush_failed(&plan, &error);
-                Err(error.into())
-            }
+        Ok(self.finish_sync(&plan, plan.sync())?)
+    }
+
+    /// Reports the result of [`FlushPlan::sync`] and passes it through.
+    pub(crate) fn finish_sync(
+        &mut self,
+        plan: &FlushPlan,
+        result: Result<(), DiskError>,
+    ) -> Result<(), DiskError> {
+        match &result {
+            Ok(()) => self.flushed(plan),
+            Err(error) => self.flush_failed(plan, error),
         }
+        result
     }
 }

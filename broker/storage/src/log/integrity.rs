@@ -12,17 +12,17 @@ impl Log {
     /// The offset that the log is known to have reached. Called before recovery changes any file.
     pub(super) fn expected_end(&self, recovery: Recovery) -> Offset {
         let durable = recovery.recovery_point.max(recovery.min_end_offset);
-        if !recovery.trust_written || !(recovery.clean || self.active().size_bytes == 0) {
+        if !recovery.trust_written || !(recovery.clean || self.segments.active().size_bytes == 0) {
             return durable;
         }
         // The leader epoch file is written with the first record.
         let had_records = Offset::from(self.epochs.latest().is_some());
-        durable.max(had_records).max(self.snapshots.offsets.last().copied().unwrap_or(0))
+        durable.max(had_records).max(self.snapshots.latest_offset().unwrap_or(0))
     }
 
     /// Fails if the log ends at `found` although it had reached `expected`.
     pub(super) fn check_end(&self, found: Offset, expected: Offset) -> Result<(), OpenError> {
-        if found.max(self.log_start_offset) < expected {
+        if found.max(self.offsets.start()) < expected {
             return Err(OpenError::Truncated { path: self.dir.clone(), found, expected });
         }
         Ok(())
@@ -35,7 +35,7 @@ impl Log {
             if was_stored
                 && segment.size_bytes == 0
                 && segment.times.len_bytes() > 0
-                && next.base_offset > self.log_start_offset
+                && next.base_offset > self.offsets.start()
             {
                 let path = self.segment_dir().file(segment.base_offset, names::LOG);
                 let reason = "the segment is empty although its index has entries".to_owned();

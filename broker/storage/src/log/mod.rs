@@ -15,10 +15,12 @@ mod flush;
 mod group_sync;
 mod integrity;
 mod open;
+mod parts;
 mod producers;
 mod read;
 mod recovery;
 mod retention;
+mod swap;
 mod timestamps;
 mod truncate;
 
@@ -34,19 +36,18 @@ pub(crate) use producers::marker_of;
 pub use read::LogSlice;
 pub use timestamps::TimestampOffset;
 
-use crate::checkpoint::{Durability, format_epochs, replace_file};
 use crate::config::LogConfig;
-use crate::epoch_cache::LeaderEpochCache;
 use crate::error::{DiskError, IoContext, LogError};
 use crate::log_dir::LogDir;
-use crate::names;
 use crate::producer_state::{ProducerStates, RejectedBatches};
 use crate::segment::{Segment, SegmentDir};
-use ottla_types::{LeaderEpoch, Offset, TimestampMs, TopicPartition};
+use ottla_types::{LeaderEpoch, Offset, TopicPartition};
 use parking_lot::Mutex;
-use read::PositionCache;
+use parts::{
+    DeletedFiles, EpochFile, LogState, Offsets, PositionCache, ProducerSnapshots, Segments, SyncState,
+};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 /// The segments of a partition and the state derived from them.
 #[derive(Debug)]
@@ -55,32 +56,42 @@ pub struct Log {
     dir: PathBuf,
     partition: TopicPartition,
     config: Arc<LogConfig>,
-    segments: Vec<Segment>,
-    log_start_offset: Offset,
-    log_end_offset: Offset,
-    recovery_point: Offset,
-    flushed_offset: Offset,
-    unflushed_since: Option<TimestampMs>,
-    truncations: u64,
-    sync_turn: Arc<Mutex<()>>,
-    dirty_bytes: u64,
-    dir_changes: u64,
-    dir_changes_synced: u64,
-    epochs: LeaderEpochCache,
-    epochs_dirty: bool,
-    epochs_unsynced: bool,
+    uses_reserve: bool,
+    state: LogState,
+    segments: Segments,
+    offsets: Offsets,
+    positions: PositionCache,
+    sync: SyncState,
+    /// Serializes [`sync_through`], and is acquired before the log's own lock.
+    sync_lock: Arc<Mutex<()>>,
+    epochs: EpochFile,
     producers: ProducerStates,
     rejected: RejectedBatches,
-    snapshots: producers::Snapshots,
-    hints: PositionCache,
-    deleted_files: Vec<(PathBuf, TimestampMs)>,
-    uses_reserve: bool,
-    corrupt: OnceLock<String>,
+    snapshots: ProducerSnapshots,
+    deleted_files: DeletedFiles,
 }
 
 impl Log {
+    /// Panics if an in-memory invariant is violated. Debug builds call this after every mutation. The producer state
+    /// can be large, and checks itself incrementally instead.
+    pub fn check(&self) {
+        let log_end_offset = self.offsets.end();
+        self.offsets.check();
+        self.segments.check(log_end_offset);
+        self.positions.check(&self.segments);
+        self.sync.check(log_end_offset);
+        self.epochs.check();
+        self.snapshots.check(log_end_offset);
+    }
+
+    fn debug_check(&self) {
+        if cfg!(debug_assertions) {
+            self.check();
+        }
+    }
+
     fn segment_dir(&self) -> SegmentDir<'_> {
-        SegmentDir { disk: &**self.log_dir.disk(), path: &self.dir, extra_suffix: "" }
+        SegmentDir::new(self.log_dir.disk(), &self.dir)
     }
 
     #[must_use]
@@ -110,25 +121,25 @@ impl Log {
 
     #[must_use]
     pub fn log_start_offset(&self) -> Offset {
-        self.log_start_offset
+        self.offsets.start()
     }
 
     /// The offset that the next record will be assigned.
     #[must_use]
     pub fn log_end_offset(&self) -> Offset {
-        self.log_end_offset
+        self.offsets.end()
     }
 
     /// Records and index entries below this offset are durable, so recovery starts here.
     #[must_use]
     pub fn recovery_point(&self) -> Offset {
-        self.recovery_point
+        self.sync.recovery_point()
     }
 
     /// Records below this offset survive a power loss.
     #[must_use]
     pub fn flushed_offset(&self) -> Offset {
-        self.flushed_offset
+        self.sync.flushed_offset()
     }
 
     /// The total size of all segments, excluding indexes.
@@ -149,14 +160,14 @@ impl Log {
 
     /// The number of truncations so far. Work done without the lock compares it to detect that it is stale.
     pub(crate) fn truncations(&self) -> u64 {
-        self.truncations
+        self.sync.truncations()
     }
 
     pub(crate) fn rename_to(&mut self, dir: PathBuf) -> Result<(), DiskError> {
         let renamed = self.log_dir.disk().rename(&self.dir, &dir).during("rename", &self.dir);
         self.report_disk_error(renamed)?;
         self.dir = dir;
-        self.dir_changes += 1;
+        self.sync.record_dir_change();
         Ok(())
     }
 
@@ -169,7 +180,7 @@ impl Log {
     /// The largest epoch not above `epoch` and its end offset, for `OffsetForLeaderEpoch`.
     #[must_use]
     pub fn end_offset_for_epoch(&self, epoch: LeaderEpoch) -> Option<(LeaderEpoch, Offset)> {
-        self.epochs.end_offset_for(epoch, self.log_end_offset)
+        self.epochs.end_offset_for(epoch, self.offsets.end())
     }
 
     /// The leader epoch of the record at `offset`.
@@ -182,7 +193,8 @@ impl Log {
     /// the epoch's first batch: losing an empty epoch does not change where any other epoch ends.
     pub fn begin_epoch(&mut self, epoch: LeaderEpoch) -> Result<(), LogError> {
         self.check_online()?;
-        self.epochs.assign(epoch, self.log_end_offset);
+        self.epochs.begin(epoch, self.offsets.end());
+        self.debug_check();
         Ok(())
     }
 
@@ -194,13 +206,13 @@ impl Log {
     /// The reason why this log or its log directory is out of service.
     #[must_use]
     pub fn offline_reason(&self) -> Option<&str> {
-        self.corrupt.get().map(String::as_str).or_else(|| self.log_dir.offline_reason())
+        self.state.offline_reason().or_else(|| self.log_dir.offline_reason())
     }
 
     /// The reason why this log is out of service while its log directory is healthy.
     #[must_use]
     pub fn damage(&self) -> Option<&str> {
-        self.corrupt.get().map(String::as_str).filter(|_| self.log_dir.offline_reason().is_none())
+        self.state.offline_reason().filter(|_| self.log_dir.offline_reason().is_none())
     }
 
     /// Closes all file handles; they are reopened on demand.
@@ -216,29 +228,28 @@ impl Log {
     }
 
     /// Passes `result` through, first applying an error to the state of the log or its log directory.
-    fn report_disk_error<T>(&self, result: Result<T, DiskError>) -> Result<T, DiskError> {
+    fn report_disk_error<T>(&mut self, result: Result<T, DiskError>) -> Result<T, DiskError> {
         if let Err(error) = &result {
             self.handle_disk_error(error);
         }
         result
     }
 
-    fn handle_disk_error(&self, error: &DiskError) {
+    fn handle_disk_error(&mut self, error: &DiskError) {
         if self.log_dir.is_confined_to(&self.dir, error) {
-            self.corrupt.get_or_init(|| error.to_string());
+            self.mark_corrupt(error);
         } else {
             self.log_dir.handle_error(error);
         }
     }
 
-    fn active(&self) -> &Segment {
-        &self.segments[self.segments.len() - 1]
+    fn mark_corrupt(&mut self, error: &dyn std::error::Error) {
+        self.state.transition_to(LogState::Corrupt(error.to_string()));
     }
 
     /// Borrows a segment together with the directory that its methods need.
     fn segment(&mut self, index: usize) -> (SegmentDir<'_>, &mut Segment) {
-        let dir = SegmentDir { disk: &**self.log_dir.disk(), path: &self.dir, extra_suffix: "" };
-        (dir, &mut self.segments[index])
+        (SegmentDir::new(self.log_dir.disk(), &self.dir), &mut self.segments[index])
     }
 
     fn active_mut(&mut self) -> (SegmentDir<'_>, &mut Segment) {
@@ -246,18 +257,10 @@ impl Log {
         self.segment(last)
     }
 
-    fn segment_index(&self, offset: Offset) -> Option<usize> {
-        self.segments.partition_point(|segment| segment.base_offset <= offset).checked_sub(1)
-    }
-
     fn save_epochs(&mut self) -> Result<(), DiskError> {
-        let path = self.dir.join(names::LEADER_EPOCH_CHECKPOINT);
-        let text = format_epochs(self.epochs.entries());
-        let written = replace_file(&**self.log_dir.disk(), &path, text.as_bytes(), Durability::Cached);
+        let written = self.epochs.save(SegmentDir::new(self.log_dir.disk(), &self.dir));
         self.report_disk_error(written)?;
-        self.epochs_dirty = false;
-        self.epochs_unsynced = true;
-        self.dir_changes += 1;
+        self.sync.record_dir_change();
         Ok(())
     }
 
@@ -269,9 +272,7 @@ impl Log {
         let (dir, active) = self.active_mut();
         let flushed = active.flush_indexes(dir);
         self.report_disk_error(flushed)?;
-        for segment in &mut self.segments {
-            segment.release_idle();
-        }
+        self.segments.iter_mut().for_each(Segment::release_idle);
         Ok(())
     }
 }

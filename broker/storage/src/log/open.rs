@@ -1,12 +1,13 @@
 //! Creating, opening and closing a log.
 
 use super::Log;
-use super::producers::Snapshots;
-use super::read::PositionCache;
-use crate::checkpoint::{format_partition_metadata, parse_epochs, parse_partition_metadata, read_text};
+use super::parts::{
+    DeletedFiles, EpochFile, LogState, Offsets, PositionCache, ProducerSnapshots, Segments, SyncState,
+};
+use super::swap::finish_swaps;
+use crate::checkpoint::{format_partition_metadata, parse_partition_metadata, read_text};
 use crate::config::LogConfig;
 use crate::disk::{DirEntry, Disk, write_all_at};
-use crate::epoch_cache::LeaderEpochCache;
 use crate::error::{DiskError, IoContext, LogError, OpenError, ReadError};
 use crate::log_dir::LogDir;
 use crate::names;
@@ -16,7 +17,7 @@ use crate::segment::index_file::IndexFile;
 use ottla_types::{Offset, TimestampMs, TopicId, TopicPartition};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 /// The state of a log according to its directory's checkpoints and markers. Unknown offsets are 0.
 #[derive(Debug, Clone, Copy, Default)]
@@ -85,7 +86,7 @@ impl Log {
         now: TimestampMs,
     ) -> Result<(Self, RecoveryReport), OpenError> {
         let mut log = Self::empty(log_dir, dir, partition, config);
-        let entries = log.finish_swaps()?;
+        let entries = finish_swaps(log.segment_dir())?;
         log.load_files(&entries)?;
         if log.segments.is_empty() {
             if recovery.has_segments {
@@ -96,21 +97,18 @@ impl Log {
             let segment = Segment::create(log.segment_dir(), recovery.log_start_offset, now)?;
             log.segments.push(segment);
         }
-        for segment in &mut log.segments {
+        for segment in log.segments.iter_mut() {
             segment.created_ms = now;
         }
-        log.log_start_offset = recovery.log_start_offset.max(log.segments[0].base_offset);
-        log.load_epochs()?;
+        let start = recovery.log_start_offset.max(log.segments[0].base_offset);
+        log.offsets = Offsets::new(start, start);
+        log.epochs = EpochFile::load(log.segment_dir())?;
         log.check_closed_segments(recovery)?;
         let report = log.recover(Recovery { min_end_offset: log.expected_end(recovery), ..recovery })?;
-        if log.log_end_offset < log.log_start_offset {
-            let start = log.log_start_offset;
+        if log.offsets.end() < start {
             log.truncate_fully_and_start_at(start, now).map_err(open_error)?;
         }
-        let first_dirty = log.segment_index(log.recovery_point).unwrap_or(0);
-        if log.recovery_point < log.log_end_offset {
-            log.dirty_bytes = log.segments[first_dirty..].iter().map(|segment| segment.size_bytes).sum();
-        }
+        log.debug_check();
         // A broker may open more logs than it has file descriptors, and most of them are idle.
         log.release_files();
         Ok((log, report))
@@ -157,75 +155,56 @@ impl Log {
             dir,
             partition,
             config,
-            segments: Vec::new(),
-            log_start_offset: 0,
-            log_end_offset: 0,
-            recovery_point: 0,
-            flushed_offset: 0,
-            unflushed_since: None,
-            truncations: 0,
-            sync_turn: Arc::default(),
-            dirty_bytes: 0,
-            dir_changes: 1,
-            dir_changes_synced: 0,
-            epochs: LeaderEpochCache::default(),
-            epochs_dirty: false,
-            epochs_unsynced: true,
+            uses_reserve: false,
+            state: LogState::Open,
+            segments: Segments::default(),
+            offsets: Offsets::default(),
+            positions: PositionCache::default(),
+            sync: SyncState::default(),
+            sync_lock: Arc::default(),
+            epochs: EpochFile::default(),
             producers: ProducerStates::default(),
             rejected: RejectedBatches::default(),
-            snapshots: Snapshots::default(),
-            hints: PositionCache::default(),
-            deleted_files: Vec::new(),
-            uses_reserve: false,
-            corrupt: OnceLock::new(),
+            snapshots: ProducerSnapshots::default(),
+            deleted_files: DeletedFiles::default(),
         }
     }
 
     /// Registers the segments and snapshots in a directory listing, and removes leftover temporary files.
     fn load_files(&mut self, entries: &[DirEntry]) -> Result<(), DiskError> {
+        let mut segments = Vec::new();
+        let mut snapshots = Vec::new();
         let mut indexes = BTreeMap::new();
         for entry in entries.iter().filter(|entry| !entry.is_dir) {
             let name = &entry.name;
             if let Some(base_offset) = names::segment_offset(name, names::LOG) {
-                self.segments.push(Segment::new(base_offset, entry.len_bytes, entry.modified_ms));
+                segments.push(Segment::new(base_offset, entry.len_bytes, entry.modified_ms));
             } else if let Some(offset) = names::segment_offset(name, names::SNAPSHOT) {
-                self.snapshots.offsets.push(offset);
+                snapshots.push(offset);
             } else if [names::DELETED, ".tmp"].iter().any(|suffix| name.ends_with(suffix)) {
                 let path = self.dir.join(name);
                 self.log_dir.disk().remove_file(&path).during("remove", &path)?;
             } else {
-                for (kind, suffix) in [names::INDEX, names::TIME_INDEX, names::TXN_INDEX].iter().enumerate() {
+                for suffix in [names::INDEX, names::TIME_INDEX, names::TXN_INDEX] {
                     if let Some(base_offset) = names::segment_offset(name, suffix) {
-                        indexes.insert((base_offset, kind), entry.len_bytes);
+                        indexes.insert((base_offset, suffix), entry.len_bytes);
                     }
                 }
             }
         }
-        self.segments.sort_unstable_by_key(|segment| segment.base_offset);
-        self.snapshots.offsets.sort_unstable();
-        for segment in &mut self.segments {
+        self.segments = Segments::new(segments);
+        self.snapshots = ProducerSnapshots::new(snapshots);
+        for segment in self.segments.iter_mut() {
             segment.unindexed = segment.size_bytes > 0;
-            if let Some(&len) = indexes.get(&(segment.base_offset, 0)) {
+            if let Some(&len) = indexes.get(&(segment.base_offset, names::INDEX)) {
                 segment.offsets = IndexFile::existing(len);
                 segment.unindexed = false;
             }
-            if let Some(&len) = indexes.get(&(segment.base_offset, 1)) {
+            if let Some(&len) = indexes.get(&(segment.base_offset, names::TIME_INDEX)) {
                 segment.times = IndexFile::existing(len);
             }
-            if let Some(&len) = indexes.get(&(segment.base_offset, 2)) {
+            if let Some(&len) = indexes.get(&(segment.base_offset, names::TXN_INDEX)) {
                 segment.aborted = IndexFile::existing(len);
-            }
-        }
-        Ok(())
-    }
-
-    fn load_epochs(&mut self) -> Result<(), DiskError> {
-        let path = self.dir.join(names::LEADER_EPOCH_CHECKPOINT);
-        let Some(text) = read_text(&**self.log_dir.disk(), &path)? else { return Ok(()) };
-        match parse_epochs(&text) {
-            Ok(entries) => self.epochs = LeaderEpochCache::from_entries(entries),
-            Err(reason) => {
-                tracing::warn!(path = %path.display(), reason, "taking the leader epochs from the batches");
             }
         }
         Ok(())
@@ -256,20 +235,19 @@ impl Log {
         let (dir, active) = self.active_mut();
         let sealed = active.seal(dir);
         self.report_disk_error(sealed)?;
-        if self.epochs_dirty && self.log_end_offset > 0 {
+        if self.epochs.is_dirty() && self.offsets.end() > 0 {
             self.save_epochs()?;
         }
         self.snapshot_if_behind()?;
-        for path in self.deleted_files.drain(..).map(|(path, _)| path) {
-            let _ = self.log_dir.disk().remove_file(&path);
-        }
-        self.detach("the log is closed");
+        self.deleted_files.remove_due(&**self.log_dir.disk(), TimestampMs::MAX);
+        self.state.transition_to(LogState::Closed);
+        self.release_files();
         Ok(())
     }
 
     /// Takes the log out of service because it was deleted, moved or set aside.
-    pub(crate) fn detach(&mut self, reason: &str) {
-        self.corrupt.get_or_init(|| reason.to_owned());
+    pub(crate) fn detach(&mut self, reason: &'static str) {
+        self.state.transition_to(LogState::Detached(reason));
         self.release_files();
     }
 }

@@ -2,8 +2,7 @@
 //! after recovery or truncation.
 
 use super::Log;
-use crate::disk::write_all_at;
-use crate::error::{DiskError, IoContext, LogError, ReadError};
+use crate::error::{DiskError, LogError, ReadError};
 use crate::names;
 use crate::producer_state::{ActiveProducer, ProducerStateError, ProducerStates, SequenceCheck};
 use crate::segment::index::AbortedEntry;
@@ -15,15 +14,8 @@ use ottla_records::control::{ControlRecord, Marker, parse};
 use ottla_records::{BatchHeader, BatchSummary, RecordBatch};
 use ottla_types::{Offset, ProducerId, TimestampMs};
 
-const SNAPSHOT_BATCHES: usize = 256;
 /// A control batch that decompresses to more than this is not a transaction marker.
 const MARKER_BYTES: usize = 4_096;
-
-#[derive(Debug, Default)]
-pub(super) struct Snapshots {
-    pub(super) offsets: Vec<Offset>,
-    batches_since: usize,
-}
 
 /// An aborted transaction as listed in a fetch response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -64,7 +56,7 @@ impl Log {
     }
 
     pub(crate) fn producer_count(&self) -> usize {
-        self.producers.count()
+        self.producers.len()
     }
 
     pub(crate) fn keep_recent_producers(&mut self, count: usize) {
@@ -86,8 +78,7 @@ impl Log {
         end: Offset,
     ) -> Result<Vec<AbortedTransaction>, ReadError> {
         let mut found = Vec::new();
-        let first = self.segment_index(start).unwrap_or(0);
-        for index in first..self.segments.len() {
+        for index in self.segments.indexes_from(start) {
             if !self.segments[index].aborted.exists() {
                 continue;
             }
@@ -131,7 +122,7 @@ impl Log {
             last_offset: ended.last_offset,
             last_stable_offset: self.producers.first_open_offset().unwrap_or(ended.last_offset + 1),
         };
-        let Some(index) = self.segment_index(ended.last_offset) else { return };
+        let Some(index) = self.segments.index_of(ended.last_offset) else { return };
         let (dir, segment) = self.segment(index);
         let written = segment.with_aborted(dir, |aborted, at| {
             // A replay during recovery may find the entry already indexed.
@@ -144,8 +135,8 @@ impl Log {
     }
 
     pub(super) fn count_for_snapshot(&mut self, batches: usize) {
-        self.snapshots.batches_since += batches;
-        if self.snapshots.batches_since >= SNAPSHOT_BATCHES.max(self.producers.len()) {
+        self.snapshots.count_batches(batches);
+        if self.snapshots.is_due(&self.producers) {
             let written = self.take_snapshot();
             let _ = self.report_disk_error(written);
         }
@@ -153,77 +144,33 @@ impl Log {
 
     /// Snapshots the producer state at the log end offset.
     pub(super) fn take_snapshot(&mut self) -> Result<(), DiskError> {
-        self.snapshots.batches_since = 0;
-        let offset = self.log_end_offset;
-        if self.snapshots.offsets.last() == Some(&offset) {
-            return Ok(());
-        }
-        let dir = self.segment_dir();
-        let path = dir.file(offset, names::SNAPSHOT);
-        let file = dir.disk.create(&path).during("create", &path)?;
-        write_all_at(&*file, &self.producers.encode(), 0).during("write", &path)?;
-        self.snapshots.offsets.push(offset);
-        self.remove_old_snapshots();
-        Ok(())
-    }
-
-    fn remove_old_snapshots(&mut self) {
-        let keep_from = self.snapshots.offsets.len().saturating_sub(2);
-        let mut kept = Vec::with_capacity(self.snapshots.offsets.len());
-        for (index, &offset) in self.snapshots.offsets.iter().enumerate() {
-            let starts_segment =
-                self.segments.binary_search_by_key(&offset, |segment| segment.base_offset).is_ok();
-            if index >= keep_from || starts_segment {
-                kept.push(offset);
-            } else {
-                remove_snapshot(self.segment_dir(), offset);
-            }
-        }
-        self.snapshots.offsets = kept;
+        let dir = SegmentDir::new(self.log_dir.disk(), &self.dir);
+        self.snapshots.take(dir, self.offsets.end(), &self.producers, &self.segments)
     }
 
     pub(super) fn retain_snapshots(&mut self, keep: impl Fn(Offset) -> bool) {
-        let offsets = std::mem::take(&mut self.snapshots.offsets);
-        for &offset in offsets.iter().filter(|&&offset| !keep(offset)) {
-            remove_snapshot(self.segment_dir(), offset);
-        }
-        self.snapshots.offsets = offsets.into_iter().filter(|&offset| keep(offset)).collect();
+        self.snapshots.retain(SegmentDir::new(self.log_dir.disk(), &self.dir), keep);
     }
 
     /// Rebuilds the producer state from the newest snapshot not above `limit` and the batches after it.
     /// Returns the number of bytes replayed.
     pub(super) fn load_producers(&mut self, limit: Offset) -> Result<u64, ReadError> {
-        let end = self.log_end_offset;
+        let end = self.offsets.end();
         self.retain_snapshots(|offset| offset <= end);
-        let candidates = self.snapshots.offsets.iter().rev().filter(|&&offset| offset <= limit);
-        let newest = candidates
-            .map(|&offset| (offset, self.read_snapshot(offset)))
-            .find_map(|(offset, states)| Some((offset, states?)));
-        let (start, states) = newest.unwrap_or((self.log_start_offset, ProducerStates::default()));
+        let newest = self.snapshots.load(self.segment_dir(), limit);
+        let (start, states) = newest.unwrap_or((self.offsets.start(), ProducerStates::default()));
         self.producers = states;
-        self.replay_batches(start.max(self.log_start_offset))
-    }
-
-    fn read_snapshot(&self, offset: Offset) -> Option<ProducerStates> {
-        let path = self.segment_dir().file(offset, names::SNAPSHOT);
-        let bytes = self.log_dir.disk().read_all(&path).ok()?;
-        match ProducerStates::decode(&bytes) {
-            Ok(states) => Some(states),
-            Err(error) => {
-                tracing::warn!(path = %path.display(), %error, "leaving a producer snapshot out");
-                None
-            }
-        }
+        self.replay_batches(start.max(self.offsets.start()))
     }
 
     /// Replays the batches from `start` into the producer state and the leader epochs.
     fn replay_batches(&mut self, start: Offset) -> Result<u64, ReadError> {
-        if start >= self.log_end_offset {
+        if start >= self.offsets.end() {
             return Ok(0);
         }
         let interval_bytes = self.config.index_interval_bytes;
         let mut replayed = 0;
-        for index in self.segment_index(start).unwrap_or(0)..self.segments.len() {
+        for index in self.segments.indexes_from(start) {
             let (dir, segment) = self.segment(index);
             let Some(found) = segment.find(dir, start, interval_bytes)? else { continue };
             let path = dir.file(segment.base_offset, names::LOG);
@@ -231,8 +178,8 @@ impl Log {
             replayed += size_bytes - found.position;
             let mut scan = BatchScan::new(&*file, found.position, size_bytes, segment.base_offset);
             while let Some(BatchPosition { position, header }) = next_batch(&mut scan, &path)? {
-                self.snapshots.batches_since += 1;
-                self.epochs_dirty |= self.epochs.assign(header.leader_epoch.into(), header.base_offset);
+                self.snapshots.count_batches(1);
+                self.epochs.record_replay(header.leader_epoch.into(), header.base_offset);
                 if header.has_producer() {
                     self.replay_batch(index, position, &header)?;
                 }
@@ -257,17 +204,10 @@ impl Log {
 
     /// Takes a snapshot if batches were appended since the last one.
     pub(super) fn snapshot_if_behind(&mut self) -> Result<(), LogError> {
-        if self.snapshots.batches_since > 0 {
+        if self.snapshots.is_stale() {
             let written = self.take_snapshot();
             self.report_disk_error(written)?;
         }
         Ok(())
-    }
-}
-
-fn remove_snapshot(dir: SegmentDir<'_>, offset: Offset) {
-    let path = dir.file(offset, names::SNAPSHOT);
-    if let Err(error) = dir.disk.remove_file(&path) {
-        tracing::warn!(path = %path.display(), %error, "cannot remove an old producer snapshot");
     }
 }

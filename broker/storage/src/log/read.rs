@@ -42,57 +42,10 @@ impl LogSlice {
     }
 }
 
-/// The position at which `offset` starts in the segment with base offset `segment`.
-#[derive(Debug, Clone, Copy, Default)]
-struct Boundary {
-    segment: Offset,
-    offset: Offset,
-    position: u64,
-}
-
 /// Longer slices are assumed to contain records; this is the size of a thousand empty batches.
 const MAX_EMPTY_SLICE_BYTES: u64 = 61_000;
-const HINTS: usize = 6;
-
-/// Recent batch boundaries, at which reads ended and appends began. They let sequential consumers and
-/// caught-up followers fetch without an index lookup. Must be cleared when a segment is truncated or
-/// replaced.
-#[derive(Debug, Default)]
-pub(super) struct PositionCache {
-    appends: [Boundary; HINTS],
-    reads: [Boundary; HINTS],
-    next_append: u8,
-    next_read: u8,
-}
-
-impl PositionCache {
-    pub(super) fn record_append(&mut self, segment: Offset, offset: Offset, position: u64) {
-        self.appends[usize::from(self.next_append)] = Boundary { segment, offset, position };
-        self.next_append = (self.next_append + 1) % HINTS as u8;
-    }
-
-    fn record_read(&mut self, segment: Offset, offset: Offset, position: u64) {
-        if self.get(segment, offset).is_none() {
-            self.reads[usize::from(self.next_read)] = Boundary { segment, offset, position };
-            self.next_read = (self.next_read + 1) % HINTS as u8;
-        }
-    }
-
-    fn get(&self, segment: Offset, offset: Offset) -> Option<u64> {
-        if offset == segment {
-            return Some(0);
-        }
-        let matches =
-            |hint: &&Boundary| hint.offset == offset && hint.segment == segment && hint.position > 0;
-        self.appends.iter().chain(&self.reads).find(matches).map(|hint| hint.position)
-    }
-}
 
 impl Log {
-    pub(super) fn forget_hints(&mut self) {
-        self.hints = PositionCache::default();
-    }
-
     /// Returns complete batches from one segment, starting with the one that contains `offset` and limited by
     /// `max_bytes` and `end_offset`. A first batch above `max_bytes` is returned only with `min_one_batch`.
     pub fn read(
@@ -103,11 +56,11 @@ impl Log {
         end_offset: Offset,
     ) -> Result<LogSlice, ReadError> {
         self.check_readable()?;
-        if offset < self.log_start_offset || offset > self.log_end_offset {
+        if offset < self.offsets.start() || offset > self.offsets.end() {
             return Err(self.out_of_range(offset));
         }
-        let end_offset = end_offset.min(self.log_end_offset);
-        let Some(mut index) = self.segment_index(offset).filter(|_| offset < end_offset) else {
+        let end_offset = end_offset.min(self.offsets.end());
+        let Some(mut index) = self.segments.index_of(offset).filter(|_| offset < end_offset) else {
             return Ok(LogSlice::empty(offset));
         };
         // After compaction a segment's last offsets may have no batch, so the read continues in the next one.
@@ -115,7 +68,7 @@ impl Log {
             if self.segments[index].base_offset >= end_offset {
                 break;
             }
-            let slice = self.read_segment(index, offset, (max_bytes, min_one_batch), end_offset);
+            let slice = self.read_segment(index, offset, max_bytes, min_one_batch, end_offset);
             if let Some(slice) = self.report_read_error(slice)? {
                 return Ok(slice);
             }
@@ -163,7 +116,8 @@ impl Log {
         &mut self,
         index: usize,
         offset: Offset,
-        (max_bytes, min_one_batch): (u64, bool),
+        max_bytes: u64,
+        min_one_batch: bool,
         end_offset: Offset,
     ) -> Result<Option<LogSlice>, ReadError> {
         let Some((position, start)) = self.start_of(index, offset)? else { return Ok(None) };
@@ -196,14 +150,14 @@ impl Log {
             return Err(ReadError::Corrupt { path, position, reason });
         }
         let file = segment.file(dir)?;
-        self.hints.record_read(base_offset, next_offset, position + bytes);
+        self.positions.record_read(base_offset, next_offset, position + bytes);
         Ok(Some(LogSlice { file, position, bytes, start, next_offset }))
     }
 
     /// The position and base offset of the first batch that ends at or after `offset`.
     fn start_of(&mut self, index: usize, offset: Offset) -> Result<Option<(u64, Offset)>, ReadError> {
         let base_offset = self.segments[index].base_offset;
-        if let Some(position) = self.hints.get(base_offset, offset) {
+        if let Some(position) = self.positions.get(base_offset, offset) {
             return Ok((position < self.segments[index].size_bytes).then_some((position, offset)));
         }
         let interval_bytes = self.config.index_interval_bytes;
@@ -215,11 +169,11 @@ impl Log {
     /// The position at which the batches below `end_offset` end, and the offset that follows them.
     fn end_of(&mut self, index: usize, end_offset: Offset) -> Result<(u64, Offset), ReadError> {
         let base_offset = self.segments[index].base_offset;
-        let segment_end = self.segments.get(index + 1).map_or(self.log_end_offset, |next| next.base_offset);
+        let segment_end = self.segment_end(index);
         if end_offset >= segment_end {
             return Ok((self.segments[index].size_bytes, segment_end));
         }
-        if let Some(position) = self.hints.get(base_offset, end_offset) {
+        if let Some(position) = self.positions.get(base_offset, end_offset) {
             return Ok((position, end_offset));
         }
         let interval_bytes = self.config.index_interval_bytes;
@@ -231,7 +185,7 @@ impl Log {
     }
 
     pub(super) fn out_of_range(&self, offset: Offset) -> ReadError {
-        let (log_start_offset, log_end_offset) = (self.log_start_offset, self.log_end_offset);
+        let (log_start_offset, log_end_offset) = (self.offsets.start(), self.offsets.end());
         ReadError::OffsetOutOfRange { offset, log_start_offset, log_end_offset }
     }
 
@@ -246,9 +200,9 @@ impl Log {
     pub(super) fn report_read_error<T>(&mut self, result: Result<T, ReadError>) -> Result<T, ReadError> {
         match &result {
             Err(ReadError::Disk(error)) => self.handle_disk_error(error),
-            Err(error @ ReadError::Corrupt { .. }) if self.corrupt.get().is_none() => {
+            Err(error @ ReadError::Corrupt { .. }) if self.state.offline_reason().is_none() => {
                 tracing::error!(partition = %self.partition, %error, "the log is offline");
-                self.corrupt.get_or_init(|| error.to_string());
+                self.mark_corrupt(error);
             }
             _ => {}
         }

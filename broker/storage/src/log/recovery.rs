@@ -4,10 +4,10 @@
 //! An invalid batch is truncated only if it can be a torn write. If valid batches follow it and no sector in
 //! between looks unwritten, the data was damaged later, and the log stays offline rather than lose them.
 
-use super::open::{open_error, read_error};
+use super::open::read_error;
+use super::parts::Offsets;
 use super::{Log, Recovery, RecoveryReport};
 use crate::disk::{DiskFile, read_full_at, write_all_at};
-use crate::epoch_cache::LeaderEpochCache;
 use crate::error::{DiskError, IoContext, OpenError, ReadError};
 use crate::names;
 use crate::segment::lookup::next_batch;
@@ -36,21 +36,24 @@ impl Log {
             self.verify_unsynced(recovery, &mut report)?;
         }
         self.load_active(recovery, &mut report)?;
-        self.check_end(self.log_end_offset, recovery.min_end_offset)?;
-        if self.log_end_offset == 0 {
+        self.check_end(self.offsets.end(), recovery.min_end_offset)?;
+        if self.offsets.end() == 0 {
             self.remove_epochs_file()?;
         }
-        self.epochs_dirty |= self.epochs.truncate_from_end(self.log_end_offset);
-        self.recovery_point = recovery
-            .recovery_point
-            .clamp(self.log_start_offset.min(self.log_end_offset), self.log_end_offset);
-        self.flushed_offset = self.recovery_point;
-        let limit = if recovery.trust_written { self.log_end_offset } else { self.recovery_point };
+        self.epochs.truncate_from_end(self.offsets.end());
+        let end = self.offsets.end();
+        let recovery_point = recovery.recovery_point.clamp(self.offsets.start().min(end), end);
+        let dirty = &self.segments[self.segments.indexes_from(recovery_point)];
+        let dirty_bytes =
+            if recovery_point < end { dirty.iter().map(|segment| segment.size_bytes).sum() } else { 0 };
+        self.sync.reset(recovery_point, dirty_bytes);
+        // After a reboot, snapshots and index entries above the recovery point may describe lost records.
+        let limit = if recovery.trust_written { end } else { recovery_point };
         self.truncate_txn_indexes(limit)?;
         report.walked_bytes = self.load_producers(limit).map_err(read_error)?;
         self.find_first_epochs().map_err(read_error)?;
-        self.epochs_dirty |= self.epochs.truncate_from_start(self.log_start_offset);
-        if self.epochs_dirty && self.log_end_offset > 0 {
+        self.epochs.truncate_from_start(self.offsets.start());
+        if self.epochs.is_dirty() && self.offsets.end() > 0 {
             match self.save_epochs() {
                 // The next append retries the write.
                 Err(error) if error.is_full() => {}
@@ -62,8 +65,7 @@ impl Log {
 
     /// Verifies every batch above the recovery point.
     fn verify_unsynced(&mut self, recovery: Recovery, report: &mut RecoveryReport) -> Result<(), OpenError> {
-        let first = self.segment_index(recovery.recovery_point).unwrap_or(0);
-        for index in first..self.segments.len() {
+        for index in self.segments.indexes_from(recovery.recovery_point) {
             if let Some(bad) = self.verify_segment(index, recovery.recovery_point, report)? {
                 self.truncate_torn_tail(index, bad, recovery, report)?;
                 break;
@@ -141,7 +143,7 @@ impl Log {
                     return Err(OpenError::Corrupt { path, position: last.position, reason });
                 }
             }
-            self.log_end_offset = tail.next_offset;
+            self.offsets = Offsets::new(self.offsets.start(), tail.next_offset);
             let Some((position, reason, next_offset)) = bad.take() else { return Ok(()) };
             self.truncate_torn_tail(index, InvalidTail { position, next_offset, reason }, recovery, report)?;
         }
@@ -175,10 +177,9 @@ impl Log {
         let (dir, segment) = self.segment(index);
         let mut cut_bytes = segment.size_bytes - bad.position;
         segment.truncate(dir, bad.position, bad.next_offset, interval_bytes)?;
-        while self.segments.len() > index + 1 {
-            let Some(later) = self.segments.pop() else { break };
+        while let Some(later) = self.segments.pop_after(index) {
             cut_bytes += later.size_bytes;
-            self.remove_segment_files(&later).map_err(|error| open_error(error.into()))?;
+            self.remove_segment_files(&later)?;
         }
         tracing::warn!(
             path = %path.display(), position = bad.position, bytes = cut_bytes, reason = %bad.reason,
@@ -192,7 +193,7 @@ impl Log {
     /// Drops transaction index entries at or above `limit`, since either the marker or the entry may have
     /// been lost. Rebuilding the producer state restores the valid ones.
     fn truncate_txn_indexes(&mut self, limit: Offset) -> Result<(), DiskError> {
-        for index in self.segment_index(limit).unwrap_or(0)..self.segments.len() {
+        for index in self.segments.indexes_from(limit) {
             if !self.segments[index].aborted.exists() {
                 continue;
             }
@@ -217,13 +218,13 @@ impl Log {
     /// Reads from the batches any leader epochs below the first checkpointed one. The checkpoint may be
     /// missing, or start too late if a crash undid an advance of the log start offset.
     fn find_first_epochs(&mut self) -> Result<(), ReadError> {
-        let (start, interval_bytes) = (self.log_start_offset, self.config.index_interval_bytes);
-        let unknown = start..self.epochs.entries().first().map_or(self.log_end_offset, |first| first.1);
+        let (start, interval_bytes) = (self.offsets.start(), self.config.index_interval_bytes);
+        let unknown = start..self.epochs.entries().first().map_or(self.offsets.end(), |first| first.1);
         if unknown.is_empty() {
             return Ok(());
         }
         let mut found = Vec::new();
-        for index in self.segment_index(start).unwrap_or(0)..self.segments.len() {
+        for index in self.segments.indexes_from(start) {
             let (dir, segment) = self.segment(index);
             if segment.base_offset >= unknown.end {
                 break;
@@ -243,9 +244,7 @@ impl Log {
             }
         }
         if !found.is_empty() {
-            found.extend_from_slice(self.epochs.entries());
-            self.epochs = LeaderEpochCache::from_entries(found);
-            self.epochs_dirty = true;
+            self.epochs.prepend(&found);
         }
         Ok(())
     }

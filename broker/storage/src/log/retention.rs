@@ -9,8 +9,9 @@ impl Log {
     /// Starts a new segment at the log end offset, unless the active one is empty.
     pub fn roll(&mut self, now: TimestampMs) -> Result<(), LogError> {
         self.check_online()?;
-        if self.active().size_bytes > 0 {
-            let rolled = self.roll_to(self.log_end_offset, now);
+        if self.segments.active().size_bytes > 0 {
+            let rolled = self.roll_to(self.offsets.end(), now);
+            self.debug_check();
             self.report_disk_error(rolled)?;
         }
         Ok(())
@@ -28,11 +29,8 @@ impl Log {
             active.release_indexes();
         }
         let segment = Segment::create(self.segment_dir(), base_offset, now)?;
-        self.segments.push(segment);
-        self.dir_changes += 1;
-        let before = self.segments.len() - 2;
-        if self.segments[before].size_bytes == 0 {
-            let empty = self.segments.remove(before);
+        self.sync.record_dir_change();
+        if let Some(empty) = self.segments.roll(segment) {
             self.remove_segment_files(&empty)?;
         }
         self.take_snapshot()
@@ -43,51 +41,51 @@ impl Log {
     /// advanced.
     pub fn apply_retention(&mut self, high_watermark: Offset, now: TimestampMs) -> Result<bool, LogError> {
         self.check_online()?;
-        self.remove_deleted_files(now);
-        let below_start = self.segments_below_start();
-        let mut count = below_start;
+        self.deleted_files.remove_due(&**self.log_dir.disk(), now);
+        let mut count = self.segments_below_start();
         if self.config.delete {
             count = count.max(self.expired_segments(now)?).max(self.surplus_segments());
         }
-        let deletable = |log: &Self, count: &usize| log.segment_end(*count - 1) <= high_watermark;
-        while count > 0 && !deletable(self, &count) {
+        while count > 0 && self.segment_end(count - 1) > high_watermark {
             count -= 1;
         }
         if count == 0 {
             return Ok(false);
         }
-        let before = self.log_start_offset;
+        let before = self.offsets.start();
         let deleted = self.delete_first_segments(count, now);
+        self.debug_check();
         self.report_disk_error(deleted)?;
-        Ok(self.log_start_offset != before)
+        Ok(self.offsets.start() != before)
     }
 
     /// Advances the log start offset for `DeleteRecords` and returns it. The next retention pass deletes the
     /// segments below it. Fails if `offset` is above the log end offset.
     pub fn delete_records_before(&mut self, offset: Offset) -> Result<Offset, LogError> {
         self.check_online()?;
-        if offset > self.log_end_offset {
+        if offset > self.offsets.end() {
             return Err(self.out_of_range(offset).into());
         }
         self.raise_log_start(offset);
-        Ok(self.log_start_offset)
+        self.debug_check();
+        Ok(self.offsets.start())
     }
 
     pub(super) fn raise_log_start(&mut self, offset: Offset) {
-        if offset > self.log_start_offset {
-            self.log_start_offset = offset;
-            self.epochs_dirty |= self.epochs.truncate_from_start(offset);
+        if offset > self.offsets.start() {
+            self.offsets.advance_start(offset);
+            self.epochs.truncate_from_start(offset);
         }
     }
 
     /// The exclusive end offset of the segment at `index`.
     pub(super) fn segment_end(&self, index: usize) -> Offset {
-        self.segments.get(index + 1).map_or(self.log_end_offset, |next| next.base_offset)
+        self.segments.get(index + 1).map_or(self.offsets.end(), |next| next.base_offset)
     }
 
     fn segments_below_start(&self) -> usize {
         let last = self.segments.len() - 1;
-        (0..last).take_while(|&index| self.segment_end(index) <= self.log_start_offset).count()
+        (0..last).take_while(|&index| self.segment_end(index) <= self.offsets.start()).count()
     }
 
     fn expired_segments(&mut self, now: TimestampMs) -> Result<usize, LogError> {
@@ -128,22 +126,19 @@ impl Log {
     fn delete_first_segments(&mut self, count: usize, now: TimestampMs) -> Result<(), DiskError> {
         if count == self.segments.len() {
             // The active segment has expired too, and a log must always have one.
-            self.roll_to(self.log_end_offset, now)?;
+            self.roll_to(self.offsets.end(), now)?;
         }
         let start = self.segments[count].base_offset;
-        self.log_start_offset = self.log_start_offset.max(start);
-        let removed: Vec<Segment> = self.segments.drain(..count).collect();
-        for segment in &removed {
+        self.offsets.advance_start(start);
+        for segment in &self.segments.replace(0..count, None) {
             tracing::info!(
                 partition = %self.partition, base_offset = segment.base_offset, bytes = segment.size_bytes,
                 "deleting a segment"
             );
             self.delete_segment_later(segment, now)?;
         }
-        self.epochs_dirty |= self.epochs.truncate_from_start(self.log_start_offset);
-        if self.epochs_dirty {
-            let _ = self.save_epochs();
-        }
+        self.epochs.truncate_from_start(self.offsets.start());
+        self.save_epochs_if_dirty();
         self.retain_snapshots(|offset| offset >= start);
         Ok(())
     }

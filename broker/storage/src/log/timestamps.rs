@@ -25,7 +25,7 @@ impl Log {
     ) -> Result<Option<TimestampOffset>, ReadError> {
         self.check_readable()?;
         let interval_bytes = self.config.index_interval_bytes;
-        for index in self.segment_index(self.log_start_offset).unwrap_or(0)..self.segments.len() {
+        for index in self.segments.indexes_from(self.offsets.start()) {
             let found = self.timestamp_in_segment(index, target, interval_bytes);
             if let Some(found) = self.report_read_error(found)? {
                 return Ok(Some(found));
@@ -40,7 +40,7 @@ impl Log {
         target: TimestampMs,
         interval_bytes: u32,
     ) -> Result<Option<TimestampOffset>, ReadError> {
-        let mut from = self.log_start_offset;
+        let mut from = self.offsets.start();
         let (dir, segment) = self.segment(index);
         if segment.max_timestamp(dir, interval_bytes)?.0 < target {
             return Ok(None);
@@ -64,9 +64,9 @@ impl Log {
     /// batch header is read.
     pub fn batch_time_at(&mut self, offset: Offset) -> Result<Option<TimestampMs>, ReadError> {
         self.check_readable()?;
-        let offset = offset.max(self.log_start_offset);
+        let offset = offset.max(self.offsets.start());
         let interval_bytes = self.config.index_interval_bytes;
-        for index in self.segment_index(offset).unwrap_or(0)..self.segments.len() {
+        for index in self.segments.indexes_from(offset) {
             let (dir, segment) = self.segment(index);
             let found = segment.find(dir, offset, interval_bytes);
             if let Some(BatchPosition { header, .. }) = self.report_read_error(found)? {
@@ -83,7 +83,7 @@ impl Log {
         self.check_readable()?;
         let interval_bytes = self.config.index_interval_bytes;
         let mut largest = -1;
-        for index in self.segment_index(self.log_start_offset).unwrap_or(0)..self.segments.len() {
+        for index in self.segments.indexes_from(self.offsets.start()) {
             let (dir, segment) = self.segment(index);
             let max = segment.max_timestamp(dir, interval_bytes);
             largest = largest.max(self.report_read_error(max)?.0);

@@ -297,10 +297,6 @@ impl ProducerStates {
         });
     }
 
-    pub(crate) fn count(&self) -> usize {
-        self.producers.len()
-    }
-
     /// Retains only the `count` most recent producers and those with an open transaction.
     pub(crate) fn keep_recent(&mut self, count: usize) {
         let Some(excess) = self.producers.len().checked_sub(count + 1) else { return };

@@ -283,7 +283,6 @@ impl Segment {
         // Without the sync, a power loss could mix the old batches with those that overwrite them.
         file.set_len(position).and_then(|()| file.sync_data()).during("truncate", &path)?;
         self.size_bytes = position;
-        self.dirty = true;
         self.truncate_indexes(dir, position, next_offset)?;
         self.load_tail(dir, interval_bytes).map(drop)
     }

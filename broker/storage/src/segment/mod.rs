@@ -26,14 +26,29 @@ pub(crate) struct SegmentDir<'a> {
     pub(crate) disk: &'a dyn Disk,
     pub(crate) path: &'a Path,
     /// An extra file name suffix such as `.cleaned`; empty for live segments.
-    pub(crate) extra_suffix: &'static str,
+    extra_suffix: &'static str,
 }
 
-impl SegmentDir<'_> {
+impl<'a> SegmentDir<'a> {
+    pub(crate) fn new(disk: &'a Arc<dyn Disk>, path: &'a Path) -> Self {
+        Self { disk: &**disk, path, extra_suffix: "" }
+    }
+
+    pub(crate) fn with_suffix(self, extra_suffix: &'static str) -> Self {
+        Self { extra_suffix, ..self }
+    }
+
     pub(crate) fn file(&self, base_offset: Offset, suffix: &str) -> PathBuf {
         let mut name = names::segment_file(base_offset, suffix);
         name.push_str(self.extra_suffix);
         self.path.join(name)
+    }
+}
+
+pub(crate) fn remove_if_exists(disk: &dyn Disk, path: &Path) -> Result<(), DiskError> {
+    match disk.remove_file(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        other => other.during("remove", path),
     }
 }
 
@@ -67,7 +82,6 @@ pub(crate) struct Segment {
     pub(crate) bytes_since_entry: u32,
     file: Option<Arc<dyn DiskFile>>,
     used: bool,
-    pub(crate) dirty: bool,
     /// True if the segment has batches but its offset index was missing at startup.
     pub(crate) unindexed: bool,
 }
@@ -89,7 +103,6 @@ impl Segment {
             bytes_since_entry: 0,
             file: None,
             used: false,
-            dirty: false,
             unindexed: false,
         }
     }
@@ -101,7 +114,7 @@ impl Segment {
     ) -> Result<Self, DiskError> {
         let path = dir.file(base_offset, names::LOG);
         let file = dir.disk.create(&path).during("create", &path)?;
-        Ok(Self { file: Some(file), used: true, dirty: true, ..Self::new(base_offset, 0, now) })
+        Ok(Self { file: Some(file), used: true, ..Self::new(base_offset, 0, now) })
     }
 
     /// The `.log` file, opened on demand.
@@ -124,7 +137,6 @@ impl Segment {
         total_bytes: u64,
     ) -> Result<(), DiskError> {
         let file = self.file(dir)?;
-        self.dirty = true;
         if let Err(error) = file.write_all_at(slices, self.size_bytes) {
             let path = dir.file(self.base_offset, names::LOG);
             let cut = file.set_len(self.size_bytes).during("cut a failed write off", &path);
@@ -240,12 +252,10 @@ impl Segment {
     pub(crate) fn release(&mut self) {
         self.used = false;
         self.file = None;
-        self.offsets.release();
-        self.times.release();
-        self.aborted.release();
+        self.release_indexes();
     }
 
-    /// The suffixes of the files that exist for this segment.
+    /// The suffixes of the files that exist for this segment, starting with `.log`.
     pub(crate) fn suffixes(&self) -> impl Iterator<Item = &'static str> + use<> {
         let files = [
             (true, names::LOG),
@@ -254,6 +264,11 @@ impl Segment {
             (self.aborted.exists(), names::TXN_INDEX),
         ];
         files.into_iter().filter_map(|(exists, suffix)| exists.then_some(suffix))
+    }
+
+    /// Like [`Self::suffixes`], in the order of [`names::SEGMENT_SUFFIXES`].
+    pub(crate) fn suffixes_log_last(&self) -> impl Iterator<Item = &'static str> + use<> {
+        self.suffixes().skip(1).chain([names::LOG])
     }
 
     pub(crate) fn release_indexes(&mut self) {

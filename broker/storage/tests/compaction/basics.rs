@@ -216,7 +216,7 @@ fn damage_ends_the_pass_and_leaves_the_log_as_it_was() {
     disk.flip_bit(&Path::new(DIR).join("00000000000000000000.log"), 100, 3).unwrap();
     let error = clean_now(&log, &options(NOW)).unwrap_err();
     assert!(matches!(error, CleanError::Corrupt { position: 68.., .. }), "{error}");
-    assert!(!error.is_out_of_descriptors());
+    assert!(!error.is_transient());
     assert_eq!(log.lock().offline_reason(), None);
     assert!(!names(&disk).iter().any(|name| name.contains("cleaned")));
 }

@@ -1,0 +1,95 @@
+//! The producer snapshot files of a log.
+//!
+//! Snapshots are frequent, so that a restart replays only a few hundred batch headers. They are never synced
+//! because the state can be rebuilt from the log.
+
+use super::segments::Segments;
+use crate::disk::write_all_at;
+use crate::error::{DiskError, IoContext};
+use crate::names;
+use crate::producer_state::ProducerStates;
+use crate::segment::SegmentDir;
+use ottla_types::Offset;
+
+const MIN_BATCHES_PER_SNAPSHOT: usize = 256;
+
+#[derive(Debug, Default)]
+pub(crate) struct ProducerSnapshots {
+    /// The log end offset of each snapshot, in ascending order.
+    offsets: Vec<Offset>,
+    batches_since_latest: usize,
+}
+
+impl ProducerSnapshots {
+    pub fn new(mut offsets: Vec<Offset>) -> Self {
+        offsets.sort_unstable();
+        Self { offsets, batches_since_latest: 0 }
+    }
+
+    pub fn latest_offset(&self) -> Option<Offset> {
+        self.offsets.last().copied()
+    }
+
+    pub fn count_batches(&mut self, batches: usize) {
+        self.batches_since_latest += batches;
+    }
+
+    pub fn is_stale(&self) -> bool {
+        self.batches_since_latest > 0
+    }
+
+    /// The interval grows with the number of producers, which keeps the cost per batch constant.
+    pub fn is_due(&self, producers: &ProducerStates) -> bool {
+        self.batches_since_latest >= MIN_BATCHES_PER_SNAPSHOT.max(producers.len())
+    }
+
+    /// Writes a snapshot at `offset`, then removes all but the two newest and those at segment boundaries.
+    pub fn take(
+        &mut self,
+        dir: SegmentDir<'_>,
+        offset: Offset,
+        producers: &ProducerStates,
+        segments: &Segments,
+    ) -> Result<(), DiskError> {
+        self.batches_since_latest = 0;
+        let previous = self.latest_offset();
+        if previous == Some(offset) {
+            return Ok(());
+        }
+        let path = dir.file(offset, names::SNAPSHOT);
+        let file = dir.disk.create(&path).during("create", &path)?;
+        write_all_at(&*file, &producers.encode(), 0).during("write", &path)?;
+        self.retain(dir, |at| Some(at) == previous || segments.with_base_offset(at).is_some());
+        self.offsets.push(offset);
+        Ok(())
+    }
+
+    /// Removes the snapshots whose offset does not satisfy `keep`.
+    pub fn retain(&mut self, dir: SegmentDir<'_>, keep: impl Fn(Offset) -> bool) {
+        for offset in self.offsets.extract_if(.., |offset| !keep(*offset)) {
+            let path = dir.file(offset, names::SNAPSHOT);
+            if let Err(error) = dir.disk.remove_file(&path) {
+                tracing::warn!(path = %path.display(), %error, "cannot remove an old producer snapshot");
+            }
+        }
+    }
+
+    /// Reads the newest valid snapshot at or below `limit`.
+    pub fn load(&self, dir: SegmentDir<'_>, limit: Offset) -> Option<(Offset, ProducerStates)> {
+        self.offsets.iter().rev().filter(|&&offset| offset <= limit).find_map(|&offset| {
+            let path = dir.file(offset, names::SNAPSHOT);
+            let states = ProducerStates::decode(&dir.disk.read_all(&path).ok()?).inspect_err(|error| {
+                tracing::warn!(path = %path.display(), %error, "leaving a producer snapshot out");
+            });
+            Some((offset, states.ok()?))
+        })
+    }
+
+    pub fn check(&self, log_end_offset: Offset) {
+        assert!(self.offsets.is_sorted_by(|a, b| a < b), "snapshots are out of order: {self:?}");
+        assert!(
+            self.latest_offset() <= Some(log_end_offset),
+            "snapshot beyond offset {log_end_offset}: {self:?}"
+        );
+    }
+}

@@ -1,0 +1,135 @@
+//! Tracks how much of a log is durable: `recovery_point <= flushed_offset <= log_end_offset`.
+//!
+//! A sync runs without the log's lock, so the log can grow or be truncated meanwhile. [`SyncState::begin`]
+//! captures the state in a ticket, and completing the sync credits only what that ticket covered.
+
+use ottla_types::{Offset, TimestampMs};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum SyncKind {
+    /// Syncs segment files and advances the flushed offset.
+    Records,
+    /// Also syncs indexes and leader epochs, and advances the recovery point.
+    Checkpoint,
+}
+
+/// A sync in progress, with the state at the time it was planned.
+#[derive(Debug)]
+pub(crate) struct SyncTicket {
+    pub kind: SyncKind,
+    pub upto: Offset,
+    planned: SyncState,
+}
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct SyncState {
+    recovery_point: Offset,
+    flushed_offset: Offset,
+    unflushed_since: Option<TimestampMs>,
+    /// An upper bound of the bytes above the recovery point.
+    dirty_bytes: u64,
+    /// Offsets are reused after a truncation, which invalidates any work planned before it.
+    truncations: u64,
+    /// Incremented by each change to the partition directory that the next sync must cover.
+    dir_version: u64,
+    /// `None` until the first sync, because the previous process may have left the directory unsynced.
+    synced_dir_version: Option<u64>,
+}
+
+impl SyncState {
+    pub fn recovery_point(&self) -> Offset {
+        self.recovery_point
+    }
+
+    pub fn flushed_offset(&self) -> Offset {
+        self.flushed_offset
+    }
+
+    pub fn unflushed_since(&self) -> Option<TimestampMs> {
+        self.unflushed_since
+    }
+
+    pub fn dirty_bytes(&self) -> u64 {
+        self.dirty_bytes
+    }
+
+    pub fn truncations(&self) -> u64 {
+        self.truncations
+    }
+
+    pub fn is_first_sync(&self) -> bool {
+        self.synced_dir_version.is_none()
+    }
+
+    pub fn is_dir_synced(&self) -> bool {
+        self.synced_dir_version == Some(self.dir_version)
+    }
+
+    pub fn record_append(&mut self, bytes: u64, now: TimestampMs) {
+        self.dirty_bytes += bytes;
+        self.unflushed_since.get_or_insert(now);
+    }
+
+    pub fn record_dir_change(&mut self) {
+        self.dir_version += 1;
+    }
+
+    /// Invalidates the syncs, cleaning passes and directory moves in progress.
+    pub fn begin_truncation(&mut self) {
+        self.truncations += 1;
+    }
+
+    pub fn lower_recovery_point(&mut self, offset: Offset) {
+        self.recovery_point = self.recovery_point.min(offset);
+    }
+
+    pub fn truncate_to(&mut self, offset: Offset) {
+        self.lower_recovery_point(offset);
+        self.flushed_offset = self.flushed_offset.min(offset);
+    }
+
+    /// Starts over with a log that is durable below `offset` and has up to `dirty_bytes` above it.
+    pub fn reset(&mut self, offset: Offset, dirty_bytes: u64) {
+        *self = Self {
+            recovery_point: offset,
+            flushed_offset: offset,
+            unflushed_since: None,
+            dirty_bytes,
+            ..*self
+        };
+    }
+
+    /// Starts a sync of the records below `upto` and restarts the `flush.ms` timer.
+    pub fn begin(&mut self, kind: SyncKind, upto: Offset) -> SyncTicket {
+        let planned = self.clone();
+        self.unflushed_since = None;
+        SyncTicket { kind, upto, planned }
+    }
+
+    /// Credits a successful sync. Returns true if it was a checkpoint that covers the current directory entries.
+    pub fn complete(&mut self, ticket: &SyncTicket) -> bool {
+        let SyncTicket { kind, upto, planned } = ticket;
+        self.synced_dir_version = self.synced_dir_version.max(Some(planned.dir_version));
+        if planned.truncations != self.truncations {
+            return false;
+        }
+        self.flushed_offset = self.flushed_offset.max(*upto);
+        if *kind == SyncKind::Records {
+            return false;
+        }
+        self.dirty_bytes = self.dirty_bytes.saturating_sub(planned.dirty_bytes);
+        self.recovery_point = self.recovery_point.max(*upto);
+        planned.dir_version == self.dir_version
+    }
+
+    /// Restores the `flush.ms` timer after a failed sync.
+    pub fn abort(&mut self, ticket: &SyncTicket) {
+        self.unflushed_since = ticket.planned.unflushed_since.or(self.unflushed_since);
+    }
+
+    pub fn check(&self, log_end_offset: Offset) {
+        assert!(self.recovery_point <= self.flushed_offset, "the recovery point is not flushed: {self:?}");
+        assert!(self.flushed_offset <= log_end_offset, "flushed beyond offset {log_end_offset}: {self:?}");
+        assert!(self.synced_dir_version <= Some(self.dir_version), "synced a future directory: {self:?}");
+    }
+}
