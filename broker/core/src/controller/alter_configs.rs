@@ -3,7 +3,7 @@
 use super::draft::Draft;
 use super::error::ApiError;
 use super::topics::internal::{CLEANUP_POLICY, check_cleanup_policy};
-use super::{Controller, Outcome, Reply, configs, group_configs, topics};
+use super::{Controller, Outcome, Reply, group_configs, topics, validate_configs};
 use crate::metadata::record::Config;
 use crate::metadata::{ConfigResource, ConfigResourceKind, Image};
 use ottla_types::{BrokerId, ErrorCode};
@@ -112,7 +112,7 @@ impl Controller {
     fn store(&self, draft: &mut Draft, resource: &ConfigResource, after: &Settings) -> Result<(), ApiError> {
         let before = draft.image.config(resource).cloned().unwrap_or_default();
         for (key, value) in after.iter().filter(|(key, value)| before.get(*key) != Some(*value)) {
-            configs::check(resource.kind, &resource.name, key, value)?;
+            validate_configs::check(resource.kind, &resource.name, key, value)?;
         }
         if resource.kind == ConfigResourceKind::Group {
             group_configs::check(&draft.image, &self.rules.file, &resource.name, after)?;
@@ -213,7 +213,7 @@ fn alter(
         after.insert(key.clone(), value.clone());
         return Ok(());
     }
-    if !configs::is_list(resource.kind, key) {
+    if !validate_configs::is_list(resource.kind, key) {
         let op = if change.op == AlterOp::Append { "APPEND" } else { "SUBTRACT" };
         let message = format!("Can't {op} to key {key} because its type is not LIST.");
         return Err(ApiError::new(ErrorCode::InvalidConfig, message));

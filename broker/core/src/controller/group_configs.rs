@@ -1,7 +1,7 @@
 //! What a group's settings must be to each other and to the bounds that brokers set (Kafka's `GroupConfig`).
 
-use super::configs::invalid;
 use super::error::ApiError;
+use super::validate_configs::invalid;
 use crate::metadata::{Image, StaticSettings};
 use ottla_types::BrokerId;
 use ottla_types::settings::group;

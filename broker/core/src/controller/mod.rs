@@ -11,7 +11,7 @@
 
 mod alter_configs;
 mod alter_partition;
-mod configs;
+mod config;
 mod describe;
 mod directories;
 mod draft;
@@ -31,17 +31,18 @@ mod random;
 mod reassign;
 mod registration;
 mod request;
-mod rules;
 mod sessions;
 mod sweep;
 #[cfg(test)]
 mod tests;
 mod topics;
 mod unclean_recovery;
+mod validate_configs;
 mod voting;
 
 pub use alter_configs::{AlterConfig, AlterOp, ReplaceConfigs};
 pub use alter_partition::{AlteredPartitions, IsrChange, PartitionState};
+pub use config::Rules;
 pub use describe::BrokerSession;
 pub use directories::{AssignReplicas, AssignedReplicas};
 pub use elect::ElectionType;
@@ -52,7 +53,6 @@ pub use permits::{AskPermit, LONGEST_PERMIT_MS, PermitAnswer};
 pub use reassign::{Reassignment, reassignments};
 pub use registration::RegisterBroker;
 pub use request::{Outcome, Reply, Request};
-pub use rules::Rules;
 pub use topics::{Assignment, CreateTopic, CreatedTopic, Deleted, GrowTopic, TopicRef, is_valid_topic_name};
 pub use unclean_recovery::ReplicaLogInfo;
 

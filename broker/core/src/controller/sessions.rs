@@ -1,7 +1,7 @@
 //! When each broker was last heard of: state that is not in the log and begins anew with each controller.
 
 use super::ReplicaLogInfo;
-use super::rules::Rules;
+use super::config::Rules;
 use ottla_types::{BrokerEpoch, BrokerId, DirectoryId, TopicIdPartition};
 use std::collections::BTreeMap;
 

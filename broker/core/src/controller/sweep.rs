@@ -1,8 +1,8 @@
 //! What follows for the partitions of a broker when it comes, goes or changes.
 
+use super::config::Rules;
 use super::draft::Draft;
 use super::partition::{Election, PartitionUpdate};
-use super::rules::Rules;
 use crate::metadata::record::PartitionChange;
 use crate::metadata::{Image, MIN_INSYNC_REPLICAS, PartitionImage};
 use ottla_types::{BrokerId, TopicId, TopicIdPartition};

@@ -8,12 +8,12 @@
 mod batch;
 mod config;
 mod delta;
+mod diff;
 pub mod feature;
 mod image;
 mod membership;
 pub mod record;
 mod replay;
-mod since;
 mod snapshot;
 mod stray;
 #[cfg(test)]

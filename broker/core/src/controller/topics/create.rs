@@ -1,7 +1,7 @@
 //! CreateTopics.
 
-use super::super::configs;
 use super::super::draft::Draft;
+use super::super::validate_configs;
 use super::super::{Controller, Outcome, Reply};
 use super::{ApiError, CreateTopic, CreatedTopic, names, place};
 use crate::metadata::record::{Config, Partition, Topic, topic_id_bytes};
@@ -52,7 +52,7 @@ impl Controller {
         names::check_collision(&draft.image, &topic.name)?;
         for (key, value) in &topic.configs {
             let value = value.as_ref().ok_or_else(|| null_value(key))?;
-            configs::check(ConfigResourceKind::Topic, &topic.name, key, value)?;
+            validate_configs::check(ConfigResourceKind::Topic, &topic.name, key, value)?;
         }
         let sets = self.replica_sets(&draft.image, topic, *left)?;
         if !ottla_types::is_internal_topic(&topic.name) {

@@ -1,8 +1,8 @@
 //! Topics: created, grown and deleted (Kafka's `ReplicationControlManager`).
 
 mod create;
+mod create_partitions;
 mod delete;
-mod grow;
 pub(super) mod internal;
 mod names;
 mod place;
@@ -10,7 +10,7 @@ mod place;
 pub(super) use names::check as check_name;
 pub use names::is_valid as is_valid_topic_name;
 
-pub use grow::GrowTopic;
+pub use create_partitions::GrowTopic;
 pub(super) use place::{brokers, check_assignment, new_directory};
 
 use super::error::ApiError;

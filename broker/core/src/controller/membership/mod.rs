@@ -152,5 +152,4 @@ fn is_caught_up(member: &Member, status: &Status) -> bool {
 }
 
 #[cfg(test)]
-#[path = "membership_tests.rs"]
 mod tests;

@@ -5,9 +5,9 @@ use crate::metadata::{Membership, NodeId};
 use bytes::Bytes;
 use ottla_types::{BrokerId, DirectoryId, Uuid};
 
-mod alone;
+mod multi_node;
 mod network;
-mod together;
+mod single_node;
 
 fn node(id: i32) -> NodeId {
     NodeId::new(BrokerId(id), DirectoryId(Uuid::from_u128(id as u128 + 1)))
