@@ -26,8 +26,9 @@ pub use consumer::{Consumer, ConsumerOptions, Fetched, FetchedRecord, Isolation,
 pub use error::{ApiError, ClientError};
 pub use options::{ClientOptions, DelayListener};
 pub use ottla_protocol::cluster_admin::{
-    AskPermit, AwaitedMember, BrokerReport, BrokerStatus, ClusterStatus, GroupReport, HeldPermit,
-    MetadataState, PartitionCounts, Permit, Reason, ReasonKind, Reasons, SLOW_FOLLOWER_MS, SingleReplica,
+    AwaitedMember, BrokerReport, BrokerStatus, ClusterStatus, GroupReport, HeldPermit, MetadataState,
+    PartitionCounts, PermitDecision, PermitRequest, Reason, ReasonKind, Reasons, SLOW_FOLLOWER_MS,
+    SingleReplicaPolicy,
 };
 pub use partitioner::murmur2;
 pub use producer::{Acks, Delivered, Delivery, OutgoingRecord, Producer, ProducerOptions};

@@ -5,9 +5,9 @@
 
 use bytes::Bytes;
 use libfuzzer_sys::fuzz_target;
-use ottla_core::controller::{Controller, Request, Rules};
+use ottla_core::controller::{Controller, Request, ControllerConfig};
 use ottla_core::metadata::{self, Image, ImageDelta, NodeId};
-use ottla_core::quorum::{Config, Effect, Quorum, Recovered};
+use ottla_core::quorum::{QuorumConfig, Effect, Quorum, Recovered};
 use ottla_types::{BrokerId, DirectoryId, Uuid};
 
 fuzz_target!(|data: &[u8]| {
@@ -40,7 +40,7 @@ fn message(bytes: &[u8]) {
         NodeId::new(BrokerId(broker), directory)
     };
     let founding = Recovered::founding(node(0), Image::default().to_snapshot());
-    let mut quorum = Quorum::start(Config::new(node(0), 1), founding).unwrap();
+    let mut quorum = Quorum::start(QuorumConfig::new(node(0), 1), founding).unwrap();
     settle(&mut quorum);
     let _ = quorum.step(bytes);
     settle(&mut quorum);
@@ -63,7 +63,7 @@ fn settle(quorum: &mut Quorum) {
 
 fn request(bytes: &[u8]) {
     let Ok(request) = serde_json::from_slice::<Request>(bytes) else { return };
-    let mut controller = Controller::new(Image::default(), 0, Rules::new(1));
+    let mut controller = Controller::new(Image::default(), 0, ControllerConfig::new(1));
     let records = controller.handle(0, request).records;
     assert_eq!(metadata::decode(metadata::encode(&records)).unwrap(), records);
     // What a controller decides can be applied.

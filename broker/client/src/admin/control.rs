@@ -10,7 +10,8 @@ use crate::error::{ApiError, ClientError};
 use kafka_protocol::messages::{BrokerId, UnregisterBrokerRequest};
 use ottla_protocol::ApiKey;
 use ottla_protocol::cluster_admin::{
-    self, Answer, AskPermit, BrokerReport, ClusterStatus, MetadataState, Permit, Question,
+    self, AdminRequest, AdminResponse, BrokerReport, ClusterStatus, MetadataState, PermitDecision,
+    PermitRequest,
 };
 use ottla_types::ErrorCode;
 use std::time::{Duration, Instant};
@@ -21,8 +22,8 @@ const CONTROLLER_LOOKUP_TIMEOUT: Duration = Duration::from_secs(15);
 impl Admin {
     /// Returns the status of every registered broker and a summary of partition health.
     pub async fn cluster_status(&self) -> Result<ClusterStatus, ClientError> {
-        match self.control("the cluster's status", &Question::DescribeCluster {}).await? {
-            Answer::Cluster(status) => Ok(status),
+        match self.control("the cluster's status", &AdminRequest::DescribeCluster {}).await? {
+            AdminResponse::Cluster(status) => Ok(status),
             other => Err(unexpected("the cluster's status", &other)),
         }
     }
@@ -34,12 +35,12 @@ impl Admin {
         match exchange(
             &self.client().any().await?,
             what,
-            &Question::CheckMetadata {},
+            &AdminRequest::CheckMetadata {},
             CONTROLLER_LOOKUP_TIMEOUT,
         )
         .await?
         {
-            Answer::Metadata(state) => Ok(state),
+            AdminResponse::Metadata(state) => Ok(state),
             other => Err(unexpected(what, &other)),
         }
     }
@@ -49,45 +50,45 @@ impl Admin {
     pub async fn broker_report(&self, broker: i32) -> Result<BrokerReport, ClientError> {
         let (what, timeout) =
             (format!("the report of broker {broker}"), self.client().options().request_timeout);
-        match exchange(&self.client().broker(broker).await?, &what, &Question::DescribeBroker {}, timeout)
+        match exchange(&self.client().broker(broker).await?, &what, &AdminRequest::DescribeBroker {}, timeout)
             .await?
         {
-            Answer::Broker(report) => Ok(report),
+            AdminResponse::Broker(report) => Ok(report),
             other => Err(unexpected(&what, &other)),
         }
     }
 
     /// Requests a restart permit. Unless this is a dry run, the broker holds a granted permit from now on,
     /// and repeating the request renews it. A denial is returned as `Ok`.
-    pub async fn ask_permit(&self, ask: AskPermit) -> Result<Permit, ClientError> {
+    pub async fn ask_permit(&self, ask: PermitRequest) -> Result<PermitDecision, ClientError> {
         let what = format!("a permit to restart broker {}", ask.broker);
-        match self.control(&what, &Question::AskPermit(ask)).await? {
-            Answer::Permit(permit) => Ok(permit),
+        match self.control(&what, &AdminRequest::AskPermit(ask)).await? {
+            AdminResponse::Permit(permit) => Ok(permit),
             other => Err(unexpected(&what, &other)),
         }
     }
 
     /// Permits all brokers to stop at once, for a full cluster shutdown.
     pub async fn permit_all(&self, duration_ms: i64, reason: &str) -> Result<(), ClientError> {
-        let request = Question::PermitAll { duration_ms, reason: reason.to_owned() };
+        let request = AdminRequest::PermitAll { duration_ms, reason: reason.to_owned() };
         self.execute("a permit for all brokers", &request).await
     }
 
     /// Releases an unused permit. Fails if the permit is no longer held.
     pub async fn release_permit(&self, broker: i32, epoch: i64) -> Result<(), ClientError> {
         let what = format!("permit {epoch} of broker {broker}");
-        self.execute(&what, &Question::ReleasePermit { broker, epoch }).await
+        self.execute(&what, &AdminRequest::ReleasePermit { broker, epoch }).await
     }
 
     /// Excludes a broker from replica placement, or readmits it. A cordoned broker without replicas also
     /// leaves the voter set.
     pub async fn cordon(&self, broker: i32, cordoned: bool) -> Result<(), ClientError> {
-        self.execute(&format!("broker {broker}"), &Question::Cordon { broker, cordoned }).await
+        self.execute(&format!("broker {broker}"), &AdminRequest::Cordon { broker, cordoned }).await
     }
 
     /// Permanently removes a broker. Fails while it is running, hosts replicas or is a voter.
     pub async fn unregister(&self, broker: i32) -> Result<(), ClientError> {
-        self.execute(&format!("broker {broker}"), &Question::Unregister { broker, force: false }).await
+        self.execute(&format!("broker {broker}"), &AdminRequest::Unregister { broker, force: false }).await
     }
 
     /// Removes a broker without safety checks, as Kafka's tools do. A running broker registers again.
@@ -98,16 +99,16 @@ impl Admin {
             .map_err(|error| ClientError::refused(format!("unregistering broker {broker}"), error))
     }
 
-    async fn execute(&self, what: &str, request: &Question) -> Result<(), ClientError> {
+    async fn execute(&self, what: &str, request: &AdminRequest) -> Result<(), ClientError> {
         match self.control(what, request).await? {
-            Answer::Done {} => Ok(()),
+            AdminResponse::Done {} => Ok(()),
             other => Err(unexpected(what, &other)),
         }
     }
 
     /// Sends the request, retrying on another broker after a lost connection or while no controller is known.
     /// Retrying is safe because all these requests are idempotent.
-    async fn control(&self, what: &str, request: &Question) -> Result<Answer, ClientError> {
+    async fn control(&self, what: &str, request: &AdminRequest) -> Result<AdminResponse, ClientError> {
         let options = self.client().options();
         let timeout = options.request_timeout + CONTROLLER_LOOKUP_TIMEOUT;
         let deadline = Instant::now() + options.retry_timeout;
@@ -147,13 +148,13 @@ impl Admin {
 async fn exchange(
     connection: &Connection,
     what: &str,
-    request: &Question,
+    request: &AdminRequest,
     timeout: Duration,
-) -> Result<Answer, ClientError> {
+) -> Result<AdminResponse, ClientError> {
     let body = cluster_admin::to_bytes(request);
     let bytes = connection.exchange_own(ApiKey::ClusterAdmin, cluster_admin::VERSION, &body, timeout).await?;
     match cluster_admin::from_bytes(&bytes) {
-        Ok(Answer::Failed { code, message }) => Err(ClientError::refused(
+        Ok(AdminResponse::Failed { code, message }) => Err(ClientError::refused(
             what,
             ApiError { code: ErrorCode::from_code(code), message: Some(message) },
         )),
@@ -161,6 +162,6 @@ async fn exchange(
     }
 }
 
-fn unexpected(what: &str, response: &Answer) -> ClientError {
+fn unexpected(what: &str, response: &AdminResponse) -> ClientError {
     ClientError::Protocol { what: what.to_owned(), reason: format!("unexpected response: {response:?}") }
 }

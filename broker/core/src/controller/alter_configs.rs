@@ -3,7 +3,7 @@
 use super::draft::Draft;
 use super::error::ApiError;
 use super::topics::internal::{CLEANUP_POLICY, check_cleanup_policy};
-use super::{Controller, Outcome, Reply, group_configs, topics, validate_configs};
+use super::{Controller, ControllerResult, Reply, group_configs, topics, validate_configs};
 use crate::metadata::record::Config;
 use crate::metadata::{ConfigResource, ConfigResourceKind, Image};
 use ottla_types::{BrokerId, ErrorCode};
@@ -44,7 +44,7 @@ impl Controller {
         &mut self,
         resources: Vec<(ConfigResource, Vec<AlterConfig>)>,
         validate_only: bool,
-    ) -> Outcome {
+    ) -> ControllerResult {
         self.alter_each(resources, validate_only, |image, resource, changes| {
             let mut keys = BTreeSet::new();
             if changes.iter().any(|change| !keys.insert(&change.key)) {
@@ -59,7 +59,11 @@ impl Controller {
     }
 
     /// The old form: what is not named is taken away.
-    pub(super) fn replace_configs(&mut self, resources: Vec<ReplaceConfigs>, validate_only: bool) -> Outcome {
+    pub(super) fn replace_configs(
+        &mut self,
+        resources: Vec<ReplaceConfigs>,
+        validate_only: bool,
+    ) -> ControllerResult {
         self.alter_each(resources, validate_only, |_, _, settings| {
             let mut after = Settings::new();
             for (key, value) in settings {
@@ -80,7 +84,7 @@ impl Controller {
         resources: Vec<(ConfigResource, C)>,
         validate_only: bool,
         after: impl Fn(&Image, &ConfigResource, &C) -> Result<Settings, ApiError>,
-    ) -> Outcome {
+    ) -> ControllerResult {
         let mut times: BTreeMap<&ConfigResource, usize> = BTreeMap::new();
         for (resource, _) in &resources {
             *times.entry(resource).or_default() += 1;
@@ -103,7 +107,7 @@ impl Controller {
             results.push((resource, result));
         }
         if validate_only {
-            return Outcome::reply(Reply::AlterConfigs(results));
+            return ControllerResult::reply(Reply::AlterConfigs(results));
         }
         self.finish(draft, Reply::AlterConfigs(results))
     }

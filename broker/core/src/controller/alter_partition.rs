@@ -1,7 +1,7 @@
 //! AlterPartition: a leader says who is in sync (KIP-497, KIP-903).
 
 use super::draft::Draft;
-use super::{Controller, Outcome, Reply, sweep};
+use super::{Controller, ControllerResult, Reply, sweep};
 use crate::metadata::record::PartitionChange;
 use crate::metadata::{Image, PartitionImage};
 use ottla_types::{
@@ -47,9 +47,9 @@ impl Controller {
         broker: BrokerId,
         epoch: BrokerEpoch,
         topics: &[(TopicId, Vec<IsrChange>)],
-    ) -> Outcome {
+    ) -> ControllerResult {
         if let Err(error) = self.check_broker(broker, epoch) {
-            return Outcome::reply(Reply::AlterPartition(Err(error)));
+            return ControllerResult::reply(Reply::AlterPartition(Err(error)));
         }
         let mut draft = self.draft();
         let mut results = AlteredPartitions::with_capacity(topics.len());

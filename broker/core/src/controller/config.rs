@@ -1,11 +1,11 @@
 //! What a controller is told of its surroundings.
 
 use crate::metadata::StaticSettings;
-use crate::permit::Policy;
+use crate::permit::PermitPolicy;
 
 /// What a controller is told of its surroundings; it stays the same while it is in control.
 #[derive(Debug, Clone)]
-pub struct Rules {
+pub struct ControllerConfig {
     /// `broker.session.timeout.ms`: a broker that is silent for longer is fenced.
     pub session_timeout_ms: u64,
     /// A broker whose connection broke is fenced after this long without a heartbeat.
@@ -25,12 +25,12 @@ pub struct Rules {
     /// This broker's settings' file, for values that no resource has.
     pub file: StaticSettings,
     /// When a broker may stop.
-    pub permit_policy: Policy,
+    pub permit_policy: PermitPolicy,
     /// Makes topic ids and placements; has to be different at every start.
     pub seed: u64,
 }
 
-impl Rules {
+impl ControllerConfig {
     /// Kafka's defaults.
     #[must_use]
     pub fn new(seed: u64) -> Self {
@@ -44,7 +44,7 @@ impl Rules {
             max_replicas: usize::MAX,
             balance_interval_ms: Some(300_000),
             file: StaticSettings::new(),
-            permit_policy: Policy::default(),
+            permit_policy: PermitPolicy::default(),
             seed,
         }
     }

@@ -1,6 +1,6 @@
 //! What the controller knows of the brokers that is not in the log.
 
-use super::{Controller, Outcome, Reply};
+use super::{Controller, ControllerResult, Reply};
 use ottla_types::{BrokerEpoch, BrokerId};
 
 /// What the controller knows of a broker that is not in the log.
@@ -19,7 +19,7 @@ pub struct BrokerSession {
 }
 
 impl Controller {
-    pub(super) fn describe_sessions(&self, now_ms: u64) -> Outcome {
+    pub(super) fn describe_sessions(&self, now_ms: u64) -> ControllerResult {
         let permit_of = |id| self.image.permits().get(&id);
         let sessions = self.sessions.iter().map(|(id, session)| BrokerSession {
             broker: id,
@@ -29,6 +29,6 @@ impl Controller {
             permit_remaining_ms: permit_of(id)
                 .map_or(0, |permit| self.permit_remaining_ms(now_ms, permit.epoch)),
         });
-        Outcome::reply(Reply::Sessions(sessions.collect()))
+        ControllerResult::reply(Reply::Sessions(sessions.collect()))
     }
 }

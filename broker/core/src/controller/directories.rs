@@ -1,7 +1,7 @@
 //! AssignReplicasToDirs: where replicas are (KIP-858).
 
 use super::draft::Draft;
-use super::{Controller, Outcome, Reply, sweep};
+use super::{Controller, ControllerResult, Reply, sweep};
 use crate::metadata::{BrokerImage, LOST_DIRECTORY};
 use ottla_types::{BrokerEpoch, BrokerId, DirectoryId, ErrorCode, TopicIdPartition};
 use std::collections::BTreeSet;
@@ -24,10 +24,10 @@ pub struct AssignReplicas {
 pub type AssignedReplicas = Vec<(TopicIdPartition, Result<(), ErrorCode>)>;
 
 impl Controller {
-    pub(super) fn assign_replicas(&mut self, request: &AssignReplicas) -> Outcome {
+    pub(super) fn assign_replicas(&mut self, request: &AssignReplicas) -> ControllerResult {
         let known = match self.check_broker(request.broker, request.epoch) {
             Ok(known) => known.clone(),
-            Err(error) => return Outcome::reply(Reply::AssignReplicas(Err(error))),
+            Err(error) => return ControllerResult::reply(Reply::AssignReplicas(Err(error))),
         };
         let mut draft = self.draft();
         let assigned = request.replicas.iter();

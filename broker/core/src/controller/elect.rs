@@ -5,7 +5,7 @@ use super::error::ApiError;
 use super::partition::Election;
 use super::sweep::{self, RulesOfTopic};
 use super::unclean_recovery::longest_log;
-use super::{Controller, Outcome, Reply};
+use super::{Controller, ControllerResult, Reply};
 use ottla_types::{BrokerId, ErrorCode, TopicIdPartition, TopicPartition};
 
 /// Elections that the automatic balance makes at once (`MAX_ELECTIONS_PER_IMBALANCE`).
@@ -26,7 +26,7 @@ impl Controller {
         &mut self,
         kind: ElectionType,
         partitions: Option<Vec<TopicPartition>>,
-    ) -> Outcome {
+    ) -> ControllerResult {
         let is_for_all = partitions.is_none();
         let partitions = partitions.unwrap_or_else(|| self.every_partition());
         let mut draft = self.draft();

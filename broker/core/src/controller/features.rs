@@ -1,7 +1,7 @@
 //! UpdateFeatures: raise or lower a feature's finalized level (KIP-584).
 
 use super::error::ApiError;
-use super::{Controller, Outcome, Reply};
+use super::{Controller, ControllerResult, Reply};
 use crate::metadata::feature;
 use crate::metadata::record::FeatureLevel;
 use ottla_types::ErrorCode;
@@ -31,7 +31,11 @@ pub enum UpgradeType {
 
 impl Controller {
     /// All of the updates or none.
-    pub(super) fn update_features(&mut self, updates: &[FeatureUpdate], validate_only: bool) -> Outcome {
+    pub(super) fn update_features(
+        &mut self,
+        updates: &[FeatureUpdate],
+        validate_only: bool,
+    ) -> ControllerResult {
         let mut names = BTreeSet::new();
         for update in updates {
             let checked = if names.insert(&update.name) {
@@ -40,7 +44,7 @@ impl Controller {
                 Err(ApiError::new(ErrorCode::InvalidRequest, "A feature is named more than once."))
             };
             if let Err(error) = checked {
-                return Outcome::reply(Reply::UpdateFeatures(Err((update.name.clone(), error))));
+                return ControllerResult::reply(Reply::UpdateFeatures(Err((update.name.clone(), error))));
             }
         }
         let mut draft = self.draft();
@@ -48,7 +52,7 @@ impl Controller {
             draft.push(FeatureLevel { name: update.name.clone(), level: update.level });
         }
         if validate_only {
-            return Outcome::reply(Reply::UpdateFeatures(Ok(())));
+            return ControllerResult::reply(Reply::UpdateFeatures(Ok(())));
         }
         self.finish(draft, Reply::UpdateFeatures(Ok(())))
     }

@@ -3,7 +3,7 @@
 use super::error::ApiError;
 use super::sessions::{Session, Shutdown};
 use super::sweep::{self, Cause};
-use super::{Controller, Draft, Outcome, ReplicaLogInfo, Reply};
+use super::{Controller, ControllerResult, Draft, ReplicaLogInfo, Reply};
 use crate::metadata::BrokerImage;
 use crate::metadata::record::{BrokerChange, directory_bytes};
 use ottla_types::{BrokerEpoch, BrokerId, DirectoryId, ErrorCode, TopicIdPartition};
@@ -61,10 +61,10 @@ enum State {
 
 impl Controller {
     /// Answers a heartbeat.
-    pub(super) fn heartbeat(&mut self, now_ms: u64, request: &BrokerHeartbeat) -> Outcome {
+    pub(super) fn heartbeat(&mut self, now_ms: u64, request: &BrokerHeartbeat) -> ControllerResult {
         let broker = match self.check_broker(request.broker_id, request.broker_epoch) {
             Ok(broker) => broker.clone(),
-            Err(error) => return Outcome::reply(Reply::BrokerHeartbeat(Err(error))),
+            Err(error) => return ControllerResult::reply(Reply::BrokerHeartbeat(Err(error))),
         };
         let id = broker.id;
         if let Some(session) = self.sessions.get_mut(id) {

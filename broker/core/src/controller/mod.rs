@@ -42,18 +42,21 @@ mod voting;
 
 pub use alter_configs::{AlterConfig, AlterOp, ReplaceConfigs};
 pub use alter_partition::{AlteredPartitions, IsrChange, PartitionState};
-pub use config::Rules;
+pub use config::ControllerConfig;
 pub use describe::BrokerSession;
 pub use directories::{AssignReplicas, AssignedReplicas};
 pub use elect::ElectionType;
 pub use error::ApiError;
 pub use features::{FeatureUpdate, UpgradeType};
 pub use heartbeat::{BrokerHeartbeat, HeartbeatReply};
-pub use permits::{AskPermit, LONGEST_PERMIT_MS, PermitAnswer};
-pub use reassign::{Reassignment, reassignments};
+pub use permits::{AcquirePermit, MAX_PERMIT_MS, PermitReply};
+pub use reassign::{ReassignmentTarget, reassignments};
 pub use registration::RegisterBroker;
-pub use request::{Outcome, Reply, Request};
-pub use topics::{Assignment, CreateTopic, CreatedTopic, Deleted, GrowTopic, TopicRef, is_valid_topic_name};
+pub use request::{ControllerResult, Reply, Request};
+pub use topics::{
+    Assignment, CreatePartitionsTopic, CreateTopic, CreatedTopic, DeleteTopicResult, TopicRef,
+    is_valid_topic_name,
+};
 pub use unclean_recovery::ReplicaLogInfo;
 
 use crate::metadata::{Image, Membership};
@@ -72,7 +75,7 @@ const BALANCE_AGAIN_MS: u64 = 1_000;
 pub struct Controller {
     /// What was committed when it began, and all that it decided since.
     image: Image,
-    rules: Rules,
+    rules: ControllerConfig,
     sessions: Sessions,
     random: Random,
     permit_deadlines: Deadlines,
@@ -87,7 +90,7 @@ pub struct Controller {
 impl Controller {
     /// A controller that begins with `image`: everything that was committed before its term.
     #[must_use]
-    pub fn new(image: Image, now_ms: u64, rules: Rules) -> Self {
+    pub fn new(image: Image, now_ms: u64, rules: ControllerConfig) -> Self {
         let mut sessions = Sessions::default();
         for broker in image.brokers().values() {
             sessions.begin(broker.id, broker.epoch, now_ms);
@@ -139,12 +142,12 @@ impl Controller {
     }
 
     /// Decides a request.
-    pub fn handle(&mut self, now_ms: u64, request: Request) -> Outcome {
+    pub fn handle(&mut self, now_ms: u64, request: Request) -> ControllerResult {
         let outcome = self.dispatch(now_ms, request);
         self.then_end_permits(now_ms, outcome)
     }
 
-    fn dispatch(&mut self, now_ms: u64, request: Request) -> Outcome {
+    fn dispatch(&mut self, now_ms: u64, request: Request) -> ControllerResult {
         match request {
             Request::RegisterBroker(request) => self.register_broker(now_ms, request),
             Request::UnregisterBroker { broker, only_if_unused } => {
@@ -153,7 +156,7 @@ impl Controller {
             Request::BrokerHeartbeat(request) => self.heartbeat(now_ms, &request),
             Request::SuspectBroker { broker, epoch } => {
                 self.suspect(now_ms, broker, epoch);
-                Outcome::reply(Reply::Done)
+                ControllerResult::reply(Reply::Done)
             }
             Request::CreateTopics { topics, validate_only } => {
                 self.create_topics(now_ms, topics, validate_only)
@@ -190,7 +193,7 @@ impl Controller {
     }
 
     /// A holder of a permit may be back in every ISR now.
-    fn then_end_permits(&mut self, now_ms: u64, mut outcome: Outcome) -> Outcome {
+    fn then_end_permits(&mut self, now_ms: u64, mut outcome: ControllerResult) -> ControllerResult {
         if !self.image.permits().is_empty() && !outcome.records.is_empty() {
             let mut draft = self.draft();
             self.end_permits(now_ms, &mut draft);
@@ -211,7 +214,7 @@ impl Controller {
     }
 
     /// Does what is due.
-    pub fn tick(&mut self, now_ms: u64) -> Outcome {
+    pub fn tick(&mut self, now_ms: u64) -> ControllerResult {
         let mut draft = self.draft();
         self.fence_silent(now_ms, &mut draft);
         if let (Some(at), Some(interval)) = (self.balance_at_ms, self.rules.balance_interval_ms)
@@ -231,8 +234,8 @@ impl Controller {
     }
 
     /// Takes over what was drafted.
-    fn finish(&mut self, draft: Draft, reply: Reply) -> Outcome {
+    fn finish(&mut self, draft: Draft, reply: Reply) -> ControllerResult {
         self.image = draft.image;
-        Outcome { records: draft.records, reply }
+        ControllerResult { records: draft.records, reply }
     }
 }

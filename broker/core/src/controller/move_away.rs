@@ -1,9 +1,9 @@
 //! Replicas that nobody else has leave a broker before it may stop, if that is the policy.
 
-use super::permits::{AskPermit, PermitAnswer};
+use super::permits::{AcquirePermit, PermitReply};
 use super::topics;
-use super::{Controller, Draft, Outcome, Reply};
-use crate::permit::{Policy, Reasons, Unsparable};
+use super::{Controller, ControllerResult, Draft, Reply};
+use crate::permit::{Blockers, PermitPolicy, Unsparable};
 use crate::placement::{self, Availability};
 use ottla_types::{BrokerId, TopicPartition};
 
@@ -14,14 +14,14 @@ impl Controller {
     /// A refusal. If it is one because of replicas that are to move away first, they begin to.
     pub(super) fn refuse_permit(
         &mut self,
-        request: &AskPermit,
-        policy: &Policy,
-        reasons: Reasons,
-    ) -> Outcome {
-        let reply = Reply::Permit(PermitAnswer::Refused(reasons));
+        request: &AcquirePermit,
+        policy: &PermitPolicy,
+        reasons: Blockers,
+    ) -> ControllerResult {
+        let reply = Reply::Permit(PermitReply::Refused(reasons));
         let is_for_real = !request.dry_run && self.image.broker(request.broker).is_some();
         if !is_for_real || policy.single_replica != Unsparable::MoveAwayFirst {
-            return Outcome::reply(reply);
+            return ControllerResult::reply(reply);
         }
         let mut draft = self.draft();
         self.move_single_replicas(&mut draft, request.broker);

@@ -1,15 +1,15 @@
 //! Restart permits: granted and ended here, decided by [`crate::permit`].
 
 use super::draft::Draft;
-use super::{Controller, Outcome, Reply};
-use crate::metadata::record::{EndOfPermit, EndPermit, GrantPermit};
+use super::{Controller, ControllerResult, Reply};
+use crate::metadata::record::{EndPermit, GrantPermit, PermitEndCause};
 use crate::metadata::{Image, Permit, TopicImage};
-use crate::permit::{self, Ask, Decision, End, ImageView, PermitView, Reasons, Unsparable};
+use crate::permit::{self, Ask, Blockers, End, ImageView, PermitView, Unsparable, Verdict};
 use ottla_types::{BrokerEpoch, BrokerId, ErrorCode};
 
 /// Somebody asks whether a broker may stop.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub struct AskPermit {
+pub struct AcquirePermit {
     /// Which broker.
     pub broker: BrokerId,
     /// The registration that asks, or none if an operator asks for whatever is registered.
@@ -32,13 +32,13 @@ pub struct AskPermit {
 
 /// The answer.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub enum PermitAnswer {
+pub enum PermitReply {
     /// It may stop (or might, in a dry run).
     Granted {
         /// The permit; 0 in a dry run.
         epoch: i64,
         /// What `force` has overridden.
-        overridden: Reasons,
+        overridden: Blockers,
     },
     /// It may stop already, and for the whole time from now on.
     Held {
@@ -48,26 +48,26 @@ pub enum PermitAnswer {
     /// It holds no replica and no vote: nobody misses it.
     NotNeeded,
     /// It may not.
-    Refused(Reasons),
+    Refused(Blockers),
 }
 
 /// The longest time a permit can hold, milliseconds.
-pub const LONGEST_PERMIT_MS: i64 = 24 * 3_600_000;
+pub const MAX_PERMIT_MS: i64 = 24 * 3_600_000;
 
 /// How long a stopping broker waits for a permit whose holder is not stopping, in milliseconds.
 const UNUSED_PERMIT_GRACE_MS: u64 = 5_000;
 
 impl Controller {
-    pub(super) fn ask_permit(&mut self, now_ms: u64, request: &AskPermit) -> Outcome {
+    pub(super) fn ask_permit(&mut self, now_ms: u64, request: &AcquirePermit) -> ControllerResult {
         let mut revoked = self.revoke_unused_permits(now_ms, request);
         self.observe_permits(now_ms);
-        let Outcome { records, reply } = self.decide_permit(now_ms, request);
+        let ControllerResult { records, reply } = self.decide_permit(now_ms, request);
         revoked.records.extend(records);
-        Outcome { reply, ..revoked }
+        ControllerResult { reply, ..revoked }
     }
 
     /// Revoking is safe, because a holder that begins to stop later asks again and then waits for its turn.
-    fn revoke_unused_permits(&mut self, now_ms: u64, request: &AskPermit) -> Outcome {
+    fn revoke_unused_permits(&mut self, now_ms: u64, request: &AcquirePermit) -> ControllerResult {
         let mut draft = self.draft();
         let asker = self
             .sessions
@@ -81,51 +81,51 @@ impl Controller {
                     self.sessions.get(held.broker_id).filter(|session| session.epoch == held.broker_epoch);
                 if holder.is_some_and(|session| session.has_heartbeat && session.stopping_since_ms.is_none())
                 {
-                    draft.push(end_record(held, EndOfPermit::Expired));
+                    draft.push(end_record(held, PermitEndCause::Expired));
                 }
             }
         }
         self.finish(draft, Reply::Done)
     }
 
-    fn decide_permit(&mut self, now_ms: u64, request: &AskPermit) -> Outcome {
+    fn decide_permit(&mut self, now_ms: u64, request: &AcquirePermit) -> ControllerResult {
         let ask = Ask { broker: request.broker, broker_epoch: request.broker_epoch, force: request.force };
         let mut policy = self.rules.permit_policy;
         policy.single_replica = request.single_replica.unwrap_or(policy.single_replica);
         let decision = self.with_view(&self.image, |view| permit::decide(view, &policy, ask));
         let (broker_epoch, overridden) = match decision {
-            Decision::NotNeeded => return Outcome::reply(Reply::Permit(PermitAnswer::NotNeeded)),
-            Decision::Held { epoch } => return self.hold_permit(now_ms, request, epoch),
-            Decision::Refuse(reasons) => return self.refuse_permit(request, &policy, reasons),
-            Decision::Grant { broker_epoch, overridden } => (broker_epoch, overridden),
+            Verdict::NotNeeded => return ControllerResult::reply(Reply::Permit(PermitReply::NotNeeded)),
+            Verdict::Held { epoch } => return self.hold_permit(now_ms, request, epoch),
+            Verdict::Refuse(reasons) => return self.refuse_permit(request, &policy, reasons),
+            Verdict::Grant { broker_epoch, overridden } => (broker_epoch, overridden),
         };
         if request.dry_run {
-            return Outcome::reply(Reply::Permit(PermitAnswer::Granted { epoch: 0, overridden }));
+            return ControllerResult::reply(Reply::Permit(PermitReply::Granted { epoch: 0, overridden }));
         }
         let mut draft = self.draft();
         if let Some(earlier) = self.image.permits().get(&request.broker) {
-            draft.push(end_record(earlier, EndOfPermit::Released));
+            draft.push(end_record(earlier, PermitEndCause::Released));
         }
         let epoch = self.image.last_permit_epoch() + 1;
         draft.push(GrantPermit {
             broker_id: request.broker.0,
             broker_epoch: broker_epoch.0,
             permit_epoch: epoch,
-            duration_ms: request.duration_ms.clamp(1, LONGEST_PERMIT_MS),
+            duration_ms: request.duration_ms.clamp(1, MAX_PERMIT_MS),
             forced: request.force && !overridden.is_empty(),
             reason: request.reason.clone(),
         });
-        let outcome = self.finish(draft, Reply::Permit(PermitAnswer::Granted { epoch, overridden }));
+        let outcome = self.finish(draft, Reply::Permit(PermitReply::Granted { epoch, overridden }));
         self.observe_permits(now_ms);
         outcome
     }
 
     /// Who asks again holds on: the permit has the whole time from now on.
-    fn hold_permit(&mut self, now_ms: u64, request: &AskPermit, epoch: i64) -> Outcome {
-        let reply = Reply::Permit(PermitAnswer::Held { epoch });
+    fn hold_permit(&mut self, now_ms: u64, request: &AcquirePermit, epoch: i64) -> ControllerResult {
+        let reply = Reply::Permit(PermitReply::Held { epoch });
         let held = self.image.permits().get(&request.broker).filter(|held| held.epoch == epoch).cloned();
-        let Some(held) = held.filter(|_| !request.dry_run) else { return Outcome::reply(reply) };
-        let duration_ms = request.duration_ms.clamp(1, LONGEST_PERMIT_MS);
+        let Some(held) = held.filter(|_| !request.dry_run) else { return ControllerResult::reply(reply) };
+        let duration_ms = request.duration_ms.clamp(1, MAX_PERMIT_MS);
         let mut draft = self.draft();
         draft.push(GrantPermit {
             broker_id: held.broker_id.0,
@@ -142,8 +142,8 @@ impl Controller {
 
     /// A permit for every broker that is there, whatever suffers: the whole cluster is to stop. Those that are out
     /// begin anew.
-    pub(super) fn permit_all(&mut self, now_ms: u64, duration_ms: i64, reason: &str) -> Outcome {
-        let duration_ms = duration_ms.clamp(1, LONGEST_PERMIT_MS);
+    pub(super) fn permit_all(&mut self, now_ms: u64, duration_ms: i64, reason: &str) -> ControllerResult {
+        let duration_ms = duration_ms.clamp(1, MAX_PERMIT_MS);
         let mut draft = self.draft();
         let mut last = self.image.last_permit_epoch();
         let mut held = Vec::new();
@@ -156,7 +156,7 @@ impl Controller {
                 }
                 None => {
                     if let Some(earlier) = earlier {
-                        draft.push(end_record(earlier, EndOfPermit::Released));
+                        draft.push(end_record(earlier, PermitEndCause::Released));
                     }
                     last += 1;
                     last
@@ -180,12 +180,12 @@ impl Controller {
     }
 
     /// Gives a permit back.
-    pub(super) fn release_permit(&mut self, now_ms: u64, broker: BrokerId, epoch: i64) -> Outcome {
+    pub(super) fn release_permit(&mut self, now_ms: u64, broker: BrokerId, epoch: i64) -> ControllerResult {
         let Some(held) = self.image.permits().get(&broker).filter(|held| held.epoch == epoch).cloned() else {
-            return Outcome::reply(Reply::ReleasePermit(Err(ErrorCode::ResourceNotFound.into())));
+            return ControllerResult::reply(Reply::ReleasePermit(Err(ErrorCode::ResourceNotFound.into())));
         };
         let mut draft = self.draft();
-        draft.push(end_record(&held, EndOfPermit::Released));
+        draft.push(end_record(&held, PermitEndCause::Released));
         let outcome = self.finish(draft, Reply::ReleasePermit(Ok(())));
         self.observe_permits(now_ms);
         outcome
@@ -201,9 +201,9 @@ impl Controller {
             let expired = self.permit_deadlines.has_passed(now_ms, held.epoch);
             let cause = match self.with_view(&draft.image, |image| permit::end(image, &view, expired)) {
                 None => continue,
-                Some(End::Completed) => EndOfPermit::Completed,
-                Some(End::Expired) => EndOfPermit::Expired,
-                Some(End::Unregistered) => EndOfPermit::Unregistered,
+                Some(End::Completed) => PermitEndCause::Completed,
+                Some(End::Expired) => PermitEndCause::Expired,
+                Some(End::Unregistered) => PermitEndCause::Unregistered,
             };
             draft.push(end_record(&held, cause));
         }
@@ -227,6 +227,6 @@ impl Controller {
     }
 }
 
-fn end_record(permit: &Permit, cause: EndOfPermit) -> EndPermit {
+fn end_record(permit: &Permit, cause: PermitEndCause) -> EndPermit {
     EndPermit { broker_id: permit.broker_id.0, permit_epoch: permit.epoch, cause: cause as i32 }
 }

@@ -8,19 +8,19 @@ use super::error::ApiError;
 use super::partition::Election;
 use super::sweep;
 use super::topics::{self, Assignment};
-use super::{Controller, Outcome, Reply};
+use super::{Controller, ControllerResult, Reply};
 use crate::metadata::{Image, PartitionImage};
 use ottla_types::{BrokerId, DirectoryId, ErrorCode, TopicIdPartition, TopicPartition};
 
 /// The replicas that a partition is to have, or `None` to cancel what is under way.
-pub type Reassignment = (TopicPartition, Option<Vec<BrokerId>>);
+pub type ReassignmentTarget = (TopicPartition, Option<Vec<BrokerId>>);
 
 impl Controller {
     pub(super) fn reassign(
         &mut self,
-        moves: Vec<Reassignment>,
+        moves: Vec<ReassignmentTarget>,
         allow_replication_factor_change: bool,
-    ) -> Outcome {
+    ) -> ControllerResult {
         let mut draft = self.draft();
         let mut results = Vec::with_capacity(moves.len());
         for (partition, target) in moves {

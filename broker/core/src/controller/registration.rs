@@ -3,7 +3,7 @@
 use super::error::ApiError;
 use super::heartbeat::change_of;
 use super::sweep::{self, Cause};
-use super::{Controller, Draft, Outcome, Reply};
+use super::{Controller, ControllerResult, Draft, Reply};
 use crate::metadata::record::{self, Endpoint, FeatureRange, directory_bytes, uuid_bytes};
 use crate::metadata::{BrokerImage, LOST_DIRECTORY};
 use ottla_types::{BrokerEpoch, BrokerId, DirectoryId, ErrorCode, TopicIdPartition, Uuid};
@@ -38,9 +38,9 @@ pub struct RegisterBroker {
 
 impl Controller {
     /// Registers a broker; it begins fenced.
-    pub(super) fn register_broker(&mut self, now_ms: u64, request: RegisterBroker) -> Outcome {
+    pub(super) fn register_broker(&mut self, now_ms: u64, request: RegisterBroker) -> ControllerResult {
         if let Err(error) = self.check_registration(now_ms, &request) {
-            return Outcome::reply(Reply::RegisterBroker(Err(error)));
+            return ControllerResult::reply(Reply::RegisterBroker(Err(error)));
         }
         let id = request.broker_id;
         let known = self.image.broker(id).cloned();
@@ -160,15 +160,15 @@ impl Controller {
     }
 
     /// Takes a broker out of the cluster; with `only_if_unused` not if it runs, holds replicas or votes.
-    pub(super) fn unregister_broker(&mut self, id: BrokerId, only_if_unused: bool) -> Outcome {
+    pub(super) fn unregister_broker(&mut self, id: BrokerId, only_if_unused: bool) -> ControllerResult {
         let Some(known) = self.image.broker(id).cloned() else {
             let message = format!("Broker ID {id} is not currently registered");
             let error = ApiError::new(ErrorCode::BrokerIdNotRegistered, message);
-            return Outcome::reply(Reply::UnregisterBroker(Err(error)));
+            return ControllerResult::reply(Reply::UnregisterBroker(Err(error)));
         };
         if let Some(use_of_it) = only_if_unused.then(|| self.use_of(&known)).flatten() {
             let error = ApiError::new(ErrorCode::InvalidRequest, format!("Broker {id} {use_of_it}"));
-            return Outcome::reply(Reply::UnregisterBroker(Err(error)));
+            return ControllerResult::reply(Reply::UnregisterBroker(Err(error)));
         }
         let mut draft = self.draft();
         draft.push(record::UnregisterBroker { broker_id: id.0, broker_epoch: known.epoch.0 });
@@ -177,7 +177,7 @@ impl Controller {
             draft.push(record::EndPermit {
                 broker_id: id.0,
                 permit_epoch: permit.epoch,
-                cause: record::EndOfPermit::Unregistered as i32,
+                cause: record::PermitEndCause::Unregistered as i32,
             });
         }
         self.sessions.end(id);
@@ -197,11 +197,11 @@ impl Controller {
     }
 
     /// Keeps new replicas away from a broker, or not any more.
-    pub(super) fn cordon(&mut self, id: BrokerId, cordoned: bool) -> Outcome {
+    pub(super) fn cordon(&mut self, id: BrokerId, cordoned: bool) -> ControllerResult {
         let Some(known) = self.image.broker(id).cloned() else {
             let message = format!("Broker ID {id} is not currently registered");
             let error = ApiError::new(ErrorCode::BrokerIdNotRegistered, message);
-            return Outcome::reply(Reply::CordonBroker(Err(error)));
+            return ControllerResult::reply(Reply::CordonBroker(Err(error)));
         };
         let mut draft = self.draft();
         if known.cordoned != cordoned {

@@ -8,10 +8,10 @@ use super::elect::ElectionType;
 use super::error::ApiError;
 use super::features::FeatureUpdate;
 use super::heartbeat::{BrokerHeartbeat, HeartbeatReply};
-use super::permits::{AskPermit, PermitAnswer};
-use super::reassign::Reassignment;
+use super::permits::{AcquirePermit, PermitReply};
+use super::reassign::ReassignmentTarget;
 use super::registration::RegisterBroker;
-use super::topics::{CreateTopic, CreatedTopic, Deleted, GrowTopic, TopicRef};
+use super::topics::{CreatePartitionsTopic, CreateTopic, CreatedTopic, DeleteTopicResult, TopicRef};
 use crate::metadata::record::Preference;
 use crate::metadata::{ConfigResource, MetadataRecord};
 use ottla_types::{BrokerEpoch, BrokerId, DirectoryId, TopicId, TopicPartition};
@@ -54,7 +54,7 @@ pub enum Request {
     /// Topics are to have more partitions.
     CreatePartitions {
         /// Which.
-        topics: Vec<GrowTopic>,
+        topics: Vec<CreatePartitionsTopic>,
         /// Only say whether they could.
         validate_only: bool,
     },
@@ -93,7 +93,7 @@ pub enum Request {
     /// Replicas are to move, or not to move any more.
     Reassign {
         /// What is to move where.
-        moves: Vec<Reassignment>,
+        moves: Vec<ReassignmentTarget>,
         /// Partitions may have more or fewer replicas after it.
         allow_replication_factor_change: bool,
     },
@@ -112,7 +112,7 @@ pub enum Request {
         cordoned: bool,
     },
     /// May a broker stop?
-    AskPermit(AskPermit),
+    AskPermit(AcquirePermit),
     /// The whole cluster stops: every broker that is there may go, and none waits for another.
     PermitAll {
         /// How long the permits are to hold, milliseconds.
@@ -161,7 +161,7 @@ pub enum Reply {
     /// For each topic of the request, in its order.
     CreateTopics(Vec<(String, Result<CreatedTopic, ApiError>)>),
     /// For each topic of the request, in its order.
-    DeleteTopics(Vec<Deleted>),
+    DeleteTopics(Vec<DeleteTopicResult>),
     /// For each topic of the request, in its order.
     CreatePartitions(Vec<(String, Result<(), ApiError>)>),
     /// For each resource of the request (of either kind), in its order.
@@ -179,7 +179,7 @@ pub enum Reply {
     /// It is cordoned, or not any more.
     CordonBroker(Result<(), ApiError>),
     /// Whether the broker may stop.
-    Permit(PermitAnswer),
+    Permit(PermitReply),
     /// All may stop.
     PermitAll,
     /// The permit is given back.
@@ -194,14 +194,14 @@ pub enum Reply {
 
 /// What follows from a request.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Outcome {
+pub struct ControllerResult {
     /// One batch for the metadata log; if it is empty there is nothing to wait for.
     pub records: Vec<MetadataRecord>,
     /// What to answer once they are committed.
     pub reply: Reply,
 }
 
-impl Outcome {
+impl ControllerResult {
     /// An answer that changes nothing.
     #[must_use]
     pub const fn reply(reply: Reply) -> Self {
@@ -221,7 +221,7 @@ impl Request {
                 | Self::AlterPartition { .. }
                 | Self::AssignReplicas(_)
                 | Self::AllocateProducerIds { .. }
-                | Self::AskPermit(AskPermit { is_stopping: true, .. })
+                | Self::AskPermit(AcquirePermit { is_stopping: true, .. })
         )
     }
 

@@ -1,7 +1,7 @@
 //! When each broker was last heard of: state that is not in the log and begins anew with each controller.
 
 use super::ReplicaLogInfo;
-use super::config::Rules;
+use super::config::ControllerConfig;
 use ottla_types::{BrokerEpoch, BrokerId, DirectoryId, TopicIdPartition};
 use std::collections::BTreeMap;
 
@@ -88,14 +88,14 @@ impl Sessions {
     }
 
     /// True if the broker was heard of lately.
-    pub fn is_valid(&self, id: BrokerId, now_ms: u64, rules: &Rules) -> bool {
+    pub fn is_valid(&self, id: BrokerId, now_ms: u64, rules: &ControllerConfig) -> bool {
         self.by_broker.get(&id).is_some_and(|session| now_ms < session.deadline_ms(rules))
     }
 }
 
 impl Session {
     /// When it is over unless the broker is heard of; monotonic milliseconds.
-    pub fn deadline_ms(&self, rules: &Rules) -> u64 {
+    pub fn deadline_ms(&self, rules: &ControllerConfig) -> u64 {
         let silent = self.last_contact_ms + rules.session_timeout_ms;
         let suspect = self.suspect_since_ms.map(|since| since + rules.suspect_timeout_ms);
         suspect.map_or(silent, |suspect| suspect.min(silent))

@@ -1,6 +1,6 @@
 //! What follows for the partitions of a broker when it comes, goes or changes.
 
-use super::config::Rules;
+use super::config::ControllerConfig;
 use super::draft::Draft;
 use super::partition::{Election, PartitionUpdate};
 use crate::metadata::record::PartitionChange;
@@ -18,7 +18,7 @@ pub(super) struct TopicRules {
     pub flushes_every_append: bool,
 }
 
-impl Rules {
+impl ControllerConfig {
     /// A topic's setting as it counts in the whole cluster.
     pub(super) fn topic_value(&self, image: &Image, topic: &str, key: &str) -> Option<String> {
         image.topic_value(topic, key, BrokerId::NONE, &self.file)
@@ -42,7 +42,7 @@ impl Rules {
 pub(super) struct RulesOfTopic(Option<(TopicId, TopicRules)>);
 
 impl RulesOfTopic {
-    pub fn get(&mut self, rules: &Rules, image: &Image, id: TopicId) -> TopicRules {
+    pub fn get(&mut self, rules: &ControllerConfig, image: &Image, id: TopicId) -> TopicRules {
         if let Some((known, found)) = self.0
             && known == id
         {
@@ -65,7 +65,7 @@ pub(super) enum Cause {
 }
 
 /// Takes a broker out of the ISRs and leaderships that it may not have any more.
-pub(super) fn leave(draft: &mut Draft, rules: &Rules, broker: BrokerId, cause: Cause) {
+pub(super) fn leave(draft: &mut Draft, rules: &ControllerConfig, broker: BrokerId, cause: Cause) {
     let partitions: Vec<TopicIdPartition> = draft.image.partitions_of(broker).collect();
     let mut topic_rules = RulesOfTopic::default();
     for key in partitions {
@@ -86,7 +86,7 @@ pub(super) fn leave(draft: &mut Draft, rules: &Rules, broker: BrokerId, cause: C
 }
 
 /// Elects leaders where there are none and this broker can be one.
-pub(super) fn come(draft: &mut Draft, rules: &Rules, broker: BrokerId) {
+pub(super) fn come(draft: &mut Draft, rules: &ControllerConfig, broker: BrokerId) {
     let leaderless: Vec<TopicIdPartition> = draft.image.leaderless().iter().copied().collect();
     let mut topic_rules = RulesOfTopic::default();
     for key in leaderless {

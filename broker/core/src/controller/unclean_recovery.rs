@@ -1,10 +1,10 @@
 //! Unclean recovery (KIP-966): elects the longest log when no replica is known to be complete, as after a power outage.
 //!
 //! Brokers report the log ends of their leaderless partitions in every heartbeat. The controller elects as soon as all
-//! replicas have reported. It elects without the missing ones [`Rules::unclean_recovery_timeout_ms`] after a majority
+//! replicas have reported. It elects without the missing ones [`ControllerConfig::unclean_recovery_timeout_ms`] after a majority
 //! of the last ISR has reported, because any two majorities share a replica: what a majority of the disks holds is kept.
 //!
-//! [`Rules::unclean_recovery_timeout_ms`]: super::Rules::unclean_recovery_timeout_ms
+//! [`ControllerConfig::unclean_recovery_timeout_ms`]: super::Rules::unclean_recovery_timeout_ms
 
 use super::Controller;
 use super::draft::Draft;

@@ -4,7 +4,7 @@
 //! recorded who is to be among them before others, and who is not.
 
 use super::error::ApiError;
-use super::{Controller, Outcome, Reply};
+use super::{Controller, ControllerResult, Reply};
 use crate::metadata::NodeId;
 use crate::metadata::feature;
 use crate::metadata::record::{Preference, VotePreference};
@@ -17,10 +17,10 @@ impl Controller {
         id: BrokerId,
         directory: DirectoryId,
         preference: Preference,
-    ) -> Outcome {
+    ) -> ControllerResult {
         match self.check_preference(id, directory, preference) {
-            Err(error) => Outcome::reply(Reply::PreferVoter(Err(error))),
-            Ok(false) => Outcome::reply(Reply::PreferVoter(Ok(()))),
+            Err(error) => ControllerResult::reply(Reply::PreferVoter(Err(error))),
+            Ok(false) => ControllerResult::reply(Reply::PreferVoter(Ok(()))),
             Ok(true) => {
                 let mut draft = self.draft();
                 draft.push(VotePreference { broker_id: id.0, preference: preference as i32 });

@@ -321,7 +321,7 @@ impl Image {
 
     /// Every broker that is there has a permit to stop: the whole cluster stops, and nobody stays to hand over to.
     #[must_use]
-    pub fn everybody_stops(&self) -> bool {
+    pub fn is_cluster_stopping(&self) -> bool {
         let mut there = self.brokers.values().filter(|broker| !broker.fenced).peekable();
         let may_stop = |broker: &Arc<BrokerImage>| {
             self.permits.get(&broker.id).is_some_and(|permit| permit.broker_epoch == broker.epoch)

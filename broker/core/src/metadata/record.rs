@@ -384,7 +384,7 @@ pub struct EndPermit {
     #[prost(int64, tag = "2")]
     pub permit_epoch: i64,
     /// Why.
-    #[prost(enumeration = "EndOfPermit", tag = "3")]
+    #[prost(enumeration = "PermitEndCause", tag = "3")]
     pub cause: i32,
 }
 
@@ -426,7 +426,7 @@ pub enum Preference {
 /// Why a permit ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
-pub enum EndOfPermit {
+pub enum PermitEndCause {
     /// The broker is back and caught up.
     Completed = 0,
     /// The deadline passed.

@@ -302,7 +302,7 @@ fn the_bytes_of_level_2_are_still_read() {
             reason: "r".into(),
         }
         .into(),
-        EndPermit { broker_id: 1, permit_epoch: 4, cause: EndOfPermit::Released as i32 }.into(),
+        EndPermit { broker_id: 1, permit_epoch: 4, cause: PermitEndCause::Released as i32 }.into(),
     ];
     let stored = include_bytes!("fixtures/level-2.bin");
     assert_eq!(decode(Bytes::from_static(stored)).unwrap(), all);

@@ -1,6 +1,6 @@
 //! The metadata image as the permit sees it.
 
-use super::{BrokerView, PartitionView, PermitView, View};
+use super::{BrokerView, ClusterView, PartitionView, PermitView};
 use crate::metadata::{Image, TopicImage};
 use ottla_types::{BrokerId, TopicId};
 
@@ -18,7 +18,7 @@ impl<'a> ImageView<'a> {
     }
 }
 
-impl View for ImageView<'_> {
+impl ClusterView for ImageView<'_> {
     fn broker(&self, broker: BrokerId) -> Option<BrokerView<'_>> {
         let broker = self.image.broker(broker)?;
         Some(BrokerView { epoch: broker.epoch, is_active: broker.is_active(), rack: broker.rack.as_deref() })

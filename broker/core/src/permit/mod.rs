@@ -33,24 +33,24 @@ pub enum Unsparable {
 
 /// What is allowed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Policy {
+pub struct PermitPolicy {
     /// Partitions with one replica.
     pub single_replica: Unsparable,
     /// Partitions with as many replicas as `min.insync.replicas`, or fewer (and more than one).
-    pub no_slack: Unsparable,
+    pub at_min_isr: Unsparable,
     /// Brokers of one rack may stop together.
     pub same_rack: bool,
     /// At most so many partitions are named in a refusal.
-    pub max_reasons: usize,
+    pub max_blockers: usize,
 }
 
-impl Default for Policy {
+impl Default for PermitPolicy {
     fn default() -> Self {
         Self {
             single_replica: Unsparable::Allow,
-            no_slack: Unsparable::Allow,
+            at_min_isr: Unsparable::Allow,
             same_rack: false,
-            max_reasons: 100,
+            max_blockers: 100,
         }
     }
 }
@@ -93,7 +93,7 @@ pub struct PermitView {
 }
 
 /// The cluster, as the decision sees it.
-pub trait View {
+pub trait ClusterView {
     /// A registered broker.
     fn broker(&self, broker: BrokerId) -> Option<BrokerView<'_>>;
     /// Calls `each` for every partition that has a replica on `broker`, in order, until it returns false.
@@ -117,13 +117,13 @@ pub struct Ask {
 
 /// The answer.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Decision {
+pub enum Verdict {
     /// Write the grant for this registration.
     Grant {
         /// The registration.
         broker_epoch: BrokerEpoch,
         /// What force has overridden; empty without force.
-        overridden: Reasons,
+        overridden: Blockers,
     },
     /// It has one already.
     Held {
@@ -133,20 +133,20 @@ pub enum Decision {
     /// It holds nothing and does not vote: nobody misses it.
     NotNeeded,
     /// Not now.
-    Refuse(Reasons),
+    Refuse(Blockers),
 }
 
 /// Why not.
 #[derive(Debug, Clone, PartialEq, Eq, Default, serde::Serialize, serde::Deserialize)]
-pub struct Reasons {
+pub struct Blockers {
     /// The first of them.
-    pub named: Vec<Reason>,
+    pub named: Vec<Blocker>,
     /// How many there are in all.
     pub total: usize,
 }
 
-impl Reasons {
-    fn add(&mut self, reason: Reason, at_most: usize) {
+impl Blockers {
+    fn add(&mut self, reason: Blocker, at_most: usize) {
         self.total += 1;
         if self.named.len() < at_most {
             self.named.push(reason);
@@ -162,7 +162,7 @@ impl Reasons {
 
 /// One reason against it, in words for people.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, serde::Serialize, serde::Deserialize)]
-pub enum Reason {
+pub enum Blocker {
     /// Nobody of this id is registered.
     #[error("broker {0} is not registered")]
     UnknownBroker(BrokerId),
@@ -215,41 +215,41 @@ pub enum Reason {
 }
 
 /// May `ask.broker` stop now?
-pub fn decide(view: &impl View, policy: &Policy, ask: Ask) -> Decision {
-    let refuse = |reason| Decision::Refuse(Reasons { named: vec![reason], total: 1 });
+pub fn decide(view: &impl ClusterView, policy: &PermitPolicy, ask: Ask) -> Verdict {
+    let refuse = |reason| Verdict::Refuse(Blockers { named: vec![reason], total: 1 });
     let Some(broker) = view.broker(ask.broker) else {
-        return refuse(Reason::UnknownBroker(ask.broker));
+        return refuse(Blocker::UnknownBroker(ask.broker));
     };
     if !ask.broker_epoch.is_none() && ask.broker_epoch != broker.epoch {
-        return refuse(Reason::StaleBrokerEpoch { asked: ask.broker_epoch, registered: broker.epoch });
+        return refuse(Blocker::StaleBrokerEpoch { asked: ask.broker_epoch, registered: broker.epoch });
     }
     let permits = view.permits();
     if let Some(own) =
         permits.iter().find(|permit| permit.holder == ask.broker && permit.broker_epoch == broker.epoch)
     {
-        return Decision::Held { epoch: own.epoch };
+        return Verdict::Held { epoch: own.epoch };
     }
     if !view.voters().contains(&ask.broker) && !holds_any(view, ask.broker) {
-        return Decision::NotNeeded;
+        return Verdict::NotNeeded;
     }
     // A permit of an earlier registration of the same broker is its own business: it is back, but not caught up.
     let other = permits.iter().find(|permit| {
         permit.holder != ask.broker && !(policy.same_rack && in_one_rack(view, permit.holder, broker))
     });
     if let Some(other) = other.filter(|_| !planted::is(Bug::PermitTwice)) {
-        return refuse(Reason::OtherPermit { holder: other.holder, epoch: other.epoch });
+        return refuse(Blocker::OtherPermit { holder: other.holder, epoch: other.epoch });
     }
     let mut out: Vec<BrokerId> = permits.iter().map(|permit| permit.holder).collect();
     out.push(ask.broker);
     let reasons = against(view, policy, ask.broker, &out);
     if reasons.is_empty() || ask.force {
-        Decision::Grant { broker_epoch: broker.epoch, overridden: reasons }
+        Verdict::Grant { broker_epoch: broker.epoch, overridden: reasons }
     } else {
-        Decision::Refuse(reasons)
+        Verdict::Refuse(reasons)
     }
 }
 
-fn holds_any(view: &impl View, broker: BrokerId) -> bool {
+fn holds_any(view: &impl ClusterView, broker: BrokerId) -> bool {
     let mut holds = false;
     view.partitions_of(broker, &mut |_| {
         holds = true;
@@ -258,13 +258,13 @@ fn holds_any(view: &impl View, broker: BrokerId) -> bool {
     holds
 }
 
-fn in_one_rack(view: &impl View, holder: BrokerId, broker: BrokerView<'_>) -> bool {
+fn in_one_rack(view: &impl ClusterView, holder: BrokerId, broker: BrokerView<'_>) -> bool {
     broker.rack.is_some() && view.broker(holder).is_some_and(|holder| holder.rack == broker.rack)
 }
 
 /// What speaks against `broker` stopping when all of `out` are away.
-fn against(view: &impl View, policy: &Policy, broker: BrokerId, out: &[BrokerId]) -> Reasons {
-    let mut reasons = Reasons::default();
+fn against(view: &impl ClusterView, policy: &PermitPolicy, broker: BrokerId, out: &[BrokerId]) -> Blockers {
+    let mut reasons = Blockers::default();
     let stays = |member: BrokerId| {
         !out.contains(&member) && view.broker(member).is_some_and(|broker| broker.is_active)
     };
@@ -273,12 +273,12 @@ fn against(view: &impl View, policy: &Policy, broker: BrokerId, out: &[BrokerId]
     if voters.len() > 2 && voters.contains(&broker) {
         let remaining = voters.iter().filter(|&&voter| stays(voter)).count();
         if remaining <= voters.len() / 2 {
-            reasons.add(Reason::Quorum { remaining, voters: voters.len() }, policy.max_reasons);
+            reasons.add(Blocker::Quorum { remaining, voters: voters.len() }, policy.max_blockers);
         }
     }
     view.partitions_of(broker, &mut |partition| {
         if let Some(reason) = against_partition(policy, broker, &partition, &stays) {
-            reasons.add(reason, policy.max_reasons);
+            reasons.add(reason, policy.max_blockers);
         }
         true
     });
@@ -286,11 +286,11 @@ fn against(view: &impl View, policy: &Policy, broker: BrokerId, out: &[BrokerId]
 }
 
 fn against_partition(
-    policy: &Policy,
+    policy: &PermitPolicy,
     broker: BrokerId,
     partition: &PartitionView<'_>,
     stays: &dyn Fn(BrokerId) -> bool,
-) -> Option<Reason> {
+) -> Option<Blocker> {
     if !partition.isr.contains(&broker) || planted::is(Bug::ForgetMinInsync) {
         // It does not count there now, so nothing is lost with it.
         return None;
@@ -299,11 +299,11 @@ fn against_partition(
     let replicas = (partition.replicas.len() - partition.adding.len()).max(1);
     let rule = match replicas {
         1 => policy.single_replica,
-        _ if replicas <= partition.min_insync_replicas => policy.no_slack,
+        _ if replicas <= partition.min_insync_replicas => policy.at_min_isr,
         _ => {
             let required = partition.min_insync_replicas.max(1);
             let missing = remaining < required;
-            return missing.then_some(Reason::NotEnoughInSync {
+            return missing.then_some(Blocker::NotEnoughInSync {
                 partition: partition.partition,
                 remaining,
                 required,
@@ -318,12 +318,12 @@ fn against_partition(
     match rule {
         // Writes stop in any case, but no other copy may be missing as well.
         Unsparable::Allow if remaining + 1 >= replicas => None,
-        Unsparable::Allow => Some(Reason::NotEnoughInSync {
+        Unsparable::Allow => Some(Blocker::NotEnoughInSync {
             partition: partition.partition,
             remaining,
             required: replicas - 1,
         }),
-        rule => Some(Reason::Unsparable {
+        rule => Some(Blocker::Unsparable {
             partition: partition.partition,
             replicas,
             required: partition.min_insync_replicas,
@@ -344,7 +344,7 @@ pub enum End {
 }
 
 /// Is `permit` over? `expired` says whether its deadline has passed (see [`Deadlines`]).
-pub fn end(view: &impl View, permit: &PermitView, expired: bool) -> Option<End> {
+pub fn end(view: &impl ClusterView, permit: &PermitView, expired: bool) -> Option<End> {
     let Some(holder) = view.broker(permit.holder) else { return Some(End::Unregistered) };
     let came_back = holder.epoch > permit.broker_epoch && holder.is_active;
     if came_back && is_caught_up(view, permit.holder) {
@@ -354,7 +354,7 @@ pub fn end(view: &impl View, permit: &PermitView, expired: bool) -> Option<End> 
 }
 
 /// Is `broker` in the ISR of every partition it holds, but for replicas that a reassignment adds? Readiness, too.
-pub fn is_caught_up(view: &impl View, broker: BrokerId) -> bool {
+pub fn is_caught_up(view: &impl ClusterView, broker: BrokerId) -> bool {
     let mut caught_up = true;
     view.partitions_of(broker, &mut |partition| {
         caught_up = partition.isr.contains(&broker) || partition.adding.contains(&broker);

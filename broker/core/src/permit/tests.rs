@@ -41,16 +41,16 @@ impl Cluster {
         self
     }
 
-    fn ask(&self, broker: i32) -> Decision {
-        self.ask_with(&Policy::default(), broker)
+    fn ask(&self, broker: i32) -> Verdict {
+        self.ask_with(&PermitPolicy::default(), broker)
     }
 
-    fn ask_with(&self, policy: &Policy, broker: i32) -> Decision {
+    fn ask_with(&self, policy: &PermitPolicy, broker: i32) -> Verdict {
         decide(self, policy, Ask { broker: BrokerId(broker), broker_epoch: BrokerEpoch::NONE, force: false })
     }
 }
 
-impl View for Cluster {
+impl ClusterView for Cluster {
     fn broker(&self, broker: BrokerId) -> Option<BrokerView<'_>> {
         let &(epoch, is_active, rack) = self.brokers.get(&broker.0)?;
         Some(BrokerView { epoch: BrokerEpoch(epoch), is_active, rack })
@@ -75,13 +75,13 @@ impl View for Cluster {
     }
 }
 
-fn granted(decision: &Decision) -> bool {
-    matches!(decision, Decision::Grant { overridden, .. } if overridden.is_empty())
+fn granted(decision: &Verdict) -> bool {
+    matches!(decision, Verdict::Grant { overridden, .. } if overridden.is_empty())
 }
 
-fn reason(decision: Decision) -> Reason {
+fn reason(decision: Verdict) -> Blocker {
     match decision {
-        Decision::Refuse(Reasons { named, total: 1 }) => named.into_iter().next().unwrap(),
+        Verdict::Refuse(Blockers { named, total: 1 }) => named.into_iter().next().unwrap(),
         other => panic!("one reason expected, not {other:?}"),
     }
 }
@@ -91,14 +91,14 @@ fn a_broker_may_stop_if_every_partition_keeps_its_minimum() {
     let cluster = Cluster::of(3).with(&[1, 2, 3], &[1, 2, 3], 2);
     assert_eq!(
         cluster.ask(1),
-        Decision::Grant { broker_epoch: BrokerEpoch(10), overridden: Reasons::default() }
+        Verdict::Grant { broker_epoch: BrokerEpoch(10), overridden: Blockers::default() }
     );
 }
 
 #[test]
 fn a_partition_at_its_minimum_refuses_and_names_itself() {
     let cluster = Cluster::of(3).with(&[1, 2, 3], &[1, 2, 3], 2).with(&[1, 2, 3], &[1, 2], 2);
-    let expected = Reason::NotEnoughInSync { partition: id(1), remaining: 1, required: 2 };
+    let expected = Blocker::NotEnoughInSync { partition: id(1), remaining: 1, required: 2 };
     assert_eq!(reason(cluster.ask(1)), expected);
     assert!(granted(&cluster.ask(3)));
 }
@@ -107,40 +107,40 @@ fn a_partition_at_its_minimum_refuses_and_names_itself() {
 fn a_fenced_or_stopping_member_of_the_isr_does_not_count() {
     let mut cluster = Cluster::of(3).with(&[1, 2, 3], &[1, 2, 3], 2);
     cluster.brokers.insert(3, (10, false, None));
-    assert!(matches!(reason(cluster.ask(1)), Reason::NotEnoughInSync { remaining: 1, .. }));
+    assert!(matches!(reason(cluster.ask(1)), Blocker::NotEnoughInSync { remaining: 1, .. }));
 }
 
 #[test]
 fn a_second_broker_is_refused_while_a_permit_is_out() {
     let cluster = Cluster::of(3).with(&[1, 2, 3], &[1, 2, 3], 1).with_permit(2, 10);
-    assert_eq!(reason(cluster.ask(1)), Reason::OtherPermit { holder: BrokerId(2), epoch: 7 });
-    assert_eq!(cluster.ask(2), Decision::Held { epoch: 7 });
+    assert_eq!(reason(cluster.ask(1)), Blocker::OtherPermit { holder: BrokerId(2), epoch: 7 });
+    assert_eq!(cluster.ask(2), Verdict::Held { epoch: 7 });
 }
 
 #[test]
 fn force_overrides_partitions_and_says_which_but_no_other_permit() {
     let ask = Ask { broker: BrokerId(1), broker_epoch: BrokerEpoch(10), force: true };
     let cluster = Cluster::of(3).with(&[1, 2, 3], &[1, 2], 2);
-    let Decision::Grant { overridden, .. } = decide(&cluster, &Policy::default(), ask) else {
+    let Verdict::Grant { overridden, .. } = decide(&cluster, &PermitPolicy::default(), ask) else {
         panic!("force grants")
     };
     assert_eq!(overridden.total, 1);
-    let decision = decide(&cluster.with_permit(2, 10), &Policy::default(), ask);
-    assert!(matches!(reason(decision), Reason::OtherPermit { .. }));
+    let decision = decide(&cluster.with_permit(2, 10), &PermitPolicy::default(), ask);
+    assert!(matches!(reason(decision), Blocker::OtherPermit { .. }));
 }
 
 #[test]
 fn brokers_of_one_rack_may_stop_together_if_that_is_wanted() {
-    let policy = Policy { same_rack: true, ..Policy::default() };
+    let policy = PermitPolicy { same_rack: true, ..PermitPolicy::default() };
     let mut cluster = Cluster::of(4).with_permit(2, 10).with(&[1, 3, 4], &[1, 3, 4], 2);
     for (broker, rack) in [(1, "a"), (2, "a"), (3, "b"), (4, "c")] {
         cluster.brokers.insert(broker, (10, true, Some(rack)));
     }
     assert!(granted(&cluster.ask_with(&policy, 1)));
-    assert!(matches!(reason(cluster.ask_with(&policy, 3)), Reason::OtherPermit { .. }));
-    assert!(matches!(reason(cluster.ask(1)), Reason::OtherPermit { .. }));
+    assert!(matches!(reason(cluster.ask_with(&policy, 3)), Blocker::OtherPermit { .. }));
+    assert!(matches!(reason(cluster.ask(1)), Blocker::OtherPermit { .. }));
     let cluster = cluster.with(&[1, 2, 3], &[1, 2, 3], 2);
-    assert!(matches!(reason(cluster.ask_with(&policy, 1)), Reason::NotEnoughInSync { remaining: 1, .. }));
+    assert!(matches!(reason(cluster.ask_with(&policy, 1)), Blocker::NotEnoughInSync { remaining: 1, .. }));
 }
 
 #[test]
@@ -149,8 +149,8 @@ fn partitions_that_cannot_spare_a_replica_follow_the_policy() {
         let cluster = Cluster::of(3).with(&replicas, &replicas, min);
         assert!(granted(&cluster.ask(1)), "{replicas:?}");
         for rule in [Unsparable::Refuse, Unsparable::MoveAwayFirst] {
-            let policy = Policy { single_replica: rule, no_slack: rule, ..Policy::default() };
-            let Reason::Unsparable { move_away, .. } = reason(cluster.ask_with(&policy, 1)) else {
+            let policy = PermitPolicy { single_replica: rule, at_min_isr: rule, ..PermitPolicy::default() };
+            let Blocker::Unsparable { move_away, .. } = reason(cluster.ask_with(&policy, 1)) else {
                 panic!("unsparable expected")
             };
             assert_eq!(move_away, rule == Unsparable::MoveAwayFirst);
@@ -163,16 +163,16 @@ fn a_partition_without_slack_that_misses_a_replica_already_is_refused() {
     let cluster = Cluster::of(3).with(&[1, 2, 3], &[1, 2], 3);
     assert_eq!(
         reason(cluster.ask(1)),
-        Reason::NotEnoughInSync { partition: id(0), remaining: 1, required: 2 }
+        Blocker::NotEnoughInSync { partition: id(0), remaining: 1, required: 2 }
     );
 }
 
 #[test]
 fn a_replica_that_was_moved_away_in_sync_spares_the_old_one() {
-    let policy = Policy { single_replica: Unsparable::MoveAwayFirst, ..Policy::default() };
+    let policy = PermitPolicy { single_replica: Unsparable::MoveAwayFirst, ..PermitPolicy::default() };
     let mut cluster = Cluster::of(3);
     cluster.partitions.push((ids(&[1, 2]), ids(&[2]), ids(&[1]), 1));
-    assert!(matches!(reason(cluster.ask_with(&policy, 1)), Reason::Unsparable { .. }));
+    assert!(matches!(reason(cluster.ask_with(&policy, 1)), Blocker::Unsparable { .. }));
     cluster.partitions[0].2 = ids(&[1, 2]);
     assert!(granted(&cluster.ask_with(&policy, 1)));
 }
@@ -189,8 +189,8 @@ fn the_quorum_keeps_its_majority() {
     cluster.voters = vec![1, 2, 3];
     assert!(granted(&cluster.ask(1)));
     cluster.brokers.insert(3, (10, false, None));
-    assert_eq!(reason(cluster.ask(1)), Reason::Quorum { remaining: 1, voters: 3 });
-    assert_eq!(cluster.ask(4), Decision::NotNeeded);
+    assert_eq!(reason(cluster.ask(1)), Blocker::Quorum { remaining: 1, voters: 3 });
+    assert_eq!(cluster.ask(4), Verdict::NotNeeded);
     cluster.voters = vec![1];
     assert!(granted(&cluster.ask(1)));
 }
@@ -198,9 +198,12 @@ fn the_quorum_keeps_its_majority() {
 #[test]
 fn an_unknown_broker_and_an_old_incarnation_get_nothing() {
     let cluster = Cluster::of(1);
-    assert_eq!(reason(cluster.ask(9)), Reason::UnknownBroker(BrokerId(9)));
+    assert_eq!(reason(cluster.ask(9)), Blocker::UnknownBroker(BrokerId(9)));
     let old = Ask { broker: BrokerId(1), broker_epoch: BrokerEpoch(9), force: true };
-    assert!(matches!(reason(decide(&cluster, &Policy::default(), old)), Reason::StaleBrokerEpoch { .. }));
+    assert!(matches!(
+        reason(decide(&cluster, &PermitPolicy::default(), old)),
+        Blocker::StaleBrokerEpoch { .. }
+    ));
 }
 
 #[test]
@@ -209,7 +212,8 @@ fn reasons_are_counted_but_not_all_named() {
     for _ in 0..5 {
         cluster = cluster.with(&[1, 2, 3], &[1, 2], 2);
     }
-    let Decision::Refuse(reasons) = cluster.ask_with(&Policy { max_reasons: 2, ..Policy::default() }, 1)
+    let Verdict::Refuse(reasons) =
+        cluster.ask_with(&PermitPolicy { max_blockers: 2, ..PermitPolicy::default() }, 1)
     else {
         panic!("refusal expected")
     };
@@ -246,7 +250,7 @@ fn a_holder_that_was_unregistered_ends_its_permit() {
 fn a_holder_that_restarted_must_ask_again_and_may() {
     let mut cluster = Cluster::of(3).with(&[1, 2, 3], &[2, 3], 2).with_permit(1, 10);
     cluster.brokers.insert(1, (20, true, None));
-    assert!(matches!(cluster.ask(1), Decision::Grant { broker_epoch: BrokerEpoch(20), .. }));
+    assert!(matches!(cluster.ask(1), Verdict::Grant { broker_epoch: BrokerEpoch(20), .. }));
 }
 
 proptest! {
@@ -265,7 +269,7 @@ proptest! {
             let isr: Vec<i32> = replicas.iter().copied().filter(|id| mask & (1 << id) != 0).collect();
             cluster = cluster.with(replicas, &isr, *min);
         }
-        let policy = Policy { no_slack: Unsparable::Refuse, ..Policy::default() };
+        let policy = PermitPolicy { at_min_isr: Unsparable::Refuse, ..PermitPolicy::default() };
         if granted(&cluster.ask_with(&policy, broker)) {
             for (replicas, _, isr, min) in &cluster.partitions {
                 if replicas.contains(&BrokerId(broker)) && isr.contains(&BrokerId(broker)) {

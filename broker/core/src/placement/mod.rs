@@ -25,9 +25,9 @@ pub enum Availability {
     /// It can hold and lead.
     Active,
     /// It is registered and away: it gets replicas only where the active brokers are too few, and never leads.
-    Away,
+    Inactive,
     /// It gets nothing new: cordoned or being drained.
-    Closed,
+    Cordoned,
 }
 
 /// A broker as placement sees it.

@@ -21,7 +21,7 @@ pub fn place(
     seed: u64,
 ) -> Result<Vec<Vec<BrokerId>>, PlacementError> {
     let mut open: Vec<&Broker> =
-        brokers.iter().filter(|broker| broker.availability != Availability::Closed).collect();
+        brokers.iter().filter(|broker| broker.availability != Availability::Cordoned).collect();
     open.sort_by_key(|broker| broker.id);
     if replication_factor == 0 {
         return Err(PlacementError::NoReplicas);
@@ -85,7 +85,7 @@ impl Placer {
             ids: open.iter().map(|broker| broker.id.0 as u64).collect(),
             in_rack: vec![0; names.len()],
             racks,
-            is_away: open.iter().map(|broker| broker.availability == Availability::Away).collect(),
+            is_away: open.iter().map(|broker| broker.availability == Availability::Inactive).collect(),
             topic_replicas: open.iter().map(|broker| broker.topic_replicas).collect(),
             replicas: open.iter().map(|broker| broker.replicas).collect(),
         }

@@ -164,8 +164,8 @@ proptest! {
 #[test]
 fn closed_brokers_get_nothing_and_those_that_are_away_only_what_nobody_else_can_take() {
     let mut brokers = brokers(4, 0);
-    brokers[0].availability = Availability::Closed;
-    brokers[1].availability = Availability::Away;
+    brokers[0].availability = Availability::Cordoned;
+    brokers[1].availability = Availability::Inactive;
     let sets = place(&brokers, 30, 2, 1).unwrap();
     assert!(sets.iter().flatten().all(|id| id.0 >= 2));
     let sets = place(&brokers, 30, 3, 1).unwrap();

@@ -9,7 +9,7 @@ use raft::eraftpb::HardState;
 
 /// What a node is told once.
 #[derive(Debug, Clone)]
-pub struct Config {
+pub struct QuorumConfig {
     /// This node.
     pub node: NodeId,
     /// Makes the election timeouts; nodes of one quorum should differ in it.
@@ -28,13 +28,13 @@ pub struct Config {
     pub snapshot_after_bytes: usize,
 }
 
-/// What [`Config::snapshot_after_bytes`] is unless somebody says otherwise.
+/// What [`QuorumConfig::snapshot_after_bytes`] is unless somebody says otherwise.
 pub const SNAPSHOT_AFTER_BYTES: usize = 4 << 20;
 
 /// An hour and more: nobody is elected after so much silence, and nothing overflows.
 const MOST_TICKS: usize = 100_000;
 
-impl Config {
+impl QuorumConfig {
     /// Heartbeats every 100 ms, elections after 1.5 to 3 seconds of silence. A broken connection tells of a dead leader
     /// long before that; silence is also what a busy machine sounds like.
     #[must_use]
@@ -53,7 +53,7 @@ impl Config {
     /// With other times: of silence before a follower wants to be elected, and to the next campaign where nobody leads;
     /// milliseconds. Less than three heartbeats of silence, or one of a campaign, says nothing and counts as so much.
     #[must_use]
-    pub fn with_times(self, silence_ms: Option<u64>, campaign_ms: Option<u64>) -> Self {
+    pub fn with_timeouts(self, silence_ms: Option<u64>, campaign_ms: Option<u64>) -> Self {
         let ticks = |ms: u64, least: usize| {
             usize::try_from(ms.div_ceil(self.tick_ms)).unwrap_or(MOST_TICKS).clamp(least, MOST_TICKS)
         };
@@ -195,7 +195,7 @@ mod tests {
     fn times_become_ticks_and_never_less_than_a_few_heartbeats() {
         let node = NodeId::new(BrokerId(1), DirectoryId::ZERO);
         let ticks = |silence_ms, campaign_ms| {
-            let config = Config::new(node, 7).with_times(silence_ms, campaign_ms);
+            let config = QuorumConfig::new(node, 7).with_timeouts(silence_ms, campaign_ms);
             (config.election_ticks, config.campaign_ticks)
         };
         assert_eq!(ticks(None, None), (30, 10));

@@ -22,7 +22,7 @@ const ENTRY_OVERHEAD_BYTES: usize = 96;
 #[derive(Debug, Default)]
 pub(super) struct Log {
     pub hard_state: HardState,
-    /// See [`super::Config::snapshot_after_bytes`].
+    /// See [`super::QuorumConfig::snapshot_after_bytes`].
     pub snapshot_after_bytes: usize,
     /// The members by the index from which they count, ascending; the first holds at the snapshot.
     memberships: VecDeque<(u64, ConfState)>,

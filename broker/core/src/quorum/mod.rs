@@ -39,10 +39,10 @@ mod tests;
 
 pub use admit::Content;
 pub use codec::CodecError;
-pub use config::{Config, Recovered, SNAPSHOT_AFTER_BYTES, StartError};
+pub use config::{QuorumConfig, Recovered, SNAPSHOT_AFTER_BYTES, StartError};
 pub use effect::{Committed, Effect, Leadership, Payload, Persist, Snapshot, StoredEntry, StoredSnapshot};
 pub use node::Quorum;
-pub use status::{Member, Status};
+pub use status::{Member, QuorumStatus};
 
 use crate::metadata::NodeId;
 use ottla_types::ErrorCode;

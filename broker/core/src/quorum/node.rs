@@ -1,7 +1,7 @@
 //! A node of the quorum.
 
 use super::codec::{self, CodecError};
-use super::config::{Config, Recovered, StartError};
+use super::config::{QuorumConfig, Recovered, StartError};
 use super::effect::{Committed, Effect, Leadership, Payload, Persist, Snapshot, StoredEntry, StoredSnapshot};
 use super::log::Log;
 use super::{Content, message};
@@ -27,7 +27,7 @@ pub struct Quorum {
     pub(super) node: NodeId,
     /// Since its start this node has led, or has had a heartbeat that agrees with its log.
     pub(super) is_log_confirmed: bool,
-    config: Config,
+    config: QuorumConfig,
     campaigns: u64,
     last_role: StateRole,
     next_number: u64,
@@ -70,7 +70,7 @@ impl Quorum {
     ///
     /// # Errors
     /// When what was recovered is not this node's or is corrupt.
-    pub fn start(config: Config, recovered: Recovered) -> Result<Self, StartError> {
+    pub fn start(config: QuorumConfig, recovered: Recovered) -> Result<Self, StartError> {
         let node = config.node;
         let mut log = recovered.into_log(node)?;
         log.snapshot_after_bytes = config.snapshot_after_bytes;
@@ -123,7 +123,7 @@ impl Quorum {
     /// True if this node leads and its whole log was handed out to be applied: a controller may begin its work on the
     /// image that results. One that began before decides things that are in the log and not in the image.
     #[must_use]
-    pub fn is_in_control(&self) -> bool {
+    pub fn can_activate_controller(&self) -> bool {
         self.leads_settled() && self.applied == self.raft.raft.raft_log.last_index()
     }
 
@@ -150,7 +150,7 @@ impl Quorum {
         self.raft.raft.state != StateRole::Leader || tracker.iter().count() > 1
     }
 
-    /// Time has passed: [`Config::tick_ms`].
+    /// Time has passed: [`QuorumConfig::tick_ms`].
     pub fn tick(&mut self) {
         if self.persisting.is_some() && self.raft.raft.state != StateRole::Leader {
             // Its vote or its entries are not on disk yet: it may not want to be elected with them.

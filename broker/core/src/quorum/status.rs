@@ -5,7 +5,7 @@ use crate::metadata::NodeId;
 
 /// What a node knows of its quorum, for `DescribeQuorum` and for planning its membership.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub struct Status {
+pub struct QuorumStatus {
     /// The leader, if known.
     pub leader: Option<NodeId>,
     /// Its term.
@@ -34,7 +34,7 @@ pub struct Member {
 impl Quorum {
     /// What this node knows.
     #[must_use]
-    pub fn status(&self) -> Status {
+    pub fn status(&self) -> QuorumStatus {
         let raft = &self.raft.raft;
         let leadership = self.leadership();
         let membership = self.membership();
@@ -49,7 +49,7 @@ impl Quorum {
                 is_recently_active: is_self || progress.is_some_and(|progress| progress.recent_active),
             }
         });
-        Status {
+        QuorumStatus {
             leader: leadership.leader,
             term: leadership.term,
             committed: raft.raft_log.committed,

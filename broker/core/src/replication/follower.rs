@@ -24,7 +24,7 @@ pub struct FollowerLog {
 
 /// Whom to follow, and from where.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Follow {
+pub struct InitialFetchState {
     /// The leader's epoch.
     pub leader_epoch: LeaderEpoch,
     /// The local log.
@@ -37,7 +37,7 @@ pub struct Follow {
 
 /// One partition of a Fetch response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Fetched {
+pub struct FetchResult {
     /// Its error.
     pub error: ErrorCode,
     /// The leader's high watermark.
@@ -75,7 +75,7 @@ pub enum FollowerEffect {
     /// `handle_log_reset`.
     StartAt(Offset),
     /// Ask the leader for the ends of its log, then call `handle_leader_offsets`.
-    AskOffsets,
+    ListOffsets,
     /// Sync the log, then call `handle_flushed`.
     Flush,
     /// Everything below is committed.
@@ -117,7 +117,7 @@ pub struct Follower {
 }
 
 impl Follower {
-    pub(super) fn new(follow: Follow) -> Self {
+    pub(super) fn new(follow: InitialFetchState) -> Self {
         let mut follower = Self {
             leader_epoch: follow.leader_epoch,
             log: follow.log,
@@ -156,7 +156,7 @@ impl Follower {
     pub(super) fn handle_fetched(
         &mut self,
         now_ms: u64,
-        fetched: &Fetched,
+        fetched: &FetchResult,
         backoff_ms: impl Fn(u32) -> u64,
         effects: &mut Vec<FollowerEffect>,
     ) {
@@ -177,14 +177,14 @@ impl Follower {
             ErrorCode::None => self.handle_answer(fetched, effects),
             ErrorCode::OffsetOutOfRange => {
                 self.stage = Stage::Busy;
-                effects.push(FollowerEffect::AskOffsets);
+                effects.push(FollowerEffect::ListOffsets);
             }
             ErrorCode::FencedLeaderEpoch => self.stage = Stage::Stopped,
             _ => self.delay(now_ms, backoff_ms),
         }
     }
 
-    fn handle_answer(&mut self, fetched: &Fetched, effects: &mut Vec<FollowerEffect>) {
+    fn handle_answer(&mut self, fetched: &FetchResult, effects: &mut Vec<FollowerEffect>) {
         if let Some(leader_end) = fetched.diverging {
             // Nothing else in this answer counts: the marks are about a log that is not ours.
             self.stage = Stage::Busy;

@@ -14,13 +14,13 @@ mod partition_state;
 
 pub use fetcher::{Fetcher, FetcherConfig};
 pub use follower::{
-    Fetched, Follow, Follower, FollowerEffect, FollowerLog, LeaderOffsets, truncation_offset,
+    FetchResult, Follower, FollowerEffect, FollowerLog, InitialFetchState, LeaderOffsets, truncation_offset,
 };
 pub use leader::{
-    Ack, AckState, AlterPartition, Altered, AppendRefused, Config, Effect, FetchRefused, FollowerFetch,
-    FollowerProgress, IsrMember, Leader, LogPosition,
+    Ack, AckState, AlterPartition, Altered, AppendRefused, Effect, FetchRefused, FollowerFetch,
+    FollowerProgress, IsrMember, Leader, LeaderConfig, LogPosition,
 };
 pub use partition_state::{
-    BrokerStatus, Brokers, EpochEnd, InvalidEpoch, PartitionChange, PartitionState, check_leader_epoch,
+    BrokerLiveness, Brokers, EpochEnd, InvalidEpoch, PartitionState, UpdateResult, check_leader_epoch,
     diverging,
 };

@@ -24,7 +24,7 @@ pub struct PartitionState {
 
 /// What became of a partition's new registration that metadata delivered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum PartitionChange {
+pub enum UpdateResult {
     /// It is in force now.
     Applied,
     /// It is older than, or the same as, what is known.
@@ -35,7 +35,7 @@ pub enum PartitionChange {
 
 /// A broker's registration as far as the ISR cares.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct BrokerStatus {
+pub struct BrokerLiveness {
     /// Its registration epoch; a later one is a later incarnation.
     pub epoch: BrokerEpoch,
     /// The controller does not hear it.
@@ -44,7 +44,7 @@ pub struct BrokerStatus {
     pub shutting_down: bool,
 }
 
-impl BrokerStatus {
+impl BrokerLiveness {
     /// May a replica on this broker join an ISR (KIP-841)?
     #[must_use]
     pub fn may_join_isr(self) -> bool {
@@ -55,11 +55,11 @@ impl BrokerStatus {
 /// The brokers of the metadata image.
 pub trait Brokers {
     /// The registration of `broker`, if there is one.
-    fn status(&self, broker: BrokerId) -> Option<BrokerStatus>;
+    fn status(&self, broker: BrokerId) -> Option<BrokerLiveness>;
 }
 
-impl<F: Fn(BrokerId) -> Option<BrokerStatus>> Brokers for F {
-    fn status(&self, broker: BrokerId) -> Option<BrokerStatus> {
+impl<F: Fn(BrokerId) -> Option<BrokerLiveness>> Brokers for F {
+    fn status(&self, broker: BrokerId) -> Option<BrokerLiveness> {
         self(broker)
     }
 }

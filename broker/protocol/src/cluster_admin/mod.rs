@@ -17,12 +17,12 @@ use serde::{Deserialize, Serialize};
 pub const VERSION: i16 = 0;
 
 /// Bytes of the largest question.
-pub const QUESTION_BYTES: usize = 1 << 16;
+pub const MAX_REQUEST_BYTES: usize = 1 << 16;
 
 /// What is asked.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Question {
+pub enum AdminRequest {
     /// How the brokers are.
     DescribeCluster {},
     /// Whether the metadata of the broker that is asked is current. It is answered without a controller, too.
@@ -30,7 +30,7 @@ pub enum Question {
     /// What only the broker that is asked knows: its disks, its followers and the groups that it coordinates.
     DescribeBroker {},
     /// May a broker stop? Grants a permit unless it is a dry run.
-    AskPermit(AskPermit),
+    AskPermit(PermitRequest),
     /// The whole cluster is to stop: a permit for every broker that is there, whatever suffers, and none waits for
     /// another or hands its leaders over.
     PermitAll {
@@ -66,7 +66,7 @@ pub enum Question {
 
 /// Whether a broker may stop.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AskPermit {
+pub struct PermitRequest {
     /// Which broker.
     pub broker: i32,
     /// The registration that is meant; `None`: whichever there is.
@@ -85,13 +85,13 @@ pub struct AskPermit {
     pub reason: String,
     /// What to do about partitions with a single replica; `None`: what `ottla.permit.single.replica` says.
     #[serde(default)]
-    pub single_replica: Option<SingleReplica>,
+    pub single_replica: Option<SingleReplicaPolicy>,
 }
 
 /// What to do about a partition whose only replica is on the broker that wants to stop.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum SingleReplica {
+pub enum SingleReplicaPolicy {
     /// The broker may stop; the partition is away as long as the broker is.
     Allow,
     /// The broker may not stop.
@@ -103,15 +103,15 @@ pub enum SingleReplica {
 /// What came of it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Answer {
+pub enum AdminResponse {
     /// How the brokers are.
     Cluster(ClusterStatus),
-    /// The response to [`Question::CheckMetadata`].
+    /// The response to [`AdminRequest::CheckMetadata`].
     Metadata(MetadataState),
-    /// The response to [`Question::DescribeBroker`].
+    /// The response to [`AdminRequest::DescribeBroker`].
     Broker(BrokerReport),
     /// Whether a broker may stop.
-    Permit(Permit),
+    Permit(PermitDecision),
     /// It is done.
     Done {},
     /// It was not done, or it is not known whether it was.
@@ -126,7 +126,7 @@ pub enum Answer {
 /// Whether a broker may stop.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Permit {
+pub enum PermitDecision {
     /// It may (or might, in a dry run).
     Granted {
         /// The permit; 0 in a dry run.
@@ -345,14 +345,14 @@ mod tests {
     #[test]
     fn what_is_left_out_has_its_default_and_what_is_new_is_left_out() {
         let bytes = br#"{"ask_permit":{"broker":3,"duration_ms":5,"mood":"good"}}"#;
-        let Ok(Question::AskPermit(ask)) = from_bytes(bytes) else { panic!("a question") };
+        let Ok(AdminRequest::AskPermit(ask)) = from_bytes(bytes) else { panic!("a question") };
         assert_eq!((ask.broker, ask.broker_epoch, ask.force, ask.dry_run), (3, None, false, false));
         assert_eq!(from_bytes::<ReasonKind>(br#""moon_phase""#), Ok(ReasonKind::Other));
     }
 
     #[test]
     fn a_question_that_is_not_known_is_an_error_in_words() {
-        let error = from_bytes::<Question>(br#"{"make_coffee":{}}"#).unwrap_err();
+        let error = from_bytes::<AdminRequest>(br#"{"make_coffee":{}}"#).unwrap_err();
         assert!(error.contains("make_coffee"), "{error}");
     }
 
@@ -364,9 +364,10 @@ mod tests {
             topic: Some("t".into()),
             partition: Some(0),
         };
-        let refused = Answer::Permit(Permit::Refused(Reasons { total: 9, named: vec![reason] }));
-        for answer in [refused, Answer::Done {}, Answer::Permit(Permit::NotNeeded {})] {
-            assert_eq!(from_bytes::<Answer>(&to_bytes(&answer)), Ok(answer));
+        let refused =
+            AdminResponse::Permit(PermitDecision::Refused(Reasons { total: 9, named: vec![reason] }));
+        for answer in [refused, AdminResponse::Done {}, AdminResponse::Permit(PermitDecision::NotNeeded {})] {
+            assert_eq!(from_bytes::<AdminResponse>(&to_bytes(&answer)), Ok(answer));
         }
     }
 }

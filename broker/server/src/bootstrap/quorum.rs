@@ -19,7 +19,7 @@ use crate::rpc::Peers;
 use bytes::Bytes;
 use ottla_core::diagnostics::ClusterEvents;
 use ottla_core::metadata::{Image, ImageDelta, NodeId};
-use ottla_core::quorum::{Config as QuorumConfig, Quorum, SNAPSHOT_AFTER_BYTES};
+use ottla_core::quorum::{Quorum, QuorumConfig, SNAPSHOT_AFTER_BYTES};
 use ottla_storage::{LogDir, LogDirs, MetadataLog, MetadataLogError, OpenError};
 use ottla_types::{BrokerId, broker_key};
 use parking_lot::Mutex;
@@ -191,7 +191,7 @@ fn quorum_config(config: &BrokerConfig, me: NodeId) -> QuorumConfig {
     let set = |key| config.settings.get_explicit(key);
     QuorumConfig {
         snapshot_after_bytes: wanted.min(SNAPSHOT_AFTER_BYTES),
-        ..QuorumConfig::new(me, rand::random()).with_times(
+        ..QuorumConfig::new(me, rand::random()).with_timeouts(
             set(broker_key!("controller.quorum.fetch.timeout.ms")),
             set(broker_key!("controller.quorum.election.timeout.ms")),
         )

@@ -41,7 +41,7 @@ impl ReplicaFetcher {
                 FollowerEffect::Truncate { leader_end } => self.truncate_to_divergence(&target, leader_end),
                 FollowerEffect::TruncateTo(offset) => self.truncate(&target, offset, false),
                 FollowerEffect::StartAt(offset) => self.truncate(&target, offset, true),
-                FollowerEffect::AskOffsets => self.fetch_leader_offsets(connection, &target).await,
+                FollowerEffect::ListOffsets => self.fetch_leader_offsets(connection, &target).await,
                 FollowerEffect::Flush => unflushed.push(target),
                 FollowerEffect::HighWatermarkAdvanced(offset) => {
                     self.with_log(&target, |_, high_watermark| *high_watermark = offset);

@@ -12,7 +12,7 @@ use crate::membership::registration::Registration;
 use crate::process::clock::Clock;
 use crate::replicas::Replicas;
 use crate::rpc::Peers;
-use ottla_core::replication::{FetcherConfig, Follow};
+use ottla_core::replication::{FetcherConfig, InitialFetchState};
 use ottla_types::{BrokerId, TopicIdPartition, broker_key};
 use parking_lot::Mutex;
 use replica_fetcher::ReplicaFetcher;
@@ -87,7 +87,7 @@ impl ReplicaFetcherManager {
     }
 
     /// Starts fetching `partition` from `leader` and removes it from the previous leader's fetcher.
-    pub fn follow(&self, leader: BrokerId, partition: TopicIdPartition, follow: Follow) {
+    pub fn follow(&self, leader: BrokerId, partition: TopicIdPartition, follow: InitialFetchState) {
         let mut assignments = self.assignments.lock();
         let before = assignments.leader_of.insert(partition, leader);
         if let Some(before) = before.filter(|before| *before != leader)

@@ -9,7 +9,9 @@ use kafka_protocol::messages::FetchResponse;
 use kafka_protocol::messages::fetch_response;
 use ottla_client::Connection;
 use ottla_core::fetch_session::SessionRequest;
-use ottla_core::replication::{EpochEnd, Fetched, Fetcher, FetcherConfig, Follow, FollowerLog};
+use ottla_core::replication::{
+    EpochEnd, FetchResult, Fetcher, FetcherConfig, FollowerLog, InitialFetchState,
+};
 use ottla_protocol::fetch_response::Replicated;
 use ottla_storage::Log;
 use ottla_types::{BrokerId, ErrorCode, LeaderEpoch, TopicId, TopicIdPartition};
@@ -42,7 +44,7 @@ pub struct ReplicaFetcher {
 /// One partition of a fetch response.
 pub(super) struct FetchedPartition {
     id: TopicIdPartition,
-    pub(super) fetched: Fetched,
+    pub(super) fetched: FetchResult,
     pub(super) records: Bytes,
     replicated: Option<Replicated>,
 }
@@ -68,7 +70,7 @@ impl ReplicaFetcher {
         this
     }
 
-    pub fn follow(&self, partition: TopicIdPartition, follow: Follow) {
+    pub fn follow(&self, partition: TopicIdPartition, follow: InitialFetchState) {
         self.fetcher.lock().follow(partition, follow);
         self.wake.notify_one();
         if self.fetch_in_flight.swap(false, Ordering::AcqRel) {
@@ -227,7 +229,7 @@ fn fetched_partition(topic_id: TopicId, data: fetch_response::PartitionData) -> 
         end_offset: data.diverging_epoch.end_offset,
     });
     let records = data.records.unwrap_or_default();
-    let fetched = Fetched {
+    let fetched = FetchResult {
         error: ErrorCode::from_code(data.error_code),
         high_watermark: data.high_watermark,
         log_start_offset: data.log_start_offset,

@@ -151,7 +151,7 @@ impl GroupCoordinator {
         let mut seen = Arc::new(Image::default());
         loop {
             let image = self.context.metadata.image();
-            if !image.has_configs_of(&seen) {
+            if !image.has_same_configs(&seen) {
                 self.apply_settings(&image).await;
             }
             self.delete_topic_offsets(&seen, &image).await;
@@ -177,7 +177,7 @@ impl GroupCoordinator {
 
     /// Deletes the committed offsets of deleted topics.
     async fn delete_topic_offsets(&self, old: &Image, new: &Image) {
-        let deleted = new.topics_gone_since(old);
+        let deleted = new.topics_deleted_since(old);
         if deleted.is_empty() {
             return;
         }

@@ -2,7 +2,7 @@
 
 use super::lifecycle::{HEARTBEAT_TIMEOUT, Lifecycle, RETRY_BACKOFF};
 use super::shutdown_clearance::ShutdownClearance;
-use ottla_core::controller::{AskPermit, PermitAnswer, Reply, Request};
+use ottla_core::controller::{AcquirePermit, PermitReply, Reply, Request};
 use ottla_types::broker_key;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -35,7 +35,7 @@ impl Lifecycle {
         self.is_leaving.store(true, Ordering::Release);
         let started = Instant::now();
         while started.elapsed() < HANDOVER_TIMEOUT {
-            if self.metadata.image().everybody_stops() {
+            if self.metadata.image().is_cluster_stopping() {
                 tracing::info!("the whole cluster stops: nobody to hand leaders over to");
                 return;
             }
@@ -62,8 +62,8 @@ impl Lifecycle {
         let deadline = Instant::now() + Duration::from_millis(timeout_ms);
         let mut has_warned = false;
         // During a full cluster shutdown the controller may disappear at any moment.
-        while !self.metadata.image().everybody_stops() {
-            let request = AskPermit {
+        while !self.metadata.image().is_cluster_stopping() {
+            let request = AcquirePermit {
                 broker: self.config.node_id,
                 broker_epoch: self.registration.epoch(),
                 duration_ms: 300_000,
@@ -75,15 +75,15 @@ impl Lifecycle {
             };
             let left = deadline.saturating_duration_since(Instant::now()).max(RETRY_BACKOFF);
             match self.metadata.submit_within(Request::AskPermit(request), left.min(HANDOVER_TIMEOUT)).await {
-                Ok(Reply::Permit(PermitAnswer::Granted { epoch, .. } | PermitAnswer::Held { epoch })) => {
+                Ok(Reply::Permit(PermitReply::Granted { epoch, .. } | PermitReply::Held { epoch })) => {
                     tracing::info!(epoch, "permit to stop");
                     return;
                 }
-                Ok(Reply::Permit(PermitAnswer::NotNeeded)) => {
+                Ok(Reply::Permit(PermitReply::NotNeeded)) => {
                     tracing::info!("nobody misses this broker: no permit needed");
                     return;
                 }
-                Ok(Reply::Permit(PermitAnswer::Refused(reasons))) if !has_warned => {
+                Ok(Reply::Permit(PermitReply::Refused(reasons))) if !has_warned => {
                     let first = reasons.named.first().map(ToString::to_string).unwrap_or_default();
                     tracing::warn!(reasons = reasons.total, first, "may not stop yet, waiting");
                     has_warned = true;

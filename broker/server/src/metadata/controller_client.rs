@@ -7,7 +7,7 @@ use super::Metadata;
 use super::node::Event;
 use crate::rpc::wire::{CallResult, ControllerCall, ForwardedResponse};
 use ottla_core::controller::{Reply, Request};
-use ottla_core::quorum::{MembershipChange, Status};
+use ottla_core::quorum::{MembershipChange, QuorumStatus};
 use ottla_types::{BrokerId, ErrorCode};
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -43,7 +43,7 @@ impl Metadata {
     }
 
     /// The leader's view of the quorum, or the local node's if no leader responds.
-    pub async fn quorum_status(&self) -> Option<Status> {
+    pub async fn quorum_status(&self) -> Option<QuorumStatus> {
         match self.call(ControllerCall::QuorumStatus, STATUS_TIMEOUT).await {
             Ok(CallResult::Status(status)) => Some(status),
             _ => self.send_event(Event::Status).await.ok(),

@@ -1,17 +1,17 @@
 //! Derives the controller's configuration from the broker's.
 
 use crate::config::BrokerConfig;
-use ottla_core::controller::Rules;
-use ottla_core::permit::{Policy, Unsparable};
+use ottla_core::controller::ControllerConfig;
+use ottla_core::permit::{PermitPolicy, Unsparable};
 use ottla_types::broker_key;
 
 /// How long a broker whose connection broke has to prove with a heartbeat that it is alive.
 const SUSPECT_TIMEOUT_MS: u64 = 200;
 
-pub fn of(config: &BrokerConfig) -> Rules {
+pub fn of(config: &BrokerConfig) -> ControllerConfig {
     let settings = &config.settings;
     let balance: bool = settings.get(broker_key!("auto.leader.rebalance.enable"));
-    Rules {
+    ControllerConfig {
         session_timeout_ms: settings.get(broker_key!("broker.session.timeout.ms")),
         default_partitions: settings.get(broker_key!("num.partitions")),
         default_replication_factor: i16::try_from(
@@ -23,18 +23,18 @@ pub fn of(config: &BrokerConfig) -> Rules {
         }),
         suspect_timeout_ms: SUSPECT_TIMEOUT_MS,
         unclean_recovery_timeout_ms: settings.get(broker_key!("ottla.unclean.recovery.timeout.ms")),
-        permit_policy: Policy {
+        permit_policy: PermitPolicy {
             single_replica: match settings.get::<String>(broker_key!("ottla.permit.single.replica")).as_str()
             {
                 "refuse" => Unsparable::Refuse,
                 "move-away" => Unsparable::MoveAwayFirst,
                 _ => Unsparable::Allow,
             },
-            ..Policy::default()
+            ..PermitPolicy::default()
         },
         file: config.static_settings.clone(),
         configured_brokers: config.quorum.founders(config.quorum.servers.len(), 0),
         max_replicas: config.memory.replicas(),
-        ..Rules::new(rand::random())
+        ..ControllerConfig::new(rand::random())
     }
 }

@@ -151,7 +151,7 @@ impl Partition {
                     state.data.wake_all();
                     state.followers.high_watermark_moved(self.id);
                 }
-                Effect::TooFewInSync => state.committed.fail_all(ErrorCode::NotEnoughReplicasAfterAppend),
+                Effect::UnderMinIsr => state.committed.fail_all(ErrorCode::NotEnoughReplicasAfterAppend),
                 Effect::LowWatermarkAdvanced(offset) => state.low_watermark.reached(offset),
                 Effect::AlterPartition(request) => {
                     // The receiving end lives as long as the broker.
@@ -186,7 +186,7 @@ impl Partition {
     ) {
         let mut state = self.lock();
         if let Role::Leader(leader) = &mut state.role {
-            leader.handle_alter_partition_answer(now_ms, proposal, answer);
+            leader.handle_alter_partition_response(now_ms, proposal, answer);
             self.run_effects(&mut state);
         }
     }

@@ -15,7 +15,7 @@ use std::sync::Arc;
 #[derive(Debug, Clone)]
 pub struct TopicSettings {
     pub log: Arc<LogConfig>,
-    pub replication: replication::Config,
+    pub replication: replication::LeaderConfig,
     pub throttled_leaders: ThrottledReplicas,
     pub throttled_followers: ThrottledReplicas,
     /// A template whose `now` is set for each request.
@@ -76,7 +76,7 @@ impl TopicSettings {
             max_decompressed_bytes: config.memory.decompressed_bytes(),
             now: 0,
         };
-        let replication = replication::Config {
+        let replication = replication::LeaderConfig {
             min_insync_replicas: settings.get(topic_key!("min.insync.replicas")),
             replica_lag_time_max_ms: config.replica_lag_time_max_ms,
             count_flushed_only: flush_messages == 1,

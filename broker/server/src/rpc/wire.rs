@@ -6,7 +6,7 @@
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use ottla_core::controller::{Reply, Request};
-use ottla_core::quorum::{MembershipChange, Status};
+use ottla_core::quorum::{MembershipChange, QuorumStatus};
 use ottla_types::{BrokerId, ErrorCode, Uuid};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -66,7 +66,7 @@ pub struct ForwardedRequest {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum CallResult {
     Control(Box<Reply>),
-    Status(Status),
+    Status(QuorumStatus),
     Done,
     /// The call was rejected, or its outcome is unknown.
     Failed(ErrorCode),

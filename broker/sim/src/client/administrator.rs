@@ -9,7 +9,7 @@ use super::{ClientContext, ClientTimer, Questions, Routes};
 use crate::message::{Answer, Metadata, Request};
 use crate::trace::Address;
 use ottla_core::controller::{
-    self, AlterConfig, AlterOp, AskPermit, CreateTopic, ElectionType, GrowTopic, TopicRef,
+    self, AcquirePermit, AlterConfig, AlterOp, CreatePartitionsTopic, CreateTopic, ElectionType, TopicRef,
 };
 use ottla_core::metadata::{ConfigResource, MIN_INSYNC_REPLICAS};
 use ottla_core::placement::{self, Broker};
@@ -207,7 +207,7 @@ impl Administrator {
         }
         let count = i32::try_from(topic.partitions.len() + 1).unwrap_or(1);
         cx.trace("grows topic t to {} partitions", &[i64::from(count)]);
-        let topics = vec![GrowTopic { name: topic.name.to_string(), count, assignments: None }];
+        let topics = vec![CreatePartitionsTopic { name: topic.name.to_string(), count, assignments: None }];
         self.ask(cx, controller::Request::CreatePartitions { topics, validate_only: false });
     }
 
@@ -231,7 +231,7 @@ impl Administrator {
         self.reassign(cx, vec![(partition, (!cancels).then_some(target))]);
     }
 
-    fn reassign(&mut self, cx: &mut ClientContext<'_>, moves: Vec<controller::Reassignment>) {
+    fn reassign(&mut self, cx: &mut ClientContext<'_>, moves: Vec<controller::ReassignmentTarget>) {
         self.ask(
             cx,
             controller::Request::Reassign {
@@ -285,7 +285,7 @@ impl Administrator {
         let what = cx.random.below(10);
         cx.trace("misbehaves towards {} in way {}", &[i64::from(broker.0), what as i64]);
         let request = match what {
-            0..6 => controller::Request::AskPermit(AskPermit {
+            0..6 => controller::Request::AskPermit(AcquirePermit {
                 broker,
                 broker_epoch: BrokerEpoch::NONE,
                 duration_ms: cx.random.within(500..15_000) as i64,
@@ -308,7 +308,7 @@ fn holds(metadata: &Metadata, broker: BrokerId) -> bool {
 }
 
 /// The moves that empty `broker`; none for what moves already.
-fn moves_off(metadata: &Metadata, broker: BrokerId) -> Vec<controller::Reassignment> {
+fn moves_off(metadata: &Metadata, broker: BrokerId) -> Vec<controller::ReassignmentTarget> {
     let still = metadata.topics.iter().flat_map(|topic| {
         topic.with_ids().filter(|(_, partition)| !partition.is_moving).map(|(id, partition)| {
             (TopicPartition::new(&*topic.name, id.partition), partition.replicas.clone())

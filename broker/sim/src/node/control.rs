@@ -5,7 +5,7 @@ use crate::message::{Answer, Body, Request};
 use crate::observation::Observation;
 use crate::trace::Address;
 use ottla_core::controller::{
-    self, AskPermit, BrokerHeartbeat, IsrChange, Outcome, PermitAnswer, RegisterBroker, Reply,
+    self, AcquirePermit, BrokerHeartbeat, ControllerResult, IsrChange, PermitReply, RegisterBroker, Reply,
 };
 use ottla_core::controller::{ReplicaLogInfo, membership};
 use ottla_core::metadata::{self, ImageDelta, feature};
@@ -38,7 +38,7 @@ impl Process {
         self.run_quorum(cx);
     }
 
-    fn propose(&mut self, cx: &mut Context<'_>, outcome: Outcome, to: Option<(Address, u64)>) {
+    fn propose(&mut self, cx: &mut Context<'_>, outcome: ControllerResult, to: Option<(Address, u64)>) {
         let mut index = self.quorum.status().last_index;
         if !outcome.records.is_empty() {
             match self.quorum.propose(metadata::encode(&outcome.records)) {
@@ -242,7 +242,7 @@ impl Process {
     }
 
     fn ask_permit(&mut self, cx: &mut Context<'_>, controller: BrokerId) {
-        let request = controller::Request::AskPermit(AskPermit {
+        let request = controller::Request::AskPermit(AcquirePermit {
             broker: self.id,
             broker_epoch: self.epoch,
             duration_ms: 60_000,
@@ -258,12 +258,12 @@ impl Process {
     pub(super) fn handle_permit_answer(&mut self, cx: &mut Context<'_>, answer: Option<Answer>) {
         let Some(Answer::Control(reply)) = answer else { return };
         match *reply {
-            Reply::Permit(PermitAnswer::Granted { epoch, .. } | PermitAnswer::Held { epoch }) => {
+            Reply::Permit(PermitReply::Granted { epoch, .. } | PermitReply::Held { epoch }) => {
                 cx.trace("has permit {} to stop", &[epoch]);
                 self.permit_epoch = Some(epoch);
             }
-            Reply::Permit(PermitAnswer::NotNeeded) => self.permit_epoch = Some(0),
-            Reply::Permit(PermitAnswer::Refused(reasons)) => {
+            Reply::Permit(PermitReply::NotNeeded) => self.permit_epoch = Some(0),
+            Reply::Permit(PermitReply::Refused(reasons)) => {
                 cx.trace("may not stop: {} reasons", &[reasons.total as i64]);
             }
             _ => {}

@@ -4,11 +4,13 @@ use super::replicas::follower_log;
 use super::{Context, Process, Purpose, Replica, Role};
 use crate::message::{Answer, FetchedPartition, Request};
 use ottla_core::fetch_session::{PartitionKey, TopicRef};
-use ottla_core::replication::{EpochEnd, Fetched, Fetcher, FetcherConfig, FollowerEffect, truncation_offset};
+use ottla_core::replication::{
+    EpochEnd, FetchResult, Fetcher, FetcherConfig, FollowerEffect, truncation_offset,
+};
 use ottla_types::{BrokerId, ErrorCode, LeaderEpoch, TopicIdPartition};
 
 /// Records that came, for the partition whose turn it is.
-pub(super) type Came<'a> = (&'a Fetched, &'a FetchedPartition);
+pub(super) type Came<'a> = (&'a FetchResult, &'a FetchedPartition);
 
 /// A fetcher.
 #[derive(Debug)]
@@ -73,7 +75,7 @@ impl Process {
     ) {
         let TopicRef::Id(topic_id) = key.topic else { return };
         let id = TopicIdPartition { topic_id, partition: key.partition };
-        let fetched = Fetched {
+        let fetched = FetchResult {
             error: came.error,
             high_watermark: came.high_watermark,
             log_start_offset: came.log_start_offset,
@@ -123,7 +125,7 @@ impl Process {
             }
             FollowerEffect::TruncateTo(offset) => self.truncate(cx, leader, id, offset, false),
             FollowerEffect::StartAt(offset) => self.truncate(cx, leader, id, offset, true),
-            FollowerEffect::AskOffsets => {
+            FollowerEffect::ListOffsets => {
                 let Some(run) = self.fetchers.get(&leader) else { return };
                 let Some(leader_epoch) = run.fetcher.follower(&id).map(|known| known.leader_epoch()) else {
                     return;

@@ -5,7 +5,7 @@ use crate::message::Body;
 use crate::observation::Observation;
 use crate::trace::Address;
 use bytes::Bytes;
-use ottla_core::controller::{Controller, Rules};
+use ottla_core::controller::{Controller, ControllerConfig};
 use ottla_core::metadata::{self, Image, ImageDelta};
 use ottla_core::planted::{self, Bug};
 use ottla_core::quorum::{Committed, Effect, Payload, Persist, Snapshot};
@@ -185,13 +185,13 @@ impl Process {
     }
 
     fn take_control(&mut self, cx: &mut Context<'_>) {
-        if self.controller.is_some() || !self.quorum.is_in_control() {
+        if self.controller.is_some() || !self.quorum.can_activate_controller() {
             return;
         }
-        let rules = Rules {
+        let rules = ControllerConfig {
             session_timeout_ms: 3_000,
             unclean_recovery_timeout_ms: 4_000,
-            ..Rules::new(cx.random.next_u64())
+            ..ControllerConfig::new(cx.random.next_u64())
         };
         self.controller = Some(Controller::new(self.image.clone(), cx.now_ms, rules));
         cx.trace("is in control in term {}", &[self.term as i64]);

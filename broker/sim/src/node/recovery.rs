@@ -4,7 +4,7 @@ use super::replicas::DATA_DIR;
 use super::{Context, Durable};
 use ottla_core::metadata::record::{Cluster, FeatureLevel};
 use ottla_core::metadata::{Image, MetadataRecord, NodeId, feature};
-use ottla_core::quorum::{Config, Quorum, Recovered, StoredEntry, StoredSnapshot};
+use ottla_core::quorum::{Quorum, QuorumConfig, Recovered, StoredEntry, StoredSnapshot};
 use ottla_storage::{Disk, LogDir, MetadataLog};
 use ottla_types::BrokerId;
 use std::sync::Arc;
@@ -45,7 +45,7 @@ pub(super) fn recover(
     }
     // Small thresholds make snapshots, and nodes that need one, common within a run.
     let snapshot_after_bytes = [1 << 10, 10 << 10, 4 << 20][cx.random.below(3) as usize];
-    let config = Config { snapshot_after_bytes, ..Config::new(node, cx.random.next_u64()) };
+    let config = QuorumConfig { snapshot_after_bytes, ..QuorumConfig::new(node, cx.random.next_u64()) };
     let quorum =
         Quorum::start(config, recovered).map_err(|error| format!("the quorum does not start: {error}"))?;
     Ok((image, quorum, log, log_dir))

@@ -8,8 +8,8 @@ use ottla_core::controller::{self, AlteredPartitions, Reply};
 use ottla_core::metadata::{Image, ImageDelta, PartitionImage};
 use ottla_core::planted::{self, Bug};
 use ottla_core::replication::{
-    Altered, BrokerStatus, Config, Effect, Follow, FollowerLog, Leader, LogPosition, PartitionChange,
-    PartitionState,
+    Altered, BrokerLiveness, Effect, FollowerLog, InitialFetchState, Leader, LeaderConfig, LogPosition,
+    PartitionState, UpdateResult,
 };
 use ottla_storage::{Log, OpenError, Recovery};
 use ottla_types::{BrokerId, ErrorCode, LeaderEpoch, Offset, TopicIdPartition, TopicPartition};
@@ -22,10 +22,10 @@ const LAG_MS: u64 = 3_000;
 /// Where the logs are.
 pub const DATA_DIR: &str = "/data";
 
-fn brokers_of(image: &Image) -> impl Fn(BrokerId) -> Option<BrokerStatus> + use<> {
+fn brokers_of(image: &Image) -> impl Fn(BrokerId) -> Option<BrokerLiveness> + use<> {
     let image = image.clone();
     move |broker| {
-        image.broker(broker).map(|broker| BrokerStatus {
+        image.broker(broker).map(|broker| BrokerLiveness {
             epoch: broker.epoch,
             fenced: broker.fenced,
             shutting_down: broker.in_controlled_shutdown,
@@ -45,8 +45,8 @@ fn state_of(partition: &PartitionImage) -> PartitionState {
     }
 }
 
-pub(super) fn config_of(settings: &TopicSettings) -> Config {
-    Config {
+pub(super) fn config_of(settings: &TopicSettings) -> LeaderConfig {
+    LeaderConfig {
         min_insync_replicas: settings.min_insync_replicas,
         replica_lag_time_max_ms: LAG_MS,
         count_flushed_only: settings.flush,
@@ -144,14 +144,14 @@ impl Process {
             let change =
                 leader.handle_metadata_change(cx.now_ms, config_of(&replica.settings), &state, &brokers);
             match change {
-                PartitionChange::NotLeader => {
+                UpdateResult::NotLeader => {
                     let epoch = leader.leader_epoch();
                     let high_watermark = leader.high_watermark();
                     replica.role = Role::Follower { leader: BrokerId::NONE, epoch, high_watermark };
                     self.fail_waiting(cx, id, ErrorCode::NotLeaderOrFollower);
                     self.close_groups(cx, id);
                 }
-                PartitionChange::Stale | PartitionChange::Applied => {
+                UpdateResult::Stale | UpdateResult::Applied => {
                     if leader.leader_epoch() > before {
                         self.epoch_begins(cx, id);
                     }
@@ -275,7 +275,7 @@ impl Process {
             return;
         }
         (*leader, *epoch) = (to, to_epoch);
-        let follow = Follow {
+        let follow = InitialFetchState {
             leader_epoch: to_epoch,
             log: follower_log(&replica.log),
             high_watermark: *high_watermark,
@@ -300,7 +300,7 @@ impl Process {
         for effect in leader.drain_effects() {
             match effect {
                 Effect::HighWatermarkAdvanced(offset) => committed = Some(offset),
-                Effect::LowWatermarkAdvanced(_) | Effect::TooFewInSync => {}
+                Effect::LowWatermarkAdvanced(_) | Effect::UnderMinIsr => {}
                 Effect::AlterPartition(request) => {
                     cx.trace(
                         "p{}: proposes an ISR of {} at partition epoch {}",
@@ -375,7 +375,7 @@ impl Process {
             let result = results.iter().find(|(partition, _)| *partition == id);
             let result = result.map_or(Err(otherwise), |(_, result)| result.clone());
             if let Some(Replica { role: Role::Leader(leader), .. }) = self.replicas.get_mut(&id) {
-                leader.handle_alter_partition_answer(cx.now_ms, proposal, result);
+                leader.handle_alter_partition_response(cx.now_ms, proposal, result);
                 self.run_leader_effects(cx, id);
             }
         }

@@ -4,7 +4,8 @@ use super::{Alteration, Answer, AskPermit, Brokers, Connect, Growth, NewTopic, P
 use futures::FutureExt;
 use ottla_client::{
     Admin, AlterOp, ApiError, BrokerStatus, Client, ClientError, ClientOptions, ConfigResource,
-    PartitionGrowth, Permit as Answered, ReasonKind, Reasons, Reassignment, ResourceKind, TopicDescription,
+    PartitionGrowth, PermitDecision as Answered, ReasonKind, Reasons, Reassignment, ResourceKind,
+    TopicDescription,
 };
 use ottla_operator_core::cluster::SingleReplica;
 use ottla_operator_core::config::Settings;
@@ -212,11 +213,11 @@ impl Brokers for Cluster {
     fn ask_permit(&self, ask: AskPermit) -> Answer<'_, Permit> {
         async move {
             let single_replica = match ask.single_replica {
-                SingleReplica::Allow => ottla_client::SingleReplica::Allow,
-                SingleReplica::Refuse => ottla_client::SingleReplica::Refuse,
-                SingleReplica::MoveAway => ottla_client::SingleReplica::MoveAway,
+                SingleReplica::Allow => ottla_client::SingleReplicaPolicy::Allow,
+                SingleReplica::Refuse => ottla_client::SingleReplicaPolicy::Refuse,
+                SingleReplica::MoveAway => ottla_client::SingleReplicaPolicy::MoveAway,
             };
-            let ask = ottla_client::AskPermit {
+            let ask = ottla_client::PermitRequest {
                 broker: ask.broker,
                 broker_epoch: Some(ask.broker_epoch),
                 duration_ms: PERMIT_MS,

@@ -130,11 +130,11 @@ fn shrink(sets: &[Vec<BrokerId>], leaving: &[BrokerId], brokers: usize) -> Vec<p
 pub(crate) fn fleet(view: &BrokersView, leaving: &[i32]) -> Vec<Broker> {
     let each = view.brokers.iter().map(|(&id, broker)| {
         let availability = if broker.is_cordoned || leaving.contains(&id) {
-            Availability::Closed
+            Availability::Cordoned
         } else if broker.is_active {
             Availability::Active
         } else {
-            Availability::Away
+            Availability::Inactive
         };
         let on = |at: &&crate::observed::PartitionView| at.replicas.contains(&id);
         let replicas = view.partitions.iter().filter(on).count();

@@ -4,7 +4,9 @@ use crate::args::{ConnectArgs, OutputArgs};
 use crate::output::{self, Table};
 use anyhow::bail;
 use clap::{Args, Subcommand, ValueEnum};
-use ottla_client::{Admin, AskPermit, BrokerStatus, ClusterStatus, Permit, Reasons, SingleReplica};
+use ottla_client::{
+    Admin, BrokerStatus, ClusterStatus, PermitDecision, PermitRequest, Reasons, SingleReplicaPolicy,
+};
 use serde_json::json;
 use std::time::{Duration, Instant};
 
@@ -21,12 +23,12 @@ pub(super) enum SingleReplicaArg {
     MoveAway,
 }
 
-impl From<SingleReplicaArg> for SingleReplica {
+impl From<SingleReplicaArg> for SingleReplicaPolicy {
     fn from(rule: SingleReplicaArg) -> Self {
         match rule {
-            SingleReplicaArg::Allow => SingleReplica::Allow,
-            SingleReplicaArg::Refuse => SingleReplica::Refuse,
-            SingleReplicaArg::MoveAway => SingleReplica::MoveAway,
+            SingleReplicaArg::Allow => SingleReplicaPolicy::Allow,
+            SingleReplicaArg::Refuse => SingleReplicaPolicy::Refuse,
+            SingleReplicaArg::MoveAway => SingleReplicaPolicy::MoveAway,
         }
     }
 }
@@ -164,7 +166,7 @@ fn footnotes(status: &ClusterStatus) -> anyhow::Result<()> {
 
 pub(super) async fn can_restart(args: CanRestartArgs) -> anyhow::Result<()> {
     let admin = args.connect.admin_with_quorum().await?;
-    let ask = AskPermit {
+    let ask = PermitRequest {
         broker: args.broker,
         broker_epoch: None,
         duration_ms: 1,
@@ -202,7 +204,7 @@ pub(super) async fn permit(command: PermitCommand) -> anyhow::Result<()> {
             output,
             connect,
         } => {
-            let ask = AskPermit {
+            let ask = PermitRequest {
                 broker,
                 broker_epoch: epoch,
                 duration_ms: seconds * 1000,
@@ -221,12 +223,12 @@ pub(super) async fn permit(command: PermitCommand) -> anyhow::Result<()> {
     }
 }
 
-async fn ask_until(admin: &Admin, ask: AskPermit, wait: Duration) -> anyhow::Result<Permit> {
+async fn ask_until(admin: &Admin, ask: PermitRequest, wait: Duration) -> anyhow::Result<PermitDecision> {
     let deadline = Instant::now() + wait;
     let mut told = false;
     loop {
         let permit = admin.ask_permit(ask.clone()).await?;
-        let Permit::Refused(reasons) = &permit else { return Ok(permit) };
+        let PermitDecision::Refused(reasons) = &permit else { return Ok(permit) };
         if Instant::now() >= deadline {
             return Ok(permit);
         }
@@ -239,9 +241,9 @@ async fn ask_until(admin: &Admin, ask: AskPermit, wait: Duration) -> anyhow::Res
 }
 
 /// Prints the controller's decision and returns the number of reasons for a refusal.
-fn show(broker: i32, permit: &Permit, output: &OutputArgs) -> anyhow::Result<usize> {
+fn show(broker: i32, permit: &PermitDecision, output: &OutputArgs) -> anyhow::Result<usize> {
     let refused = match permit {
-        Permit::Refused(reasons) => reasons.total,
+        PermitDecision::Refused(reasons) => reasons.total,
         _ => 0,
     };
     if output.is_json() {
@@ -249,21 +251,21 @@ fn show(broker: i32, permit: &Permit, output: &OutputArgs) -> anyhow::Result<usi
         return Ok(refused);
     }
     match permit {
-        Permit::Granted { epoch: 0, .. } => output::line(&format!("broker {broker} may restart"))?,
-        Permit::Granted { epoch, expires_in_ms, overridden } => {
+        PermitDecision::Granted { epoch: 0, .. } => output::line(&format!("broker {broker} may restart"))?,
+        PermitDecision::Granted { epoch, expires_in_ms, overridden } => {
             if overridden.total > 0 {
                 eprintln!("FORCED over {}:", output::count(overridden.total, "reason"));
                 reasons(overridden)?;
             }
             output::line(&format!("broker {broker} has permit {epoch} for {} s", expires_in_ms / 1000))?;
         }
-        Permit::Held { epoch, expires_in_ms } => {
+        PermitDecision::Held { epoch, expires_in_ms } => {
             output::line(&format!("broker {broker} holds permit {epoch} for {} s", expires_in_ms / 1000))?;
         }
-        Permit::NotNeeded {} => {
+        PermitDecision::NotNeeded {} => {
             output::line(&format!("broker {broker} holds nothing and does not vote: it needs no permit"))?;
         }
-        Permit::Refused(why) => reasons(why)?,
+        PermitDecision::Refused(why) => reasons(why)?,
     }
     Ok(refused)
 }

@@ -52,8 +52,8 @@ impl Observed {
         let status = admin.cluster_status().await?;
         let brokers = status.brokers.into_iter().map(|broker| Broker {
             availability: match (broker.cordoned, broker.fenced || broker.stopping) {
-                (true, _) => Availability::Closed,
-                (false, true) => Availability::Away,
+                (true, _) => Availability::Cordoned,
+                (false, true) => Availability::Inactive,
                 (false, false) => Availability::Active,
             },
             ..Broker::new(BrokerId(broker.id), broker.rack)

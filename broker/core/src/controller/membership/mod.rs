@@ -11,7 +11,7 @@
 
 use crate::metadata::record::Preference;
 use crate::metadata::{BrokerImage, Image, Membership, NodeId};
-use crate::quorum::{Member, MembershipChange, Status};
+use crate::quorum::{Member, MembershipChange, QuorumStatus};
 use ottla_types::limits;
 use std::collections::BTreeSet;
 
@@ -20,7 +20,7 @@ const CAUGHT_UP_ENTRIES: u64 = 100;
 
 /// The next change of the quorum's membership, if one is due. `status` is the leader's.
 #[must_use]
-pub fn plan(image: &Image, membership: &Membership, status: &Status) -> Option<MembershipChange> {
+pub fn plan(image: &Image, membership: &Membership, status: &QuorumStatus) -> Option<MembershipChange> {
     let leader = status.leader?;
     let nodes = Nodes::of(image);
     let voters = &membership.voters;
@@ -103,7 +103,7 @@ impl Nodes {
     }
 
     /// The learner that should vote next: one that is wanted before the others.
-    fn candidate(&self, membership: &Membership, status: &Status) -> Option<NodeId> {
+    fn candidate(&self, membership: &Membership, status: &QuorumStatus) -> Option<NodeId> {
         let learners = membership.learners.iter().copied();
         let mut fit = learners.filter(|node| self.active.contains(node) && has_caught_up(*node, status));
         let first = fit.clone().find(|node| self.wanted.contains(node));
@@ -118,7 +118,7 @@ impl Nodes {
 
 /// To whom the leader should hand over because it should not vote; `None` if it should go on.
 #[must_use]
-pub fn successor(image: &Image, status: &Status) -> Option<NodeId> {
+pub fn successor(image: &Image, status: &QuorumStatus) -> Option<NodeId> {
     let nodes = Nodes::of(image);
     let leader = status.leader.filter(|leader| nodes.is_off(*leader))?;
     let others = status.members.iter().filter(|member| member.is_voter && member.node != leader);
@@ -136,18 +136,18 @@ const fn voters_for(brokers: usize) -> usize {
 }
 
 /// Of the voters without `gone`, more than half were heard of lately.
-fn keeps_majority(membership: &Membership, gone: NodeId, status: &Status) -> bool {
+fn keeps_majority(membership: &Membership, gone: NodeId, status: &QuorumStatus) -> bool {
     let is_heard =
         |node: &NodeId| status.members.iter().any(|member| member.node == *node && member.is_recently_active);
     let left = membership.voters.iter().filter(|node| **node != gone);
     2 * left.clone().filter(|node| is_heard(node)).count() > left.count()
 }
 
-fn has_caught_up(node: NodeId, status: &Status) -> bool {
+fn has_caught_up(node: NodeId, status: &QuorumStatus) -> bool {
     status.members.iter().any(|member| member.node == node && is_caught_up(member, status))
 }
 
-fn is_caught_up(member: &Member, status: &Status) -> bool {
+fn is_caught_up(member: &Member, status: &QuorumStatus) -> bool {
     member.is_recently_active && member.matched + CAUGHT_UP_ENTRIES >= status.committed
 }
 

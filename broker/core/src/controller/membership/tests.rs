@@ -76,7 +76,7 @@ impl Model {
         self.image.replay(&record.into()).unwrap();
     }
 
-    fn status(&self) -> Status {
+    fn status(&self) -> QuorumStatus {
         let first = *self.membership.voters.first().unwrap();
         let fenced = |node: NodeId| self.image.broker(node.broker()).is_none_or(|broker| broker.fenced);
         let members = self.membership.nodes().map(|node| Member {
@@ -85,7 +85,7 @@ impl Model {
             matched: if self.behind.contains(&node) { 0 } else { 1000 },
             is_recently_active: !fenced(node),
         });
-        Status {
+        QuorumStatus {
             leader: Some(
                 self.leader.filter(|leader| self.membership.voters.contains(leader)).unwrap_or(first),
             ),

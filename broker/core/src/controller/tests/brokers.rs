@@ -12,7 +12,7 @@ fn a_broker_begins_fenced_and_is_unfenced_when_it_has_caught_up() {
     request.metadata_offset = 2;
     let outcome = controller.handle(6, Request::BrokerHeartbeat(request.clone()));
     let reply = HeartbeatReply { is_caught_up: false, is_fenced: true, should_shutdown: false };
-    assert_eq!(outcome, Outcome::reply(Reply::BrokerHeartbeat(Ok(reply))));
+    assert_eq!(outcome, ControllerResult::reply(Reply::BrokerHeartbeat(Ok(reply))));
     request.metadata_offset = 3;
     let outcome = controller.handle(7, Request::BrokerHeartbeat(request));
     let change =
@@ -189,7 +189,7 @@ fn a_controlled_shutdown_moves_leaders_then_waits_until_everybody_knows() {
     assert_eq!(state(&controller, key), (2, vec![2], vec![]));
     controller.appended(2_000_000);
     let outcome = controller.handle(11, Request::BrokerHeartbeat(request.clone()));
-    assert_eq!(outcome, Outcome::reply(Reply::BrokerHeartbeat(Ok(waits))));
+    assert_eq!(outcome, ControllerResult::reply(Reply::BrokerHeartbeat(Ok(waits))));
     let mut other = heartbeat(&controller, 2);
     other.metadata_offset = 2_000_000;
     controller.handle(12, Request::BrokerHeartbeat(other));
@@ -270,7 +270,7 @@ fn a_broker_in_use_is_not_unregistered_by_those_who_ask_first() {
 fn sessions_say_what_is_not_in_the_log() {
     let mut controller = cluster(2);
     create(&mut controller, "t", &[&[1, 2]], &[]);
-    let ask = AskPermit {
+    let ask = AcquirePermit {
         broker: BrokerId(1),
         broker_epoch: BrokerEpoch::NONE,
         duration_ms: 1_000,

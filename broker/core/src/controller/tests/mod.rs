@@ -29,7 +29,7 @@ fn cluster(brokers: i32) -> Controller {
     let level = record::FeatureLevel { name: feature::METADATA_VERSION.into(), level: 1 };
     image.replay(&level.into()).unwrap();
     image.set_offset(2);
-    let mut controller = Controller::new(image, 0, Rules::new(7));
+    let mut controller = Controller::new(image, 0, ControllerConfig::new(7));
     for id in 1..=brokers {
         start(&mut controller, 0, id);
     }

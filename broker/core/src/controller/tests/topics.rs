@@ -105,7 +105,7 @@ fn validating_only_changes_nothing() {
     let request = Request::CreateTopics { topics: vec![sized("t", 3, 1)], validate_only: true };
     let outcome = controller.handle(0, request);
     let created = CreatedTopic { topic_id: ottla_types::TopicId::ZERO, partitions: 3, replication_factor: 1 };
-    assert_eq!(outcome, Outcome::reply(Reply::CreateTopics(vec![("t".into(), Ok(created))])));
+    assert_eq!(outcome, ControllerResult::reply(Reply::CreateTopics(vec![("t".into(), Ok(created))])));
     assert!(controller.image().topic_by_name("t").is_none());
 }
 

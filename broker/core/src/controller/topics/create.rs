@@ -2,7 +2,7 @@
 
 use super::super::draft::Draft;
 use super::super::validate_configs;
-use super::super::{Controller, Outcome, Reply};
+use super::super::{Controller, ControllerResult, Reply};
 use super::{ApiError, CreateTopic, CreatedTopic, names, place};
 use crate::metadata::record::{Config, Partition, Topic, topic_id_bytes};
 use crate::metadata::{ConfigResourceKind, Image};
@@ -15,7 +15,7 @@ impl Controller {
         now_ms: u64,
         topics: Vec<CreateTopic>,
         validate_only: bool,
-    ) -> Outcome {
+    ) -> ControllerResult {
         let (topics, repeated) = names::once_each(topics, |topic| &topic.name);
         let mut left = limits::PARTITIONS_CREATED_PER_REQUEST;
         let mut draft = self.draft();
@@ -33,7 +33,7 @@ impl Controller {
             for created in results.iter_mut().filter_map(|(_, result)| result.as_mut().ok()) {
                 created.topic_id = TopicId::ZERO;
             }
-            return Outcome::reply(Reply::CreateTopics(results));
+            return ControllerResult::reply(Reply::CreateTopics(results));
         }
         self.finish(draft, Reply::CreateTopics(results))
     }

@@ -1,7 +1,7 @@
 //! CreatePartitions.
 
 use super::super::draft::Draft;
-use super::super::{Controller, Outcome, Reply};
+use super::super::{Controller, ControllerResult, Reply};
 use super::internal::check_not_internal;
 use super::{ApiError, Assignment, names, place};
 use crate::metadata::TopicImage;
@@ -10,7 +10,7 @@ use ottla_types::{BrokerId, ErrorCode, limits};
 
 /// More partitions for a topic.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub struct GrowTopic {
+pub struct CreatePartitionsTopic {
     /// Its name.
     pub name: String,
     /// How many it is to have in all.
@@ -22,9 +22,9 @@ pub struct GrowTopic {
 impl Controller {
     pub(in super::super) fn create_partitions(
         &mut self,
-        topics: Vec<GrowTopic>,
+        topics: Vec<CreatePartitionsTopic>,
         validate_only: bool,
-    ) -> Outcome {
+    ) -> ControllerResult {
         let (topics, repeated) = names::once_each(topics, |topic| &topic.name);
         let mut left = limits::PARTITIONS_CREATED_PER_REQUEST;
         let mut draft = self.draft();
@@ -38,7 +38,7 @@ impl Controller {
             results.push((topic.name, result));
         }
         if validate_only {
-            return Outcome::reply(Reply::CreatePartitions(results));
+            return ControllerResult::reply(Reply::CreatePartitions(results));
         }
         self.finish(draft, Reply::CreatePartitions(results))
     }
@@ -46,7 +46,7 @@ impl Controller {
     fn grow_topic(
         &mut self,
         draft: &mut Draft,
-        wanted: &GrowTopic,
+        wanted: &CreatePartitionsTopic,
         left: &mut usize,
     ) -> Result<(), ApiError> {
         let topic = draft.image.topic_by_name(&wanted.name).cloned();
@@ -84,7 +84,7 @@ impl Controller {
 }
 
 /// How many partitions are wanted on top.
-fn additional(topic: &TopicImage, wanted: &GrowTopic) -> Result<usize, ApiError> {
+fn additional(topic: &TopicImage, wanted: &CreatePartitionsTopic) -> Result<usize, ApiError> {
     let current = topic.partitions.len();
     let invalid = |message| Err(ApiError::new(ErrorCode::InvalidPartitions, message));
     let count = usize::try_from(wanted.count).unwrap_or(0);

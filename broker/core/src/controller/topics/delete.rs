@@ -1,6 +1,6 @@
 //! DeleteTopics, by name or by id.
 
-use super::super::{Controller, Outcome, Reply};
+use super::super::{Controller, ControllerResult, Reply};
 use super::internal::check_not_internal;
 use super::{ApiError, TopicRef};
 use crate::metadata::Image;
@@ -9,7 +9,7 @@ use ottla_types::{ErrorCode, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 
 impl Controller {
-    pub(in super::super) fn delete_topics(&mut self, topics: Vec<TopicRef>) -> Outcome {
+    pub(in super::super) fn delete_topics(&mut self, topics: Vec<TopicRef>) -> ControllerResult {
         // A topic that is named twice, be it once by name and once by id, is not deleted at all.
         let mut times: BTreeMap<TopicId, usize> = BTreeMap::new();
         for id in topics.iter().filter_map(|topic| find(&self.image, topic).ok()) {

@@ -10,7 +10,7 @@ mod place;
 pub(super) use names::check as check_name;
 pub use names::is_valid as is_valid_topic_name;
 
-pub use create_partitions::GrowTopic;
+pub use create_partitions::CreatePartitionsTopic;
 pub(super) use place::{brokers, check_assignment, new_directory};
 
 use super::error::ApiError;
@@ -65,7 +65,7 @@ pub struct CreatedTopic {
 }
 
 /// What became of a topic that was to be deleted: its id and name.
-pub type Deleted = (TopicRef, Result<(TopicId, String), ApiError>);
+pub type DeleteTopicResult = (TopicRef, Result<(TopicId, String), ApiError>);
 
 /// A topic by name or by id.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]

@@ -25,9 +25,9 @@ pub fn brokers(image: &Image, topic: Option<&TopicImage>) -> Vec<placement::Brok
             id: broker.id,
             rack: broker.rack.clone(),
             availability: match (broker.cordoned, broker.is_active()) {
-                (true, _) => Availability::Closed,
+                (true, _) => Availability::Cordoned,
                 (false, true) => Availability::Active,
-                (false, false) => Availability::Away,
+                (false, false) => Availability::Inactive,
             },
             replicas: u32::try_from(image.replica_count(broker.id)).unwrap_or(u32::MAX),
             // Over all topics the preferred leaders follow the replicas: nobody counts them again each time.

@@ -94,7 +94,7 @@ impl Network {
     pub fn start(&mut self, id: NodeId) {
         let seed = self.seed;
         let peer = self.peers.get_mut(&id).unwrap();
-        let quorum = Quorum::start(Config::new(id, seed), peer.disk.0.clone()).unwrap();
+        let quorum = Quorum::start(QuorumConfig::new(id, seed), peer.disk.0.clone()).unwrap();
         peer.quorum = Some(quorum);
         peer.applied.clear();
         let image = peer.disk.0.image().unwrap();

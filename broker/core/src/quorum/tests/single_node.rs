@@ -25,7 +25,7 @@ fn run(quorum: &mut Quorum, disk: &mut Disk) -> Vec<Committed> {
 
 fn found() -> (Quorum, Disk) {
     let disk = Disk(Recovered::founding(node(0), Bytes::from_static(b"image")));
-    (Quorum::start(Config::new(node(0), 1), disk.0.clone()).unwrap(), disk)
+    (Quorum::start(QuorumConfig::new(node(0), 1), disk.0.clone()).unwrap(), disk)
 }
 
 #[test]
@@ -33,7 +33,7 @@ fn the_only_voter_leads_at_once_without_a_tick() {
     let (mut quorum, mut disk) = found();
     let applied = run(&mut quorum, &mut disk);
     assert_eq!(applied, [Committed { index: 2, term: 2, payload: Payload::Empty }]);
-    assert!(quorum.is_in_control() && quorum.can_propose() && !quorum.needs_ticks());
+    assert!(quorum.can_activate_controller() && quorum.can_propose() && !quorum.needs_ticks());
     assert_eq!(quorum.membership(), Membership { voters: [node(0)].into(), ..Membership::default() });
 }
 
@@ -56,9 +56,9 @@ fn a_controller_begins_only_when_nothing_is_under_way() {
     let (mut quorum, mut disk) = found();
     run(&mut quorum, &mut disk);
     quorum.propose(Bytes::from_static(b"a")).unwrap();
-    assert!(quorum.can_propose() && !quorum.is_in_control());
+    assert!(quorum.can_propose() && !quorum.can_activate_controller());
     run(&mut quorum, &mut disk);
-    assert!(quorum.is_in_control());
+    assert!(quorum.can_activate_controller());
 }
 
 #[test]
@@ -68,7 +68,7 @@ fn what_was_committed_comes_out_again_after_a_restart() {
     quorum.propose(Bytes::from_static(b"a")).unwrap();
     quorum.propose(Bytes::from_static(b"b")).unwrap();
     let first = run(&mut quorum, &mut disk);
-    let mut again = Quorum::start(Config::new(node(0), 1), disk.0.clone()).unwrap();
+    let mut again = Quorum::start(QuorumConfig::new(node(0), 1), disk.0.clone()).unwrap();
     let replayed = run(&mut again, &mut disk);
     assert_eq!(replayed[1..3], first);
     assert!(again.leadership().am_leader && again.leadership().term == 3);
@@ -90,7 +90,7 @@ fn a_snapshot_bounds_the_log_in_memory_and_on_disk() {
     }
     assert_eq!(snapshots, 2);
     assert!(disk.0.entries.len() < 1300, "{}", disk.0.entries.len());
-    let mut again = Quorum::start(Config::new(node(0), 1), disk.0.clone()).unwrap();
+    let mut again = Quorum::start(QuorumConfig::new(node(0), 1), disk.0.clone()).unwrap();
     let (index, _, _) = disk.0.image().unwrap().unwrap();
     assert_eq!(run(&mut again, &mut disk)[0].index, index + 1);
 }
@@ -98,7 +98,7 @@ fn a_snapshot_bounds_the_log_in_memory_and_on_disk() {
 #[test]
 fn a_log_of_another_node_is_refused() {
     let recovered = Recovered::founding(node(1), Bytes::new());
-    let error = Quorum::start(Config::new(node(0), 1), recovered).unwrap_err();
+    let error = Quorum::start(QuorumConfig::new(node(0), 1), recovered).unwrap_err();
     assert_eq!(error, StartError::OtherNode { found: node(1), expected: node(0) });
 }
 
@@ -106,13 +106,13 @@ fn a_log_of_another_node_is_refused() {
 fn a_log_with_a_gap_is_refused() {
     let mut recovered = Recovered::founding(node(0), Bytes::new());
     recovered.entries.push(StoredEntry { index: 4, term: 2, bytes: Bytes::from_static(&[0]) });
-    let error = Quorum::start(Config::new(node(0), 1), recovered).unwrap_err();
+    let error = Quorum::start(QuorumConfig::new(node(0), 1), recovered).unwrap_err();
     assert_eq!(error, StartError::Gap { expected: 2, found: 4 });
 }
 
 #[test]
 fn a_node_without_a_log_waits_and_wants_nothing() {
-    let mut quorum = Quorum::start(Config::new(node(0), 1), Recovered::default()).unwrap();
+    let mut quorum = Quorum::start(QuorumConfig::new(node(0), 1), Recovered::default()).unwrap();
     for _ in 0..100 {
         quorum.tick();
     }

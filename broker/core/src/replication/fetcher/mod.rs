@@ -9,7 +9,7 @@
 #[cfg(test)]
 mod tests;
 
-use super::follower::{Fetched, Follow, Follower, FollowerEffect, FollowerLog, LeaderOffsets};
+use super::follower::{FetchResult, Follower, FollowerEffect, FollowerLog, InitialFetchState, LeaderOffsets};
 use crate::fetch_session::{ClientSession, SessionRequest};
 use ottla_types::{ErrorCode, LeaderEpoch, Offset, TopicIdPartition};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -63,7 +63,7 @@ impl Fetcher {
     }
 
     /// Follows `partition` from this leader. If it does so already in the same epoch, nothing changes.
-    pub fn follow(&mut self, partition: TopicIdPartition, follow: Follow) {
+    pub fn follow(&mut self, partition: TopicIdPartition, follow: InitialFetchState) {
         let known = self.followers.get(&partition);
         if known.is_some_and(|known| known.leader_epoch() >= follow.leader_epoch && !known.is_stopped()) {
             return;
@@ -157,7 +157,7 @@ impl Fetcher {
     }
 
     /// One partition of the response.
-    pub fn handle_partition(&mut self, now_ms: u64, partition: &TopicIdPartition, fetched: &Fetched) {
+    pub fn handle_partition(&mut self, now_ms: u64, partition: &TopicIdPartition, fetched: &FetchResult) {
         let config = self.config;
         self.with(partition, |follower, effects| {
             follower.handle_fetched(now_ms, fetched, |failures| backoff_ms(config, failures), effects);
@@ -168,7 +168,7 @@ impl Fetcher {
     pub fn handle_appended(
         &mut self,
         partition: &TopicIdPartition,
-        fetched: &Fetched,
+        fetched: &FetchResult,
         log_end_offset: Offset,
         latest_epoch: LeaderEpoch,
     ) {
@@ -195,7 +195,7 @@ impl Fetcher {
         self.with(partition, |follower, effects| follower.handle_flushed(flushed_offset, effects));
     }
 
-    /// Applies a change of `flush.messages`; see [`Follow::flush_first`].
+    /// Applies a change of `flush.messages`; see [`InitialFetchState::flush_first`].
     pub fn set_flush_first(&mut self, partition: &TopicIdPartition, flush_first: bool) {
         self.with(partition, |follower, effects| follower.set_flush_first(flush_first, effects));
     }

@@ -19,8 +19,8 @@ fn log(end: Offset) -> FollowerLog {
     }
 }
 
-fn follow(end: Offset) -> Follow {
-    Follow { leader_epoch: EPOCH, log: log(end), high_watermark: 0, flush_first: false }
+fn follow(end: Offset) -> InitialFetchState {
+    InitialFetchState { leader_epoch: EPOCH, log: log(end), high_watermark: 0, flush_first: false }
 }
 
 fn fetcher(partitions: i32) -> Fetcher {
@@ -39,8 +39,8 @@ fn dropped(request: &SessionRequest<TopicIdPartition>) -> Vec<i32> {
     request.forgotten.iter().map(|key| key.partition).collect()
 }
 
-fn fetched(records_bytes: usize) -> Fetched {
-    Fetched {
+fn fetched(records_bytes: usize) -> FetchResult {
+    FetchResult {
         error: ErrorCode::None,
         high_watermark: 30,
         log_start_offset: 0,
@@ -49,8 +49,8 @@ fn fetched(records_bytes: usize) -> Fetched {
     }
 }
 
-fn failed(error: ErrorCode) -> Fetched {
-    Fetched { error, high_watermark: -1, log_start_offset: -1, ..fetched(0) }
+fn failed(error: ErrorCode) -> FetchResult {
+    FetchResult { error, high_watermark: -1, log_start_offset: -1, ..fetched(0) }
 }
 
 fn effects(fetcher: &mut Fetcher) -> Vec<FollowerEffect> {
@@ -58,7 +58,7 @@ fn effects(fetcher: &mut Fetcher) -> Vec<FollowerEffect> {
 }
 
 /// One request and its answer for partition 0.
-fn exchange(fetcher: &mut Fetcher, now_ms: u64, answer: &Fetched) -> Vec<FollowerEffect> {
+fn exchange(fetcher: &mut Fetcher, now_ms: u64, answer: &FetchResult) -> Vec<FollowerEffect> {
     assert!(fetcher.request(now_ms).is_some());
     assert!(fetcher.handle_response(now_ms, ErrorCode::None, 5));
     fetcher.handle_partition(now_ms, &partition(0), answer);
@@ -95,7 +95,7 @@ fn after_an_append_only_the_partition_that_moved_is_named() {
 fn a_replica_that_must_flush_first_is_left_out_until_it_has() {
     let mut fetcher = fetcher(0);
     for index in 0..2 {
-        fetcher.follow(partition(index), Follow { flush_first: true, ..follow(10) });
+        fetcher.follow(partition(index), InitialFetchState { flush_first: true, ..follow(10) });
     }
     exchange(&mut fetcher, 0, &fetched(100));
     fetcher.handle_appended(&partition(0), &fetched(100), 25, EPOCH);
@@ -114,7 +114,7 @@ fn a_replica_that_must_flush_first_is_left_out_until_it_has() {
 fn an_unflushed_log_is_flushed_before_its_first_fetch() {
     let mut fetcher = fetcher(0);
     let unflushed = FollowerLog { flushed_offset: 4, ..log(10) };
-    fetcher.follow(partition(0), Follow { flush_first: true, log: unflushed, ..follow(10) });
+    fetcher.follow(partition(0), InitialFetchState { flush_first: true, log: unflushed, ..follow(10) });
     assert_eq!(effects(&mut fetcher), [FollowerEffect::Flush]);
     assert_eq!(fetcher.request(0), None);
     fetcher.handle_flushed(&partition(0), 10);
@@ -125,7 +125,7 @@ fn an_unflushed_log_is_flushed_before_its_first_fetch() {
 fn a_diverging_epoch_truncates_and_nothing_else_of_the_answer_counts() {
     let mut fetcher = fetcher(1);
     let leader_end = EpochEnd { epoch: LeaderEpoch(3), end_offset: 8 };
-    let answer = Fetched { diverging: Some(leader_end), ..fetched(0) };
+    let answer = FetchResult { diverging: Some(leader_end), ..fetched(0) };
     assert_eq!(exchange(&mut fetcher, 0, &answer), [FollowerEffect::Truncate { leader_end }]);
     assert_eq!(fetcher.request(0), None);
     fetcher.handle_log_reset(&partition(0), log(8));
@@ -137,7 +137,7 @@ fn a_diverging_epoch_truncates_and_nothing_else_of_the_answer_counts() {
 fn a_truncation_that_changes_nothing_is_not_repeated_at_once() {
     let mut fetcher = fetcher(1);
     let leader_end = EpochEnd { epoch: LeaderEpoch(2), end_offset: 10 };
-    let answer = Fetched { diverging: Some(leader_end), ..fetched(0) };
+    let answer = FetchResult { diverging: Some(leader_end), ..fetched(0) };
     assert_eq!(exchange(&mut fetcher, 0, &answer), [FollowerEffect::Truncate { leader_end }]);
     fetcher.handle_log_reset(&partition(0), log(10));
     assert_eq!(exchange(&mut fetcher, 0, &answer), []);
@@ -148,7 +148,7 @@ fn a_truncation_that_changes_nothing_is_not_repeated_at_once() {
 fn out_of_range_above_the_leader_truncates_to_its_end() {
     let mut fetcher = fetcher(1);
     let got = exchange(&mut fetcher, 0, &failed(ErrorCode::OffsetOutOfRange));
-    assert_eq!(got, [FollowerEffect::AskOffsets]);
+    assert_eq!(got, [FollowerEffect::ListOffsets]);
     let offsets = LeaderOffsets { log_start_offset: 0, log_end_offset: 7 };
     fetcher.handle_leader_offsets(1, &partition(0), Ok(offsets));
     assert_eq!(effects(&mut fetcher), [FollowerEffect::TruncateTo(7)]);
@@ -199,7 +199,7 @@ fn a_fenced_follower_waits_for_a_new_epoch() {
     exchange(&mut fetcher, 0, &failed(ErrorCode::FencedLeaderEpoch));
     assert_eq!(fetcher.poll_timeout(), None);
     assert_eq!(fetcher.request(100_000), None);
-    fetcher.follow(partition(0), Follow { leader_epoch: LeaderEpoch(5), ..follow(10) });
+    fetcher.follow(partition(0), InitialFetchState { leader_epoch: LeaderEpoch(5), ..follow(10) });
     assert_eq!(fetcher.request(100_000).unwrap().partitions[0].1.current_leader_epoch, LeaderEpoch(5));
 }
 
@@ -215,7 +215,7 @@ fn following_again_in_the_same_epoch_changes_nothing() {
 fn an_answer_to_an_earlier_epoch_or_offset_is_ignored() {
     let mut fetcher = fetcher(1);
     fetcher.request(0);
-    fetcher.follow(partition(0), Follow { leader_epoch: LeaderEpoch(5), ..follow(10) });
+    fetcher.follow(partition(0), InitialFetchState { leader_epoch: LeaderEpoch(5), ..follow(10) });
     fetcher.handle_response(1, ErrorCode::None, 5);
     fetcher.handle_partition(1, &partition(0), &fetched(100));
     assert_eq!(effects(&mut fetcher), []);
@@ -247,7 +247,7 @@ fn a_lost_session_is_made_anew_at_once() {
 #[test]
 fn a_failed_append_or_truncation_is_retried_however_often_it_fails() {
     let diverging = Some(EpochEnd { epoch: LeaderEpoch(3), end_offset: 8 });
-    for answer in [fetched(100), Fetched { diverging, ..fetched(0) }] {
+    for answer in [fetched(100), FetchResult { diverging, ..fetched(0) }] {
         let mut fetcher = fetcher(1);
         for now in (0..50).map(|round| round * BACKOFF_MS) {
             exchange(&mut fetcher, now, &answer);
@@ -261,7 +261,7 @@ fn with_unflushed_records(flush_first: bool) -> Fetcher {
     let mut fetcher = fetcher(0);
     fetcher.follow(
         partition(0),
-        Follow { flush_first, log: FollowerLog { flushed_offset: 4, ..log(10) }, ..follow(10) },
+        InitialFetchState { flush_first, log: FollowerLog { flushed_offset: 4, ..log(10) }, ..follow(10) },
     );
     fetcher
 }
@@ -290,7 +290,7 @@ fn a_change_of_flush_messages_applies_to_the_next_fetch() {
 #[test]
 fn effects_and_outcomes_of_an_earlier_epoch_do_not_reach_the_next_follower() {
     let mut fetcher = with_unflushed_records(true);
-    fetcher.follow(partition(0), Follow { leader_epoch: EPOCH.next(), ..follow(10) });
+    fetcher.follow(partition(0), InitialFetchState { leader_epoch: EPOCH.next(), ..follow(10) });
     assert_eq!(effects(&mut fetcher), []);
     assert!(fetcher.in_epoch(&partition(0), EPOCH).is_none());
     assert!(fetcher.in_epoch(&partition(0), EPOCH.next()).is_some());
@@ -304,7 +304,7 @@ fn throttled_partitions_that_are_behind_wait_while_over_quota() {
     assert_eq!(named(&fetcher.request(0).unwrap()), [(1, 10)]);
     fetcher.handle_response(0, ErrorCode::None, 5);
     fetcher.set_over_quota(false);
-    let caught_up = Fetched { high_watermark: 10, ..fetched(0) };
+    let caught_up = FetchResult { high_watermark: 10, ..fetched(0) };
     exchange(&mut fetcher, 0, &caught_up);
     fetcher.set_over_quota(true);
     assert_eq!(dropped(&fetcher.request(0).unwrap()), []);
@@ -313,7 +313,7 @@ fn throttled_partitions_that_are_behind_wait_while_over_quota() {
 #[test]
 fn the_log_start_follows_the_leaders_but_not_past_what_is_committed() {
     let mut fetcher = fetcher(1);
-    let answer = Fetched { high_watermark: 8, log_start_offset: 9, ..fetched(0) };
+    let answer = FetchResult { high_watermark: 8, log_start_offset: 9, ..fetched(0) };
     assert_eq!(
         exchange(&mut fetcher, 0, &answer),
         [FollowerEffect::HighWatermarkAdvanced(8), FollowerEffect::LogStartAdvanced(8)]

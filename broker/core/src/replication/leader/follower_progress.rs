@@ -1,6 +1,6 @@
 //! What a leader knows about one follower's log (Kafka's `Replica`).
 
-use super::super::partition_state::BrokerStatus;
+use super::super::partition_state::BrokerLiveness;
 use ottla_types::{BrokerEpoch, BrokerId, Offset};
 
 /// One follower as its leader sees it.
@@ -19,11 +19,11 @@ pub struct FollowerProgress {
     last_fetch_ms: Option<u64>,
     leader_end_at_last_fetch: Offset,
     /// Its registration in the metadata; `None` if it has none.
-    pub status: Option<BrokerStatus>,
+    pub status: Option<BrokerLiveness>,
 }
 
 impl FollowerProgress {
-    pub(super) fn new(broker: BrokerId, status: Option<BrokerStatus>) -> Self {
+    pub(super) fn new(broker: BrokerId, status: Option<BrokerLiveness>) -> Self {
         Self {
             broker,
             log_end_offset: None,
@@ -80,7 +80,7 @@ impl FollowerProgress {
 
     /// Takes over the broker's registration. A new incarnation may have lost what the old one had not flushed, so
     /// its position counts for nothing until it fetches.
-    pub(super) fn set_status(&mut self, status: Option<BrokerStatus>) {
+    pub(super) fn set_status(&mut self, status: Option<BrokerLiveness>) {
         let restarted = match (status, self.fetch_epoch) {
             (Some(status), Some(fetched)) => !fetched.is_none() && status.epoch > fetched,
             _ => false,

@@ -74,7 +74,7 @@ impl Pending {
 impl Leader {
     /// The controller answered proposal `proposal`, or nobody could be asked (then pass the reason, such as
     /// `NotController`, `RequestTimedOut`, `NetworkException`: it is asked again).
-    pub fn handle_alter_partition_answer(
+    pub fn handle_alter_partition_response(
         &mut self,
         now_ms: u64,
         proposal: u64,
@@ -145,7 +145,7 @@ impl Leader {
         self.advance_low_watermark();
         let too_few = self.is_under_min_isr();
         if too_few && !self.too_few_said {
-            self.effects.push(Effect::TooFewInSync);
+            self.effects.push(Effect::UnderMinIsr);
         }
         self.too_few_said = too_few;
     }

@@ -18,7 +18,7 @@ pub use acks::{Ack, AckState, AppendRefused};
 pub use follower_progress::FollowerProgress;
 pub use isr::{AlterPartition, Altered, IsrMember};
 
-use super::partition_state::{Brokers, InvalidEpoch, PartitionChange, PartitionState, check_leader_epoch};
+use super::partition_state::{Brokers, InvalidEpoch, PartitionState, UpdateResult, check_leader_epoch};
 use crate::planted::{self, Bug};
 use isr::Pending;
 use ottla_types::{BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Offset, PartitionEpoch};
@@ -32,15 +32,15 @@ pub enum Effect {
     LowWatermarkAdvanced(Offset),
     /// Fewer replicas are in sync than `min.insync.replicas`, and were enough before: what is not committed will not be
     /// soon. Answer the producers that wait for it with `NOT_ENOUGH_REPLICAS_AFTER_APPEND`.
-    TooFewInSync,
+    UnderMinIsr,
     /// Ask the controller to change the ISR, and bring the answer, whatever it is, to
-    /// [`Leader::handle_alter_partition_answer`].
+    /// [`Leader::handle_alter_partition_response`].
     AlterPartition(AlterPartition),
 }
 
 /// What settings say about this partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Config {
+pub struct LeaderConfig {
     /// `min.insync.replicas`.
     pub min_insync_replicas: usize,
     /// `replica.lag.time.max.ms`.
@@ -132,7 +132,7 @@ impl FetchRefused {
 pub struct Leader {
     local: BrokerId,
     local_epoch: BrokerEpoch,
-    config: Config,
+    config: LeaderConfig,
     leader_epoch: LeaderEpoch,
     partition_epoch: PartitionEpoch,
     /// The leader epoch at which this unbroken leadership began.
@@ -153,7 +153,7 @@ pub struct Leader {
     next_proposal: u64,
     /// No new proposal before this time: the controller refused the last one.
     propose_not_before_ms: u64,
-    /// Whether [`Effect::TooFewInSync`] was said of the ISR as it is.
+    /// Whether [`Effect::UnderMinIsr`] was said of the ISR as it is.
     too_few_said: bool,
     effects: Vec<Effect>,
 }
@@ -166,7 +166,7 @@ impl Leader {
     pub fn new(
         now_ms: u64,
         local: (BrokerId, BrokerEpoch),
-        config: Config,
+        config: LeaderConfig,
         state: &PartitionState,
         log: LogPosition,
         brokers: &impl Brokers,
@@ -208,15 +208,15 @@ impl Leader {
     pub fn handle_metadata_change(
         &mut self,
         now_ms: u64,
-        config: Config,
+        config: LeaderConfig,
         state: &PartitionState,
         brokers: &impl Brokers,
-    ) -> PartitionChange {
+    ) -> UpdateResult {
         self.config = config;
         self.handle_partition_change(now_ms, state, brokers)
     }
 
-    /// The metadata has a (possibly new) registration of the partition. After [`PartitionChange::NotLeader`] this
+    /// The metadata has a (possibly new) registration of the partition. After [`UpdateResult::NotLeader`] this
     /// machine must not be used any more; those who wait for acks get `NOT_LEADER_OR_FOLLOWER`.
     ///
     /// A change that leaves the leader epoch alone keeps everything known about the followers.
@@ -225,15 +225,15 @@ impl Leader {
         now_ms: u64,
         state: &PartitionState,
         brokers: &impl Brokers,
-    ) -> PartitionChange {
+    ) -> UpdateResult {
         if state.partition_epoch < self.partition_epoch || state.leader_epoch < self.leader_epoch {
-            return PartitionChange::Stale;
+            return UpdateResult::Stale;
         }
         if state.partition_epoch == self.partition_epoch && state.leader_epoch == self.leader_epoch {
             return self.complete_answer(now_ms, state, brokers);
         }
         if state.leader != self.local {
-            return PartitionChange::NotLeader;
+            return UpdateResult::NotLeader;
         }
         let new_epoch = state.leader_epoch > self.leader_epoch;
         self.pending = None;
@@ -247,7 +247,7 @@ impl Leader {
             }
         }
         self.isr_changed(now_ms);
-        PartitionChange::Applied
+        UpdateResult::Applied
     }
 
     /// The answer to AlterPartition came before the metadata that says the same: the ISR is known, but the change
@@ -257,13 +257,13 @@ impl Leader {
         now_ms: u64,
         state: &PartitionState,
         brokers: &impl Brokers,
-    ) -> PartitionChange {
+    ) -> UpdateResult {
         if state.replicas == self.replicas {
-            return PartitionChange::Stale;
+            return UpdateResult::Stale;
         }
         self.take_over(state, brokers);
         self.isr_changed(now_ms);
-        PartitionChange::Applied
+        UpdateResult::Applied
     }
 
     fn take_over(&mut self, state: &PartitionState, brokers: &impl Brokers) {
@@ -293,7 +293,7 @@ impl Leader {
     }
 
     /// Settings of the topic or broker changed.
-    pub fn handle_config_change(&mut self, now_ms: u64, config: Config) {
+    pub fn handle_config_change(&mut self, now_ms: u64, config: LeaderConfig) {
         self.config = config;
         self.isr_changed(now_ms);
     }

@@ -11,7 +11,7 @@ use kafka_protocol::messages::{
     describe_quorum_request,
 };
 use ottla_core::metadata::Image;
-use ottla_core::quorum::{Member, Status};
+use ottla_core::quorum::{Member, QuorumStatus};
 use ottla_protocol::StrBytes;
 use ottla_types::ErrorCode;
 
@@ -62,7 +62,7 @@ fn answer(partition: PartitionData) -> DescribeQuorumResponse {
     DescribeQuorumResponse::default().with_topics(vec![topic])
 }
 
-fn describe(context: &Context, image: &Image, status: &Status) -> PartitionData {
+fn describe(context: &Context, image: &Image, status: &QuorumStatus) -> PartitionData {
     let now = context.broker.clock.wall_ms();
     let replica = |member: &Member| {
         let end = i64::try_from(member.matched).unwrap_or(i64::MAX) + 1;

@@ -13,11 +13,11 @@ use super::publisher::{PendingReply, Publication, Publisher};
 use crate::process::clock::Clock;
 use bytes::Bytes;
 use ottla_core::controller::membership;
-use ottla_core::controller::{Controller, Reply, Request, Rules};
+use ottla_core::controller::{Controller, ControllerConfig, Reply, Request};
 use ottla_core::metadata::{self, Image, ImageDelta, NodeId};
 use ottla_core::quorum::{
-    Committed, Content, Effect, Leadership, MembershipChange, Payload, Persist, Quorum, Snapshot, Status,
-    StepError,
+    Committed, Content, Effect, Leadership, MembershipChange, Payload, Persist, Quorum, QuorumStatus,
+    Snapshot, StepError,
 };
 use ottla_storage::MetadataLog;
 use ottla_types::{BrokerId, ErrorCode};
@@ -33,7 +33,7 @@ pub enum Event {
         request: Request,
         reply: oneshot::Sender<Result<Reply, ErrorCode>>,
     },
-    Status(oneshot::Sender<Status>),
+    Status(oneshot::Sender<QuorumStatus>),
     /// A Raft message from another node.
     Message(Bytes),
     /// The connection to another broker broke.
@@ -66,7 +66,7 @@ pub struct Node {
     pub log: MetadataLog,
     /// The metadata as of the last applied entry.
     pub image: Image,
-    pub rules: Rules,
+    pub rules: ControllerConfig,
     pub clock: Clock,
     pub transport: Box<dyn Transport>,
     pub publisher: Publisher,
@@ -435,7 +435,7 @@ impl Running {
     }
 
     fn activate_controller(&mut self) {
-        if self.controller.is_some() || !self.node.quorum.is_in_control() {
+        if self.controller.is_some() || !self.node.quorum.can_activate_controller() {
             return;
         }
         let now = self.node.clock.now_ms();

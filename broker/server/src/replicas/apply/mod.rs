@@ -17,7 +17,9 @@ use crate::observability::metrics::Metrics;
 use crate::process::clock::Clock;
 use crate::replicas::topic_settings::TopicSettings;
 use ottla_core::metadata::{ConfigResourceKind, Image, ImageDelta, PartitionImage, TopicImage};
-use ottla_core::replication::{BrokerStatus, Follow, Leader, LogPosition, PartitionChange, PartitionState};
+use ottla_core::replication::{
+    BrokerLiveness, InitialFetchState, Leader, LogPosition, PartitionState, UpdateResult,
+};
 use ottla_protocol::fetch_response::Replicated;
 use ottla_storage::LogDirs;
 use ottla_types::{
@@ -201,12 +203,12 @@ impl ReplicaApplier {
         if let Role::Leader(leader) = &mut guard.role {
             let config = topic.settings.load().replication;
             match leader.handle_metadata_change(now_ms, config, &state, &brokers(image)) {
-                PartitionChange::Stale => return,
-                PartitionChange::Applied => {
+                UpdateResult::Stale => return,
+                UpdateResult::Applied => {
                     begin_epoch(&guard, &state, replica);
                     return replica.run_effects(&mut guard);
                 }
-                PartitionChange::NotLeader => {}
+                UpdateResult::NotLeader => {}
             }
         }
         if state.leader == self.me && guard.log.is_ok() {
@@ -235,7 +237,7 @@ impl ReplicaApplier {
         };
         let settings = topic.settings.load();
         let flush_first = settings.replication.count_flushed_only;
-        let follow = Follow { leader_epoch, log, high_watermark, flush_first };
+        let follow = InitialFetchState { leader_epoch, log, high_watermark, flush_first };
         self.fetchers
             .throttle(replica.id, settings.throttled_followers.contains(replica.id.partition, self.me));
         self.fetchers.follow(leader, replica.id, follow);
@@ -367,10 +369,10 @@ pub fn partition_state(partition: &PartitionImage) -> PartitionState {
     }
 }
 
-fn brokers(image: &Image) -> impl Fn(BrokerId) -> Option<BrokerStatus> {
+fn brokers(image: &Image) -> impl Fn(BrokerId) -> Option<BrokerLiveness> {
     move |id| {
         let broker = image.broker(id)?;
-        Some(BrokerStatus {
+        Some(BrokerLiveness {
             epoch: broker.epoch,
             fenced: broker.fenced,
             shutting_down: broker.in_controlled_shutdown,

@@ -1,22 +1,22 @@
 use super::isr::PROPOSE_AGAIN_MS;
 use super::*;
-use crate::replication::partition_state::BrokerStatus;
+use crate::replication::partition_state::BrokerLiveness;
 
 mod properties;
 
 const LAG_MS: u64 = 1_000;
 const EPOCH: BrokerEpoch = BrokerEpoch(100);
 
-fn config() -> Config {
-    Config { min_insync_replicas: 2, replica_lag_time_max_ms: LAG_MS, count_flushed_only: false }
+fn config() -> LeaderConfig {
+    LeaderConfig { min_insync_replicas: 2, replica_lag_time_max_ms: LAG_MS, count_flushed_only: false }
 }
 
-fn alive(_: BrokerId) -> Option<BrokerStatus> {
-    Some(BrokerStatus { epoch: EPOCH, fenced: false, shutting_down: false })
+fn alive(_: BrokerId) -> Option<BrokerLiveness> {
+    Some(BrokerLiveness { epoch: EPOCH, fenced: false, shutting_down: false })
 }
 
-fn fenced(_: BrokerId) -> Option<BrokerStatus> {
-    Some(BrokerStatus { epoch: EPOCH, fenced: true, shutting_down: false })
+fn fenced(_: BrokerId) -> Option<BrokerLiveness> {
+    Some(BrokerLiveness { epoch: EPOCH, fenced: true, shutting_down: false })
 }
 
 fn ids(ids: &[i32]) -> Vec<BrokerId> {
@@ -39,7 +39,7 @@ fn log(end: Offset, high_watermark: Offset) -> LogPosition {
     LogPosition { log_start_offset: 0, log_end_offset: end, flushed_offset: end, high_watermark }
 }
 
-fn leader_of(state: &PartitionState, config: Config) -> Leader {
+fn leader_of(state: &PartitionState, config: LeaderConfig) -> Leader {
     Leader::new(0, (BrokerId(1), EPOCH), config, state, log(0, 0), &alive)
 }
 
@@ -88,7 +88,7 @@ fn a_single_replica_commits_what_it_appends() {
 fn a_single_replica_that_must_flush_commits_what_is_on_disk() {
     let mut state = state(&[1]);
     state.replicas = ids(&[1]);
-    let mut leader = leader_of(&state, Config { count_flushed_only: true, ..config() });
+    let mut leader = leader_of(&state, LeaderConfig { count_flushed_only: true, ..config() });
     effects(&mut leader);
     leader.handle_append(1, 7);
     let ack = leader.ack(6);
@@ -134,7 +134,7 @@ fn what_followers_had_before_somebody_else_led_does_not_count() {
         partition_epoch: PartitionEpoch(12),
         ..state(&[1, 3])
     };
-    assert_eq!(leader.handle_partition_change(3, &again, &alive), PartitionChange::Applied);
+    assert_eq!(leader.handle_partition_change(3, &again, &alive), UpdateResult::Applied);
     assert_eq!(leader.high_watermark(), 0);
     let fetch = FollowerFetch { leader_epoch: LeaderEpoch(7), ..fetch(3, 10) };
     leader.handle_follower_fetch(4, fetch).unwrap();
@@ -158,9 +158,9 @@ fn an_isr_that_shrank_after_the_append_fails_the_ack_when_the_high_watermark_is_
     leader.handle_follower_fetch(2, fetch(2, 10)).unwrap();
     assert_eq!(leader.check_ack(ack), AckState::Done);
     let alone = PartitionState { partition_epoch: PartitionEpoch(11), ..state(&[1]) };
-    assert_eq!(leader.handle_partition_change(3, &alone, &fenced), PartitionChange::Applied);
+    assert_eq!(leader.handle_partition_change(3, &alone, &fenced), UpdateResult::Applied);
     assert_eq!(leader.check_ack(ack), AckState::Failed(ErrorCode::NotEnoughReplicasAfterAppend));
-    assert_eq!(effects(&mut leader).last(), Some(&Effect::TooFewInSync));
+    assert_eq!(effects(&mut leader).last(), Some(&Effect::UnderMinIsr));
 }
 
 #[test]
@@ -170,8 +170,8 @@ fn producers_that_wait_hear_at_once_that_too_few_are_in_sync() {
     let ack = leader.ack(9);
     assert_eq!(leader.check_ack(ack), AckState::Waiting);
     let alone = PartitionState { partition_epoch: PartitionEpoch(11), ..state(&[1]) };
-    assert_eq!(leader.handle_partition_change(3, &alone, &fenced), PartitionChange::Applied);
-    assert_eq!(effects(&mut leader), [Effect::TooFewInSync]);
+    assert_eq!(leader.handle_partition_change(3, &alone, &fenced), UpdateResult::Applied);
+    assert_eq!(effects(&mut leader), [Effect::UnderMinIsr]);
     assert_eq!(leader.check_ack(ack), AckState::Failed(ErrorCode::NotEnoughReplicasAfterAppend));
     leader.handle_brokers_change(4, &fenced);
     assert_eq!(effects(&mut leader), [], "it is said once");
@@ -192,7 +192,7 @@ fn a_follower_that_asks_for_the_same_again_and_again_leaves_and_stays_out() {
     let [Effect::AlterPartition(shrink)] = &effects(&mut leader)[..] else { panic!() };
     let without =
         Altered { leader_epoch: LeaderEpoch(5), partition_epoch: PartitionEpoch(11), isr: ids(&[1, 2]) };
-    leader.handle_alter_partition_answer(LAG_MS + 3, shrink.proposal, Ok(without));
+    leader.handle_alter_partition_response(LAG_MS + 3, shrink.proposal, Ok(without));
     assert_eq!(effects(&mut leader), [Effect::HighWatermarkAdvanced(10)]);
     leader.handle_follower_fetch(LAG_MS + 4, fetch(3, 0)).unwrap();
     assert_eq!(effects(&mut leader), []);
@@ -247,7 +247,7 @@ fn the_high_watermark_waits_for_a_proposed_replica_but_not_the_min_isr_check() {
     let proposal = proposed(&got).proposal;
     leader.handle_append(2, 10);
     assert_eq!(leader.check_append(-1).map_err(AppendRefused::code), Err(ErrorCode::NotEnoughReplicas));
-    leader.handle_alter_partition_answer(3, proposal, Ok(altered(11, &[1, 2])));
+    leader.handle_alter_partition_response(3, proposal, Ok(altered(11, &[1, 2])));
     assert_eq!(effects(&mut leader), []);
     assert_eq!(leader.isr(), ids(&[1, 2]));
     leader.handle_follower_fetch(4, fetch(2, 10)).unwrap();
@@ -266,9 +266,9 @@ fn a_follower_below_the_epochs_start_may_not_join() {
 #[test]
 fn fenced_stopping_and_replaced_brokers_may_not_join() {
     for status in [
-        BrokerStatus { epoch: EPOCH, fenced: true, shutting_down: false },
-        BrokerStatus { epoch: EPOCH, fenced: false, shutting_down: true },
-        BrokerStatus { epoch: BrokerEpoch(99), fenced: false, shutting_down: false },
+        BrokerLiveness { epoch: EPOCH, fenced: true, shutting_down: false },
+        BrokerLiveness { epoch: EPOCH, fenced: false, shutting_down: true },
+        BrokerLiveness { epoch: BrokerEpoch(99), fenced: false, shutting_down: false },
     ] {
         let mut leader = leader(&[1, 2]);
         leader.handle_brokers_change(0, &|_| Some(status));
@@ -282,7 +282,7 @@ fn fenced_stopping_and_replaced_brokers_may_not_join() {
 #[test]
 fn a_fetch_of_a_replaced_incarnation_is_refused() {
     let mut leader = leader(&[1, 2]);
-    let newer = |_| Some(BrokerStatus { epoch: BrokerEpoch(101), fenced: false, shutting_down: false });
+    let newer = |_| Some(BrokerLiveness { epoch: BrokerEpoch(101), fenced: false, shutting_down: false });
     leader.handle_brokers_change(0, &newer);
     let refused = leader.handle_follower_fetch(1, fetch(2, 0)).unwrap_err();
     assert_eq!(refused, FetchRefused::StaleBrokerEpoch { asked: EPOCH, current: BrokerEpoch(101) });
@@ -296,7 +296,7 @@ fn the_position_of_a_follower_that_restarted_does_not_count() {
     leader.handle_follower_fetch(2, fetch(2, 10)).unwrap();
     let restarted = |broker: BrokerId| {
         let epoch = if broker == BrokerId(2) { BrokerEpoch(101) } else { EPOCH };
-        Some(BrokerStatus { epoch, fenced: false, shutting_down: false })
+        Some(BrokerLiveness { epoch, fenced: false, shutting_down: false })
     };
     leader.handle_brokers_change(3, &restarted);
     leader.handle_follower_fetch(4, fetch(3, 10)).unwrap();
@@ -338,7 +338,7 @@ fn follower_behind_by_lag_leaves_isr() {
     let got = effects(&mut leader);
     assert_eq!(proposed(&got).new_isr.iter().map(|member| member.broker).collect::<Vec<_>>(), ids(&[1, 2]));
     assert_eq!(leader.high_watermark(), 0);
-    leader.handle_alter_partition_answer(LAG_MS + 2, proposed(&got).proposal, Ok(altered(11, &[1, 2])));
+    leader.handle_alter_partition_response(LAG_MS + 2, proposed(&got).proposal, Ok(altered(11, &[1, 2])));
     assert_eq!(effects(&mut leader), [Effect::HighWatermarkAdvanced(10)]);
 }
 
@@ -370,7 +370,7 @@ fn a_caught_up_follower_outside_of_the_isr_holds_the_high_watermark() {
     leader.handle_follower_fetch(1, fetch(2, 0)).unwrap();
     leader.handle_follower_fetch(1, fetch(3, 0)).unwrap();
     let got = effects(&mut leader);
-    leader.handle_alter_partition_answer(2, proposed(&got).proposal, Err(ErrorCode::IneligibleReplica));
+    leader.handle_alter_partition_response(2, proposed(&got).proposal, Err(ErrorCode::IneligibleReplica));
     leader.handle_append(3, 5);
     leader.handle_follower_fetch(4, fetch(2, 5)).unwrap();
     assert_eq!(effects(&mut leader), []);
@@ -391,7 +391,7 @@ fn with_open_expansion() -> (Leader, u64) {
 fn a_certain_refusal_closes_the_proposal_and_pauses() {
     for code in [ErrorCode::OperationNotAttempted, ErrorCode::IneligibleReplica] {
         let (mut leader, proposal) = with_open_expansion();
-        leader.handle_alter_partition_answer(2, proposal, Err(code));
+        leader.handle_alter_partition_response(2, proposal, Err(code));
         assert!(!leader.has_open_proposal());
         leader.handle_follower_fetch(3, fetch(3, 0)).unwrap();
         assert_eq!(effects(&mut leader), []);
@@ -412,7 +412,7 @@ fn an_uncertain_refusal_waits_for_metadata_and_counts_strictly() {
         ErrorCode::NewLeaderElected,
     ] {
         let (mut leader, proposal) = with_open_expansion();
-        leader.handle_alter_partition_answer(2, proposal, Err(code));
+        leader.handle_alter_partition_response(2, proposal, Err(code));
         leader.handle_append(3, 4);
         leader.handle_follower_fetch(4, fetch(2, 4)).unwrap();
         leader.tick(100 * LAG_MS);
@@ -428,7 +428,7 @@ fn an_uncertain_refusal_waits_for_metadata_and_counts_strictly() {
 fn a_lost_answer_repeats_the_same_proposal() {
     for code in [ErrorCode::NotController, ErrorCode::RequestTimedOut, ErrorCode::StaleBrokerEpoch] {
         let (mut leader, proposal) = with_open_expansion();
-        leader.handle_alter_partition_answer(2, proposal, Err(code));
+        leader.handle_alter_partition_response(2, proposal, Err(code));
         assert_eq!(leader.poll_timeout(), Some(2 + PROPOSE_AGAIN_MS));
         leader.tick(2 + PROPOSE_AGAIN_MS);
         assert_eq!(proposed(&effects(&mut leader)).proposal, proposal, "{code}");
@@ -439,8 +439,8 @@ fn a_lost_answer_repeats_the_same_proposal() {
 fn an_answer_that_metadata_overtook_is_ignored() {
     let (mut leader, proposal) = with_open_expansion();
     let newer = PartitionState { partition_epoch: PartitionEpoch(12), ..state(&[1, 2, 3]) };
-    assert_eq!(leader.handle_partition_change(2, &newer, &alive), PartitionChange::Applied);
-    leader.handle_alter_partition_answer(3, proposal, Ok(altered(11, &[1])));
+    assert_eq!(leader.handle_partition_change(2, &newer, &alive), UpdateResult::Applied);
+    leader.handle_alter_partition_response(3, proposal, Ok(altered(11, &[1])));
     assert_eq!(leader.isr(), ids(&[1, 2, 3]));
     assert_eq!(leader.partition_epoch(), PartitionEpoch(12));
     // The next proposal is open when the old answer arrives again, and when its own answer has a stale state.
@@ -450,7 +450,7 @@ fn an_answer_that_metadata_overtook_is_ignored() {
     let other_epoch = Altered { leader_epoch: leader.leader_epoch().next(), ..altered(13, &[1]) };
     for (proposal, answer) in [(proposal, altered(13, &[1])), (next, altered(11, &[1])), (next, other_epoch)]
     {
-        leader.handle_alter_partition_answer(6 + LAG_MS, proposal, Ok(answer));
+        leader.handle_alter_partition_response(6 + LAG_MS, proposal, Ok(answer));
         assert!(leader.has_open_proposal());
         assert_eq!(leader.isr(), ids(&[1, 2, 3]));
     }
@@ -462,13 +462,13 @@ fn a_refusal_for_an_earlier_leadership_leaves_the_present_proposal_open() {
     let leader_epoch = before.leader_epoch().next().next();
     let mut leader = leader_of(&PartitionState { leader_epoch, ..state(&[1, 2]) }, config());
     leader.handle_follower_fetch(1, FollowerFetch { leader_epoch, ..fetch(3, 0) }).unwrap();
-    leader.handle_alter_partition_answer(2, old_proposal, Err(ErrorCode::IneligibleReplica));
+    leader.handle_alter_partition_response(2, old_proposal, Err(ErrorCode::IneligibleReplica));
     assert_eq!(leader.maximal_isr().collect::<Vec<_>>(), ids(&[1, 2, 3]));
 }
 
 #[test]
 fn a_new_minimum_and_a_smaller_isr_in_one_image_commit_nothing() {
-    let mut leader = leader_of(&state(&[1, 2]), Config { min_insync_replicas: 1, ..config() });
+    let mut leader = leader_of(&state(&[1, 2]), LeaderConfig { min_insync_replicas: 1, ..config() });
     leader.handle_append(1, 10);
     let alone = PartitionState { partition_epoch: PartitionEpoch(12), ..state(&[1]) };
     leader.handle_metadata_change(2, config(), &alone, &alive);
@@ -478,11 +478,11 @@ fn a_new_minimum_and_a_smaller_isr_in_one_image_commit_nothing() {
 #[test]
 fn metadata_that_repeats_the_answer_changes_nothing_but_completes_a_reassignment() {
     let (mut leader, proposal) = with_open_expansion();
-    leader.handle_alter_partition_answer(2, proposal, Ok(altered(11, &[1, 3])));
+    leader.handle_alter_partition_response(2, proposal, Ok(altered(11, &[1, 3])));
     let same = PartitionState { partition_epoch: PartitionEpoch(11), ..state(&[1, 3]) };
-    assert_eq!(leader.handle_partition_change(3, &same, &alive), PartitionChange::Stale);
+    assert_eq!(leader.handle_partition_change(3, &same, &alive), UpdateResult::Stale);
     let moved = PartitionState { replicas: ids(&[1, 3]), ..same };
-    assert_eq!(leader.handle_partition_change(3, &moved, &alive), PartitionChange::Applied);
+    assert_eq!(leader.handle_partition_change(3, &moved, &alive), UpdateResult::Applied);
     assert_eq!(leader.followers().len(), 1);
 }
 
@@ -490,14 +490,14 @@ fn metadata_that_repeats_the_answer_changes_nothing_but_completes_a_reassignment
 fn another_leader_ends_this_one_and_an_old_registration_does_nothing() {
     let mut leader = leader(&[1, 2]);
     let old = PartitionState { partition_epoch: PartitionEpoch(9), leader: BrokerId(2), ..state(&[1, 2]) };
-    assert_eq!(leader.handle_partition_change(1, &old, &alive), PartitionChange::Stale);
+    assert_eq!(leader.handle_partition_change(1, &old, &alive), UpdateResult::Stale);
     let other = PartitionState {
         partition_epoch: PartitionEpoch(11),
         leader_epoch: LeaderEpoch(6),
         leader: BrokerId(2),
         ..state(&[1, 2])
     };
-    assert_eq!(leader.handle_partition_change(1, &other, &alive), PartitionChange::NotLeader);
+    assert_eq!(leader.handle_partition_change(1, &other, &alive), UpdateResult::NotLeader);
 }
 
 #[test]

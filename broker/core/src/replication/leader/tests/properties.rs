@@ -50,7 +50,7 @@ fn step() -> impl Strategy<Value = Step> {
 struct World {
     leader: Leader,
     committed: PartitionState,
-    brokers: [BrokerStatus; 4],
+    brokers: [BrokerLiveness; 4],
     ends: [Offset; 4],
     flushed: Offset,
     end: Offset,
@@ -60,12 +60,12 @@ struct World {
 }
 
 impl World {
-    fn new(config: Config) -> Self {
+    fn new(config: LeaderConfig) -> Self {
         let committed = state(&[1, 2, 3]);
         Self {
             leader: leader_of(&committed, config),
             committed,
-            brokers: [BrokerStatus { epoch: EPOCH, fenced: false, shutting_down: false }; 4],
+            brokers: [BrokerLiveness { epoch: EPOCH, fenced: false, shutting_down: false }; 4],
             ends: [0; 4],
             flushed: 0,
             end: 0,
@@ -75,7 +75,7 @@ impl World {
         }
     }
 
-    fn status(&self) -> impl Fn(BrokerId) -> Option<BrokerStatus> + use<> {
+    fn status(&self) -> impl Fn(BrokerId) -> Option<BrokerLiveness> + use<> {
         let brokers = self.brokers;
         move |broker| brokers.get(usize::try_from(broker.0).unwrap()).copied()
     }
@@ -108,7 +108,7 @@ impl World {
             Step::Deliver(age) => {
                 if let Some(index) = self.answers.len().checked_sub(age + 1) {
                     let (proposal, answer) = self.answers.remove(index);
-                    self.leader.handle_alter_partition_answer(self.now, proposal, answer);
+                    self.leader.handle_alter_partition_response(self.now, proposal, answer);
                 }
             }
             Step::Reelect => self.reelect(),
@@ -187,7 +187,7 @@ proptest! {
         steps in prop::collection::vec(step(), 1..60),
         flush in any::<bool>(),
     ) {
-        let config = Config { count_flushed_only: flush, ..config() };
+        let config = LeaderConfig { count_flushed_only: flush, ..config() };
         let mut world = World::new(config);
         for step in steps {
             let before = world.leader.high_watermark();
@@ -209,7 +209,7 @@ proptest! {
                         world.asked = Some(request);
                     }
                     Effect::HighWatermarkAdvanced(offset) => prop_assert!(offset <= after),
-                    Effect::LowWatermarkAdvanced(_) | Effect::TooFewInSync => {}
+                    Effect::LowWatermarkAdvanced(_) | Effect::UnderMinIsr => {}
                 }
             }
             prop_assert!(world.leader.isr().iter().all(|member| world.leader.replicas().contains(member)));

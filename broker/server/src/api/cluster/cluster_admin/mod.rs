@@ -7,11 +7,12 @@ mod status;
 use crate::api::Context;
 use crate::network::Response;
 use bytes::Bytes;
-use ottla_core::controller::{self, LONGEST_PERMIT_MS, PermitAnswer, Reply, Request};
+use ottla_core::controller::{self, MAX_PERMIT_MS, PermitReply, Reply, Request};
 use ottla_core::metadata::Image;
 use ottla_core::permit;
 use ottla_protocol::cluster_admin::{
-    self as wire, Answer, AskPermit, Permit, Question, Reason, ReasonKind, Reasons, SingleReplica,
+    self as wire, AdminRequest, AdminResponse, PermitDecision, PermitRequest, Reason, ReasonKind, Reasons,
+    SingleReplicaPolicy,
 };
 use ottla_types::{BrokerEpoch, BrokerId, ErrorCode, TopicIdPartition};
 use std::time::Duration;
@@ -32,53 +33,55 @@ pub async fn handle(context: &Context, body: &Bytes) -> Response {
         .map_or(Response::Close, Response::bytes)
 }
 
-fn read(version: i16, body: &Bytes) -> Result<Question, (ErrorCode, String)> {
+fn read(version: i16, body: &Bytes) -> Result<AdminRequest, (ErrorCode, String)> {
     if version != wire::VERSION {
         let message = format!("version {version} of ClusterAdmin is unsupported; use {}", wire::VERSION);
         return Err((ErrorCode::UnsupportedVersion, message));
     }
-    if body.len() > wire::QUESTION_BYTES {
+    if body.len() > wire::MAX_REQUEST_BYTES {
         return Err((ErrorCode::InvalidRequest, format!("request too large: {} bytes", body.len())));
     }
     wire::from_bytes(body).map_err(|error| (ErrorCode::InvalidRequest, error))
 }
 
-async fn answer(context: &Context, question: Question) -> Answer {
+async fn answer(context: &Context, question: AdminRequest) -> AdminResponse {
     let request = match question {
-        Question::CheckMetadata {} => {
-            return Answer::Metadata(context.broker.quorum_monitor.check().await);
+        AdminRequest::CheckMetadata {} => {
+            return AdminResponse::Metadata(context.broker.quorum_monitor.check().await);
         }
-        Question::DescribeBroker {} => {
-            return Answer::Broker(
+        AdminRequest::DescribeBroker {} => {
+            return AdminResponse::Broker(
                 context
                     .broker
                     .diagnostics
                     .report(context.broker.group_metrics.report().await, &context.broker.dirs),
             );
         }
-        Question::DescribeCluster {} => Request::DescribeSessions,
-        Question::AskPermit(ref ask) => Request::AskPermit(ask_of(ask)),
-        Question::PermitAll { duration_ms, ref reason } => {
+        AdminRequest::DescribeCluster {} => Request::DescribeSessions,
+        AdminRequest::AskPermit(ref ask) => Request::AskPermit(ask_of(ask)),
+        AdminRequest::PermitAll { duration_ms, ref reason } => {
             tracing::warn!(reason, duration_ms, "full cluster shutdown requested: all brokers may stop");
             Request::PermitAll { duration_ms, reason: reason.clone() }
         }
-        Question::ReleasePermit { broker, epoch } => {
+        AdminRequest::ReleasePermit { broker, epoch } => {
             Request::ReleasePermit { broker: BrokerId(broker), epoch }
         }
-        Question::Cordon { broker, cordoned } => Request::CordonBroker { broker: BrokerId(broker), cordoned },
-        Question::Unregister { broker, force } => {
+        AdminRequest::Cordon { broker, cordoned } => {
+            Request::CordonBroker { broker: BrokerId(broker), cordoned }
+        }
+        AdminRequest::Unregister { broker, force } => {
             Request::UnregisterBroker { broker: BrokerId(broker), only_if_unused: !force }
         }
     };
     let metadata = &context.broker.metadata;
     let submitted = match question {
-        Question::PermitAll { .. } => metadata.submit_within(request, LAST_PATIENCE).await,
+        AdminRequest::PermitAll { .. } => metadata.submit_within(request, LAST_PATIENCE).await,
         _ => metadata.submit(request).await,
     };
     let reply = match (submitted, &question) {
         (Ok(reply), _) => reply,
-        (Err(code), Question::PermitAll { duration_ms, .. }) => {
-            let time = (*duration_ms).clamp(1, LONGEST_PERMIT_MS).unsigned_abs();
+        (Err(code), AdminRequest::PermitAll { duration_ms, .. }) => {
+            let time = (*duration_ms).clamp(1, MAX_PERMIT_MS).unsigned_abs();
             context.broker.shutdown_clearance.grant_for(Duration::from_millis(time));
             return failed(code, "no active controller has answered: this broker alone may stop".to_owned());
         }
@@ -88,13 +91,19 @@ async fn answer(context: &Context, question: Question) -> Answer {
         (Reply::Sessions(sessions), _) => {
             let controller = context.broker.metadata.controller();
             let file = &context.broker.config.static_settings;
-            Answer::Cluster(status::of(&context.image(), &sessions, controller, file, &context.listener))
+            AdminResponse::Cluster(status::of(
+                &context.image(),
+                &sessions,
+                controller,
+                file,
+                &context.listener,
+            ))
         }
-        (Reply::Permit(answer), Question::AskPermit(ask)) => {
+        (Reply::Permit(answer), AdminRequest::AskPermit(ask)) => {
             note(&ask, &answer);
-            Answer::Permit(permit_of(&context.image(), answer, &ask))
+            AdminResponse::Permit(permit_of(&context.image(), answer, &ask))
         }
-        (Reply::PermitAll, _) => Answer::Done {},
+        (Reply::PermitAll, _) => AdminResponse::Done {},
         (Reply::ReleasePermit(result) | Reply::CordonBroker(result) | Reply::UnregisterBroker(result), _) => {
             done_or(result)
         }
@@ -103,14 +112,14 @@ async fn answer(context: &Context, question: Question) -> Answer {
 }
 
 /// Logs granted permits for auditing, forced ones at error level.
-fn note(ask: &AskPermit, answer: &PermitAnswer) {
+fn note(ask: &PermitRequest, answer: &PermitReply) {
     let (broker, reason) = (ask.broker, &ask.reason);
     match answer {
         _ if ask.dry_run => {}
-        PermitAnswer::Granted { epoch, overridden } if overridden.is_empty() => {
+        PermitReply::Granted { epoch, overridden } if overridden.is_empty() => {
             tracing::info!(broker, epoch, reason, "restart permit");
         }
-        PermitAnswer::Granted { epoch, overridden } => {
+        PermitReply::Granted { epoch, overridden } => {
             let first = overridden.named.first().map(ToString::to_string).unwrap_or_default();
             let reasons = overridden.total;
             tracing::error!(
@@ -122,18 +131,18 @@ fn note(ask: &AskPermit, answer: &PermitAnswer) {
                 "RESTART PERMIT FORCED: safety checks were overridden"
             );
         }
-        PermitAnswer::Held { epoch } => tracing::info!(broker, epoch, reason, "restart permit renewed"),
-        PermitAnswer::NotNeeded | PermitAnswer::Refused(_) => {}
+        PermitReply::Held { epoch } => tracing::info!(broker, epoch, reason, "restart permit renewed"),
+        PermitReply::NotNeeded | PermitReply::Refused(_) => {}
     }
 }
 
-fn failed(code: ErrorCode, message: String) -> Answer {
-    Answer::Failed { code: code.code(), message }
+fn failed(code: ErrorCode, message: String) -> AdminResponse {
+    AdminResponse::Failed { code: code.code(), message }
 }
 
-fn done_or(result: Result<(), controller::ApiError>) -> Answer {
+fn done_or(result: Result<(), controller::ApiError>) -> AdminResponse {
     match result {
-        Ok(()) => Answer::Done {},
+        Ok(()) => AdminResponse::Done {},
         Err(error) => {
             let message = error.message.unwrap_or_else(|| error.code.to_string());
             failed(error.code, message)
@@ -141,8 +150,8 @@ fn done_or(result: Result<(), controller::ApiError>) -> Answer {
     }
 }
 
-fn ask_of(ask: &AskPermit) -> controller::AskPermit {
-    controller::AskPermit {
+fn ask_of(ask: &PermitRequest) -> controller::AcquirePermit {
+    controller::AcquirePermit {
         broker: BrokerId(ask.broker),
         broker_epoch: ask.broker_epoch.map_or(BrokerEpoch::NONE, BrokerEpoch),
         duration_ms: ask.duration_ms.min(LONGEST_RESERVATION_MS),
@@ -151,32 +160,32 @@ fn ask_of(ask: &AskPermit) -> controller::AskPermit {
         dry_run: ask.dry_run,
         reason: ask.reason.clone(),
         single_replica: ask.single_replica.map(|rule| match rule {
-            SingleReplica::Allow => permit::Unsparable::Allow,
-            SingleReplica::Refuse => permit::Unsparable::Refuse,
-            SingleReplica::MoveAway => permit::Unsparable::MoveAwayFirst,
+            SingleReplicaPolicy::Allow => permit::Unsparable::Allow,
+            SingleReplicaPolicy::Refuse => permit::Unsparable::Refuse,
+            SingleReplicaPolicy::MoveAway => permit::Unsparable::MoveAwayFirst,
         }),
     }
 }
 
-fn permit_of(image: &Image, answer: PermitAnswer, ask: &AskPermit) -> Permit {
+fn permit_of(image: &Image, answer: PermitReply, ask: &PermitRequest) -> PermitDecision {
     let expires_in_ms = ask.duration_ms.clamp(1, LONGEST_RESERVATION_MS);
     match answer {
-        PermitAnswer::Granted { epoch, overridden } => {
-            Permit::Granted { epoch, expires_in_ms, overridden: reasons_of(image, overridden) }
+        PermitReply::Granted { epoch, overridden } => {
+            PermitDecision::Granted { epoch, expires_in_ms, overridden: reasons_of(image, overridden) }
         }
-        PermitAnswer::Held { epoch } => Permit::Held { epoch, expires_in_ms },
-        PermitAnswer::NotNeeded => Permit::NotNeeded {},
-        PermitAnswer::Refused(reasons) => Permit::Refused(reasons_of(image, reasons)),
+        PermitReply::Held { epoch } => PermitDecision::Held { epoch, expires_in_ms },
+        PermitReply::NotNeeded => PermitDecision::NotNeeded {},
+        PermitReply::Refused(reasons) => PermitDecision::Refused(reasons_of(image, reasons)),
     }
 }
 
-fn reasons_of(image: &Image, reasons: permit::Reasons) -> Reasons {
+fn reasons_of(image: &Image, reasons: permit::Blockers) -> Reasons {
     let named = reasons.named.iter().map(|reason| reason_of(image, reason));
     Reasons { total: reasons.total, named: named.collect() }
 }
 
-fn reason_of(image: &Image, reason: &permit::Reason) -> Reason {
-    use permit::Reason as Why;
+fn reason_of(image: &Image, reason: &permit::Blocker) -> Reason {
+    use permit::Blocker;
     let name = |id: &TopicIdPartition| image.topic(id.topic_id).map(|topic| topic.name.to_string());
     let of = |kind, id: &TopicIdPartition, message: String| Reason {
         kind,
@@ -186,16 +195,16 @@ fn reason_of(image: &Image, reason: &permit::Reason) -> Reason {
     };
     let plain = |kind| Reason { kind, message: reason.to_string(), topic: None, partition: None };
     match reason {
-        Why::UnknownBroker(_) => plain(ReasonKind::UnknownBroker),
-        Why::StaleBrokerEpoch { .. } => plain(ReasonKind::StaleBrokerEpoch),
-        Why::OtherPermit { .. } => plain(ReasonKind::OtherPermit),
-        Why::Quorum { .. } => plain(ReasonKind::Quorum),
-        Why::NotEnoughInSync { partition, remaining, required } => of(
+        Blocker::UnknownBroker(_) => plain(ReasonKind::UnknownBroker),
+        Blocker::StaleBrokerEpoch { .. } => plain(ReasonKind::StaleBrokerEpoch),
+        Blocker::OtherPermit { .. } => plain(ReasonKind::OtherPermit),
+        Blocker::Quorum { .. } => plain(ReasonKind::Quorum),
+        Blocker::NotEnoughInSync { partition, remaining, required } => of(
             ReasonKind::NotEnoughInSync,
             partition,
             format!("would have {remaining} in-sync replicas and needs {required}"),
         ),
-        Why::Unsparable { partition, replicas, required, move_away } => {
+        Blocker::Unsparable { partition, replicas, required, move_away } => {
             let (kind, what) = if *move_away {
                 (ReasonKind::MoveAwayFirst, "its replica has to move away first")
             } else {
