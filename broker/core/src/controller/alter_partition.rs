@@ -25,7 +25,7 @@ pub struct IsrChange {
 
 /// A partition as it is after that.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub struct PartitionState {
+pub struct LeaderAndIsr {
     /// The leader, or none.
     pub leader: BrokerId,
     /// Its epoch.
@@ -39,7 +39,7 @@ pub struct PartitionState {
 }
 
 /// The answer for each partition of each topic, in the order of the request.
-pub type AlteredPartitions = Vec<(TopicId, Vec<(i32, Result<PartitionState, ErrorCode>)>)>;
+pub type AlteredPartitions = Vec<(TopicId, Vec<(i32, Result<LeaderAndIsr, ErrorCode>)>)>;
 
 impl Controller {
     pub(super) fn alter_partition(
@@ -69,7 +69,7 @@ impl Controller {
         broker: BrokerId,
         topic_id: TopicId,
         change: &IsrChange,
-    ) -> Result<PartitionState, ErrorCode> {
+    ) -> Result<LeaderAndIsr, ErrorCode> {
         let topic = draft.image.topic(topic_id).ok_or(ErrorCode::UnknownTopicId)?;
         let key = TopicIdPartition { topic_id, partition: change.partition };
         let partition = topic.partition(change.partition).ok_or(ErrorCode::UnknownTopicOrPartition)?;
@@ -93,7 +93,7 @@ impl Controller {
             // A reassignment is through and has taken this replica away, or the leader is not active any more.
             return Err(ErrorCode::NewLeaderElected);
         }
-        Ok(PartitionState {
+        Ok(LeaderAndIsr {
             leader: after.leader,
             leader_epoch: after.leader_epoch,
             isr: after.isr.clone(),

@@ -41,7 +41,7 @@ mod validate_configs;
 mod voting;
 
 pub use alter_configs::{AlterConfig, AlterOp, ReplaceConfigs};
-pub use alter_partition::{AlteredPartitions, IsrChange, PartitionState};
+pub use alter_partition::{AlteredPartitions, IsrChange, LeaderAndIsr};
 pub use config::ControllerConfig;
 pub use describe::BrokerSession;
 pub use directories::{AssignReplicas, AssignedReplicas};

@@ -17,10 +17,9 @@ pub use follower::{
     FetchResult, Follower, FollowerEffect, FollowerLog, InitialFetchState, LeaderOffsets, truncation_offset,
 };
 pub use leader::{
-    Ack, AckState, AlterPartition, Altered, AppendRefused, Effect, FetchRefused, FollowerFetch,
-    FollowerProgress, IsrMember, Leader, LeaderConfig, LogPosition,
+    Ack, AckState, AlterPartition, AppendRefused, Effect, FetchRefused, FollowerFetch, FollowerProgress,
+    IsrMember, Leader, LeaderConfig, LogPosition,
 };
 pub use partition_state::{
-    BrokerLiveness, Brokers, EpochEnd, InvalidEpoch, PartitionState, UpdateResult, check_leader_epoch,
-    diverging,
+    BrokerLiveness, Brokers, EpochEnd, InvalidEpoch, UpdateResult, check_leader_epoch, diverging,
 };

@@ -1,26 +1,8 @@
 //! What the metadata says about a partition and its brokers, as replication sees it; checks on leader epochs.
 
+use crate::metadata::Image;
 use crate::planted::{self, Bug};
-use ottla_types::{BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Offset, PartitionEpoch};
-
-/// A partition's registration in the metadata image.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PartitionState {
-    /// The elected leader; `BrokerId::NONE` while there is none.
-    pub leader: BrokerId,
-    /// Counts leaders.
-    pub leader_epoch: LeaderEpoch,
-    /// Counts every change of the registration.
-    pub partition_epoch: PartitionEpoch,
-    /// All assigned replicas, those being added or removed included, in order of preference.
-    pub replicas: Vec<BrokerId>,
-    /// The replicas a reassignment adds; a subset of `replicas`.
-    pub adding_replicas: Vec<BrokerId>,
-    /// The replicas a reassignment removes; a subset of `replicas`.
-    pub removing_replicas: Vec<BrokerId>,
-    /// The committed in-sync replicas; a subset of `replicas`.
-    pub isr: Vec<BrokerId>,
-}
+use ottla_types::{BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Offset};
 
 /// What became of a partition's new registration that metadata delivered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -56,6 +38,17 @@ impl BrokerLiveness {
 pub trait Brokers {
     /// The registration of `broker`, if there is one.
     fn status(&self, broker: BrokerId) -> Option<BrokerLiveness>;
+}
+
+impl Brokers for Image {
+    fn status(&self, broker: BrokerId) -> Option<BrokerLiveness> {
+        let broker = self.broker(broker)?;
+        Some(BrokerLiveness {
+            epoch: broker.epoch,
+            fenced: broker.fenced,
+            shutting_down: broker.in_controlled_shutdown,
+        })
+    }
 }
 
 impl<F: Fn(BrokerId) -> Option<BrokerLiveness>> Brokers for F {

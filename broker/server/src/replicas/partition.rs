@@ -9,8 +9,9 @@
 
 use super::ready::{ReadyPartitions, Subscribers};
 use super::waiters::{DataSignal, DataWaiters, OffsetWaiters};
+use ottla_core::controller::LeaderAndIsr;
 use ottla_core::metadata::LOST_DIRECTORY;
-use ottla_core::replication::{Ack, AckState, AlterPartition, Altered, Effect, Leader};
+use ottla_core::replication::{Ack, AckState, AlterPartition, Effect, Leader};
 use ottla_protocol::fetch_response::Replicated;
 use ottla_storage::{Log, LogHandle};
 use ottla_types::{BrokerId, DirectoryId, ErrorCode, LeaderEpoch, Offset, TopicIdPartition};
@@ -182,7 +183,7 @@ impl Partition {
         self: &Arc<Self>,
         now_ms: u64,
         proposal: u64,
-        answer: Result<Altered, ErrorCode>,
+        answer: Result<LeaderAndIsr, ErrorCode>,
     ) {
         let mut state = self.lock();
         if let Role::Leader(leader) = &mut state.role {

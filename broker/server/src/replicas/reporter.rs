@@ -5,7 +5,6 @@ use crate::membership::registration::Registration;
 use crate::metadata::Metadata;
 use crate::process::clock::Clock;
 use ottla_core::controller::{AlteredPartitions, AssignReplicas, IsrChange, Reply, Request};
-use ottla_core::replication::Altered;
 use ottla_types::{ErrorCode, TopicId, TopicIdPartition};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -111,11 +110,7 @@ fn complete_proposals(now_ms: u64, batch: Vec<IsrProposal>, results: Result<Alte
         let result = match &results {
             Err(code) => Err(*code),
             Ok(results) => match results.get(&partition.id) {
-                Some(Ok(now)) => Ok(Altered {
-                    leader_epoch: now.leader_epoch,
-                    partition_epoch: now.partition_epoch,
-                    isr: now.isr.clone(),
-                }),
+                Some(Ok(now)) => Ok(now.clone()),
                 Some(Err(code)) => Err(*code),
                 None => Err(ErrorCode::UnknownServerError),
             },

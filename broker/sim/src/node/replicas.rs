@@ -4,12 +4,11 @@ use super::process::REPLICA_TICK_US;
 use super::{Context, Process, Replica, Role, Timer, TopicSettings};
 use crate::message::Answer;
 use crate::observation::Observation;
-use ottla_core::controller::{self, AlteredPartitions, Reply};
-use ottla_core::metadata::{Image, ImageDelta, PartitionImage};
+use ottla_core::controller::{AlteredPartitions, LeaderAndIsr, Reply};
+use ottla_core::metadata::{ImageDelta, PartitionImage};
 use ottla_core::planted::{self, Bug};
 use ottla_core::replication::{
-    Altered, BrokerLiveness, Effect, FollowerLog, InitialFetchState, Leader, LeaderConfig, LogPosition,
-    PartitionState, UpdateResult,
+    Effect, FollowerLog, InitialFetchState, Leader, LeaderConfig, LogPosition, UpdateResult,
 };
 use ottla_storage::{Log, OpenError, Recovery};
 use ottla_types::{BrokerId, ErrorCode, LeaderEpoch, Offset, TopicIdPartition, TopicPartition};
@@ -21,29 +20,6 @@ const LAG_MS: u64 = 3_000;
 
 /// Where the logs are.
 pub const DATA_DIR: &str = "/data";
-
-fn brokers_of(image: &Image) -> impl Fn(BrokerId) -> Option<BrokerLiveness> + use<> {
-    let image = image.clone();
-    move |broker| {
-        image.broker(broker).map(|broker| BrokerLiveness {
-            epoch: broker.epoch,
-            fenced: broker.fenced,
-            shutting_down: broker.in_controlled_shutdown,
-        })
-    }
-}
-
-fn state_of(partition: &PartitionImage) -> PartitionState {
-    PartitionState {
-        leader: partition.leader,
-        leader_epoch: partition.leader_epoch,
-        partition_epoch: partition.partition_epoch,
-        replicas: partition.replicas.clone(),
-        adding_replicas: partition.adding.clone(),
-        removing_replicas: partition.removing.clone(),
-        isr: partition.isr.clone(),
-    }
-}
 
 pub(super) fn config_of(settings: &TopicSettings) -> LeaderConfig {
     LeaderConfig {
@@ -109,7 +85,7 @@ impl Process {
     }
 
     fn apply_brokers(&mut self, cx: &mut Context<'_>) {
-        let brokers = brokers_of(&self.image);
+        let brokers = self.image.clone();
         let leaders: Vec<_> = self.replicas.keys().copied().collect();
         for id in leaders {
             if let Some(Replica { role: Role::Leader(leader), .. }) = self.replicas.get_mut(&id) {
@@ -135,8 +111,8 @@ impl Process {
         if !self.replicas.contains_key(&id) && !self.open_replica(cx, id) {
             return;
         }
-        let state = state_of(&partition);
-        let brokers = brokers_of(&self.image);
+        let state = partition.clone();
+        let brokers = self.image.clone();
         let Some(replica) = self.replicas.get_mut(&id) else { return };
         replica.settings = TopicSettings::of(&self.image, &replica.topic);
         if let Role::Leader(leader) = &mut replica.role {
@@ -230,9 +206,9 @@ impl Process {
         }
     }
 
-    fn lead(&mut self, cx: &mut Context<'_>, id: TopicIdPartition, state: &PartitionState) {
+    fn lead(&mut self, cx: &mut Context<'_>, id: TopicIdPartition, state: &PartitionImage) {
         self.unfollow(id);
-        let brokers = brokers_of(&self.image);
+        let brokers = self.image.clone();
         let Some(replica) = self.replicas.get_mut(&id) else { return };
         let high_watermark = replica.high_watermark();
         let log = LogPosition {
@@ -403,14 +379,9 @@ impl Process {
     }
 }
 
-fn by_partition(results: AlteredPartitions) -> Vec<(TopicIdPartition, Result<Altered, ErrorCode>)> {
-    let altered = |state: controller::PartitionState| Altered {
-        leader_epoch: state.leader_epoch,
-        partition_epoch: state.partition_epoch,
-        isr: state.isr,
-    };
+fn by_partition(results: AlteredPartitions) -> Vec<(TopicIdPartition, Result<LeaderAndIsr, ErrorCode>)> {
     let of_topic = |(topic_id, partition), result: Result<_, ErrorCode>| {
-        (TopicIdPartition { topic_id, partition }, result.map(altered))
+        (TopicIdPartition { topic_id, partition }, result)
     };
     let each = results.into_iter().flat_map(|(topic_id, results)| {
         results.into_iter().map(move |(partition, result)| ((topic_id, partition), result))

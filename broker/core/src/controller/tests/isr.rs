@@ -17,7 +17,7 @@ pub fn alter(
     key: TopicIdPartition,
     leader: i32,
     change: IsrChange,
-) -> Result<PartitionState, ErrorCode> {
+) -> Result<LeaderAndIsr, ErrorCode> {
     let broker = BrokerId(leader);
     let epoch = controller.image().broker(broker).unwrap().epoch;
     let topics = vec![(key.topic_id, vec![change])];

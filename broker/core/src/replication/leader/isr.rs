@@ -4,6 +4,7 @@
 //! still does. So whichever way the answer goes, nothing was called committed that a member of the ISR lacks.
 
 use super::{Effect, FollowerProgress, Leader};
+use crate::controller::LeaderAndIsr;
 use crate::planted::{self, Bug};
 use ottla_types::{BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, PartitionEpoch};
 
@@ -30,17 +31,6 @@ pub struct AlterPartition {
     pub partition_epoch: PartitionEpoch,
     /// The whole new ISR.
     pub new_isr: Vec<IsrMember>,
-}
-
-/// The controller's successful answer for one partition.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Altered {
-    /// The partition's leader epoch at the controller.
-    pub leader_epoch: LeaderEpoch,
-    /// The partition epoch after the change.
-    pub partition_epoch: PartitionEpoch,
-    /// The ISR after the change.
-    pub isr: Vec<BrokerId>,
 }
 
 /// The proposal that is open.
@@ -78,7 +68,7 @@ impl Leader {
         &mut self,
         now_ms: u64,
         proposal: u64,
-        answer: Result<Altered, ErrorCode>,
+        answer: Result<LeaderAndIsr, ErrorCode>,
     ) {
         let Some(pending) = self.pending.as_mut() else { return };
         if pending.request.proposal != proposal {

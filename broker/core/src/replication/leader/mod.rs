@@ -16,9 +16,10 @@ mod tests;
 
 pub use acks::{Ack, AckState, AppendRefused};
 pub use follower_progress::FollowerProgress;
-pub use isr::{AlterPartition, Altered, IsrMember};
+pub use isr::{AlterPartition, IsrMember};
 
-use super::partition_state::{Brokers, InvalidEpoch, PartitionState, UpdateResult, check_leader_epoch};
+use super::partition_state::{Brokers, InvalidEpoch, UpdateResult, check_leader_epoch};
+use crate::metadata::PartitionImage;
 use crate::planted::{self, Bug};
 use isr::Pending;
 use ottla_types::{BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Offset, PartitionEpoch};
@@ -167,7 +168,7 @@ impl Leader {
         now_ms: u64,
         local: (BrokerId, BrokerEpoch),
         config: LeaderConfig,
-        state: &PartitionState,
+        state: &PartitionImage,
         log: LogPosition,
         brokers: &impl Brokers,
     ) -> Self {
@@ -209,7 +210,7 @@ impl Leader {
         &mut self,
         now_ms: u64,
         config: LeaderConfig,
-        state: &PartitionState,
+        state: &PartitionImage,
         brokers: &impl Brokers,
     ) -> UpdateResult {
         self.config = config;
@@ -223,7 +224,7 @@ impl Leader {
     pub fn handle_partition_change(
         &mut self,
         now_ms: u64,
-        state: &PartitionState,
+        state: &PartitionImage,
         brokers: &impl Brokers,
     ) -> UpdateResult {
         if state.partition_epoch < self.partition_epoch || state.leader_epoch < self.leader_epoch {
@@ -255,7 +256,7 @@ impl Leader {
     fn complete_answer(
         &mut self,
         now_ms: u64,
-        state: &PartitionState,
+        state: &PartitionImage,
         brokers: &impl Brokers,
     ) -> UpdateResult {
         if state.replicas == self.replicas {
@@ -266,7 +267,7 @@ impl Leader {
         UpdateResult::Applied
     }
 
-    fn take_over(&mut self, state: &PartitionState, brokers: &impl Brokers) {
+    fn take_over(&mut self, state: &PartitionImage, brokers: &impl Brokers) {
         let mut known = std::mem::take(&mut self.followers);
         for &broker in state.replicas.iter().filter(|&&broker| broker != self.local) {
             let status = brokers.status(broker);

@@ -17,9 +17,7 @@ use crate::observability::metrics::Metrics;
 use crate::process::clock::Clock;
 use crate::replicas::topic_settings::TopicSettings;
 use ottla_core::metadata::{ConfigResourceKind, Image, ImageDelta, PartitionImage, TopicImage};
-use ottla_core::replication::{
-    BrokerLiveness, InitialFetchState, Leader, LogPosition, PartitionState, UpdateResult,
-};
+use ottla_core::replication::{InitialFetchState, Leader, LogPosition, UpdateResult};
 use ottla_protocol::fetch_response::Replicated;
 use ottla_storage::LogDirs;
 use ottla_types::{
@@ -197,25 +195,24 @@ impl ReplicaApplier {
         replica: &Arc<Partition>,
         partition: &PartitionImage,
     ) {
-        let state = partition_state(partition);
         let now_ms = self.clock.now_ms();
         let mut guard = replica.lock();
         if let Role::Leader(leader) = &mut guard.role {
             let config = topic.settings.load().replication;
-            match leader.handle_metadata_change(now_ms, config, &state, &brokers(image)) {
+            match leader.handle_metadata_change(now_ms, config, partition, image) {
                 UpdateResult::Stale => return,
                 UpdateResult::Applied => {
-                    begin_epoch(&guard, &state, replica);
+                    begin_epoch(&guard, partition, replica);
                     return replica.run_effects(&mut guard);
                 }
                 UpdateResult::NotLeader => {}
             }
         }
-        if state.leader == self.me && guard.log.is_ok() {
+        if partition.leader == self.me && guard.log.is_ok() {
             self.fetchers.unfollow(&replica.id);
-            self.lead(image, topic, replica, &mut guard, &state);
+            self.lead(image, topic, replica, &mut guard, partition);
         } else {
-            self.follow(topic, replica, &mut guard, &state);
+            self.follow(topic, replica, &mut guard, partition);
         }
     }
 
@@ -224,7 +221,7 @@ impl ReplicaApplier {
         topic: &Topic,
         replica: &Arc<Partition>,
         state: &mut ReplicaState,
-        partition: &PartitionState,
+        partition: &PartitionImage,
     ) {
         let high_watermark = self.known_high_watermark(replica, state);
         let (leader, leader_epoch) = (partition.leader, partition.leader_epoch);
@@ -249,7 +246,7 @@ impl ReplicaApplier {
         topic: &Topic,
         replica: &Arc<Partition>,
         state: &mut ReplicaState,
-        partition: &PartitionState,
+        partition: &PartitionImage,
     ) {
         begin_epoch(state, partition, replica);
         let high_watermark = self.known_high_watermark(replica, state);
@@ -264,7 +261,7 @@ impl ReplicaApplier {
         let epoch = image.broker(self.me).map_or(BrokerEpoch::NONE, |broker| broker.epoch);
         let config = topic.settings.load().replication;
         let now_ms = self.clock.now_ms();
-        let leader = Leader::new(now_ms, (self.me, epoch), config, partition, position, &brokers(image));
+        let leader = Leader::new(now_ms, (self.me, epoch), config, partition, position, image);
         state.role = Role::Leader(Box::new(leader));
         if config.count_flushed_only {
             replica.request_flush();
@@ -337,45 +334,21 @@ impl ReplicaApplier {
 
     fn apply_brokers(&self, image: &Image) {
         let now_ms = self.clock.now_ms();
-        let brokers = brokers(image);
         for replica in self.replicas.partitions() {
             let mut state = replica.lock();
             if let Role::Leader(leader) = &mut state.role {
-                leader.handle_brokers_change(now_ms, &brokers);
+                leader.handle_brokers_change(now_ms, image);
                 replica.run_effects(&mut state);
             }
         }
     }
 }
 
-fn begin_epoch(state: &ReplicaState, partition: &PartitionState, replica: &Partition) {
+fn begin_epoch(state: &ReplicaState, partition: &PartitionImage, replica: &Partition) {
     if let Ok(mut log) = state.log()
         && let Err(error) = log.begin_epoch(partition.leader_epoch)
     {
         // Not fatal: the first append also writes the epoch.
         tracing::warn!(%error, %replica, "cannot write the leader epoch checkpoint");
-    }
-}
-
-pub fn partition_state(partition: &PartitionImage) -> PartitionState {
-    PartitionState {
-        leader: partition.leader,
-        leader_epoch: partition.leader_epoch,
-        partition_epoch: partition.partition_epoch,
-        replicas: partition.replicas.clone(),
-        adding_replicas: partition.adding.clone(),
-        removing_replicas: partition.removing.clone(),
-        isr: partition.isr.clone(),
-    }
-}
-
-fn brokers(image: &Image) -> impl Fn(BrokerId) -> Option<BrokerLiveness> {
-    move |id| {
-        let broker = image.broker(id)?;
-        Some(BrokerLiveness {
-            epoch: broker.epoch,
-            fenced: broker.fenced,
-            shutting_down: broker.in_controlled_shutdown,
-        })
     }
 }

@@ -1,5 +1,6 @@
 use super::isr::PROPOSE_AGAIN_MS;
 use super::*;
+use crate::controller::LeaderAndIsr;
 use crate::replication::partition_state::BrokerLiveness;
 
 mod properties;
@@ -23,14 +24,18 @@ fn ids(ids: &[i32]) -> Vec<BrokerId> {
     ids.iter().copied().map(BrokerId).collect()
 }
 
-fn state(isr: &[i32]) -> PartitionState {
-    PartitionState {
+fn state(isr: &[i32]) -> PartitionImage {
+    PartitionImage {
         leader: BrokerId(1),
         leader_epoch: LeaderEpoch(5),
         partition_epoch: PartitionEpoch(10),
         replicas: ids(&[1, 2, 3]),
-        adding_replicas: Vec::new(),
-        removing_replicas: Vec::new(),
+        adding: Vec::new(),
+        removing: Vec::new(),
+        elr: Vec::new(),
+        last_known_elr: Vec::new(),
+        directories: Vec::new(),
+        recovering: false,
         isr: ids(isr),
     }
 }
@@ -39,7 +44,7 @@ fn log(end: Offset, high_watermark: Offset) -> LogPosition {
     LogPosition { log_start_offset: 0, log_end_offset: end, flushed_offset: end, high_watermark }
 }
 
-fn leader_of(state: &PartitionState, config: LeaderConfig) -> Leader {
+fn leader_of(state: &PartitionImage, config: LeaderConfig) -> Leader {
     Leader::new(0, (BrokerId(1), EPOCH), config, state, log(0, 0), &alive)
 }
 
@@ -68,8 +73,14 @@ fn proposed(effects: &[Effect]) -> &AlterPartition {
     }
 }
 
-fn altered(partition_epoch: i32, isr: &[i32]) -> Altered {
-    Altered { leader_epoch: LeaderEpoch(5), partition_epoch: PartitionEpoch(partition_epoch), isr: ids(isr) }
+fn altered(partition_epoch: i32, isr: &[i32]) -> LeaderAndIsr {
+    LeaderAndIsr {
+        leader: BrokerId(1),
+        recovering: false,
+        leader_epoch: LeaderEpoch(5),
+        partition_epoch: PartitionEpoch(partition_epoch),
+        isr: ids(isr),
+    }
 }
 
 #[test]
@@ -129,7 +140,7 @@ fn what_followers_had_before_somebody_else_led_does_not_count() {
     leader.handle_append(1, 10);
     leader.handle_follower_fetch(2, fetch(3, 10)).unwrap();
     // 2 led in the epoch between, of which this leader never heard: 3 has cut off what it had from here.
-    let again = PartitionState {
+    let again = PartitionImage {
         leader_epoch: LeaderEpoch(7),
         partition_epoch: PartitionEpoch(12),
         ..state(&[1, 3])
@@ -157,7 +168,7 @@ fn an_isr_that_shrank_after_the_append_fails_the_ack_when_the_high_watermark_is_
     let ack = leader.ack(9);
     leader.handle_follower_fetch(2, fetch(2, 10)).unwrap();
     assert_eq!(leader.check_ack(ack), AckState::Done);
-    let alone = PartitionState { partition_epoch: PartitionEpoch(11), ..state(&[1]) };
+    let alone = PartitionImage { partition_epoch: PartitionEpoch(11), ..state(&[1]) };
     assert_eq!(leader.handle_partition_change(3, &alone, &fenced), UpdateResult::Applied);
     assert_eq!(leader.check_ack(ack), AckState::Failed(ErrorCode::NotEnoughReplicasAfterAppend));
     assert_eq!(effects(&mut leader).last(), Some(&Effect::UnderMinIsr));
@@ -169,7 +180,7 @@ fn producers_that_wait_hear_at_once_that_too_few_are_in_sync() {
     leader.handle_append(1, 10);
     let ack = leader.ack(9);
     assert_eq!(leader.check_ack(ack), AckState::Waiting);
-    let alone = PartitionState { partition_epoch: PartitionEpoch(11), ..state(&[1]) };
+    let alone = PartitionImage { partition_epoch: PartitionEpoch(11), ..state(&[1]) };
     assert_eq!(leader.handle_partition_change(3, &alone, &fenced), UpdateResult::Applied);
     assert_eq!(effects(&mut leader), [Effect::UnderMinIsr]);
     assert_eq!(leader.check_ack(ack), AckState::Failed(ErrorCode::NotEnoughReplicasAfterAppend));
@@ -190,8 +201,7 @@ fn a_follower_that_asks_for_the_same_again_and_again_leaves_and_stays_out() {
         leader.tick(now_ms);
     }
     let [Effect::AlterPartition(shrink)] = &effects(&mut leader)[..] else { panic!() };
-    let without =
-        Altered { leader_epoch: LeaderEpoch(5), partition_epoch: PartitionEpoch(11), isr: ids(&[1, 2]) };
+    let without = altered(11, &[1, 2]);
     leader.handle_alter_partition_response(LAG_MS + 3, shrink.proposal, Ok(without));
     assert_eq!(effects(&mut leader), [Effect::HighWatermarkAdvanced(10)]);
     leader.handle_follower_fetch(LAG_MS + 4, fetch(3, 0)).unwrap();
@@ -418,7 +428,7 @@ fn an_uncertain_refusal_waits_for_metadata_and_counts_strictly() {
         leader.tick(100 * LAG_MS);
         assert_eq!(effects(&mut leader), [], "{code}");
         assert_eq!(leader.poll_timeout(), None);
-        let newer = PartitionState { partition_epoch: PartitionEpoch(12), ..state(&[1, 2]) };
+        let newer = PartitionImage { partition_epoch: PartitionEpoch(12), ..state(&[1, 2]) };
         leader.handle_partition_change(100 * LAG_MS, &newer, &fenced);
         assert_eq!(effects(&mut leader), [Effect::HighWatermarkAdvanced(4)], "{code}");
     }
@@ -438,7 +448,7 @@ fn a_lost_answer_repeats_the_same_proposal() {
 #[test]
 fn an_answer_that_metadata_overtook_is_ignored() {
     let (mut leader, proposal) = with_open_expansion();
-    let newer = PartitionState { partition_epoch: PartitionEpoch(12), ..state(&[1, 2, 3]) };
+    let newer = PartitionImage { partition_epoch: PartitionEpoch(12), ..state(&[1, 2, 3]) };
     assert_eq!(leader.handle_partition_change(2, &newer, &alive), UpdateResult::Applied);
     leader.handle_alter_partition_response(3, proposal, Ok(altered(11, &[1])));
     assert_eq!(leader.isr(), ids(&[1, 2, 3]));
@@ -447,7 +457,7 @@ fn an_answer_that_metadata_overtook_is_ignored() {
     leader.handle_append(4, 100);
     leader.tick(5 + LAG_MS);
     let next = proposed(&effects(&mut leader)).proposal;
-    let other_epoch = Altered { leader_epoch: leader.leader_epoch().next(), ..altered(13, &[1]) };
+    let other_epoch = LeaderAndIsr { leader_epoch: leader.leader_epoch().next(), ..altered(13, &[1]) };
     for (proposal, answer) in [(proposal, altered(13, &[1])), (next, altered(11, &[1])), (next, other_epoch)]
     {
         leader.handle_alter_partition_response(6 + LAG_MS, proposal, Ok(answer));
@@ -460,7 +470,7 @@ fn an_answer_that_metadata_overtook_is_ignored() {
 fn a_refusal_for_an_earlier_leadership_leaves_the_present_proposal_open() {
     let (before, old_proposal) = with_open_expansion();
     let leader_epoch = before.leader_epoch().next().next();
-    let mut leader = leader_of(&PartitionState { leader_epoch, ..state(&[1, 2]) }, config());
+    let mut leader = leader_of(&PartitionImage { leader_epoch, ..state(&[1, 2]) }, config());
     leader.handle_follower_fetch(1, FollowerFetch { leader_epoch, ..fetch(3, 0) }).unwrap();
     leader.handle_alter_partition_response(2, old_proposal, Err(ErrorCode::IneligibleReplica));
     assert_eq!(leader.maximal_isr().collect::<Vec<_>>(), ids(&[1, 2, 3]));
@@ -470,7 +480,7 @@ fn a_refusal_for_an_earlier_leadership_leaves_the_present_proposal_open() {
 fn a_new_minimum_and_a_smaller_isr_in_one_image_commit_nothing() {
     let mut leader = leader_of(&state(&[1, 2]), LeaderConfig { min_insync_replicas: 1, ..config() });
     leader.handle_append(1, 10);
-    let alone = PartitionState { partition_epoch: PartitionEpoch(12), ..state(&[1]) };
+    let alone = PartitionImage { partition_epoch: PartitionEpoch(12), ..state(&[1]) };
     leader.handle_metadata_change(2, config(), &alone, &alive);
     assert_eq!(leader.high_watermark(), 0);
 }
@@ -479,9 +489,9 @@ fn a_new_minimum_and_a_smaller_isr_in_one_image_commit_nothing() {
 fn metadata_that_repeats_the_answer_changes_nothing_but_completes_a_reassignment() {
     let (mut leader, proposal) = with_open_expansion();
     leader.handle_alter_partition_response(2, proposal, Ok(altered(11, &[1, 3])));
-    let same = PartitionState { partition_epoch: PartitionEpoch(11), ..state(&[1, 3]) };
+    let same = PartitionImage { partition_epoch: PartitionEpoch(11), ..state(&[1, 3]) };
     assert_eq!(leader.handle_partition_change(3, &same, &alive), UpdateResult::Stale);
-    let moved = PartitionState { replicas: ids(&[1, 3]), ..same };
+    let moved = PartitionImage { replicas: ids(&[1, 3]), ..same };
     assert_eq!(leader.handle_partition_change(3, &moved, &alive), UpdateResult::Applied);
     assert_eq!(leader.followers().len(), 1);
 }
@@ -489,9 +499,9 @@ fn metadata_that_repeats_the_answer_changes_nothing_but_completes_a_reassignment
 #[test]
 fn another_leader_ends_this_one_and_an_old_registration_does_nothing() {
     let mut leader = leader(&[1, 2]);
-    let old = PartitionState { partition_epoch: PartitionEpoch(9), leader: BrokerId(2), ..state(&[1, 2]) };
+    let old = PartitionImage { partition_epoch: PartitionEpoch(9), leader: BrokerId(2), ..state(&[1, 2]) };
     assert_eq!(leader.handle_partition_change(1, &old, &alive), UpdateResult::Stale);
-    let other = PartitionState {
+    let other = PartitionImage {
         partition_epoch: PartitionEpoch(11),
         leader_epoch: LeaderEpoch(6),
         leader: BrokerId(2),
@@ -505,7 +515,7 @@ fn a_new_epoch_of_the_same_leader_keeps_acks_and_restarts_the_lag_clock() {
     let mut leader = leader(&[1, 2]);
     leader.handle_append(1, 5);
     let ack = leader.ack(4);
-    let newer = PartitionState {
+    let newer = PartitionImage {
         partition_epoch: PartitionEpoch(11),
         leader_epoch: LeaderEpoch(6),
         ..state(&[1, 2])

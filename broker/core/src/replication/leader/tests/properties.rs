@@ -49,14 +49,14 @@ fn step() -> impl Strategy<Value = Step> {
 
 struct World {
     leader: Leader,
-    committed: PartitionState,
+    committed: PartitionImage,
     brokers: [BrokerLiveness; 4],
     ends: [Offset; 4],
     flushed: Offset,
     end: Offset,
     now: u64,
     asked: Option<AlterPartition>,
-    answers: Vec<(u64, Result<Altered, ErrorCode>)>,
+    answers: Vec<(u64, Result<LeaderAndIsr, ErrorCode>)>,
 }
 
 impl World {
@@ -158,7 +158,7 @@ impl World {
             None => {
                 self.committed.partition_epoch = self.committed.partition_epoch.next();
                 self.committed.isr = asked.new_isr.iter().map(|member| member.broker).collect();
-                Ok(altered(self.committed.partition_epoch.0, &[])).map(|mut altered: Altered| {
+                Ok(altered(self.committed.partition_epoch.0, &[])).map(|mut altered: LeaderAndIsr| {
                     altered.leader_epoch = self.committed.leader_epoch;
                     altered.isr.clone_from(&self.committed.isr);
                     altered
