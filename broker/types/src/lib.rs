@@ -6,6 +6,7 @@ mod error_code;
 mod ids;
 mod internal_topics;
 pub mod limits;
+pub mod random;
 pub mod settings;
 
 pub use error_code::ErrorCode;

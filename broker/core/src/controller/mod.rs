@@ -27,7 +27,6 @@ mod move_away;
 mod partition;
 mod permits;
 mod producer_ids;
-mod random;
 mod reassign;
 mod registration;
 mod request;
@@ -63,7 +62,7 @@ use crate::metadata::{Image, Membership};
 use crate::permit::Deadlines;
 use draft::Draft;
 use ottla_types::TopicIdPartition;
-use random::Random;
+use ottla_types::random::SplitMix64;
 use sessions::{Sessions, Shutdown};
 use std::collections::BTreeMap;
 
@@ -77,7 +76,7 @@ pub struct Controller {
     image: Image,
     rules: ControllerConfig,
     sessions: Sessions,
-    random: Random,
+    random: SplitMix64,
     permit_deadlines: Deadlines,
     /// When this controller took over, monotonic milliseconds.
     since_ms: u64,
@@ -95,7 +94,9 @@ impl Controller {
         for broker in image.brokers().values() {
             sessions.begin(broker.id, broker.epoch, now_ms);
         }
-        let random = Random::new(rules.seed);
+        let mut random = SplitMix64::new(rules.seed);
+        // Skip the first value: it is the hash of the seed, which internal topic placement also uses.
+        random.next_u64();
         let balance_at_ms = rules.balance_interval_ms.map(|interval| now_ms + interval);
         let permit_deadlines = Deadlines::default();
         let mut controller = Self {

@@ -16,7 +16,7 @@ impl NodeId {
     #[must_use]
     pub fn new(broker: BrokerId, directory: DirectoryId) -> Self {
         let (high, low) = directory.0.as_u64_pair();
-        let mixed = crate::placement::mix(high ^ low.rotate_left(32));
+        let mixed = ottla_types::random::mix(high ^ low.rotate_left(32));
         let fingerprint = ((mixed >> 32) as u32).max(1);
         Self(u64::from(fingerprint) << 32 | u64::from(broker.0 as u32))
     }

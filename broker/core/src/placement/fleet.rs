@@ -1,7 +1,8 @@
 //! Brokers and the replica sets on them, by index: what the plans work on.
 
-use super::{Availability, Broker, mix};
+use super::{Availability, Broker};
 use ottla_types::BrokerId;
+use ottla_types::random::mix;
 use std::collections::BTreeMap;
 
 /// Brokers and replica sets, both by index.

@@ -6,8 +6,9 @@
 //! afterwards, over all of the new partitions together.
 
 use super::leaders::balance_leaders;
-use super::{Availability, Broker, PlacementError, mix};
+use super::{Availability, Broker, PlacementError};
 use ottla_types::BrokerId;
+use ottla_types::random::mix;
 use std::collections::BTreeMap;
 
 /// The replica sets of `partitions` new partitions, each with its preferred leader first.

@@ -1,4 +1,5 @@
 use super::*;
+use ottla_types::random::mix;
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,6 @@
 //! The simulated disk's state: cached and durable file content, and the directory journals.
 
+use ottla_types::random::SplitMix64;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IoSlice};
 use std::ops::Range;
@@ -116,7 +117,7 @@ impl Content {
     }
 
     /// Keeps the synced content and a random subset of the unsynced sectors.
-    fn lose_unsynced(&mut self, chance: &mut Chance) {
+    fn lose_unsynced(&mut self, chance: &mut SplitMix64) {
         if self.live == self.synced {
             return;
         }
@@ -150,20 +151,6 @@ fn resize(bytes: &mut Vec<u8>, len: usize) {
     bytes.extend_from_slice(&missing);
 }
 
-/// A small generator (SplitMix64): the same seed makes the same accidents.
-#[derive(Debug, Clone)]
-pub(super) struct Chance(u64);
-
-impl Chance {
-    pub(super) fn below(&mut self, end: u64) -> u64 {
-        self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
-        let mut mixed = self.0;
-        mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-        mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
-        (mixed ^ (mixed >> 31)) % end.max(1)
-    }
-}
-
 #[derive(Debug, Clone)]
 pub(super) struct State {
     pub(super) live: BTreeMap<PathBuf, Node>,
@@ -173,7 +160,7 @@ pub(super) struct State {
     journals: Vec<(PathBuf, Vec<Change>)>,
     pub(super) files: Vec<Content>,
     pub(super) locks: BTreeSet<PathBuf>,
-    pub(super) chance: Chance,
+    pub(super) chance: SplitMix64,
     pub(super) operations: u64,
     pub(super) stop_at: Option<u64>,
     pub(super) stopped: bool,
@@ -195,7 +182,7 @@ impl State {
             journals: vec![(PathBuf::from("/"), Vec::new())],
             files: Vec::new(),
             locks: BTreeSet::new(),
-            chance: Chance(seed),
+            chance: SplitMix64::new(seed),
             operations: 0,
             stop_at: None,
             stopped: false,

@@ -156,5 +156,5 @@ fn sets(view: &BrokersView) -> Vec<Vec<BrokerId>> {
 /// The same for every look at one cluster, so that half of a plan is not undone by the next.
 fn seed(observed: &Observed<'_>) -> u64 {
     let uid = observed.cluster.metadata.uid.as_deref().unwrap_or_default();
-    uid.bytes().fold(0, |seed, byte| placement::mix(seed ^ u64::from(byte)))
+    uid.bytes().fold(0, |seed, byte| ottla_types::random::mix(seed ^ u64::from(byte)))
 }

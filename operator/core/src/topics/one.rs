@@ -167,7 +167,7 @@ fn place(
 }
 
 fn seed(topic: &Topic) -> u64 {
-    topic.topic_name().bytes().fold(0, |seed, byte| placement::mix(seed ^ u64::from(byte)))
+    topic.topic_name().bytes().fold(0, |seed, byte| ottla_types::random::mix(seed ^ u64::from(byte)))
 }
 
 /// The topic is there: whatever differs is changed, all of it at once.

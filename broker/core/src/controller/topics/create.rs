@@ -116,7 +116,8 @@ impl Controller {
 
     fn new_topic_id(&mut self, image: &Image) -> TopicId {
         loop {
-            let id = TopicId(self.random.uuid());
+            let bits = u128::from(self.random.next_u64()) << 64 | u128::from(self.random.next_u64());
+            let id = TopicId(uuid::Builder::from_random_bytes(bits.to_be_bytes()).into_uuid());
             // Kafka's tools take a leading '-' for an option.
             if image.topic(id).is_none() && !id.to_string().starts_with('-') {
                 return id;

@@ -8,6 +8,7 @@ use super::context::{Context, Kind};
 use super::session::{FetchPartition, PartitionKey, Partitions};
 use super::{FINAL_EPOCH, FULL_EPOCH, FetchClient, NO_SESSION, SessionHeader, next_epoch};
 use ottla_types::ErrorCode;
+use ottla_types::random::SplitMix64;
 use std::collections::{BTreeSet, HashMap};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,7 +55,7 @@ pub struct Cache {
     evictable_by_privileged: BTreeSet<EvictionKey>,
     partitions: usize,
     evictions: u64,
-    seed: u64,
+    random: SplitMix64,
 }
 
 impl Cache {
@@ -69,7 +70,7 @@ impl Cache {
             evictable_by_privileged: BTreeSet::new(),
             partitions: 0,
             evictions: 0,
-            seed,
+            random: SplitMix64::new(seed),
         }
     }
 
@@ -236,12 +237,7 @@ impl Cache {
     /// A positive id that is not in use.
     fn new_id(&mut self) -> i32 {
         loop {
-            // SplitMix64.
-            self.seed = self.seed.wrapping_add(0x9e37_79b9_7f4a_7c15);
-            let mut bits = self.seed;
-            bits = (bits ^ (bits >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-            bits = (bits ^ (bits >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-            let id = i32::try_from((bits ^ (bits >> 31)) >> 33).unwrap_or(NO_SESSION);
+            let id = i32::try_from(self.random.next_u64() >> 33).unwrap_or(NO_SESSION);
             if id != NO_SESSION && !self.sessions.contains_key(&id) {
                 return id;
             }

@@ -1,8 +1,8 @@
 //! Nodes with disks over a network that loses, delays and cuts; all of it from one seed.
 
 use super::*;
-use crate::placement::mix;
 use crate::quorum::codec;
+use ottla_types::random::mix;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// A node as the network sees it.
