@@ -6,6 +6,7 @@ mod error_code;
 mod ids;
 mod internal_topics;
 pub mod limits;
+mod permit;
 pub mod random;
 pub mod settings;
 
@@ -15,6 +16,7 @@ pub use ids::{
     TopicId, TopicIdPartition, TopicPartition, base64_uuid,
 };
 pub use internal_topics::{INTERNAL_TOPICS, OFFSETS_TOPIC, is_internal_topic};
+pub use permit::SingleReplicaPolicy;
 pub use uuid::Uuid;
 
 /// Milliseconds since the Unix epoch: record timestamps and wall-clock time handed to pure code.

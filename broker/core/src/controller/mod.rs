@@ -39,6 +39,7 @@ mod unclean_recovery;
 mod validate_configs;
 mod voting;
 
+pub use crate::permit::{AcquirePermit, PermitReply};
 pub use alter_configs::{AlterConfig, AlterOp, ReplaceConfigs};
 pub use alter_partition::{AlteredPartitions, IsrChange, LeaderAndIsr};
 pub use config::ControllerConfig;
@@ -48,7 +49,7 @@ pub use elect::ElectionType;
 pub use error::ApiError;
 pub use features::{FeatureUpdate, UpgradeType};
 pub use heartbeat::{BrokerHeartbeat, HeartbeatReply};
-pub use permits::{AcquirePermit, MAX_PERMIT_MS, PermitReply};
+pub use permits::MAX_PERMIT_MS;
 pub use reassign::{ReassignmentTarget, reassignments};
 pub use registration::RegisterBroker;
 pub use request::{ControllerResult, Reply, Request};

@@ -1,9 +1,8 @@
 //! Replicas that nobody else has leave a broker before it may stop, if that is the policy.
 
-use super::permits::{AcquirePermit, PermitReply};
 use super::topics;
 use super::{Controller, ControllerResult, Draft, Reply};
-use crate::permit::{Blockers, PermitPolicy, Unsparable};
+use crate::permit::{AcquirePermit, Blockers, PermitPolicy, PermitReply, SingleReplicaPolicy};
 use crate::placement::{self, Availability};
 use ottla_types::{BrokerId, TopicPartition};
 
@@ -20,7 +19,7 @@ impl Controller {
     ) -> ControllerResult {
         let reply = Reply::Permit(PermitReply::Refused(reasons));
         let is_for_real = !request.dry_run && self.image.broker(request.broker).is_some();
-        if !is_for_real || policy.single_replica != Unsparable::MoveAwayFirst {
+        if !is_for_real || policy.single_replica != SingleReplicaPolicy::MoveAway {
             return ControllerResult::reply(reply);
         }
         let mut draft = self.draft();

@@ -4,52 +4,8 @@ use super::draft::Draft;
 use super::{Controller, ControllerResult, Reply};
 use crate::metadata::record::{EndPermit, GrantPermit, PermitEndCause};
 use crate::metadata::{Image, Permit, TopicImage};
-use crate::permit::{self, Ask, Blockers, End, ImageView, PermitView, Unsparable, Verdict};
-use ottla_types::{BrokerEpoch, BrokerId, ErrorCode};
-
-/// Somebody asks whether a broker may stop.
-#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub struct AcquirePermit {
-    /// Which broker.
-    pub broker: BrokerId,
-    /// The registration that asks, or none if an operator asks for whatever is registered.
-    pub broker_epoch: BrokerEpoch,
-    /// How long the permit is to hold, milliseconds.
-    pub duration_ms: i64,
-    /// Whatever suffers from it.
-    pub force: bool,
-    /// Only say what the answer would be.
-    pub dry_run: bool,
-    /// Who asks and why, for people.
-    pub reason: String,
-    /// What to do about partitions with one replica, if not what the policy says.
-    #[serde(default)]
-    pub single_replica: Option<Unsparable>,
-    /// The broker itself asks, because it has received a signal to stop.
-    #[serde(default)]
-    pub is_stopping: bool,
-}
-
-/// The answer.
-#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub enum PermitReply {
-    /// It may stop (or might, in a dry run).
-    Granted {
-        /// The permit; 0 in a dry run.
-        epoch: i64,
-        /// What `force` has overridden.
-        overridden: Blockers,
-    },
-    /// It may stop already, and for the whole time from now on.
-    Held {
-        /// The permit.
-        epoch: i64,
-    },
-    /// It holds no replica and no vote: nobody misses it.
-    NotNeeded,
-    /// It may not.
-    Refused(Blockers),
-}
+use crate::permit::{self, AcquirePermit, ImageView, PermitReply, PermitView, Verdict};
+use ottla_types::{BrokerId, ErrorCode};
 
 /// The longest time a permit can hold, milliseconds.
 pub const MAX_PERMIT_MS: i64 = 24 * 3_600_000;
@@ -89,10 +45,9 @@ impl Controller {
     }
 
     fn decide_permit(&mut self, now_ms: u64, request: &AcquirePermit) -> ControllerResult {
-        let ask = Ask { broker: request.broker, broker_epoch: request.broker_epoch, force: request.force };
         let mut policy = self.rules.permit_policy;
         policy.single_replica = request.single_replica.unwrap_or(policy.single_replica);
-        let decision = self.with_view(&self.image, |view| permit::decide(view, &policy, ask));
+        let decision = self.with_view(&self.image, |view| permit::decide(view, &policy, request));
         let (broker_epoch, overridden) = match decision {
             Verdict::NotNeeded => return ControllerResult::reply(Reply::Permit(PermitReply::NotNeeded)),
             Verdict::Held { epoch } => return self.hold_permit(now_ms, request, epoch),
@@ -199,13 +154,9 @@ impl Controller {
             let view =
                 PermitView { holder: held.broker_id, broker_epoch: held.broker_epoch, epoch: held.epoch };
             let expired = self.permit_deadlines.has_passed(now_ms, held.epoch);
-            let cause = match self.with_view(&draft.image, |image| permit::end(image, &view, expired)) {
-                None => continue,
-                Some(End::Completed) => PermitEndCause::Completed,
-                Some(End::Expired) => PermitEndCause::Expired,
-                Some(End::Unregistered) => PermitEndCause::Unregistered,
-            };
-            draft.push(end_record(&held, cause));
+            if let Some(cause) = self.with_view(&draft.image, |image| permit::end(image, &view, expired)) {
+                draft.push(end_record(&held, cause));
+            }
         }
     }
 

@@ -8,12 +8,12 @@ use super::elect::ElectionType;
 use super::error::ApiError;
 use super::features::FeatureUpdate;
 use super::heartbeat::{BrokerHeartbeat, HeartbeatReply};
-use super::permits::{AcquirePermit, PermitReply};
 use super::reassign::ReassignmentTarget;
 use super::registration::RegisterBroker;
 use super::topics::{CreatePartitionsTopic, CreateTopic, CreatedTopic, DeleteTopicResult, TopicRef};
 use crate::metadata::record::Preference;
 use crate::metadata::{ConfigResource, MetadataRecord};
+use crate::permit::{AcquirePermit, PermitReply};
 use ottla_types::{BrokerEpoch, BrokerId, DirectoryId, TopicId, TopicPartition};
 use std::ops::Range;
 

@@ -11,33 +11,26 @@
 
 mod deadline;
 mod image_view;
+mod request;
 #[cfg(test)]
 mod tests;
 
 pub use deadline::Deadlines;
 pub use image_view::ImageView;
+pub use ottla_types::SingleReplicaPolicy;
+pub use request::{AcquirePermit, PermitReply};
 
+use crate::metadata::record::PermitEndCause;
 use crate::planted::{self, Bug};
 use ottla_types::{BrokerEpoch, BrokerId, TopicIdPartition};
-
-/// What to do about a partition that no restart of its broker can spare.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub enum Unsparable {
-    /// Let the broker stop: the partition cannot be written (or read) meanwhile.
-    Allow,
-    /// Never without force.
-    Refuse,
-    /// Not before its replica was moved to another broker.
-    MoveAwayFirst,
-}
 
 /// What is allowed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PermitPolicy {
     /// Partitions with one replica.
-    pub single_replica: Unsparable,
+    pub single_replica: SingleReplicaPolicy,
     /// Partitions with as many replicas as `min.insync.replicas`, or fewer (and more than one).
-    pub at_min_isr: Unsparable,
+    pub at_min_isr: SingleReplicaPolicy,
     /// Brokers of one rack may stop together.
     pub same_rack: bool,
     /// At most so many partitions are named in a refusal.
@@ -47,8 +40,8 @@ pub struct PermitPolicy {
 impl Default for PermitPolicy {
     fn default() -> Self {
         Self {
-            single_replica: Unsparable::Allow,
-            at_min_isr: Unsparable::Allow,
+            single_replica: SingleReplicaPolicy::Allow,
+            at_min_isr: SingleReplicaPolicy::Allow,
             same_rack: false,
             max_blockers: 100,
         }
@@ -102,17 +95,6 @@ pub trait ClusterView {
     fn permits(&self) -> Vec<PermitView>;
     /// The brokers that vote in the metadata quorum.
     fn voters(&self) -> Vec<BrokerId>;
-}
-
-/// A broker (or the operator for it) asks.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Ask {
-    /// Who wants to stop.
-    pub broker: BrokerId,
-    /// The registration that asks; `BrokerEpoch::NONE` if an operator asks for whatever is registered.
-    pub broker_epoch: BrokerEpoch,
-    /// Stop even if partitions or the quorum suffer.
-    pub force: bool,
 }
 
 /// The answer.
@@ -202,7 +184,8 @@ pub enum Blocker {
     },
     /// A partition cannot spare a replica, ever, and the policy says so.
     #[error("partition {partition:?} cannot spare a replica: it has {replicas} and needs {required}")]
-    Unsparable {
+    #[serde(rename = "Unsparable")]
+    NoSpareReplica {
         /// Which partition.
         partition: TopicIdPartition,
         /// Its replicas.
@@ -215,34 +198,34 @@ pub enum Blocker {
 }
 
 /// May `ask.broker` stop now?
-pub fn decide(view: &impl ClusterView, policy: &PermitPolicy, ask: Ask) -> Verdict {
+pub fn decide(view: &impl ClusterView, policy: &PermitPolicy, request: &AcquirePermit) -> Verdict {
     let refuse = |reason| Verdict::Refuse(Blockers { named: vec![reason], total: 1 });
-    let Some(broker) = view.broker(ask.broker) else {
-        return refuse(Blocker::UnknownBroker(ask.broker));
+    let Some(broker) = view.broker(request.broker) else {
+        return refuse(Blocker::UnknownBroker(request.broker));
     };
-    if !ask.broker_epoch.is_none() && ask.broker_epoch != broker.epoch {
-        return refuse(Blocker::StaleBrokerEpoch { asked: ask.broker_epoch, registered: broker.epoch });
+    if !request.broker_epoch.is_none() && request.broker_epoch != broker.epoch {
+        return refuse(Blocker::StaleBrokerEpoch { asked: request.broker_epoch, registered: broker.epoch });
     }
     let permits = view.permits();
     if let Some(own) =
-        permits.iter().find(|permit| permit.holder == ask.broker && permit.broker_epoch == broker.epoch)
+        permits.iter().find(|permit| permit.holder == request.broker && permit.broker_epoch == broker.epoch)
     {
         return Verdict::Held { epoch: own.epoch };
     }
-    if !view.voters().contains(&ask.broker) && !holds_any(view, ask.broker) {
+    if !view.voters().contains(&request.broker) && !holds_any(view, request.broker) {
         return Verdict::NotNeeded;
     }
     // A permit of an earlier registration of the same broker is its own business: it is back, but not caught up.
     let other = permits.iter().find(|permit| {
-        permit.holder != ask.broker && !(policy.same_rack && in_one_rack(view, permit.holder, broker))
+        permit.holder != request.broker && !(policy.same_rack && in_one_rack(view, permit.holder, broker))
     });
     if let Some(other) = other.filter(|_| !planted::is(Bug::PermitTwice)) {
         return refuse(Blocker::OtherPermit { holder: other.holder, epoch: other.epoch });
     }
     let mut out: Vec<BrokerId> = permits.iter().map(|permit| permit.holder).collect();
-    out.push(ask.broker);
-    let reasons = against(view, policy, ask.broker, &out);
-    if reasons.is_empty() || ask.force {
+    out.push(request.broker);
+    let reasons = against(view, policy, request.broker, &out);
+    if reasons.is_empty() || request.force {
         Verdict::Grant { broker_epoch: broker.epoch, overridden: reasons }
     } else {
         Verdict::Refuse(reasons)
@@ -317,40 +300,29 @@ fn against_partition(
     }
     match rule {
         // Writes stop in any case, but no other copy may be missing as well.
-        Unsparable::Allow if remaining + 1 >= replicas => None,
-        Unsparable::Allow => Some(Blocker::NotEnoughInSync {
+        SingleReplicaPolicy::Allow if remaining + 1 >= replicas => None,
+        SingleReplicaPolicy::Allow => Some(Blocker::NotEnoughInSync {
             partition: partition.partition,
             remaining,
             required: replicas - 1,
         }),
-        rule => Some(Blocker::Unsparable {
+        rule => Some(Blocker::NoSpareReplica {
             partition: partition.partition,
             replicas,
             required: partition.min_insync_replicas,
-            move_away: rule == Unsparable::MoveAwayFirst,
+            move_away: rule == SingleReplicaPolicy::MoveAway,
         }),
     }
 }
 
-/// Why a permit is over.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum End {
-    /// Its holder has registered again, is active and in every ISR.
-    Completed,
-    /// Its time has passed. A holder that has not stopped yet may not stop any more.
-    Expired,
-    /// Its holder is not registered any more.
-    Unregistered,
-}
-
 /// Is `permit` over? `expired` says whether its deadline has passed (see [`Deadlines`]).
-pub fn end(view: &impl ClusterView, permit: &PermitView, expired: bool) -> Option<End> {
-    let Some(holder) = view.broker(permit.holder) else { return Some(End::Unregistered) };
+pub fn end(view: &impl ClusterView, permit: &PermitView, expired: bool) -> Option<PermitEndCause> {
+    let Some(holder) = view.broker(permit.holder) else { return Some(PermitEndCause::Unregistered) };
     let came_back = holder.epoch > permit.broker_epoch && holder.is_active;
     if came_back && is_caught_up(view, permit.holder) {
-        return Some(End::Completed);
+        return Some(PermitEndCause::Completed);
     }
-    expired.then_some(End::Expired)
+    expired.then_some(PermitEndCause::Expired)
 }
 
 /// Is `broker` in the ISR of every partition it holds, but for replicas that a reassignment adds? Readiness, too.

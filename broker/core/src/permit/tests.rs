@@ -46,7 +46,7 @@ impl Cluster {
     }
 
     fn ask_with(&self, policy: &PermitPolicy, broker: i32) -> Verdict {
-        decide(self, policy, Ask { broker: BrokerId(broker), broker_epoch: BrokerEpoch::NONE, force: false })
+        decide(self, policy, &AcquirePermit::for_test(broker))
     }
 }
 
@@ -119,7 +119,7 @@ fn a_second_broker_is_refused_while_a_permit_is_out() {
 
 #[test]
 fn force_overrides_partitions_and_says_which_but_no_other_permit() {
-    let ask = Ask { broker: BrokerId(1), broker_epoch: BrokerEpoch(10), force: true };
+    let ask = &AcquirePermit { broker_epoch: BrokerEpoch(10), force: true, ..AcquirePermit::for_test(1) };
     let cluster = Cluster::of(3).with(&[1, 2, 3], &[1, 2], 2);
     let Verdict::Grant { overridden, .. } = decide(&cluster, &PermitPolicy::default(), ask) else {
         panic!("force grants")
@@ -148,12 +148,12 @@ fn partitions_that_cannot_spare_a_replica_follow_the_policy() {
     for (replicas, min) in [(vec![1], 1), (vec![1], 2), (vec![1, 2], 2)] {
         let cluster = Cluster::of(3).with(&replicas, &replicas, min);
         assert!(granted(&cluster.ask(1)), "{replicas:?}");
-        for rule in [Unsparable::Refuse, Unsparable::MoveAwayFirst] {
+        for rule in [SingleReplicaPolicy::Refuse, SingleReplicaPolicy::MoveAway] {
             let policy = PermitPolicy { single_replica: rule, at_min_isr: rule, ..PermitPolicy::default() };
-            let Blocker::Unsparable { move_away, .. } = reason(cluster.ask_with(&policy, 1)) else {
+            let Blocker::NoSpareReplica { move_away, .. } = reason(cluster.ask_with(&policy, 1)) else {
                 panic!("unsparable expected")
             };
-            assert_eq!(move_away, rule == Unsparable::MoveAwayFirst);
+            assert_eq!(move_away, rule == SingleReplicaPolicy::MoveAway);
         }
     }
 }
@@ -169,10 +169,10 @@ fn a_partition_without_slack_that_misses_a_replica_already_is_refused() {
 
 #[test]
 fn a_replica_that_was_moved_away_in_sync_spares_the_old_one() {
-    let policy = PermitPolicy { single_replica: Unsparable::MoveAwayFirst, ..PermitPolicy::default() };
+    let policy = PermitPolicy { single_replica: SingleReplicaPolicy::MoveAway, ..PermitPolicy::default() };
     let mut cluster = Cluster::of(3);
     cluster.partitions.push((ids(&[1, 2]), ids(&[2]), ids(&[1]), 1));
-    assert!(matches!(reason(cluster.ask_with(&policy, 1)), Blocker::Unsparable { .. }));
+    assert!(matches!(reason(cluster.ask_with(&policy, 1)), Blocker::NoSpareReplica { .. }));
     cluster.partitions[0].2 = ids(&[1, 2]);
     assert!(granted(&cluster.ask_with(&policy, 1)));
 }
@@ -199,7 +199,7 @@ fn the_quorum_keeps_its_majority() {
 fn an_unknown_broker_and_an_old_incarnation_get_nothing() {
     let cluster = Cluster::of(1);
     assert_eq!(reason(cluster.ask(9)), Blocker::UnknownBroker(BrokerId(9)));
-    let old = Ask { broker: BrokerId(1), broker_epoch: BrokerEpoch(9), force: true };
+    let old = &AcquirePermit { broker_epoch: BrokerEpoch(9), force: true, ..AcquirePermit::for_test(1) };
     assert!(matches!(
         reason(decide(&cluster, &PermitPolicy::default(), old)),
         Blocker::StaleBrokerEpoch { .. }
@@ -229,21 +229,21 @@ fn a_permit_is_over_when_its_holder_is_back_and_in_every_isr() {
     cluster.brokers.insert(1, (20, true, None));
     assert_eq!(end(&cluster, &permit, false), None, "back, but behind");
     cluster.partitions[0].2 = ids(&[1, 2, 3]);
-    assert_eq!(end(&cluster, &permit, false), Some(End::Completed));
+    assert_eq!(end(&cluster, &permit, false), Some(PermitEndCause::Completed));
 }
 
 #[test]
 fn a_holder_that_never_stopped_keeps_its_permit_until_the_deadline() {
     let cluster = Cluster::of(3).with(&[1, 2, 3], &[1, 2, 3], 2).with_permit(1, 10);
     assert_eq!(end(&cluster, &cluster.permits[0], false), None);
-    assert_eq!(end(&cluster, &cluster.permits[0], true), Some(End::Expired));
+    assert_eq!(end(&cluster, &cluster.permits[0], true), Some(PermitEndCause::Expired));
 }
 
 #[test]
 fn a_holder_that_was_unregistered_ends_its_permit() {
     let mut cluster = Cluster::of(3).with_permit(1, 10);
     cluster.brokers.remove(&1);
-    assert_eq!(end(&cluster, &cluster.permits[0], false), Some(End::Unregistered));
+    assert_eq!(end(&cluster, &cluster.permits[0], false), Some(PermitEndCause::Unregistered));
 }
 
 #[test]
@@ -251,6 +251,18 @@ fn a_holder_that_restarted_must_ask_again_and_may() {
     let mut cluster = Cluster::of(3).with(&[1, 2, 3], &[2, 3], 2).with_permit(1, 10);
     cluster.brokers.insert(1, (20, true, None));
     assert!(matches!(cluster.ask(1), Verdict::Grant { broker_epoch: BrokerEpoch(20), .. }));
+}
+
+#[test]
+fn the_inter_broker_encoding_of_the_policy_is_stable() {
+    use SingleReplicaPolicy::{Allow, MoveAway, Refuse};
+    for case in [None, Some((Allow, "Allow")), Some((Refuse, "Refuse")), Some((MoveAway, "MoveAwayFirst"))] {
+        let (single_replica, name) = case.unzip();
+        let request = AcquirePermit { single_replica, ..AcquirePermit::for_test(1) };
+        let json = serde_json::to_value(&request).unwrap();
+        assert_eq!(json["single_replica"].as_str(), name);
+        assert_eq!(serde_json::from_value::<AcquirePermit>(json).unwrap(), request);
+    }
 }
 
 proptest! {
@@ -269,7 +281,7 @@ proptest! {
             let isr: Vec<i32> = replicas.iter().copied().filter(|id| mask & (1 << id) != 0).collect();
             cluster = cluster.with(replicas, &isr, *min);
         }
-        let policy = PermitPolicy { at_min_isr: Unsparable::Refuse, ..PermitPolicy::default() };
+        let policy = PermitPolicy { at_min_isr: SingleReplicaPolicy::Refuse, ..PermitPolicy::default() };
         if granted(&cluster.ask_with(&policy, broker)) {
             for (replicas, _, isr, min) in &cluster.partitions {
                 if replicas.contains(&BrokerId(broker)) && isr.contains(&BrokerId(broker)) {

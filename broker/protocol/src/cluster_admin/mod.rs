@@ -8,6 +8,7 @@
 
 mod report;
 
+pub use ottla_types::SingleReplicaPolicy;
 pub use report::{AwaitedMember, BrokerReport, FollowerReport, GroupReport, MetadataState, SLOW_FOLLOWER_MS};
 
 use bytes::Bytes;
@@ -86,18 +87,6 @@ pub struct PermitRequest {
     /// What to do about partitions with a single replica; `None`: what `ottla.permit.single.replica` says.
     #[serde(default)]
     pub single_replica: Option<SingleReplicaPolicy>,
-}
-
-/// What to do about a partition whose only replica is on the broker that wants to stop.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum SingleReplicaPolicy {
-    /// The broker may stop; the partition is away as long as the broker is.
-    Allow,
-    /// The broker may not stop.
-    Refuse,
-    /// The broker may not stop before the replica is elsewhere. Who asks gets it moved, and has to ask again.
-    MoveAway,
 }
 
 /// What came of it.
@@ -188,7 +177,8 @@ pub enum ReasonKind {
     /// A partition would have too few in-sync replicas; waiting may help.
     NotEnoughInSync,
     /// A partition can never spare a replica, and the policy says so.
-    Unsparable,
+    #[serde(rename = "unsparable")]
+    NoSpareReplica,
     /// As before, and its replica has to move away, or is on its way.
     MoveAwayFirst,
     /// Something a newer broker says.

@@ -2,7 +2,7 @@
 
 use crate::config::BrokerConfig;
 use ottla_core::controller::ControllerConfig;
-use ottla_core::permit::{PermitPolicy, Unsparable};
+use ottla_core::permit::{PermitPolicy, SingleReplicaPolicy};
 use ottla_types::broker_key;
 
 /// How long a broker whose connection broke has to prove with a heartbeat that it is alive.
@@ -26,9 +26,9 @@ pub fn of(config: &BrokerConfig) -> ControllerConfig {
         permit_policy: PermitPolicy {
             single_replica: match settings.get::<String>(broker_key!("ottla.permit.single.replica")).as_str()
             {
-                "refuse" => Unsparable::Refuse,
-                "move-away" => Unsparable::MoveAwayFirst,
-                _ => Unsparable::Allow,
+                "refuse" => SingleReplicaPolicy::Refuse,
+                "move-away" => SingleReplicaPolicy::MoveAway,
+                _ => SingleReplicaPolicy::Allow,
             },
             ..PermitPolicy::default()
         },

@@ -155,7 +155,7 @@ fn refused(reasons: &Reasons) -> Permit {
         Some(ReasonKind::OtherPermit) => Wait::OtherPermit,
         Some(ReasonKind::Quorum) => Wait::Quorum,
         Some(ReasonKind::NotEnoughInSync) => Wait::NotEnoughInSync,
-        Some(ReasonKind::Unsparable | ReasonKind::MoveAwayFirst) => Wait::SingleReplica,
+        Some(ReasonKind::NoSpareReplica | ReasonKind::MoveAwayFirst) => Wait::SingleReplica,
         _ => Wait::Refused,
     };
     let first = reasons.named.first().map(|reason| reason.message.clone()).unwrap_or_default();

@@ -270,16 +270,7 @@ fn a_broker_in_use_is_not_unregistered_by_those_who_ask_first() {
 fn sessions_say_what_is_not_in_the_log() {
     let mut controller = cluster(2);
     create(&mut controller, "t", &[&[1, 2]], &[]);
-    let ask = AcquirePermit {
-        broker: BrokerId(1),
-        broker_epoch: BrokerEpoch::NONE,
-        duration_ms: 1_000,
-        force: false,
-        dry_run: false,
-        reason: String::new(),
-        single_replica: None,
-        is_stopping: false,
-    };
+    let ask = AcquirePermit { duration_ms: 1_000, ..AcquirePermit::for_test(1) };
     controller.handle(100, Request::AskPermit(ask));
     let Reply::Sessions(sessions) = controller.handle(400, Request::DescribeSessions).reply else { panic!() };
     let session = |id: i32, permit_remaining_ms| BrokerSession {

@@ -1,25 +1,12 @@
 use super::*;
 
-fn request(id: i32) -> AcquirePermit {
-    AcquirePermit {
-        broker: BrokerId(id),
-        broker_epoch: BrokerEpoch::NONE,
-        duration_ms: 60_000,
-        force: false,
-        dry_run: false,
-        reason: "test".into(),
-        single_replica: None,
-        is_stopping: false,
-    }
-}
-
 fn answer(outcome: ControllerResult) -> PermitReply {
     let Reply::Permit(answer) = outcome.reply else { panic!() };
     answer
 }
 
 fn ask(controller: &mut Controller, now_ms: u64, id: i32) -> PermitReply {
-    answer(controller.handle(now_ms, Request::AskPermit(request(id))))
+    answer(controller.handle(now_ms, Request::AskPermit(AcquirePermit::for_test(id))))
 }
 
 /// A cluster in which every broker is needed for something.
@@ -66,7 +53,7 @@ fn a_permit_expires_and_a_new_controller_gives_it_its_whole_time_again() {
 #[test]
 fn a_dry_run_grants_nothing() {
     let mut controller = busy_cluster(3);
-    let dry = AcquirePermit { dry_run: true, ..request(1) };
+    let dry = AcquirePermit { dry_run: true, ..AcquirePermit::for_test(1) };
     let outcome = controller.handle(0, Request::AskPermit(dry));
     assert!(outcome.records.is_empty() && controller.image().permits().is_empty());
     let granted = PermitReply::Granted { epoch: 0, overridden: crate::permit::Blockers::default() };
@@ -84,7 +71,7 @@ fn asking_again_holds_on_to_the_permit() {
         controller.tick(now);
     };
     (1..=10).for_each(|step| beat(&mut controller, step * 5_000));
-    let again = AcquirePermit { duration_ms: 20_000, ..request(1) };
+    let again = AcquirePermit { duration_ms: 20_000, ..AcquirePermit::for_test(1) };
     let outcome = controller.handle(50_000, Request::AskPermit(again.clone()));
     assert_eq!(outcome.records.len(), 1);
     assert_eq!(answer(outcome), PermitReply::Held { epoch: 1 });
@@ -113,8 +100,10 @@ fn a_replica_that_nobody_else_has_moves_away_before_its_broker_may_stop() {
     let mut controller = cluster(3);
     let mut keys = create(&mut controller, "single", &[&[1], &[2]], &[]);
     keys.extend(create(&mut controller, "double", &[&[1, 2]], &[]));
-    let move_away =
-        || AcquirePermit { single_replica: Some(crate::permit::Unsparable::MoveAwayFirst), ..request(1) };
+    let move_away = || AcquirePermit {
+        single_replica: Some(crate::permit::SingleReplicaPolicy::MoveAway),
+        ..AcquirePermit::for_test(1)
+    };
     let dry = controller.handle(0, Request::AskPermit(AcquirePermit { dry_run: true, ..move_away() }));
     assert!(dry.records.is_empty());
     let PermitReply::Refused(reasons) = answer(dry) else { panic!("refused") };
@@ -165,7 +154,7 @@ fn only_a_holder_that_is_stopping_keeps_a_stopping_broker_waiting() {
     let mut controller = busy_cluster(3);
     let stop = |controller: &mut Controller, now_ms, id| {
         let broker_epoch = heartbeat(controller, id).broker_epoch;
-        let own = AcquirePermit { broker_epoch, is_stopping: true, ..request(id) };
+        let own = AcquirePermit { broker_epoch, is_stopping: true, ..AcquirePermit::for_test(id) };
         matches!(answer(controller.handle(now_ms, Request::AskPermit(own))), PermitReply::Granted { .. })
     };
     ask(&mut controller, 0, 3);

@@ -307,7 +307,7 @@ fn throttled_partitions_that_are_behind_wait_while_over_quota() {
     let caught_up = FetchResult { high_watermark: 10, ..fetched(0) };
     exchange(&mut fetcher, 0, &caught_up);
     fetcher.set_over_quota(true);
-    assert_eq!(dropped(&fetcher.request(0).unwrap()), []);
+    assert_eq!(dropped(&fetcher.request(0).unwrap()), [0; 0]);
 }
 
 #[test]

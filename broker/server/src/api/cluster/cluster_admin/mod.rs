@@ -12,7 +12,6 @@ use ottla_core::metadata::Image;
 use ottla_core::permit;
 use ottla_protocol::cluster_admin::{
     self as wire, AdminRequest, AdminResponse, PermitDecision, PermitRequest, Reason, ReasonKind, Reasons,
-    SingleReplicaPolicy,
 };
 use ottla_types::{BrokerEpoch, BrokerId, ErrorCode, TopicIdPartition};
 use std::time::Duration;
@@ -159,11 +158,7 @@ fn ask_of(ask: &PermitRequest) -> controller::AcquirePermit {
         force: ask.force,
         dry_run: ask.dry_run,
         reason: ask.reason.clone(),
-        single_replica: ask.single_replica.map(|rule| match rule {
-            SingleReplicaPolicy::Allow => permit::Unsparable::Allow,
-            SingleReplicaPolicy::Refuse => permit::Unsparable::Refuse,
-            SingleReplicaPolicy::MoveAway => permit::Unsparable::MoveAwayFirst,
-        }),
+        single_replica: ask.single_replica,
     }
 }
 
@@ -204,11 +199,11 @@ fn reason_of(image: &Image, reason: &permit::Blocker) -> Reason {
             partition,
             format!("would have {remaining} in-sync replicas and needs {required}"),
         ),
-        Blocker::Unsparable { partition, replicas, required, move_away } => {
+        Blocker::NoSpareReplica { partition, replicas, required, move_away } => {
             let (kind, what) = if *move_away {
                 (ReasonKind::MoveAwayFirst, "its replica has to move away first")
             } else {
-                (ReasonKind::Unsparable, "the policy refuses")
+                (ReasonKind::NoSpareReplica, "the policy refuses")
             };
             let text = format!("can never spare a replica, having {replicas} and needing {required}: {what}");
             of(kind, partition, text)
