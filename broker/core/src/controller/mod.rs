@@ -54,8 +54,7 @@ pub use reassign::{ReassignmentTarget, reassignments};
 pub use registration::RegisterBroker;
 pub use request::{ControllerResult, Reply, Request};
 pub use topics::{
-    Assignment, CreatePartitionsTopic, CreateTopic, CreatedTopic, DeleteTopicResult, TopicRef,
-    is_valid_topic_name,
+    Assignment, CreateTopic, CreatedTopic, DeleteTopicResult, NewPartitions, TopicRef, is_valid_topic_name,
 };
 pub use unclean_recovery::ReplicaLogInfo;
 

@@ -10,7 +10,7 @@ use super::features::FeatureUpdate;
 use super::heartbeat::{BrokerHeartbeat, HeartbeatReply};
 use super::reassign::ReassignmentTarget;
 use super::registration::RegisterBroker;
-use super::topics::{CreatePartitionsTopic, CreateTopic, CreatedTopic, DeleteTopicResult, TopicRef};
+use super::topics::{CreateTopic, CreatedTopic, DeleteTopicResult, NewPartitions, TopicRef};
 use crate::metadata::record::Preference;
 use crate::metadata::{ConfigResource, MetadataRecord};
 use crate::permit::{AcquirePermit, PermitReply};
@@ -54,7 +54,7 @@ pub enum Request {
     /// Topics are to have more partitions.
     CreatePartitions {
         /// Which.
-        topics: Vec<CreatePartitionsTopic>,
+        topics: Vec<NewPartitions>,
         /// Only say whether they could.
         validate_only: bool,
     },

@@ -9,7 +9,7 @@ use super::{ClientContext, ClientTimer, Questions, Routes};
 use crate::message::{Answer, Metadata, Request};
 use crate::trace::Address;
 use ottla_core::controller::{
-    self, AcquirePermit, AlterConfig, AlterOp, CreatePartitionsTopic, CreateTopic, ElectionType, TopicRef,
+    self, AcquirePermit, AlterConfig, AlterOp, CreateTopic, ElectionType, NewPartitions, TopicRef,
 };
 use ottla_core::metadata::{ConfigResource, MIN_INSYNC_REPLICAS};
 use ottla_core::placement::{self, Broker};
@@ -207,7 +207,7 @@ impl Administrator {
         }
         let count = i32::try_from(topic.partitions.len() + 1).unwrap_or(1);
         cx.trace("grows topic t to {} partitions", &[i64::from(count)]);
-        let topics = vec![CreatePartitionsTopic { name: topic.name.to_string(), count, assignments: None }];
+        let topics = vec![NewPartitions { name: topic.name.to_string(), count, assignments: None }];
         self.ask(cx, controller::Request::CreatePartitions { topics, validate_only: false });
     }
 

@@ -130,7 +130,7 @@ fn a_topic_can_grow_and_keeps_its_replication_factor() {
     let mut controller = cluster(3);
     create(&mut controller, "t", &[&[1, 2]], &[]);
     let mut grow = |count, assignments| {
-        let topics = vec![CreatePartitionsTopic { name: "t".into(), count, assignments }];
+        let topics = vec![NewPartitions { name: "t".into(), count, assignments }];
         let outcome = controller.handle(0, Request::CreatePartitions { topics, validate_only: false });
         let Reply::CreatePartitions(mut results) = outcome.reply else { panic!() };
         results.remove(0).1.map_err(|error| error.code)

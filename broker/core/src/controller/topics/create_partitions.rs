@@ -10,7 +10,7 @@ use ottla_types::{BrokerId, ErrorCode, limits};
 
 /// More partitions for a topic.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub struct CreatePartitionsTopic {
+pub struct NewPartitions {
     /// Its name.
     pub name: String,
     /// How many it is to have in all.
@@ -22,7 +22,7 @@ pub struct CreatePartitionsTopic {
 impl Controller {
     pub(in super::super) fn create_partitions(
         &mut self,
-        topics: Vec<CreatePartitionsTopic>,
+        topics: Vec<NewPartitions>,
         validate_only: bool,
     ) -> ControllerResult {
         let (topics, repeated) = names::once_each(topics, |topic| &topic.name);
@@ -46,7 +46,7 @@ impl Controller {
     fn grow_topic(
         &mut self,
         draft: &mut Draft,
-        wanted: &CreatePartitionsTopic,
+        wanted: &NewPartitions,
         left: &mut usize,
     ) -> Result<(), ApiError> {
         let topic = draft.image.topic_by_name(&wanted.name).cloned();
@@ -84,7 +84,7 @@ impl Controller {
 }
 
 /// How many partitions are wanted on top.
-fn additional(topic: &TopicImage, wanted: &CreatePartitionsTopic) -> Result<usize, ApiError> {
+fn additional(topic: &TopicImage, wanted: &NewPartitions) -> Result<usize, ApiError> {
     let current = topic.partitions.len();
     let invalid = |message| Err(ApiError::new(ErrorCode::InvalidPartitions, message));
     let count = usize::try_from(wanted.count).unwrap_or(0);

@@ -10,7 +10,7 @@ mod place;
 pub(super) use names::check as check_name;
 pub use names::is_valid as is_valid_topic_name;
 
-pub use create_partitions::CreatePartitionsTopic;
+pub use create_partitions::NewPartitions;
 pub(super) use place::{brokers, check_assignment, new_directory};
 
 use super::error::ApiError;

@@ -4,7 +4,7 @@ use crate::api::Context;
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use kafka_protocol::messages::create_partitions_response::CreatePartitionsTopicResult;
 use kafka_protocol::messages::{CreatePartitionsRequest, CreatePartitionsResponse, TopicName};
-use ottla_core::controller::{ApiError, CreatePartitionsTopic, Reply, Request};
+use ottla_core::controller::{ApiError, NewPartitions, Reply, Request};
 use ottla_protocol::StrBytes;
 use ottla_types::{BrokerId, ErrorCode};
 
@@ -34,10 +34,10 @@ fn failed(names: Vec<String>, error: ErrorCode) -> Vec<(String, Result<(), ApiEr
     names.into_iter().map(|name| (name, Err(error.into()))).collect()
 }
 
-fn grow_topic(topic: &CreatePartitionsTopic) -> CreatePartitionsTopic {
+fn grow_topic(topic: &CreatePartitionsTopic) -> NewPartitions {
     let brokers =
         |ids: &Vec<kafka_protocol::messages::BrokerId>| ids.iter().map(|id| BrokerId(id.0)).collect();
-    CreatePartitionsTopic {
+    NewPartitions {
         name: topic.name.to_string(),
         count: topic.count,
         assignments: topic.assignments.as_ref().map(|assignments| {
