@@ -25,17 +25,20 @@ use std::time::Duration;
 /// The [`BrokerKey`] of a Kafka broker setting or an `ottla.*` setting. The value type is inferred.
 #[macro_export]
 macro_rules! broker_key {
-    ($key:expr) => {
+    ($key:expr) => {{
+        // `cargo check` evaluates only this item. The inline const checks the type in a full build.
+        const _: $crate::settings::BrokerKey<String> = $crate::settings::BrokerKey::new($key);
         const { $crate::settings::BrokerKey::new($key) }
-    };
+    }};
 }
 
 /// The [`TopicKey`] of a topic setting. The value type is inferred.
 #[macro_export]
 macro_rules! topic_key {
-    ($key:expr) => {
+    ($key:expr) => {{
+        const _: $crate::settings::TopicKey<String> = $crate::settings::TopicKey::new($key);
         const { $crate::settings::TopicKey::new($key) }
-    };
+    }};
 }
 
 /// A setting in `Scope` whose value is read as `T`.
