@@ -5,7 +5,8 @@ use super::draft::Draft;
 use super::partition::{Election, PartitionUpdate};
 use crate::metadata::record::PartitionChange;
 use crate::metadata::{Image, MIN_INSYNC_REPLICAS, PartitionImage};
-use ottla_types::{BrokerId, TopicId, TopicIdPartition};
+use ottla_types::settings::{TopicKey, Value};
+use ottla_types::{BrokerId, TopicId, TopicIdPartition, topic_key};
 
 /// The settings of a topic that elections depend on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -20,19 +21,18 @@ pub(super) struct TopicRules {
 
 impl ControllerConfig {
     /// A topic's setting as it counts in the whole cluster.
-    pub(super) fn topic_value(&self, image: &Image, topic: &str, key: &str) -> Option<String> {
-        image.topic_value(topic, key, BrokerId::NONE, &self.file)
+    pub(super) fn topic_value<T: Value>(&self, image: &Image, topic: &str, key: TopicKey<T>) -> T {
+        image.topic_config(topic, key, BrokerId::NONE, &self.file)
     }
 
     /// The settings that elections depend on.
     pub(super) fn topic_rules(&self, image: &Image, topic: &str) -> TopicRules {
-        let min_insync = self.topic_value(image, topic, MIN_INSYNC_REPLICAS);
-        let flush = self.topic_value(image, topic, "flush.messages");
-        let unclean = self.topic_value(image, topic, "unclean.leader.election.enable");
+        let min_insync: usize = self.topic_value(image, topic, topic_key!(MIN_INSYNC_REPLICAS));
+        let flush_messages: i64 = self.topic_value(image, topic, topic_key!("flush.messages"));
         TopicRules {
-            min_insync_replicas: min_insync.and_then(|value| value.trim().parse().ok()).unwrap_or(1).max(1),
-            unclean_election: unclean.is_some_and(|value| value.trim().eq_ignore_ascii_case("true")),
-            flushes_every_append: flush.is_some_and(|value| value.trim().parse() == Ok(1)),
+            min_insync_replicas: min_insync.max(1),
+            unclean_election: self.topic_value(image, topic, topic_key!("unclean.leader.election.enable")),
+            flushes_every_append: flush_messages == 1,
         }
     }
 }

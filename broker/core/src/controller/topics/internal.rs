@@ -37,11 +37,9 @@ pub(in crate::controller) fn check_cleanup_policy(topic: &str, policy: Option<&s
 
 impl Controller {
     fn internal_setting<T: std::str::FromStr>(&self, prefix: &str, key: &str) -> Option<T> {
-        self.image
-            .broker_value(&format!("{prefix}.{key}"), BrokerId::NONE, &self.rules.file)?
-            .trim()
-            .parse()
-            .ok()
+        let key = format!("{prefix}.{key}");
+        debug_assert!(ottla_types::settings::broker::lookup(&key).is_some(), "no setting has the key {key}");
+        self.image.broker_value(&key, BrokerId::NONE, &self.rules.file)?.trim().parse().ok()
     }
 
     /// Fills in what a request to create an internal topic leaves open. Other topics are left as they are.
