@@ -17,6 +17,7 @@ use crate::metadata::Metadata;
 use crate::process::clock::Clock;
 use crate::replicas::Partition;
 use crate::replicas::Replicas;
+use ottla_core::metadata::Image;
 use ottla_storage::LogHandle;
 use ottla_storage::compaction::{CleanError, CleanOptions, CleanReport, LogToClean, clean};
 use ottla_types::{Offset, TopicIdPartition};
@@ -122,8 +123,16 @@ impl Cleaner {
 
     /// Starts workers every `log.cleaner.backoff.ms` until the task is aborted.
     pub async fn run(self: Arc<Self>) {
+        let mut configs = Image::default().configs().clone();
+        let mut settings = CleanerSettings::of(&self.config, &Image::default());
         loop {
-            let settings = CleanerSettings::of(&self.config, &self.metadata.image());
+            let image = self.metadata.image();
+            if !image.configs().ptr_eq(&configs) {
+                configs = image.configs().clone();
+                settings = CleanerSettings::of(&self.config, &image);
+            }
+            // Holding the image during the sleep would keep obsolete metadata in memory.
+            drop(image);
             self.throttle.set(settings.bytes_per_second);
             while self.reserve_worker(settings.threads) {
                 tokio::spawn(self.clone().work(settings));

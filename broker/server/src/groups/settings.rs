@@ -81,3 +81,16 @@ fn assignor(name: &str) -> Option<AssignorName> {
     let short = name.rsplit('.').next().unwrap_or(name);
     AssignorName::from_name(short.trim_end_matches("Assignor").to_ascii_lowercase().as_str())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::Sources;
+
+    #[test]
+    fn the_setting_tables_agree_with_the_coordinators_defaults() {
+        let config = BrokerConfig::load(&Sources::default()).unwrap();
+        assert_eq!(of(&config, &Image::default()).broker, CoordinatorConfig::default());
+        assert_eq!(overrides(&config, &Image::default(), "g"), Overrides::default());
+    }
+}
