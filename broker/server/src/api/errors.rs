@@ -1,6 +1,36 @@
-//! Extracts the error codes from responses for the error metrics.
+//! Writes errors into responses, and extracts their codes for the error metrics.
 
 use kafka_protocol::messages::*;
+use ottla_core::controller::ApiError;
+use ottla_protocol::StrBytes;
+
+/// A response, or an entry of one, with `error_code` and `error_message` fields.
+pub trait WithResult {
+    /// Sets both fields if `result` is an error.
+    fn with_result(self, result: Result<(), ApiError>) -> Self;
+}
+
+macro_rules! with_result {
+    ($($response:ty,)*) => {
+        $(impl WithResult for $response {
+            fn with_result(self, result: Result<(), ApiError>) -> Self {
+                let Err(ApiError { code, message }) = result else { return self };
+                self.with_error_code(code.code()).with_error_message(message.map(StrBytes::from_string))
+            }
+        })*
+    };
+}
+
+with_result! {
+    AddRaftVoterResponse,
+    RemoveRaftVoterResponse,
+    UnregisterBrokerResponse,
+    alter_configs_response::AlterConfigsResourceResponse,
+    alter_partition_reassignments_response::ReassignablePartitionResponse,
+    create_partitions_response::CreatePartitionsTopicResult,
+    elect_leaders_response::PartitionResult,
+    incremental_alter_configs_response::AlterConfigsResourceResponse,
+}
 
 pub trait ErrorCodes {
     /// Visits every error code in the response, including success.

@@ -4,6 +4,7 @@
 //! brokers vote. The response is sent once the broker is a voter.
 
 use crate::api::Context;
+use crate::api::errors::WithResult;
 use kafka_protocol::messages::{AddRaftVoterRequest, AddRaftVoterResponse};
 use ottla_core::controller::{ApiError, Reply, Request};
 use ottla_core::metadata::NodeId;
@@ -33,13 +34,7 @@ pub async fn handle(context: &Context, request: AddRaftVoterRequest) -> AddRaftV
         preference: Preference::Wanted,
         wait: Duration::from_millis(request.timeout_ms.max(0).unsigned_abs().into()),
     };
-    let response = AddRaftVoterResponse::default();
-    match carry_out(context, wish).await {
-        Ok(()) => response,
-        Err(error) => response
-            .with_error_code(error.code.code())
-            .with_error_message(error.message.map(StrBytes::from_string)),
-    }
+    AddRaftVoterResponse::default().with_result(carry_out(context, wish).await)
 }
 
 /// Records the preference and waits until the voter set reflects it.

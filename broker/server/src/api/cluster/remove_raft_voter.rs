@@ -2,9 +2,9 @@
 
 use super::add_raft_voter::{Wish, carry_out};
 use crate::api::Context;
+use crate::api::errors::WithResult;
 use kafka_protocol::messages::{RemoveRaftVoterRequest, RemoveRaftVoterResponse};
 use ottla_core::metadata::record::Preference;
-use ottla_protocol::StrBytes;
 use ottla_types::{BrokerId, DirectoryId};
 use std::time::Duration;
 
@@ -20,11 +20,5 @@ pub async fn handle(context: &Context, request: RemoveRaftVoterRequest) -> Remov
         preference: Preference::Barred,
         wait: WAIT,
     };
-    let response = RemoveRaftVoterResponse::default();
-    match carry_out(context, wish).await {
-        Ok(()) => response,
-        Err(error) => response
-            .with_error_code(error.code.code())
-            .with_error_message(error.message.map(StrBytes::from_string)),
-    }
+    RemoveRaftVoterResponse::default().with_result(carry_out(context, wish).await)
 }

@@ -11,28 +11,51 @@ pub const BROKER_LOGGER: i8 = 8;
 
 /// A resource's type code and name, as on the wire.
 pub type Named = (i8, StrBytes);
-pub type Altered = (Named, Result<(), ApiError>);
 
-pub fn resource(named: &Named) -> Result<ConfigResource, ApiError> {
-    let kind = ConfigResourceKind::from_id(i32::from(named.0)).ok_or_else(|| {
-        ApiError::new(ErrorCode::InvalidRequest, format!("Unknown resource type {}.", named.0))
-    })?;
-    Ok(ConfigResource { kind, name: named.1.to_string() })
+/// Collects the resources of one request. `C` is the list of changes to one resource.
+#[derive(Default)]
+pub struct Alterations<C> {
+    results: Vec<(Named, Result<(), ApiError>)>,
+    forwarded_keys: Vec<Named>,
+    forwarded: Vec<(ConfigResource, C)>,
 }
 
-pub async fn submit(context: &Context, request: Request, named: Vec<Named>) -> Vec<Altered> {
-    let failed = |error: ErrorCode, named: Vec<Named>| -> Vec<Altered> {
-        named.into_iter().map(|named| (named, Err(error.into()))).collect()
-    };
-    if named.is_empty() {
-        return Vec::new();
+impl<C> Alterations<C> {
+    /// Records a result that was decided without the controller.
+    pub fn complete(&mut self, key: Named, result: Result<(), ApiError>) {
+        self.results.push((key, result));
     }
-    match context.broker.metadata.submit(request).await {
-        Ok(Reply::AlterConfigs(results)) => {
-            named.into_iter().zip(results.into_iter().map(|(_, result)| result)).collect()
+
+    /// Queues changes for the controller, or rejects them if the resource type is unknown.
+    pub fn forward(&mut self, key: Named, changes: C) {
+        let Some(kind) = ConfigResourceKind::from_id(i32::from(key.0)) else {
+            let message = format!("Unknown resource type {}.", key.0);
+            return self.complete(key, Err(ApiError::new(ErrorCode::InvalidRequest, message)));
+        };
+        self.forwarded.push((ConfigResource { kind, name: key.1.to_string() }, changes));
+        self.forwarded_keys.push(key);
+    }
+
+    /// Submits the queued changes as `request` and returns the results of all resources.
+    pub async fn submit(
+        mut self,
+        context: &Context,
+        request: impl FnOnce(Vec<(ConfigResource, C)>) -> Request,
+    ) -> Vec<(Named, Result<(), ApiError>)> {
+        if self.forwarded.is_empty() {
+            return self.results;
         }
-        Ok(_) => failed(ErrorCode::UnknownServerError, named),
-        Err(error) => failed(error, named),
+        let keys = self.forwarded_keys.into_iter();
+        match context.broker.metadata.submit(request(self.forwarded)).await {
+            Ok(Reply::AlterConfigs(results)) => {
+                self.results.extend(keys.zip(results.into_iter().map(|(_, result)| result)));
+            }
+            other => {
+                let error = other.err().unwrap_or(ErrorCode::UnknownServerError);
+                self.results.extend(keys.map(|key| (key, Err(error.into()))));
+            }
+        }
+        self.results
     }
 }
 

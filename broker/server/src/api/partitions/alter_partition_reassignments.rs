@@ -1,6 +1,7 @@
 //! AlterPartitionReassignments (key 45, KIP-455): starts or cancels reassignments.
 
 use crate::api::Context;
+use crate::api::errors::WithResult;
 use kafka_protocol::messages::alter_partition_reassignments_response::{
     ReassignablePartitionResponse, ReassignableTopicResponse,
 };
@@ -44,12 +45,7 @@ fn topics(results: Vec<(TopicPartition, Result<(), ApiError>)>) -> Vec<Reassigna
     let mut topics: Vec<ReassignableTopicResponse> = Vec::new();
     for (partition, result) in results {
         let one = ReassignablePartitionResponse::default().with_partition_index(partition.partition);
-        let one = match result {
-            Ok(()) => one,
-            Err(error) => one
-                .with_error_code(error.code.code())
-                .with_error_message(error.message.map(StrBytes::from_string)),
-        };
+        let one = one.with_result(result);
         match topics.last_mut().filter(|topic| *topic.name.as_str() == *partition.topic) {
             Some(topic) => topic.partitions.push(one),
             None => topics.push(

@@ -1,6 +1,7 @@
 //! ElectLeaders (key 43, KIP-183, KIP-460): preferred or unclean elections on request.
 
 use crate::api::Context;
+use crate::api::errors::WithResult;
 use kafka_protocol::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
 use kafka_protocol::messages::{ElectLeadersRequest, ElectLeadersResponse, TopicName};
 use ottla_core::controller::{ApiError, ElectionType, Reply, Request};
@@ -36,12 +37,7 @@ fn answer(results: Vec<(TopicPartition, Result<(), ApiError>)>) -> ElectLeadersR
     let mut topics: BTreeMap<String, Vec<PartitionResult>> = BTreeMap::new();
     for (partition, result) in results {
         let one = PartitionResult::default().with_partition_id(partition.partition);
-        topics.entry(partition.topic).or_default().push(match result {
-            Ok(()) => one,
-            Err(error) => one
-                .with_error_code(error.code.code())
-                .with_error_message(error.message.map(StrBytes::from_string)),
-        });
+        topics.entry(partition.topic).or_default().push(one.with_result(result));
     }
     let results = topics.into_iter().map(|(topic, partitions)| {
         ReplicaElectionResult::default()

@@ -1,6 +1,7 @@
 //! CreatePartitions (key 37): increases the partition count of topics.
 
 use crate::api::Context;
+use crate::api::errors::WithResult;
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use kafka_protocol::messages::create_partitions_response::CreatePartitionsTopicResult;
 use kafka_protocol::messages::{CreatePartitionsRequest, CreatePartitionsResponse, TopicName};
@@ -20,12 +21,7 @@ pub async fn handle(context: &Context, request: CreatePartitionsRequest) -> Crea
     };
     let results = results.into_iter().map(|(name, result)| {
         let answer = CreatePartitionsTopicResult::default().with_name(TopicName(StrBytes::from_string(name)));
-        match result {
-            Ok(()) => answer,
-            Err(error) => answer
-                .with_error_code(error.code.code())
-                .with_error_message(error.message.map(StrBytes::from_string)),
-        }
+        answer.with_result(result)
     });
     CreatePartitionsResponse::default().with_results(results.collect())
 }

@@ -1,14 +1,12 @@
 //! DescribeTopicPartitions (key 75, KIP-966): paginated topic metadata, including eligible leader replicas.
 
-use super::metadata::{offline_replicas, wire_ids};
+use super::metadata::{describe_partition, wire_ids};
 use crate::api::Context;
 use crate::api::authorized_operations::of_topic;
 use kafka_protocol::messages::describe_topic_partitions_response::{
     Cursor, DescribeTopicPartitionsResponsePartition, DescribeTopicPartitionsResponseTopic,
 };
-use kafka_protocol::messages::{
-    BrokerId as WireBrokerId, DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse, TopicName,
-};
+use kafka_protocol::messages::{DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse, TopicName};
 use ottla_core::controller::is_valid_topic_name;
 use ottla_core::metadata::{Image, PartitionImage};
 use ottla_protocol::StrBytes;
@@ -101,15 +99,15 @@ fn describe(
     index: usize,
     partition: &PartitionImage,
 ) -> DescribeTopicPartitionsResponsePartition {
-    let error = if partition.leader.is_none() { ErrorCode::LeaderNotAvailable } else { ErrorCode::None };
+    let common = describe_partition(image, index, partition);
     DescribeTopicPartitionsResponsePartition::default()
-        .with_error_code(error.code())
-        .with_partition_index(i32::try_from(index).unwrap_or(i32::MAX))
-        .with_leader_id(WireBrokerId(partition.leader.0))
-        .with_leader_epoch(partition.leader_epoch.0)
-        .with_replica_nodes(wire_ids(&partition.replicas))
-        .with_isr_nodes(wire_ids(&partition.isr))
+        .with_error_code(common.error_code)
+        .with_partition_index(common.partition_index)
+        .with_leader_id(common.leader_id)
+        .with_leader_epoch(common.leader_epoch)
+        .with_replica_nodes(common.replica_nodes)
+        .with_isr_nodes(common.isr_nodes)
         .with_eligible_leader_replicas(Some(wire_ids(&partition.elr)))
         .with_last_known_elr(Some(wire_ids(&partition.last_known_elr)))
-        .with_offline_replicas(wire_ids(&offline_replicas(image, partition)))
+        .with_offline_replicas(common.offline_replicas)
 }

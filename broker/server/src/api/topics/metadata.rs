@@ -129,7 +129,11 @@ fn describe(image: &Image, topic: &TopicImage) -> MetadataResponseTopic {
         )
 }
 
-fn describe_partition(image: &Image, index: usize, partition: &PartitionImage) -> MetadataResponsePartition {
+pub(super) fn describe_partition(
+    image: &Image,
+    index: usize,
+    partition: &PartitionImage,
+) -> MetadataResponsePartition {
     let error = if partition.leader.is_none() { ErrorCode::LeaderNotAvailable } else { ErrorCode::None };
     MetadataResponsePartition::default()
         .with_error_code(error.code())
@@ -142,7 +146,7 @@ fn describe_partition(image: &Image, index: usize, partition: &PartitionImage) -
 }
 
 /// The replicas on fenced or unregistered brokers.
-pub fn offline_replicas(image: &Image, partition: &PartitionImage) -> Vec<BrokerId> {
+fn offline_replicas(image: &Image, partition: &PartitionImage) -> Vec<BrokerId> {
     let is_there = |id: &BrokerId| image.broker(*id).is_some_and(|broker| !broker.fenced);
     partition.replicas.iter().copied().filter(|id| !is_there(id)).collect()
 }
