@@ -63,7 +63,8 @@ impl Admission {
     pub(super) async fn run(
         &self,
         context: &Context,
-        (bytes, elements): (usize, usize),
+        bytes: usize,
+        elements: usize,
         mut handler: Pin<&mut impl Future<Output = Response>>,
     ) -> Response {
         let connection = &context.connection;
@@ -71,17 +72,14 @@ impl Admission {
         // These requests wait for other requests, so holding permits could deadlock them.
         let waits_long =
             matches!(context.key, ApiKey::Produce | ApiKey::Fetch | ApiKey::JoinGroup | ApiKey::SyncGroup);
-        let _held = match is_exempt || waits_long {
-            true => None,
-            false => connection
-                .in_order(tokio::time::timeout(PATIENCE, self.elements.acquire_many(elements as u32)))
-                .await
-                .ok(),
+        let _permits = if is_exempt || waits_long {
+            None
+        } else {
+            let acquire = tokio::time::timeout(PATIENCE, self.elements.acquire_many(elements as u32));
+            connection.in_order(acquire).await.ok()
         };
-        let turn = match is_exempt || elements < HEAVY_ELEMENTS {
-            true => None,
-            false => connection.in_order(self.heavy.acquire()).await.ok(),
-        };
+        let is_heavy = !is_exempt && elements >= HEAVY_ELEMENTS;
+        let turn = if is_heavy { connection.in_order(self.heavy.acquire()).await.ok() } else { None };
         context.retained.set(bytes + context.client_id.len() + elements * ELEMENT_BYTES);
         if let Some(_turn) = turn {
             let mut first_poll = |cx: &mut std::task::Context<'_>| {

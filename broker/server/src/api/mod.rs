@@ -79,7 +79,7 @@ async fn dispatch(broker: Arc<Services>, request: Request) -> Response {
         Ok(elements) => elements,
         Err(error) => return context.refuse_by_closing(ErrorCode::InvalidRequest, error),
     };
-    admission.run(&context, (body.len(), elements), std::pin::pin!(decode_and_answer(&context, body))).await
+    admission.run(&context, body.len(), elements, std::pin::pin!(decode_and_answer(&context, body))).await
 }
 
 fn unsupported(key: ApiKey, version: i16) -> String {

@@ -14,6 +14,15 @@ use std::collections::BTreeSet;
 
 const REPLICA_STATE_FROM: i16 = 15;
 
+/// The verified sender of a follower fetch and the partitions listed in it.
+pub(super) struct FollowerRequest {
+    pub broker: BrokerId,
+    pub epoch: BrokerEpoch,
+    /// Whether this is a full fetch, which starts a new session.
+    pub is_full: bool,
+    pub requested: BTreeSet<TopicIdPartition>,
+}
+
 /// Classifies the fetcher. A follower's fetch offset can advance the high watermark, so it is accepted only
 /// on the inter-broker listener and with the follower's current broker epoch.
 pub(super) fn reader_of(context: &Context, request: &FetchRequest) -> Result<Reader, ErrorCode> {
@@ -61,18 +70,17 @@ pub(super) async fn read(
     context: &Context,
     request: &FetchRequest,
     session: &SessionContext,
-    (reader, broker): (Reader, BrokerId),
-    (is_all, mut named): (bool, BTreeSet<TopicIdPartition>),
+    FollowerRequest { broker, epoch, is_full, mut requested }: FollowerRequest,
 ) -> (Vec<Key>, Vec<ReadResult>) {
     let clock = context.broker.clock;
     let ready = context.broker.replicas.ready_partitions(broker);
-    let generation = if is_all {
+    let generation = if is_full {
         ready.start_session(context.broker.config.selects_replicas_by_rack)
     } else {
         ready.generation()
     };
     if ready.full_scan_due(clock.now_ms()) {
-        named.extend(session.partitions().filter_map(|(_, key, _)| id_of(key)));
+        requested.extend(session.partitions().filter_map(|(_, key, _)| id_of(key)));
     }
     let image = context.image();
     let target = |id: TopicIdPartition| {
@@ -81,12 +89,13 @@ pub(super) async fn read(
         let replica = context.replica_of(&image, &key);
         let throttle =
             replica.as_ref().map_or(Throttle::Exempt, |replica| throttle(context, replica, broker));
-        let request = read_request(reader, want, false);
+        let request = read_request(Reader::Follower { broker, epoch }, want, false);
         Some(FetchTarget { replica, request, preferred: BrokerId::NONE, throttle })
     };
     let quota = &context.broker.replicas.quotas.leader;
     let follower_session = FollowerSession { ready: &ready, generation, target, quota };
-    let answers = follower_session.fetch(named, limits(context, request, session.is_empty()), clock).await;
+    let answers =
+        follower_session.fetch(requested, limits(context, request, session.is_empty()), clock).await;
     let (mut keys, mut found) = (Vec::with_capacity(answers.len()), Vec::with_capacity(answers.len()));
     for (id, answer) in answers {
         let key = PartitionKey::by_id(id.topic_id, id.partition);

@@ -31,6 +31,7 @@ const SESSIONS_FROM: i16 = 7;
 const ANY_REPLICA_FROM: i16 = 11;
 const LEADER_HINTS_FROM: i16 = 12;
 const TOPIC_IDS_FROM: i16 = 13;
+const NODE_ENDPOINTS_FROM: i16 = 16;
 const READ_COMMITTED: i8 = 1;
 
 pub async fn handle(context: &Context, request: FetchRequest) -> Response {
@@ -46,11 +47,11 @@ pub async fn handle(context: &Context, request: FetchRequest) -> Response {
         SESSIONS_FROM.. => SessionHeader { id: request.session_id, epoch: request.session_epoch },
         _ => SessionHeader::LEGACY,
     };
-    let mut named = BTreeSet::new();
+    let mut requested = BTreeSet::new();
     let opened = {
         let (wanted, forgotten) = wanted(&request, context.version);
         if matches!(reader, Reader::Follower { .. }) {
-            named.extend(wanted.iter().filter_map(|(key, _)| id_of(key)));
+            requested.extend(wanted.iter().filter_map(|(key, _)| id_of(key)));
         }
         let kind = FetchClient {
             uses_topic_ids: context.version >= TOPIC_IDS_FROM,
@@ -67,9 +68,9 @@ pub async fn handle(context: &Context, request: FetchRequest) -> Response {
         OpenResult::Context(session) => OpenSession { context, session: Some(session) },
     };
     let (keys, answers) = match reader {
-        Reader::Follower { broker, .. } => {
-            let named = (header.is_full(), named);
-            follower::read(context, &request, session.get(), (reader, broker), named).await
+        Reader::Follower { broker, epoch } => {
+            let follower = follower::FollowerRequest { broker, epoch, is_full: header.is_full(), requested };
+            follower::read(context, &request, session.get(), follower).await
         }
         Reader::Consumer | Reader::CommittedConsumer => {
             let (keys, targets) = targets(context, session.get(), reader, &request.rack_id);
@@ -242,7 +243,7 @@ fn assemble(
         slices.extend(answer.slice);
         topic_of(&mut response.topics, &key.topic).partitions.push(data);
     }
-    if context.version >= 16 {
+    if context.version >= NODE_ENDPOINTS_FROM {
         response.node_endpoints = endpoints(context, &image, leaders);
     }
     response.session_id = session.finish();

@@ -6,13 +6,12 @@ use crate::api::Context;
 use crate::api::admission::ELEMENT_BYTES;
 use crate::membership::isolation::Isolation;
 use crate::network::Response;
-use crate::replicas::{Partition, ProduceFailed, Topic, Wait};
+use crate::replicas::{AppendInfo, Partition, ProduceFailed, Topic, Wait};
 use bytes::Bytes;
 use kafka_protocol::messages::produce_response::{
     BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse, TopicProduceResponse,
 };
 use kafka_protocol::messages::{BrokerId as WireBrokerId, ProduceResponse, TopicName};
-use ottla_core::group::Timestamps;
 use ottla_protocol::StrBytes;
 use ottla_protocol::produce_request::{PartitionRecords, ProduceRequest, TopicRecords};
 use ottla_records::Compression;
@@ -162,11 +161,10 @@ fn append_partition(
     let broker = &context.broker;
     let refusal = (broker.registration.isolation.is_isolated() && replica.has_other_isr_members())
         .then_some(Isolation::REFUSAL);
-    let now = broker.clock.now();
     let bytes = records.records.unwrap_or_default();
     let size = bytes.len() as u64;
     topic.metrics.produce_requests.fetch_add(1, Relaxed);
-    match validate_and_append(topic, replica, (acks, refusal), bytes, now, context) {
+    match validate_and_append(topic, replica, acks, refusal, bytes, context) {
         Ok((produced, record_count)) => {
             topic.metrics.messages_in.fetch_add(record_count, Relaxed);
             topic.metrics.bytes_in.fetch_add(size, Relaxed);
@@ -218,14 +216,15 @@ fn report_failure(context: &Context, topic: &Topic, replica: &Partition, error: 
 fn validate_and_append(
     topic: &Topic,
     replica: &Arc<Partition>,
-    (acks, refusal): (i16, Option<ErrorCode>),
+    acks: i16,
+    refusal: Option<ErrorCode>,
     records: Bytes,
-    now: Timestamps,
     context: &Context,
-) -> Result<(crate::replicas::AppendInfo, u64), ProduceFailed> {
+) -> Result<(AppendInfo, u64), ProduceFailed> {
     if is_internal_topic(&replica.topic) {
         return Err(ProduceFailed::InternalTopic(replica.topic.to_string()));
     }
+    let now = context.broker.clock.now();
     let batch = validate::sole_batch(&records)?;
     if let Some(code) = refusal {
         return Err(replica.refuse(&batch.header, code, now));
