@@ -24,7 +24,7 @@ const SMALL_ELEMENTS: usize = 256;
 /// Requests with this many elements would block a network thread for milliseconds.
 const HEAVY_ELEMENTS: usize = 2_000;
 /// After this wait a request is admitted anyway, and only the backlog limit applies to it.
-const PATIENCE: Duration = Duration::from_secs(2);
+const ADMISSION_TIMEOUT: Duration = Duration::from_secs(2);
 /// Each waiter for a large decompression occupies a thread.
 const DECOMPRESSION_WAITERS: usize = 32;
 
@@ -75,13 +75,14 @@ impl Admission {
         let _permits = if is_exempt || waits_long {
             None
         } else {
-            let acquire = tokio::time::timeout(PATIENCE, self.elements.acquire_many(elements as u32));
+            let acquire =
+                tokio::time::timeout(ADMISSION_TIMEOUT, self.elements.acquire_many(elements as u32));
             connection.in_order(acquire).await.ok()
         };
         let is_heavy = !is_exempt && elements >= HEAVY_ELEMENTS;
-        let turn = if is_heavy { connection.in_order(self.heavy.acquire()).await.ok() } else { None };
+        let heavy_permit = if is_heavy { connection.in_order(self.heavy.acquire()).await.ok() } else { None };
         context.retained.set(bytes + context.client_id.len() + elements * ELEMENT_BYTES);
-        if let Some(_turn) = turn {
+        if let Some(_guard) = heavy_permit {
             let mut first_poll = |cx: &mut std::task::Context<'_>| {
                 let polled = handler.as_mut().poll(cx);
                 if elements > self.max_elements / 16 {
@@ -102,7 +103,7 @@ impl Admission {
     pub(super) fn decompress<R>(&self, work: impl FnOnce() -> R) -> Option<R> {
         let _waiter = self.decompression_waiters.try_acquire().ok()?;
         Some(blocking::run_if(true, || {
-            let _turn = self.decompression.lock();
+            let _guard = self.decompression.lock();
             work()
         }))
     }

@@ -4,7 +4,7 @@
 //! supports (`AclEntry.supportedOperations`).
 
 /// The value returned when the client did not request authorized operations.
-const NOT_ASKED: i32 = i32::MIN;
+const OMITTED: i32 = i32::MIN;
 
 const READ: i32 = 1 << 3;
 const WRITE: i32 = 1 << 4;
@@ -23,14 +23,14 @@ const CLUSTER: i32 =
 const GROUP: i32 = READ | DELETE | DESCRIBE | DESCRIBE_CONFIGS | ALTER_CONFIGS;
 
 /// Applies to unknown topics as well.
-pub const fn of_topic(asked: bool) -> i32 {
-    if asked { TOPIC } else { NOT_ASKED }
+pub const fn of_topic(requested: bool) -> i32 {
+    if requested { TOPIC } else { OMITTED }
 }
 
-pub const fn of_cluster(asked: bool) -> i32 {
-    if asked { CLUSTER } else { NOT_ASKED }
+pub const fn of_cluster(requested: bool) -> i32 {
+    if requested { CLUSTER } else { OMITTED }
 }
 
-pub const fn of_group(asked: bool) -> i32 {
-    if asked { GROUP } else { NOT_ASKED }
+pub const fn of_group(requested: bool) -> i32 {
+    if requested { GROUP } else { OMITTED }
 }

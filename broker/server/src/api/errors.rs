@@ -34,26 +34,26 @@ with_result! {
 
 pub trait ErrorCodes {
     /// Visits every error code in the response, including success.
-    fn each_code(&self, tell: &mut dyn FnMut(i16));
+    fn each_code(&self, visit: &mut dyn FnMut(i16));
 }
 
 /// Each row lists where a response has codes: a top-level field, `[list]` or `[list / nested_list]`.
 macro_rules! codes {
-    ($($response:ident: $($own:ident)? $([$list:ident $(/ $inner:ident)?])*;)*) => {
+    ($($response:ident: $($top_level:ident)? $([$list:ident $(/ $inner:ident)?])*;)*) => {
         $(impl ErrorCodes for $response {
-            fn each_code(&self, tell: &mut dyn FnMut(i16)) {
-                let _ = &tell;
-                $(codes!(@own self tell $own);)?
-                $(codes!(@list self tell $list $($inner)?);)*
+            fn each_code(&self, visit: &mut dyn FnMut(i16)) {
+                let _ = &visit;
+                $(codes!(@top_level self visit $top_level);)?
+                $(codes!(@list self visit $list $($inner)?);)*
             }
         })*
     };
-    (@own $self:ident $tell:ident $own:ident) => { $tell($self.$own) };
-    (@list $self:ident $tell:ident $list:ident) => {
-        $self.$list.iter().for_each(|item| $tell(item.error_code))
+    (@top_level $self:ident $visit:ident $top_level:ident) => { $visit($self.$top_level) };
+    (@list $self:ident $visit:ident $list:ident) => {
+        $self.$list.iter().for_each(|item| $visit(item.error_code))
     };
-    (@list $self:ident $tell:ident $list:ident $inner:ident) => {
-        $self.$list.iter().flat_map(|item| &item.$inner).for_each(|item| $tell(item.error_code))
+    (@list $self:ident $visit:ident $list:ident $inner:ident) => {
+        $self.$list.iter().flat_map(|item| &item.$inner).for_each(|item| $visit(item.error_code))
     };
 }
 
@@ -112,12 +112,12 @@ mod tests {
     use kafka_protocol::messages::metadata_response::{MetadataResponsePartition, MetadataResponseTopic};
 
     #[test]
-    fn codes_of_every_depth_are_told() {
+    fn codes_are_visited_at_every_depth() {
         let partition = MetadataResponsePartition::default().with_error_code(5);
         let topic = MetadataResponseTopic::default().with_error_code(3).with_partitions(vec![partition]);
         let response = MetadataResponse::default().with_topics(vec![topic]);
-        let mut told = Vec::new();
-        response.each_code(&mut |code| told.push(code));
-        assert_eq!(told, [0, 3, 5]);
+        let mut codes = Vec::new();
+        response.each_code(&mut |code| codes.push(code));
+        assert_eq!(codes, [0, 3, 5]);
     }
 }

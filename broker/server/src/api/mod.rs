@@ -79,7 +79,7 @@ async fn dispatch(broker: Arc<Services>, request: Request) -> Response {
         Ok(elements) => elements,
         Err(error) => return context.refuse_by_closing(ErrorCode::InvalidRequest, error),
     };
-    admission.run(&context, body.len(), elements, std::pin::pin!(decode_and_answer(&context, body))).await
+    admission.run(&context, body.len(), elements, std::pin::pin!(decode_and_handle(&context, body))).await
 }
 
 fn unsupported(key: ApiKey, version: i16) -> String {
@@ -94,17 +94,17 @@ fn unsupported(key: ApiKey, version: i16) -> String {
     format!("the supported versions are {} to {}; {advice}", api.min, api.max)
 }
 
-async fn decode_and_answer(context: &Context, body: Bytes) -> Response {
+async fn decode_and_handle(context: &Context, body: Bytes) -> Response {
     match decode_request(context.key, context.version, body) {
         Ok(mut body) => {
             duplicates::remove(&mut body);
-            answer(context, body).await
+            handle_body(context, body).await
         }
         Err(error) => context.refuse_by_closing(ErrorCode::InvalidRequest, error),
     }
 }
 
-async fn answer(context: &Context, body: RequestBody) -> Response {
+async fn handle_body(context: &Context, body: RequestBody) -> Response {
     match body {
         RequestBody::Produce(request) => produce::handle(context, request).await,
         RequestBody::Fetch(request) => fetch::handle(context, request).await,

@@ -14,45 +14,45 @@ use ottla_types::{BrokerId, DirectoryId, ErrorCode};
 use std::time::Duration;
 
 /// Caps the timeout given in the request.
-const LONGEST_WAIT: Duration = Duration::from_secs(60);
+const MAX_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A request to add or remove a voter.
-pub(super) struct Wish {
+pub(super) struct VoterChange {
     /// The expected cluster id; `None` skips the check.
     pub cluster_id: Option<StrBytes>,
     pub broker: BrokerId,
     pub directory: DirectoryId,
     pub preference: Preference,
-    pub wait: Duration,
+    pub timeout: Duration,
 }
 
 pub async fn handle(context: &Context, request: AddRaftVoterRequest) -> AddRaftVoterResponse {
-    let wish = Wish {
+    let change = VoterChange {
         cluster_id: request.cluster_id,
         broker: BrokerId(request.voter_id),
         directory: DirectoryId(request.voter_directory_id),
         preference: Preference::Wanted,
-        wait: Duration::from_millis(request.timeout_ms.max(0).unsigned_abs().into()),
+        timeout: Duration::from_millis(request.timeout_ms.max(0).unsigned_abs().into()),
     };
-    AddRaftVoterResponse::default().with_result(carry_out(context, wish).await)
+    AddRaftVoterResponse::default().with_result(change_voters(context, change).await)
 }
 
 /// Records the preference and waits until the voter set reflects it.
-pub(super) async fn carry_out(context: &Context, wish: Wish) -> Result<(), ApiError> {
+pub(super) async fn change_voters(context: &Context, change: VoterChange) -> Result<(), ApiError> {
     let metadata = &context.broker.metadata;
-    if let Some(named) = wish.cluster_id.filter(|named| named.as_str() != metadata.image().cluster_id()) {
+    if let Some(named) = change.cluster_id.filter(|named| named.as_str() != metadata.image().cluster_id()) {
         let message = format!("This is cluster {}, not {named}.", metadata.image().cluster_id());
         return Err(ApiError::new(ErrorCode::InconsistentClusterId, message));
     }
-    let (broker, directory, preference) = (wish.broker, wish.directory, wish.preference);
+    let (broker, directory, preference) = (change.broker, change.directory, change.preference);
     match metadata.submit(Request::PreferVoter { broker, directory, preference }).await? {
         Reply::PreferVoter(result) => result?,
         _ => return Err(ErrorCode::UnknownServerError.into()),
     }
     let node = NodeId::new(broker, directory);
     let should_vote = preference == Preference::Wanted;
-    let come_true = metadata.wait_until(|image| image.membership().voters.contains(&node) == should_vote);
-    tokio::time::timeout(wish.wait.min(LONGEST_WAIT), come_true).await.map_err(|_| {
+    let applied = metadata.wait_until(|image| image.membership().voters.contains(&node) == should_vote);
+    tokio::time::timeout(change.timeout.min(MAX_TIMEOUT), applied).await.map_err(|_| {
         let what = if should_vote { "does not vote yet: it has to catch up" } else { "still votes" };
         ApiError::new(
             ErrorCode::RequestTimedOut,

@@ -35,7 +35,7 @@ pub async fn handle(context: &Context, request: &DescribeQuorumRequest) -> Descr
     });
     if !leader_answered {
         let leader = status.leader.map_or(-1, |leader| leader.broker().0);
-        return answer(
+        return quorum_response(
             PartitionData::default()
                 .with_error_code(ErrorCode::NotLeaderOrFollower.code())
                 .with_leader_id(WireBrokerId(leader)),
@@ -43,19 +43,19 @@ pub async fn handle(context: &Context, request: &DescribeQuorumRequest) -> Descr
     }
     let image = context.image();
     let partition = describe(context, &image, &status);
-    let response = answer(partition);
+    let response = quorum_response(partition);
     if context.version >= NODES_FROM { response.with_nodes(nodes(&image)) } else { response }
 }
 
 fn unknown(topic: &describe_quorum_request::TopicData) -> TopicData {
     let error = ErrorCode::UnknownTopicOrPartition.code();
-    let partitions = topic.partitions.iter().map(|asked| {
-        PartitionData::default().with_partition_index(asked.partition_index).with_error_code(error)
+    let partitions = topic.partitions.iter().map(|requested| {
+        PartitionData::default().with_partition_index(requested.partition_index).with_error_code(error)
     });
     TopicData::default().with_topic_name(topic.topic_name.clone()).with_partitions(partitions.collect())
 }
 
-fn answer(partition: PartitionData) -> DescribeQuorumResponse {
+fn quorum_response(partition: PartitionData) -> DescribeQuorumResponse {
     let topic = TopicData::default()
         .with_topic_name(TopicName(StrBytes::from_static_str(TOPIC)))
         .with_partitions(vec![partition]);

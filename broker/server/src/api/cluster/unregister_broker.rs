@@ -7,9 +7,9 @@ use ottla_core::controller::{Reply, Request};
 use ottla_types::{BrokerId, ErrorCode};
 
 pub async fn handle(context: &Context, request: &UnregisterBrokerRequest) -> UnregisterBrokerResponse {
-    let asked = Request::UnregisterBroker { broker: BrokerId(request.broker_id.0), only_if_unused: false };
+    let command = Request::UnregisterBroker { broker: BrokerId(request.broker_id.0), only_if_unused: false };
     let response = UnregisterBrokerResponse::default();
-    match context.broker.metadata.submit(asked).await {
+    match context.broker.metadata.submit(command).await {
         Ok(Reply::UnregisterBroker(result)) => response.with_result(result),
         Ok(_) => response.with_error_code(ErrorCode::UnknownServerError.code()),
         Err(error) => response.with_error_code(error.code()),

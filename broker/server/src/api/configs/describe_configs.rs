@@ -22,19 +22,20 @@ const TOO_LARGE: &str =
 type Described = Result<Vec<DescribeConfigsResourceResult>, (ErrorCode, String)>;
 
 pub fn handle(context: &Context, request: &DescribeConfigsRequest) -> DescribeConfigsResponse {
-    let mut room = max_described(context);
+    let mut remaining = max_described(context);
     let results = request.resources.iter().map(|resource| {
         let result = DescribeConfigsResult::default()
             .with_resource_type(resource.resource_type)
             .with_resource_name(resource.resource_name.clone());
-        let described = match room {
+        let described = match remaining {
             0 => Err((ErrorCode::PolicyViolation, TOO_LARGE.to_owned())),
             _ => describe(context, request, resource).map(|configs| selected(configs, resource)),
         };
         match described {
             Ok(mut configs) => {
                 configs.shrink_to_fit();
-                room = room.saturating_sub(configs.iter().map(|config| 1 + config.synonyms.len()).sum());
+                remaining =
+                    remaining.saturating_sub(configs.iter().map(|config| 1 + config.synonyms.len()).sum());
                 result.with_configs(configs)
             }
             Err((code, text)) => {
@@ -67,8 +68,11 @@ fn describe(
     resource: &DescribeConfigsResource,
 ) -> Described {
     let name = resource.resource_name.as_str();
-    let shown =
-        Shown { context, synonyms: request.include_synonyms, documentation: request.include_documentation };
+    let describer = ConfigDescriber {
+        context,
+        synonyms: request.include_synonyms,
+        documentation: request.include_documentation,
+    };
     if resource.resource_type == BROKER_LOGGER {
         check_broker(context, name)?;
         return Ok(loggers(context));
@@ -79,26 +83,26 @@ fn describe(
                 return Err((ErrorCode::InvalidTopicException, format!("{name:?} is not a topic name")));
             }
             match context.image().topic_id(name) {
-                Some(_) => Ok(shown.topic(name)),
+                Some(_) => Ok(describer.topic(name)),
                 None => Err((ErrorCode::UnknownTopicOrPartition, format!("no topic {name:?}"))),
             }
         }
         Some(ConfigResourceKind::Broker) if name.is_empty() => {
-            Ok(shown.own_values(&ConfigResource::all_brokers()))
+            Ok(describer.own_values(&ConfigResource::all_brokers()))
         }
         Some(ConfigResourceKind::Broker) => {
             check_broker(context, name)?;
-            Ok(shown.broker())
+            Ok(describer.broker())
         }
         Some(ConfigResourceKind::Group) if name.is_empty() => {
             Err((ErrorCode::InvalidRequest, "Group name must not be empty".to_owned()))
         }
-        Some(ConfigResourceKind::Group) => Ok(shown.group(name)),
+        Some(ConfigResourceKind::Group) => Ok(describer.group(name)),
         Some(ConfigResourceKind::ClientMetrics) if name.is_empty() => {
             Err((ErrorCode::InvalidRequest, "Client metrics subscription name must not be empty".to_owned()))
         }
         Some(kind @ ConfigResourceKind::ClientMetrics) => {
-            Ok(shown.own_values(&ConfigResource { kind, name: name.to_owned() }))
+            Ok(describer.own_values(&ConfigResource { kind, name: name.to_owned() }))
         }
         None => Err((ErrorCode::InvalidRequest, format!("unknown resource type {}", resource.resource_type))),
     }
@@ -116,13 +120,13 @@ fn check_broker(context: &Context, name: &str) -> Result<(), (ErrorCode, String)
 }
 
 /// Builds config entries with the optional parts that the request selected.
-struct Shown<'a> {
+struct ConfigDescriber<'a> {
     context: &'a Context,
     synonyms: bool,
     documentation: bool,
 }
 
-impl Shown<'_> {
+impl ConfigDescriber<'_> {
     fn topic(&self, topic: &str) -> Vec<DescribeConfigsResourceResult> {
         settings::topic::all()
             .map(|setting| self.result(setting, &values_of(self.context, topic, setting), false))
@@ -189,8 +193,8 @@ impl Shown<'_> {
     ) -> DescribeConfigsResourceResult {
         let text = |text: &str| StrBytes::from_string(text.to_owned());
         let sensitive = setting.is_sensitive();
-        let winner = values.first();
-        let value = winner.filter(|_| !sensitive).map(|winner| text(&winner.value));
+        let effective = values.first();
+        let value = effective.filter(|_| !sensitive).map(|effective| text(&effective.value));
         let synonym = |value: &ConfigSynonym| {
             DescribeConfigsSynonym::default()
                 .with_name(text(&value.key))
@@ -201,7 +205,7 @@ impl Shown<'_> {
             .with_name(text(setting.key))
             .with_value(value)
             .with_read_only(read_only)
-            .with_config_source(winner.map_or(ConfigSource::Default, |winner| winner.source) as i8)
+            .with_config_source(effective.map_or(ConfigSource::Default, |effective| effective.source) as i8)
             .with_is_sensitive(sensitive)
             .with_config_type(self.type_code(Some(setting)));
         if self.synonyms {
@@ -240,11 +244,11 @@ fn values_of(context: &Context, topic: &str, setting: &Setting) -> Vec<ConfigSyn
 pub fn of_created_topic(context: &Context, topic: &str) -> Vec<CreatableTopicConfigs> {
     let of_setting = |setting: &Setting| {
         let values = values_of(context, topic, setting);
-        let winner = values.first();
+        let effective = values.first();
         CreatableTopicConfigs::default()
             .with_name(StrBytes::from_static_str(setting.key))
-            .with_value(winner.map(|winner| StrBytes::from_string(winner.value.clone())))
-            .with_config_source(winner.map_or(ConfigSource::Default, |winner| winner.source) as i8)
+            .with_value(effective.map(|effective| StrBytes::from_string(effective.value.clone())))
+            .with_config_source(effective.map_or(ConfigSource::Default, |effective| effective.source) as i8)
     };
     settings::topic::all().map(of_setting).collect()
 }

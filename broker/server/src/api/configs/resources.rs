@@ -10,24 +10,24 @@ use ottla_types::ErrorCode;
 pub const BROKER_LOGGER: i8 = 8;
 
 /// A resource's type code and name, as on the wire.
-pub type Named = (i8, StrBytes);
+pub type ResourceKey = (i8, StrBytes);
 
 /// Collects the resources of one request. `C` is the list of changes to one resource.
 #[derive(Default)]
 pub struct Alterations<C> {
-    results: Vec<(Named, Result<(), ApiError>)>,
-    forwarded_keys: Vec<Named>,
+    results: Vec<(ResourceKey, Result<(), ApiError>)>,
+    forwarded_keys: Vec<ResourceKey>,
     forwarded: Vec<(ConfigResource, C)>,
 }
 
 impl<C> Alterations<C> {
     /// Records a result that was decided without the controller.
-    pub fn complete(&mut self, key: Named, result: Result<(), ApiError>) {
+    pub fn complete(&mut self, key: ResourceKey, result: Result<(), ApiError>) {
         self.results.push((key, result));
     }
 
     /// Queues changes for the controller, or rejects them if the resource type is unknown.
-    pub fn forward(&mut self, key: Named, changes: C) {
+    pub fn forward(&mut self, key: ResourceKey, changes: C) {
         let Some(kind) = ConfigResourceKind::from_id(i32::from(key.0)) else {
             let message = format!("Unknown resource type {}.", key.0);
             return self.complete(key, Err(ApiError::new(ErrorCode::InvalidRequest, message)));
@@ -41,7 +41,7 @@ impl<C> Alterations<C> {
         mut self,
         context: &Context,
         request: impl FnOnce(Vec<(ConfigResource, C)>) -> Request,
-    ) -> Vec<(Named, Result<(), ApiError>)> {
+    ) -> Vec<(ResourceKey, Result<(), ApiError>)> {
         if self.forwarded.is_empty() {
             return self.results;
         }

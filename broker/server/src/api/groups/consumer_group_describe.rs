@@ -22,16 +22,16 @@ pub async fn handle(
     let mut response = ConsumerGroupDescribeResponse::default();
     let operations = of_group(request.include_authorized_operations);
     for group in &request.group_ids {
-        let answer = DescribedGroup::default().with_group_id(group.clone());
+        let entry = DescribedGroup::default().with_group_id(group.clone());
         response.groups.push(match describe(context, group).await {
-            Ok(described) => fill(context, answer.with_authorized_operations(operations), described),
+            Ok(described) => fill(context, entry.with_authorized_operations(operations), described),
             Err(ErrorCode::GroupIdNotFound) => {
                 let text = format!("Group {} is not a consumer group.", group.as_str());
-                answer
+                entry
                     .with_error_code(ErrorCode::GroupIdNotFound.code())
                     .with_error_message(Some(StrBytes::from_string(text)))
             }
-            Err(error) => answer.with_error_code(error.code()),
+            Err(error) => entry.with_error_code(error.code()),
         });
     }
     response
@@ -46,10 +46,10 @@ fn text(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())
 }
 
-fn fill(context: &Context, answer: DescribedGroup, described: GroupDescription) -> DescribedGroup {
+fn fill(context: &Context, entry: DescribedGroup, described: GroupDescription) -> DescribedGroup {
     let image = context.image();
     let members = described.members.iter().map(|one| member(context, &image, one));
-    answer
+    entry
         .with_group_state(text(described.state))
         .with_group_epoch(described.group_epoch)
         .with_assignment_epoch(described.assignment_epoch)

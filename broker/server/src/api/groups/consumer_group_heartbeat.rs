@@ -10,7 +10,7 @@ use ottla_protocol::StrBytes;
 use ottla_types::{ErrorCode, TopicId, Uuid};
 
 /// From this version on, clients generate their member id (KIP-1082).
-const MEMBERS_NAME_THEMSELVES_FROM: i16 = 1;
+const CLIENT_MEMBER_IDS_FROM: i16 = 1;
 
 /// Responds once the resulting state changes are committed.
 pub async fn handle(
@@ -43,14 +43,14 @@ async fn heartbeat(
     context: &Context,
     request: &ConsumerGroupHeartbeatRequest,
 ) -> Result<HeartbeatReply, (ErrorCode, Option<String>)> {
-    if context.version >= MEMBERS_NAME_THEMSELVES_FROM && request.member_id.is_empty() {
+    if context.version >= CLIENT_MEMBER_IDS_FROM && request.member_id.is_empty() {
         return Err((ErrorCode::InvalidRequest, Some("MemberId can't be empty.".to_owned())));
     }
     let shard = context.broker.groups.consumer_shard_of(&context.image(), &request.group_id);
     let shard = shard.map_err(|error| (error, None))?;
     let host = context.client_host();
     let topics = request.subscribed_topic_names.as_ref();
-    let asked = HeartbeatRequest {
+    let command = HeartbeatRequest {
         group_id: &request.group_id,
         member_id: &request.member_id,
         member_epoch: request.member_epoch,
@@ -69,17 +69,17 @@ async fn heartbeat(
         client: Client { id: &context.client_id, host: &host },
         fresh_id: Uuid::new_v4(),
     };
-    let mut words = None;
-    let turn = shard.heartbeat(
-        Some(asked.group_id),
+    let mut message = None;
+    let pending = shard.heartbeat(
+        Some(command.group_id),
         |machine, call| {
-            machine.consumer_heartbeat(call, &asked).map_err(|refusal: Refusal| {
-                words = Some(refusal.message().to_owned());
+            machine.consumer_heartbeat(call, &command).map_err(|refusal: Refusal| {
+                message = Some(refusal.message().to_owned());
                 refusal.code()
             })
         },
-        |reply| reply.only_confirms(asked.member_epoch),
+        |reply| reply.only_confirms(command.member_epoch),
     );
-    let answer = turn.await;
-    answer.map_err(|error| (error, words))
+    let result = pending.await;
+    result.map_err(|error| (error, message))
 }

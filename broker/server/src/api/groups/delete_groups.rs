@@ -22,5 +22,5 @@ async fn delete(context: &Context, group: &str) -> ErrorCode {
         Err(error) => return error,
     };
     let deleted = shard.request(|machine, call| Ok(machine.delete_groups(call, &[group]))).await;
-    deleted.map_or_else(|error| error, |verdicts| verdicts.first().copied().unwrap_or(ErrorCode::None))
+    deleted.map_or_else(|error| error, |error_codes| error_codes.first().copied().unwrap_or(ErrorCode::None))
 }

@@ -14,11 +14,11 @@ pub async fn handle(context: &Context, request: &DescribeGroupsRequest) -> Descr
     let mut response = DescribeGroupsResponse::default();
     let operations = of_group(request.include_authorized_operations);
     for group in &request.groups {
-        let answer = DescribedGroup::default().with_group_id(group.clone());
+        let entry = DescribedGroup::default().with_group_id(group.clone());
         response.groups.push(match describe(context, group).await {
-            Ok(described) => fill(answer.with_authorized_operations(operations), described),
+            Ok(described) => fill(entry.with_authorized_operations(operations), described),
             // An unknown group is an error from version 6 on (KIP-1043), and `Dead` before that.
-            Err(ErrorCode::GroupIdNotFound) if context.version >= MESSAGES_FROM => answer
+            Err(ErrorCode::GroupIdNotFound) if context.version >= MESSAGES_FROM => entry
                 .with_group_state(StrBytes::from_static_str("Dead"))
                 .with_error_code(ErrorCode::GroupIdNotFound.code())
                 .with_error_message(Some(StrBytes::from_string(format!(
@@ -26,9 +26,9 @@ pub async fn handle(context: &Context, request: &DescribeGroupsRequest) -> Descr
                     group.as_str()
                 )))),
             Err(ErrorCode::GroupIdNotFound) => {
-                fill(answer.with_authorized_operations(operations), GroupDescription::dead())
+                fill(entry.with_authorized_operations(operations), GroupDescription::dead())
             }
-            Err(error) => answer.with_error_code(error.code()),
+            Err(error) => entry.with_error_code(error.code()),
         });
     }
     response
@@ -39,7 +39,7 @@ async fn describe(context: &Context, group: &str) -> Result<GroupDescription, Er
     shard.read(|machine| machine.describe_group(group)).await?.map_err(|error| error.code())
 }
 
-fn fill(answer: DescribedGroup, described: GroupDescription) -> DescribedGroup {
+fn fill(entry: DescribedGroup, described: GroupDescription) -> DescribedGroup {
     let text = |text: &str| StrBytes::from_string(text.to_owned());
     let members = described.members.into_iter().map(|member| {
         DescribedGroupMember::default()
@@ -50,7 +50,7 @@ fn fill(answer: DescribedGroup, described: GroupDescription) -> DescribedGroup {
             .with_member_metadata(member.metadata)
             .with_member_assignment(member.assignment)
     });
-    answer
+    entry
         .with_group_state(StrBytes::from_static_str(described.state))
         .with_protocol_type(text(&described.protocol_type))
         .with_protocol_data(text(&described.protocol))

@@ -11,7 +11,7 @@ const TRANSACTION: i8 = 1;
 const MESSAGES_FROM: i16 = 1;
 const BATCHED_FROM: i16 = 4;
 
-struct Found {
+struct CoordinatorEndpoint {
     node_id: i32,
     host: String,
     port: i32,
@@ -24,13 +24,13 @@ pub async fn handle(context: &Context, request: &FindCoordinatorRequest) -> Find
     }
     let mut response = FindCoordinatorResponse::default();
     for key in &request.coordinator_keys {
-        let one = Coordinator::default().with_key(key.clone());
+        let entry = Coordinator::default().with_key(key.clone());
         response.coordinators.push(match find(context, request.key_type, key).await {
-            Ok(found) => one
+            Ok(found) => entry
                 .with_node_id(WireBrokerId(found.node_id))
                 .with_host(StrBytes::from_string(found.host))
                 .with_port(found.port),
-            Err((error, text)) => one
+            Err((error, text)) => entry
                 .with_node_id(WireBrokerId(-1))
                 .with_port(-1)
                 .with_error_code(error.code())
@@ -40,7 +40,10 @@ pub async fn handle(context: &Context, request: &FindCoordinatorRequest) -> Find
     response
 }
 
-fn single(context: &Context, found: Result<Found, (ErrorCode, &'static str)>) -> FindCoordinatorResponse {
+fn single(
+    context: &Context,
+    found: Result<CoordinatorEndpoint, (ErrorCode, &'static str)>,
+) -> FindCoordinatorResponse {
     let response = FindCoordinatorResponse::default();
     match found {
         Ok(found) => response
@@ -59,7 +62,11 @@ fn single(context: &Context, found: Result<Found, (ErrorCode, &'static str)>) ->
     }
 }
 
-async fn find(context: &Context, key_type: i8, key: &str) -> Result<Found, (ErrorCode, &'static str)> {
+async fn find(
+    context: &Context,
+    key_type: i8,
+    key: &str,
+) -> Result<CoordinatorEndpoint, (ErrorCode, &'static str)> {
     match key_type {
         GROUP => {}
         TRANSACTION => {
@@ -80,7 +87,7 @@ async fn find(context: &Context, key_type: i8, key: &str) -> Result<Found, (Erro
     let endpoint = image.broker(leader).and_then(|broker| broker.endpoint(&context.listener));
     let endpoint = endpoint
         .ok_or((ErrorCode::CoordinatorNotAvailable, "the coordinator has no endpoint on this listener"))?;
-    Ok(Found {
+    Ok(CoordinatorEndpoint {
         node_id: leader.0,
         host: endpoint.host.clone(),
         port: i32::try_from(endpoint.port).unwrap_or_default(),

@@ -12,11 +12,11 @@ pub async fn handle(context: &Context, request: HeartbeatRequest) -> HeartbeatRe
 
 async fn heartbeat(context: &Context, request: &HeartbeatRequest) -> Result<(), ErrorCode> {
     let shard = context.broker.groups.shard_of(&context.image(), &request.group_id)?;
-    let asked = Heartbeat {
+    let command = Heartbeat {
         group_id: &request.group_id,
         member_id: &request.member_id,
         group_instance_id: request.group_instance_id.as_deref(),
         generation_id: request.generation_id,
     };
-    shard.heartbeat(None, |machine, call| machine.heartbeat(call, &asked), |()| true).await
+    shard.heartbeat(None, |machine, call| machine.heartbeat(call, &command), |()| true).await
 }

@@ -24,7 +24,10 @@ pub async fn handle(context: &Context, request: JoinGroupRequest) -> JoinGroupRe
         Ok((shard, begun)) => shard.finish(begun).await,
         Err(error) => Err(error),
     };
-    answer(context.version, reply.unwrap_or_else(|error| JoinReply::refused(error, member_id.as_str())))
+    build_response(
+        context.version,
+        reply.unwrap_or_else(|error| JoinReply::refused(error, member_id.as_str())),
+    )
 }
 
 async fn begin(
@@ -35,7 +38,7 @@ async fn begin(
     let host = context.client_host();
     let begun = shard
         .join(&request.group_id, |machine, call, token| {
-            let asked = JoinRequest {
+            let command = JoinRequest {
                 token,
                 group_id: &request.group_id,
                 member_id: &request.member_id,
@@ -49,7 +52,7 @@ async fn begin(
                 supports_skipping_assignment: context.version >= SKIPPING_FROM,
                 fresh_id: Uuid::new_v4(),
             };
-            machine.join(call, &asked)
+            machine.join(call, &command)
         })
         .await?;
     Ok((shard, begun))
@@ -59,7 +62,7 @@ fn text(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())
 }
 
-fn answer(version: i16, reply: JoinReply) -> JoinGroupResponse {
+fn build_response(version: i16, reply: JoinReply) -> JoinGroupResponse {
     let optional = |value: Option<Arc<str>>| value.as_deref().map(text);
     let member = |member: ottla_core::group::classic::JoinedMember| {
         JoinGroupResponseMember::default()

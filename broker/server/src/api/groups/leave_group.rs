@@ -42,6 +42,6 @@ async fn leave(context: &Context, request: &LeaveGroupRequest) -> Result<Vec<Lea
             })
             .collect()
     };
-    let asked = LeaveRequest { group_id: &request.group_id, members };
-    shard.request(|machine, call| machine.leave(call, &asked)).await
+    let command = LeaveRequest { group_id: &request.group_id, members };
+    shard.request(|machine, call| machine.leave(call, &command)).await
 }

@@ -17,25 +17,25 @@ pub async fn handle(context: &Context, request: OffsetDeleteRequest) -> OffsetDe
         name: &topic.name,
         partitions: topic.partitions.iter().map(|partition| partition.partition_index).collect(),
     });
-    let asked = DeleteRequest { group_id: &request.group_id, topics: topics.collect() };
-    let verdicts = match context.broker.groups.shard_of(&image, &request.group_id) {
-        Ok(shard) => shard.request(|machine, call| machine.delete_offsets(call, &asked)).await,
+    let requested = DeleteRequest { group_id: &request.group_id, topics: topics.collect() };
+    let error_codes = match context.broker.groups.shard_of(&image, &request.group_id) {
+        Ok(shard) => shard.request(|machine, call| machine.delete_offsets(call, &requested)).await,
         Err(error) => Err(error),
     };
-    let verdicts = match verdicts {
-        Ok(verdicts) => verdicts,
+    let error_codes = match error_codes {
+        Ok(error_codes) => error_codes,
         Err(error) => return OffsetDeleteResponse::default().with_error_code(error.code()),
     };
-    let topics = request.topics.iter().zip(verdicts).map(|(topic, verdicts)| {
-        let partitions = topic.partitions.iter().zip(verdicts).map(|(asked, verdict)| {
-            let verdict = if exists(&topic.name, asked.partition_index) {
-                verdict
+    let topics = request.topics.iter().zip(error_codes).map(|(topic, error_codes)| {
+        let partitions = topic.partitions.iter().zip(error_codes).map(|(requested, error_code)| {
+            let error_code = if exists(&topic.name, requested.partition_index) {
+                error_code
             } else {
                 ErrorCode::UnknownTopicOrPartition
             };
             OffsetDeleteResponsePartition::default()
-                .with_partition_index(asked.partition_index)
-                .with_error_code(verdict.code())
+                .with_partition_index(requested.partition_index)
+                .with_error_code(error_code.code())
         });
         OffsetDeleteResponseTopic::default()
             .with_name(topic.name.clone())

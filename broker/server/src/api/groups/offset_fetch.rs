@@ -25,7 +25,7 @@ pub async fn handle(context: &Context, request: OffsetFetchRequest) -> OffsetFet
     }
     let mut response = OffsetFetchResponse::default();
     for group in &request.groups {
-        response.groups.push(one_group(context, group, request.require_stable).await);
+        response.groups.push(fetch_group(context, group, request.require_stable).await);
     }
     response
 }
@@ -33,11 +33,11 @@ pub async fn handle(context: &Context, request: OffsetFetchRequest) -> OffsetFet
 async fn fetch(
     context: &Context,
     image: &Image,
-    asked: FetchGroup<'_>,
+    command: FetchGroup<'_>,
 ) -> Result<Vec<FetchedTopic>, ErrorCode> {
-    let shard = context.broker.groups.shard_of(image, asked.group_id)?;
+    let shard = context.broker.groups.shard_of(image, command.group_id)?;
     // The read waits for pending writes, so that it never returns an offset that a failover could lose.
-    shard.read(|machine| machine.fetch_offsets(&*context.image(), &asked)).await?
+    shard.read(|machine| machine.fetch_offsets(&*context.image(), &command)).await?
 }
 
 async fn single(context: &Context, request: &OffsetFetchRequest) -> OffsetFetchResponse {
@@ -47,7 +47,7 @@ async fn single(context: &Context, request: &OffsetFetchRequest) -> OffsetFetchR
             .map(|topic| FetchTopic { name: &topic.name, partitions: topic.partition_indexes.clone() })
             .collect()
     });
-    let asked = FetchGroup {
+    let command = FetchGroup {
         group_id: &request.group_id,
         member_id: None,
         member_epoch: -1,
@@ -55,7 +55,7 @@ async fn single(context: &Context, request: &OffsetFetchRequest) -> OffsetFetchR
         require_stable: context.version >= STABLE_FROM && request.require_stable,
     };
     let response = OffsetFetchResponse::default();
-    match fetch(context, &context.image(), asked).await {
+    match fetch(context, &context.image(), command).await {
         Ok(topics) => {
             let topics = topics.into_iter().map(|topic| {
                 let partitions = topic.partitions.iter().map(|found| partition(context.version, found));
@@ -86,26 +86,26 @@ async fn single(context: &Context, request: &OffsetFetchRequest) -> OffsetFetchR
 }
 
 fn partition(version: i16, found: &FetchedPartition) -> OffsetFetchResponsePartition {
-    let answer = OffsetFetchResponsePartition::default()
+    let entry = OffsetFetchResponsePartition::default()
         .with_partition_index(found.partition)
         .with_committed_offset(found.offset)
         .with_metadata(Some(metadata(found)))
         .with_error_code(found.error.code());
-    if version >= LEADER_EPOCH_FROM { answer.with_committed_leader_epoch(found.leader_epoch) } else { answer }
+    if version >= LEADER_EPOCH_FROM { entry.with_committed_leader_epoch(found.leader_epoch) } else { entry }
 }
 
 fn metadata(found: &FetchedPartition) -> StrBytes {
     StrBytes::from_string(found.metadata.as_deref().unwrap_or_default().to_owned())
 }
 
-async fn one_group(
+async fn fetch_group(
     context: &Context,
     group: &OffsetFetchRequestGroup,
     require_stable: bool,
 ) -> OffsetFetchResponseGroup {
     let image = context.image();
     let by_id = context.version >= TOPIC_IDS_FROM;
-    let mut answer = OffsetFetchResponseGroup::default().with_group_id(group.group_id.clone());
+    let mut entry = OffsetFetchResponseGroup::default().with_group_id(group.group_id.clone());
     let mut names: Vec<(Arc<str>, &[i32])> = Vec::new();
     for topic in group.topics.iter().flatten() {
         let name = if by_id {
@@ -115,25 +115,25 @@ async fn one_group(
         };
         match name {
             Some(name) => names.push((name, &topic.partition_indexes)),
-            None => answer.topics.push(unknown_id(topic.topic_id, &topic.partition_indexes)),
+            None => entry.topics.push(unknown_id(topic.topic_id, &topic.partition_indexes)),
         }
     }
     let topics = names.iter().map(|(name, partitions)| FetchTopic { name, partitions: partitions.to_vec() });
-    let asked = FetchGroup {
+    let command = FetchGroup {
         group_id: &group.group_id,
         member_id: group.member_id.as_deref(),
         member_epoch: group.member_epoch,
         topics: group.topics.is_some().then(|| topics.collect()),
         require_stable,
     };
-    match fetch(context, &image, asked).await {
+    match fetch(context, &image, command).await {
         Err(error) => {
-            answer.topics.clear();
-            answer.with_error_code(error.code())
+            entry.topics.clear();
+            entry.with_error_code(error.code())
         }
         Ok(found) => {
-            answer.topics.extend(found.into_iter().filter_map(|topic| topic_answer(&image, by_id, topic)));
-            answer
+            entry.topics.extend(found.into_iter().filter_map(|topic| topic_response(&image, by_id, topic)));
+            entry
         }
     }
 }
@@ -150,7 +150,7 @@ fn unknown_id(topic_id: Uuid, partitions: &[i32]) -> OffsetFetchResponseTopics {
 }
 
 /// Omits a deleted topic if the response identifies topics by id.
-fn topic_answer(image: &Image, by_id: bool, topic: FetchedTopic) -> Option<OffsetFetchResponseTopics> {
+fn topic_response(image: &Image, by_id: bool, topic: FetchedTopic) -> Option<OffsetFetchResponseTopics> {
     let partitions = topic.partitions.iter().map(|found| {
         OffsetFetchResponsePartitions::default()
             .with_partition_index(found.partition)
@@ -159,10 +159,10 @@ fn topic_answer(image: &Image, by_id: bool, topic: FetchedTopic) -> Option<Offse
             .with_metadata(Some(metadata(found)))
             .with_error_code(found.error.code())
     });
-    let answer = OffsetFetchResponseTopics::default().with_partitions(partitions.collect());
+    let entry = OffsetFetchResponseTopics::default().with_partitions(partitions.collect());
     if by_id {
-        image.topic_id(&topic.name).map(|id| answer.with_topic_id(id.0))
+        image.topic_id(&topic.name).map(|id| entry.with_topic_id(id.0))
     } else {
-        Some(answer.with_name(TopicName(StrBytes::from_string(topic.name.to_string()))))
+        Some(entry.with_name(TopicName(StrBytes::from_string(topic.name.to_string()))))
     }
 }

@@ -46,7 +46,7 @@ async fn begin(
     let begun = shard
         .sync(&request.group_id, |machine, call, token| {
             let assignments = request.assignments.iter();
-            let asked = SyncRequest {
+            let command = SyncRequest {
                 token,
                 group_id: &request.group_id,
                 member_id: &request.member_id,
@@ -56,7 +56,7 @@ async fn begin(
                 protocol_name: request.protocol_name.as_deref(),
                 assignments: assignments.map(|a| (a.member_id.as_str(), a.assignment.clone())).collect(),
             };
-            machine.sync(call, &asked)
+            machine.sync(call, &command)
         })
         .await?;
     Ok((shard, begun))

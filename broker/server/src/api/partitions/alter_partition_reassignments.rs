@@ -27,14 +27,14 @@ pub async fn handle(
     let moves = moves.collect();
     // Version 0 lacks the flag and always allows the change.
     let allow_replication_factor_change = context.version < 1 || request.allow_replication_factor_change;
-    let asked = Request::Reassign { moves, allow_replication_factor_change };
+    let command = Request::Reassign { moves, allow_replication_factor_change };
     let response = AlterPartitionReassignmentsResponse::default();
     let response = if context.version >= 1 {
         response.with_allow_replication_factor_change(allow_replication_factor_change)
     } else {
         response
     };
-    match context.broker.metadata.submit(asked).await {
+    match context.broker.metadata.submit(command).await {
         Ok(Reply::Reassign(results)) => response.with_responses(topics(results)),
         Ok(_) => response.with_error_code(ErrorCode::UnknownServerError.code()),
         Err(error) => response.with_error_code(error.code()),
@@ -44,14 +44,14 @@ pub async fn handle(
 fn topics(results: Vec<(TopicPartition, Result<(), ApiError>)>) -> Vec<ReassignableTopicResponse> {
     let mut topics: Vec<ReassignableTopicResponse> = Vec::new();
     for (partition, result) in results {
-        let one = ReassignablePartitionResponse::default().with_partition_index(partition.partition);
-        let one = one.with_result(result);
+        let entry = ReassignablePartitionResponse::default().with_partition_index(partition.partition);
+        let entry = entry.with_result(result);
         match topics.last_mut().filter(|topic| *topic.name.as_str() == *partition.topic) {
-            Some(topic) => topic.partitions.push(one),
+            Some(topic) => topic.partitions.push(entry),
             None => topics.push(
                 ReassignableTopicResponse::default()
                     .with_name(TopicName(StrBytes::from_string(partition.topic)))
-                    .with_partitions(vec![one]),
+                    .with_partitions(vec![entry]),
             ),
         }
     }

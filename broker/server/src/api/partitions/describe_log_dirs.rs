@@ -11,7 +11,7 @@ use ottla_storage::LogDirDescription;
 use ottla_types::{ErrorCode, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};
 
-const ROOM_FROM: i16 = 4;
+const VOLUME_SIZES_FROM: i16 = 4;
 
 pub fn handle(context: &Context, request: &DescribeLogDirsRequest) -> Response {
     let wanted: Option<BTreeSet<TopicPartition>> = request.topics.as_ref().map(|topics| {
@@ -69,7 +69,7 @@ fn result(
             .with_partitions(partitions)
     });
     let result = result.with_topics(topics.collect());
-    if context.version >= ROOM_FROM {
+    if context.version >= VOLUME_SIZES_FROM {
         result.with_total_bytes(view.total_bytes).with_usable_bytes(view.free_bytes)
     } else {
         result

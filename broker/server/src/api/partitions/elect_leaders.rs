@@ -13,7 +13,7 @@ pub async fn handle(context: &Context, request: ElectLeadersRequest) -> ElectLea
     let kind = match (context.version, request.election_type) {
         (0, _) | (1.., 0) => ElectionType::Preferred,
         (1.., 1) => ElectionType::Unclean,
-        _ => return whole(context, ErrorCode::InvalidRequest),
+        _ => return error_response(context, ErrorCode::InvalidRequest),
     };
     let partitions = request.topic_partitions.as_ref().map(|topics| {
         let named = topics.iter().flat_map(|topic| {
@@ -22,22 +22,22 @@ pub async fn handle(context: &Context, request: ElectLeadersRequest) -> ElectLea
         named.collect()
     });
     match context.broker.metadata.submit(Request::ElectLeaders { kind, partitions }).await {
-        Ok(Reply::ElectLeaders(results)) => answer(results),
-        Ok(_) => whole(context, ErrorCode::UnknownServerError),
-        Err(error) => whole(context, error),
+        Ok(Reply::ElectLeaders(results)) => build_response(results),
+        Ok(_) => error_response(context, ErrorCode::UnknownServerError),
+        Err(error) => error_response(context, error),
     }
 }
 
-fn whole(context: &Context, error: ErrorCode) -> ElectLeadersResponse {
+fn error_response(context: &Context, error: ErrorCode) -> ElectLeadersResponse {
     let response = ElectLeadersResponse::default();
     if context.version >= 1 { response.with_error_code(error.code()) } else { response }
 }
 
-fn answer(results: Vec<(TopicPartition, Result<(), ApiError>)>) -> ElectLeadersResponse {
+fn build_response(results: Vec<(TopicPartition, Result<(), ApiError>)>) -> ElectLeadersResponse {
     let mut topics: BTreeMap<String, Vec<PartitionResult>> = BTreeMap::new();
     for (partition, result) in results {
-        let one = PartitionResult::default().with_partition_id(partition.partition);
-        topics.entry(partition.topic).or_default().push(one.with_result(result));
+        let entry = PartitionResult::default().with_partition_id(partition.partition);
+        topics.entry(partition.topic).or_default().push(entry.with_result(result));
     }
     let results = topics.into_iter().map(|(topic, partitions)| {
         ReplicaElectionResult::default()

@@ -22,17 +22,20 @@ pub async fn handle(context: &Context, request: DeleteRecordsRequest) -> DeleteR
     let mut pending = Vec::new();
     for topic in &request.topics {
         let mut result = DeleteRecordsTopicResult::default().with_name(topic.name.clone());
-        for asked in &topic.partitions {
-            let answer = DeleteRecordsPartitionResult::default().with_partition_index(asked.partition_index);
-            result.partitions.push(match delete(context, &topic.name, asked.partition_index, asked.offset) {
-                Ok((low_watermark, wait)) => {
-                    if let Some(wait) = wait {
-                        pending.push((response.topics.len(), result.partitions.len(), wait));
+        for requested in &topic.partitions {
+            let entry =
+                DeleteRecordsPartitionResult::default().with_partition_index(requested.partition_index);
+            result.partitions.push(
+                match delete(context, &topic.name, requested.partition_index, requested.offset) {
+                    Ok((low_watermark, wait)) => {
+                        if let Some(wait) = wait {
+                            pending.push((response.topics.len(), result.partitions.len(), wait));
+                        }
+                        entry.with_low_watermark(low_watermark)
                     }
-                    answer.with_low_watermark(low_watermark)
-                }
-                Err(error) => answer.with_low_watermark(-1).with_error_code(error.code()),
-            });
+                    Err(error) => entry.with_low_watermark(-1).with_error_code(error.code()),
+                },
+            );
         }
         response.topics.push(result);
     }
@@ -43,9 +46,9 @@ pub async fn handle(context: &Context, request: DeleteRecordsRequest) -> DeleteR
             Err(_) => Err(ErrorCode::RequestTimedOut),
         };
         if let Err(error) = outcome {
-            let answer = &mut response.topics[topic].partitions[partition];
-            answer.low_watermark = -1;
-            answer.error_code = error.code();
+            let entry = &mut response.topics[topic].partitions[partition];
+            entry.low_watermark = -1;
+            entry.error_code = error.code();
         }
     }
     response

@@ -12,10 +12,10 @@ use ottla_types::ErrorCode;
 pub fn handle(context: &Context, request: &DescribeProducersRequest) -> DescribeProducersResponse {
     let topics = request.topics.iter().map(|topic| {
         let partitions = topic.partition_indexes.iter().map(|&index| {
-            let answer = PartitionResponse::default().with_partition_index(index);
+            let entry = PartitionResponse::default().with_partition_index(index);
             match producers(context, &topic.name, index) {
-                Ok(producers) => answer.with_active_producers(producers),
-                Err(error) => answer.with_error_code(error.code()),
+                Ok(producers) => entry.with_active_producers(producers),
+                Err(error) => entry.with_error_code(error.code()),
             }
         });
         let partitions = partitions.collect();

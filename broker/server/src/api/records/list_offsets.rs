@@ -24,7 +24,7 @@ const LEADER_EPOCH_FROM: i16 = 4;
 const OFFSET_NOT_AVAILABLE_FROM: i16 = 5;
 
 /// Whether this request version allows the timestamp or sentinel.
-fn is_known(timestamp: i64, version: i16) -> bool {
+fn is_supported(timestamp: i64, version: i16) -> bool {
     match timestamp {
         MAX_TIMESTAMP => version >= 7,
         EARLIEST_LOCAL => version >= 8,
@@ -35,35 +35,36 @@ fn is_known(timestamp: i64, version: i16) -> bool {
     }
 }
 
-struct Found {
+struct ListedOffset {
     timestamp: TimestampMs,
     offset: Offset,
     leader_epoch: LeaderEpoch,
 }
 
-impl Found {
-    const NOTHING: Found = Found { timestamp: UNKNOWN, offset: UNKNOWN, leader_epoch: LeaderEpoch::NONE };
+impl ListedOffset {
+    const NONE: ListedOffset =
+        ListedOffset { timestamp: UNKNOWN, offset: UNKNOWN, leader_epoch: LeaderEpoch::NONE };
 }
 
 pub fn handle(context: &Context, request: &ListOffsetsRequest) -> ListOffsetsResponse {
     let mut response = ListOffsetsResponse::default();
     for topic in &request.topics {
         let mut seen = BTreeSet::new();
-        let mut told = BTreeSet::new();
-        let doubled: BTreeSet<i32> = topic
+        let mut reported = BTreeSet::new();
+        let duplicated: BTreeSet<i32> = topic
             .partitions
             .iter()
-            .map(|asked| asked.partition_index)
+            .map(|requested| requested.partition_index)
             .filter(|index| !seen.insert(*index))
             .collect();
-        let once = topic.partitions.iter().filter(|asked| told.insert(asked.partition_index));
-        let partitions = once.map(|asked| {
-            let found = if doubled.contains(&asked.partition_index) {
+        let once = topic.partitions.iter().filter(|requested| reported.insert(requested.partition_index));
+        let partitions = once.map(|requested| {
+            let found = if duplicated.contains(&requested.partition_index) {
                 Err(ErrorCode::InvalidRequest)
             } else {
-                find(context, request, &topic.name, asked)
+                find(context, request, &topic.name, requested)
             };
-            answer(context.version, asked, found)
+            entry(context.version, requested, found)
         });
         let partitions = partitions.collect();
         response.topics.push(
@@ -73,18 +74,18 @@ pub fn handle(context: &Context, request: &ListOffsetsRequest) -> ListOffsetsRes
     response
 }
 
-fn answer(
+fn entry(
     version: i16,
-    asked: &ListOffsetsPartition,
-    found: Result<Found, ErrorCode>,
+    requested: &ListOffsetsPartition,
+    found: Result<ListedOffset, ErrorCode>,
 ) -> ListOffsetsPartitionResponse {
-    let answer = ListOffsetsPartitionResponse::default().with_partition_index(asked.partition_index);
+    let entry = ListOffsetsPartitionResponse::default().with_partition_index(requested.partition_index);
     match found {
         Ok(found) => {
-            let answer = answer.with_timestamp(found.timestamp).with_offset(found.offset);
-            if version >= LEADER_EPOCH_FROM { answer.with_leader_epoch(found.leader_epoch.0) } else { answer }
+            let entry = entry.with_timestamp(found.timestamp).with_offset(found.offset);
+            if version >= LEADER_EPOCH_FROM { entry.with_leader_epoch(found.leader_epoch.0) } else { entry }
         }
-        Err(error) => answer.with_error_code(error.code()).with_timestamp(UNKNOWN).with_offset(UNKNOWN),
+        Err(error) => entry.with_error_code(error.code()).with_timestamp(UNKNOWN).with_offset(UNKNOWN),
     }
 }
 
@@ -92,15 +93,15 @@ fn find(
     context: &Context,
     request: &ListOffsetsRequest,
     topic: &str,
-    asked: &ListOffsetsPartition,
-) -> Result<Found, ErrorCode> {
-    if !is_known(asked.timestamp, context.version) {
+    requested: &ListOffsetsPartition,
+) -> Result<ListedOffset, ErrorCode> {
+    if !is_supported(requested.timestamp, context.version) {
         return Err(ErrorCode::UnsupportedVersion);
     }
-    let replica = context.replica(topic, asked.partition_index)?;
+    let replica = context.replica(topic, requested.partition_index)?;
     let is_consumer = request.replica_id.0 < 0;
     let committed_only = request.isolation_level == READ_COMMITTED;
-    look_up(&replica, asked, is_consumer, committed_only).map_err(|error| match error {
+    look_up(&replica, requested, is_consumer, committed_only).map_err(|error| match error {
         ErrorCode::OffsetNotAvailable if context.version < OFFSET_NOT_AVAILABLE_FROM => {
             ErrorCode::LeaderNotAvailable
         }
@@ -110,12 +111,12 @@ fn find(
 
 fn look_up(
     replica: &Partition,
-    asked: &ListOffsetsPartition,
+    requested: &ListOffsetsPartition,
     is_consumer: bool,
     committed_only: bool,
-) -> Result<Found, ErrorCode> {
+) -> Result<ListedOffset, ErrorCode> {
     let state = replica.lock();
-    check_leader_epoch(state.leader_epoch(), LeaderEpoch(asked.current_leader_epoch))
+    check_leader_epoch(state.leader_epoch(), LeaderEpoch(requested.current_leader_epoch))
         .map_err(|error| error.code())?;
     let leader_epoch = state.leader()?.leader_epoch();
     let high_watermark = state.high_watermark();
@@ -127,26 +128,27 @@ fn look_up(
         (true, false) => high_watermark,
         (true, true) => log.last_stable_offset(high_watermark),
     };
-    let at = |offset: Offset, epoch: LeaderEpoch| Found { timestamp: UNKNOWN, offset, leader_epoch: epoch };
+    let at =
+        |offset: Offset, epoch: LeaderEpoch| ListedOffset { timestamp: UNKNOWN, offset, leader_epoch: epoch };
     let storage_error = |error: ottla_storage::ReadError| {
         tracing::error!(%error, %replica, "looking up a timestamp failed");
         error.code()
     };
-    let found = match asked.timestamp {
+    let found = match requested.timestamp {
         LATEST => return end_is_known.map(|()| at(end, leader_epoch)),
         EARLIEST | EARLIEST_LOCAL => {
             let start = log.log_start_offset();
             return Ok(at(start, log.epoch_at(start).unwrap_or(LeaderEpoch::NONE)));
         }
         // Ottla has no tiered storage.
-        LATEST_TIERED | EARLIEST_PENDING_UPLOAD => return Ok(Found::NOTHING),
+        LATEST_TIERED | EARLIEST_PENDING_UPLOAD => return Ok(ListedOffset::NONE),
         MAX_TIMESTAMP => log.max_timestamp_offset().map_err(storage_error)?,
         timestamp => log.offset_for_timestamp(timestamp).map_err(storage_error)?,
     };
-    let found = found.filter(|found| found.offset < end).map(|found| Found {
+    let found = found.filter(|found| found.offset < end).map(|found| ListedOffset {
         timestamp: found.timestamp,
         offset: found.offset,
         leader_epoch: log.epoch_at(found.offset).unwrap_or(LeaderEpoch::NONE),
     });
-    found.map_or(end_is_known.map(|()| Found::NOTHING), Ok)
+    found.map_or(end_is_known.map(|()| ListedOffset::NONE), Ok)
 }

@@ -11,11 +11,11 @@ use ottla_types::{ErrorCode, LeaderEpoch, Offset};
 
 pub fn handle(context: &Context, request: &OffsetForLeaderEpochRequest) -> OffsetForLeaderEpochResponse {
     let topics = request.topics.iter().map(|topic| {
-        let partitions = topic.partitions.iter().map(|asked| {
-            let answer = EpochEndOffset::default().with_partition(asked.partition);
-            match end_of(context, &topic.topic, asked) {
-                Ok((epoch, end)) => answer.with_leader_epoch(epoch.0).with_end_offset(end),
-                Err(error) => answer.with_error_code(error.code()).with_leader_epoch(-1).with_end_offset(-1),
+        let partitions = topic.partitions.iter().map(|requested| {
+            let entry = EpochEndOffset::default().with_partition(requested.partition);
+            match end_of(context, &topic.topic, requested) {
+                Ok((epoch, end)) => entry.with_leader_epoch(epoch.0).with_end_offset(end),
+                Err(error) => entry.with_error_code(error.code()).with_leader_epoch(-1).with_end_offset(-1),
             }
         });
         let partitions = partitions.collect();
@@ -27,14 +27,14 @@ pub fn handle(context: &Context, request: &OffsetForLeaderEpochRequest) -> Offse
 fn end_of(
     context: &Context,
     topic: &str,
-    asked: &OffsetForLeaderPartition,
+    requested: &OffsetForLeaderPartition,
 ) -> Result<(LeaderEpoch, Offset), ErrorCode> {
-    let replica = context.replica(topic, asked.partition)?;
+    let replica = context.replica(topic, requested.partition)?;
     let state = replica.lock();
-    check_leader_epoch(state.leader_epoch(), LeaderEpoch(asked.current_leader_epoch))
+    check_leader_epoch(state.leader_epoch(), LeaderEpoch(requested.current_leader_epoch))
         .map_err(|error| error.code())?;
     let current = state.leader()?.leader_epoch();
-    let wanted = LeaderEpoch(asked.leader_epoch);
+    let wanted = LeaderEpoch(requested.leader_epoch);
     let log = state.log()?;
     if wanted == current {
         // The epoch may not have a record yet.

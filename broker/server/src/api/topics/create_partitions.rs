@@ -13,15 +13,15 @@ use ottla_types::{BrokerId, ErrorCode};
 pub async fn handle(context: &Context, request: CreatePartitionsRequest) -> CreatePartitionsResponse {
     let names: Vec<String> = request.topics.iter().map(|topic| topic.name.to_string()).collect();
     let topics = request.topics.iter().map(grow_topic).collect();
-    let asked = Request::CreatePartitions { topics, validate_only: request.validate_only };
-    let results = match context.broker.metadata.submit(asked).await {
+    let command = Request::CreatePartitions { topics, validate_only: request.validate_only };
+    let results = match context.broker.metadata.submit(command).await {
         Ok(Reply::CreatePartitions(results)) => results,
         Ok(_) => failed(names, ErrorCode::UnknownServerError),
         Err(error) => failed(names, error),
     };
     let results = results.into_iter().map(|(name, result)| {
-        let answer = CreatePartitionsTopicResult::default().with_name(TopicName(StrBytes::from_string(name)));
-        answer.with_result(result)
+        let entry = CreatePartitionsTopicResult::default().with_name(TopicName(StrBytes::from_string(name)));
+        entry.with_result(result)
     });
     CreatePartitionsResponse::default().with_results(results.collect())
 }

@@ -16,17 +16,17 @@ const TOPIC_IDS_FROM: i16 = 7;
 pub async fn handle(context: &Context, request: CreateTopicsRequest) -> CreateTopicsResponse {
     let names: Vec<String> = request.topics.iter().map(|topic| topic.name.to_string()).collect();
     let topics = request.topics.iter().map(create_topic).collect();
-    let asked = Request::CreateTopics { topics, validate_only: request.validate_only };
-    let results = match context.broker.metadata.submit(asked).await {
+    let command = Request::CreateTopics { topics, validate_only: request.validate_only };
+    let results = match context.broker.metadata.submit(command).await {
         Ok(Reply::CreateTopics(results)) => results,
         Ok(_) => failed(names, ErrorCode::UnknownServerError),
         Err(error) => failed(names, error),
     };
-    let mut room = crate::api::configs::describe_configs::max_described(context);
+    let mut remaining = crate::api::configs::describe_configs::max_described(context);
     let results = results.into_iter().map(|(name, result)| {
-        let mut topic = answer(context, &name, result);
-        room = room.saturating_sub(topic.configs.as_ref().map_or(0, Vec::len));
-        if room == 0 && topic.error_code == 0 && context.version >= DETAILS_FROM {
+        let mut topic = entry(context, &name, result);
+        remaining = remaining.saturating_sub(topic.configs.as_ref().map_or(0, Vec::len));
+        if remaining == 0 && topic.error_code == 0 && context.version >= DETAILS_FROM {
             // The topic was still created; only its settings are omitted (KIP-525).
             (topic.configs, topic.topic_config_error_code) = (None, ErrorCode::PolicyViolation.code());
         }
@@ -60,33 +60,33 @@ fn create_topic(topic: &CreatableTopic) -> CreateTopic {
     }
 }
 
-fn answer(context: &Context, name: &str, result: Result<CreatedTopic, ApiError>) -> CreatableTopicResult {
-    let answer = CreatableTopicResult::default().with_name(TopicName(StrBytes::from_string(name.to_owned())));
+fn entry(context: &Context, name: &str, result: Result<CreatedTopic, ApiError>) -> CreatableTopicResult {
+    let entry = CreatableTopicResult::default().with_name(TopicName(StrBytes::from_string(name.to_owned())));
     match result {
         Err(error) => {
-            let answer = answer.with_error_code(error.code.code());
-            let answer = if context.version >= DETAILS_FROM {
-                answer.with_num_partitions(-1).with_replication_factor(-1)
+            let entry = entry.with_error_code(error.code.code());
+            let entry = if context.version >= DETAILS_FROM {
+                entry.with_num_partitions(-1).with_replication_factor(-1)
             } else {
-                answer
+                entry
             };
             if context.version >= MESSAGES_FROM {
-                answer.with_error_message(error.message.map(StrBytes::from_string))
+                entry.with_error_message(error.message.map(StrBytes::from_string))
             } else {
-                answer
+                entry
             }
         }
         Ok(created) => {
-            let mut answer = answer;
+            let mut entry = entry;
             if context.version >= TOPIC_IDS_FROM {
-                answer.topic_id = created.topic_id.0;
+                entry.topic_id = created.topic_id.0;
             }
             if context.version >= DETAILS_FROM {
-                answer.num_partitions = created.partitions;
-                answer.replication_factor = created.replication_factor;
-                answer.configs = Some(crate::api::configs::describe_configs::of_created_topic(context, name));
+                entry.num_partitions = created.partitions;
+                entry.replication_factor = created.replication_factor;
+                entry.configs = Some(crate::api::configs::describe_configs::of_created_topic(context, name));
             }
-            answer
+            entry
         }
     }
 }

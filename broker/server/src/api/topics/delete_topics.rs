@@ -40,27 +40,28 @@ async fn delete(context: &Context, request: DeleteTopicsRequest) -> DeleteTopics
             topics.iter().map(|topic| result(context, topic, ErrorCode::TopicDeletionDisabled, None));
         return DeleteTopicsResponse::default().with_responses(refused.collect());
     }
-    let answers = match context.broker.metadata.submit(Request::DeleteTopics { topics: topics.clone() }).await
-    {
-        Ok(Reply::DeleteTopics(results)) => results
-            .into_iter()
-            .map(|(asked, outcome)| match outcome {
-                Ok((id, name)) => {
-                    let mut gone = result(context, &TopicRef::Name(name), ErrorCode::None, None);
-                    if context.version >= TOPICS_FROM {
-                        gone.topic_id = id.0;
+    let responses =
+        match context.broker.metadata.submit(Request::DeleteTopics { topics: topics.clone() }).await {
+            Ok(Reply::DeleteTopics(results)) => results
+                .into_iter()
+                .map(|(topic, outcome)| match outcome {
+                    Ok((id, name)) => {
+                        let mut deleted = result(context, &TopicRef::Name(name), ErrorCode::None, None);
+                        if context.version >= TOPICS_FROM {
+                            deleted.topic_id = id.0;
+                        }
+                        deleted
                     }
-                    gone
-                }
-                Err(error) => result(context, &asked, error.code, error.message),
-            })
-            .collect(),
-        Ok(_) => {
-            topics.iter().map(|topic| result(context, topic, ErrorCode::UnknownServerError, None)).collect()
-        }
-        Err(error) => topics.iter().map(|topic| result(context, topic, error, None)).collect(),
-    };
-    DeleteTopicsResponse::default().with_responses(answers)
+                    Err(error) => result(context, &topic, error.code, error.message),
+                })
+                .collect(),
+            Ok(_) => topics
+                .iter()
+                .map(|topic| result(context, topic, ErrorCode::UnknownServerError, None))
+                .collect(),
+            Err(error) => topics.iter().map(|topic| result(context, topic, error, None)).collect(),
+        };
+    DeleteTopicsResponse::default().with_responses(responses)
 }
 
 fn result(
@@ -69,16 +70,16 @@ fn result(
     error: ErrorCode,
     message: Option<String>,
 ) -> DeletableTopicResult {
-    let mut answer = DeletableTopicResult::default().with_error_code(error.code());
+    let mut entry = DeletableTopicResult::default().with_error_code(error.code());
     match topic {
-        TopicRef::Name(name) => answer.name = Some(TopicName(StrBytes::from_string(name.clone()))),
+        TopicRef::Name(name) => entry.name = Some(TopicName(StrBytes::from_string(name.clone()))),
         TopicRef::Id(id) => {
-            answer.name = None;
-            answer.topic_id = id.0;
+            entry.name = None;
+            entry.topic_id = id.0;
         }
     }
     if context.version >= MESSAGES_FROM {
-        answer.error_message = message.map(StrBytes::from_string);
+        entry.error_message = message.map(StrBytes::from_string);
     }
-    answer
+    entry
 }

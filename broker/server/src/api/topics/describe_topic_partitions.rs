@@ -19,8 +19,8 @@ pub fn handle(
     request: &DescribeTopicPartitionsRequest,
 ) -> DescribeTopicPartitionsResponse {
     let image = context.image();
-    let asked_for_all = request.topics.is_empty();
-    let mut names: BTreeSet<&str> = if asked_for_all {
+    let all_topics = request.topics.is_empty();
+    let mut names: BTreeSet<&str> = if all_topics {
         image.topic_ids().keys().map(|name| &**name).collect()
     } else {
         request.topics.iter().map(|topic| topic.name.as_str()).collect()
@@ -37,24 +37,24 @@ pub fn handle(
         }
     }
     let limit = usize::try_from(request.response_partition_limit).unwrap_or(0);
-    let mut room = limit.clamp(1, limits::DESCRIBED_PARTITIONS);
+    let mut remaining = limit.clamp(1, limits::DESCRIBED_PARTITIONS);
     let mut response = DescribeTopicPartitionsResponse::default();
     for name in names {
-        if room == 0 {
+        if remaining == 0 {
             return response.with_next_cursor(Some(cursor_at(name, 0)));
         }
         let Some(topic) = image.topic_by_name(name) else {
-            if !asked_for_all {
+            if !all_topics {
                 response.topics.push(unknown(name));
             }
             continue;
         };
         let count = topic.partitions.len();
-        let end = count.min(first_partition.saturating_add(room));
+        let end = count.min(first_partition.saturating_add(remaining));
         let partitions: Vec<_> = (first_partition..end)
             .filter_map(|index| Some(describe(&image, index, topic.partitions.get(index)?)))
             .collect();
-        room -= partitions.len();
+        remaining -= partitions.len();
         first_partition = 0;
         response.topics.push(
             DescribeTopicPartitionsResponseTopic::default()

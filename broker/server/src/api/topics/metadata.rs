@@ -47,7 +47,9 @@ pub async fn handle(context: &Context, mut request: MetadataRequest) -> Metadata
             .filter_map(|&id| image.topic(id))
             .map(|t| describe(&image, t))
             .collect(),
-        Some(topics) => topics.iter().map(|topic| one(context.version, &image, topic, &failed)).collect(),
+        Some(topics) => {
+            topics.iter().map(|topic| describe_requested(context.version, &image, topic, &failed)).collect()
+        }
     };
     for topic in topics.iter_mut().filter(|topic| topic.name.is_some()) {
         topic.topic_authorized_operations = of_topic(request.include_topic_authorized_operations);
@@ -86,7 +88,7 @@ fn brokers(image: &Image, listener: &str) -> Vec<MetadataResponseBroker> {
         .collect()
 }
 
-fn one(
+fn describe_requested(
     version: i16,
     image: &Image,
     wanted: &MetadataRequestTopic,
@@ -147,8 +149,8 @@ pub(super) fn describe_partition(
 
 /// The replicas on fenced or unregistered brokers.
 fn offline_replicas(image: &Image, partition: &PartitionImage) -> Vec<BrokerId> {
-    let is_there = |id: &BrokerId| image.broker(*id).is_some_and(|broker| !broker.fenced);
-    partition.replicas.iter().copied().filter(|id| !is_there(id)).collect()
+    let is_live = |id: &BrokerId| image.broker(*id).is_some_and(|broker| !broker.fenced);
+    partition.replicas.iter().copied().filter(|id| !is_live(id)).collect()
 }
 
 pub fn wire_ids(ids: &[BrokerId]) -> Vec<WireBrokerId> {

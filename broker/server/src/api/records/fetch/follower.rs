@@ -1,6 +1,6 @@
 //! Verifies and serves fetches from followers.
 
-use super::{Key, READ_COMMITTED, id_of, limits, read_request, send};
+use super::{READ_COMMITTED, SessionEntry, id_of, limits, read_request, send};
 use crate::api::Context;
 use crate::network::Response;
 use crate::replicas::Partition;
@@ -58,7 +58,7 @@ pub(super) fn refuse(context: &Context, request: &FetchRequest, error: ErrorCode
         partitions: topic
             .partitions
             .iter()
-            .map(|asked| PartitionData::empty(asked.partition, error))
+            .map(|entry| PartitionData::empty(entry.partition, error))
             .collect(),
     });
     let response = FetchResponse { topics: topics.collect(), ..FetchResponse::default() };
@@ -71,7 +71,7 @@ pub(super) async fn read(
     request: &FetchRequest,
     session: &SessionContext,
     FollowerRequest { broker, epoch, is_full, mut requested }: FollowerRequest,
-) -> (Vec<Key>, Vec<ReadResult>) {
+) -> (Vec<SessionEntry>, Vec<ReadResult>) {
     let clock = context.broker.clock;
     let ready = context.broker.replicas.ready_partitions(broker);
     let generation = if is_full {
@@ -85,23 +85,23 @@ pub(super) async fn read(
     let image = context.image();
     let target = |id: TopicIdPartition| {
         let key = PartitionKey::by_id(id.topic_id, id.partition);
-        let (_, want) = session.get(&key)?;
+        let (_, position) = session.get(&key)?;
         let replica = context.replica_of(&image, &key);
         let throttle =
             replica.as_ref().map_or(Throttle::Exempt, |replica| throttle(context, replica, broker));
-        let request = read_request(Reader::Follower { broker, epoch }, want, false);
+        let request = read_request(Reader::Follower { broker, epoch }, position, false);
         Some(FetchTarget { replica, request, preferred: BrokerId::NONE, throttle })
     };
     let quota = &context.broker.replicas.quotas.leader;
     let follower_session = FollowerSession { ready: &ready, generation, target, quota };
-    let answers =
+    let results =
         follower_session.fetch(requested, limits(context, request, session.is_empty()), clock).await;
-    let (mut keys, mut found) = (Vec::with_capacity(answers.len()), Vec::with_capacity(answers.len()));
-    for (id, answer) in answers {
+    let (mut keys, mut found) = (Vec::with_capacity(results.len()), Vec::with_capacity(results.len()));
+    for (id, result) in results {
         let key = PartitionKey::by_id(id.topic_id, id.partition);
         if let Some((index, _)) = session.get(&key) {
             keys.push((index, key));
-            found.push(answer);
+            found.push(result);
         }
     }
     (keys, found)

@@ -49,16 +49,16 @@ pub async fn handle(context: &Context, request: FetchRequest) -> Response {
     };
     let mut requested = BTreeSet::new();
     let opened = {
-        let (wanted, forgotten) = wanted(&request, context.version);
+        let (requested_partitions, forgotten) = requested_partitions(&request, context.version);
         if matches!(reader, Reader::Follower { .. }) {
-            requested.extend(wanted.iter().filter_map(|(key, _)| id_of(key)));
+            requested.extend(requested_partitions.iter().filter_map(|(key, _)| id_of(key)));
         }
         let kind = FetchClient {
             uses_topic_ids: context.version >= TOPIC_IDS_FROM,
             is_follower: matches!(reader, Reader::Follower { .. }),
         };
         let now = context.broker.clock.now_ms();
-        context.broker.fetch_sessions.lock().open(now, header, kind, wanted, &forgotten)
+        context.broker.fetch_sessions.lock().open(now, header, kind, requested_partitions, &forgotten)
     };
     let session = match opened {
         OpenResult::Refused(error) => {
@@ -67,7 +67,7 @@ pub async fn handle(context: &Context, request: FetchRequest) -> Response {
         }
         OpenResult::Context(session) => OpenSession { context, session: Some(session) },
     };
-    let (keys, answers) = match reader {
+    let (keys, results) = match reader {
         Reader::Follower { broker, epoch } => {
             let follower = follower::FollowerRequest { broker, epoch, is_full: header.is_full(), requested };
             follower::read(context, &request, session.get(), follower).await
@@ -78,7 +78,7 @@ pub async fn handle(context: &Context, request: FetchRequest) -> Response {
             (keys, fetch(&targets, limits, context.broker.clock).await)
         }
     };
-    let (response, slices) = assemble(context, session, reader, &keys, answers);
+    let (response, slices) = build_response(context, session, reader, &keys, results);
     send(context, &response, slices)
 }
 
@@ -112,36 +112,37 @@ impl Drop for OpenSession<'_> {
     }
 }
 
-type Wanted = Vec<(PartitionKey, FetchPartition)>;
+type RequestedPartitions = Vec<(PartitionKey, FetchPartition)>;
 
-fn wanted(request: &FetchRequest, version: i16) -> (Wanted, Vec<PartitionKey>) {
+fn requested_partitions(request: &FetchRequest, version: i16) -> (RequestedPartitions, Vec<PartitionKey>) {
     let by_id = version >= TOPIC_IDS_FROM;
     let topic_ref = |name: &str, id| {
         if by_id { TopicRef::Id(TopicId(id)) } else { TopicRef::Name(Arc::from(name)) }
     };
-    let mut wanted = Vec::new();
+    let mut requested_partitions = Vec::new();
     for FetchTopic { topic, topic_id, partitions, .. } in &request.topics {
         let topic = topic_ref(topic, *topic_id);
-        for asked in partitions {
-            let want = FetchPartition {
-                fetch_offset: asked.fetch_offset,
-                log_start_offset: asked.log_start_offset,
-                max_bytes: asked.partition_max_bytes,
-                current_leader_epoch: LeaderEpoch(asked.current_leader_epoch),
-                last_fetched_epoch: LeaderEpoch(asked.last_fetched_epoch),
+        for entry in partitions {
+            let position = FetchPartition {
+                fetch_offset: entry.fetch_offset,
+                log_start_offset: entry.log_start_offset,
+                max_bytes: entry.partition_max_bytes,
+                current_leader_epoch: LeaderEpoch(entry.current_leader_epoch),
+                last_fetched_epoch: LeaderEpoch(entry.last_fetched_epoch),
             };
-            wanted.push((PartitionKey { topic: topic.clone(), partition: asked.partition }, want));
+            requested_partitions
+                .push((PartitionKey { topic: topic.clone(), partition: entry.partition }, position));
         }
     }
     let forgotten = request.forgotten_topics_data.iter().flat_map(|forgotten| {
         let topic = topic_ref(&forgotten.topic, forgotten.topic_id);
         forgotten.partitions.iter().map(move |&partition| PartitionKey { topic: topic.clone(), partition })
     });
-    (wanted, forgotten.collect())
+    (requested_partitions, forgotten.collect())
 }
 
 /// A partition's key and its index in the session.
-type Key = (usize, PartitionKey);
+type SessionEntry = (usize, PartitionKey);
 
 fn id_of(key: &PartitionKey) -> Option<TopicIdPartition> {
     match key.topic {
@@ -150,15 +151,15 @@ fn id_of(key: &PartitionKey) -> Option<TopicIdPartition> {
     }
 }
 
-fn read_request(reader: Reader, want: &FetchPartition, any_replica: bool) -> ReadRequest {
+fn read_request(reader: Reader, position: &FetchPartition, any_replica: bool) -> ReadRequest {
     ReadRequest {
         reader,
-        fetch_offset: want.fetch_offset,
-        max_bytes: u64::try_from(want.max_bytes).unwrap_or(0),
+        fetch_offset: position.fetch_offset,
+        max_bytes: u64::try_from(position.max_bytes).unwrap_or(0),
         min_one_batch: false,
-        current_leader_epoch: want.current_leader_epoch,
-        last_fetched_epoch: want.last_fetched_epoch,
-        log_start_offset: want.log_start_offset,
+        current_leader_epoch: position.current_leader_epoch,
+        last_fetched_epoch: position.last_fetched_epoch,
+        log_start_offset: position.log_start_offset,
         any_replica,
     }
 }
@@ -169,20 +170,22 @@ fn targets(
     session: &SessionContext,
     reader: Reader,
     rack: &str,
-) -> (Vec<Key>, Vec<FetchTarget>) {
+) -> (Vec<SessionEntry>, Vec<FetchTarget>) {
     let image = context.image();
     let any_replica = context.version >= ANY_REPLICA_FROM;
-    let near = if any_replica { near(context, &image, rack) } else { Vec::new() };
+    let rack_replicas = if any_replica { rack_replicas(context, &image, rack) } else { Vec::new() };
     let mut keys = Vec::with_capacity(session.len());
     let mut targets = Vec::with_capacity(session.len());
-    for (index, key, want) in session.partitions() {
+    for (index, key, position) in session.partitions() {
         keys.push((index, key.clone()));
         let replica = context.replica_of(&image, key);
         let preferred = match &replica {
-            Ok(replica) if !near.is_empty() => replica.preferred_read_replica(&near, want.fetch_offset),
+            Ok(replica) if !rack_replicas.is_empty() => {
+                replica.preferred_read_replica(&rack_replicas, position.fetch_offset)
+            }
             _ => None,
         };
-        let request = read_request(reader, want, any_replica);
+        let request = read_request(reader, position, any_replica);
         let preferred = preferred.unwrap_or(BrokerId::NONE);
         targets.push(FetchTarget { replica, request, preferred, throttle: Throttle::Exempt });
     }
@@ -190,7 +193,7 @@ fn targets(
 }
 
 /// The active brokers in the consumer's rack, or none if this broker should serve it (KIP-392).
-fn near(context: &Context, image: &Image, rack: &str) -> Vec<BrokerId> {
+fn rack_replicas(context: &Context, image: &Image, rack: &str) -> Vec<BrokerId> {
     let config = &context.broker.config;
     if rack.is_empty() || config.rack.as_deref() == Some(rack) || !config.selects_replicas_by_rack {
         return Vec::new();
@@ -213,34 +216,35 @@ fn limits(context: &Context, request: &FetchRequest, nothing_to_read: bool) -> F
     }
 }
 
-fn assemble(
+fn build_response(
     context: &Context,
     mut session: OpenSession<'_>,
     reader: Reader,
-    keys: &[Key],
-    answers: Vec<ReadResult>,
+    keys: &[SessionEntry],
+    results: Vec<ReadResult>,
 ) -> (FetchResponse, Vec<LogSlice>) {
     let image = context.image();
     let mut response = FetchResponse::default();
     let mut slices = Vec::new();
     let mut leaders = Vec::new();
-    for ((index, key), answer) in keys.iter().zip(answers) {
-        let leader = current_leader(context, &image, key, answer.error);
-        let told = PartitionResponse {
-            has_records: answer.slice.is_some(),
-            high_watermark: answer.high_watermark,
-            log_start_offset: answer.log_start_offset,
-            has_redirect: answer.diverging.is_some() || leader.is_some() || !answer.preferred.is_none(),
-            error: answer.error,
+    for ((index, key), result) in keys.iter().zip(results) {
+        let leader = current_leader(context, &image, key, result.error);
+        let summary = PartitionResponse {
+            has_records: result.slice.is_some(),
+            high_watermark: result.high_watermark,
+            log_start_offset: result.log_start_offset,
+            has_redirect: result.diverging.is_some() || leader.is_some() || !result.preferred.is_none(),
+            error: result.error,
         };
-        let must_respond = session.session.as_mut().is_none_or(|session| session.must_respond(*index, &told));
+        let must_respond =
+            session.session.as_mut().is_none_or(|session| session.must_respond(*index, &summary));
         if !must_respond {
             continue;
         }
         leaders.extend(leader.map(|leader| BrokerId(leader.leader_id)));
-        let data = partition_data(key.partition, reader, leader, &answer);
-        count(context, reader, &key.topic, &answer);
-        slices.extend(answer.slice);
+        let data = partition_data(key.partition, reader, leader, &result);
+        count(context, reader, &key.topic, &result);
+        slices.extend(result.slice);
         topic_of(&mut response.topics, &key.topic).partitions.push(data);
     }
     if context.version >= NODE_ENDPOINTS_FROM {
@@ -251,7 +255,7 @@ fn assemble(
 }
 
 /// Counts one partition of a response. Idle partitions of a session are not in it, and cost nothing here.
-fn count(context: &Context, reader: Reader, topic: &TopicRef, answer: &ReadResult) {
+fn count(context: &Context, reader: Reader, topic: &TopicRef, result: &ReadResult) {
     let replicas = &context.broker.replicas;
     let topic = match topic {
         TopicRef::Id(id) => replicas.topic_by_id(*id),
@@ -259,11 +263,11 @@ fn count(context: &Context, reader: Reader, topic: &TopicRef, answer: &ReadResul
     };
     let Some(metrics) = topic.as_ref().map(|topic| &topic.metrics) else { return };
     metrics.fetch_requests.fetch_add(1, Relaxed);
-    match (answer.error, reader) {
+    match (result.error, reader) {
         (ErrorCode::None, Reader::Follower { .. }) => {
-            metrics.replication_bytes_out.fetch_add(answer.bytes(), Relaxed)
+            metrics.replication_bytes_out.fetch_add(result.bytes(), Relaxed)
         }
-        (ErrorCode::None, _) => metrics.bytes_out.fetch_add(answer.bytes(), Relaxed),
+        (ErrorCode::None, _) => metrics.bytes_out.fetch_add(result.bytes(), Relaxed),
         (
             ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch | ErrorCode::UnknownLeaderEpoch,
             _,
@@ -295,25 +299,25 @@ fn partition_data(
     index: i32,
     reader: Reader,
     current_leader: Option<LeaderAndEpoch>,
-    answer: &ReadResult,
+    result: &ReadResult,
 ) -> PartitionData {
-    let bytes = answer.bytes();
+    let bytes = result.bytes();
     PartitionData {
-        high_watermark: answer.high_watermark,
-        last_stable_offset: answer.last_stable_offset,
-        log_start_offset: answer.log_start_offset,
+        high_watermark: result.high_watermark,
+        last_stable_offset: result.last_stable_offset,
+        log_start_offset: result.log_start_offset,
         aborted_transactions: (reader == Reader::CommittedConsumer).then(Vec::new),
-        diverging_epoch: answer
+        diverging_epoch: result
             .diverging
             .map(|end| EpochEnd { epoch: end.epoch.0, end_offset: end.end_offset }),
         current_leader,
-        replicated: answer.replicated.filter(|_| matches!(reader, Reader::Follower { .. })),
-        preferred_read_replica: answer.preferred.0,
+        replicated: result.replicated.filter(|_| matches!(reader, Reader::Follower { .. })),
+        preferred_read_replica: result.preferred.0,
         records: match usize::try_from(bytes) {
             Ok(bytes) if bytes > 0 => Records::Hole { bytes },
             _ => Records::Empty,
         },
-        ..PartitionData::empty(index, answer.error)
+        ..PartitionData::empty(index, result.error)
     }
 }
 

@@ -31,7 +31,7 @@ const LEADER_HINTS_FROM: i16 = 10;
 const RECORD_ERRORS_FROM: i16 = 8;
 
 /// An append that awaits acknowledgement, with its indexes in the response.
-struct Waiting {
+struct PendingAppend {
     topic: usize,
     partition: usize,
     replica: Arc<Partition>,
@@ -40,7 +40,7 @@ struct Waiting {
 
 pub async fn handle(context: &Context, request: ProduceRequest) -> Response {
     let acks = request.acks;
-    if let Some(error) = refused_whole(&request) {
+    if let Some(error) = request_error(&request) {
         context.log_refusal(error, "acks must be -1, 0 or 1, and transactions are not supported");
         return context.reply(&refuse_all(&request, error, context.version));
     }
@@ -54,7 +54,7 @@ pub async fn handle(context: &Context, request: ProduceRequest) -> Response {
     if acks == 0 {
         // As in Kafka, closing the connection is the only way to report a failure with acks=0.
         let failed =
-            topics.iter().flat_map(|topic| &topic.partition_responses).any(|one| one.error_code != 0);
+            topics.iter().flat_map(|topic| &topic.partition_responses).any(|entry| entry.error_code != 0);
         return if failed { Response::Close } else { Response::None };
     }
     if !waiting.is_empty() {
@@ -68,8 +68,8 @@ pub async fn handle(context: &Context, request: ProduceRequest) -> Response {
     }
     let mut response = ProduceResponse::default().with_responses(topics);
     if context.version < RECORD_ERRORS_FROM {
-        for answer in response.responses.iter_mut().flat_map(|topic| &mut topic.partition_responses) {
-            answer.record_errors.clear();
+        for entry in response.responses.iter_mut().flat_map(|topic| &mut topic.partition_responses) {
+            entry.record_errors.clear();
         }
     }
     if context.version >= LEADER_HINTS_FROM {
@@ -78,7 +78,7 @@ pub async fn handle(context: &Context, request: ProduceRequest) -> Response {
     context.reply(&response)
 }
 
-fn refused_whole(request: &ProduceRequest) -> Option<ErrorCode> {
+fn request_error(request: &ProduceRequest) -> Option<ErrorCode> {
     if !(-1..=1).contains(&request.acks) {
         Some(ErrorCode::InvalidRequiredAcks)
     } else if request.transactional_id.is_some() {
@@ -92,12 +92,12 @@ fn refused_whole(request: &ProduceRequest) -> Option<ErrorCode> {
 fn refuse_all(request: &ProduceRequest, error: ErrorCode, version: i16) -> ProduceResponse {
     let topics = request.topics.iter().map(|records| {
         let partitions = records.partitions.iter().map(|partition| failed(partition.index, error, None));
-        named(records, version).with_partition_responses(partitions.collect())
+        topic_response(records, version).with_partition_responses(partitions.collect())
     });
     ProduceResponse::default().with_responses(topics.collect())
 }
 
-fn named(records: &TopicRecords, version: i16) -> TopicProduceResponse {
+fn topic_response(records: &TopicRecords, version: i16) -> TopicProduceResponse {
     if version >= TOPIC_IDS_FROM {
         TopicProduceResponse::default().with_topic_id(records.topic_id)
     } else {
@@ -111,24 +111,24 @@ fn append_topic(
     acks: i16,
     records: TopicRecords,
     topic_index: usize,
-    waiting: &mut Vec<Waiting>,
+    waiting: &mut Vec<PendingAppend>,
 ) -> TopicProduceResponse {
     let replicas = &context.broker.replicas;
     let by_id = context.version >= TOPIC_IDS_FROM;
     let topic =
         if by_id { replicas.topic_by_id(TopicId(records.topic_id)) } else { replicas.topic(&records.name) };
-    let mut response = named(&records, context.version);
+    let mut response = topic_response(&records, context.version);
     for partition in records.partitions {
         let index = partition.index;
         let replica = topic.as_ref().and_then(|topic| topic.partition(index));
-        let answer = match (&topic, replica) {
+        let entry = match (&topic, replica) {
             (Some(topic), Some(replica)) => {
-                let Appended { answer, wait } = append_partition(context, acks, topic, &replica, partition);
+                let Appended { entry, wait } = append_partition(context, acks, topic, &replica, partition);
                 if let Some(wait) = wait {
                     let partition = response.partition_responses.len();
-                    waiting.push(Waiting { topic: topic_index, partition, replica, wait });
+                    waiting.push(PendingAppend { topic: topic_index, partition, replica, wait });
                 }
-                answer
+                entry
             }
             _ => {
                 let missing = if by_id {
@@ -140,13 +140,13 @@ fn append_topic(
                 failed(index, missing.err().unwrap_or(ErrorCode::NotLeaderOrFollower), None)
             }
         };
-        response.partition_responses.push(answer);
+        response.partition_responses.push(entry);
     }
     response
 }
 
 struct Appended {
-    answer: PartitionProduceResponse,
+    entry: PartitionProduceResponse,
     wait: Option<Wait>,
 }
 
@@ -168,17 +168,17 @@ fn append_partition(
         Ok((produced, record_count)) => {
             topic.metrics.messages_in.fetch_add(record_count, Relaxed);
             topic.metrics.bytes_in.fetch_add(size, Relaxed);
-            let answer = PartitionProduceResponse::default()
+            let entry = PartitionProduceResponse::default()
                 .with_index(index)
                 .with_base_offset(produced.base_offset)
                 .with_log_append_time_ms(produced.log_append_time)
                 .with_log_start_offset(produced.log_start_offset);
             let wait = (!matches!(produced.wait, Wait::Nothing)).then_some(produced.wait);
-            Appended { answer, wait }
+            Appended { entry, wait }
         }
         Err(error) => {
             report_failure(context, topic, replica, &error, size);
-            let mut answer = failed(index, error.code(), Some(&error));
+            let mut entry = failed(index, error.code(), Some(&error));
             if error.code() == ErrorCode::NotEnoughReplicas
                 && let Ok(leader) = replica.lock().leader()
             {
@@ -186,9 +186,9 @@ fn append_partition(
                 let message = format!(
                     "only {isr} of the {required} replicas that min.insync.replicas requires are in sync"
                 );
-                answer.error_message = Some(StrBytes::from_string(message));
+                entry.error_message = Some(StrBytes::from_string(message));
             }
-            Appended { answer, wait: None }
+            Appended { entry, wait: None }
         }
     }
 }
@@ -247,7 +247,7 @@ fn validate_and_append(
 }
 
 fn failed(index: i32, code: ErrorCode, error: Option<&ProduceFailed>) -> PartitionProduceResponse {
-    let mut answer = PartitionProduceResponse::default()
+    let mut entry = PartitionProduceResponse::default()
         .with_index(index)
         .with_error_code(code.code())
         .with_base_offset(-1)
@@ -255,15 +255,15 @@ fn failed(index: i32, code: ErrorCode, error: Option<&ProduceFailed>) -> Partiti
         .with_log_start_offset(-1);
     match error {
         Some(ProduceFailed::Invalid(invalid)) => {
-            answer.record_errors = record_errors(invalid);
-            answer.error_message = Some(StrBytes::from_string(invalid.to_string()));
+            entry.record_errors = record_errors(invalid);
+            entry.error_message = Some(StrBytes::from_string(invalid.to_string()));
         }
         Some(other @ (ProduceFailed::Append(_) | ProduceFailed::InternalTopic(_))) => {
-            answer.error_message = Some(StrBytes::from_string(other.to_string()));
+            entry.error_message = Some(StrBytes::from_string(other.to_string()));
         }
         Some(ProduceFailed::Refused(_)) | None => {}
     }
-    answer
+    entry
 }
 
 fn record_errors(error: &ProduceError) -> Vec<BatchIndexAndErrorMessage> {
@@ -277,25 +277,25 @@ fn record_errors(error: &ProduceError) -> Vec<BatchIndexAndErrorMessage> {
         .collect()
 }
 
-async fn wait_for_all(deadline: Instant, waiting: Vec<Waiting>, topics: &mut [TopicProduceResponse]) {
-    for Waiting { topic, partition, replica, wait } in waiting {
+async fn wait_for_all(deadline: Instant, waiting: Vec<PendingAppend>, topics: &mut [TopicProduceResponse]) {
+    for PendingAppend { topic, partition, replica, wait } in waiting {
         let result = match wait {
             Wait::Nothing => Ok(()),
             Wait::Failed(error) => Err(error),
-            Wait::Flushed(receiver) => until(deadline, receiver).await,
-            Wait::Committed(receiver, ack) => match until(deadline, receiver).await {
+            Wait::Flushed(receiver) => wait_until(deadline, receiver).await,
+            Wait::Committed(receiver, ack) => match wait_until(deadline, receiver).await {
                 Ok(()) => replica.check_ack(ack),
                 Err(error) => Err(error),
             },
         };
         if let Err(code) = result {
-            let answer = &mut topics[topic].partition_responses[partition];
-            *answer = failed(answer.index, code, None);
+            let entry = &mut topics[topic].partition_responses[partition];
+            *entry = failed(entry.index, code, None);
         }
     }
 }
 
-async fn until(
+async fn wait_until(
     deadline: Instant,
     receiver: tokio::sync::oneshot::Receiver<Result<(), ErrorCode>>,
 ) -> Result<(), ErrorCode> {
@@ -312,19 +312,19 @@ fn add_leader_hints(context: &Context, response: &mut ProduceResponse) {
     let image = context.image();
     let mut leaders = Vec::new();
     for topic in &mut response.responses {
-        for answer in &mut topic.partition_responses {
-            if answer.error_code != ErrorCode::NotLeaderOrFollower.code() {
+        for entry in &mut topic.partition_responses {
+            if entry.error_code != ErrorCode::NotLeaderOrFollower.code() {
                 continue;
             }
             let id = match image.topic_id(&topic.name) {
                 Some(id) => id,
                 None => TopicId(topic.topic_id),
             };
-            let Some(partition) = image.partition(TopicIdPartition { topic_id: id, partition: answer.index })
+            let Some(partition) = image.partition(TopicIdPartition { topic_id: id, partition: entry.index })
             else {
                 continue;
             };
-            answer.current_leader = LeaderIdAndEpoch::default()
+            entry.current_leader = LeaderIdAndEpoch::default()
                 .with_leader_id(WireBrokerId(partition.leader.0))
                 .with_leader_epoch(partition.leader_epoch.0);
             leaders.push(partition.leader);
