@@ -39,7 +39,7 @@ fn batch_of(codec: Compression, base_offset: i64) -> Result<Vec<u8>, BatchError>
     });
     for i in 0..RECORDS_PER_BATCH {
         let key = format!("key-{i}");
-        // Text that compresses and, every fourth time, bytes that do not; together more than a codec's block.
+        // Every fourth value is incompressible, and the batch spans several codec blocks.
         let value: Vec<u8> = match i % 4 {
             0 => (0..3_000u32)
                 .map(|n| b'A' + (n.wrapping_mul(2_654_435_761 + i as u32) >> 13) as u8 % 50)

@@ -1,4 +1,4 @@
-//! One batch as the bytes it came in, and cutting a stream of batches.
+//! A zero-copy view of one encoded batch, and splitting of concatenated batches.
 
 use crate::crc::crc32c;
 use crate::error::BatchError;
@@ -7,22 +7,17 @@ use crate::record::RecordIter;
 use crate::summary::BatchSummary;
 use bytes::Bytes;
 
-/// A whole batch: its header, read, and all of its bytes, the header's included.
-///
-/// Invariant of [`RecordBatch::new`] and [`split`]: `bytes.len() == header.total_bytes()`.
+/// A complete encoded batch and its parsed header. `bytes` includes the header and is exactly
+/// `header.total_bytes()` long.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RecordBatch {
-    /// The header's fields.
     pub header: BatchHeader,
-    /// Header and records.
     pub bytes: Bytes,
 }
 
 impl RecordBatch {
-    /// The batch at the start of `bytes`; what follows it is left out. Neither CRC nor records are looked at.
-    ///
-    /// # Errors
-    /// [`BatchError`] if no whole batch is there.
+    /// Parses the batch at the start of `bytes`, ignoring anything after it. The CRC and records are not
+    /// checked.
     pub fn new(bytes: &Bytes) -> Result<Self, BatchError> {
         let header = BatchHeader::parse(bytes)?;
         let needed = header.total_bytes();
@@ -32,16 +27,12 @@ impl RecordBatch {
         Ok(Self { header, bytes: bytes.slice(..needed) })
     }
 
-    /// The records as they lie there, compressed or not.
+    /// The bytes after the header, still compressed.
     #[must_use]
     pub fn body(&self) -> &[u8] {
         self.bytes.get(HEADER_BYTES..).unwrap_or_default()
     }
 
-    /// Checks the bytes against the header's CRC.
-    ///
-    /// # Errors
-    /// [`BatchError::CrcMismatch`].
     pub fn verify_crc(&self) -> Result<(), BatchError> {
         let computed = crc32c(self.bytes.get(CRC_START..).unwrap_or_default());
         if computed == self.header.crc {
@@ -51,37 +42,33 @@ impl RecordBatch {
         }
     }
 
-    /// Decodes the records, decompressing them if need be into at most `max_decompressed_bytes`.
-    /// Keys and values share the batch's memory, or that of the decompressed records.
-    ///
-    /// # Errors
-    /// [`BatchError::Compression`] if they do not decompress or would grow too large.
+    /// Decodes the records, failing if they decompress to more than `max_decompressed_bytes`. Keys and values
+    /// share memory with the batch or the decompression buffer.
     pub fn records(&self, max_decompressed_bytes: usize) -> Result<RecordIter, BatchError> {
         RecordIter::new(self, max_decompressed_bytes)
     }
 
-    /// What the header tells, for those who decide.
     #[must_use]
     pub fn summary(&self) -> BatchSummary {
         BatchSummary::from(&self.header)
     }
 }
 
-/// Cuts `bytes` into its batches without looking at CRC or records. Ends after the first error: a tail that is
-/// cut off is [`BatchError::Truncated`].
+/// Splits `bytes` into batches without checking CRCs or records. Iteration ends after the first error; a
+/// partial last batch yields [`BatchError::Truncated`].
 #[must_use]
 pub const fn split(bytes: Bytes) -> Split {
     Split { rest: bytes }
 }
 
-/// Iterator of [`split`].
+/// The iterator returned by [`split`].
 #[derive(Debug, Clone)]
 pub struct Split {
     rest: Bytes,
 }
 
 impl Split {
-    /// What was not cut yet; after an error nothing.
+    /// The bytes not yet consumed; empty after an error.
     #[must_use]
     pub const fn rest(&self) -> &Bytes {
         &self.rest

@@ -1,4 +1,4 @@
-//! Writing a batch record by record.
+//! Builds a batch one record at a time.
 
 use crate::compression::Compression;
 use crate::error::BatchError;
@@ -10,35 +10,30 @@ use crate::{patch, varint};
 use bytes::Bytes;
 use ottla_types::{Offset, TimestampMs};
 
-/// Records of one batch take at most this many bytes before compression, so that the length field always holds them.
+/// The limit on uncompressed record data, which keeps the batch length within an `i32`.
 const MAX_BODY_BYTES: usize = 1 << 30;
 
-/// What a batch is to be besides its records.
+/// The header fields and compression of a new batch.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct BuilderOptions {
-    /// The records' codec.
     pub compression: Compression,
-    /// The codec's level; `None` is Kafka's default for it.
+    /// The compression level; `None` selects Kafka's default.
     pub level: Option<i32>,
-    /// Offset of the first record.
     pub base_offset: Offset,
-    /// Epoch of the leader that appends it; -1 in a producer's hands.
+    /// Producers set this to -1.
     pub leader_epoch: i32,
-    /// Who stamps the records.
     pub timestamp_type: TimestampType,
-    /// Producer id, epoch and sequence of the first record.
+    /// The producer id, producer epoch and base sequence.
     pub producer: Option<(i64, i16, i32)>,
-    /// Part of a transaction.
     pub transactional: bool,
-    /// Control records, which no consumer sees.
     pub control: bool,
 }
 
-/// Builds one batch. Offsets count up from the base offset unless [`append_at`](Self::append_at) says otherwise.
+/// Builds one batch. Offsets are consecutive unless [`append_at`](Self::append_at) skips some.
 #[derive(Debug)]
 pub struct RecordBatchBuilder {
     options: BuilderOptions,
-    /// Room for the header, then the records uncompressed.
+    /// Space for the header, followed by the uncompressed records.
     buffer: Vec<u8>,
     base_timestamp: TimestampMs,
     max_timestamp: TimestampMs,
@@ -47,7 +42,6 @@ pub struct RecordBatchBuilder {
 }
 
 impl RecordBatchBuilder {
-    /// An empty batch.
     #[must_use]
     pub fn new(options: BuilderOptions) -> Self {
         Self {
@@ -60,10 +54,8 @@ impl RecordBatchBuilder {
         }
     }
 
-    /// Adds a record at the next offset.
-    ///
-    /// # Errors
-    /// [`BatchError::InvalidRecord`] if the batch cannot hold it (1 GiB before compression, `i32::MAX` offsets).
+    /// Adds a record at the next offset. Fails if the batch would exceed 1 GiB uncompressed or `i32::MAX`
+    /// offsets.
     pub fn append(
         &mut self,
         timestamp: TimestampMs,
@@ -75,10 +67,7 @@ impl RecordBatchBuilder {
         self.append_at(offset, timestamp, key, value, headers)
     }
 
-    /// Adds a record at `offset`, which must be above that of the record before it.
-    ///
-    /// # Errors
-    /// [`BatchError::InvalidRecord`] if the batch cannot hold it, see [`append`](Self::append).
+    /// Like [`append`](Self::append), at an `offset` greater than the previous record's.
     pub fn append_at(
         &mut self,
         offset: Offset,
@@ -115,33 +104,31 @@ impl RecordBatchBuilder {
         Ok(self)
     }
 
-    /// Lets the batch cover the offsets up to `last_offset`, with or without records there (as compaction leaves them).
+    /// Extends the batch's offset range to `last_offset` without adding records, as in a compacted batch.
     pub fn cover_to(&mut self, last_offset: Offset) -> &mut Self {
         let delta = last_offset.saturating_sub(self.options.base_offset).clamp(0, i64::from(i32::MAX) - 1);
         self.last_offset_delta = self.last_offset_delta.max(i32::try_from(delta).unwrap_or(0));
         self
     }
 
-    /// Records so far.
     #[must_use]
     pub const fn record_count(&self) -> i32 {
         self.record_count
     }
 
-    /// True before the first record.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.record_count == 0
     }
 
-    /// Bytes of the batch if it were built now without compression.
+    /// The current size of the batch before compression, including its header.
     #[must_use]
     pub const fn uncompressed_bytes(&self) -> usize {
         self.buffer.len()
     }
 
-    /// The batch. Should the codec fail (out of memory within it), the records stay uncompressed.
-    /// A batch without records covers one offset, or those that [`cover_to`](Self::cover_to) named.
+    /// Encodes the batch, falling back to no compression if the codec fails. An empty batch spans one offset
+    /// unless [`cover_to`](Self::cover_to) extended it.
     #[must_use]
     pub fn build(self) -> Bytes {
         let mut header = self.header();

@@ -8,53 +8,38 @@ use ottla_types::{Offset, TimestampMs};
 
 const VERSION: i16 = 0;
 
-/// How a transaction ended.
+/// The outcome of a transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Marker {
-    /// Its records do not count.
     Abort,
-    /// Its records count.
     Commit,
 }
 
-/// A control record, decoded.
+/// A decoded record of a control batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ControlRecord {
-    /// The end of a transaction.
     EndTransaction {
-        /// How it ended.
         marker: Marker,
-        /// Epoch of the transaction coordinator that wrote it.
         coordinator_epoch: i32,
     },
-    /// A control record of another type (leader change, snapshot header ...).
+    /// Any other control type, such as a leader change or a snapshot header.
     Other {
-        /// The type's number.
         control_type: i16,
     },
 }
 
-/// Where and for whom a marker is written.
+/// The header fields and coordinator epoch of a marker batch.
 #[derive(Debug, Clone, Copy)]
 pub struct MarkerOptions {
-    /// Offset that the marker takes.
     pub base_offset: Offset,
-    /// Epoch of the leader that appends it.
     pub leader_epoch: i32,
-    /// Wall clock.
     pub timestamp: TimestampMs,
-    /// The transaction's producer.
     pub producer_id: i64,
-    /// Its epoch.
     pub producer_epoch: i16,
-    /// Epoch of the transaction coordinator.
     pub coordinator_epoch: i32,
 }
 
-/// A batch of one marker.
-///
-/// # Errors
-/// None that can occur with a marker's size; the builder's are passed on.
+/// Builds a control batch that contains one transaction marker.
 pub fn marker_batch(marker: Marker, options: &MarkerOptions) -> Result<Bytes, BatchError> {
     let control_type: i16 = match marker {
         Marker::Abort => 0,
@@ -78,10 +63,8 @@ pub fn marker_batch(marker: Marker, options: &MarkerOptions) -> Result<Bytes, Ba
     Ok(builder.build())
 }
 
-/// Decodes a record of a control batch. Later versions may add fields, which are passed over.
-///
-/// # Errors
-/// [`BatchError::InvalidRecord`] if key or value are too short or their version is negative.
+/// Decodes a control record, ignoring fields added by later versions. Fails if the key or value is too short
+/// or has a negative version.
 pub fn parse(record: &Record) -> Result<ControlRecord, BatchError> {
     let refused = |reason| BatchError::InvalidRecord { index: 0, reason };
     let key = record.key.as_deref().and_then(<[u8]>::first_chunk::<4>);

@@ -1,8 +1,8 @@
-//! CRC-32C (Castagnoli), the checksum of a v2 batch: over everything from the attributes to the end.
+//! CRC-32C (Castagnoli), the checksum of v2 batches.
 
 use crc_fast::{CrcAlgorithm, Digest, checksum};
 
-/// CRC-32C of `bytes`, with the processor's instructions where it has them.
+/// Computes CRC-32C, with hardware acceleration where available.
 #[must_use]
 pub fn crc32c(bytes: &[u8]) -> u32 {
     // The algorithm is 32 bits wide; the crate returns every width as u64.

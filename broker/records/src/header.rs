@@ -1,14 +1,13 @@
-//! The 61 bytes in front of every v2 batch (`org.apache.kafka.common.record.DefaultRecordBatch`).
+//! The 61-byte header of a v2 record batch (Kafka's `DefaultRecordBatch`).
 
 use crate::compression::Compression;
 use crate::error::BatchError;
 use ottla_types::{Offset, TimestampMs};
 
-/// Bytes of a batch before its records.
 pub const HEADER_BYTES: usize = 61;
-/// Bytes that the length field does not count: base offset and the field itself.
+/// The size of the base offset and length fields, which `batch_length` excludes.
 pub const LOG_OVERHEAD_BYTES: usize = 12;
-/// Where the CRC's range begins: the attributes.
+/// The position of the attributes, the first field that the CRC covers.
 pub(crate) const CRC_START: usize = 21;
 
 pub(crate) const COMPRESSION_MASK: i16 = 0x07;
@@ -18,58 +17,53 @@ pub(crate) const CONTROL_BIT: i16 = 0x20;
 pub(crate) const DELETE_HORIZON_BIT: i16 = 0x40;
 
 const MAGIC_V2: i8 = 2;
-/// Position of the magic byte, the same in all formats.
+/// The position of the magic byte in all message formats.
 const MAGIC_AT: usize = 16;
 
-/// Who stamped the records.
+/// The source of record timestamps (`message.timestamp.type`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub enum TimestampType {
-    /// The producer (`message.timestamp.type=CreateTime`).
+    /// The producer sets each record's timestamp.
     #[default]
     CreateTime,
-    /// The leader, when it appended the batch (`LogAppendTime`); all records carry the header's `max_timestamp`.
+    /// The leader sets the header's `max_timestamp`, which applies to all records.
     LogAppendTime,
 }
 
-/// A batch's header, field by field.
+/// The decoded header of a batch. The producer fields are -1 for a non-idempotent producer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BatchHeader {
-    /// Offset of the first record (kept by compaction even when that record is gone).
+    /// The offset of the first record, preserved even if compaction removes that record.
     pub base_offset: Offset,
-    /// Bytes after this field; [`total_bytes`](Self::total_bytes) is 12 more.
+    /// The number of bytes after this field.
     pub batch_length: i32,
     /// Epoch of the leader that appended the batch; not covered by the CRC.
     pub leader_epoch: i32,
-    /// Always 2.
     pub magic: i8,
     /// CRC-32C from the attributes to the end of the batch.
     pub crc: u32,
     /// Bits 0-2 codec, 3 timestamp type, 4 transactional, 5 control, 6 delete horizon.
     pub attributes: i16,
-    /// Last record's offset less the base offset (kept by compaction).
+    /// The last offset relative to `base_offset`, preserved by compaction.
     pub last_offset_delta: i32,
-    /// What the records' timestamps are relative to; the delete horizon if that bit is set.
+    /// The base of the records' timestamp deltas. It doubles as the delete horizon if that attribute is set.
     pub base_timestamp: TimestampMs,
-    /// Largest timestamp, or the append time.
+    /// The largest record timestamp, or the log append time.
     pub max_timestamp: TimestampMs,
-    /// -1 without idempotence.
     pub producer_id: i64,
-    /// -1 without idempotence.
     pub producer_epoch: i16,
-    /// Sequence of the first record; -1 without idempotence.
     pub base_sequence: i32,
-    /// Records that are there; fewer than the offsets the batch covers once it was compacted.
+    /// After compaction this can be less than the number of offsets that the batch spans.
     pub record_count: i32,
 }
 
 impl BatchHeader {
-    /// Reads the header at the start of `bytes`; the records need not be there yet.
-    ///
-    /// # Errors
-    /// [`BatchError`] if this is no v2 header: too short, an old or unknown format, an impossible length, no such codec.
+    /// Parses the header at the start of `bytes`, which need not contain the records. Fails unless the magic
+    /// is 2 and the length and codec are valid.
     pub fn parse(bytes: &[u8]) -> Result<Self, BatchError> {
         if let Some(&magic) = bytes.get(MAGIC_AT) {
-            // Looked at first: a message of the old formats may be shorter than a v2 header.
+            // The magic is checked before the length because a v0 or v1 message can be shorter than a v2
+            // header.
             check_magic(magic.cast_signed())?;
         }
         let Some(head) = bytes.first_chunk::<HEADER_BYTES>() else {
@@ -100,7 +94,7 @@ impl BatchHeader {
         Ok(header)
     }
 
-    /// The header as bytes, every field as it stands.
+    /// Encodes the fields unchanged, without recomputing the length or CRC.
     #[must_use]
     pub fn encode(&self) -> [u8; HEADER_BYTES] {
         let mut out = [0; HEADER_BYTES];
@@ -120,32 +114,29 @@ impl BatchHeader {
         out
     }
 
-    /// Bytes of the whole batch, at least [`HEADER_BYTES`] for a parsed header.
+    /// The size of the entire batch, at least [`HEADER_BYTES`] for a parsed header.
     #[must_use]
     pub const fn total_bytes(&self) -> usize {
-        // A parsed length is at least 49; a negative one can only be made by hand.
+        // Only a hand-built header can have a negative length.
         (if self.batch_length < 0 { 0 } else { self.batch_length as usize }) + LOG_OVERHEAD_BYTES
     }
 
-    /// Offset of the last record.
     #[must_use]
     pub const fn last_offset(&self) -> Offset {
         self.base_offset.saturating_add(self.last_offset_delta as i64)
     }
 
-    /// Offset that follows the batch.
     #[must_use]
     pub const fn next_offset(&self) -> Offset {
         self.last_offset().saturating_add(1)
     }
 
-    /// The records' codec ([`Compression::None`] should a header made by hand name no codec; a parsed one does).
+    /// The codec of the records. An unknown codec id, which parsing rejects, reads as [`Compression::None`].
     #[must_use]
     pub fn compression(&self) -> Compression {
         Compression::from_id((self.attributes & COMPRESSION_MASK) as u8).unwrap_or(Compression::None)
     }
 
-    /// Who stamped the records.
     #[must_use]
     pub const fn timestamp_type(&self) -> TimestampType {
         if self.attributes & TIMESTAMP_TYPE_BIT == 0 {
@@ -155,19 +146,20 @@ impl BatchHeader {
         }
     }
 
-    /// True for a batch within a transaction, its markers included.
+    /// True for the data batches and the markers of a transaction.
     #[must_use]
     pub const fn is_transactional(&self) -> bool {
         self.attributes & TRANSACTIONAL_BIT != 0
     }
 
-    /// True for a batch of control records, which no consumer sees.
+    /// True for control batches, which clients hide from applications.
     #[must_use]
     pub const fn is_control(&self) -> bool {
         self.attributes & CONTROL_BIT != 0
     }
 
-    /// When compaction may drop the batch's tombstones and markers (KIP-534); set by the first compaction that keeps them.
+    /// The time after which the batch's tombstones and markers may be removed, set by the first compaction
+    /// (KIP-534).
     #[must_use]
     pub const fn delete_horizon_ms(&self) -> Option<TimestampMs> {
         if self.attributes & DELETE_HORIZON_BIT == 0 { None } else { Some(self.base_timestamp) }
@@ -179,7 +171,7 @@ impl BatchHeader {
         self.producer_id >= 0
     }
 
-    /// Sequence of the last record: they wrap from `i32::MAX` to 0; -1 without a sequence.
+    /// The sequence of the last record, wrapping from `i32::MAX` to 0; -1 if the batch has no sequence.
     #[must_use]
     pub const fn last_sequence(&self) -> i32 {
         if self.base_sequence < 0 {

@@ -1,10 +1,10 @@
-//! Record batch v2: header views, building, validation and compression.
+//! Kafka's v2 record batch format: parsing, building, validation and compression.
 //!
-//! A batch stays one `Bytes` from the socket to the segment. Everything the hot path asks (offsets, epochs, producer,
-//! CRC) is answered from the 61 bytes of its header ([`BatchHeader`]); records are decoded only by those who need
-//! them ([`RecordBatch::records`]), never to append or to fetch a batch as it came.
+//! A batch remains a single `Bytes` from socket to segment. Appending, replicating and fetching need only its
+//! [`BatchHeader`]; records are decoded on demand by [`validate`] and [`RecordBatch::records`].
 //!
-//! Nothing here does I/O, keeps time or panics on foreign bytes. What decompression makes is bounded by its caller.
+//! The crate does no I/O, reads no clock and never panics on untrusted input. Callers bound all
+//! decompression.
 
 mod batch;
 mod builder;

@@ -1,13 +1,12 @@
-//! The header a leader writes in front of a client's records.
+//! Rewrites the header of a produced batch for appending.
 //!
-//! Offset and leader epoch lie outside of the CRC's range, so a batch is normally appended with the producer's CRC.
+//! The CRC does not cover the base offset or the leader epoch, so the producer's CRC normally stays valid.
 
 use crate::crc::crc32c_parts;
 use crate::header::{BatchHeader, CRC_START, HEADER_BYTES, TIMESTAMP_TYPE_BIT};
 use ottla_types::{Offset, TimestampMs};
 
-/// The header of the batch at its place in the log, to be written in front of `body` (the batch's bytes after its header).
-/// `log_append_time` stamps all records with one time. The CRC is computed anew only if what it covers changes.
+/// Returns the header to write in front of `body`. The CRC is recomputed only if `log_append_time` is set.
 #[must_use]
 pub fn assign(
     header: &BatchHeader,
@@ -23,7 +22,7 @@ pub fn assign(
     seal(header, body)
 }
 
-/// Encodes `header` with the CRC of itself and `body`.
+/// Encodes `header` with a CRC computed over it and `body`.
 pub(crate) fn seal(mut header: BatchHeader, body: &[u8]) -> [u8; HEADER_BYTES] {
     let mut out = header.encode();
     header.crc = crc32c_parts(&[&out[CRC_START..], body]);

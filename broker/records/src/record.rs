@@ -1,7 +1,7 @@
-//! Records within a batch (`org.apache.kafka.common.record.DefaultRecord`).
+//! Decoding of the records in a batch (Kafka's `DefaultRecord`).
 //!
-//! [`RecordRefs`] walks decoded bytes without allocating; [`RecordIter`] gives records that own their share of the
-//! batch's memory. Both end after the first error, and both say so if records are missing or bytes are left over.
+//! [`RecordRefs`] borrows and never allocates, while [`RecordIter`] yields owned records. Both stop after the
+//! first error, and both report missing records and trailing bytes.
 
 use crate::batch::RecordBatch;
 use crate::compression::Compression;
@@ -11,64 +11,56 @@ use crate::varint;
 use bytes::Bytes;
 use ottla_types::{Offset, TimestampMs};
 
-/// A record's header: a name, which may repeat, and a value.
+/// A record header. Keys need not be unique within a record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Header {
-    /// The name; what is not UTF-8 is replaced by U+FFFD, as Kafka does.
+    /// Invalid UTF-8 is replaced with U+FFFD, as in Kafka.
     pub key: String,
-    /// The value, if not null.
     pub value: Option<Bytes>,
 }
 
-/// A record, its memory shared with the batch.
+/// A decoded record that shares its batch's memory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Record {
-    /// Its place in the log.
     pub offset: Offset,
-    /// When it was made or appended.
     pub timestamp: TimestampMs,
-    /// The key, if not null.
     pub key: Option<Bytes>,
-    /// The value; null is a tombstone for compaction.
+    /// `None` is a tombstone in a compacted topic.
     pub value: Option<Bytes>,
-    /// In the producer's order.
     pub headers: Vec<Header>,
 }
 
-/// A record as it lies in the batch, its headers checked but not taken apart.
+/// A borrowed record. Headers are validated up front and decoded on demand.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RecordRef<'a> {
-    /// Offset less the batch's base offset.
+    /// Relative to the batch's base offset.
     pub offset_delta: i32,
-    /// Timestamp less the batch's base timestamp; meaningless with `LogAppendTime`.
+    /// Relative to the batch's base timestamp, and ignored with `LogAppendTime`.
     pub timestamp_delta: i64,
-    /// The key, if not null.
     pub key: Option<&'a [u8]>,
-    /// The value, if not null.
     pub value: Option<&'a [u8]>,
-    /// How many headers there are.
     pub header_count: i32,
     headers: &'a [u8],
-    /// Everything behind the offset delta: key, value and headers.
+    /// The encoded key, value and headers.
     tail: &'a [u8],
     attributes: u8,
-    /// All of the record, its length field included.
+    /// The entire encoded record, including its length prefix.
     pub encoded: &'a [u8],
 }
 
 impl<'a> RecordRef<'a> {
-    /// The headers' names and values.
+    /// The key and value of each header.
     pub fn headers(&self) -> impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)> + use<'a> {
         let mut rest = self.headers;
         (0..self.header_count).map_while(move |_| read_header(&mut rest).ok())
     }
 
-    /// Appends the record to `out` at another place in its batch, everything else as it is.
+    /// Appends the record to `out` with a different offset delta.
     pub(crate) fn write_at(&self, offset_delta: i32, out: &mut Vec<u8>) {
         self.write_with(self.timestamp_delta, offset_delta, out);
     }
 
-    /// The same with another timestamp delta: its batch has another base timestamp.
+    /// Appends the record to `out` with different timestamp and offset deltas.
     pub(crate) fn write_with(&self, timestamp_delta: i64, offset_delta: i32, out: &mut Vec<u8>) {
         let length = 1 + varint::len_i64(timestamp_delta) + varint::len_i32(offset_delta) + self.tail.len();
         varint::write_i32(out, length as i32);
@@ -78,7 +70,7 @@ impl<'a> RecordRef<'a> {
         out.extend_from_slice(self.tail);
     }
 
-    /// The timestamp, which the batch's header decides with `LogAppendTime`.
+    /// The record's own timestamp, or the batch's with `LogAppendTime`.
     #[must_use]
     pub const fn timestamp(&self, header: &BatchHeader) -> TimestampMs {
         match header.timestamp_type() {
@@ -88,7 +80,7 @@ impl<'a> RecordRef<'a> {
     }
 }
 
-/// Walks `count` records in decompressed bytes.
+/// An iterator over the records in decompressed bytes.
 #[derive(Debug, Clone)]
 pub struct RecordRefs<'a> {
     rest: &'a [u8],
@@ -98,7 +90,7 @@ pub struct RecordRefs<'a> {
 }
 
 impl<'a> RecordRefs<'a> {
-    /// `count` is the header's `record_count`; a negative one is an error at the first step.
+    /// Expects `count` records. A negative count yields an error on the first iteration.
     #[must_use]
     pub const fn new(bytes: &'a [u8], count: i32) -> Self {
         Self { rest: bytes, next: 0, count, done: false }
@@ -139,7 +131,7 @@ impl<'a> Iterator for RecordRefs<'a> {
     }
 }
 
-/// The records of one batch; made by [`RecordBatch::records`].
+/// The iterator returned by [`RecordBatch::records`].
 #[derive(Debug, Clone)]
 pub struct RecordIter {
     header: BatchHeader,
@@ -159,13 +151,12 @@ impl RecordIter {
         Ok(Self { header: batch.header, records, position: 0, next: 0, done: false })
     }
 
-    /// The decompressed bytes that are walked.
     #[must_use]
     pub const fn decompressed(&self) -> &Bytes {
         &self.records
     }
 
-    /// The records not yet given, without allocating for each.
+    /// Borrows the remaining records, which avoids allocating for each.
     #[must_use]
     pub fn refs(&self) -> RecordRefs<'_> {
         RecordRefs {
@@ -250,7 +241,7 @@ fn read_header<'a>(rest: &mut &'a [u8]) -> Result<(&'a [u8], Option<&'a [u8]>), 
     Ok((key, value))
 }
 
-/// The outer `None`: cut off. The inner: null, any negative length, as Kafka reads it.
+/// Returns `None` if the field is truncated and `Some(None)` for null, which in Kafka is any negative length.
 fn read_nullable<'a>(rest: &mut &'a [u8]) -> Option<Option<&'a [u8]>> {
     let length = varint::read_i32(rest)?;
     match usize::try_from(length) {

@@ -1,7 +1,7 @@
-//! A batch without some of its records, as compaction leaves it (`MemoryRecords.filterTo`).
+//! Rewrites a batch with a subset of its records, for compaction (Kafka's `MemoryRecords.filterTo`).
 //!
-//! Base offset, last offset, producer, sequences and leader epoch stay what they were, so every record that is left
-//! keeps its offset and a producer's state can still be read off its last batch.
+//! The offset range, producer, sequences and leader epoch are preserved, so records keep their offsets and
+//! the producer state can still be rebuilt from the batch.
 
 use crate::compression::{Compression, CompressionError};
 use crate::header::{
@@ -11,14 +11,10 @@ use crate::patch;
 use crate::record::RecordRef;
 use ottla_types::TimestampMs;
 
-/// The timestamp of a batch that has none.
 const NO_TIMESTAMP: TimestampMs = -1;
 
-/// Appends to `out` the batch of `header` with only the records in `kept`, in the batch's own codec. With `horizon`
-/// the batch notes that its tombstones may go from then on (KIP-534). Returns the new header.
-///
-/// # Errors
-/// If the codec fails; `out` is as it was then.
+/// Appends to `out` a batch of the `kept` records in the original codec and returns its header. `horizon`
+/// sets the delete horizon (KIP-534). If compression fails, `out` is unchanged.
 pub fn append_kept(
     header: &BatchHeader,
     kept: &[RecordRef<'_>],
@@ -50,8 +46,7 @@ pub fn append_kept(
     Ok(finish(new, out, start))
 }
 
-/// Appends to `out` the batch of `header` without any record: what it says of offsets and of its producer stays.
-/// Returns the new header.
+/// Appends to `out` a copy of the batch without records and returns its header.
 pub fn append_empty(header: &BatchHeader, out: &mut Vec<u8>) -> BatchHeader {
     let new = BatchHeader {
         attributes: header.attributes & !(COMPRESSION_MASK | DELETE_HORIZON_BIT),
@@ -75,7 +70,7 @@ fn write_records(old: &BatchHeader, new: &BatchHeader, kept: &[RecordRef<'_>], o
     }
 }
 
-/// Puts length and CRC into the header of the batch that begins at `start`.
+/// Writes the header, with length and CRC, of the batch at `out[start..]`.
 fn finish(mut header: BatchHeader, out: &mut [u8], start: usize) -> BatchHeader {
     let batch = &mut out[start..];
     header.batch_length = (batch.len() - LOG_OVERHEAD_BYTES) as i32;

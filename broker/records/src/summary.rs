@@ -1,34 +1,24 @@
-//! What the decision makers see of a batch: its header's facts, never its payload.
+//! Typed batch metadata for code that does not need the records.
 
 use crate::header::BatchHeader;
 use ottla_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TimestampMs};
 
-/// A batch in brief.
+/// The fields of a [`BatchHeader`] with deltas and attributes resolved. The producer id, epoch and sequences
+/// are -1 for a non-idempotent producer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BatchSummary {
-    /// Offset of the first record.
     pub base_offset: Offset,
-    /// Offset of the last record.
     pub last_offset: Offset,
-    /// Epoch of the leader that appended it.
     pub leader_epoch: LeaderEpoch,
-    /// Largest timestamp, or the append time.
+    /// The largest record timestamp, or the log append time.
     pub max_timestamp: TimestampMs,
-    /// `NONE` without idempotence.
     pub producer_id: ProducerId,
-    /// `NONE` without idempotence.
     pub producer_epoch: ProducerEpoch,
-    /// Sequence of the first record, -1 without idempotence.
     pub base_sequence: i32,
-    /// Sequence of the last record, -1 without idempotence.
     pub last_sequence: i32,
-    /// Within a transaction, its markers included.
     pub is_transactional: bool,
-    /// Control records: transaction markers and the like.
     pub is_control: bool,
-    /// Records that are there.
     pub record_count: i32,
-    /// Bytes of the whole batch.
     pub total_bytes: usize,
 }
 
@@ -39,7 +29,6 @@ impl BatchSummary {
         self.producer_id.0 >= 0
     }
 
-    /// Offset that follows the batch.
     #[must_use]
     pub const fn next_offset(&self) -> Offset {
         self.last_offset.saturating_add(1)

@@ -1,13 +1,13 @@
-//! Zigzag variable-length integers as records use them (`org.apache.kafka.common.utils.ByteUtils`).
+//! The zigzag variable-length integers of the record format (Kafka's `ByteUtils`).
 
-/// Reads a 32-bit one from the front of `bytes`. `None` if it ends early or is longer than five bytes.
+/// Consumes a varint; `None` if it is truncated or longer than five bytes.
 #[inline]
 pub(crate) fn read_i32(bytes: &mut &[u8]) -> Option<i32> {
     let raw = read_raw(bytes, 5)? as u32;
     Some((raw >> 1).cast_signed() ^ -((raw & 1).cast_signed()))
 }
 
-/// Reads a 64-bit one from the front of `bytes`. `None` if it ends early or is longer than ten bytes.
+/// Consumes a varlong; `None` if it is truncated or longer than ten bytes.
 #[inline]
 pub(crate) fn read_i64(bytes: &mut &[u8]) -> Option<i64> {
     let raw = read_raw(bytes, 10)?;
@@ -16,7 +16,7 @@ pub(crate) fn read_i64(bytes: &mut &[u8]) -> Option<i64> {
 
 #[inline]
 fn read_raw(bytes: &mut &[u8], max_len: usize) -> Option<u64> {
-    // Most are short.
+    // Most values fit into a single byte.
     if let Some((first, rest)) = bytes.split_first()
         && first & 0x80 == 0
     {
@@ -38,12 +38,10 @@ fn read_long(bytes: &mut &[u8], max_len: usize) -> Option<u64> {
     None
 }
 
-/// Appends a 32-bit one.
 pub(crate) fn write_i32(out: &mut Vec<u8>, value: i32) {
     write_raw(out, u64::from(((value << 1) ^ (value >> 31)).cast_unsigned()));
 }
 
-/// Appends a 64-bit one.
 pub(crate) fn write_i64(out: &mut Vec<u8>, value: i64) {
     write_raw(out, ((value << 1) ^ (value >> 63)).cast_unsigned());
 }
@@ -56,12 +54,10 @@ fn write_raw(out: &mut Vec<u8>, mut value: u64) {
     out.push(value as u8);
 }
 
-/// Bytes that [`write_i32`] takes.
 pub(crate) const fn len_i32(value: i32) -> usize {
     len_raw(((value << 1) ^ (value >> 31)).cast_unsigned() as u64)
 }
 
-/// Bytes that [`write_i64`] takes.
 pub(crate) const fn len_i64(value: i64) -> usize {
     len_raw(((value << 1) ^ (value >> 63)).cast_unsigned())
 }

@@ -1,4 +1,4 @@
-//! Memory: decompression stays within its limit, and a batch that needs no change is judged without allocating.
+//! Memory use: decompression respects its limit, and validating an unchanged batch does not allocate.
 
 #![allow(clippy::unwrap_used, reason = "a helper of tests fails the test")]
 
@@ -15,17 +15,17 @@ thread_local! {
     static LARGEST: Cell<usize> = const { Cell::new(0) };
 }
 
-// SAFETY: every call is passed on to the system's allocator as it came.
+// SAFETY: every call is forwarded unchanged to the system allocator.
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         ALLOCATIONS.set(ALLOCATIONS.get() + 1);
         LARGEST.set(LARGEST.get().max(layout.size()));
-        // SAFETY: the caller keeps the contract of `alloc`.
+        // SAFETY: the caller upholds the contract of `alloc`.
         unsafe { System.alloc(layout) }
     }
 
     unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
-        // SAFETY: the pointer came from the system's allocator.
+        // SAFETY: the pointer was returned by the system allocator.
         unsafe { System.dealloc(pointer, layout) }
     }
 }
@@ -88,7 +88,7 @@ fn a_decompression_bomb_is_an_error_and_takes_no_more_than_its_limit() {
 
 #[test]
 fn a_snappy_block_that_lies_about_its_length_gets_no_memory() {
-    // Claims 512 MiB in a block of eight bytes.
+    // This eight-byte block declares a length of 512 MiB.
     let block = [0x80, 0x80, 0x80, 0x80, 0x02, 0, 0, 0];
     LARGEST.set(0);
     let outcome = Compression::Snappy.decompress(&block, 1 << 30);

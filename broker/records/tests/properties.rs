@@ -1,4 +1,4 @@
-//! What holds for every batch, and for bytes that are none.
+//! Property tests over valid, damaged and arbitrary batches.
 
 #![allow(clippy::unwrap_used, reason = "a helper of tests fails the test")]
 
@@ -41,7 +41,7 @@ fn taken_apart(record: Record) -> Fields {
     (record.timestamp, own(record.key), own(record.value), headers)
 }
 
-/// A batch with any header fields and any body whose CRC and length are right, as a hostile producer can make.
+/// Gives arbitrary bytes a valid length, magic and CRC, as a malicious producer could.
 fn sealed(mut head: [u8; HEADER_BYTES], body: &[u8]) -> Vec<u8> {
     head[..8].fill(0);
     head[8..12].copy_from_slice(&((HEADER_BYTES - 12 + body.len()) as i32).to_be_bytes());
@@ -52,7 +52,7 @@ fn sealed(mut head: [u8; HEADER_BYTES], body: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// Everything that the crate does with a batch; nothing of it may panic or exceed its limit.
+/// Runs every decoder on `bytes`; none may panic or exceed its limit.
 fn use_in_every_way(bytes: &Bytes) {
     for batch in split(bytes.clone()).flatten() {
         let _ =
@@ -110,7 +110,7 @@ proptest! {
     #[test]
     fn a_flipped_bit_is_found(records in vec(fields(), 1..5), codec in codec(), at: prop::sample::Index, bit in 0u32..8) {
         let mut bytes = build(BuilderOptions { compression: codec, ..BuilderOptions::default() }, &records).to_vec();
-        // The CRC covers what follows it; a flip within it shows too. Offset and epoch are the leader's to set.
+        // The CRC does not protect the 17 bytes that precede it.
         let at = 17 + at.index(bytes.len() - 17);
         bytes[at] ^= 1u8 << bit;
         let found = match RecordBatch::new(&bytes.into()) {

@@ -1,4 +1,4 @@
-//! Segments that Apache Kafka 4.3.1 wrote with batches of real clients.
+//! Decodes segments that Apache Kafka 4.3.1 wrote for real clients.
 
 #![allow(clippy::unwrap_used, reason = "a helper of tests fails the test")]
 
@@ -34,7 +34,7 @@ fn text(bytes: Option<&Bytes>) -> &str {
     bytes.map_or("<null>", |bytes| std::str::from_utf8(bytes).unwrap())
 }
 
-/// Thirty records, the lines that kcat and the console producer were given.
+/// Expects the thirty input lines used to record the kcat and console producer fixtures.
 fn assert_thirty_lines(segment: Bytes, codec: Compression, headers: &[(&str, &str)]) {
     let batches = batches(segment);
     assert!(batches.iter().all(|batch| batch.header.compression() == codec), "{codec:?}");

@@ -6,7 +6,7 @@ use flate2::read::MultiGzDecoder;
 use flate2::write::GzEncoder;
 use std::io::{self, Write};
 
-/// Levels 1 to 9; -1 (Kafka's default) is 6.
+/// Accepts levels 1 to 9. Kafka's default of -1 means level 6.
 pub(super) fn compress(bytes: &[u8], level: Option<i32>, out: &mut Vec<u8>) -> io::Result<()> {
     let level = match level {
         None | Some(..=0) => Level::new(6),

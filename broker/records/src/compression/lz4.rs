@@ -1,12 +1,13 @@
-//! The LZ4 frame format as `Lz4BlockOutputStream` writes it: independent blocks of 64 KiB, no checksums but the header's.
+//! LZ4 frames as Kafka's `Lz4BlockOutputStream` writes them: independent 64 KiB blocks and only a header
+//! checksum.
 
 use super::{Stop, read_bounded};
 use lz4_flex::frame::{BlockMode, BlockSize, FrameDecoder, FrameEncoder, FrameInfo};
 use std::io::{self, Write};
 
-/// Kafka's default, `compression.lz4.level`. It stands for the fast compressor, as in Kafka.
+/// Kafka's default for `compression.lz4.level`, which selects the fast compressor.
 const DEFAULT_LEVEL: i32 = 9;
-/// Levels of liblz4's high compressor; Kafka's reach from 1 to 17.
+/// The range of liblz4's high-compression levels; Kafka accepts 1 to 17.
 const HIGH_LEVELS: (i32, i32) = (3, 12);
 
 pub(super) fn compress(bytes: &[u8], level: Option<i32>, out: &mut Vec<u8>) -> io::Result<()> {
@@ -36,7 +37,7 @@ fn compress_fast(bytes: &[u8], out: &mut Vec<u8>) -> io::Result<()> {
 }
 
 pub(super) fn decompress(bytes: &[u8], max_bytes: usize) -> Result<Vec<u8>, Stop> {
-    // The decoder takes the end of its input for the end of the frame, and Kafka's does not.
+    // Unlike Kafka's decoder, `FrameDecoder` would accept a frame without an end mark.
     read_bounded(FrameDecoder::new(io::Read::chain(bytes, MissingEndMark)), max_bytes)
 }
 

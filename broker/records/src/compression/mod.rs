@@ -1,6 +1,4 @@
-//! The codecs of record batches, as Kafka's clients and brokers write and read them.
-//!
-//! Decompression never makes more than its caller allows, whatever the bytes claim.
+//! The compression codecs of record batches. Decompressed output is always bounded by the caller's limit.
 
 mod gzip;
 mod lz4;
@@ -10,51 +8,31 @@ mod zstd;
 use ottla_types::ErrorCode;
 use std::io::{self, Read};
 
-/// A batch's codec.
+/// The compression codec of a batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub enum Compression {
-    /// Records lie there as they are.
     #[default]
     None,
-    /// RFC 1952, one or more members.
     Gzip,
-    /// Snappy blocks in the framing of snappy-java ("xerial"); a bare block is read too.
+    /// Snappy in the framing of snappy-java ("xerial").
     Snappy,
     /// The LZ4 frame format, independent blocks of 64 KiB.
     Lz4,
-    /// Zstandard frames (KIP-110).
     Zstd,
 }
 
-/// Why records do not decompress, or cannot be compressed.
+/// A codec failed or exceeded the output limit.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CompressionError {
-    /// More would come out than allowed.
     #[error("records decompress to more than {max_bytes} bytes")]
-    TooLarge {
-        /// The caller's limit.
-        max_bytes: usize,
-    },
-    /// The bytes are not what the codec writes.
+    TooLarge { max_bytes: usize },
     #[error("{codec} cannot decompress the records: {reason}")]
-    Corrupt {
-        /// The codec's name.
-        codec: &'static str,
-        /// In the codec's words.
-        reason: String,
-    },
-    /// The codec did not do its work.
+    Corrupt { codec: &'static str, reason: String },
     #[error("{codec} cannot compress the records: {reason}")]
-    Failed {
-        /// The codec's name.
-        codec: &'static str,
-        /// In the codec's words.
-        reason: String,
-    },
+    Failed { codec: &'static str, reason: String },
 }
 
 impl CompressionError {
-    /// Kafka's error code for a client.
     #[must_use]
     pub const fn code(&self) -> ErrorCode {
         match self {
@@ -66,10 +44,9 @@ impl CompressionError {
 }
 
 impl Compression {
-    /// All of them, by their number on the wire.
+    /// All codecs, indexed by id.
     pub const ALL: [Self; 5] = [Self::None, Self::Gzip, Self::Snappy, Self::Lz4, Self::Zstd];
 
-    /// The codec with that number in the batch's attributes.
     #[must_use]
     pub const fn from_id(id: u8) -> Option<Self> {
         match id {
@@ -82,13 +59,13 @@ impl Compression {
         }
     }
 
-    /// Its number in the batch's attributes.
+    /// The codec's id in the batch attributes.
     #[must_use]
     pub const fn id(self) -> u8 {
         self as u8
     }
 
-    /// The codec that `compression.type` names (`uncompressed` and `none` are the same; `producer` is no codec).
+    /// Parses a value of `compression.type`. Returns `None` for `producer`, which is not a codec.
     #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
         match name {
@@ -97,7 +74,7 @@ impl Compression {
         }
     }
 
-    /// Its name in settings and in metrics.
+    /// The name used in configuration and metrics.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -109,12 +86,9 @@ impl Compression {
         }
     }
 
-    /// Compresses `bytes` behind `reserve` zero bytes. `level` out of the codec's range is moved into it; `None` is
-    /// Kafka's default (gzip 6, zstd 3, lz4 9, which is the fast compressor there and here; others are the high one's).
-    /// Snappy has no levels.
-    ///
-    /// # Errors
-    /// [`CompressionError::Failed`] if the codec has no memory.
+    /// Returns `reserve` zero bytes followed by the compressed `bytes`. `level` is clamped to the codec's
+    /// range and defaults to Kafka's (gzip 6, zstd 3, lz4 9); Snappy ignores it. Fails only if the codec runs
+    /// out of memory.
     pub fn compress(
         self,
         bytes: &[u8],
@@ -137,7 +111,7 @@ impl Compression {
         Ok(out)
     }
 
-    /// Checks that `bytes` begin as Kafka's Java client requires, without decompressing them.
+    /// Checks, without decompressing, that `bytes` start with framing that Kafka's Java client accepts.
     pub(crate) fn check_framing(self, bytes: &[u8]) -> Result<(), CompressionError> {
         const LZ4_INDEPENDENT_BLOCKS: u8 = 0x20;
         let reason = match (self, bytes) {
@@ -155,10 +129,7 @@ impl Compression {
         Err(CompressionError::Corrupt { codec: self.name(), reason: reason.to_owned() })
     }
 
-    /// Decompresses `bytes` into at most `max_bytes`.
-    ///
-    /// # Errors
-    /// [`CompressionError::TooLarge`] or [`CompressionError::Corrupt`].
+    /// Decompresses `bytes`, failing if the output would exceed `max_bytes`.
     pub fn decompress(self, bytes: &[u8], max_bytes: usize) -> Result<Vec<u8>, CompressionError> {
         let done = match self {
             Self::None => read_bounded(bytes, max_bytes),
@@ -174,7 +145,6 @@ impl Compression {
     }
 }
 
-/// Why a codec stopped.
 enum Stop {
     TooLarge,
     Corrupt(String),
@@ -186,7 +156,7 @@ impl From<io::Error> for Stop {
     }
 }
 
-/// Reads all of `reader`, but never more than one byte above `max_bytes`.
+/// Reads to the end, but stops one byte past `max_bytes`.
 fn read_bounded(reader: impl Read, max_bytes: usize) -> Result<Vec<u8>, Stop> {
     let mut out = Vec::new();
     reader.take((max_bytes as u64).saturating_add(1)).read_to_end(&mut out)?;

@@ -1,15 +1,15 @@
-//! Snappy in the framing of snappy-java: a header of 16 bytes, then blocks, each behind its length (big endian).
-//! librdkafka writes one bare block instead, which is read too.
+//! Snappy in snappy-java's framing: a 16-byte header, then blocks with big-endian length prefixes. The single
+//! unframed block that librdkafka writes is also accepted.
 
 use super::Stop;
 use std::io;
 
-/// Magic, version 1, compatible with version 1.
+/// The magic number, the format version and the minimum compatible version.
 const STREAM_HEADER: [u8; 16] = [0x82, b'S', b'N', b'A', b'P', b'P', b'Y', 0, 0, 0, 0, 1, 0, 0, 0, 1];
 const MAGIC_BYTES: usize = 8;
-/// Bytes of records in one block.
+/// The uncompressed size of a block.
 const BLOCK_BYTES: usize = 32 * 1024;
-/// The densest element of the format makes 64 bytes out of 3; a block that claims more than this factor lies.
+/// The format expands 3 bytes to at most 64, so a block that declares a higher ratio is corrupt.
 const MAX_GROWTH: usize = 22;
 
 pub(super) fn compress(bytes: &[u8], out: &mut Vec<u8>) -> io::Result<()> {
@@ -35,7 +35,7 @@ pub(super) fn decompress(bytes: &[u8], max_bytes: usize) -> Result<Vec<u8>, Stop
     let mut rest = bytes.get(STREAM_HEADER.len()..).ok_or_else(cut_off)?;
     while !rest.is_empty() {
         if rest.starts_with(&STREAM_HEADER[..MAGIC_BYTES]) {
-            // Streams may be concatenated; no block is as long as these bytes would say.
+            // Streams may be concatenated. The magic number is too large to be a block length.
             rest = rest.get(STREAM_HEADER.len()..).ok_or_else(cut_off)?;
             continue;
         }

@@ -1,9 +1,9 @@
-//! Zstandard; several frames are read as one stream.
+//! The Zstandard codec. Concatenated frames are read as one stream.
 
 use super::{Stop, read_bounded};
 use std::io::{self, Write};
 
-/// Kafka's default, `compression.zstd.level`.
+/// Kafka's default for `compression.zstd.level`.
 const DEFAULT_LEVEL: i32 = 3;
 
 pub(super) fn compress(bytes: &[u8], level: Option<i32>, out: &mut Vec<u8>) -> io::Result<()> {
@@ -15,7 +15,7 @@ pub(super) fn compress(bytes: &[u8], level: Option<i32>, out: &mut Vec<u8>) -> i
     encoder.finish().map(drop)
 }
 
-/// A frame may ask for a window of 128 MiB, the library's default limit: reserved, and touched only as far as records come out.
+/// A frame may request a window of up to 128 MiB, but only as much as it outputs becomes resident.
 pub(super) fn decompress(bytes: &[u8], max_bytes: usize) -> Result<Vec<u8>, Stop> {
     read_bounded(::zstd::stream::read::Decoder::with_buffer(bytes)?, max_bytes)
 }

@@ -1,83 +1,50 @@
-//! Why a produced batch is refused.
+//! Errors from validating a produced batch.
 
 use crate::compression::CompressionError;
 use crate::error::BatchError;
 use ottla_types::{ErrorCode, Offset};
 
-/// Records named in one refusal; the rest of a batch may be at fault too.
+/// The maximum number of invalid records reported per batch.
 pub const MAX_RECORD_ERRORS: usize = 100;
 
-/// A record at fault, `RecordErrors` of the produce response (KIP-467).
+/// An entry of `RecordErrors` in the produce response (KIP-467).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RecordError {
-    /// Its place in the batch, from 0.
+    /// The zero-based position of the record in its batch.
     pub index: i32,
-    /// What is wrong with it, for the producer to read.
     pub message: String,
 }
 
-/// Why a batch may not be appended; nothing of it was.
+/// The reason why an entire produced batch was rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ProduceError {
-    /// The request has no whole batch for the partition.
     #[error("a produce request must have one record batch for each partition, and here is none")]
     NoBatch,
-    /// It has more than one.
     #[error("a produce request must have one record batch for each partition, and here are several")]
     SeveralBatches,
-    /// The bytes are no usable batch.
     #[error(transparent)]
     Batch(#[from] BatchError),
-    /// A producer's batch begins at 0; the leader assigns the offsets.
     #[error("the base offset of a produced batch must be 0, not {base_offset}")]
-    BaseOffset {
-        /// The header's base offset.
-        base_offset: Offset,
-    },
-    /// Larger than `max.message.bytes`, as it came or as it would be kept.
+    BaseOffset { base_offset: Offset },
     #[error("the batch has {batch_bytes} bytes, max.message.bytes is {max_message_bytes}")]
-    TooLarge {
-        /// Bytes of the whole batch.
-        batch_bytes: usize,
-        /// The topic's limit.
-        max_message_bytes: usize,
-    },
-    /// Offsets and records are not one for one.
+    TooLarge { batch_bytes: usize, max_message_bytes: usize },
     #[error("a batch with last offset delta {last_offset_delta} cannot have {record_count} records")]
-    Count {
-        /// The header's field.
-        last_offset_delta: i32,
-        /// The header's field.
-        record_count: i32,
-    },
-    /// Control records are the broker's.
+    Count { last_offset_delta: i32, record_count: i32 },
     #[error("clients may not write control records")]
     Control,
-    /// An idempotent batch counts from a sequence.
     #[error("base sequence {base_sequence} of producer {producer_id} is invalid")]
-    Sequence {
-        /// The header's field.
-        producer_id: i64,
-        /// The header's field.
-        base_sequence: i32,
-    },
-    /// Records too old or too new for the topic, or stamped with append time.
+    Sequence { producer_id: i64, base_sequence: i32 },
+    /// At least one timestamp is out of range or of the wrong type. `errors` may also list other defects.
     #[error("one or more records have been rejected due to invalid timestamp")]
-    Timestamps {
-        /// The first [`MAX_RECORD_ERRORS`] of them, of whatever fault.
-        errors: Vec<RecordError>,
-    },
-    /// Records without a key in a compacted topic.
+    Timestamps { errors: Vec<RecordError> },
+    /// Records for a compacted topic lack a key.
     #[error("one or more records have been rejected, the first at index {}", errors.first().map_or(0, |e| e.index))]
-    Records {
-        /// The first [`MAX_RECORD_ERRORS`] of them.
-        errors: Vec<RecordError>,
-    },
+    Records { errors: Vec<RecordError> },
 }
 
 impl ProduceError {
-    /// Kafka's error code for the producer. An old message format is an invalid record here, since every produce
-    /// version that is left (3 and above) is for v2 alone.
+    /// The Kafka error code for the producer. An old message format is `INVALID_RECORD` here because all
+    /// supported Produce versions (3 and later) require v2.
     #[must_use]
     pub const fn code(&self) -> ErrorCode {
         match self {
@@ -95,7 +62,6 @@ impl ProduceError {
         }
     }
 
-    /// The records at fault, for the response.
     #[must_use]
     pub fn record_errors(&self) -> &[RecordError] {
         match self {

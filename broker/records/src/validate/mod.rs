@@ -1,7 +1,8 @@
-//! May a leader append what a producer sent? (`org.apache.kafka.storage.internals.log.LogValidator`, `UnifiedLog`.)
+//! Validation of produced batches (Kafka's `LogValidator`).
+//!
 //! [`for_produce`] decodes every record, as Kafka does, and corrects a wrong `max_timestamp`.
-//! [`for_trusted_produce`] skips the decompression where the header gives no reason for doubt; a [`Sampler`] chooses
-//! between the two. Offsets, leader epoch and append time are filled in later, by [`crate::patch`].
+//! [`for_trusted_produce`] skips decompression if the header is plausible, and a [`Sampler`] chooses between
+//! the two. Offsets, leader epoch and append time are assigned later by [`crate::patch`].
 
 mod error;
 mod records;
@@ -12,7 +13,7 @@ mod tests;
 pub use error::{MAX_RECORD_ERRORS, ProduceError, RecordError};
 pub use sampler::Sampler;
 
-/// A newest timestamp further than this from the broker's clock is verified against the records.
+/// A `max_timestamp` further than this from the broker's clock is verified against the records.
 const PLAUSIBLE_SKEW_MS: u64 = 60_000;
 
 use crate::batch::RecordBatch;
@@ -23,44 +24,40 @@ use crate::patch;
 use bytes::{Bytes, BytesMut};
 use ottla_types::TimestampMs;
 
-/// The codec in which a topic keeps its records, `compression.type`.
+/// The codec in which a topic stores its records (`compression.type`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum TargetCompression {
-    /// As the producer sent them.
+    /// Batches keep the producer's codec.
     #[default]
     Producer,
-    /// Always this one; a batch of the same codec is kept as it is, whatever its level.
+    /// Batches in any other codec are recompressed. A different level alone does not cause that.
     Codec {
-        /// [`Compression::None`] for `uncompressed`.
         codec: Compression,
-        /// `compression.<codec>.level`; `None` is the codec's default.
+        /// `compression.<codec>.level`, or `None` for the codec's default.
         level: Option<i32>,
     },
 }
 
-/// What a topic asks of a produced batch.
+/// The topic configuration against which a produced batch is validated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ProduceRules {
-    /// `max.message.bytes`: a whole batch as it came and as it is kept.
+    /// `max.message.bytes`, applied to the batch both before and after recompression.
     pub max_message_bytes: usize,
-    /// `message.timestamp.type`.
     pub timestamp_type: TimestampType,
-    /// `message.timestamp.before.max.ms`; `i64::MAX` is no bound.
+    /// `message.timestamp.before.max.ms`, or `i64::MAX` for no limit.
     pub before_max_ms: i64,
-    /// `message.timestamp.after.max.ms`; `i64::MAX` is no bound.
+    /// `message.timestamp.after.max.ms`, or `i64::MAX` for no limit.
     pub after_max_ms: i64,
-    /// `compression.type` and its level.
     pub compression: TargetCompression,
-    /// `cleanup.policy` has `compact`: every record needs a key.
+    /// True if `cleanup.policy` includes `compact`, which requires a key on every record.
     pub compacted: bool,
-    /// Memory that one batch's decompressed records may take.
+    /// The memory limit for decompressing one batch.
     pub max_decompressed_bytes: usize,
-    /// Wall clock.
     pub now: TimestampMs,
 }
 
 impl ProduceRules {
-    /// Kafka's defaults for a topic, and 64 MiB for decompressed records.
+    /// Kafka's topic defaults, with a decompression limit of 64 MiB.
     #[must_use]
     pub const fn defaults(now: TimestampMs) -> Self {
         Self {
@@ -80,7 +77,7 @@ impl ProduceRules {
         age <= self.before_max_ms.into() && -age <= self.after_max_ms.into()
     }
 
-    /// `Some` if the batch must be kept in another codec than it has.
+    /// The target codec and level, if the batch must be recompressed.
     fn recompress_to(&self, header: &BatchHeader) -> Option<(Compression, Option<i32>)> {
         match self.compression {
             TargetCompression::Codec { codec, level } if codec != header.compression() => {
@@ -91,7 +88,7 @@ impl ProduceRules {
     }
 }
 
-/// A batch that may be appended. Only this module and those who made the batch themselves make one.
+/// A batch that has passed validation or was built by the broker.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Validated {
     batch: RecordBatch,
@@ -101,35 +98,31 @@ pub struct Validated {
 }
 
 impl Validated {
-    /// A batch that this broker built itself (markers, coordinators, metadata), which nobody needs to check.
+    /// Skips validation for a batch that the broker built, such as a marker or coordinator records.
     #[must_use]
     pub const fn internal(batch: RecordBatch) -> Self {
         Self { batch, rewritten: false, decoded_bytes: 0 }
     }
 
-    /// The batch: as it came, or as it was rewritten.
     #[must_use]
     pub const fn batch(&self) -> &RecordBatch {
         &self.batch
     }
 
-    /// True if the batch is not the producer's bytes any more (counted as a message conversion).
+    /// True if validation changed the producer's bytes, which counts as a message conversion.
     #[must_use]
     pub const fn was_rewritten(&self) -> bool {
         self.rewritten
     }
 
-    /// The batch, given away.
     #[must_use]
     pub fn into_batch(self) -> RecordBatch {
         self.batch
     }
 }
 
-/// The one batch that a produce request may carry for a partition. A cut-off tail behind it is left out, as Kafka does.
-///
-/// # Errors
-/// [`ProduceError::NoBatch`], [`ProduceError::SeveralBatches`], or [`ProduceError::Batch`] if the header is none of a v2 batch.
+/// Extracts the single batch that a produce request may carry per partition. A partial batch after it is
+/// ignored, as in Kafka.
 pub fn sole_batch(records: &Bytes) -> Result<RecordBatch, ProduceError> {
     let batch = match RecordBatch::new(records) {
         Ok(batch) => batch,
@@ -142,11 +135,8 @@ pub fn sole_batch(records: &Bytes) -> Result<RecordBatch, ProduceError> {
     if cut_off { Ok(batch) } else { Err(ProduceError::SeveralBatches) }
 }
 
-/// Checks a producer's batch against its topic's rules; recompresses it if they ask for that.
-/// Whether the request's version may carry the codec is the caller's to know (zstd: from version 7).
-///
-/// # Errors
-/// [`ProduceError`], with its code for the client and the records at fault where it is records.
+/// Validates a produced batch and recompresses it if the topic requires. The caller must check that the
+/// request version allows the codec (zstd needs version 7).
 pub fn for_produce(batch: &RecordBatch, rules: &ProduceRules) -> Result<Validated, ProduceError> {
     check_header(batch, rules)?;
     check_timestamp_type(&batch.header, rules)?;
@@ -154,11 +144,8 @@ pub fn for_produce(batch: &RecordBatch, rules: &ProduceRules) -> Result<Validate
     records::check(batch, rules)
 }
 
-/// As [`for_produce`], but accepts a compressed batch by its header, CRC and framing if these are plausible and the
-/// topic has no rule about single records.
-///
-/// # Errors
-/// The same as for [`for_produce`].
+/// Like [`for_produce`], but accepts a compressed batch on its header, CRC and framing alone if these are
+/// plausible and the topic has no per-record requirements.
 pub fn for_trusted_produce(batch: &RecordBatch, rules: &ProduceRules) -> Result<Validated, ProduceError> {
     let header = &batch.header;
     let needs_records =
@@ -168,7 +155,7 @@ pub fn for_trusted_produce(batch: &RecordBatch, rules: &ProduceRules) -> Result<
             && (0..=header.max_timestamp).contains(&header.base_timestamp)
             && header.max_timestamp.abs_diff(rules.now) <= PLAUSIBLE_SKEW_MS
             && rules.timestamp_is_in_bounds(header.max_timestamp));
-    // Records differ in their offset deltas, so that hardly any batch compresses to less than a byte per record.
+    // Offset deltas are distinct, so a real batch rarely compresses to less than a byte per record.
     let has_plausible_count =
         usize::try_from(header.record_count).is_ok_and(|count| count <= batch.body().len());
     if needs_records
@@ -183,10 +170,9 @@ pub fn for_trusted_produce(batch: &RecordBatch, rules: &ProduceRules) -> Result<
     Ok(Validated::internal(batch.clone()))
 }
 
-/// The timestamp of a record whose producer gave none.
 const NO_TIMESTAMP: TimestampMs = -1;
 
-/// In Kafka's order: the first of several faults decides the code.
+/// The checks run in Kafka's order, because the first failure determines the error code.
 fn check_header(batch: &RecordBatch, rules: &ProduceRules) -> Result<(), ProduceError> {
     let header = &batch.header;
     if header.base_offset != 0 {
@@ -220,7 +206,8 @@ fn check_size(batch_bytes: usize, rules: &ProduceRules) -> Result<(), ProduceErr
     Ok(())
 }
 
-/// A producer has no business to stamp append time. With `CreateTime` and a timestamp Kafka lets it pass and corrects it.
+/// Producers must not set `LogAppendTime`. Kafka tolerates and clears the flag on a `CreateTime` topic if the
+/// batch has a timestamp.
 fn check_timestamp_type(header: &BatchHeader, rules: &ProduceRules) -> Result<(), ProduceError> {
     let tolerated = rules.timestamp_type == TimestampType::CreateTime && header.max_timestamp != NO_TIMESTAMP;
     if header.timestamp_type() == TimestampType::CreateTime || tolerated {
@@ -235,7 +222,7 @@ fn check_timestamp_type(header: &BatchHeader, rules: &ProduceRules) -> Result<()
     Err(ProduceError::Timestamps { errors })
 }
 
-/// A batch of `header` and `body`, with length and CRC made to fit.
+/// Assembles a batch, recomputing its length and CRC.
 fn with_header(mut header: BatchHeader, body: &[u8]) -> RecordBatch {
     header.batch_length = (HEADER_BYTES - crate::header::LOG_OVERHEAD_BYTES + body.len()) as i32;
     let head = patch::seal(header, body);

@@ -1,4 +1,4 @@
-//! The part of validation that decodes records, and what it rewrites.
+//! Per-record validation, and the rewrites that it can require.
 
 use super::{MAX_RECORD_ERRORS, NO_TIMESTAMP, ProduceError, ProduceRules, RecordError, Validated};
 use super::{check_size, with_header};
@@ -10,7 +10,7 @@ use crate::record::{RecordRef, RecordRefs};
 use ottla_types::TimestampMs;
 use std::borrow::Cow;
 
-/// Decodes the batch's records, checks each, and rewrites the batch as far as the rules or its faults demand.
+/// Validates every record, and rewrites the batch if its header, offset deltas or codec must change.
 pub(super) fn check(batch: &RecordBatch, rules: &ProduceRules) -> Result<Validated, ProduceError> {
     let codec = batch.header.compression();
     let records: Cow<'_, [u8]> = match codec {
@@ -40,7 +40,7 @@ pub(super) fn check(batch: &RecordBatch, rules: &ProduceRules) -> Result<Validat
     Ok(Validated { batch: rewritten, rewritten: true, decoded_bytes })
 }
 
-/// What the records are, as opposed to what the header says.
+/// Values computed from the records themselves, since the header is untrusted.
 struct Seen {
     max_timestamp: TimestampMs,
     offsets_in_order: bool,
@@ -56,7 +56,7 @@ fn survey(records: &[u8], header: &BatchHeader, rules: &ProduceRules) -> Result<
         seen.max_timestamp = seen.max_timestamp.max(timestamp);
         seen.offsets_in_order &= record.offset_delta == index;
         if !seen.offsets_in_order && header.compression() != Compression::None {
-            // Kafka 4.3 refuses these too, and accepts them only without compression.
+            // Kafka 4.3 also renumbers records only in uncompressed batches.
             return Err(
                 BatchError::InvalidRecord { index, reason: "the offset deltas are not consecutive" }.into()
             );
@@ -119,7 +119,7 @@ fn corrected(
     header
 }
 
-/// The same records with offset deltas 0, 1, 2 ...
+/// Re-encodes the records with consecutive offset deltas.
 fn renumber(records: &[u8], record_count: i32) -> Result<Vec<u8>, BatchError> {
     let mut out = Vec::with_capacity(records.len());
     for (index, record) in (0i32..).zip(RecordRefs::new(records, record_count)) {

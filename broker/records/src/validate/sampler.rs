@@ -26,7 +26,7 @@ impl Sampler {
         self.has_faulted || self.spent_bytes < BURST_BYTES
     }
 
-    /// Accounts for a batch. After one that was refused or corrected, all further batches are decompressed.
+    /// Accounts for a batch. Once a batch has been rejected or corrected, all later ones are decompressed.
     pub fn record(&mut self, result: &Result<Validated, ProduceError>) {
         match result {
             Ok(validated) if !validated.rewritten => {

@@ -1,4 +1,4 @@
-//! What Apache Kafka 4.3.1 answers to the same bytes is in the comments where this module answers differently.
+//! Expected error codes match Apache Kafka 4.3.1 except where a comment notes a difference.
 
 use super::*;
 use crate::builder::{BuilderOptions, RecordBatchBuilder};
@@ -8,7 +8,7 @@ use ottla_types::ErrorCode;
 
 const NOW: i64 = 1_795_379_969_309;
 
-/// A record as bytes, well formed or not.
+/// Encodes a record, which `trailing` bytes make malformed.
 fn record(offset_delta: i32, timestamp_delta: i64, key: Option<&[u8]>, trailing: &[u8]) -> Vec<u8> {
     let mut body = vec![0];
     varint::write_i64(&mut body, timestamp_delta);
@@ -52,7 +52,7 @@ fn header(count: i32) -> BatchHeader {
     }
 }
 
-/// A batch of three records with the header changed by `change`, its CRC right.
+/// A batch of three records with a modified header and a valid CRC.
 fn three(change: impl FnOnce(&mut BatchHeader)) -> RecordBatch {
     let mut header = header(3);
     change(&mut header);
@@ -142,7 +142,7 @@ fn formats_and_codecs_that_are_not_there_are_refused() {
     assert_eq!(with_byte(16, 1), ErrorCode::InvalidRecord);
     assert_eq!(with_byte(16, 3), ErrorCode::CorruptMessage);
     assert_eq!(with_byte(8, 0xff), ErrorCode::CorruptMessage, "negative length");
-    // Kafka: UNKNOWN_SERVER_ERROR.
+    // Kafka returns UNKNOWN_SERVER_ERROR for an unknown codec.
     assert_eq!(with_byte(22, 5), ErrorCode::UnsupportedCompressionType);
 }
 
@@ -244,7 +244,7 @@ fn what_does_not_decode_is_refused_wherever_records_are_decoded() {
         ("fewer records than told", with_header(header(4), &keyed(3))),
         ("more records than told", with_header(header(2), &keyed(3))),
         ("no record", garbage(0)),
-        // From here on Kafka: UNKNOWN_SERVER_ERROR.
+        // Kafka returns UNKNOWN_SERVER_ERROR for the remaining cases.
         ("gzip", garbage(1)),
         ("snappy", garbage(2)),
         ("lz4", garbage(3)),
