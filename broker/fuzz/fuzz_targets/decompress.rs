@@ -1,5 +1,5 @@
-//! Every codec: bytes that are no stream of it do no harm and make no more than allowed; its own streams read back.
-//! The first byte chooses codec and limit.
+//! Every codec must respect its output limit on arbitrary input and round-trip its own output. The first byte
+//! selects the codec and the limit.
 
 #![no_main]
 

@@ -1,8 +1,8 @@
-//! The records of `__consumer_offsets` and what members say of themselves, as a log or a client may hold them. What
-//! decodes is written as it was read, and a shard takes it whatever it says.
+//! Fuzzes `__consumer_offsets` records and consumer protocol payloads. Every record that decodes must
+//! round-trip and replay into a shard.
 //!
-//! One record after the other: two bytes of length for the key, two for the value (little endian, 0xffff for a
-//! tombstone), then both.
+//! Each input record is a key length and a value length (little-endian u16, 0xffff for a tombstone), followed
+//! by the key and the value.
 
 #![no_main]
 

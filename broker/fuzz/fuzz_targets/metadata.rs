@@ -1,5 +1,4 @@
-//! What brokers hold as metadata and send each other: entries of the metadata log, snapshots of it, messages of the
-//! quorum, requests to the controller. The first byte chooses.
+//! Fuzzes metadata log entries, snapshots, Raft messages and controller requests, selected by the first byte.
 
 #![no_main]
 
@@ -46,7 +45,7 @@ fn message(bytes: &[u8]) {
     settle(&mut quorum);
 }
 
-/// Lets the quorum do what it wants for a while; it may refuse to go on, but not panic.
+/// Drains a bounded number of effects. The quorum may fail but must not panic.
 fn settle(quorum: &mut Quorum) {
     for _ in 0..20 {
         let Ok(effects) = quorum.drain() else { return };
@@ -66,7 +65,7 @@ fn request(bytes: &[u8]) {
     let mut controller = Controller::new(Image::default(), 0, ControllerConfig::new(1));
     let records = controller.handle(0, request).records;
     assert_eq!(metadata::decode(metadata::encode(&records)).unwrap(), records);
-    // What a controller decides can be applied.
+    // Any records that the controller generates must apply to its image.
     let mut image = Image::default();
     image.apply(&records, 1, &mut ImageDelta::default()).expect("what was decided");
 }

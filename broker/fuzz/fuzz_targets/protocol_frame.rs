@@ -1,5 +1,4 @@
-//! A connection's bytes as they come in: frames, request headers, and each body as what its header says it is.
-//! The first byte says in which pieces the rest arrives.
+//! Fuzzes a connection's byte stream: framing, request headers and bodies. The first byte sets the read size.
 
 #![no_main]
 

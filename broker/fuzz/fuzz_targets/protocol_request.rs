@@ -1,5 +1,5 @@
-//! Every request decoder: the first byte chooses the API, the second the version within the API's range.
-//! What decodes is the same after it was written and read again.
+//! Every request that decodes must round-trip. The first input byte selects the API and the second the
+//! version.
 
 #![no_main]
 
@@ -14,10 +14,10 @@ fuzz_target!(|data: &[u8]| {
     let versions = i16::try_from(api.max - api.min + 1).unwrap();
     let version = api.min + i16::from(version) % versions;
     let Ok(request) = decode_request(api.key, version, Bytes::copy_from_slice(body)) else { return };
-    // As text, where NaN equals itself.
+    // Requests are compared as text so that NaN equals itself.
     let decoded = format!("{request:?}");
     if decoded.contains("unknown_tagged_fields: {-") {
-        // A tag above i32::MAX: the codec reads it and leaves it out when it writes.
+        // The codec decodes tags above `i32::MAX` but drops them when encoding.
         return;
     }
     let mut out = BytesMut::new();

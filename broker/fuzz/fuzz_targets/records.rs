@@ -1,7 +1,7 @@
-//! Batches from a hostile producer or a damaged disk: cut, checked, decoded, validated, recompressed.
+//! Fuzzes splitting, decoding, validation and recompression of batches.
 //!
-//! The first byte says how much of the rest is put right, since no fuzzer guesses a CRC: bit 0 length, magic and CRC;
-//! bit 1 also counts and producer, so that validation goes on to the records.
+//! A fuzzer cannot guess a CRC, so the first byte selects repairs: bit 0 fixes length, magic and CRC, and bit
+//! 1 also fixes the counts and producer fields so that validation reaches the records.
 
 #![no_main]
 

@@ -1,5 +1,5 @@
-//! A whole data directory: identity, checkpoints, shutdown markers, two partitions, the metadata log with its hard
-//! state and snapshot. First byte: bit 0 puts checksums right.
+//! Fuzzes startup on an entire log directory, with its checkpoints, markers, partitions and metadata log. Bit
+//! 0 of the first byte repairs checksums.
 
 #![no_main]
 

@@ -1,7 +1,6 @@
-//! The files of one partition after anything may have happened to them: segments, indexes, producer snapshots, the
-//! leader epochs. A log that opens is read and asked in every way, written to, closed and opened again.
+//! Fuzzes recovery of a partition directory. A log that opens is read, queried, appended to and reopened.
 //!
-//! First byte: bit 0 puts checksums right; bits 1 to 3 say what recovery is told.
+//! Bit 0 of the first byte repairs checksums, and bits 1 to 4 select the recovery options.
 
 #![no_main]
 
@@ -70,7 +69,7 @@ fn open(disk: &Arc<dyn Disk>, recovery: Recovery) -> Option<Log> {
     Some(log)
 }
 
-/// Reads from start to end, then asks for everything else.
+/// Reads the entire log and runs every lookup.
 fn ask(log: &mut Log) {
     let end = log.log_end_offset();
     let mut next = log.log_start_offset();
@@ -94,7 +93,8 @@ fn ask(log: &mut Log) {
     let _ = (log.end_offset_for_epoch(LeaderEpoch(1)), log.epoch_at(3), log.latest_epoch());
 }
 
-/// Appends a batch and reads it back. `None` if the log refuses, as it may once it was found to be damaged.
+/// Appends a batch and reads it back. Returns `None` if the append fails, as it may after detected
+/// corruption.
 fn append(log: &mut Log) -> Option<()> {
     let epoch = log.latest_epoch().map_or(LeaderEpoch(0), |epoch| LeaderEpoch(epoch.0.max(0)));
     let batch = RecordBatch::new(&files::some_batch()).unwrap();

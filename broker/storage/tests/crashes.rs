@@ -1,4 +1,4 @@
-//! Crashes at every operation of the disk: what opens afterwards has all that was promised and nothing else.
+//! Injects a crash at every disk operation of a workload that appends, syncs, truncates, rolls and deletes.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on should stop")]
 
 mod common;
@@ -19,7 +19,6 @@ fn config() -> Arc<LogConfig> {
     })
 }
 
-/// The whole life of a log.
 fn live(life: &mut Life) -> Option<()> {
     life.create(&config())?;
     life.append(12)?;

@@ -1,4 +1,5 @@
-//! Crashes at every operation of the first start, which makes and formats two data directories, each on a disk of its own.
+//! Injects a crash at every disk operation of a first startup that formats two log directories on separate
+//! disks.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on should stop")]
 
 mod common;
@@ -12,7 +13,7 @@ use std::sync::Arc;
 const NOW: i64 = 1_000;
 const RESERVE_BYTES: u64 = 8 << 20;
 
-/// Everything is there that a first start makes; the directories' ids.
+/// Asserts that the directories are fully formatted and returns their ids.
 fn check(machine: &Machine, dirs: &LogDirs, trace: &str) -> Vec<DirectoryId> {
     assert_eq!(dirs.cluster_id(), "c", "{trace}");
     assert!(dirs.offline_dirs().is_empty(), "{trace}: {:?}", dirs.offline_dirs());
@@ -41,7 +42,7 @@ fn run_with_crash(seed: u64, at: u64, loses_power: bool) -> bool {
     let ids = check(&machine, &dirs, &trace);
     drop(dirs);
     machine.crash();
-    // What was made lasts: the cluster's id need not be given any more.
+    // Formatting is durable, so the cluster id can now be read from disk.
     machine.cluster_id = None;
     assert_eq!(check(&machine, &machine.start(), &trace), ids, "{trace}");
     stopped

@@ -1,5 +1,5 @@
-//! Crashes at every operation of what happens once in a log's life: it is made, rolled with snapshots of its producers,
-//! emptied to start elsewhere, deleted, and made again under the same name.
+//! Injects a crash at every disk operation while a log is created, rolled, fully truncated, deleted and
+//! recreated.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on should stop")]
 
 mod common;
@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 const NOW: i64 = 1_000;
-/// Where the emptied log goes on.
+/// The start offset after the full truncation.
 const RESTART: Offset = 500;
 const PRODUCERS: i64 = 2;
 
@@ -26,7 +26,7 @@ fn config() -> Arc<LogConfig> {
     })
 }
 
-/// A batch of one record that says which life of the log it is of, and as the how manieth.
+/// A single-record batch whose value identifies the log's incarnation and the batch's position in it.
 fn batch(life: usize, ordinal: usize) -> RecordBatch {
     let producer = ordinal as i64 % PRODUCERS;
     let sequence = (ordinal as i64 / PRODUCERS) as i32;
@@ -41,20 +41,18 @@ fn batch(life: usize, ordinal: usize) -> RecordBatch {
     RecordBatch::new(&builder.build()).unwrap()
 }
 
-/// The lives of the log: as it was made, after it was emptied, after it was deleted and made again.
+/// Arrays are indexed by incarnation: the original log, the fully truncated one and the recreated one.
 #[derive(Debug, Default)]
 struct Model {
-    /// The life that began, or tried to.
+    /// The latest incarnation whose creation was attempted.
     begun: usize,
-    /// The life whose beginning has returned; `None` before the first.
+    /// The latest incarnation whose creation completed.
     reached: Option<usize>,
-    /// Appends that returned, by life.
     acked: [usize; 3],
-    /// What was synced, by life.
     synced: [usize; 3],
-    /// The newest high watermark that was saved, or that saving began for, by life.
+    /// The latest high watermark whose checkpoint was attempted.
     high_watermarks: [Offset; 3],
-    /// The newest whose saving has returned.
+    /// The latest high watermark whose checkpoint completed.
     saved_high_watermarks: [Offset; 3],
 }
 
@@ -90,7 +88,6 @@ impl Run {
         Some(())
     }
 
-    /// Saves the high watermark, and the other checkpoints.
     fn checkpoint(&mut self, life: usize) -> Option<()> {
         let end = self.log().lock().log_end_offset();
         self.model.high_watermarks[life] = end;
@@ -134,7 +131,7 @@ impl Run {
     }
 }
 
-/// Life and ordinal of every record.
+/// The incarnation and ordinal of every record.
 fn content(log: &mut Log) -> Vec<(usize, usize)> {
     let mut found = Vec::new();
     let mut next = log.log_start_offset();
@@ -190,7 +187,7 @@ fn check(dirs: &LogDirs, model: &Model, machine: bool, trace: &str) {
     check_producers(&mut log, &found, trace);
 }
 
-/// The producers' state is that of the records: their last batches are known, the next ones fit.
+/// Asserts that each producer's last batch is deduplicated and its next batch is accepted.
 fn check_producers(log: &mut Log, found: &[(usize, usize)], trace: &str) {
     let Some(&(life, _)) = found.first() else { return };
     let epoch = log.latest_epoch().unwrap_or(LeaderEpoch(life as i32));
@@ -209,7 +206,8 @@ fn check_producers(log: &mut Log, found: &[(usize, usize)], trace: &str) {
     log.truncate_to(end, NOW).unwrap();
 }
 
-/// Lives until operation `at`, then opens until each of `openings`, then looks. True if all of them stopped the disk.
+/// Crashes the workload at operation `at` and recovery at each of `openings`, then verifies the log. Returns
+/// true if all crash points were reached.
 fn run_with_crashes(seed: u64, at: u64, openings: &[u64], loses_power: bool) -> bool {
     let mut machine = Machine::new(seed, 16 << 20, config(), NOW, loses_power);
     let mut run = Run { dirs: machine.start(), model: Model::default() };

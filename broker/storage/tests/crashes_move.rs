@@ -1,5 +1,5 @@
-//! Crashes at every operation while a log moves from one data directory to another, each on a disk of its own, and back:
-//! what opens afterwards is one log that has all that was promised.
+//! Injects a crash at every disk operation while a log moves to another disk and back. Exactly one complete
+//! log must remain.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on should stop")]
 
 mod common;
@@ -58,7 +58,7 @@ fn live(life: &mut Life) -> Option<()> {
     life.append(3)?;
     life.sync()?;
     life.dirs.maintain(NOW + 10);
-    // The first directory's checkpoints still say what was true when the log left.
+    // The first directory's checkpoints are now stale and must not apply when the log returns.
     life.truncate(22)?;
     life.append(2)?;
     life.sync()?;
@@ -98,14 +98,14 @@ fn a_copy_whose_name_may_not_be_on_disk_does_not_take_the_logs_place() {
     life.append(5).unwrap();
     begin_move(&life, "/b").unwrap();
     finish_move(&life).unwrap();
-    // Of two logs the first directory's would be kept.
+    // Startup prefers the first directory's log among duplicates, so this direction is the dangerous one.
     begin_move(&life, "/a").unwrap();
     while copy_step(&life) != Some(CopyProgress::CaughtUp) {}
     life.dirs.sync_move(&partition()).unwrap();
     machine.disk.fail_syncs(true);
     assert!(life.dirs.finish_move(&partition(), NOW).is_err());
     machine.disk.fail_syncs(false);
-    // The old one is written to, and nobody may take the copy for it.
+    // The current log keeps growing, and the abandoned copy must not shadow it after a restart.
     life.append(3).unwrap();
     drop(life.dirs);
     machine.disk.crash_process();

@@ -1,5 +1,5 @@
-//! Crashes at every operation while the beginning of a log goes, by size and by time, and while the log goes back to before
-//! it: what opens afterwards is what was written behind some start.
+//! Injects a crash at every disk operation of size and time retention, and of truncation below the log start
+//! offset.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on should stop")]
 
 mod common;
@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 const NOW: i64 = 1_000;
 const RETENTION_MS: i64 = 5_000;
-/// The records of before are too old by then.
+/// A time at which all records have expired.
 const LATER: i64 = NOW + 2 * RETENTION_MS;
 
 fn config(retention_bytes: i64, retention_ms: i64) -> Arc<LogConfig> {
@@ -25,7 +25,7 @@ fn config(retention_bytes: i64, retention_ms: i64) -> Arc<LogConfig> {
     })
 }
 
-/// Retention raises the log's start.
+/// Applies retention and expects the log start offset to advance.
 fn let_go(life: &mut Life, now: i64) -> Option<()> {
     let before = life.log()?.lock().log_start_offset();
     life.let_go(now, now + 10)?;
@@ -48,7 +48,7 @@ fn live_with_retention(life: &mut Life) -> Option<()> {
     life.append(11)?;
     life.sync()?;
     life.log()?.lock().set_config(config(-1, RETENTION_MS));
-    // The active segment too.
+    // This also deletes the active segment.
     life.retain(LATER)?;
     assert_eq!(life.model.start, life.model.acked);
     life.append(5)?;

@@ -1,5 +1,5 @@
-//! Crashes at every operation while two producers write transactions: aborted ones, the last stable offset and what is known
-//! of the producers are those of the batches that are found.
+//! Injects a crash at every disk operation while two producers write transactions. The aborted transactions,
+//! last stable offset and producer state must match the recovered batches.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on should stop")]
 
 mod common;
@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 const NOW: i64 = 1_000;
-/// Of a batch of data; a marker is one.
+/// The number of records per data batch.
 const RECORDS: usize = 2;
 const PRODUCERS: [i64; 2] = [7, 8];
 
@@ -22,7 +22,7 @@ fn config() -> Arc<LogConfig> {
     Arc::new(LogConfig { segment_bytes: 800, index_interval_bytes: 150, ..LogConfig::default() })
 }
 
-/// A batch: its producer, and the sequence it begins with or the marker that it is.
+/// A batch, described by its producer id and its base sequence or marker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Event {
     Data(i64, i32),
@@ -65,13 +65,13 @@ impl Event {
     }
 }
 
-/// What follows from the batches of a log.
+/// The state that a sequence of batches implies.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Facts {
     end: Offset,
-    /// Producer and first offset of each open transaction.
+    /// The first offset of each producer's open transaction.
     open: BTreeMap<i64, Offset>,
-    /// Producer, first and last offset of each aborted one.
+    /// The producer id, first offset and last offset of each aborted transaction.
     aborted: Vec<(i64, Offset, Offset)>,
     /// The last sequence of each producer.
     sequences: BTreeMap<i64, i32>,
@@ -100,7 +100,7 @@ impl Facts {
 #[derive(Debug, Default)]
 struct Model {
     events: Vec<Event>,
-    /// Numbers of events, as in the other crash tests.
+    /// These bounds count batches, not offsets.
     acked: usize,
     synced: usize,
     shortest: usize,
@@ -146,7 +146,7 @@ impl Run {
         Some(())
     }
 
-    /// Cuts the last `count` batches off.
+    /// Truncates the last `count` batches.
     fn truncate(&mut self, count: usize) -> Option<()> {
         let left = self.model.acked - count;
         self.model.synced = self.model.synced.min(left);
@@ -175,7 +175,7 @@ impl Run {
         self.data(first, 3)?;
         self.append(Event::End(second, Marker::Abort))?;
         self.data(first, 2)?;
-        // Into the transaction of the first, and before the end of the second's.
+        // This truncates into the first producer's transaction and removes the second producer's marker.
         self.truncate(5)?;
         self.data(second, 2)?;
         self.append(Event::End(first, Marker::Abort))?;
@@ -184,7 +184,7 @@ impl Run {
         self.append(Event::End(second, Marker::Commit))?;
         self.checkpoint()?;
         self.append(Event::End(first, Marker::Abort))?;
-        // The abort comes back only with its batch.
+        // The transaction index entry must not outlive its marker.
         self.truncate(1)?;
         self.append(Event::End(first, Marker::Commit))?;
         self.data(second, 1)?;
@@ -207,7 +207,7 @@ fn content(log: &mut Log) -> Vec<Event> {
     events
 }
 
-/// The batches that are found, after everything was compared with them.
+/// Verifies the log against the model and returns its batches.
 fn check(dirs: &LogDirs, model: &Model, promised: usize, trace: &str) -> Vec<Event> {
     let Some(log) = dirs.get(&partition()) else {
         assert_eq!(promised, 0, "{trace}: the log is gone");
@@ -251,7 +251,7 @@ fn check_facts(log: &mut Log, found: &[Event], trace: &str) {
     check_last_batches(log, found, trace);
 }
 
-/// The last five batches of each producer are known.
+/// Asserts that the last five batches of each producer are deduplicated.
 fn check_last_batches(log: &mut Log, found: &[Event], trace: &str) {
     let end = log.log_end_offset();
     for producer in PRODUCERS {
@@ -296,7 +296,7 @@ fn run_with_crash(seed: u64, at: u64, loses_power: bool) -> bool {
     stopped
 }
 
-/// And life goes on: what is open ends.
+/// Verifies that both producers can continue and abort after recovery.
 fn go_on(mut run: Run, found: Vec<Event>, trace: &str) {
     assert_eq!(check(&run.dirs, &run.model, found.len(), trace), found, "{trace}: opened again");
     run.dirs.create(&partition(), TopicId(Uuid::from_u128(1)), None, config(), NOW).unwrap();

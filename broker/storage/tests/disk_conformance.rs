@@ -1,4 +1,4 @@
-//! What every disk must do, checked for the real one and for the simulated one.
+//! Runs the same conformance checks on the real and the simulated disk.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on should stop")]
 
 use ottla_storage::sim_disk::SimDisk;

@@ -1,4 +1,4 @@
-//! Files that are damaged or missing at a start, errors that pass, failed syncs, and syncs of many logs.
+//! Damaged and missing files at startup, transient errors, failed syncs and group syncs.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on should stop")]
 
 mod common;
@@ -49,7 +49,7 @@ fn files_in(machine: &Machine, dir: &str) -> Vec<PathBuf> {
     entries.filter(|entry| entry.len_bytes > 0).map(|entry| Path::new(dir).join(entry.name)).collect()
 }
 
-/// Copies of the machine, each with another kind of damage to the file.
+/// One copy of the machine for each way of damaging the file.
 fn damaged(machine: &Machine, path: &Path) -> [(&'static str, Machine); 5] {
     ["emptied", "halved", "removed", "not text", "a directory"].map(|how| {
         let copy = machine.copy();

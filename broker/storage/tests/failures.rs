@@ -70,7 +70,7 @@ fn a_full_disk_refuses_appends_serves_reads_and_recovers_by_itself() {
     assert_eq!(slice.next_offset, end);
     ottla_records::split(Bytes::from(slice.read().unwrap()))
         .for_each(|batch| batch.unwrap().verify_crc().unwrap());
-    // The reserve leaves room for what deleting has to write.
+    // The released reserve leaves space for the writes that deletion needs.
     dirs.maintain(NOW);
     log.lock().delete_records_before(end - 5).unwrap();
     log.lock().apply_retention(end, NOW).unwrap();
@@ -103,7 +103,7 @@ fn a_full_disk_leaves_the_order_of_a_producers_batches_alone_and_knows_those_it_
     assert!(matches!(append(1), Err(AppendError::DiskFull { .. })));
     disk.set_capacity(100 * MEGABYTE);
     dirs.maintain(NOW);
-    // There is room again, but the one before has to come first.
+    // Space is available again, but the rejected batch must be retried first.
     assert!(matches!(append(2), Err(AppendError::PredecessorRejected(ErrorCode::KafkaStorageError))));
     append(1).unwrap();
     append(2).unwrap();
@@ -199,7 +199,7 @@ fn a_failing_directory_takes_its_own_logs_offline_and_no_others() {
     assert!(matches!(append(bad[0], 1), Err(AppendError::Offline { .. })));
     assert!(matches!(bad[0].lock().read(0, 10, true, 10), Err(ReadError::Offline { .. })));
     append(good[0], 100).unwrap();
-    // New partitions go where there is a disk.
+    // New partitions are placed in the healthy directory.
     for index in 2..5 {
         append(&create(&dirs, &config, index), 10).unwrap();
     }
@@ -270,7 +270,7 @@ fn damage_met_by_a_reader_takes_the_log_offline() {
     let log = create(&dirs, &config, 0);
     append_ten(&log);
     let batch_bytes = batch(100).bytes.len() as u64;
-    // The length of the fourth batch.
+    // Corrupt the length of the fourth batch.
     disk.flip_bit(Path::new("/a/t-0/00000000000000000000.log"), 3 * batch_bytes + 10, 3).unwrap();
     let error = log.lock().read(3, 100, true, 8).map(drop).unwrap_err();
     assert!(matches!(error, ReadError::Corrupt { .. }), "{error}");
@@ -298,7 +298,7 @@ fn a_batch_that_overlaps_others_does_not_hold_a_reader_up_for_ever() {
             log.lock().append_as_leader(std::slice::from_ref(&pair), LeaderEpoch(0), NOW).unwrap();
         }
         let path = log.lock().dir().join("00000000000000000000.log");
-        // The first batch's last offset delta.
+        // Corrupt the first batch's last offset delta.
         disk.flip_bit(&path, 24, 1).unwrap();
         match log.lock().read(offset, batches * batch_bytes - 1, true, 20) {
             Ok(slice) => assert!(slice.next_offset > offset, "{offset}, {batches}: {slice:?}"),
@@ -330,7 +330,7 @@ fn many_appenders_share_their_syncs() {
         }
     });
     assert_eq!(log.lock().flushed_offset(), 400);
-    // Nothing is left to sync.
+    // A flushed log needs no further I/O.
     let before = disk.operations();
     sync_through(&log, 400).unwrap();
     assert_eq!(disk.operations(), before);

@@ -1,4 +1,4 @@
-//! Kafka's own tool reads what is written here. Needs that tool: a command in `KAFKA_DUMP_LOG` that takes its arguments.
+//! Verifies the file formats with Kafka's `kafka-dump-log`, whose command line must be in `KAFKA_DUMP_LOG`.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on should stop")]
 
 use ottla_records::control::{Marker, MarkerOptions, marker_batch};
@@ -41,7 +41,7 @@ fn marker(index: i32) -> RecordBatch {
     RecordBatch::new(&marker_batch(kind, &options).unwrap()).unwrap()
 }
 
-/// A log of several segments with everything that a log can hold.
+/// Writes several segments that cover all codecs, transactions and index types.
 fn write_log(dir: &Path, timestamp_type: TimestampType) {
     std::fs::create_dir(dir).unwrap();
     let config = LogConfig {

@@ -1,4 +1,4 @@
-//! A log over the real file system, used as a broker uses it.
+//! Basic log operations on the real file system.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on should stop")]
 
 use bytes::Bytes;
@@ -49,7 +49,7 @@ fn open(dir: &Path, config: &LogConfig, recovery: Recovery) -> Log {
     Log::open(Arc::new(FsDisk), dir, Arc::new(config.clone()), recovery, 1_000).unwrap().0
 }
 
-/// Reads everything from `from` on in steps of `max_bytes`; offsets of all records.
+/// The offsets of all records starting at `from`, read `max_bytes` at a time.
 fn offsets(log: &mut Log, from: Offset, max_bytes: u64) -> Vec<Offset> {
     let mut offsets = Vec::new();
     let mut next = from;
@@ -327,8 +327,8 @@ fn an_epoch_without_records_goes_when_the_log_is_cut_at_its_end() {
     assert_eq!((log.latest_epoch(), log.log_end_offset()), (Some(LeaderEpoch(1)), 3));
 }
 
-/// A power loss may take the sector in which a batch begins, and leave the rest of the batch. No checksum covers what is
-/// gone then, and it must not keep the log out.
+/// A power loss can zero the first bytes of a batch, which its checksum does not cover. The batch then looks
+/// valid, and recovery must not mistake the torn write for corruption.
 #[test]
 fn a_lost_sector_that_reaches_into_a_whole_batch_is_a_torn_end() {
     let dir = tempfile::tempdir().unwrap();
@@ -337,7 +337,7 @@ fn a_lost_sector_that_reaches_into_a_whole_batch_is_a_torn_end() {
     fill(&mut log, 1);
     let kept = log.log_end_offset();
     let lost_from = log.size_bytes();
-    // The next batch begins a few bytes in front of a sector.
+    // Size the first batch so that the second starts a few bytes before a sector boundary.
     let size = |value_bytes| batch(1, value_bytes, 9_000).header.total_bytes() as u64;
     let fits = |bytes: &usize| (505..512).contains(&((lost_from + size(*bytes)) % 512));
     let value_bytes = (100..700).find(fits).unwrap();

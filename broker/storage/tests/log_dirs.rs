@@ -1,4 +1,4 @@
-//! Data directories over the real file system.
+//! Log directory management on the real file system.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on should stop")]
 
 use ottla_records::{BuilderOptions, RecordBatch, RecordBatchBuilder};
@@ -20,7 +20,7 @@ fn open(dirs: &[PathBuf], boot_id: &str) -> (LogDirs, LoadReport) {
     (dirs, report)
 }
 
-/// One data directory with nothing in it, opened.
+/// Opens a single empty log directory.
 fn fresh(boot_id: &str) -> (tempfile::TempDir, [PathBuf; 1], LogDirs) {
     let root = tempfile::tempdir().unwrap();
     let paths = [root.path().join("a")];
@@ -126,7 +126,7 @@ fn a_log_made_anew_has_nothing_of_the_one_before() {
     dirs.create(&partition(0), topic(2), None, Arc::new(LogConfig::default()), 1_000).unwrap();
     append_many(&dirs, 0, 3);
     drop(dirs);
-    // The process died, and no checkpoint was written since.
+    // The process crashed before the next periodic checkpoint.
     let (dirs, _) = open(&paths, "boot");
     let log = dirs.get(&partition(0)).unwrap();
     let log = log.lock();
@@ -282,7 +282,7 @@ fn a_log_whose_files_are_gone_is_not_made_again_before_it_is_given_up() {
         assert!(matches!(create_again(&dirs), Err(CreateError::Lost { .. })), "after one more start");
         dirs.forget_replica(&partition(0), topic(1)).unwrap();
         create_again(&dirs).unwrap();
-        // Another topic of that name is another matter.
+        // A new topic with the same name is unaffected.
         assert!(dirs.delete(&partition(0), 1_000).unwrap());
         dirs.create(&partition(0), topic(2), None, Arc::new(LogConfig::default()), 1_000).unwrap();
         assert!(dirs.delete(&partition(0), 1_000).unwrap());

@@ -1,4 +1,4 @@
-//! Crashes at every operation of the metadata log: what was synced is there, in order, with nothing made up.
+//! Injects a crash at every disk operation of the metadata log. Synced state must survive unchanged.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on should stop")]
 
 mod common;
@@ -11,7 +11,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 const NOW: i64 = 1_000;
-/// Index of the first snapshot that is ahead of the log.
+/// The index of the first snapshot that is ahead of the log.
 const AHEAD: u64 = 1_000;
 
 type Live = fn(&mut MetadataLog, &mut Promise) -> Result<(), MetadataLogError>;
@@ -24,15 +24,15 @@ fn entry(index: u64, term: u64) -> MetadataEntry {
     (index, term, Bytes::from(format!("{index} of {term} {}", "x".repeat((index % 7 * 40) as usize))))
 }
 
-/// What must be found: everything promised so far.
+/// The state that recovery must or may find.
 #[derive(Debug, Clone, Default)]
 struct Promise {
-    /// Entries written, whether synced or not; a superset of what may be found.
+    /// All entries written, whether synced or not.
     written: Vec<MetadataEntry>,
-    /// The last index that was synced.
+    /// The index of the last synced entry.
     synced: u64,
     hard_state: Vec<u8>,
-    /// Hard states that may be found instead.
+    /// Newer, unsynced hard states that are also acceptable.
     later_states: Vec<Vec<u8>>,
     snapshot: Option<(u64, u64)>,
     later_snapshot: Option<(u64, u64)>,
@@ -71,13 +71,13 @@ fn live(log: &mut MetadataLog, promise: &mut Promise) -> Result<(), MetadataLogE
     Ok(())
 }
 
-/// The newest snapshot's content: one behind the log's end has more than fits in one write.
+/// The content of a snapshot. One that is ahead of the log needs several writes.
 fn image(index: u64) -> String {
     let filling = if index >= AHEAD { 1_200_000 } else { 0 };
     format!("image {index}{}", "x".repeat(filling))
 }
 
-/// A snapshot of what the log does not have comes from the leader, and the log goes on behind it.
+/// Installs leader snapshots that are ahead of the log, and appends after each.
 fn live_with_snapshot_ahead(log: &mut MetadataLog, promise: &mut Promise) -> Result<(), MetadataLogError> {
     append_some(log, promise, 1, 1)?;
     for (at, term) in [(AHEAD, 2), (AHEAD + 50, 4)] {
@@ -117,7 +117,7 @@ fn check(recovered: &RecoveredMetadata, promise: &Promise, trace: &str) {
     assert!(last >= promise.synced, "{trace}: ends at {last}, {} was synced", promise.synced);
     for (found, index) in recovered.entries.iter().zip(first..) {
         assert_eq!(found.0, index, "{trace}");
-        // What a truncation that did not come to its end left is right too.
+        // Entries that survived an interrupted truncation are acceptable if they are intact.
         assert_eq!(found.2, entry(found.0, found.1).2, "{trace}");
     }
     for expected in promise.written.iter().filter(|written| written.0 >= first && written.0 <= promise.synced)
@@ -137,7 +137,7 @@ fn crash(disk: &SimDisk, machine: bool) {
     }
 }
 
-/// The disk after the crash at operation `at`, and what must be there; true if the disk stopped.
+/// Crashes the workload at operation `at`. The flag is true if that operation was reached.
 fn crashed(live: Live, seed: u64, at: u64, machine: bool) -> (SimDisk, Promise, bool) {
     let disk = SimDisk::new(seed);
     disk.set_capacity(16 << 20);
@@ -163,7 +163,7 @@ fn run(live: Live, seed: u64, at: u64, machine: bool) -> bool {
     stopped
 }
 
-/// Cuts the opening at every operation, and the one after it.
+/// Also crashes the next two recoveries at every operation.
 fn run_with_cut_openings(live: Live, seed: u64, at: u64, machine: bool) -> bool {
     let (disk, promise, stopped) = crashed(live, seed, at, machine);
     first_that_runs_through(0, 1, |opening| {

@@ -1,4 +1,4 @@
-//! The raft log over the real file system.
+//! Basic operations of the metadata quorum's Raft log.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on should stop")]
 
 use bytes::Bytes;

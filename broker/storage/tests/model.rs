@@ -1,4 +1,4 @@
-//! Random lives of a log beside a model that is only a list.
+//! Compares a log with a list of batches under random operations.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on should stop")]
 
 use bytes::Bytes;
@@ -65,7 +65,6 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// A batch in the model: its first offset, and the value of each record.
 #[derive(Debug, Clone)]
 struct ModelBatch {
     base_offset: Offset,
@@ -81,7 +80,7 @@ struct Pair {
     end: Offset,
     epoch: i32,
     clock: i64,
-    /// The broker's wall clock; `clock` is that of the producer.
+    /// The broker's wall clock, whereas `clock` is the producer's.
     now: i64,
 }
 
@@ -221,7 +220,7 @@ impl Pair {
         assert_eq!((self.log().log_start_offset(), self.log().log_end_offset()), (start, end));
     }
 
-    /// One read, checked against what a linear walk over the model says.
+    /// Compares one read with a linear search of the model.
     fn read(&mut self, at: u16, max_bytes: u64, bound: u16) {
         let span = self.end - self.start + 1;
         let offset = self.start + i64::from(at) % span;

@@ -1,4 +1,4 @@
-//! Idempotent and transactional producers over restarts of their log.
+//! Idempotent and transactional producer state across restarts and truncation.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on should stop")]
 
 mod common;

@@ -1,5 +1,5 @@
-//! A data directory from a fuzzer's bytes: for each file one byte that names it, two of length (little endian), content.
-//! Checksums can be put right on the way, since no fuzzer guesses one.
+//! Builds a simulated disk from fuzzer input. Each file is one byte that selects its name, a little-endian
+//! u16 length and the content. Checksums can be repaired, since a fuzzer cannot guess them.
 
 use bytes::Bytes;
 use ottla_records::{HEADER_BYTES, crc32c};
@@ -8,7 +8,6 @@ use ottla_storage::{Disk, write_all_at};
 use std::path::Path;
 use std::sync::Arc;
 
-/// Puts the files that `bytes` tell of into a new disk.
 pub fn disk_of(bytes: &[u8], names: &[&str], repair: bool) -> Arc<dyn Disk> {
     let disk: Arc<dyn Disk> = Arc::new(SimDisk::new(0));
     let mut rest = bytes;
@@ -56,7 +55,6 @@ fn repair_batches(mut bytes: &mut [u8]) {
     }
 }
 
-/// A batch to append.
 pub fn some_batch() -> Bytes {
     let mut builder = ottla_records::RecordBatchBuilder::new(ottla_records::BuilderOptions::default());
     builder.append(1_700_000_000_000, Some(b"key"), Some(b"value"), &[]).unwrap();

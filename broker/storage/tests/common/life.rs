@@ -1,4 +1,4 @@
-//! The life of a log until the disk stops, and what must be found afterwards.
+//! Runs a workload on one log until an injected crash, then verifies recovery against a model.
 
 use super::values::{Model, batch, check, content};
 use super::{Machine, partition};
@@ -7,7 +7,7 @@ use ottla_storage::{Disk, LogConfig, LogDirs, LogHandle};
 use ottla_types::{LeaderEpoch, Offset, TimestampMs, TopicId, Uuid};
 use std::sync::Arc;
 
-/// A log in use. Whatever returns `None` met the stopped disk.
+/// Applies each operation to the log and the model. Methods return `None` once the disk has stopped.
 pub struct Life {
     pub dirs: LogDirs,
     pub model: Model,
@@ -52,7 +52,7 @@ impl Life {
         Some(())
     }
 
-    /// Syncs everything and saves recovery point and start.
+    /// Syncs the log and checkpoints its recovery point and log start offset.
     pub fn checkpoint(&mut self) -> Option<()> {
         self.dirs.flush_all();
         let reached = self.log()?.lock().recovery_point() as usize;
@@ -77,7 +77,6 @@ impl Life {
         self.log()?.lock().delete_records_before(start as Offset).ok().map(drop)
     }
 
-    /// Lets segments go.
     pub fn retain(&mut self, now: TimestampMs) -> Option<()> {
         let log = self.log()?;
         let mut log = log.lock();
@@ -88,14 +87,14 @@ impl Life {
         Some(())
     }
 
-    /// Segments go now, and their files at `later`.
+    /// Deletes segments at `now` and expects their files to be unlinked at `later`.
     pub fn let_go(&mut self, now: TimestampMs, later: TimestampMs) -> Option<()> {
         self.retain(now)?;
         let files = self.deleted_files()?;
         assert!(!files.is_empty(), "nothing went");
         self.append(3)?;
         self.retain(later)?;
-        // Files are removed without a word where the disk refuses.
+        // Retention does not report a failed unlink, but the listing detects a stopped disk.
         let left = self.deleted_files()?;
         assert!(files.iter().all(|file| !left.contains(file)), "{files:?} of {left:?}");
         Some(())
@@ -108,8 +107,9 @@ impl Life {
     }
 }
 
-/// Lives until operation `at`, and opens the log a few times not to the end. What opens then must have what was promised,
-/// again and again, and life must go on. True if the disk was stopped.
+/// Crashes the workload at disk operation `at`, then crashes recovery several times. The recovered log must
+/// match the model, be stable across restarts and accept appends. Returns true if the crash point was
+/// reached.
 pub fn run_with_crash(mut machine: Machine, at: u64, live: impl FnOnce(&mut Life) -> Option<()>) -> bool {
     let mut life = Life::new(&machine);
     machine.disk.crash_at(at);

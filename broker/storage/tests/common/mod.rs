@@ -1,5 +1,4 @@
-//! A data directory with one log on a simulated disk that crashes, for the tests that stop it at every operation, and what
-//! other tests share with them.
+//! Shared fixtures, mainly for the tests that inject a crash at every disk operation.
 #![allow(dead_code, reason = "not every test uses all of it")]
 
 pub mod life;
@@ -13,7 +12,6 @@ use ottla_types::{BrokerId, TimestampMs, TopicPartition};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// The batch that ends a producer's transaction.
 pub fn marker(producer_id: i64, marker: Marker, timestamp: TimestampMs) -> RecordBatch {
     let options = MarkerOptions {
         base_offset: 0,
@@ -30,13 +28,13 @@ pub fn partition() -> TopicPartition {
     TopicPartition::new("t", 0)
 }
 
-/// What is started again after each crash.
+/// A simulated host whose disk and configuration survive crashes.
 #[derive(Clone)]
 pub struct Machine {
     pub disk: SimDisk,
     pub config: Arc<LogConfig>,
     pub now: TimestampMs,
-    /// Whether a crash is one of the machine, or of the process only.
+    /// True if a crash is a power loss rather than a process crash.
     pub loses_power: bool,
     pub seed: u64,
     pub dirs: Vec<PathBuf>,
@@ -45,7 +43,7 @@ pub struct Machine {
 }
 
 impl Machine {
-    /// An empty disk of `capacity` bytes: below what has a reserve set aside.
+    /// A host with an empty disk. A `capacity` of 32 MiB or less disables the reserve file.
     pub fn new(
         seed: u64,
         capacity: u64,
@@ -69,7 +67,7 @@ impl Machine {
         }
     }
 
-    /// The same with a disk for each of the data directories.
+    /// Uses one log directory per root, each on its own file system.
     pub fn with_disks(mut self, roots: &[&str]) -> Self {
         roots.iter().for_each(|root| self.disk.mount(Path::new(root)));
         self.dirs = roots.iter().map(PathBuf::from).collect();
@@ -85,21 +83,21 @@ impl Machine {
         }
     }
 
-    /// Opens the directories and every log that can be opened.
+    /// Opens the directories and loads their logs, some of which may fail.
     pub fn load(&self) -> (LogDirs, LoadReport) {
         let dirs = LogDirs::open(Arc::new(self.disk.clone()), &self.options()).unwrap();
         let report = dirs.load(1, self.now, &|_, _| Arc::clone(&self.config));
         (dirs, report)
     }
 
-    /// Opens everything, and every log opens.
+    /// Like [`Self::load`], but asserts that every log loads.
     pub fn start(&self) -> LogDirs {
         let (dirs, report) = self.load();
         assert!(report.failed.is_empty(), "{report:?}");
         dirs
     }
 
-    /// Opens everything until the disk stops; true if it did.
+    /// Starts up with a crash point at `operation`. Returns true if it was reached.
     pub fn open_until_crash(&self, operation: u64) -> bool {
         self.disk.crash_at(operation);
         if let Ok(dirs) = LogDirs::open(Arc::new(self.disk.clone()), &self.options()) {
@@ -108,12 +106,12 @@ impl Machine {
         self.disk.has_stopped()
     }
 
-    /// The same machine with a disk of its own.
+    /// Clones the host with an independent copy of its disk.
     pub fn copy(&self) -> Self {
         Self { disk: self.disk.copy(), ..self.clone() }
     }
 
-    /// Every log has one directory, and nothing is left of those that are gone.
+    /// Asserts that each log has one directory and that deleted and future directories are cleaned up.
     pub fn check_directories(&self, dirs: &LogDirs, trace: &str) {
         dirs.maintain(self.now + 1_000);
         let names = |dir: &PathBuf| self.disk.list(dir).unwrap().into_iter().map(|entry| entry.name);
@@ -134,7 +132,7 @@ impl Machine {
     }
 }
 
-/// The first of the operations `from`, `from + step` and so on at which nothing is stopped any more.
+/// Runs a test at crash points `from`, `from + step` and so on, and returns the first that is not reached.
 pub fn first_that_runs_through(from: u64, step: usize, mut stops: impl FnMut(u64) -> bool) -> u64 {
     (from..).step_by(step).find(|at| !stops(*at)).unwrap()
 }

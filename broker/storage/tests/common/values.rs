@@ -1,56 +1,52 @@
-//! Batches that are told apart by their values, and what a log must hold of them.
+//! Batches with distinguishable values, and a model of the log that contains them.
 
 use bytes::Bytes;
 use ottla_records::{BuilderOptions, RecordBatch, RecordBatchBuilder};
 use ottla_storage::{Log, LogDirs};
 use ottla_types::{LeaderEpoch, Offset};
 
-/// A record: the byte its value consists of, and its batch's leader epoch.
+/// The byte that fills a record's value, and the leader epoch of its batch.
 pub type Value = (u8, i32);
 
-/// What must be in the log.
+/// The expected content of the log, with bounds for the operation in flight.
 #[derive(Debug, Clone, Default)]
 pub struct Model {
     /// The record at each offset.
     pub values: Vec<Value>,
-    /// Appends that returned.
+    /// The end offset of the last acknowledged append.
     pub acked: usize,
-    /// What was synced, and not cut off since.
+    /// Records below this offset are synced.
     pub synced: usize,
-    /// The log's start is at most this.
+    /// An upper bound of the log start offset.
     pub start: usize,
-    /// The log's start is at least this: a checkpoint that returned had it.
+    /// A lower bound of the log start offset, from the last completed checkpoint.
     pub start_noted: usize,
-    /// A truncation that may or may not have happened: content of either length is right.
+    /// The end offset if the truncation in flight takes effect.
     pub shortest: usize,
 }
 
 impl Model {
-    /// Where the log ends at least.
+    /// The lowest acceptable log end offset after a crash.
     pub fn promised(&self, loses_power: bool) -> usize {
         if loses_power { self.synced } else { self.acked.min(self.shortest) }
     }
 
-    /// A batch is about to be appended.
     pub fn appending(&mut self, value: u8, epoch: i32) {
         self.values.truncate(self.acked);
         self.values.extend([(value, epoch); 2]);
     }
 
-    /// It was.
     pub fn appended(&mut self) {
         self.acked = self.values.len();
         self.shortest = self.acked;
     }
 
-    /// The log is about to be cut off at `offset`.
     pub fn truncating(&mut self, offset: usize) {
         self.synced = self.synced.min(offset);
         self.shortest = self.shortest.min(offset);
         self.start_noted = self.start_noted.min(offset);
     }
 
-    /// It was, and starts at `start`.
     pub fn truncated(&mut self, offset: usize, start: usize) {
         self.values.truncate(offset);
         self.acked = self.acked.min(offset);
@@ -67,7 +63,6 @@ pub fn batch(value: u8) -> RecordBatch {
     RecordBatch::new(&builder.build()).unwrap()
 }
 
-/// Every record from the log's start on.
 pub fn content(log: &mut Log) -> Vec<Value> {
     let mut values = Vec::new();
     let mut next = log.log_start_offset();
@@ -87,7 +82,7 @@ pub fn content(log: &mut Log) -> Vec<Value> {
     values
 }
 
-/// The leader epochs are those of the records.
+/// Asserts that the leader epoch cache matches the records.
 pub fn check_epochs(log: &Log, found: &[Value], trace: &str) {
     let mut epochs: Vec<(LeaderEpoch, Offset)> = Vec::new();
     for (offset, (_, epoch)) in (log.log_start_offset()..).zip(found) {
@@ -100,7 +95,7 @@ pub fn check_epochs(log: &Log, found: &[Value], trace: &str) {
     }
 }
 
-/// Looks for what the model says, of which at least what is below `at_least`; the log's end, if there is a log.
+/// Asserts that the log matches the model and reaches `at_least`. Returns its end offset if it exists.
 pub fn check(dirs: &LogDirs, model: &Model, at_least: usize, trace: &str) -> Option<Offset> {
     let Some(log) = dirs.get(&super::partition()) else {
         assert_eq!(at_least, 0, "{trace}: the log is gone");

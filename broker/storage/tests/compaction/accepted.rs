@@ -1,4 +1,5 @@
-//! Whatever an append accepts, every later read, recovery, search by time and compaction accepts too.
+//! Any batch that passes validation must also be accepted by reads, recovery, timestamp lookup and
+//! compaction.
 
 use crate::basics::{new_disk, open};
 use crate::harness::*;

@@ -1,4 +1,4 @@
-//! What stays and what goes.
+//! Examples of the records that compaction retains and removes.
 
 use crate::harness::*;
 use ottla_records::Compression;

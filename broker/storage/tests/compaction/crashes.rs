@@ -1,4 +1,4 @@
-//! Crashes at every operation of the disk while a log is written, compacted and truncated.
+//! Injects a crash at every disk operation while a log is written, compacted and truncated.
 
 use crate::common::{Machine, first_that_runs_through, partition};
 use crate::harness::*;
@@ -14,22 +14,22 @@ fn small_config() -> Arc<LogConfig> {
     Arc::new(LogConfig { segment_bytes: 700, file_delete_delay_ms: 10, ..config() })
 }
 
-/// What was appended, by offset, and what was promised.
+/// All appended records by offset, and the guarantees given for them.
 #[derive(Debug, Clone, Default)]
 struct Model {
     records: Vec<(String, Option<String>)>,
     acked: usize,
     synced: usize,
-    /// Everything below is committed; what is above may be cut off.
+    /// The high watermark, above which records may be truncated.
     committed: usize,
-    /// What must be there after a truncation that may or may not have happened.
+    /// The end offset if the truncation in flight takes effect.
     shortest: usize,
-    /// What no pass has looked at.
+    /// No pass has cleaned the records at or above this offset.
     untouched_from: usize,
 }
 
 impl Model {
-    /// Offset and value that must be found for each key, if the log ends at `end`.
+    /// The latest offset and value of each key below `end`.
     fn table(&self, end: usize) -> BTreeMap<&str, (Offset, &Option<String>)> {
         let records = self.records.iter().take(end).enumerate();
         records.map(|(offset, (key, value))| (&**key, (offset as Offset, value))).collect()
@@ -41,11 +41,11 @@ struct Run {
     model: Model,
     epoch: i32,
     random: u64,
-    /// Passes that put one segment in the place of several.
+    /// The number of passes that merged segments.
     merges: usize,
 }
 
-/// What is written has nothing to do with what the disk loses.
+/// The workload's seed, which is independent of the disk's.
 const WORKLOAD: u64 = 3;
 
 impl Run {
@@ -96,7 +96,7 @@ impl Run {
         let log = self.log()?;
         let options = CleanOptions {
             high_watermark: self.model.committed as Offset,
-            // Tombstones never go here: each is the latest record of its key.
+            // This retains all tombstones, so every key keeps its latest record.
             replicated_offset: 0,
             key_bytes: 20 * 16,
             ..options(NOW)
@@ -122,7 +122,6 @@ impl Run {
         Some(())
     }
 
-    /// The whole life of a log; stops where the disk does.
     fn live(&mut self) -> Option<()> {
         self.dirs.create(&partition(), TopicId(Uuid::from_u128(1)), None, small_config(), NOW).ok()?;
         self.append(14)?;
@@ -149,7 +148,7 @@ impl Run {
     }
 }
 
-/// The log's end, after everything that was promised was found.
+/// Verifies the log against the model and returns its end offset.
 fn check(dirs: &LogDirs, model: &Model, promised: usize, trace: &str) -> usize {
     let Some(log) = dirs.get(&partition()) else {
         assert_eq!(promised, 0, "{trace}: the log is gone");
@@ -181,9 +180,9 @@ fn check(dirs: &LogDirs, model: &Model, promised: usize, trace: &str) -> usize {
     end
 }
 
-/// The machine after the crash at operation `at`, what must be found, and whether the disk stopped.
+/// Crashes the workload at operation `at`. The flag is true if that operation was reached.
 fn crashed(seed: u64, at: u64, loses_power: bool) -> (Machine, Model, bool) {
-    // Enough room for copies.
+    // The capacity leaves space for the cleaner's copies.
     let mut machine = Machine::new(seed, 24 << 20, small_config(), NOW, loses_power);
     let dirs = machine.start();
     let mut run = Run { dirs, model: Model::default(), epoch: 0, random: WORKLOAD, merges: 0 };
@@ -197,7 +196,7 @@ fn crashed(seed: u64, at: u64, loses_power: bool) -> (Machine, Model, bool) {
     (machine, model, stopped)
 }
 
-/// What is found twice, and the log's end.
+/// Verifies the log after each of two restarts and returns its end offset.
 fn check_twice(machine: &Machine, model: &Model, trace: &str) -> (LogDirs, usize) {
     let promised = if machine.loses_power { model.synced } else { model.acked.min(model.shortest) };
     let dirs = machine.start();
@@ -212,7 +211,7 @@ fn check_twice(machine: &Machine, model: &Model, trace: &str) -> (LogDirs, usize
 fn run_with_crash(seed: u64, at: u64, loses_power: bool) -> bool {
     let (mut machine, model, stopped) = crashed(seed, at, loses_power);
     let trace = format!("seed {seed}, operation {at}, machine {loses_power}");
-    // Opening may be cut short too.
+    // Recovery itself can crash too.
     for step in [0, 4, 9] {
         machine.open_until_crash(step + at % 5);
         machine.crash();
@@ -222,8 +221,8 @@ fn run_with_crash(seed: u64, at: u64, loses_power: bool) -> bool {
     stopped
 }
 
-/// Cuts the opening at every operation, and the one after it, if a swap had begun, in every twelfth such state of the disk.
-/// True if the life was cut.
+/// For every twelfth crash that interrupts a swap, also crashes the next two recoveries at every operation.
+/// Returns true if operation `at` was reached.
 fn run_with_cut_swap(at: u64, loses_power: bool, swaps: &mut usize) -> bool {
     let (machine, model, stopped) = crashed(at, at, loses_power);
     let entries = machine.disk.list(&Path::new("/data").join(partition().to_string())).unwrap_or_default();
@@ -245,7 +244,7 @@ fn run_with_cut_swap(at: u64, loses_power: bool, swaps: &mut usize) -> bool {
     stopped
 }
 
-/// And life goes on.
+/// Verifies that the recovered log can be appended to and compacted.
 fn go_on(dirs: LogDirs, mut model: Model, end: usize, trace: &str) {
     model.records.truncate(end);
     (model.acked, model.committed, model.shortest) = (end, end, end);
@@ -259,7 +258,7 @@ fn go_on(dirs: LogDirs, mut model: Model, end: usize, trace: &str) {
     run.clean().unwrap_or_else(|| panic!("{trace}: cannot clean after the crash"));
     let end = run.model.acked;
     check(&run.dirs, &run.model, end, trace);
-    // Whatever was noted as clean was.
+    // A cleaner checkpoint that ran ahead would leave duplicate keys.
     let found = content(&log);
     let keys: BTreeSet<&String> = found.iter().map(|record| &record.1).collect();
     assert_eq!(keys.len(), found.len(), "{trace}: a key is there twice: {found:?}");
@@ -274,7 +273,7 @@ fn a_process_that_dies_at_any_operation_loses_no_latest_record() {
 
 #[test]
 fn a_machine_that_dies_at_any_operation_loses_no_latest_record_that_was_synced() {
-    // Each with another fate of what was not synced.
+    // Each crash point uses its own seed and so loses different sectors.
     first_that_runs_through(0, 1, |at| run_with_crash(at, at, true));
 }
 

@@ -1,4 +1,4 @@
-//! A log that is compacted, beside what must be in it.
+//! Fixtures for writing, compacting and reading a log.
 
 use bytes::Bytes;
 use ottla_records::{BuilderOptions, Compression, Record, RecordBatch, RecordBatchBuilder};
@@ -51,7 +51,7 @@ pub fn batch(
     RecordBatch::new(&builder.build()).unwrap()
 }
 
-/// Appends one batch; returns its first offset.
+/// Appends one batch and returns its base offset.
 pub fn append(log: &Mutex<Log>, records: &[KeyValue<'_>]) -> Offset {
     append_batch(log, batch(records, Compression::None, None))
 }
@@ -68,7 +68,6 @@ pub fn clean_now(log: &Mutex<Log>, options: &CleanOptions) -> Result<Option<Clea
     clean(log, options, &|_| true)
 }
 
-/// Everything that can be read, batch by batch.
 pub fn batches(log: &Mutex<Log>) -> Vec<RecordBatch> {
     let mut log = log.lock();
     let mut found = Vec::new();
@@ -92,7 +91,7 @@ pub fn records(log: &Mutex<Log>) -> Vec<Record> {
     each.map(Result::unwrap).collect()
 }
 
-/// Offset, key and value of each record.
+/// The offset, key and value of each record.
 pub fn content(log: &Mutex<Log>) -> Vec<(Offset, String, Option<String>)> {
     let text = |bytes: &Bytes| String::from_utf8(bytes.to_vec()).unwrap();
     records(log)
@@ -101,7 +100,7 @@ pub fn content(log: &Mutex<Log>) -> Vec<(Offset, String, Option<String>)> {
         .collect()
 }
 
-/// The last value of each key, tombstones left out.
+/// The latest value of each key that is not deleted.
 #[allow(dead_code, reason = "not every test looks at it")]
 pub fn table(content: &[(Offset, String, Option<String>)]) -> BTreeMap<String, (Offset, String)> {
     let mut table = BTreeMap::new();

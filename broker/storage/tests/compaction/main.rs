@@ -1,4 +1,4 @@
-//! Compaction of a log: what stays, what goes, and what a crash may do to it.
+//! Integration tests of log compaction.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on should stop")]
 
 mod accepted;

@@ -1,4 +1,4 @@
-//! Random lives of a compacted log beside a model that keeps everything.
+//! Compares a compacted log with an uncompacted model under random operations.
 
 use crate::harness::*;
 use ottla_records::Compression;
@@ -44,13 +44,13 @@ struct Pair {
     disk: SimDisk,
     log: Arc<Mutex<Log>>,
     records: Vec<Value>,
-    /// Where batches end.
+    /// The end offset of each batch.
     ends: Vec<usize>,
     start: usize,
     committed: usize,
     synced: usize,
     untouched_from: usize,
-    /// Tombstones below may be gone.
+    /// Tombstones below this offset may have been removed.
     expired_below: usize,
     now: i64,
     epoch: i32,
@@ -176,7 +176,7 @@ impl Pair {
             .into_iter()
             .map(|(offset, key, value)| (offset as usize, (key, value)))
             .collect();
-        // A batch that holds the log's start is read whole.
+        // The first batch can include records below the log start offset.
         let found: BTreeMap<usize, Value> =
             found.into_iter().filter(|(offset, _)| *offset >= self.start).collect();
         for (offset, value) in &found {

@@ -41,7 +41,7 @@ fn end(log: &Mutex<Log>, ending: Marker, producer_id: i64) -> Offset {
     append_batch(log, marker(producer_id, ending, NOW))
 }
 
-/// Records of clients, without markers.
+/// The offset and value of each non-control record.
 fn data(log: &Mutex<Log>) -> Vec<(Offset, String)> {
     let batches = batches(log);
     let plain = batches.iter().filter(|batch| !batch.header.is_control());
@@ -75,7 +75,7 @@ fn a_producers_last_batch_stays_so_that_its_sequence_is_known() {
         .collect();
     assert_eq!(left, [(5, 0, 5), (6, 1, -1), (7, 1, -1)]);
     drop(log);
-    // Without its snapshots the state comes from the batches alone.
+    // Without snapshots, the producer state must be rebuilt from the batches.
     for entry in disk.list(Path::new(DIR)).unwrap() {
         if entry.name.ends_with(".snapshot") {
             disk.remove_file(&Path::new(DIR).join(entry.name)).unwrap();
