@@ -12,7 +12,7 @@ fuzz_target!(|data: &[u8]| {
     let max_bytes = 1 << (choice / 5 % 20);
     match codec.decompress(bytes, max_bytes) {
         Ok(out) => assert!(out.len() <= max_bytes),
-        Err(CompressionError::TooLarge { max_bytes: told }) => assert_eq!(told, max_bytes),
+        Err(CompressionError::TooLarge { max_bytes: declared }) => assert_eq!(declared, max_bytes),
         Err(_) => {}
     }
     let level = i32::from(choice) - 100;

@@ -40,13 +40,13 @@ fn message(bytes: &[u8]) {
     };
     let founding = Recovered::founding(node(0), Image::default().to_snapshot());
     let mut quorum = Quorum::start(QuorumConfig::new(node(0), 1), founding).unwrap();
-    settle(&mut quorum);
+    drain_effects(&mut quorum);
     let _ = quorum.step(bytes);
-    settle(&mut quorum);
+    drain_effects(&mut quorum);
 }
 
 /// Drains a bounded number of effects. The quorum may fail but must not panic.
-fn settle(quorum: &mut Quorum) {
+fn drain_effects(quorum: &mut Quorum) {
     for _ in 0..20 {
         let Ok(effects) = quorum.drain() else { return };
         if effects.is_empty() {

@@ -83,12 +83,12 @@ fn produce(bytes: &Bytes) {
                 );
             }
             let head = patch::assign(&kept.header, i64::MAX / 2, 7, Some(3), kept.body());
-            let appended = sole_or_only([&head[..], kept.body()].concat());
+            let appended = parse_batch([&head[..], kept.body()].concat());
             appended.verify_crc().unwrap();
         }
     }
 }
 
-fn sole_or_only(bytes: Vec<u8>) -> ottla_records::RecordBatch {
+fn parse_batch(bytes: Vec<u8>) -> ottla_records::RecordBatch {
     ottla_records::RecordBatch::new(&Bytes::from(bytes)).unwrap()
 }

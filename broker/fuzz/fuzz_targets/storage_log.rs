@@ -42,7 +42,7 @@ fuzz_target!(|data: &[u8]| {
         min_end_offset: 0,
     };
     let Some(mut log) = open(&disk, recovery) else { return };
-    ask(&mut log);
+    query_all(&mut log);
     if append(&mut log).is_none() {
         return;
     }
@@ -56,7 +56,7 @@ fuzz_target!(|data: &[u8]| {
             if everything_was_verified {
                 assert_eq!(log.log_end_offset(), end, "what was appended is lost");
             }
-            ask(&mut log);
+            query_all(&mut log);
         }
         None => assert!(!everything_was_verified, "a log that was whole does not open again"),
     }
@@ -70,7 +70,7 @@ fn open(disk: &Arc<dyn Disk>, recovery: Recovery) -> Option<Log> {
 }
 
 /// Reads the entire log and runs every lookup.
-fn ask(log: &mut Log) {
+fn query_all(log: &mut Log) {
     let end = log.log_end_offset();
     let mut next = log.log_start_offset();
     while next < end {

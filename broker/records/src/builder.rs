@@ -76,15 +76,15 @@ impl RecordBatchBuilder {
         value: Option<&[u8]>,
         headers: &[(&str, Option<&[u8]>)],
     ) -> Result<&mut Self, BatchError> {
-        let refused = |reason| BatchError::InvalidRecord { index: self.record_count, reason };
+        let invalid = |reason| BatchError::InvalidRecord { index: self.record_count, reason };
         let offset_delta = i32::try_from(offset.saturating_sub(self.options.base_offset))
-            .map_err(|_| refused("the offset is too far from the batch's first"))?;
+            .map_err(|_| invalid("the offset is too far from the batch's first"))?;
         if offset_delta <= self.last_offset_delta || offset_delta == i32::MAX {
-            return Err(refused("the offset does not follow that of the record before"));
+            return Err(invalid("the offset does not follow that of the record before"));
         }
         let base_timestamp = if self.record_count == 0 { timestamp } else { self.base_timestamp };
         let timestamp_delta =
-            timestamp.checked_sub(base_timestamp).ok_or_else(|| refused("the timestamp is out of range"))?;
+            timestamp.checked_sub(base_timestamp).ok_or_else(|| invalid("the timestamp is out of range"))?;
         let field_bytes = |bytes: Option<&[u8]>| bytes.map_or(0, <[u8]>::len).saturating_add(5);
         let upper_bound = headers.iter().fold(
             field_bytes(key).saturating_add(field_bytes(value)).saturating_add(30),
@@ -93,7 +93,7 @@ impl RecordBatchBuilder {
             },
         );
         if upper_bound.saturating_add(self.buffer.len()) > MAX_BODY_BYTES {
-            return Err(refused("the batch would be larger than 1 GiB"));
+            return Err(invalid("the batch would be larger than 1 GiB"));
         }
         write_record(&mut self.buffer, timestamp_delta, offset_delta, (key, value), headers);
         self.base_timestamp = base_timestamp;
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn offsets_may_have_gaps_and_never_go_back() {
+    fn offsets_may_have_gaps_but_must_increase() {
         let mut builder =
             RecordBatchBuilder::new(BuilderOptions { base_offset: 10, ..BuilderOptions::default() });
         builder.append_at(12, 5, None, None, &[]).unwrap().append(4, None, None, &[]).unwrap();
@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn timestamps_too_far_apart_are_refused() {
+    fn timestamps_too_far_apart_are_rejected() {
         let mut builder = RecordBatchBuilder::new(BuilderOptions::default());
         builder.append(i64::MAX, None, None, &[]).unwrap();
         assert!(builder.append(-2, None, None, &[]).is_err());

@@ -66,11 +66,11 @@ pub fn marker_batch(marker: Marker, options: &MarkerOptions) -> Result<Bytes, Ba
 /// Decodes a control record, ignoring fields added by later versions. Fails if the key or value is too short
 /// or has a negative version.
 pub fn parse(record: &Record) -> Result<ControlRecord, BatchError> {
-    let refused = |reason| BatchError::InvalidRecord { index: 0, reason };
+    let invalid = |reason| BatchError::InvalidRecord { index: 0, reason };
     let key = record.key.as_deref().and_then(<[u8]>::first_chunk::<4>);
-    let &[v0, v1, t0, t1] = key.ok_or_else(|| refused("the control record's key is too short"))?;
+    let &[v0, v1, t0, t1] = key.ok_or_else(|| invalid("the control record's key is too short"))?;
     if i16::from_be_bytes([v0, v1]) < 0 {
-        return Err(refused("the control record's version is negative"));
+        return Err(invalid("the control record's version is negative"));
     }
     let marker = match i16::from_be_bytes([t0, t1]) {
         0 => Marker::Abort,
@@ -78,9 +78,9 @@ pub fn parse(record: &Record) -> Result<ControlRecord, BatchError> {
         control_type => return Ok(ControlRecord::Other { control_type }),
     };
     let value = record.value.as_deref().and_then(<[u8]>::first_chunk::<6>);
-    let &[v0, v1, e0, e1, e2, e3] = value.ok_or_else(|| refused("the marker's value is too short"))?;
+    let &[v0, v1, e0, e1, e2, e3] = value.ok_or_else(|| invalid("the marker's value is too short"))?;
     if i16::from_be_bytes([v0, v1]) < 0 {
-        return Err(refused("the marker's version is negative"));
+        return Err(invalid("the marker's version is negative"));
     }
     Ok(ControlRecord::EndTransaction { marker, coordinator_epoch: i32::from_be_bytes([e0, e1, e2, e3]) })
 }
@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn later_versions_and_other_types_are_understood_as_far_as_they_go() {
+    fn later_versions_and_unknown_types_are_tolerated() {
         let marker = control(Some(&[0, 3, 0, 0, 9, 9]), Some(&[0, 1, 0, 0, 0, 7, 1, 2, 3]));
         let abort = ControlRecord::EndTransaction { marker: Marker::Abort, coordinator_epoch: 7 };
         assert_eq!(parse(&marker), Ok(abort));
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_too_short_or_has_a_negative_version_is_refused() {
+    fn short_fields_and_negative_versions_are_rejected() {
         for (key, value) in [
             (None, None),
             (Some(&[0u8, 0, 0][..]), None),

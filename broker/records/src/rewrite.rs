@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_kept_keeps_its_place_and_its_time() {
+    fn retained_records_keep_their_offsets_and_timestamps() {
         for codec in Compression::ALL {
             for timestamp_type in [TimestampType::CreateTime, TimestampType::LogAppendTime] {
                 for horizon in [None, Some(5_000_000)] {
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_batch_still_says_where_it_was_and_who_wrote_it() {
+    fn an_emptied_batch_keeps_its_offsets_and_sequences() {
         let old = batch(Compression::Zstd, TimestampType::CreateTime);
         let mut out = Vec::new();
         let header = append_empty(&old.header, &mut out);

@@ -74,7 +74,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_number_reads_back_and_has_the_length_told(a: i32, b: i64) {
+        fn varints_round_trip_with_the_predicted_length(a: i32, b: i64) {
             let mut out = Vec::new();
             write_i32(&mut out, a);
             prop_assert_eq!(out.len(), len_i32(a));
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_that_do_not_end_are_refused() {
+    fn unterminated_varints_are_rejected() {
         assert_eq!(read_i32(&mut &[0x80u8; 9][..]), None);
         assert_eq!(read_i64(&mut &[0x80u8; 20][..]), None);
         assert_eq!(read_i64(&mut &[][..]), None);

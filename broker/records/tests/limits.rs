@@ -43,7 +43,7 @@ fn batch(codec: Compression) -> Bytes {
 }
 
 #[test]
-fn judging_and_assigning_a_trusted_batch_allocates_nothing_whatever_its_codec() {
+fn validating_and_patching_a_trusted_batch_does_not_allocate() {
     for codec in Compression::ALL {
         let bytes = batch(codec);
         let rules = ProduceRules::defaults(2_000);
@@ -60,7 +60,7 @@ fn judging_and_assigning_a_trusted_batch_allocates_nothing_whatever_its_codec() 
 }
 
 #[test]
-fn walking_uncompressed_records_allocates_nothing() {
+fn iterating_uncompressed_records_does_not_allocate() {
     let batch = sole_batch(&batch(Compression::None)).unwrap();
     let before = ALLOCATIONS.get();
     let records = batch.records(0).unwrap();
@@ -87,7 +87,7 @@ fn a_decompression_bomb_is_an_error_and_takes_no_more_than_its_limit() {
 }
 
 #[test]
-fn a_snappy_block_that_lies_about_its_length_gets_no_memory() {
+fn a_snappy_block_with_a_false_length_is_rejected_before_allocating() {
     // This eight-byte block declares a length of 512 MiB.
     let block = [0x80, 0x80, 0x80, 0x80, 0x02, 0, 0, 0];
     LARGEST.set(0);

@@ -35,7 +35,7 @@ fn build(options: BuilderOptions, records: &[Fields]) -> Bytes {
     builder.build()
 }
 
-fn taken_apart(record: Record) -> Fields {
+fn into_fields(record: Record) -> Fields {
     let own = |bytes: Option<Bytes>| bytes.map(Vec::from);
     let headers = record.headers.into_iter().map(|header| (header.key, own(header.value))).collect();
     (record.timestamp, own(record.key), own(record.value), headers)
@@ -53,7 +53,7 @@ fn sealed(mut head: [u8; HEADER_BYTES], body: &[u8]) -> Vec<u8> {
 }
 
 /// Runs every decoder on `bytes`; none may panic or exceed its limit.
-fn use_in_every_way(bytes: &Bytes) {
+fn run_all_decoders(bytes: &Bytes) {
     for batch in split(bytes.clone()).flatten() {
         let _ =
             (batch.verify_crc(), batch.summary(), batch.header.next_offset(), batch.header.last_sequence());
@@ -83,7 +83,7 @@ fn use_in_every_way(bytes: &Bytes) {
 
 proptest! {
     #[test]
-    fn records_come_back_from_every_codec(records in vec(fields(), 1..40), codec in codec(), level in option::of(-5..30)) {
+    fn records_round_trip_in_every_codec(records in vec(fields(), 1..40), codec in codec(), level in option::of(-5..30)) {
         let options = BuilderOptions { compression: codec, level, base_offset: 1_000, leader_epoch: 3, ..BuilderOptions::default() };
         let bytes = build(options, &records);
         let batches: Vec<_> = split(bytes.clone()).collect::<Result<_, _>>().unwrap();
@@ -96,7 +96,7 @@ proptest! {
         prop_assert_eq!(batch.header.max_timestamp, records.iter().map(|r| r.0).max().unwrap());
         let back: Vec<_> = batch.records(LIMIT).unwrap().collect::<Result<_, _>>().unwrap();
         prop_assert!(back.iter().map(|record| record.offset).eq(1_000..1_000 + records.len() as i64));
-        prop_assert_eq!(back.into_iter().map(taken_apart).collect::<Vec<_>>(), records);
+        prop_assert_eq!(back.into_iter().map(into_fields).collect::<Vec<_>>(), records);
     }
 
     #[test]
@@ -108,7 +108,7 @@ proptest! {
     }
 
     #[test]
-    fn a_flipped_bit_is_found(records in vec(fields(), 1..5), codec in codec(), at: prop::sample::Index, bit in 0u32..8) {
+    fn a_flipped_bit_is_detected(records in vec(fields(), 1..5), codec in codec(), at: prop::sample::Index, bit in 0u32..8) {
         let mut bytes = build(BuilderOptions { compression: codec, ..BuilderOptions::default() }, &records).to_vec();
         // The CRC does not protect the 17 bytes that precede it.
         let at = 17 + at.index(bytes.len() - 17);
@@ -136,23 +136,23 @@ proptest! {
     }
 
     #[test]
-    fn bytes_that_are_no_batch_do_no_harm(bytes in vec(any::<u8>(), 0..300)) {
-        use_in_every_way(&bytes.into());
+    fn arbitrary_bytes_do_not_panic(bytes in vec(any::<u8>(), 0..300)) {
+        run_all_decoders(&bytes.into());
     }
 
     #[test]
-    fn hostile_batches_with_a_right_crc_do_no_harm(head: [[u8; 32]; 2], codec in codec(), count in -1i32..20, body in vec(any::<u8>(), 0..300)) {
+    fn malicious_batches_with_a_valid_crc_do_not_panic(head: [[u8; 32]; 2], codec in codec(), count in -1i32..20, body in vec(any::<u8>(), 0..300)) {
         let mut full = [0; HEADER_BYTES];
         full.copy_from_slice(&head.concat()[..HEADER_BYTES]);
         full[21..23].copy_from_slice(&i16::from(codec.id()).to_be_bytes());
         full[23..27].copy_from_slice(&(count - 1).to_be_bytes());
         full[43..57].fill(0xff);
         full[57..].copy_from_slice(&count.to_be_bytes());
-        use_in_every_way(&sealed(full, &body).into());
+        run_all_decoders(&sealed(full, &body).into());
     }
 
     #[test]
-    fn damaged_records_in_every_codec_do_no_harm(records in vec(fields(), 1..10), codec in codec(), damage in vec((any::<prop::sample::Index>(), any::<u8>()), 1..4)) {
+    fn damaged_records_do_not_panic_in_any_codec(records in vec(fields(), 1..10), codec in codec(), damage in vec((any::<prop::sample::Index>(), any::<u8>()), 1..4)) {
         let good = build(BuilderOptions { compression: codec, ..BuilderOptions::default() }, &records);
         let mut head = [0; HEADER_BYTES];
         head.copy_from_slice(&good[..HEADER_BYTES]);
@@ -161,6 +161,6 @@ proptest! {
             let at = at.index(body.len());
             body[at] = byte;
         }
-        use_in_every_way(&sealed(head, &body).into());
+        run_all_decoders(&sealed(head, &body).into());
     }
 }

@@ -152,7 +152,7 @@ fn transaction_markers_are_parsed_and_built_byte_for_byte() {
 }
 
 #[test]
-fn the_builder_makes_the_very_bytes_of_the_java_client() {
+fn the_builder_matches_the_java_client_byte_for_byte() {
     for batch in batches(fixture!("java-none")) {
         let mut builder = RecordBatchBuilder::new(BuilderOptions {
             base_offset: batch.header.base_offset,

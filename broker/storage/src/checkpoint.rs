@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn a_checkpoint_cut_short_is_refused() {
+    fn a_truncated_checkpoint_is_rejected() {
         assert!(parse_epochs("0\n2\n0 0\n2 1").is_err(), "of 0 0, 2 124");
         assert!(parse_offsets("0\n2\nt 0 5\n").is_err());
         assert!(parse_offsets("").is_err());

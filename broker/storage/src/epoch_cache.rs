@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn an_epoch_without_records_gives_way() {
+    fn an_empty_epoch_is_replaced_by_its_successor() {
         let mut cache = cache();
         assert!(cache.assign(LeaderEpoch(8), 35));
         assert_eq!(cache.entries().last(), Some(&(LeaderEpoch(8), 35)));
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn truncation_keeps_the_epoch_in_force() {
+    fn truncation_keeps_the_epoch_of_the_first_record() {
         let mut cache = cache();
         assert!(cache.truncate_from_start(25));
         assert_eq!(cache.entries(), [(LeaderEpoch(4), 25), (LeaderEpoch(7), 35)]);

@@ -3,8 +3,8 @@
 
 mod common;
 
-use common::life::{Life, run_with_crash};
-use common::{Machine, first_that_runs_through};
+use common::workload::{Workload, run_with_crash};
+use common::{Machine, for_each_crash_point};
 use ottla_storage::LogConfig;
 use std::sync::Arc;
 
@@ -19,45 +19,45 @@ fn config() -> Arc<LogConfig> {
     })
 }
 
-fn live(life: &mut Life) -> Option<()> {
-    life.create(&config())?;
-    life.append(12)?;
-    life.sync()?;
-    life.append(15)?;
-    life.checkpoint()?;
-    life.append(20)?;
-    life.truncate(62)?;
-    life.append(7)?;
-    life.truncate(40)?;
-    life.append(30)?;
-    life.delete_records(67)?;
-    life.let_go(NOW, NOW + 100)?;
-    life.checkpoint()?;
-    life.append(5)?;
-    life.log()?.lock().roll(NOW).ok()?;
-    life.append(3)?;
-    life.dirs.maintain(NOW);
-    life.append(3)?;
-    life.sync()?;
-    life.dirs.shutdown(1);
+fn scenario(workload: &mut Workload) -> Option<()> {
+    workload.create(&config())?;
+    workload.append(12)?;
+    workload.sync()?;
+    workload.append(15)?;
+    workload.checkpoint()?;
+    workload.append(20)?;
+    workload.truncate(62)?;
+    workload.append(7)?;
+    workload.truncate(40)?;
+    workload.append(30)?;
+    workload.delete_records(67)?;
+    workload.delete_segments(NOW, NOW + 100)?;
+    workload.checkpoint()?;
+    workload.append(5)?;
+    workload.log()?.lock().roll(NOW).ok()?;
+    workload.append(3)?;
+    workload.dirs.maintain(NOW);
+    workload.append(3)?;
+    workload.sync()?;
+    workload.dirs.shutdown(1);
     Some(())
 }
 
 fn run(seed: u64, at: u64, loses_power: bool) -> bool {
-    run_with_crash(Machine::new(seed, 16 << 20, config(), NOW, loses_power), at, live)
+    run_with_crash(Machine::new(seed, 16 << 20, config(), NOW, loses_power), at, scenario)
 }
 
 #[test]
-fn a_process_that_dies_at_any_operation_loses_nothing_it_acknowledged() {
+fn a_process_crash_preserves_acknowledged_records() {
     for seed in 0..2 {
-        let operations = first_that_runs_through(0, 1, |at| run(seed, at, false));
+        let operations = for_each_crash_point(0, 1, |at| run(seed, at, false));
         assert!(operations > 100, "only {operations} operations");
     }
 }
 
 #[test]
-fn a_machine_that_dies_at_any_operation_loses_nothing_that_was_synced() {
+fn a_power_loss_preserves_synced_records() {
     for seed in 0..6 {
-        first_that_runs_through(0, 1, |at| run(seed, at, true));
+        for_each_crash_point(0, 1, |at| run(seed, at, true));
     }
 }

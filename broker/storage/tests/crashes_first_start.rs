@@ -4,7 +4,7 @@
 
 mod common;
 
-use common::{Machine, first_that_runs_through};
+use common::{Machine, for_each_crash_point};
 use ottla_storage::{Disk, LogConfig, LogDirs};
 use ottla_types::DirectoryId;
 use std::collections::BTreeSet;
@@ -49,9 +49,9 @@ fn run_with_crash(seed: u64, at: u64, loses_power: bool) -> bool {
 }
 
 #[test]
-fn a_first_start_that_is_cut_at_any_operation_is_made_up_for_by_the_next() {
+fn the_next_startup_completes_interrupted_formatting() {
     for loses_power in [false, true] {
-        let operations = first_that_runs_through(0, 1, |at| run_with_crash(at, at, loses_power));
+        let operations = for_each_crash_point(0, 1, |at| run_with_crash(at, at, loses_power));
         assert!(operations > 20, "only {operations} operations");
     }
 }

@@ -5,7 +5,7 @@
 mod common;
 
 use bytes::Bytes;
-use common::{Machine, first_that_runs_through, partition};
+use common::{Machine, for_each_crash_point, partition};
 use ottla_records::{BuilderOptions, RecordBatch, RecordBatchBuilder};
 use ottla_storage::{Log, LogConfig, LogDirs, LogHandle};
 use ottla_types::{LeaderEpoch, Offset, TopicId, Uuid};
@@ -27,15 +27,15 @@ fn config() -> Arc<LogConfig> {
 }
 
 /// A single-record batch whose value identifies the log's incarnation and the batch's position in it.
-fn batch(life: usize, ordinal: usize) -> RecordBatch {
+fn batch(incarnation: usize, ordinal: usize) -> RecordBatch {
     let producer = ordinal as i64 % PRODUCERS;
     let sequence = (ordinal as i64 / PRODUCERS) as i32;
     let options = BuilderOptions {
-        producer: Some((producer + 10 * life as i64, 0, sequence)),
+        producer: Some((producer + 10 * incarnation as i64, 0, sequence)),
         ..BuilderOptions::default()
     };
     let mut builder = RecordBatchBuilder::new(options);
-    let mut value = vec![life as u8, ordinal as u8];
+    let mut value = vec![incarnation as u8, ordinal as u8];
     value.resize(30 + ordinal % 40, 7);
     builder.append(10, None, Some(&value), &[]).unwrap();
     RecordBatch::new(&builder.build()).unwrap()
@@ -66,35 +66,35 @@ impl Run {
         self.dirs.get(&partition()).unwrap()
     }
 
-    fn begin(&mut self, life: usize, how: impl FnOnce(&Self) -> Option<()>) -> Option<()> {
-        self.model.begun = life;
+    fn begin(&mut self, incarnation: usize, how: impl FnOnce(&Self) -> Option<()>) -> Option<()> {
+        self.model.begun = incarnation;
         how(self)?;
-        self.model.reached = Some(life);
+        self.model.reached = Some(incarnation);
         Some(())
     }
 
-    fn append(&mut self, life: usize, count: usize) -> Option<()> {
+    fn append(&mut self, incarnation: usize, count: usize) -> Option<()> {
         for _ in 0..count {
-            let next = batch(life, self.model.acked[life]);
-            self.log().lock().append_as_leader(&[next], LeaderEpoch(life as i32), NOW).ok()?;
-            self.model.acked[life] += 1;
+            let next = batch(incarnation, self.model.acked[incarnation]);
+            self.log().lock().append_as_leader(&[next], LeaderEpoch(incarnation as i32), NOW).ok()?;
+            self.model.acked[incarnation] += 1;
         }
         Some(())
     }
 
-    fn sync(&mut self, life: usize) -> Option<()> {
+    fn sync(&mut self, incarnation: usize) -> Option<()> {
         self.log().lock().sync().ok()?;
-        self.model.synced[life] = self.model.acked[life];
+        self.model.synced[incarnation] = self.model.acked[incarnation];
         Some(())
     }
 
-    fn checkpoint(&mut self, life: usize) -> Option<()> {
+    fn checkpoint(&mut self, incarnation: usize) -> Option<()> {
         let end = self.log().lock().log_end_offset();
-        self.model.high_watermarks[life] = end;
+        self.model.high_watermarks[incarnation] = end;
         self.dirs.save_high_watermarks(&BTreeMap::from([(partition(), end)]));
         self.dirs.checkpoint();
         self.dirs.offline_dirs().is_empty().then_some(())?;
-        self.model.saved_high_watermarks[life] = end;
+        self.model.saved_high_watermarks[incarnation] = end;
         Some(())
     }
 
@@ -102,7 +102,7 @@ impl Run {
         self.dirs.create(&partition(), TopicId(Uuid::from_u128(id)), None, config(), NOW).ok().map(drop)
     }
 
-    fn live(&mut self) -> Option<()> {
+    fn scenario(&mut self) -> Option<()> {
         self.begin(0, |run| run.create(1))?;
         self.append(0, 14)?;
         self.log().lock().roll(NOW).ok()?;
@@ -152,54 +152,54 @@ fn content(log: &mut Log) -> Vec<(usize, usize)> {
 }
 
 fn check(dirs: &LogDirs, model: &Model, machine: bool, trace: &str) {
-    let promised = if machine { model.synced } else { model.acked };
+    let guaranteed = if machine { model.synced } else { model.acked };
     let settled = model.reached.filter(|reached| *reached == model.begun);
     let Some(log) = dirs.get(&partition()) else {
-        let lost = settled.map_or(0, |life| promised[life]);
+        let lost = settled.map_or(0, |incarnation| guaranteed[incarnation]);
         assert_eq!(lost, 0, "{trace}: the log is gone, {model:?}");
         return;
     };
     let mut log = log.lock();
     let found = content(&mut log);
-    let lives: Vec<usize> = found.iter().map(|(life, _)| *life).collect();
-    assert!(lives.windows(2).all(|pair| pair[0] == pair[1]), "{trace}: lives are mixed: {found:?}");
+    let incarnations: Vec<usize> = found.iter().map(|(incarnation, _)| *incarnation).collect();
+    assert!(incarnations.windows(2).all(|pair| pair[0] == pair[1]), "{trace}: lives are mixed: {found:?}");
     assert!(found.iter().enumerate().all(|(at, (_, ordinal))| at == *ordinal), "{trace}: {found:?}");
-    if let Some(&life) = lives.first() {
-        assert!(life <= model.begun, "{trace}: {found:?}");
-        assert_eq!(log.log_start_offset(), if life == 1 { RESTART } else { 0 }, "{trace}");
-        assert_eq!(log.epochs(), [(LeaderEpoch(life as i32), log.log_start_offset())], "{trace}");
+    if let Some(&incarnation) = incarnations.first() {
+        assert!(incarnation <= model.begun, "{trace}: {found:?}");
+        assert_eq!(log.log_start_offset(), if incarnation == 1 { RESTART } else { 0 }, "{trace}");
+        assert_eq!(log.epochs(), [(LeaderEpoch(incarnation as i32), log.log_start_offset())], "{trace}");
         let high_watermark = dirs.high_watermarks().get(&partition()).copied().unwrap_or(0);
-        let saved = model.high_watermarks[..=life].iter().copied().max().unwrap_or(0);
-        let saved = if life == 2 { model.high_watermarks[2] } else { saved };
+        let saved = model.high_watermarks[..=incarnation].iter().copied().max().unwrap_or(0);
+        let saved = if incarnation == 2 { model.high_watermarks[2] } else { saved };
         assert!(
             high_watermark <= saved,
-            "{trace}: high watermark {high_watermark} of life {life}, {model:?}"
+            "{trace}: high watermark {high_watermark} of life {incarnation}, {model:?}"
         );
-        if !machine && settled == Some(life) {
-            let least = model.saved_high_watermarks[life];
+        if !machine && settled == Some(incarnation) {
+            let least = model.saved_high_watermarks[incarnation];
             assert!(high_watermark >= least, "{trace}: high watermark {high_watermark}, {least} was saved");
         }
     }
-    if let Some(life) = settled.filter(|life| promised[*life] > 0) {
-        assert_eq!(lives.first(), Some(&life), "{trace}: another life of the log, {model:?}");
-        assert!(found.len() >= promised[life], "{trace}: {} of {promised:?}", found.len());
+    if let Some(incarnation) = settled.filter(|incarnation| guaranteed[*incarnation] > 0) {
+        assert_eq!(incarnations.first(), Some(&incarnation), "{trace}: another life of the log, {model:?}");
+        assert!(found.len() >= guaranteed[incarnation], "{trace}: {} of {guaranteed:?}", found.len());
     }
     check_producers(&mut log, &found, trace);
 }
 
 /// Asserts that each producer's last batch is deduplicated and its next batch is accepted.
 fn check_producers(log: &mut Log, found: &[(usize, usize)], trace: &str) {
-    let Some(&(life, _)) = found.first() else { return };
-    let epoch = log.latest_epoch().unwrap_or(LeaderEpoch(life as i32));
+    let Some(&(incarnation, _)) = found.first() else { return };
+    let epoch = log.latest_epoch().unwrap_or(LeaderEpoch(incarnation as i32));
     let end = log.log_end_offset();
     for ordinal in found.len().saturating_sub(PRODUCERS as usize)..found.len() {
-        let again = log.append_as_leader(&[batch(life, ordinal)], epoch, NOW);
+        let again = log.append_as_leader(&[batch(incarnation, ordinal)], epoch, NOW);
         let appended = again.unwrap_or_else(|error| panic!("{trace}: batch {ordinal} again: {error}"));
         assert!(appended.duplicate, "{trace}: batch {ordinal} of {} was forgotten", found.len());
     }
     assert_eq!(log.log_end_offset(), end, "{trace}");
     for ordinal in found.len()..found.len() + 2 {
-        let next = log.append_as_leader(&[batch(life, ordinal)], epoch, NOW);
+        let next = log.append_as_leader(&[batch(incarnation, ordinal)], epoch, NOW);
         let appended = next.unwrap_or_else(|error| panic!("{trace}: batch {ordinal} does not fit: {error}"));
         assert!(!appended.duplicate, "{trace}");
     }
@@ -212,7 +212,7 @@ fn run_with_crashes(seed: u64, at: u64, openings: &[u64], loses_power: bool) -> 
     let mut machine = Machine::new(seed, 16 << 20, config(), NOW, loses_power);
     let mut run = Run { dirs: machine.start(), model: Model::default() };
     machine.disk.crash_at(at);
-    run.live();
+    run.scenario();
     let mut stopped = machine.disk.has_stopped();
     let Run { dirs, model } = run;
     drop(dirs);
@@ -227,26 +227,26 @@ fn run_with_crashes(seed: u64, at: u64, openings: &[u64], loses_power: bool) -> 
 }
 
 #[test]
-fn a_process_that_dies_while_a_log_begins_or_ends_leaves_one_life_of_it() {
+fn a_process_crash_never_mixes_incarnations_of_a_log() {
     for seed in 0..2 {
-        let operations = first_that_runs_through(0, 1, |at| run_with_crashes(seed, at, &[], false));
+        let operations = for_each_crash_point(0, 1, |at| run_with_crashes(seed, at, &[], false));
         assert!(operations > 60, "only {operations} operations");
     }
 }
 
 #[test]
-fn a_machine_that_dies_while_a_log_begins_or_ends_keeps_what_was_synced() {
+fn a_power_loss_preserves_the_synced_incarnation() {
     for seed in 0..6 {
-        first_that_runs_through(0, 1, |at| run_with_crashes(seed, at, &[], true));
+        for_each_crash_point(0, 1, |at| run_with_crashes(seed, at, &[], true));
     }
 }
 
 #[test]
-fn recovery_that_is_cut_at_any_operation_and_again_loses_nothing_either() {
+fn recovery_survives_repeated_crashes() {
     for (seed, loses_power) in [(0, false), (1, true), (2, true), (3, false), (4, true)] {
-        first_that_runs_through(seed, 5, |at| {
+        for_each_crash_point(seed, 5, |at| {
             let cut = |opening| run_with_crashes(seed, at, &[opening, opening / 2], loses_power);
-            first_that_runs_through(0, 1, cut) > 0
+            for_each_crash_point(0, 1, cut) > 0
         });
     }
 }

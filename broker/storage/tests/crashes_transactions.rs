@@ -5,7 +5,7 @@
 mod common;
 
 use bytes::Bytes;
-use common::{Machine, first_that_runs_through, marker, partition};
+use common::{Machine, for_each_crash_point, marker, partition};
 use ottla_records::control::{ControlRecord, Marker, parse};
 use ottla_records::{BuilderOptions, RecordBatch, RecordBatchBuilder};
 use ottla_storage::{Log, LogConfig, LogDirs, LogHandle};
@@ -67,7 +67,7 @@ impl Event {
 
 /// The state that a sequence of batches implies.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct Facts {
+struct ExpectedState {
     end: Offset,
     /// The first offset of each producer's open transaction.
     open: BTreeMap<i64, Offset>,
@@ -77,23 +77,23 @@ struct Facts {
     sequences: BTreeMap<i64, i32>,
 }
 
-impl Facts {
+impl ExpectedState {
     fn of(events: &[Event]) -> Self {
-        let mut facts = Self::default();
+        let mut state = Self::default();
         for event in events {
             match *event {
                 Event::Data(producer, sequence) => {
-                    facts.open.entry(producer).or_insert(facts.end);
-                    facts.sequences.insert(producer, sequence + RECORDS as i32 - 1);
+                    state.open.entry(producer).or_insert(state.end);
+                    state.sequences.insert(producer, sequence + RECORDS as i32 - 1);
                 }
                 Event::End(producer, marker) => {
-                    let first = facts.open.remove(&producer).filter(|_| marker == Marker::Abort);
-                    facts.aborted.extend(first.map(|first| (producer, first, facts.end)));
+                    let first = state.open.remove(&producer).filter(|_| marker == Marker::Abort);
+                    state.aborted.extend(first.map(|first| (producer, first, state.end)));
                 }
             }
-            facts.end += event.offsets();
+            state.end += event.offsets();
         }
-        facts
+        state
     }
 }
 
@@ -127,7 +127,7 @@ impl Run {
 
     fn data(&mut self, producer: i64, batches: usize) -> Option<()> {
         for _ in 0..batches {
-            let known = Facts::of(&self.model.events[..self.model.acked]).sequences;
+            let known = ExpectedState::of(&self.model.events[..self.model.acked]).sequences;
             self.append(Event::Data(producer, known.get(&producer).map_or(0, |last| last + 1)))?;
         }
         Some(())
@@ -151,14 +151,14 @@ impl Run {
         let left = self.model.acked - count;
         self.model.synced = self.model.synced.min(left);
         self.model.shortest = left;
-        let end = Facts::of(&self.model.events[..left]).end;
+        let end = ExpectedState::of(&self.model.events[..left]).end;
         self.log()?.lock().truncate_to(end, NOW).ok()?;
         self.model.events.truncate(left);
         self.model.acked = left;
         Some(())
     }
 
-    fn live(&mut self) -> Option<()> {
+    fn scenario(&mut self) -> Option<()> {
         let [first, second] = PRODUCERS;
         self.dirs.create(&partition(), TopicId(Uuid::from_u128(1)), None, config(), NOW).ok()?;
         self.data(first, 2)?;
@@ -208,32 +208,32 @@ fn content(log: &mut Log) -> Vec<Event> {
 }
 
 /// Verifies the log against the model and returns its batches.
-fn check(dirs: &LogDirs, model: &Model, promised: usize, trace: &str) -> Vec<Event> {
+fn check(dirs: &LogDirs, model: &Model, guaranteed: usize, trace: &str) -> Vec<Event> {
     let Some(log) = dirs.get(&partition()) else {
-        assert_eq!(promised, 0, "{trace}: the log is gone");
+        assert_eq!(guaranteed, 0, "{trace}: the log is gone");
         return Vec::new();
     };
     let mut log = log.lock();
     let found = content(&mut log);
-    assert!(found.len() >= promised, "{trace}: {} batches of {promised}", found.len());
+    assert!(found.len() >= guaranteed, "{trace}: {} batches of {guaranteed}", found.len());
     let same = found.len().min(model.events.len());
     assert_eq!(found[..same], model.events[..same], "{trace}");
     assert!(found.len() == same || model.shortest < model.events.len(), "{trace}: {found:?}");
-    check_facts(&mut log, &found, trace);
+    check_state(&mut log, &found, trace);
     found
 }
 
-fn check_facts(log: &mut Log, found: &[Event], trace: &str) {
-    let facts = Facts::of(found);
+fn check_state(log: &mut Log, found: &[Event], trace: &str) {
+    let state = ExpectedState::of(found);
     let end = log.log_end_offset();
-    assert_eq!(end, facts.end, "{trace}");
-    let stable = facts.open.values().copied().min().unwrap_or(end);
+    assert_eq!(end, state.end, "{trace}");
+    let stable = state.open.values().copied().min().unwrap_or(end);
     assert_eq!(log.last_stable_offset(end), stable, "{trace}");
     for start in 0..=end {
         for until in [start + 1, end] {
             let listed = log.aborted_transactions(start, until).unwrap();
             let listed: Vec<_> = listed.iter().map(|one| (one.producer_id.0, one.first_offset)).collect();
-            let expected = facts.aborted.iter().filter(|one| one.2 >= start && one.1 < until);
+            let expected = state.aborted.iter().filter(|one| one.2 >= start && one.1 < until);
             let expected: Vec<_> = expected.map(|one| (one.0, one.1)).collect();
             assert_eq!(listed, expected, "{trace}: aborted in {start}..{until}");
         }
@@ -242,10 +242,10 @@ fn check_facts(log: &mut Log, found: &[Event], trace: &str) {
         .producers()
         .map(|view| (view.producer_id.0, (view.last_sequence, view.transaction_start_offset)))
         .collect();
-    let expected: BTreeMap<i64, _> = facts
+    let expected: BTreeMap<i64, _> = state
         .sequences
         .iter()
-        .map(|(producer, last)| (*producer, (*last, facts.open.get(producer).copied().unwrap_or(-1))))
+        .map(|(producer, last)| (*producer, (*last, state.open.get(producer).copied().unwrap_or(-1))))
         .collect();
     assert_eq!(views, expected, "{trace}");
     check_last_batches(log, found, trace);
@@ -276,9 +276,9 @@ fn run_with_crash(seed: u64, at: u64, loses_power: bool) -> bool {
     let mut machine = Machine::new(seed, 16 << 20, config(), NOW, loses_power);
     let mut run = Run { dirs: machine.start(), model: Model::default() };
     machine.disk.crash_at(at);
-    let lived = run.live().is_some();
+    let completed = run.scenario().is_some();
     let stopped = machine.disk.has_stopped();
-    assert!(lived || stopped);
+    assert!(completed || stopped);
     let Run { dirs, model } = run;
     drop(dirs);
     let trace = format!("seed {seed}, operation {at}, machine {loses_power}");
@@ -287,17 +287,17 @@ fn run_with_crash(seed: u64, at: u64, loses_power: bool) -> bool {
         machine.open_until_crash(step + at % 7);
         machine.crash();
     }
-    let promised = if loses_power { model.synced } else { model.acked.min(model.shortest) };
+    let guaranteed = if loses_power { model.synced } else { model.acked.min(model.shortest) };
     let dirs = machine.start();
-    let found = check(&dirs, &model, promised, &trace);
+    let found = check(&dirs, &model, guaranteed, &trace);
     drop(dirs);
     machine.disk.crash_process();
-    go_on(Run { dirs: machine.start(), model }, found, &trace);
+    resume(Run { dirs: machine.start(), model }, found, &trace);
     stopped
 }
 
 /// Verifies that both producers can continue and abort after recovery.
-fn go_on(mut run: Run, found: Vec<Event>, trace: &str) {
+fn resume(mut run: Run, found: Vec<Event>, trace: &str) {
     assert_eq!(check(&run.dirs, &run.model, found.len(), trace), found, "{trace}: opened again");
     run.dirs.create(&partition(), TopicId(Uuid::from_u128(1)), None, config(), NOW).unwrap();
     let (acked, shortest) = (found.len(), found.len());
@@ -310,14 +310,14 @@ fn go_on(mut run: Run, found: Vec<Event>, trace: &str) {
 }
 
 #[test]
-fn a_process_that_dies_leaves_transactions_and_producers_as_its_batches_say() {
-    let operations = first_that_runs_through(0, 1, |at| run_with_crash(0, at, false));
+fn producer_state_matches_the_log_after_a_process_crash() {
+    let operations = for_each_crash_point(0, 1, |at| run_with_crash(0, at, false));
     assert!(operations > 80, "only {operations} operations");
 }
 
 #[test]
-fn a_machine_that_dies_leaves_transactions_and_producers_as_its_batches_say() {
+fn producer_state_matches_the_log_after_a_power_loss() {
     for seed in 0..6 {
-        first_that_runs_through(0, 1, |at| run_with_crash(seed, at, true));
+        for_each_crash_point(0, 1, |at| run_with_crash(seed, at, true));
     }
 }

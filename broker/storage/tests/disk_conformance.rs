@@ -9,21 +9,21 @@ use std::path::Path;
 type Check = fn(&dyn Disk, &Path);
 
 const CHECKS: &[(&str, Check)] = &[
-    ("slices are written one behind the other", slices_are_written_one_behind_the_other),
+    ("slices are written one behind the other", slices_are_written_contiguously),
     ("many slices are written by one call", many_slices_are_written_by_one_call),
-    ("a write behind the end leaves zeros", a_write_behind_the_end_leaves_zeros),
-    ("a length can be cut and extended", a_length_can_be_cut_and_extended),
+    ("a write behind the end leaves zeros", a_write_past_the_end_leaves_zeros),
+    ("a length can be cut and extended", a_file_can_be_truncated_and_extended),
     ("create empties and open does not", create_empties_and_open_does_not),
-    ("missing things are not found", missing_things_are_not_found),
+    ("missing things are not found", missing_paths_are_not_found),
     ("a rename replaces its target", a_rename_replaces_its_target),
     ("an open file outlives its name", an_open_file_outlives_its_name),
     (
         "a directory is renamed and removed with its content",
         a_directory_is_renamed_and_removed_with_its_content,
     ),
-    ("a listing tells kinds and lengths", a_listing_tells_kinds_and_lengths),
-    ("a lock is held once", a_lock_is_held_once),
-    ("syncs succeed and there is room", syncs_succeed_and_there_is_room),
+    ("a listing tells kinds and lengths", a_listing_reports_types_and_sizes),
+    ("a lock is held once", a_lock_is_exclusive),
+    ("syncs succeed and there is room", syncs_succeed_and_space_is_reported),
 ];
 
 #[test]
@@ -49,7 +49,7 @@ fn put(disk: &dyn Disk, path: &Path, content: &[u8]) {
     write_all_at(&*disk.create(path).unwrap(), content, 0).unwrap();
 }
 
-fn slices_are_written_one_behind_the_other(disk: &dyn Disk, dir: &Path) {
+fn slices_are_written_contiguously(disk: &dyn Disk, dir: &Path) {
     let file = disk.create(&dir.join("f")).unwrap();
     file.write_all_at(&[IoSlice::new(b"ab"), IoSlice::new(b""), IoSlice::new(b"cde")], 0).unwrap();
     file.write_all_at(&[IoSlice::new(b"XY")], 1).unwrap();
@@ -68,13 +68,13 @@ fn many_slices_are_written_by_one_call(disk: &dyn Disk, dir: &Path) {
     assert_eq!(disk.read_all(&dir.join("f")).unwrap()[5..], parts.concat());
 }
 
-fn a_write_behind_the_end_leaves_zeros(disk: &dyn Disk, dir: &Path) {
+fn a_write_past_the_end_leaves_zeros(disk: &dyn Disk, dir: &Path) {
     let file = disk.create(&dir.join("f")).unwrap();
     write_all_at(&*file, b"x", 4).unwrap();
     assert_eq!(disk.read_all(&dir.join("f")).unwrap(), b"\0\0\0\0x");
 }
 
-fn a_length_can_be_cut_and_extended(disk: &dyn Disk, dir: &Path) {
+fn a_file_can_be_truncated_and_extended(disk: &dyn Disk, dir: &Path) {
     let file = disk.create(&dir.join("f")).unwrap();
     assert!(file.is_empty().unwrap());
     write_all_at(&*file, b"abcdef", 0).unwrap();
@@ -93,7 +93,7 @@ fn create_empties_and_open_does_not(disk: &dyn Disk, dir: &Path) {
     assert_eq!(disk.create(&path).unwrap().len().unwrap(), 0);
 }
 
-fn missing_things_are_not_found(disk: &dyn Disk, dir: &Path) {
+fn missing_paths_are_not_found(disk: &dyn Disk, dir: &Path) {
     let missing = dir.join("missing");
     let kind = |result: std::io::Result<()>| result.unwrap_err().kind();
     assert_eq!(kind(disk.open(&missing).map(drop)), ErrorKind::NotFound);
@@ -133,7 +133,7 @@ fn a_directory_is_renamed_and_removed_with_its_content(disk: &dyn Disk, dir: &Pa
     assert!(!disk.exists(&dir.join("x/e/f")) && !disk.exists(&dir.join("x")));
 }
 
-fn a_listing_tells_kinds_and_lengths(disk: &dyn Disk, dir: &Path) {
+fn a_listing_reports_types_and_sizes(disk: &dyn Disk, dir: &Path) {
     disk.create_dir(&dir.join("d")).unwrap();
     put(disk, &dir.join("d/inner"), b"");
     put(disk, &dir.join("f"), b"abc");
@@ -144,14 +144,14 @@ fn a_listing_tells_kinds_and_lengths(disk: &dyn Disk, dir: &Path) {
     assert_eq!(found, [("d", true, 0), ("f", false, 3)]);
 }
 
-fn a_lock_is_held_once(disk: &dyn Disk, dir: &Path) {
+fn a_lock_is_exclusive(disk: &dyn Disk, dir: &Path) {
     let lock = disk.lock(&dir.join(".lock")).unwrap();
     assert_eq!(disk.lock(&dir.join(".lock")).unwrap_err().kind(), ErrorKind::WouldBlock);
     drop(lock);
     assert!(disk.lock(&dir.join(".lock")).is_ok());
 }
 
-fn syncs_succeed_and_there_is_room(disk: &dyn Disk, dir: &Path) {
+fn syncs_succeed_and_space_is_reported(disk: &dyn Disk, dir: &Path) {
     put(disk, &dir.join("f"), b"abc");
     disk.open(&dir.join("f")).unwrap().sync_data().unwrap();
     disk.sync_dir(dir).unwrap();
@@ -160,7 +160,7 @@ fn syncs_succeed_and_there_is_room(disk: &dyn Disk, dir: &Path) {
 }
 
 #[test]
-fn a_crash_of_the_machine_keeps_what_was_synced_and_makes_nothing_up() {
+fn a_power_loss_keeps_synced_data_and_invents_none() {
     for seed in 0..200 {
         let disk = SimDisk::new(seed);
         let dir = Path::new("/d");

@@ -67,7 +67,7 @@ fn damaged(machine: &Machine, path: &Path) -> [(&'static str, Machine); 5] {
 }
 
 #[test]
-fn damage_to_any_file_of_a_log_leaves_it_whole_or_offline_and_the_others_alone() {
+fn a_damaged_file_leaves_its_log_complete_or_offline_and_spares_other_logs() {
     let mut machine = machine(1);
     let dirs = machine.start();
     for index in 0..20 {
@@ -154,7 +154,7 @@ fn records_of_a_failed_sync_are_written_again_by_the_next_process() {
 }
 
 #[test]
-fn what_fails_for_lack_of_descriptors_works_when_it_is_retried() {
+fn operations_can_be_retried_after_descriptor_exhaustion() {
     let mut machine = machine(1);
     let dirs = machine.start();
     let log = log_of(&dirs, 0).unwrap();
@@ -181,7 +181,7 @@ fn what_fails_for_lack_of_descriptors_works_when_it_is_retried() {
 }
 
 #[test]
-fn a_lost_sector_is_a_torn_end_wherever_in_it_a_batch_begins() {
+fn a_lost_sector_is_a_torn_write_at_any_batch_alignment() {
     for first_offset in [1, 300, 70_000, 1 << 33] {
         for left in 1..16 {
             let mut machine = machine(1);

@@ -54,7 +54,7 @@ fn fill(log: &LogHandle) -> usize {
 }
 
 #[test]
-fn a_full_disk_refuses_appends_serves_reads_and_recovers_by_itself() {
+fn a_full_disk_rejects_appends_serves_reads_and_recovers_by_itself() {
     let disk = SimDisk::new(1);
     disk.set_capacity(44 * MEGABYTE);
     let config = LogConfig { segment_bytes: 4 * MEGABYTE, file_delete_delay_ms: 0, ..LogConfig::default() };
@@ -90,7 +90,7 @@ fn of_producer(sequence: i32) -> RecordBatch {
 }
 
 #[test]
-fn a_full_disk_leaves_the_order_of_a_producers_batches_alone_and_knows_those_it_has() {
+fn a_full_disk_preserves_producer_ordering_and_deduplication() {
     let disk = SimDisk::new(1);
     disk.set_capacity(40 * MEGABYTE);
     let config = LogConfig::default();
@@ -131,7 +131,7 @@ fn a_start_with_a_full_disk_works_and_loses_nothing() {
 }
 
 #[test]
-fn a_truncation_without_room_is_done_or_not_and_leaves_no_producer_behind() {
+fn truncation_on_a_full_disk_is_atomic_including_producer_state() {
     for left_bytes in (0..40).step_by(4) {
         let disk = SimDisk::new(left_bytes);
         let config = LogConfig { segment_bytes: 400, index_interval_bytes: 1, ..LogConfig::default() };
@@ -163,7 +163,7 @@ fn a_truncation_without_room_is_done_or_not_and_leaves_no_producer_behind() {
 }
 
 #[test]
-fn the_metadata_log_goes_on_when_the_disk_is_full_for_others() {
+fn the_metadata_log_accepts_appends_on_a_full_disk() {
     let disk = SimDisk::new(1);
     disk.set_capacity(44 * MEGABYTE);
     let config = LogConfig::default();
@@ -214,7 +214,7 @@ fn flush(log: &LogHandle) {
 }
 
 #[test]
-fn a_failed_sync_takes_the_directory_offline_and_promises_nothing() {
+fn a_failed_sync_takes_the_directory_offline_without_advancing_the_flushed_offset() {
     let disk = SimDisk::new(1);
     let config = LogConfig { flush_messages: 1, ..LogConfig::default() };
     let dirs = start(&disk, &config);
@@ -231,7 +231,7 @@ fn a_failed_sync_takes_the_directory_offline_and_promises_nothing() {
 }
 
 #[test]
-fn what_is_appended_during_a_sync_waits_for_the_next_one() {
+fn an_append_during_a_sync_needs_the_next_sync() {
     let disk = SimDisk::new(1);
     let config = LogConfig { flush_ms: 50, ..LogConfig::default() };
     let dirs = start(&disk, &config);
@@ -247,7 +247,7 @@ fn what_is_appended_during_a_sync_waits_for_the_next_one() {
 }
 
 #[test]
-fn a_sync_planned_before_a_truncation_promises_nothing_about_what_came_after() {
+fn a_truncation_invalidates_a_planned_sync() {
     let disk = SimDisk::new(1);
     let config = LogConfig::default();
     let dirs = start(&disk, &config);
@@ -263,7 +263,7 @@ fn a_sync_planned_before_a_truncation_promises_nothing_about_what_came_after() {
 }
 
 #[test]
-fn damage_met_by_a_reader_takes_the_log_offline() {
+fn corruption_found_by_a_read_takes_the_log_offline() {
     let disk = SimDisk::new(1);
     let config = LogConfig::default();
     let dirs = start(&disk, &config);
@@ -281,7 +281,7 @@ fn damage_met_by_a_reader_takes_the_log_offline() {
 }
 
 #[test]
-fn a_batch_that_overlaps_others_does_not_hold_a_reader_up_for_ever() {
+fn overlapping_batches_do_not_stall_a_reader() {
     let disk = SimDisk::new(1);
     let config = LogConfig { index_interval_bytes: 400, ..LogConfig::default() };
     let dirs = start(&disk, &config);

@@ -87,7 +87,7 @@ fn fill(log: &mut Log, batches: usize) {
 }
 
 #[test]
-fn what_was_appended_is_read_back_from_every_offset_in_steps_of_any_size() {
+fn records_can_be_read_from_any_offset_with_any_fetch_size() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(&dir.path().join("t-0"), &small_config(), TRUSTED);
     fill(&mut log, 100);
@@ -102,7 +102,7 @@ fn what_was_appended_is_read_back_from_every_offset_in_steps_of_any_size() {
 }
 
 #[test]
-fn a_log_opens_as_it_was_after_a_close_a_kill_and_a_machine_crash() {
+fn a_log_reopens_unchanged_after_a_close_a_kill_or_a_reboot() {
     for (close, recovery) in [(true, TRUSTED), (false, TRUSTED), (false, UNTRUSTED), (true, UNTRUSTED)] {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("t-0");
@@ -123,7 +123,7 @@ fn a_log_opens_as_it_was_after_a_close_a_kill_and_a_machine_crash() {
 }
 
 #[test]
-fn a_torn_end_is_cut_off_and_the_rest_kept() {
+fn recovery_truncates_only_the_torn_tail() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("t-0");
     let mut log = open(&path, &LogConfig::default(), TRUSTED);
@@ -145,7 +145,7 @@ fn fill_one(log: &mut Log) {
 }
 
 #[test]
-fn a_flipped_bit_before_whole_batches_keeps_the_log_out() {
+fn corruption_followed_by_valid_batches_fails_recovery() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("t-0");
     let mut log = open(&path, &LogConfig::default(), UNTRUSTED);
@@ -162,7 +162,7 @@ fn a_flipped_bit_before_whole_batches_keeps_the_log_out() {
 }
 
 #[test]
-fn lost_indexes_are_made_again() {
+fn missing_and_damaged_indexes_are_rebuilt() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("t-0");
     let mut log = open(&path, &small_config(), TRUSTED);
@@ -195,7 +195,7 @@ fn files(path: &Path) -> Vec<(String, Vec<u8>)> {
 }
 
 #[test]
-fn truncation_cuts_whole_batches_and_later_epochs() {
+fn truncation_removes_entire_batches_and_later_epochs() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(&dir.path().join("t-0"), &small_config(), TRUSTED);
     fill(&mut log, 100);
@@ -226,7 +226,7 @@ fn a_follower_copies_its_leader_byte_by_byte() {
 }
 
 #[test]
-fn a_follower_begins_within_the_batch_that_its_leader_begins_in() {
+fn a_follower_accepts_a_log_start_offset_inside_a_batch() {
     let dir = tempfile::tempdir().unwrap();
     let mut leader = open(&dir.path().join("t-0"), &small_config(), TRUSTED);
     fill(&mut leader, 100);
@@ -248,7 +248,7 @@ fn a_follower_begins_within_the_batch_that_its_leader_begins_in() {
 }
 
 #[test]
-fn offsets_outside_of_the_log_are_refused() {
+fn offsets_outside_of_the_log_are_rejected() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(&dir.path().join("t-0"), &small_config(), TRUSTED);
     fill(&mut log, 10);
@@ -278,7 +278,7 @@ fn a_bounded_read_stops_at_its_end_offset() {
 }
 
 #[test]
-fn records_are_found_by_their_time() {
+fn offsets_are_found_by_timestamp() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(&dir.path().join("t-0"), &small_config(), TRUSTED);
     let mut records = Vec::new();
@@ -298,7 +298,7 @@ fn records_are_found_by_their_time() {
 }
 
 #[test]
-fn retention_by_size_and_time_lets_the_oldest_segments_go() {
+fn size_and_time_retention_delete_the_oldest_segments() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("t-0");
     let mut log = open(&path, &LogConfig { retention_bytes: 9_000, ..small_config() }, TRUSTED);
@@ -317,7 +317,7 @@ fn retention_by_size_and_time_lets_the_oldest_segments_go() {
 }
 
 #[test]
-fn an_epoch_without_records_goes_when_the_log_is_cut_at_its_end() {
+fn truncation_at_the_log_end_drops_an_empty_epoch() {
     let root = tempfile::tempdir().unwrap();
     let mut log = open(&root.path().join("t-0"), &small_config(), UNTRUSTED);
     log.append_as_leader(&[batch(3, 10, 1)], LeaderEpoch(1), 1).unwrap();
@@ -330,7 +330,7 @@ fn an_epoch_without_records_goes_when_the_log_is_cut_at_its_end() {
 /// A power loss can zero the first bytes of a batch, which its checksum does not cover. The batch then looks
 /// valid, and recovery must not mistake the torn write for corruption.
 #[test]
-fn a_lost_sector_that_reaches_into_a_whole_batch_is_a_torn_end() {
+fn a_lost_sector_that_overlaps_a_valid_batch_is_a_torn_write() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("t-0");
     let mut log = open(&path, &LogConfig::default(), UNTRUSTED);

@@ -60,7 +60,7 @@ fn append(dirs: &LogDirs, index: i32) {
 }
 
 #[test]
-fn logs_spread_over_the_directories_and_are_found_again() {
+fn logs_are_balanced_across_directories_and_reloaded() {
     let root = tempfile::tempdir().unwrap();
     let paths = [root.path().join("a"), root.path().join("b")];
     let (dirs, _) = open(&paths, "boot");
@@ -81,7 +81,7 @@ fn logs_spread_over_the_directories_and_are_found_again() {
 }
 
 #[test]
-fn what_was_not_synced_is_verified_after_the_machine_restarted_and_only_then() {
+fn unsynced_data_is_verified_only_after_a_reboot() {
     let (_root, paths, dirs) = fresh("boot 1");
     create(&dirs, 2);
     append_many(&dirs, 0, 50);
@@ -98,7 +98,7 @@ fn what_was_not_synced_is_verified_after_the_machine_restarted_and_only_then() {
 }
 
 #[test]
-fn a_log_that_lost_what_was_on_disk_stays_out_however_often_it_is_opened() {
+fn a_log_that_lost_synced_records_stays_offline_across_restarts() {
     let (_root, paths, dirs) = fresh("boot 1");
     create(&dirs, 2);
     append_many(&dirs, 0, 50);
@@ -115,7 +115,7 @@ fn a_log_that_lost_what_was_on_disk_stays_out_however_often_it_is_opened() {
 }
 
 #[test]
-fn a_log_made_anew_has_nothing_of_the_one_before() {
+fn a_recreated_log_inherits_no_checkpoints() {
     let (_root, paths, dirs) = fresh("boot");
     create(&dirs, 1);
     append_many(&dirs, 0, 9);
@@ -135,7 +135,7 @@ fn a_log_made_anew_has_nothing_of_the_one_before() {
 }
 
 #[test]
-fn a_damaged_log_stays_out_and_the_others_serve() {
+fn a_corrupt_log_stays_offline_while_others_serve() {
     let (_root, paths, dirs) = fresh("boot 1");
     create(&dirs, 3);
     (0..3).for_each(|index| append_many(&dirs, index, 10));
@@ -156,7 +156,7 @@ fn a_damaged_log_stays_out_and_the_others_serve() {
 }
 
 #[test]
-fn a_deleted_partition_is_gone_at_once_and_its_successor_starts_at_zero() {
+fn a_deleted_log_rejects_appends_and_its_successor_starts_at_zero() {
     let (_root, paths, dirs) = fresh("boot");
     create(&dirs, 1);
     append_many(&dirs, 0, 9);
@@ -181,7 +181,7 @@ fn a_deleted_partition_is_gone_at_once_and_its_successor_starts_at_zero() {
 }
 
 #[test]
-fn a_directory_in_use_of_another_cluster_or_of_another_broker_is_refused() {
+fn a_locked_or_foreign_directory_is_rejected() {
     let (_root, paths, dirs) = fresh("boot");
     let again = LogDirs::open(Arc::new(FsDisk), &options(&paths, "boot"));
     assert!(matches!(again, Err(DirsError::Locked { .. })));
@@ -193,7 +193,7 @@ fn a_directory_in_use_of_another_cluster_or_of_another_broker_is_refused() {
 }
 
 #[test]
-fn a_directory_that_cannot_be_made_is_offline_and_the_other_one_serves() {
+fn a_directory_that_cannot_be_created_is_offline_while_others_serve() {
     let root = tempfile::tempdir().unwrap();
     std::fs::write(root.path().join("file"), b"").unwrap();
     let (bad, good) = (root.path().join("file/below"), root.path().join("good"));
@@ -206,7 +206,7 @@ fn a_directory_that_cannot_be_made_is_offline_and_the_other_one_serves() {
 }
 
 #[test]
-fn a_thousand_partitions_are_made_and_found_quickly() {
+fn a_thousand_partitions_are_created_and_reloaded() {
     let (_root, paths, dirs) = fresh("boot");
     let started = std::time::Instant::now();
     create(&dirs, 1_000);
@@ -243,7 +243,7 @@ fn a_lost_topic_id_is_written_again_and_a_stray_directory_is_set_aside() {
 }
 
 #[test]
-fn syncing_in_the_background_counts_only_what_came_since() {
+fn a_checkpoint_resets_the_dirty_bytes() {
     let root = tempfile::tempdir().unwrap();
     let (dirs, _) = open(&[root.path().join("a")], "boot");
     create(&dirs, 1);
@@ -262,7 +262,7 @@ fn create_again(dirs: &LogDirs) -> Result<(), CreateError> {
 }
 
 #[test]
-fn a_log_whose_files_are_gone_is_not_made_again_before_it_is_given_up() {
+fn a_missing_log_is_not_recreated_until_its_replica_is_forgotten() {
     let root = tempfile::tempdir().unwrap();
     let paths = [root.path().join("a"), root.path().join("b")];
     for boot in ["boot 1", "boot 2"] {
@@ -290,7 +290,7 @@ fn a_log_whose_files_are_gone_is_not_made_again_before_it_is_given_up() {
 }
 
 #[test]
-fn what_was_never_flushed_may_be_gone_with_the_machine() {
+fn a_log_that_was_never_flushed_can_be_recreated_after_a_reboot() {
     let (_root, paths, dirs) = fresh("boot 1");
     create(&dirs, 1);
     append_many(&dirs, 0, 5);
@@ -301,7 +301,7 @@ fn what_was_never_flushed_may_be_gone_with_the_machine() {
 }
 
 #[test]
-fn a_log_that_lost_its_segments_or_what_was_flushed_of_it_stays_out_until_it_is_given_up() {
+fn a_log_with_missing_records_stays_offline_until_its_replica_is_forgotten() {
     let root = tempfile::tempdir().unwrap();
     let paths = [root.path().join("a")];
     let segment = paths[0].join("topic-0/00000000000000000000.log");
@@ -368,7 +368,7 @@ fn a_log_moves_to_another_directory_while_it_is_written_to() {
 }
 
 #[test]
-fn what_is_cut_off_meanwhile_is_not_in_the_copy() {
+fn a_truncation_during_a_move_restarts_the_copy() {
     let root = tempfile::tempdir().unwrap();
     let paths = [root.path().join("a"), root.path().join("b")];
     let (dirs, _) = open(&paths, "boot");
@@ -385,7 +385,7 @@ fn what_is_cut_off_meanwhile_is_not_in_the_copy() {
 }
 
 #[test]
-fn moves_are_refused_cancelled_and_found_again() {
+fn moves_can_be_rejected_cancelled_and_interrupted() {
     let root = tempfile::tempdir().unwrap();
     let paths = [root.path().join("a"), root.path().join("b")];
     let (dirs, _) = open(&paths, "boot");

@@ -16,7 +16,7 @@ fn entries(range: std::ops::Range<u64>, term: u64) -> Vec<MetadataEntry> {
 }
 
 #[test]
-fn entries_and_hard_state_are_there_again() {
+fn entries_and_hard_state_survive_a_restart() {
     for trust in [true, false] {
         let dir = tempfile::tempdir().unwrap();
         let (mut log, recovered) = open(dir.path(), trust);
@@ -50,7 +50,7 @@ fn a_conflicting_tail_is_replaced() {
 }
 
 #[test]
-fn a_snapshot_stands_for_the_entries_before_it() {
+fn a_snapshot_replaces_the_entries_it_covers() {
     let dir = tempfile::tempdir().unwrap();
     let (mut log, _) = open(dir.path(), true);
     log.append(&entries(1..101, 1), 1_000).unwrap();
@@ -81,7 +81,7 @@ fn a_snapshot_from_the_leader_replaces_everything() {
 }
 
 #[test]
-fn what_there_was_no_room_for_is_not_there_and_can_be_tried_again() {
+fn an_append_to_a_full_disk_is_rolled_back_and_can_be_retried() {
     let disk = SimDisk::new(1);
     disk.create_dir(Path::new("/data")).unwrap();
     let log_dir = LogDir::standalone(Arc::new(disk.clone()), Path::new("/data").to_owned());

@@ -21,7 +21,7 @@ enum Step {
         back: u16,
     },
     Roll,
-    Cool,
+    ReleaseIdle,
     Reopen {
         close: bool,
         trust: bool,
@@ -53,7 +53,7 @@ fn step() -> impl Strategy<Value = Step> {
         8 => prop::collection::vec(batch, 1..4).prop_map(|batches| Step::Append { batches }),
         1 => (0..40u16).prop_map(|back| Step::Truncate { back }),
         1 => Just(Step::Roll),
-        1 => Just(Step::Cool),
+        1 => Just(Step::ReleaseIdle),
         2 => (any::<bool>(), any::<bool>()).prop_map(|(close, trust)| Step::Reopen { close, trust }),
         1 => (0..20u16).prop_map(|ahead| Step::DeleteRecords { ahead }),
         2 => (0..60u16).prop_map(|uncommitted| Step::Retain { uncommitted }),
@@ -72,7 +72,7 @@ struct ModelBatch {
     timestamp: i64,
 }
 
-struct Pair {
+struct ModelTest {
     disk: SimDisk,
     log: Option<Log>,
     batches: Vec<ModelBatch>,
@@ -106,14 +106,14 @@ fn build(records: u8, value_bytes: u8, timestamp: i64) -> RecordBatch {
     RecordBatch::new(&builder.build()).unwrap()
 }
 
-impl Pair {
+impl ModelTest {
     fn new() -> Self {
         let disk = SimDisk::new(1);
         disk.create_dir_all(Path::new("/d/t-0")).unwrap();
-        let mut pair =
+        let mut test =
             Self { disk, log: None, batches: Vec::new(), start: 0, end: 0, epoch: 0, clock: 0, now: 1_000 };
-        pair.open(false);
-        pair
+        test.open(false);
+        test
     }
 
     fn open(&mut self, trust_written: bool) {
@@ -134,7 +134,7 @@ impl Pair {
             Step::Append { batches } => self.append(batches),
             Step::Truncate { back } => self.truncate((self.end - i64::from(*back)).max(self.start)),
             Step::Roll => self.log().roll(now).unwrap(),
-            Step::Cool => self.log().release_idle().unwrap(),
+            Step::ReleaseIdle => self.log().release_idle().unwrap(),
             Step::Flush => self.log().sync().unwrap(),
             Step::Reopen { close, trust } => {
                 let log = self.log.take().unwrap();
@@ -274,11 +274,11 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 150, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn a_log_is_a_list_whatever_happens_to_it(steps in prop::collection::vec(step(), 1..80)) {
-        let mut pair = Pair::new();
+    fn a_log_matches_its_model_under_random_operations(steps in prop::collection::vec(step(), 1..80)) {
+        let mut test = ModelTest::new();
         for step in &steps {
-            pair.apply(step);
+            test.apply(step);
         }
-        pair.check_times();
+        test.check_times();
     }
 }

@@ -52,7 +52,7 @@ fn append(log: &mut Log, batch: RecordBatch) -> Result<(i64, bool), AppendError>
 }
 
 #[test]
-fn the_last_five_batches_are_known_after_any_end_of_the_log() {
+fn the_last_five_batches_are_deduplicated_after_any_restart() {
     for (close, trust) in [(true, true), (false, true), (true, false), (false, false)] {
         for batches in [3, 255, 256, 257, 600, 1_500] {
             let fixture = Fixture::new();
@@ -88,7 +88,7 @@ fn the_last_five_batches_are_known_after_any_end_of_the_log() {
 }
 
 #[test]
-fn a_lost_or_damaged_snapshot_costs_a_longer_walk_and_nothing_else() {
+fn producer_state_is_rebuilt_without_valid_snapshots() {
     let fixture = Fixture::new();
     let mut log = fixture.open(true);
     for index in 0..900 {
@@ -114,7 +114,7 @@ fn snapshots(dir: &Path) -> Vec<PathBuf> {
 }
 
 #[test]
-fn snapshots_do_not_pile_up() {
+fn old_snapshots_are_removed() {
     let fixture = Fixture::new();
     let mut log = fixture.open(true);
     for index in 0..3_000 {
@@ -164,7 +164,7 @@ fn aborted_transactions_are_listed_once_however_often_the_log_is_recovered() {
 }
 
 #[test]
-fn truncation_takes_producers_back_to_where_they_were() {
+fn truncation_rolls_back_producer_state() {
     let fixture = Fixture::new();
     let mut log = fixture.open(true);
     for index in 0..700 {
@@ -182,7 +182,7 @@ fn truncation_takes_producers_back_to_where_they_were() {
 }
 
 #[test]
-fn what_comes_behind_a_refused_batch_is_refused_like_it_until_that_is_taken() {
+fn later_batches_fail_like_a_rejected_one_until_it_is_appended() {
     let fixture = Fixture::new();
     let mut log = fixture.open(false);
     append(&mut log, batch(1, 0, 0, false)).unwrap();
@@ -197,7 +197,7 @@ fn what_comes_behind_a_refused_batch_is_refused_like_it_until_that_is_taken() {
 }
 
 #[test]
-fn the_second_batch_of_an_unknown_producer_does_not_overtake_its_refused_first() {
+fn the_second_batch_of_an_unknown_producer_does_not_overtake_its_rejected_first() {
     let fixture = Fixture::new();
     let mut log = fixture.open(false);
     log.record_rejected(&batch(1, 0, 0, false).header, ErrorCode::NotLeaderOrFollower, NOW);

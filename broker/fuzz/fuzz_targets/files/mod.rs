@@ -41,8 +41,8 @@ fn repair_content(path: &Path, content: &mut [u8]) {
 
 fn repair_batches(mut bytes: &mut [u8]) {
     while bytes.len() >= HEADER_BYTES {
-        let told = i64::from(i32::from_be_bytes([bytes[8], bytes[9], bytes[10], bytes[11]])) + 12;
-        let total = match usize::try_from(told) {
+        let declared = i64::from(i32::from_be_bytes([bytes[8], bytes[9], bytes[10], bytes[11]])) + 12;
+        let total = match usize::try_from(declared) {
             Ok(total) if (HEADER_BYTES..=bytes.len()).contains(&total) => total,
             _ => bytes.len(),
         };

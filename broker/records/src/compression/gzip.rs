@@ -1,6 +1,6 @@
 //! Gzip, as `GZIPOutputStream` writes it; concatenated members are read as one stream.
 
-use super::{Stop, read_bounded};
+use super::{DecodeError, read_bounded};
 use flate2::Compression as Level;
 use flate2::read::MultiGzDecoder;
 use flate2::write::GzEncoder;
@@ -17,6 +17,6 @@ pub(super) fn compress(bytes: &[u8], level: Option<i32>, out: &mut Vec<u8>) -> i
     encoder.finish().map(drop)
 }
 
-pub(super) fn decompress(bytes: &[u8], max_bytes: usize) -> Result<Vec<u8>, Stop> {
+pub(super) fn decompress(bytes: &[u8], max_bytes: usize) -> Result<Vec<u8>, DecodeError> {
     read_bounded(MultiGzDecoder::new(bytes), max_bytes)
 }

@@ -1,7 +1,7 @@
 //! LZ4 frames as Kafka's `Lz4BlockOutputStream` writes them: independent 64 KiB blocks and only a header
 //! checksum.
 
-use super::{Stop, read_bounded};
+use super::{DecodeError, read_bounded};
 use lz4_flex::frame::{BlockMode, BlockSize, FrameDecoder, FrameEncoder, FrameInfo};
 use std::io::{self, Write};
 
@@ -36,7 +36,7 @@ fn compress_fast(bytes: &[u8], out: &mut Vec<u8>) -> io::Result<()> {
     encoder.finish().map(drop).map_err(io::Error::from)
 }
 
-pub(super) fn decompress(bytes: &[u8], max_bytes: usize) -> Result<Vec<u8>, Stop> {
+pub(super) fn decompress(bytes: &[u8], max_bytes: usize) -> Result<Vec<u8>, DecodeError> {
     // Unlike Kafka's decoder, `FrameDecoder` would accept a frame without an end mark.
     read_bounded(FrameDecoder::new(io::Read::chain(bytes, MissingEndMark)), max_bytes)
 }

@@ -139,26 +139,26 @@ impl Compression {
             Self::Zstd => zstd::decompress(bytes, max_bytes),
         };
         done.map_err(|stop| match stop {
-            Stop::TooLarge => CompressionError::TooLarge { max_bytes },
-            Stop::Corrupt(reason) => CompressionError::Corrupt { codec: self.name(), reason },
+            DecodeError::TooLarge => CompressionError::TooLarge { max_bytes },
+            DecodeError::Corrupt(reason) => CompressionError::Corrupt { codec: self.name(), reason },
         })
     }
 }
 
-enum Stop {
+enum DecodeError {
     TooLarge,
     Corrupt(String),
 }
 
-impl From<io::Error> for Stop {
+impl From<io::Error> for DecodeError {
     fn from(error: io::Error) -> Self {
         Self::Corrupt(error.to_string())
     }
 }
 
 /// Reads to the end, but stops one byte past `max_bytes`.
-fn read_bounded(reader: impl Read, max_bytes: usize) -> Result<Vec<u8>, Stop> {
+fn read_bounded(reader: impl Read, max_bytes: usize) -> Result<Vec<u8>, DecodeError> {
     let mut out = Vec::new();
     reader.take((max_bytes as u64).saturating_add(1)).read_to_end(&mut out)?;
-    if out.len() > max_bytes { Err(Stop::TooLarge) } else { Ok(out) }
+    if out.len() > max_bytes { Err(DecodeError::TooLarge) } else { Ok(out) }
 }

@@ -1,7 +1,7 @@
 //! Snappy in snappy-java's framing: a 16-byte header, then blocks with big-endian length prefixes. The single
 //! unframed block that librdkafka writes is also accepted.
 
-use super::Stop;
+use super::DecodeError;
 use std::io;
 
 /// The magic number, the format version and the minimum compatible version.
@@ -25,38 +25,38 @@ pub(super) fn compress(bytes: &[u8], out: &mut Vec<u8>) -> io::Result<()> {
     Ok(())
 }
 
-pub(super) fn decompress(bytes: &[u8], max_bytes: usize) -> Result<Vec<u8>, Stop> {
+pub(super) fn decompress(bytes: &[u8], max_bytes: usize) -> Result<Vec<u8>, DecodeError> {
     let mut out = Vec::new();
     if bytes.get(..MAGIC_BYTES) != Some(&STREAM_HEADER[..MAGIC_BYTES]) {
         append_block(bytes, max_bytes, &mut out)?;
         return Ok(out);
     }
-    let cut_off = || Stop::Corrupt("the stream is cut off".into());
-    let mut rest = bytes.get(STREAM_HEADER.len()..).ok_or_else(cut_off)?;
+    let truncated = || DecodeError::Corrupt("the stream is cut off".into());
+    let mut rest = bytes.get(STREAM_HEADER.len()..).ok_or_else(truncated)?;
     while !rest.is_empty() {
         if rest.starts_with(&STREAM_HEADER[..MAGIC_BYTES]) {
             // Streams may be concatenated. The magic number is too large to be a block length.
-            rest = rest.get(STREAM_HEADER.len()..).ok_or_else(cut_off)?;
+            rest = rest.get(STREAM_HEADER.len()..).ok_or_else(truncated)?;
             continue;
         }
-        let (&length, after) = rest.split_first_chunk::<4>().ok_or_else(cut_off)?;
+        let (&length, after) = rest.split_first_chunk::<4>().ok_or_else(truncated)?;
         let (block, after) =
-            after.split_at_checked(u32::from_be_bytes(length) as usize).ok_or_else(cut_off)?;
+            after.split_at_checked(u32::from_be_bytes(length) as usize).ok_or_else(truncated)?;
         append_block(block, max_bytes, &mut out)?;
         rest = after;
     }
     Ok(out)
 }
 
-fn append_block(block: &[u8], max_bytes: usize, out: &mut Vec<u8>) -> Result<(), Stop> {
-    let corrupt = |error: snap::Error| Stop::Corrupt(error.to_string());
+fn append_block(block: &[u8], max_bytes: usize, out: &mut Vec<u8>) -> Result<(), DecodeError> {
+    let corrupt = |error: snap::Error| DecodeError::Corrupt(error.to_string());
     let length = snap::raw::decompress_len(block).map_err(corrupt)?;
     if length > block.len().saturating_mul(MAX_GROWTH) {
-        return Err(Stop::Corrupt("a block claims more than it can hold".into()));
+        return Err(DecodeError::Corrupt("a block claims more than it can hold".into()));
     }
     let start = out.len();
     if length > max_bytes - start {
-        return Err(Stop::TooLarge);
+        return Err(DecodeError::TooLarge);
     }
     out.resize(start + length, 0);
     snap::raw::Decoder::new().decompress(block, &mut out[start..]).map_err(corrupt)?;

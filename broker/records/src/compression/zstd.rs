@@ -1,6 +1,6 @@
 //! The Zstandard codec. Concatenated frames are read as one stream.
 
-use super::{Stop, read_bounded};
+use super::{DecodeError, read_bounded};
 use std::io::{self, Write};
 
 /// Kafka's default for `compression.zstd.level`.
@@ -16,6 +16,6 @@ pub(super) fn compress(bytes: &[u8], level: Option<i32>, out: &mut Vec<u8>) -> i
 }
 
 /// A frame may request a window of up to 128 MiB, but only as much as it outputs becomes resident.
-pub(super) fn decompress(bytes: &[u8], max_bytes: usize) -> Result<Vec<u8>, Stop> {
+pub(super) fn decompress(bytes: &[u8], max_bytes: usize) -> Result<Vec<u8>, DecodeError> {
     read_bounded(::zstd::stream::read::Decoder::with_buffer(bytes)?, max_bytes)
 }

@@ -37,7 +37,7 @@ fn sequences_wrap_after_the_largest_int() {
 }
 
 #[test]
-fn attributes_are_told_apart() {
+fn each_attribute_bit_is_decoded() {
     let with = |attributes| BatchHeader { attributes, ..header() };
     assert_eq!(with(0x04).compression(), Compression::Zstd);
     assert_eq!(with(0x08).timestamp_type(), TimestampType::LogAppendTime);
@@ -48,7 +48,7 @@ fn attributes_are_told_apart() {
 }
 
 #[test]
-fn what_is_no_header_is_refused_for_its_reason() {
+fn each_header_defect_has_its_own_error() {
     let parse = |change: fn(&mut [u8])| {
         let mut bytes = header().encode();
         change(&mut bytes);

@@ -130,9 +130,9 @@ pub fn sole_batch(records: &Bytes) -> Result<RecordBatch, ProduceError> {
         Err(error) => return Err(error.into()),
     };
     let rest = &records[batch.bytes.len()..];
-    let cut_off = rest.len() < HEADER_BYTES
+    let truncated = rest.len() < HEADER_BYTES
         || BatchHeader::parse(rest).is_ok_and(|following| following.total_bytes() > rest.len());
-    if cut_off { Ok(batch) } else { Err(ProduceError::SeveralBatches) }
+    if truncated { Ok(batch) } else { Err(ProduceError::SeveralBatches) }
 }
 
 /// Validates a produced batch and recompresses it if the topic requires. The caller must check that the

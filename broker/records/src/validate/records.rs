@@ -18,11 +18,11 @@ pub(super) fn check(batch: &RecordBatch, rules: &ProduceRules) -> Result<Validat
         codec => codec.decompress(batch.body(), rules.max_decompressed_bytes)?.into(),
     };
     let decoded_bytes = records.len();
-    let seen = survey(&records, &batch.header, rules)?;
+    let stats = scan_records(&records, &batch.header, rules)?;
     let renumbered =
-        if seen.offsets_in_order { None } else { Some(renumber(&records, batch.header.record_count)?) };
+        if stats.offsets_in_order { None } else { Some(renumber(&records, batch.header.record_count)?) };
     let target = rules.recompress_to(&batch.header);
-    let header = corrected(&batch.header, &seen, target, rules);
+    let header = corrected(&batch.header, &stats, target, rules);
     if renumbered.is_none() && target.is_none() {
         if header == batch.header {
             return Ok(Validated { batch: batch.clone(), rewritten: false, decoded_bytes });
@@ -41,47 +41,51 @@ pub(super) fn check(batch: &RecordBatch, rules: &ProduceRules) -> Result<Validat
 }
 
 /// Values computed from the records themselves, since the header is untrusted.
-struct Seen {
+struct RecordStats {
     max_timestamp: TimestampMs,
     offsets_in_order: bool,
 }
 
-fn survey(records: &[u8], header: &BatchHeader, rules: &ProduceRules) -> Result<Seen, ProduceError> {
-    let mut seen = Seen { max_timestamp: NO_TIMESTAMP, offsets_in_order: true };
+fn scan_records(
+    records: &[u8],
+    header: &BatchHeader,
+    rules: &ProduceRules,
+) -> Result<RecordStats, ProduceError> {
+    let mut stats = RecordStats { max_timestamp: NO_TIMESTAMP, offsets_in_order: true };
     let mut errors = Vec::new();
-    let mut timestamps_at_fault = false;
+    let mut has_invalid_timestamp = false;
     for (index, record) in (0i32..).zip(RecordRefs::new(records, header.record_count)) {
         let record = record?;
         let timestamp = record.timestamp(header);
-        seen.max_timestamp = seen.max_timestamp.max(timestamp);
-        seen.offsets_in_order &= record.offset_delta == index;
-        if !seen.offsets_in_order && header.compression() != Compression::None {
+        stats.max_timestamp = stats.max_timestamp.max(timestamp);
+        stats.offsets_in_order &= record.offset_delta == index;
+        if !stats.offsets_in_order && header.compression() != Compression::None {
             // Kafka 4.3 also renumbers records only in uncompressed batches.
             return Err(
                 BatchError::InvalidRecord { index, reason: "the offset deltas are not consecutive" }.into()
             );
         }
-        let Some(fault) = fault(&record, timestamp, rules) else { continue };
-        timestamps_at_fault |= matches!(fault, Fault::Timestamp(_));
+        let Some(violation) = violation(&record, timestamp, rules) else { continue };
+        has_invalid_timestamp |= matches!(violation, Violation::Timestamp(_));
         if errors.len() < MAX_RECORD_ERRORS {
-            errors.push(RecordError { index, message: fault.message(rules) });
+            errors.push(RecordError { index, message: violation.message(rules) });
         }
     }
     if errors.is_empty() {
-        Ok(seen)
-    } else if timestamps_at_fault {
+        Ok(stats)
+    } else if has_invalid_timestamp {
         Err(ProduceError::Timestamps { errors })
     } else {
         Err(ProduceError::Records { errors })
     }
 }
 
-enum Fault {
+enum Violation {
     NoKey,
     Timestamp(TimestampMs),
 }
 
-impl Fault {
+impl Violation {
     fn message(&self, rules: &ProduceRules) -> String {
         match self {
             Self::NoKey => "a compacted topic takes no record without a key".into(),
@@ -94,24 +98,24 @@ impl Fault {
     }
 }
 
-fn fault(record: &RecordRef<'_>, timestamp: TimestampMs, rules: &ProduceRules) -> Option<Fault> {
+fn violation(record: &RecordRef<'_>, timestamp: TimestampMs, rules: &ProduceRules) -> Option<Violation> {
     if rules.compacted && record.key.is_none() {
-        return Some(Fault::NoKey);
+        return Some(Violation::NoKey);
     }
     let stamped = rules.timestamp_type == TimestampType::CreateTime && timestamp != NO_TIMESTAMP;
-    (stamped && !rules.timestamp_is_in_bounds(timestamp)).then_some(Fault::Timestamp(timestamp))
+    (stamped && !rules.timestamp_is_in_bounds(timestamp)).then_some(Violation::Timestamp(timestamp))
 }
 
 fn corrected(
     header: &BatchHeader,
-    seen: &Seen,
+    stats: &RecordStats,
     target: Option<(Compression, Option<i32>)>,
     rules: &ProduceRules,
 ) -> BatchHeader {
     let mut header = *header;
     if rules.timestamp_type == TimestampType::CreateTime {
         header.attributes &= !TIMESTAMP_TYPE_BIT;
-        header.max_timestamp = seen.max_timestamp;
+        header.max_timestamp = stats.max_timestamp;
     }
     if let Some((codec, _)) = target {
         header.attributes = (header.attributes & !COMPRESSION_MASK) | i16::from(codec.id());

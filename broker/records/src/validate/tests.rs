@@ -68,7 +68,7 @@ fn code(batch: &RecordBatch, rules: &ProduceRules) -> ErrorCode {
 }
 
 #[test]
-fn a_good_batch_passes_as_the_same_bytes() {
+fn a_valid_batch_is_not_copied() {
     let batch = three(|_| ());
     let validated = for_produce(&batch, &rules()).unwrap();
     assert!(!validated.was_rewritten());
@@ -107,7 +107,7 @@ fn a_sequenced_batch_and_unknown_attributes_pass() {
 }
 
 #[test]
-fn a_wrong_crc_is_a_corrupt_message_and_size_is_looked_at_first() {
+fn size_is_checked_before_the_crc() {
     let mut batch = three(|_| ());
     batch.header.crc ^= 1;
     assert_eq!(code(&batch, &rules()), ErrorCode::CorruptMessage);
@@ -132,7 +132,7 @@ fn a_request_has_exactly_one_batch_for_a_partition() {
 }
 
 #[test]
-fn formats_and_codecs_that_are_not_there_are_refused() {
+fn unsupported_formats_and_codecs_are_rejected() {
     let with_byte = |at: usize, value: u8| {
         let mut bytes = three(|_| ()).bytes.to_vec();
         bytes[at] = value;
@@ -147,7 +147,7 @@ fn formats_and_codecs_that_are_not_there_are_refused() {
 }
 
 #[test]
-fn timestamps_out_of_bounds_are_named_record_by_record() {
+fn out_of_range_timestamps_are_reported_per_record() {
     let mut body = record(0, 0, Some(b"k"), b"");
     body.extend(record(1, 2 * 3_600_000, Some(b"k"), b""));
     let batch = with_header(BatchHeader { max_timestamp: NOW + 2 * 3_600_000, ..header(2) }, &body);
@@ -168,7 +168,7 @@ fn timestamps_out_of_bounds_are_named_record_by_record() {
 }
 
 #[test]
-fn a_header_that_exaggerates_its_newest_timestamp_is_corrected() {
+fn an_overstated_max_timestamp_is_corrected() {
     let batch = three(|h| h.max_timestamp = NOW + 99_999_999);
     let validated = for_produce(&batch, &rules()).unwrap();
     assert!(validated.was_rewritten());
@@ -184,7 +184,7 @@ fn records_without_timestamp_pass_the_bounds() {
 }
 
 #[test]
-fn append_time_is_the_brokers_to_stamp() {
+fn producers_cannot_set_log_append_time() {
     let stamped = three(|h| h.attributes |= TIMESTAMP_TYPE_BIT);
     let validated = for_produce(&stamped, &rules()).unwrap();
     assert_eq!(
@@ -206,7 +206,7 @@ fn append_time_is_the_brokers_to_stamp() {
 }
 
 #[test]
-fn a_compacted_topic_wants_keys() {
+fn a_compacted_topic_requires_keys() {
     let mut body = keyed(1);
     body.extend(record(1, 0, None, b""));
     let batch = with_header(header(2), &body);
@@ -227,7 +227,7 @@ fn a_compacted_topic_wants_keys() {
 }
 
 #[test]
-fn refusals_name_a_bounded_number_of_records() {
+fn the_number_of_record_errors_is_bounded() {
     let body: Vec<u8> = (0..5_000).flat_map(|i| record(i, 0, None, b"")).collect();
     let batch = with_header(header(5_000), &body);
     let error = for_produce(&batch, &ProduceRules { compacted: true, ..rules() }).unwrap_err();
@@ -235,7 +235,7 @@ fn refusals_name_a_bounded_number_of_records() {
 }
 
 #[test]
-fn what_does_not_decode_is_refused_wherever_records_are_decoded() {
+fn malformed_records_are_rejected() {
     let compacted = ProduceRules { compacted: true, ..rules() };
     let garbage = |attributes| with_header(BatchHeader { attributes, ..header(1) }, b"garbage");
     let long = with_header(header(1), &record(0, 0, Some(b"k"), b"zz"));
@@ -257,7 +257,7 @@ fn what_does_not_decode_is_refused_wherever_records_are_decoded() {
 }
 
 #[test]
-fn offset_deltas_are_put_in_order_when_records_are_decoded() {
+fn unordered_offset_deltas_are_renumbered() {
     let mut body = record(5, 0, Some(b"a"), b"");
     body.extend(record(3, 7, Some(b"b"), b""));
     let batch = with_header(BatchHeader { max_timestamp: NOW + 7, ..header(2) }, &body);
@@ -269,7 +269,7 @@ fn offset_deltas_are_put_in_order_when_records_are_decoded() {
 }
 
 #[test]
-fn a_topics_codec_replaces_the_producers_and_keeps_all_else() {
+fn recompression_changes_only_the_codec() {
     for source in Compression::ALL {
         let options = BuilderOptions {
             compression: source,
@@ -304,7 +304,7 @@ fn a_topics_codec_replaces_the_producers_and_keeps_all_else() {
 }
 
 #[test]
-fn recompression_answers_for_the_size_it_makes() {
+fn size_limits_apply_to_recompression() {
     let mut builder = RecordBatchBuilder::new(BuilderOptions {
         compression: Compression::Zstd,
         ..BuilderOptions::default()

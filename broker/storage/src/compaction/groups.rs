@@ -57,13 +57,13 @@ mod tests {
     }
 
     #[test]
-    fn small_neighbours_become_one_up_to_the_size_of_a_segment() {
+    fn small_segments_are_grouped_up_to_the_segment_size() {
         let all = segments(&[(10, 400), (10, 400), (10, 300), (10, 900), (10, 100), (10, 100)]);
         assert_eq!(group(&all, 1_000, 1_000), [0..2, 2..3, 3..5, 5..6]);
     }
 
     #[test]
-    fn one_that_is_too_large_already_stays_alone() {
+    fn an_oversized_segment_forms_its_own_group() {
         assert_eq!(group(&segments(&[(10, 5_000), (10, 10)]), 1_000, 1_000), [0..1, 1..2]);
     }
 

@@ -201,7 +201,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_is_a_map_until_it_is_full(keys in prop::collection::vec(0..300u16, 0..600), bytes in 256..8_000usize) {
+        fn behaves_like_a_hash_map_until_full(keys in prop::collection::vec(0..300u16, 0..600), bytes in 256..8_000usize) {
             let mut map = KeyMap::new(1_000, MapLimits { bytes, load_factor: 0.9 }, (1, 2));
             let mut model = HashMap::new();
             for (offset, key) in (1_000..).zip(&keys) {
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn it_grows_with_its_keys_up_to_its_bound() {
+    fn grows_on_demand_up_to_the_memory_limit() {
         let bytes = 2 << 20;
         let mut map = KeyMap::new(0, MapLimits { bytes, load_factor: 0.9 }, (1, 2));
         assert!(map.slots * SLOT_BYTES < bytes / 4, "little at first");

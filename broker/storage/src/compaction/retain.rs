@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn the_latest_of_each_key_stays_and_a_tombstone_until_it_may_go() {
+    fn latest_values_and_unexpired_tombstones_are_retained() {
         let (latest, producers) = (map(&[(b"a", 0), (b"b", 1)], 3), BTreeMap::new());
         let policy = RetainPolicy { latest: &latest, producers: &producers, replicated_offset: 0, now: 0 };
         assert_eq!(kept(&policy, &batch(0, false), false), [true, true, false]);
@@ -100,14 +100,14 @@ mod tests {
     }
 
     #[test]
-    fn what_a_later_record_replaced_goes() {
+    fn superseded_records_are_dropped() {
         let (latest, producers) = (map(&[(b"a", 8)], 9), BTreeMap::new());
         let policy = RetainPolicy { latest: &latest, producers: &producers, replicated_offset: 0, now: 0 };
         assert_eq!(kept(&policy, &batch(0, false), false), [false, true, false]);
     }
 
     #[test]
-    fn what_the_pass_did_not_look_at_stays() {
+    fn records_beyond_the_key_map_are_retained() {
         let (latest, producers) = (map(&[(b"a", 8)], 9), BTreeMap::new());
         let policy = RetainPolicy { latest: &latest, producers: &producers, replicated_offset: 0, now: 0 };
         assert_eq!(kept(&policy, &batch(9, false), true), [true, true, true]);
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn the_batch_that_knows_a_producer_stays() {
+    fn the_last_batch_of_a_producer_is_retained() {
         let latest = map(&[], 0);
         let is_last = |last_offset, epoch, batch: &RecordBatch| {
             let last = LastBatch { last_offset, epoch: ProducerEpoch(epoch) };

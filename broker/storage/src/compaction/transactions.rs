@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn a_marker_without_batches_is_of_no_use() {
+    fn a_marker_without_batches_is_discardable() {
         let mut transactions = Transactions::new(vec![aborted(1, 10, 14)]);
         assert_eq!(transactions.observe_marker(&header(14, 1), Marker::Abort), TransactionEnd::Empty);
         assert_eq!(transactions.observe_marker(&header(20, 2), Marker::Commit), TransactionEnd::Empty);

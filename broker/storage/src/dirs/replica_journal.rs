@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn the_journal_reads_back_and_a_line_cut_off_counts_for_nothing() {
+    fn replay_ignores_a_partial_last_line() {
         let root = tempfile::tempdir().unwrap();
         let path = root.path().join("journal");
         let mut journal = ReplicaJournal::new(path.clone());

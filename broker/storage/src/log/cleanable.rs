@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_cleaned_counts_against_what_was_not() {
+    fn the_dirty_ratio_decides_whether_cleaning_is_due() {
         let cleanable = LogToClean::of(&CleanableInputs { cleaned_to: Some(200), ..inputs() });
         assert_eq!((cleanable.clean_bytes, cleanable.dirty_bytes), (700, 300));
         assert!(cleanable.is_due(0.29) && !cleanable.is_due(0.3));
@@ -178,13 +178,13 @@ mod tests {
     }
 
     #[test]
-    fn young_records_stay_as_they_are() {
+    fn segments_within_the_min_compaction_lag_are_uncleanable() {
         let cleanable = LogToClean::of(&CleanableInputs { min_lag_ms: 2_500, ..inputs() });
         assert_eq!(cleanable.end_offset, 200, "newer than 2500 at 5000: those of the segment at 200");
     }
 
     #[test]
-    fn a_record_that_waits_for_too_long_makes_it_urgent() {
+    fn exceeding_the_max_compaction_lag_forces_cleaning() {
         let mostly_clean = CleanableInputs { cleaned_to: Some(300), max_lag_ms: 1_000, ..inputs() };
         let cleanable = LogToClean::of(&mostly_clean);
         assert_eq!(cleanable.overdue_ms, 5_000 - 1_000 - 3_001);
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn a_checkpoint_from_outside_of_the_log_is_not_believed() {
+    fn an_out_of_range_checkpoint_is_ignored() {
         for cleaned_to in [5, 501] {
             let inputs = CleanableInputs { log_start_offset: 10, cleaned_to: Some(cleaned_to), ..inputs() };
             assert_eq!(LogToClean::of(&inputs).first_dirty_offset, 10);

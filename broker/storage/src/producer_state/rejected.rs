@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn batches_behind_a_refused_one_get_its_answer_and_it_itself_does_not() {
+    fn only_later_batches_inherit_the_error() {
         let rejected = rejected(4);
         assert_eq!(rejected.predecessor_error(&batch(0, 6, 2, 0), 1_001), Some(CODE));
         assert_eq!(rejected.predecessor_error(&batch(0, 4, 2, 0), 1_001), None);
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_refused_batch_counts_until_it_is_taken() {
+    fn the_earliest_rejection_applies_until_its_batch_is_appended() {
         let mut rejected = rejected(4);
         rejected.record(&batch(0, 6, 2, 0), ErrorCode::NotLeaderOrFollower, 1_001);
         rejected.clear(&batch(0, 2, 2, 0));
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_epoch_begins_anew() {
+    fn a_new_epoch_resets_the_rejection() {
         let mut rejected = rejected(4);
         rejected.record(&batch(1, 0, 2, 0), CODE, 1_001);
         rejected.record(&batch(0, 6, 2, 0), CODE, 1_002);
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_remembered_for_ever_and_not_more_than_a_thousand_producers() {
+    fn rejections_expire_and_are_bounded_in_number() {
         let mut rejected = rejected(4);
         assert_eq!(rejected.predecessor_error(&batch(0, 6, 2, 0), 1_000 + KEPT_MS), None);
         for id in 0..2_000 {

@@ -41,7 +41,7 @@ fn states(batches: &[BatchSummary]) -> ProducerStates {
 }
 
 #[test]
-fn a_repeated_batch_is_answered_with_its_first_offset() {
+fn a_duplicate_returns_its_original_offsets() {
     let states = states(&[batch(0, 0, 5, 100), batch(0, 5, 5, 105)]);
     let expected = SequenceCheck::Duplicate { base_offset: 100, last_offset: 104, timestamp: 1_100 };
     assert_eq!(states.validate(&batch(0, 0, 5, 0)), Ok(expected));
@@ -56,7 +56,7 @@ fn five_batches_are_remembered_and_no_more() {
 }
 
 #[test]
-fn a_gap_in_the_sequence_is_refused() {
+fn a_gap_in_the_sequence_is_rejected() {
     let states = states(&[batch(0, 0, 5, 0)]);
     let error = states.validate(&batch(0, 6, 1, 0)).unwrap_err();
     assert_eq!(error.code(), ErrorCode::OutOfOrderSequenceNumber);
@@ -117,7 +117,7 @@ fn a_marker_of_an_old_coordinator_is_fenced() {
 }
 
 #[test]
-fn silent_producers_expire_unless_in_a_transaction() {
+fn idle_producers_expire_unless_in_a_transaction() {
     let mut states = states(&[batch(0, 0, 1, 0)]);
     let other = BatchSummary { producer_id: ProducerId(9), ..transactional(batch(0, 0, 1, 1)) };
     states.apply(&other);
@@ -134,7 +134,7 @@ fn silent_producers_expire_unless_in_a_transaction() {
 }
 
 #[test]
-fn a_snapshot_reads_back_whole() {
+fn a_snapshot_round_trips() {
     let before = states(&[batch(0, 0, 5, 0), transactional(batch(0, 5, 5, 5))]);
     let bytes = before.encode();
     let after = ProducerStates::decode(&bytes).unwrap();
@@ -144,7 +144,7 @@ fn a_snapshot_reads_back_whole() {
 }
 
 #[test]
-fn a_damaged_snapshot_is_refused() {
+fn a_damaged_snapshot_is_rejected() {
     let bytes = states(&[batch(0, 0, 5, 0)]).encode();
     for at in 6..bytes.len() {
         let mut damaged = bytes.clone();

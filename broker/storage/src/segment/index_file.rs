@@ -215,7 +215,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_search_finds_what_a_linear_search_finds(
+        fn binary_search_matches_linear_search(
             steps in prop::collection::vec(1..50u32, 0..400),
             flushes in prop::collection::vec(0..400usize, 0..5),
             cut in prop::option::of(0..400usize),

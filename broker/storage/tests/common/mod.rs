@@ -1,8 +1,8 @@
 //! Shared fixtures, mainly for the tests that inject a crash at every disk operation.
 #![allow(dead_code, reason = "not every test uses all of it")]
 
-pub mod life;
 pub mod values;
+pub mod workload;
 
 use ottla_records::RecordBatch;
 use ottla_records::control::{Marker, MarkerOptions, marker_batch};
@@ -133,6 +133,6 @@ impl Machine {
 }
 
 /// Runs a test at crash points `from`, `from + step` and so on, and returns the first that is not reached.
-pub fn first_that_runs_through(from: u64, step: usize, mut stops: impl FnMut(u64) -> bool) -> u64 {
+pub fn for_each_crash_point(from: u64, step: usize, mut stops: impl FnMut(u64) -> bool) -> u64 {
     (from..).step_by(step).find(|at| !stops(*at)).unwrap()
 }

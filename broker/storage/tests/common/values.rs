@@ -20,14 +20,14 @@ pub struct Model {
     /// An upper bound of the log start offset.
     pub start: usize,
     /// A lower bound of the log start offset, from the last completed checkpoint.
-    pub start_noted: usize,
+    pub checkpointed_start: usize,
     /// The end offset if the truncation in flight takes effect.
     pub shortest: usize,
 }
 
 impl Model {
     /// The lowest acceptable log end offset after a crash.
-    pub fn promised(&self, loses_power: bool) -> usize {
+    pub fn guaranteed(&self, loses_power: bool) -> usize {
         if loses_power { self.synced } else { self.acked.min(self.shortest) }
     }
 
@@ -44,7 +44,7 @@ impl Model {
     pub fn truncating(&mut self, offset: usize) {
         self.synced = self.synced.min(offset);
         self.shortest = self.shortest.min(offset);
-        self.start_noted = self.start_noted.min(offset);
+        self.checkpointed_start = self.checkpointed_start.min(offset);
     }
 
     pub fn truncated(&mut self, offset: usize, start: usize) {
@@ -104,7 +104,11 @@ pub fn check(dirs: &LogDirs, model: &Model, at_least: usize, trace: &str) -> Opt
     let mut log = log.lock();
     let (start, end) = (log.log_start_offset() as usize, log.log_end_offset() as usize);
     assert!(start <= model.start, "{trace}: starts at {start}");
-    assert!(start >= model.start_noted, "{trace}: starts at {start}, and {} was noted", model.start_noted);
+    assert!(
+        start >= model.checkpointed_start,
+        "{trace}: starts at {start}, and {} was noted",
+        model.checkpointed_start
+    );
     assert!(end >= at_least, "{trace}: ends at {end}, {at_least} promised");
     let found = content(&mut log);
     assert_eq!(found.len(), end - start, "{trace}");

@@ -37,7 +37,7 @@ fn names(disk: &SimDisk) -> Vec<String> {
 }
 
 #[test]
-fn of_each_key_the_latest_record_stays_at_its_offset() {
+fn the_latest_record_of_each_key_keeps_its_offset() {
     let log = new_log();
     append(&log, &[("a", Some("1")), ("b", Some("1")), ("c", Some("1"))]);
     append(&log, &[("a", Some("2")), ("b", Some("2"))]);
@@ -55,7 +55,7 @@ fn of_each_key_the_latest_record_stays_at_its_offset() {
 }
 
 #[test]
-fn a_compacted_log_opens_as_it_was_left() {
+fn a_compacted_log_reopens_unchanged() {
     let disk = new_disk();
     let log = open(&disk, config());
     for round in 0..30 {
@@ -80,7 +80,7 @@ fn a_compacted_log_opens_as_it_was_left() {
 }
 
 #[test]
-fn a_tombstone_goes_after_its_horizon_and_not_before() {
+fn a_tombstone_is_removed_only_after_its_delete_horizon() {
     let log = new_log();
     append(&log, &[("a", Some("1")), ("b", Some("1"))]);
     append(&log, &[("a", None)]);
@@ -102,7 +102,7 @@ fn a_tombstone_goes_after_its_horizon_and_not_before() {
 }
 
 #[test]
-fn a_tombstone_stays_while_a_replica_has_not_got_it() {
+fn a_tombstone_is_retained_until_all_replicas_have_it() {
     let log = new_log();
     append(&log, &[("a", None)]);
     for (now, replicated_offset, stays) in [(NOW, 9, true), (NOW + 5_000, 0, true), (NOW + 5_000, 1, false)] {
@@ -115,7 +115,7 @@ fn a_tombstone_stays_while_a_replica_has_not_got_it() {
 }
 
 #[test]
-fn nothing_above_the_high_watermark_counts() {
+fn records_above_the_high_watermark_supersede_nothing() {
     let log = new_log();
     append(&log, &[("a", Some("1"))]);
     roll(&log);
@@ -128,7 +128,7 @@ fn nothing_above_the_high_watermark_counts() {
 }
 
 #[test]
-fn a_small_memory_takes_several_passes() {
+fn a_small_key_map_needs_several_passes() {
     let log = new_log();
     for round in 0..4 {
         for key in 0..100 {
@@ -148,7 +148,7 @@ fn a_small_memory_takes_several_passes() {
 }
 
 #[test]
-fn small_segments_become_one_and_never_more_than_a_segment_holds() {
+fn small_segments_are_merged_up_to_the_segment_size() {
     let log = new_log();
     for round in 0..40 {
         append(&log, &[(&format!("key-{round}"), Some(&"v".repeat(100)))]);
@@ -178,7 +178,7 @@ fn every_codec_is_read_and_kept() {
 }
 
 #[test]
-fn a_segment_still_reaches_to_the_next_when_its_last_records_are_gone() {
+fn the_last_batch_of_a_segment_is_retained_even_if_empty() {
     let disk = new_disk();
     let log = open(&disk, config());
     append(&log, &[("a", Some(&"1".repeat(700)))]);
@@ -206,7 +206,7 @@ fn a_segment_still_reaches_to_the_next_when_its_last_records_are_gone() {
 }
 
 #[test]
-fn damage_ends_the_pass_and_leaves_the_log_as_it_was() {
+fn corruption_aborts_the_pass_and_leaves_the_log_online() {
     let disk = new_disk();
     let log = open(&disk, config());
     append(&log, &[("a", Some("1"))]);
@@ -222,7 +222,7 @@ fn damage_ends_the_pass_and_leaves_the_log_as_it_was() {
 }
 
 #[test]
-fn a_pass_that_is_told_to_stop_leaves_the_log_as_it_was() {
+fn a_cancelled_pass_loses_no_data() {
     let disk = new_disk();
     let log = open(&disk, config());
     for round in 0..100 {
@@ -241,7 +241,7 @@ fn a_pass_that_is_told_to_stop_leaves_the_log_as_it_was() {
 }
 
 #[test]
-fn a_log_that_is_truncated_meanwhile_is_left_alone() {
+fn a_concurrent_truncation_aborts_the_pass() {
     let log = new_log();
     append(&log, &[("a", Some("1"))]);
     append(&log, &[("a", Some("2"))]);
@@ -259,7 +259,7 @@ fn a_log_that_is_truncated_meanwhile_is_left_alone() {
 }
 
 #[test]
-fn without_room_for_a_copy_nothing_is_begun() {
+fn cleaning_requires_space_for_a_copy() {
     let disk = new_disk();
     let log = open(&disk, config());
     append(&log, &[("a", Some("1"))]);
@@ -273,7 +273,7 @@ fn without_room_for_a_copy_nothing_is_begun() {
 }
 
 #[test]
-fn records_without_a_key_go() {
+fn records_without_a_key_are_removed() {
     let log = new_log();
     let mut builder = ottla_records::RecordBatchBuilder::new(Default::default());
     builder.append(NOW, None, Some(b"x"), &[]).unwrap();

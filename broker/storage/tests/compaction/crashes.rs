@@ -1,6 +1,6 @@
 //! Injects a crash at every disk operation while a log is written, compacted and truncated.
 
-use crate::common::{Machine, first_that_runs_through, partition};
+use crate::common::{Machine, for_each_crash_point, partition};
 use crate::harness::*;
 use ottla_records::Compression;
 use ottla_storage::compaction::{CleanOptions, clean};
@@ -122,7 +122,7 @@ impl Run {
         Some(())
     }
 
-    fn live(&mut self) -> Option<()> {
+    fn scenario(&mut self) -> Option<()> {
         self.dirs.create(&partition(), TopicId(Uuid::from_u128(1)), None, small_config(), NOW).ok()?;
         self.append(14)?;
         self.flush()?;
@@ -149,15 +149,15 @@ impl Run {
 }
 
 /// Verifies the log against the model and returns its end offset.
-fn check(dirs: &LogDirs, model: &Model, promised: usize, trace: &str) -> usize {
+fn check(dirs: &LogDirs, model: &Model, guaranteed: usize, trace: &str) -> usize {
     let Some(log) = dirs.get(&partition()) else {
-        assert_eq!(promised, 0, "{trace}: the log is gone");
+        assert_eq!(guaranteed, 0, "{trace}: the log is gone");
         return 0;
     };
     let end = log.lock().log_end_offset() as usize;
     let cleanable = log.lock().log_to_clean(end as Offset, NOW).unwrap();
     assert!(cleanable.first_dirty_offset as usize <= end, "{trace}: clean up to more than {end}");
-    assert!(end >= promised, "{trace}: ends at {end}, {promised} promised");
+    assert!(end >= guaranteed, "{trace}: ends at {end}, {guaranteed} promised");
     assert!(end <= model.records.len(), "{trace}: {end} is more than was written");
     let found = content(&log);
     let mut last = -1;
@@ -187,9 +187,9 @@ fn crashed(seed: u64, at: u64, loses_power: bool) -> (Machine, Model, bool) {
     let dirs = machine.start();
     let mut run = Run { dirs, model: Model::default(), epoch: 0, random: WORKLOAD, merges: 0 };
     machine.disk.crash_at(at);
-    let lived = run.live().is_some();
+    let completed = run.scenario().is_some();
     let stopped = machine.disk.has_stopped();
-    assert!(stopped || (lived && run.merges > 0), "{} merges", run.merges);
+    assert!(stopped || (completed && run.merges > 0), "{} merges", run.merges);
     let Run { dirs, model, .. } = run;
     drop(dirs);
     machine.crash();
@@ -198,13 +198,13 @@ fn crashed(seed: u64, at: u64, loses_power: bool) -> (Machine, Model, bool) {
 
 /// Verifies the log after each of two restarts and returns its end offset.
 fn check_twice(machine: &Machine, model: &Model, trace: &str) -> (LogDirs, usize) {
-    let promised = if machine.loses_power { model.synced } else { model.acked.min(model.shortest) };
+    let guaranteed = if machine.loses_power { model.synced } else { model.acked.min(model.shortest) };
     let dirs = machine.start();
-    let end = check(&dirs, model, promised, trace);
+    let end = check(&dirs, model, guaranteed, trace);
     drop(dirs);
     machine.disk.crash_process();
     let dirs = machine.start();
-    assert_eq!(check(&dirs, model, promised, trace), end, "{trace}: opening again finds something else");
+    assert_eq!(check(&dirs, model, guaranteed, trace), end, "{trace}: opening again finds something else");
     (dirs, end)
 }
 
@@ -217,13 +217,13 @@ fn run_with_crash(seed: u64, at: u64, loses_power: bool) -> bool {
         machine.crash();
     }
     let (dirs, end) = check_twice(&machine, &model, &trace);
-    go_on(dirs, model, end, &trace);
+    resume(dirs, model, end, &trace);
     stopped
 }
 
 /// For every twelfth crash that interrupts a swap, also crashes the next two recoveries at every operation.
 /// Returns true if operation `at` was reached.
-fn run_with_cut_swap(at: u64, loses_power: bool, swaps: &mut usize) -> bool {
+fn run_with_interrupted_swap(at: u64, loses_power: bool, swaps: &mut usize) -> bool {
     let (machine, model, stopped) = crashed(at, at, loses_power);
     let entries = machine.disk.list(&Path::new("/data").join(partition().to_string())).unwrap_or_default();
     let has_swap = entries.iter().any(|entry| entry.name.ends_with(".swap"));
@@ -231,7 +231,7 @@ fn run_with_cut_swap(at: u64, loses_power: bool, swaps: &mut usize) -> bool {
         *swaps += 1;
     }
     if has_swap && *swaps % 12 == 1 {
-        first_that_runs_through(0, 1, |opening| {
+        for_each_crash_point(0, 1, |opening| {
             let mut again = machine.copy();
             let mut cut = again.open_until_crash(opening);
             again.crash();
@@ -245,7 +245,7 @@ fn run_with_cut_swap(at: u64, loses_power: bool, swaps: &mut usize) -> bool {
 }
 
 /// Verifies that the recovered log can be appended to and compacted.
-fn go_on(dirs: LogDirs, mut model: Model, end: usize, trace: &str) {
+fn resume(dirs: LogDirs, mut model: Model, end: usize, trace: &str) {
     model.records.truncate(end);
     (model.acked, model.committed, model.shortest) = (end, end, end);
     model.untouched_from = model.untouched_from.min(end);
@@ -266,22 +266,22 @@ fn go_on(dirs: LogDirs, mut model: Model, end: usize, trace: &str) {
 }
 
 #[test]
-fn a_process_that_dies_at_any_operation_loses_no_latest_record() {
-    let operations = first_that_runs_through(0, 1, |at| run_with_crash(0, at, false));
+fn a_process_crash_preserves_the_latest_record_of_each_key() {
+    let operations = for_each_crash_point(0, 1, |at| run_with_crash(0, at, false));
     assert!(operations > 150, "only {operations} operations");
 }
 
 #[test]
-fn a_machine_that_dies_at_any_operation_loses_no_latest_record_that_was_synced() {
+fn a_power_loss_preserves_the_latest_synced_record_of_each_key() {
     // Each crash point uses its own seed and so loses different sectors.
-    first_that_runs_through(0, 1, |at| run_with_crash(at, at, true));
+    for_each_crash_point(0, 1, |at| run_with_crash(at, at, true));
 }
 
 #[test]
-fn a_swap_that_is_ended_by_the_next_opening_may_be_cut_there_and_again() {
+fn swap_recovery_survives_repeated_crashes() {
     for loses_power in [false, true] {
         let mut swaps = 0;
-        first_that_runs_through(0, 1, |at| run_with_cut_swap(at, loses_power, &mut swaps));
+        for_each_crash_point(0, 1, |at| run_with_interrupted_swap(at, loses_power, &mut swaps));
         assert!(swaps > 50, "only {swaps} swaps");
     }
 }

@@ -40,7 +40,7 @@ fn step() -> impl Strategy<Value = Step> {
 
 type Value = (String, Option<String>);
 
-struct Pair {
+struct ModelTest {
     disk: SimDisk,
     log: Arc<Mutex<Log>>,
     records: Vec<Value>,
@@ -62,7 +62,7 @@ fn open(disk: &SimDisk, start: usize, trust_written: bool) -> Arc<Mutex<Log>> {
     shared(Log::open(disk, Path::new("/d/t-0"), Arc::new(config()), recovery, NOW).unwrap().0)
 }
 
-impl Pair {
+impl ModelTest {
     fn new() -> Self {
         let disk = SimDisk::new(1);
         disk.create_dir_all(Path::new("/d/t-0")).unwrap();
@@ -185,8 +185,8 @@ impl Pair {
         let latest: BTreeMap<&str, usize> =
             self.records.iter().enumerate().map(|(offset, record)| (&*record.0, offset)).collect();
         for (key, offset) in latest.into_iter().filter(|(_, offset)| *offset >= self.start) {
-            let may_be_gone = self.records[offset].1.is_none() && offset < self.expired_below;
-            assert!(found.contains_key(&offset) || may_be_gone, "the latest of {key} at {offset} is gone");
+            let may_be_removed = self.records[offset].1.is_none() && offset < self.expired_below;
+            assert!(found.contains_key(&offset) || may_be_removed, "the latest of {key} at {offset} is gone");
             if !found.contains_key(&offset) {
                 let older = found.iter().any(|(at, record)| *at < offset && record.0 == key);
                 assert!(!older, "the tombstone of {key} is gone before what it deletes");
@@ -202,10 +202,10 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 120, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn the_latest_of_each_key_is_always_there(steps in prop::collection::vec(step(), 1..60)) {
-        let mut pair = Pair::new();
+    fn the_latest_record_of_each_key_is_always_retained(steps in prop::collection::vec(step(), 1..60)) {
+        let mut test = ModelTest::new();
         for step in &steps {
-            pair.apply(step);
+            test.apply(step);
         }
     }
 }

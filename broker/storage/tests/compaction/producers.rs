@@ -59,7 +59,7 @@ fn markers(log: &Mutex<Log>) -> Vec<Offset> {
 }
 
 #[test]
-fn a_producers_last_batch_stays_so_that_its_sequence_is_known() {
+fn producer_sequences_survive_compaction() {
     let disk = new_disk();
     let log = open(&disk);
     for sequence in 0..6 {
@@ -90,7 +90,7 @@ fn a_producers_last_batch_stays_so_that_its_sequence_is_known() {
 }
 
 #[test]
-fn aborted_records_go_and_hide_nothing() {
+fn aborted_records_are_removed_and_supersede_nothing() {
     let log = open(&new_disk());
     append(&log, &[("a", Some("committed"))]);
     append_batch(&log, transactional(&[("a", Some("aborted"))], 7, 0));
@@ -103,7 +103,7 @@ fn aborted_records_go_and_hide_nothing() {
 }
 
 #[test]
-fn an_open_transaction_keeps_everything_behind_it() {
+fn an_open_transaction_blocks_cleaning_of_later_records() {
     let log = open(&new_disk());
     append(&log, &[("a", Some("1"))]);
     roll(&log);
@@ -116,7 +116,7 @@ fn an_open_transaction_keeps_everything_behind_it() {
 }
 
 #[test]
-fn a_marker_goes_a_horizon_after_the_last_record_of_its_transaction() {
+fn a_marker_expires_after_the_last_record_of_its_transaction() {
     let log = open(&new_disk());
     append_batch(&log, transactional(&[("a", Some("1"))], 7, 0));
     end(&log, Marker::Commit, 7);

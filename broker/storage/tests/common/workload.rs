@@ -8,7 +8,7 @@ use ottla_types::{LeaderEpoch, Offset, TimestampMs, TopicId, Uuid};
 use std::sync::Arc;
 
 /// Applies each operation to the log and the model. Methods return `None` once the disk has stopped.
-pub struct Life {
+pub struct Workload {
     pub dirs: LogDirs,
     pub model: Model,
     pub loses_power: bool,
@@ -18,7 +18,7 @@ pub struct Life {
     epoch: i32,
 }
 
-impl Life {
+impl Workload {
     pub fn new(machine: &Machine) -> Self {
         let (dirs, model) = (machine.start(), Model::default());
         let (disk, now) = (machine.disk.clone(), machine.now);
@@ -58,7 +58,7 @@ impl Life {
         let reached = self.log()?.lock().recovery_point() as usize;
         self.model.synced = self.model.synced.max(reached.min(self.model.acked));
         self.dirs.offline_dirs().is_empty().then_some(())?;
-        self.model.start_noted = self.log()?.lock().log_start_offset() as usize;
+        self.model.checkpointed_start = self.log()?.lock().log_start_offset() as usize;
         Some(())
     }
 
@@ -88,7 +88,7 @@ impl Life {
     }
 
     /// Deletes segments at `now` and expects their files to be unlinked at `later`.
-    pub fn let_go(&mut self, now: TimestampMs, later: TimestampMs) -> Option<()> {
+    pub fn delete_segments(&mut self, now: TimestampMs, later: TimestampMs) -> Option<()> {
         self.retain(now)?;
         let files = self.deleted_files()?;
         assert!(!files.is_empty(), "nothing went");
@@ -110,13 +110,17 @@ impl Life {
 /// Crashes the workload at disk operation `at`, then crashes recovery several times. The recovered log must
 /// match the model, be stable across restarts and accept appends. Returns true if the crash point was
 /// reached.
-pub fn run_with_crash(mut machine: Machine, at: u64, live: impl FnOnce(&mut Life) -> Option<()>) -> bool {
-    let mut life = Life::new(&machine);
+pub fn run_with_crash(
+    mut machine: Machine,
+    at: u64,
+    scenario: impl FnOnce(&mut Workload) -> Option<()>,
+) -> bool {
+    let mut workload = Workload::new(&machine);
     machine.disk.crash_at(at);
-    let lived = live(&mut life).is_some();
+    let completed = scenario(&mut workload).is_some();
     let stopped = machine.disk.has_stopped();
-    assert!(lived || stopped, "operation {at}: it did not live to its end");
-    let Life { dirs, model, loses_power, .. } = life;
+    assert!(completed || stopped, "operation {at}: it did not live to its end");
+    let Workload { dirs, model, loses_power, .. } = workload;
     drop(dirs);
     let trace = format!("seed {}, operation {at}, machine {loses_power}", machine.seed);
     machine.crash();
@@ -125,30 +129,30 @@ pub fn run_with_crash(mut machine: Machine, at: u64, live: impl FnOnce(&mut Life
         machine.crash();
     }
     let dirs = machine.start();
-    let end = check(&dirs, &model, model.promised(loses_power), &trace);
+    let end = check(&dirs, &model, model.guaranteed(loses_power), &trace);
     machine.check_directories(&dirs, &trace);
     drop(dirs);
     machine.disk.crash_process();
-    let mut life = Life::new(&machine);
-    assert_eq!(check(&life.dirs, &model, 0, &trace), end, "{trace}: opening again finds something else");
-    life.model = model;
-    go_on(life, &machine.config, &trace);
+    let mut workload = Workload::new(&machine);
+    assert_eq!(check(&workload.dirs, &model, 0, &trace), end, "{trace}: opening again finds something else");
+    workload.model = model;
+    resume(workload, &machine.config, &trace);
     stopped
 }
 
-fn go_on(mut life: Life, config: &Arc<LogConfig>, trace: &str) {
-    (life.value, life.epoch) = (200, 99);
-    life.create(config).unwrap();
+fn resume(mut workload: Workload, config: &Arc<LogConfig>, trace: &str) {
+    (workload.value, workload.epoch) = (200, 99);
+    workload.create(config).unwrap();
     let (start, found, end) = {
-        let log = life.log().unwrap();
+        let log = workload.log().unwrap();
         let mut log = log.lock();
         (log.log_start_offset() as usize, content(&mut log), log.log_end_offset() as usize)
     };
-    life.model.values = vec![(0, 0); start];
-    life.model.values.extend(found);
-    assert_eq!(life.model.values.len(), end, "{trace}");
-    life.model.appended();
-    life.append(20).unwrap_or_else(|| panic!("{trace}: cannot append after the crash"));
-    life.sync().unwrap();
-    check(&life.dirs, &life.model, end + 40, trace);
+    workload.model.values = vec![(0, 0); start];
+    workload.model.values.extend(found);
+    assert_eq!(workload.model.values.len(), end, "{trace}");
+    workload.model.appended();
+    workload.append(20).unwrap_or_else(|| panic!("{trace}: cannot append after the crash"));
+    workload.sync().unwrap();
+    check(&workload.dirs, &workload.model, end + 40, trace);
 }
