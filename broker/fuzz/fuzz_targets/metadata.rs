@@ -67,5 +67,5 @@ fn request(bytes: &[u8]) {
     assert_eq!(metadata::decode(metadata::encode(&records)).unwrap(), records);
     // Any records that the controller generates must apply to its image.
     let mut image = Image::default();
-    image.apply(&records, 1, &mut ImageDelta::default()).expect("what was decided");
+    image.apply(&records, 1, &mut ImageDelta::default()).expect("the controller's records apply");
 }

@@ -54,11 +54,11 @@ fuzz_target!(|data: &[u8]| {
     match open(&disk, Recovery { log_start_offset: recovery.log_start_offset, ..Recovery::default() }) {
         Some(mut log) => {
             if everything_was_verified {
-                assert_eq!(log.log_end_offset(), end, "what was appended is lost");
+                assert_eq!(log.log_end_offset(), end, "appended records were lost");
             }
             query_all(&mut log);
         }
-        None => assert!(!everything_was_verified, "a log that was whole does not open again"),
+        None => assert!(!everything_was_verified, "a verified log failed to reopen"),
     }
 });
 
@@ -102,7 +102,7 @@ fn append(log: &mut Log) -> Option<()> {
     let appended = log.append_as_leader(&[batch], epoch, NOW).ok()?;
     assert_eq!((appended.base_offset, appended.last_offset), (end, end));
     assert_eq!(log.log_end_offset(), end + 1);
-    let slice = log.read(end, 1_000, true, i64::MAX).expect("what was just appended");
+    let slice = log.read(end, 1_000, true, i64::MAX).expect("the appended batch is readable");
     let bytes = bytes::Bytes::from(slice.read().unwrap());
     let read = RecordBatch::new(&bytes).unwrap();
     read.verify_crc().unwrap();

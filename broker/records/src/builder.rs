@@ -80,7 +80,7 @@ impl RecordBatchBuilder {
         let offset_delta = i32::try_from(offset.saturating_sub(self.options.base_offset))
             .map_err(|_| invalid("the offset is too far from the batch's first"))?;
         if offset_delta <= self.last_offset_delta || offset_delta == i32::MAX {
-            return Err(invalid("the offset does not follow that of the record before"));
+            return Err(invalid("the offset is not greater than the previous record's"));
         }
         let base_timestamp = if self.record_count == 0 { timestamp } else { self.base_timestamp };
         let timestamp_delta =

@@ -6,7 +6,7 @@ use ottla_types::ErrorCode;
 /// A batch is malformed or uses an unsupported format.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BatchError {
-    #[error("batch needs {needed} bytes, only {available} are there")]
+    #[error("batch needs {needed} bytes, only {available} are available")]
     Truncated { needed: usize, available: usize },
     #[error("batch length {batch_length} is invalid")]
     InvalidLength { batch_length: i32 },
@@ -17,7 +17,7 @@ pub enum BatchError {
     UnknownMagic { magic: i8 },
     #[error("unknown compression codec {id}")]
     UnknownCompression { id: u8 },
-    #[error("CRC is {computed:#010x}, the batch says {stored:#010x}")]
+    #[error("CRC is {computed:#010x}, but the batch header has {stored:#010x}")]
     CrcMismatch { stored: u32, computed: u32 },
     /// A record is malformed or contradicts the batch header. `index` counts from 0.
     #[error("invalid record at index {index}: {reason}")]

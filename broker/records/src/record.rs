@@ -198,7 +198,7 @@ impl Iterator for RecordIter {
 }
 
 fn read_record<'a>(rest: &mut &'a [u8]) -> Result<RecordRef<'a>, &'static str> {
-    const SHORT: &str = "the record is cut off";
+    const SHORT: &str = "the record is truncated";
     let whole = *rest;
     let length = varint::read_i32(rest).ok_or(SHORT)?;
     let length = usize::try_from(length).map_err(|_| "the record's length is negative")?;
@@ -209,8 +209,8 @@ fn read_record<'a>(rest: &mut &'a [u8]) -> Result<RecordRef<'a>, &'static str> {
     let timestamp_delta = varint::read_i64(&mut body).ok_or(SHORT)?;
     let offset_delta = varint::read_i32(&mut body).ok_or(SHORT)?;
     let tail = body;
-    let key = read_nullable(&mut body).ok_or("the key is cut off")?;
-    let value = read_nullable(&mut body).ok_or("the value is cut off")?;
+    let key = read_nullable(&mut body).ok_or("the key is truncated")?;
+    let value = read_nullable(&mut body).ok_or("the value is truncated")?;
     let header_count = varint::read_i32(&mut body).ok_or(SHORT)?;
     if header_count < 0 {
         return Err("the number of headers is negative");
@@ -220,7 +220,7 @@ fn read_record<'a>(rest: &mut &'a [u8]) -> Result<RecordRef<'a>, &'static str> {
         read_header(&mut body)?;
     }
     if !body.is_empty() {
-        return Err("the record is longer than what is in it");
+        return Err("the record has trailing bytes");
     }
     Ok(RecordRef {
         offset_delta,
@@ -236,8 +236,8 @@ fn read_record<'a>(rest: &mut &'a [u8]) -> Result<RecordRef<'a>, &'static str> {
 }
 
 fn read_header<'a>(rest: &mut &'a [u8]) -> Result<(&'a [u8], Option<&'a [u8]>), &'static str> {
-    let key = read_nullable(rest).ok_or("a header's key is cut off")?.ok_or("a header's key is null")?;
-    let value = read_nullable(rest).ok_or("a header's value is cut off")?;
+    let key = read_nullable(rest).ok_or("a header's key is truncated")?.ok_or("a header's key is null")?;
+    let value = read_nullable(rest).ok_or("a header's value is truncated")?;
     Ok((key, value))
 }
 

@@ -1,6 +1,6 @@
 //! Memory use: decompression respects its limit, and validating an unchanged batch does not allocate.
 
-#![allow(clippy::unwrap_used, reason = "a helper of tests fails the test")]
+#![allow(clippy::unwrap_used, reason = "test helpers fail by panicking")]
 
 use bytes::Bytes;
 use ottla_records::validate::{ProduceRules, for_trusted_produce, sole_batch};

@@ -1,6 +1,6 @@
 //! Property tests over valid, damaged and arbitrary batches.
 
-#![allow(clippy::unwrap_used, reason = "a helper of tests fails the test")]
+#![allow(clippy::unwrap_used, reason = "test helpers fail by panicking")]
 
 use bytes::Bytes;
 use ottla_records::validate::{ProduceRules, TargetCompression, for_produce, sole_batch};

@@ -1,6 +1,6 @@
 //! Decodes segments that Apache Kafka 4.3.1 wrote for real clients.
 
-#![allow(clippy::unwrap_used, reason = "a helper of tests fails the test")]
+#![allow(clippy::unwrap_used, reason = "test helpers fail by panicking")]
 
 use bytes::Bytes;
 use ottla_records::control::{self, ControlRecord, Marker};

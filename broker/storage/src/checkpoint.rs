@@ -57,7 +57,7 @@ pub(crate) fn read_text(disk: &dyn Disk, path: &Path) -> Result<Option<String>, 
 fn checkpoint_lines(text: &str) -> Result<Vec<&str>, String> {
     // A truncated number still parses, so only the final newline proves that the file is complete.
     if !text.ends_with('\n') {
-        return Err("the last line is cut off".to_owned());
+        return Err("the last line is truncated".to_owned());
     }
     let mut lines = text.lines();
     match lines.next() {

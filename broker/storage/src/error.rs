@@ -107,7 +107,7 @@ pub enum AppendError {
     #[error(transparent)]
     Producer(#[from] ProducerStateError),
     /// An earlier batch of the same producer was rejected with this code and must be retried first.
-    #[error("the batch before it was refused: {0}")]
+    #[error("an earlier batch of this producer was rejected: {0}")]
     PredecessorRejected(ErrorCode),
 }
 
@@ -191,7 +191,7 @@ pub enum CleanError {
     #[error("the log was changed while it was cleaned")]
     Changed,
     #[error(
-        "no room for a second copy of a segment: {needed_bytes} bytes are needed and {free_bytes} are free"
+        "not enough disk space to compact a segment: {needed_bytes} bytes are needed and {free_bytes} are free"
     )]
     InsufficientSpace { needed_bytes: u64, free_bytes: u64 },
     #[error("{}: corrupt at byte {position}: {reason}", path.display())]

@@ -1,5 +1,5 @@
 //! Injects a crash at every disk operation of a workload that appends, syncs, truncates, rolls and deletes.
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on should stop")]
+#![allow(clippy::unwrap_used, reason = "test helpers fail by panicking")]
 
 mod common;
 

@@ -1,6 +1,6 @@
 //! Injects a crash at every disk operation of a first startup that formats two log directories on separate
 //! disks.
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on should stop")]
+#![allow(clippy::unwrap_used, reason = "test helpers fail by panicking")]
 
 mod common;
 
@@ -37,7 +37,7 @@ fn run_with_crash(seed: u64, at: u64, loses_power: bool) -> bool {
     machine.crash();
     machine.open_until_crash(at / 2);
     machine.crash();
-    let trace = format!("seed {seed}, operation {at}, machine {loses_power}");
+    let trace = format!("seed {seed}, operation {at}, power loss {loses_power}");
     let dirs = machine.start();
     let ids = check(&machine, &dirs, &trace);
     drop(dirs);

@@ -1,6 +1,6 @@
 //! Injects a crash at every disk operation while a log is created, rolled, fully truncated, deleted and
 //! recreated.
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on should stop")]
+#![allow(clippy::unwrap_used, reason = "test helpers fail by panicking")]
 
 mod common;
 
@@ -156,13 +156,16 @@ fn check(dirs: &LogDirs, model: &Model, machine: bool, trace: &str) {
     let settled = model.reached.filter(|reached| *reached == model.begun);
     let Some(log) = dirs.get(&partition()) else {
         let lost = settled.map_or(0, |incarnation| guaranteed[incarnation]);
-        assert_eq!(lost, 0, "{trace}: the log is gone, {model:?}");
+        assert_eq!(lost, 0, "{trace}: the log is missing, {model:?}");
         return;
     };
     let mut log = log.lock();
     let found = content(&mut log);
     let incarnations: Vec<usize> = found.iter().map(|(incarnation, _)| *incarnation).collect();
-    assert!(incarnations.windows(2).all(|pair| pair[0] == pair[1]), "{trace}: lives are mixed: {found:?}");
+    assert!(
+        incarnations.windows(2).all(|pair| pair[0] == pair[1]),
+        "{trace}: incarnations are mixed: {found:?}"
+    );
     assert!(found.iter().enumerate().all(|(at, (_, ordinal))| at == *ordinal), "{trace}: {found:?}");
     if let Some(&incarnation) = incarnations.first() {
         assert!(incarnation <= model.begun, "{trace}: {found:?}");
@@ -173,7 +176,7 @@ fn check(dirs: &LogDirs, model: &Model, machine: bool, trace: &str) {
         let saved = if incarnation == 2 { model.high_watermarks[2] } else { saved };
         assert!(
             high_watermark <= saved,
-            "{trace}: high watermark {high_watermark} of life {incarnation}, {model:?}"
+            "{trace}: high watermark {high_watermark} of incarnation {incarnation}, {model:?}"
         );
         if !machine && settled == Some(incarnation) {
             let least = model.saved_high_watermarks[incarnation];
@@ -181,7 +184,7 @@ fn check(dirs: &LogDirs, model: &Model, machine: bool, trace: &str) {
         }
     }
     if let Some(incarnation) = settled.filter(|incarnation| guaranteed[*incarnation] > 0) {
-        assert_eq!(incarnations.first(), Some(&incarnation), "{trace}: another life of the log, {model:?}");
+        assert_eq!(incarnations.first(), Some(&incarnation), "{trace}: wrong incarnation, {model:?}");
         assert!(found.len() >= guaranteed[incarnation], "{trace}: {} of {guaranteed:?}", found.len());
     }
     check_producers(&mut log, &found, trace);
@@ -216,7 +219,7 @@ fn run_with_crashes(seed: u64, at: u64, openings: &[u64], loses_power: bool) -> 
     let mut stopped = machine.disk.has_stopped();
     let Run { dirs, model } = run;
     drop(dirs);
-    let trace = format!("seed {seed}, operation {at}, openings {openings:?}, machine {loses_power}");
+    let trace = format!("seed {seed}, operation {at}, openings {openings:?}, power loss {loses_power}");
     machine.crash();
     for operation in openings {
         stopped &= machine.open_until_crash(*operation);

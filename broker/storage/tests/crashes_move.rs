@@ -1,6 +1,6 @@
 //! Injects a crash at every disk operation while a log moves to another disk and back. Exactly one complete
 //! log must remain.
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on should stop")]
+#![allow(clippy::unwrap_used, reason = "test helpers fail by panicking")]
 
 mod common;
 

@@ -1,6 +1,6 @@
 //! Injects a crash at every disk operation of size and time retention, and of truncation below the log start
 //! offset.
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on should stop")]
+#![allow(clippy::unwrap_used, reason = "test helpers fail by panicking")]
 
 mod common;
 
@@ -30,7 +30,7 @@ fn delete_segments(workload: &mut Workload, now: i64) -> Option<()> {
     let before = workload.log()?.lock().log_start_offset();
     workload.delete_segments(now, now + 10)?;
     let start = workload.log()?.lock().log_start_offset();
-    assert!(start > before, "nothing went");
+    assert!(start > before, "no segment was deleted");
     if !workload.loses_power {
         workload.model.checkpointed_start = start as usize;
     }
@@ -75,7 +75,7 @@ fn truncation_scenario(workload: &mut Workload) -> Option<()> {
     workload.append(2)?;
     let first_left = workload.model.start - 30;
     workload.truncate(first_left)?;
-    assert_eq!(workload.model.start, first_left, "it begins anew");
+    assert_eq!(workload.model.start, first_left, "the log was fully truncated");
     workload.append(7)?;
     workload.sync()?;
     workload.append(2)?;

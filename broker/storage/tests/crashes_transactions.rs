@@ -1,6 +1,6 @@
 //! Injects a crash at every disk operation while two producers write transactions. The aborted transactions,
 //! last stable offset and producer state must match the recovered batches.
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on should stop")]
+#![allow(clippy::unwrap_used, reason = "test helpers fail by panicking")]
 
 mod common;
 
@@ -210,7 +210,7 @@ fn content(log: &mut Log) -> Vec<Event> {
 /// Verifies the log against the model and returns its batches.
 fn check(dirs: &LogDirs, model: &Model, guaranteed: usize, trace: &str) -> Vec<Event> {
     let Some(log) = dirs.get(&partition()) else {
-        assert_eq!(guaranteed, 0, "{trace}: the log is gone");
+        assert_eq!(guaranteed, 0, "{trace}: the log is missing");
         return Vec::new();
     };
     let mut log = log.lock();
@@ -281,7 +281,7 @@ fn run_with_crash(seed: u64, at: u64, loses_power: bool) -> bool {
     assert!(completed || stopped);
     let Run { dirs, model } = run;
     drop(dirs);
-    let trace = format!("seed {seed}, operation {at}, machine {loses_power}");
+    let trace = format!("seed {seed}, operation {at}, power loss {loses_power}");
     machine.crash();
     for step in [2, 6] {
         machine.open_until_crash(step + at % 7);

@@ -1,5 +1,5 @@
 //! Runs the same conformance checks on the real and the simulated disk.
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on should stop")]
+#![allow(clippy::unwrap_used, reason = "test helpers fail by panicking")]
 
 use ottla_storage::sim_disk::SimDisk;
 use ottla_storage::{Disk, FsDisk, read_full_at, write_all_at};
@@ -9,21 +9,21 @@ use std::path::Path;
 type Check = fn(&dyn Disk, &Path);
 
 const CHECKS: &[(&str, Check)] = &[
-    ("slices are written one behind the other", slices_are_written_contiguously),
+    ("slices are written contiguously", slices_are_written_contiguously),
     ("many slices are written by one call", many_slices_are_written_by_one_call),
-    ("a write behind the end leaves zeros", a_write_past_the_end_leaves_zeros),
-    ("a length can be cut and extended", a_file_can_be_truncated_and_extended),
+    ("a write past the end leaves zeros", a_write_past_the_end_leaves_zeros),
+    ("a file can be truncated and extended", a_file_can_be_truncated_and_extended),
     ("create empties and open does not", create_empties_and_open_does_not),
-    ("missing things are not found", missing_paths_are_not_found),
+    ("missing paths are not found", missing_paths_are_not_found),
     ("a rename replaces its target", a_rename_replaces_its_target),
     ("an open file outlives its name", an_open_file_outlives_its_name),
     (
         "a directory is renamed and removed with its content",
         a_directory_is_renamed_and_removed_with_its_content,
     ),
-    ("a listing tells kinds and lengths", a_listing_reports_types_and_sizes),
-    ("a lock is held once", a_lock_is_exclusive),
-    ("syncs succeed and there is room", syncs_succeed_and_space_is_reported),
+    ("a listing reports types and sizes", a_listing_reports_types_and_sizes),
+    ("a lock is exclusive", a_lock_is_exclusive),
+    ("syncs succeed and space is reported", syncs_succeed_and_space_is_reported),
 ];
 
 #[test]

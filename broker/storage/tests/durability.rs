@@ -1,5 +1,5 @@
 //! Damaged and missing files at startup, transient errors, failed syncs and group syncs.
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on should stop")]
+#![allow(clippy::unwrap_used, reason = "test helpers fail by panicking")]
 
 mod common;
 

@@ -1,5 +1,5 @@
 //! Basic log operations on the real file system.
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on should stop")]
+#![allow(clippy::unwrap_used, reason = "test helpers fail by panicking")]
 
 use bytes::Bytes;
 use ottla_records::{BuilderOptions, RecordBatch, RecordBatchBuilder};
@@ -157,7 +157,7 @@ fn corruption_followed_by_valid_batches_fails_recovery() {
     std::fs::write(&file, &bytes).unwrap();
     let error =
         Log::open(Arc::new(FsDisk), &path, Arc::new(LogConfig::default()), UNTRUSTED, 1_000).unwrap_err();
-    assert!(error.to_string().contains("whole batches follow"), "{error}");
+    assert!(error.to_string().contains("valid batches follow"), "{error}");
     assert_eq!(std::fs::read(&file).unwrap(), bytes);
 }
 

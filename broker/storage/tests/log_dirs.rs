@@ -1,5 +1,5 @@
 //! Log directory management on the real file system.
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on should stop")]
+#![allow(clippy::unwrap_used, reason = "test helpers fail by panicking")]
 
 use ottla_records::{BuilderOptions, RecordBatch, RecordBatchBuilder};
 use ottla_storage::{
@@ -378,7 +378,7 @@ fn a_truncation_during_a_move_restarts_the_copy() {
     copy_all(&dirs);
     dirs.get(&partition(0)).unwrap().lock().truncate_to(10, 1_000).unwrap();
     append_many(&dirs, 0, 10);
-    assert!(dirs.finish_move(&partition(0), 1_000).unwrap().is_none(), "the same end, and other records");
+    assert!(dirs.finish_move(&partition(0), 1_000).unwrap().is_none(), "same end offset, different records");
     copy_all(&dirs);
     let (log, _) = dirs.finish_move(&partition(0), 1_000).unwrap().unwrap();
     assert_eq!(log.lock().log_end_offset(), 20);
@@ -394,9 +394,9 @@ fn moves_can_be_rejected_cancelled_and_interrupted() {
     let nowhere = dirs.begin_move(&partition(0), &root.path().join("c"), 1_000);
     assert!(matches!(nowhere, Err(MoveError::NoDirectory { .. })));
     assert!(matches!(dirs.begin_move(&partition(7), &paths[1], 1_000), Err(MoveError::NotHosted { .. })));
-    assert!(!dirs.begin_move(&partition(0), &paths[0], 1_000).unwrap(), "it is there");
+    assert!(!dirs.begin_move(&partition(0), &paths[0], 1_000).unwrap(), "already in that directory");
     dirs.begin_move(&partition(0), &paths[1], 1_000).unwrap();
-    assert!(!dirs.begin_move(&partition(0), &paths[0], 1_000).unwrap(), "back again");
+    assert!(!dirs.begin_move(&partition(0), &paths[0], 1_000).unwrap(), "moving back cancels the move");
     assert_eq!(dirs.copy_step(&partition(0), 300, 1_000).unwrap(), CopyProgress::Cancelled);
     dirs.begin_move(&partition(0), &paths[1], 1_000).unwrap();
     dirs.copy_step(&partition(0), 300, 1_000).unwrap();

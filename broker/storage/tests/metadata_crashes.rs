@@ -1,5 +1,5 @@
 //! Injects a crash at every disk operation of the metadata log. Synced state must survive unchanged.
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on should stop")]
+#![allow(clippy::unwrap_used, reason = "test helpers fail by panicking")]
 
 mod common;
 
@@ -162,7 +162,7 @@ fn run(scenario: Scenario, seed: u64, at: u64, loses_power: bool) -> bool {
         &disk,
         &model,
         loses_power,
-        &format!("seed {seed}, operation {at}, machine {loses_power}"),
+        &format!("seed {seed}, operation {at}, power loss {loses_power}"),
     );
     stopped
 }
@@ -179,7 +179,7 @@ fn run_with_recovery_crashes(scenario: Scenario, seed: u64, at: u64, loses_power
             cut &= disk.has_stopped();
             crash(&disk, loses_power);
         }
-        let trace = format!("seed {seed}, operation {at}, opening {opening}, machine {loses_power}");
+        let trace = format!("seed {seed}, operation {at}, opening {opening}, power loss {loses_power}");
         check_and_resume(&disk, &model, loses_power, &trace);
         cut
     });

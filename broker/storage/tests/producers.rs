@@ -1,5 +1,5 @@
 //! Idempotent and transactional producer state across restarts and truncation.
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on should stop")]
+#![allow(clippy::unwrap_used, reason = "test helpers fail by panicking")]
 
 mod common;
 

@@ -31,7 +31,7 @@ pub(super) fn decompress(bytes: &[u8], max_bytes: usize) -> Result<Vec<u8>, Deco
         append_block(bytes, max_bytes, &mut out)?;
         return Ok(out);
     }
-    let truncated = || DecodeError::Corrupt("the stream is cut off".into());
+    let truncated = || DecodeError::Corrupt("the stream is truncated".into());
     let mut rest = bytes.get(STREAM_HEADER.len()..).ok_or_else(truncated)?;
     while !rest.is_empty() {
         if rest.starts_with(&STREAM_HEADER[..MAGIC_BYTES]) {
@@ -52,7 +52,7 @@ fn append_block(block: &[u8], max_bytes: usize, out: &mut Vec<u8>) -> Result<(),
     let corrupt = |error: snap::Error| DecodeError::Corrupt(error.to_string());
     let length = snap::raw::decompress_len(block).map_err(corrupt)?;
     if length > block.len().saturating_mul(MAX_GROWTH) {
-        return Err(DecodeError::Corrupt("a block claims more than it can hold".into()));
+        return Err(DecodeError::Corrupt("a block declares an impossible length".into()));
     }
     let start = out.len();
     if length > max_bytes - start {

@@ -18,9 +18,9 @@ pub struct RecordError {
 /// The reason why an entire produced batch was rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ProduceError {
-    #[error("a produce request must have one record batch for each partition, and here is none")]
+    #[error("a produce request must have one record batch for each partition, but has none")]
     NoBatch,
-    #[error("a produce request must have one record batch for each partition, and here are several")]
+    #[error("a produce request must have one record batch for each partition, but has several")]
     SeveralBatches,
     #[error(transparent)]
     Batch(#[from] BatchError),

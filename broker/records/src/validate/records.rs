@@ -88,7 +88,7 @@ enum Violation {
 impl Violation {
     fn message(&self, rules: &ProduceRules) -> String {
         match self {
-            Self::NoKey => "a compacted topic takes no record without a key".into(),
+            Self::NoKey => "a compacted topic cannot accept a record without a key".into(),
             Self::Timestamp(timestamp) => format!(
                 "timestamp {timestamp} is out of range: it must be within [{}, {}]",
                 rules.now.saturating_sub(rules.before_max_ms),

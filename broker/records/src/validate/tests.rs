@@ -126,7 +126,11 @@ fn a_request_has_exactly_one_batch_for_a_partition() {
     assert_eq!(code(&batch.slice(..batch.len() - 1)), ErrorCode::InvalidRecord);
     assert_eq!(code(&batch.slice(..40)), ErrorCode::InvalidRecord);
     assert_eq!(code(&joined(&batch)), ErrorCode::InvalidRecord);
-    assert_eq!(code(&joined(&batch[..batch.len() - 1])), ErrorCode::None, "a cut-off tail is left out");
+    assert_eq!(
+        code(&joined(&batch[..batch.len() - 1])),
+        ErrorCode::None,
+        "a partial trailing batch is ignored"
+    );
     assert_eq!(code(&joined(b"abcdefgh")), ErrorCode::None);
     assert_eq!(sole_batch(&joined(b"abcdefgh")).unwrap().bytes, batch);
 }
@@ -241,8 +245,8 @@ fn malformed_records_are_rejected() {
     let long = with_header(header(1), &record(0, 0, Some(b"k"), b"zz"));
     let cases = [
         ("record longer than its fields", long),
-        ("fewer records than told", with_header(header(4), &keyed(3))),
-        ("more records than told", with_header(header(2), &keyed(3))),
+        ("fewer records than declared", with_header(header(4), &keyed(3))),
+        ("more records than declared", with_header(header(2), &keyed(3))),
         ("no record", garbage(0)),
         // Kafka returns UNKNOWN_SERVER_ERROR for the remaining cases.
         ("gzip", garbage(1)),

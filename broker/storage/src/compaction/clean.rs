@@ -200,7 +200,7 @@ impl Pass<'_> {
     fn check_space(&self, group: &[SourceSegment]) -> Result<(), CleanError> {
         let needed_bytes = group.iter().map(|source| source.size_bytes).sum::<u64>() + 2 * RESERVE_BYTES;
         let (free_bytes, _) =
-            self.plan.disk.space_bytes(&self.plan.dir).during("look for room in", &self.plan.dir)?;
+            self.plan.disk.space_bytes(&self.plan.dir).during("check the free space of", &self.plan.dir)?;
         if free_bytes < needed_bytes {
             Err(CleanError::InsufficientSpace { needed_bytes, free_bytes })
         } else {

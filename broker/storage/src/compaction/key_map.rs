@@ -223,7 +223,7 @@ mod tests {
     fn grows_on_demand_up_to_the_memory_limit() {
         let bytes = 2 << 20;
         let mut map = KeyMap::new(0, MapLimits { bytes, load_factor: 0.9 }, (1, 2));
-        assert!(map.slots * SLOT_BYTES < bytes / 4, "little at first");
+        assert!(map.slots * SLOT_BYTES < bytes / 4, "the initial allocation is small");
         let mut count = 0i64;
         while map.put(map.hash(&count.to_be_bytes()), count) {
             count += 1;

@@ -64,7 +64,10 @@ impl BatchReader {
             return Err(self.corrupt(format!("offsets {base} to {last} after offset {behind}")));
         }
         if header.total_bytes() as u64 > self.end - self.at() {
-            return Err(self.corrupt(format!("a batch of {} bytes does not end", header.total_bytes())));
+            return Err(self.corrupt(format!(
+                "a batch of {} bytes extends past the end of the segment",
+                header.total_bytes()
+            )));
         }
         self.fill(header.total_bytes(), read)?;
         let range = self.unread.start..self.unread.start + header.total_bytes();

@@ -23,7 +23,7 @@ pub enum MoveError {
     NoDirectory { dir: PathBuf },
     #[error("log directory {} is offline", dir.display())]
     Offline { dir: PathBuf },
-    #[error("{partition} is not here")]
+    #[error("{partition} is not hosted on this broker")]
     NotHosted { partition: TopicPartition },
     #[error(transparent)]
     Log(#[from] LogError),

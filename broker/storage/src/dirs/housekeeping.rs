@@ -189,7 +189,7 @@ impl LogDirs {
             let clean = dir.log_dir.offline_reason().is_none() && !unclean.contains(&index);
             let path = dir.log_dir.path().join(names::CLEAN_SHUTDOWN);
             if clean && let Err(error) = self.disk.create(&path) {
-                tracing::warn!(path = %path.display(), %error, "the next start will look at the ends of all logs");
+                tracing::warn!(path = %path.display(), %error, "cannot write the clean shutdown marker; the next startup will recover all logs");
             }
         }
     }

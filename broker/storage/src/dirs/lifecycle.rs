@@ -18,7 +18,7 @@ const MAX_NAME_BYTES: usize = 255;
 #[derive(Debug, thiserror::Error)]
 pub enum CreateError {
     /// The directory belongs to another topic of the same name.
-    #[error("{partition} is here already, with topic id {found}")]
+    #[error("{partition} already exists with topic id {found}")]
     TopicIdMismatch { partition: TopicPartition, found: TopicId },
     /// The log exists but failed to load.
     #[error("{partition} is offline: {reason}")]
@@ -27,7 +27,7 @@ pub enum CreateError {
     #[error("{partition} was here, and its log is missing")]
     Lost { partition: TopicPartition },
     /// The requested log directory is unknown or offline, or all of them are offline.
-    #[error("no data directory for {partition}")]
+    #[error("no online log directory for {partition}")]
     NoDirectory { partition: TopicPartition },
     #[error(transparent)]
     Disk(#[from] DiskError),
@@ -181,7 +181,7 @@ impl LogDirs {
             self.set_stray_aside(dir, partition)?;
         }
         if let Some(removed) = hosted.remove(partition) {
-            removed.log.lock().detach("the log was given up");
+            removed.log.lock().detach("the log was set aside to be recreated");
         }
         self.failed.write().remove(partition);
         self.journal.lock().remove(&*self.disk, (topic_id, partition.partition))

@@ -93,7 +93,7 @@ impl LogDirs {
             dirs.any(|dir| dir.trust_written || dir.log_dir.recovery_point(partition).is_some())
         };
         if let Err(error) = self.journal.lock().read(&*self.disk, counts) {
-            tracing::error!(%error, "it is not known which replicas were made here");
+            tracing::error!(%error, "cannot read the replica journal");
         }
     }
 
@@ -113,7 +113,7 @@ impl LogDirs {
         }
         journal.extend(present.into_iter().map(|(key, partition)| (key, partition.topic.to_string())));
         if let Err(error) = journal.rewrite(&*self.disk) {
-            tracing::error!(%error, "what was found could not be noted");
+            tracing::error!(%error, "cannot write the replica journal");
         }
     }
 
@@ -162,7 +162,7 @@ impl LogDirs {
     /// Renames a duplicate log, which would otherwise be loaded if the current log's directory went offline.
     fn set_duplicate_aside(&self, duplicate: &Candidate) {
         if let Err(error) = self.set_stray_aside(duplicate.dir, &duplicate.partition) {
-            tracing::error!(%error, "it stays");
+            tracing::error!(%error, "cannot rename the duplicate log; remove it manually");
         }
     }
 
@@ -186,7 +186,7 @@ impl LogDirs {
                 report.lock().add(&one);
             }
             Err(error) => {
-                tracing::error!(%partition, %error, "the log stays out");
+                tracing::error!(%partition, %error, "log not loaded; the replica stays offline");
                 self.dirs[*dir].handle_open_error(candidate, &error);
                 let (code, reason) = (error.code(), error.to_string());
                 report.lock().failed.push((partition.clone(), reason.clone()));

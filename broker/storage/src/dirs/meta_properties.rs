@@ -34,7 +34,7 @@ impl MetaProperties {
         let properties = parse_properties(text);
         let get = |key: &str| properties.get(key).ok_or_else(|| format!("{key} is missing"));
         if get("version")? != "1" {
-            return Err(format!("version {} is not known", get("version")?));
+            return Err(format!("version {} is not supported", get("version")?));
         }
         let node_id = get("node.id")?;
         Ok(Self {

@@ -209,7 +209,7 @@ fn format_and_read(
 fn read_checkpoint(disk: &dyn Disk, path: &Path) -> Result<BTreeMap<TopicPartition, Offset>, DiskError> {
     let Some(text) = read_text(disk, path)? else { return Ok(BTreeMap::new()) };
     Ok(parse_offsets(&text).unwrap_or_else(|reason| {
-        tracing::warn!(path = %path.display(), reason, "leaving a damaged checkpoint out");
+        tracing::warn!(path = %path.display(), reason, "ignoring a malformed checkpoint file");
         BTreeMap::new()
     }))
 }

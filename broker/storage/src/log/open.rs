@@ -217,7 +217,7 @@ impl Log {
         match parse_partition_metadata(&text) {
             Ok(topic_id) => Ok(Some(topic_id)),
             Err(reason) => {
-                tracing::warn!(path = %path.display(), reason, "the topic's id is not readable");
+                tracing::warn!(path = %path.display(), reason, "malformed partition.metadata; the topic id is unknown");
                 Ok(None)
             }
         }

@@ -170,7 +170,7 @@ impl Log {
         if let Some(follows) = follows.during("read", &path)?
             && !has_lost_sector(&*file, bad.position, follows, leading_zeros).during("read", &path)?
         {
-            let reason = format!("{}; whole batches follow at byte {follows}", bad.reason);
+            let reason = format!("{}; valid batches follow at byte {follows}", bad.reason);
             return Err(OpenError::Corrupt { path, position: bad.position, reason });
         }
         self.check_end(bad.next_offset, recovery.min_end_offset)?;
@@ -183,7 +183,7 @@ impl Log {
         }
         tracing::warn!(
             path = %path.display(), position = bad.position, bytes = cut_bytes, reason = %bad.reason,
-            "cut off a torn end: these bytes were never known to be on disk"
+            "truncated an incomplete write at the end of the log"
         );
         report.truncated_bytes += cut_bytes;
         report.reason = Some(bad.reason);

@@ -59,7 +59,7 @@ pub(super) fn finish_swaps(dir: SegmentDir<'_>) -> Result<Vec<DirEntry>, OpenErr
 fn finish_swap(dir: SegmentDir<'_>, base_offset: Offset, names: &[String]) -> Result<(), OpenError> {
     let swap = dir.with_suffix(names::SWAP);
     let end_offset = end_of_swap(swap, base_offset)?;
-    tracing::info!(dir = %dir.path.display(), base_offset, end_offset, "a compacted segment takes its place");
+    tracing::info!(dir = %dir.path.display(), base_offset, end_offset, "completing an interrupted segment swap");
     let mut replaced: Vec<Offset> = names
         .iter()
         .filter_map(|name| names::segment_offset(name, names::LOG))
@@ -84,7 +84,7 @@ fn finish_swap(dir: SegmentDir<'_>, base_offset: Offset, names: &[String]) -> Re
 fn end_of_swap(swap: SegmentDir<'_>, base_offset: Offset) -> Result<Offset, OpenError> {
     let path = swap.file(base_offset, names::LOG);
     let file = swap.disk.open(&path).during("open", &path)?;
-    let size_bytes = file.len().during("look at", &path)?;
+    let size_bytes = file.len().during("stat", &path)?;
     let mut scan = BatchScan::new(&*file, 0, size_bytes, base_offset);
     let mut end_offset = base_offset;
     loop {

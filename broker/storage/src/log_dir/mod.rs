@@ -108,7 +108,7 @@ impl LogDir {
         if self.disk.space_bytes(&self.path).is_ok_and(|(free, _)| free >= 2 * RESERVE_BYTES) {
             set_reserve(&*self.disk, &self.path);
             self.set_full(false);
-            tracing::info!(dir = %self.path.display(), "log directory has room again");
+            tracing::info!(dir = %self.path.display(), "log directory has free space again");
         }
     }
 

@@ -90,11 +90,11 @@ fn read(disk: &dyn Disk, path: &Path) -> Result<Bytes, MetadataLogError> {
                 return if complete {
                     Ok(content.freeze())
                 } else {
-                    Err(damaged("parts are missing".to_owned()))
+                    Err(damaged("the snapshot length does not match its end record".to_owned()))
                 };
             }
             content.extend_from_slice(&value);
         }
     }
-    Err(damaged("its end is missing".to_owned()))
+    Err(damaged("the snapshot has no end record".to_owned()))
 }

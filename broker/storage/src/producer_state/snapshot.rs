@@ -22,9 +22,9 @@ const BATCH_BYTES: usize = 24;
 /// A producer snapshot could not be decoded.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SnapshotError {
-    #[error("the snapshot is cut off")]
+    #[error("the snapshot is truncated")]
     Truncated,
-    #[error("snapshot version {0} is not known")]
+    #[error("snapshot version {0} is not supported")]
     UnknownVersion(i16),
     #[error("the snapshot's CRC does not match")]
     Crc,

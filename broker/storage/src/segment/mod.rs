@@ -139,7 +139,7 @@ impl Segment {
         let file = self.file(dir)?;
         if let Err(error) = file.write_all_at(slices, self.size_bytes) {
             let path = dir.file(self.base_offset, names::LOG);
-            let cut = file.set_len(self.size_bytes).during("cut a failed write off", &path);
+            let cut = file.set_len(self.size_bytes).during("roll back a failed write to", &path);
             let error = DiskError::new("append to", path, error);
             // A full disk is recoverable only if the rollback succeeded.
             return Err(cut.err().filter(|_| error.is_full()).unwrap_or(error));

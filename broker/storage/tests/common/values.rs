@@ -98,7 +98,7 @@ pub fn check_epochs(log: &Log, found: &[Value], trace: &str) {
 /// Asserts that the log matches the model and reaches `at_least`. Returns its end offset if it exists.
 pub fn check(dirs: &LogDirs, model: &Model, at_least: usize, trace: &str) -> Option<Offset> {
     let Some(log) = dirs.get(&super::partition()) else {
-        assert_eq!(at_least, 0, "{trace}: the log is gone");
+        assert_eq!(at_least, 0, "{trace}: the log is missing");
         return None;
     };
     let mut log = log.lock();
@@ -106,10 +106,10 @@ pub fn check(dirs: &LogDirs, model: &Model, at_least: usize, trace: &str) -> Opt
     assert!(start <= model.start, "{trace}: starts at {start}");
     assert!(
         start >= model.checkpointed_start,
-        "{trace}: starts at {start}, and {} was noted",
+        "{trace}: starts at {start}, but {} was checkpointed",
         model.checkpointed_start
     );
-    assert!(end >= at_least, "{trace}: ends at {end}, {at_least} promised");
+    assert!(end >= at_least, "{trace}: ends at {end}, {at_least} guaranteed");
     let found = content(&mut log);
     assert_eq!(found.len(), end - start, "{trace}");
     let same = found.len().min(model.values.len().saturating_sub(start));

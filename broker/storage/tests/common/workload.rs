@@ -91,7 +91,7 @@ impl Workload {
     pub fn delete_segments(&mut self, now: TimestampMs, later: TimestampMs) -> Option<()> {
         self.retain(now)?;
         let files = self.deleted_files()?;
-        assert!(!files.is_empty(), "nothing went");
+        assert!(!files.is_empty(), "no segment was deleted");
         self.append(3)?;
         self.retain(later)?;
         // Retention does not report a failed unlink, but the listing detects a stopped disk.
@@ -119,10 +119,10 @@ pub fn run_with_crash(
     machine.disk.crash_at(at);
     let completed = scenario(&mut workload).is_some();
     let stopped = machine.disk.has_stopped();
-    assert!(completed || stopped, "operation {at}: it did not live to its end");
+    assert!(completed || stopped, "operation {at}: the workload failed without a crash");
     let Workload { dirs, model, loses_power, .. } = workload;
     drop(dirs);
-    let trace = format!("seed {}, operation {at}, machine {loses_power}", machine.seed);
+    let trace = format!("seed {}, operation {at}, power loss {loses_power}", machine.seed);
     machine.crash();
     for step in [1, 3, 6, 11] {
         machine.open_until_crash(step + at % 5);
@@ -134,7 +134,11 @@ pub fn run_with_crash(
     drop(dirs);
     machine.disk.crash_process();
     let mut workload = Workload::new(&machine);
-    assert_eq!(check(&workload.dirs, &model, 0, &trace), end, "{trace}: opening again finds something else");
+    assert_eq!(
+        check(&workload.dirs, &model, 0, &trace),
+        end,
+        "{trace}: a second recovery gave a different result"
+    );
     workload.model = model;
     resume(workload, &machine.config, &trace);
     stopped

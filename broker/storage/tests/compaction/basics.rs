@@ -87,7 +87,7 @@ fn a_tombstone_is_removed_only_after_its_delete_horizon() {
     roll(&log);
     append(&log, &[("z", Some("1"))]);
     clean_now(&log, &options(NOW)).unwrap().unwrap();
-    assert_eq!(offsets(&log), [1, 2, 3], "the value is gone, its tombstone is there");
+    assert_eq!(offsets(&log), [1, 2, 3], "only the tombstone remains");
     let horizon = batches(&log)[1].header.delete_horizon_ms();
     assert_eq!(horizon, Some(NOW + 1_000));
     assert_eq!(records(&log)[1].timestamp, NOW, "the record's own time stays");
@@ -124,7 +124,7 @@ fn records_above_the_high_watermark_supersede_nothing() {
     append(&log, &[("b", Some("1"))]);
     let options = ottla_storage::compaction::CleanOptions { high_watermark: 1, ..options(NOW) };
     clean_now(&log, &options).unwrap().unwrap();
-    assert_eq!(offsets(&log), [0, 1, 2], "offset 1 may still be cut off, and then 0 is the latest");
+    assert_eq!(offsets(&log), [0, 1, 2], "offset 1 may still be truncated, and then 0 is the latest");
 }
 
 #[test]
@@ -193,11 +193,11 @@ fn the_last_batch_of_a_segment_is_retained_even_if_empty() {
         found.iter().map(|batch| (batch.header.base_offset, batch.header.record_count)).collect();
     assert_eq!(summary, [(0, 1), (1, 0), (2, 1), (3, 1)]);
     let slice = log.lock().read(1, 1_000, true, i64::MAX).unwrap();
-    assert_eq!((slice.start, slice.next_offset), (1, 2), "a follower gets it");
+    assert_eq!((slice.start, slice.next_offset), (1, 2), "a follower receives the empty batch");
     let slice = log.lock().read_records(1, 1_000, true, i64::MAX).unwrap();
-    assert_eq!((slice.start, slice.next_offset), (2, 3), "a client gets what is behind it");
+    assert_eq!((slice.start, slice.next_offset), (2, 3), "a consumer skips the empty batch");
     let slice = log.lock().read_records(1, 1_000, true, 2).unwrap();
-    assert_eq!((slice.start, slice.next_offset), (1, 2), "unless there is nothing");
+    assert_eq!((slice.start, slice.next_offset), (1, 2), "no later batch is readable");
     drop(log);
     let recovery = Recovery::default();
     let (_, report) =

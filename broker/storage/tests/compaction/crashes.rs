@@ -151,13 +151,13 @@ impl Run {
 /// Verifies the log against the model and returns its end offset.
 fn check(dirs: &LogDirs, model: &Model, guaranteed: usize, trace: &str) -> usize {
     let Some(log) = dirs.get(&partition()) else {
-        assert_eq!(guaranteed, 0, "{trace}: the log is gone");
+        assert_eq!(guaranteed, 0, "{trace}: the log is missing");
         return 0;
     };
     let end = log.lock().log_end_offset() as usize;
     let cleanable = log.lock().log_to_clean(end as Offset, NOW).unwrap();
     assert!(cleanable.first_dirty_offset as usize <= end, "{trace}: clean up to more than {end}");
-    assert!(end >= guaranteed, "{trace}: ends at {end}, {guaranteed} promised");
+    assert!(end >= guaranteed, "{trace}: ends at {end}, {guaranteed} guaranteed");
     assert!(end <= model.records.len(), "{trace}: {end} is more than was written");
     let found = content(&log);
     let mut last = -1;
@@ -172,10 +172,10 @@ fn check(dirs: &LogDirs, model: &Model, guaranteed: usize, trace: &str) -> usize
     }
     let offsets: Vec<usize> = found.iter().map(|record| record.0 as usize).collect();
     for (key, (offset, _)) in model.table(end) {
-        assert!(offsets.contains(&(offset as usize)), "{trace}: the latest of {key} at {offset} is gone");
+        assert!(offsets.contains(&(offset as usize)), "{trace}: the latest of {key} at {offset} is missing");
     }
     for offset in model.untouched_from..end {
-        assert!(offsets.contains(&offset), "{trace}: offset {offset} is gone, and no pass saw it");
+        assert!(offsets.contains(&offset), "{trace}: offset {offset} is missing but was never cleaned");
     }
     end
 }
@@ -204,13 +204,17 @@ fn check_twice(machine: &Machine, model: &Model, trace: &str) -> (LogDirs, usize
     drop(dirs);
     machine.disk.crash_process();
     let dirs = machine.start();
-    assert_eq!(check(&dirs, model, guaranteed, trace), end, "{trace}: opening again finds something else");
+    assert_eq!(
+        check(&dirs, model, guaranteed, trace),
+        end,
+        "{trace}: a second recovery gave a different result"
+    );
     (dirs, end)
 }
 
 fn run_with_crash(seed: u64, at: u64, loses_power: bool) -> bool {
     let (mut machine, model, stopped) = crashed(seed, at, loses_power);
-    let trace = format!("seed {seed}, operation {at}, machine {loses_power}");
+    let trace = format!("seed {seed}, operation {at}, power loss {loses_power}");
     // Recovery itself can crash too.
     for step in [0, 4, 9] {
         machine.open_until_crash(step + at % 5);
@@ -237,7 +241,11 @@ fn run_with_interrupted_swap(at: u64, loses_power: bool, swaps: &mut usize) -> b
             again.crash();
             cut &= again.open_until_crash(opening / 2);
             again.crash();
-            check_twice(&again, &model, &format!("operation {at}, opening {opening}, machine {loses_power}"));
+            check_twice(
+                &again,
+                &model,
+                &format!("operation {at}, opening {opening}, power loss {loses_power}"),
+            );
             cut
         });
     }
@@ -261,7 +269,7 @@ fn resume(dirs: LogDirs, mut model: Model, end: usize, trace: &str) {
     // A cleaner checkpoint that ran ahead would leave duplicate keys.
     let found = content(&log);
     let keys: BTreeSet<&String> = found.iter().map(|record| &record.1).collect();
-    assert_eq!(keys.len(), found.len(), "{trace}: a key is there twice: {found:?}");
+    assert_eq!(keys.len(), found.len(), "{trace}: duplicate key: {found:?}");
     assert_eq!(log.lock().log_to_clean(end as Offset, NOW).unwrap().dirty_bytes, 0, "{trace}");
 }
 

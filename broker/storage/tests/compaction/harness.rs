@@ -101,7 +101,7 @@ pub fn content(log: &Mutex<Log>) -> Vec<(Offset, String, Option<String>)> {
 }
 
 /// The latest value of each key that is not deleted.
-#[allow(dead_code, reason = "not every test looks at it")]
+#[allow(dead_code, reason = "not every test uses it")]
 pub fn table(content: &[(Offset, String, Option<String>)]) -> BTreeMap<String, (Offset, String)> {
     let mut table = BTreeMap::new();
     for (offset, key, value) in content {

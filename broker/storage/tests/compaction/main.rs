@@ -1,5 +1,5 @@
 //! Integration tests of log compaction.
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on should stop")]
+#![allow(clippy::unwrap_used, reason = "test helpers fail by panicking")]
 
 mod accepted;
 mod basics;

@@ -186,14 +186,17 @@ impl ModelTest {
             self.records.iter().enumerate().map(|(offset, record)| (&*record.0, offset)).collect();
         for (key, offset) in latest.into_iter().filter(|(_, offset)| *offset >= self.start) {
             let may_be_removed = self.records[offset].1.is_none() && offset < self.expired_below;
-            assert!(found.contains_key(&offset) || may_be_removed, "the latest of {key} at {offset} is gone");
+            assert!(
+                found.contains_key(&offset) || may_be_removed,
+                "the latest of {key} at {offset} is missing"
+            );
             if !found.contains_key(&offset) {
                 let older = found.iter().any(|(at, record)| *at < offset && record.0 == key);
-                assert!(!older, "the tombstone of {key} is gone before what it deletes");
+                assert!(!older, "the tombstone of {key} was removed before the value it deletes");
             }
         }
         for offset in self.untouched_from.max(self.start)..end {
-            assert!(found.contains_key(&offset), "{offset} is gone, and no pass saw it");
+            assert!(found.contains_key(&offset), "{offset} is missing but was never cleaned");
         }
     }
 }

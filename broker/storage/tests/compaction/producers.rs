@@ -130,7 +130,7 @@ fn a_marker_expires_after_the_last_record_of_its_transaction() {
         markers(&log)
     };
     assert_eq!(clean_again(NOW, "x"), [1, 3]);
-    assert_eq!(clean_again(NOW, "a"), [1, 3], "the record at 0 is gone in this pass");
+    assert_eq!(clean_again(NOW, "a"), [1, 3], "the record at 0 is removed in this pass");
     assert_eq!(clean_again(NOW, "x"), [1, 3], "now the marker at 1 has its horizon");
     assert_eq!(clean_again(NOW + 5_000, "x"), [3]);
 }

@@ -24,7 +24,7 @@ impl EpochFile {
         let path = dir.path.join(names::LEADER_EPOCH_CHECKPOINT);
         let Some(text) = read_text(dir.disk, &path)? else { return Ok(Self::default()) };
         let entries = parse_epochs(&text).unwrap_or_else(|reason| {
-            tracing::warn!(path = %path.display(), reason, "taking the leader epochs from the batches");
+            tracing::warn!(path = %path.display(), reason, "malformed leader epoch checkpoint; rebuilding it from the log");
             Vec::new()
         });
         Ok(Self { cache: LeaderEpochCache::from_entries(entries), ..Self::default() })

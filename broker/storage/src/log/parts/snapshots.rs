@@ -79,7 +79,7 @@ impl ProducerSnapshots {
         self.offsets.iter().rev().filter(|&&offset| offset <= limit).find_map(|&offset| {
             let path = dir.file(offset, names::SNAPSHOT);
             let states = ProducerStates::decode(&dir.disk.read_all(&path).ok()?).inspect_err(|error| {
-                tracing::warn!(path = %path.display(), %error, "leaving a producer snapshot out");
+                tracing::warn!(path = %path.display(), %error, "ignoring a corrupt producer snapshot");
             });
             Some((offset, states.ok()?))
         })
