@@ -95,7 +95,7 @@ impl RecordBatchBuilder {
         if upper_bound.saturating_add(self.buffer.len()) > MAX_BODY_BYTES {
             return Err(invalid("the batch would be larger than 1 GiB"));
         }
-        write_record(&mut self.buffer, timestamp_delta, offset_delta, (key, value), headers);
+        write_record(&mut self.buffer, timestamp_delta, offset_delta, key, value, headers);
         self.base_timestamp = base_timestamp;
         self.max_timestamp =
             if self.record_count == 0 { timestamp } else { self.max_timestamp.max(timestamp) };
@@ -174,7 +174,8 @@ fn write_record(
     out: &mut Vec<u8>,
     timestamp_delta: i64,
     offset_delta: i32,
-    (key, value): (Option<&[u8]>, Option<&[u8]>),
+    key: Option<&[u8]>,
+    value: Option<&[u8]>,
     headers: &[(&str, Option<&[u8]>)],
 ) {
     let header_count = headers.len() as i32;

@@ -93,7 +93,9 @@ impl Run {
         self.model.high_watermarks[incarnation] = end;
         self.dirs.save_high_watermarks(&BTreeMap::from([(partition(), end)]));
         self.dirs.checkpoint();
-        self.dirs.offline_dirs().is_empty().then_some(())?;
+        if !self.dirs.offline_dirs().is_empty() {
+            return None;
+        }
         self.model.saved_high_watermarks[incarnation] = end;
         Some(())
     }

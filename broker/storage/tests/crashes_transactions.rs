@@ -141,7 +141,9 @@ impl Run {
 
     fn checkpoint(&mut self) -> Option<()> {
         self.dirs.flush_all();
-        self.dirs.offline_dirs().is_empty().then_some(())?;
+        if !self.dirs.offline_dirs().is_empty() {
+            return None;
+        }
         self.model.synced = self.model.acked;
         Some(())
     }

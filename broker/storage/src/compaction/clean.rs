@@ -1,7 +1,7 @@
 //! One cleaning pass over one log.
 
 use super::CleanError;
-use super::filter::{Filter, RecordCounts, Retained, decoded, read_marker, unreadable};
+use super::filter::{Filter, RecordCounts, decoded, read_marker, unreadable};
 use super::groups::{SegmentSizes, group};
 use super::key_map::{HashKey, KeyMap, MapLimits};
 use super::output::{Output, discard};
@@ -183,7 +183,7 @@ impl Pass<'_> {
                 let kept = filter
                     .apply(&header, bytes, is_last_source && ends, &mut output.buffer)
                     .map_err(|error| unreadable(&error, &source.path, position))?;
-                if let Retained::Batch(header) = kept {
+                if let Some(header) = kept {
                     output.index_batch(&header, start)?;
                 }
                 position = reader.at();

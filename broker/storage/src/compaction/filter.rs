@@ -13,13 +13,6 @@ use ottla_records::{
 use ottla_types::TimestampMs;
 use std::borrow::Cow;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Retained {
-    Nothing,
-    /// A batch with this header was appended to the output.
-    Batch(BatchHeader),
-}
-
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct RecordCounts {
     pub(super) seen: u64,
@@ -38,15 +31,15 @@ pub(super) struct Filter<'a> {
 }
 
 impl Filter<'_> {
-    /// Appends the retained part of a batch to `out`. With `retain_empty`, the header is retained even if no
-    /// record is.
+    /// Appends the retained part of a batch to `out` and returns its header, or `None` if the batch is dropped.
+    /// With `retain_empty`, the header is retained even if no record is.
     pub(super) fn apply(
         &mut self,
         header: &BatchHeader,
         bytes: &[u8],
         retain_empty: bool,
         out: &mut Vec<u8>,
-    ) -> Result<Retained, BatchError> {
+    ) -> Result<Option<BatchHeader>, BatchError> {
         let can_drop_tombstones = self.policy.can_drop_tombstones(header);
         // Aborted batches are obsolete, and so are markers whose transaction has no batches left.
         let is_obsolete = if header.is_control() {
@@ -65,7 +58,7 @@ impl Filter<'_> {
                 let retain = if header.is_control() {
                     !(is_obsolete && can_drop_tombstones)
                 } else {
-                    !is_obsolete && self.policy.should_retain(header, (&record, key), can_drop_tombstones)
+                    !is_obsolete && self.policy.should_retain(header, &record, key, can_drop_tombstones)
                 };
                 if retain {
                     has_tombstone |= record.value.is_none() || (header.is_control() && is_obsolete);
@@ -76,18 +69,14 @@ impl Filter<'_> {
         self.counts.kept += kept.len() as u64;
         if kept.is_empty() {
             let retain = retain_empty || self.policy.is_last_of_producer(header);
-            return Ok(if retain {
-                Retained::Batch(rewrite::append_empty(header, out))
-            } else {
-                Retained::Nothing
-            });
+            return Ok(retain.then(|| rewrite::append_empty(header, out)));
         }
         let horizon = (has_tombstone && header.delete_horizon_ms().is_none()).then_some(self.horizon);
         if horizon.is_none() && kept.len() as i64 == i64::from(header.record_count) {
             out.extend_from_slice(bytes);
-            return Ok(Retained::Batch(*header));
+            return Ok(Some(*header));
         }
-        Ok(Retained::Batch(rewrite::append_kept(header, &kept, horizon, out)?))
+        Ok(Some(rewrite::append_kept(header, &kept, horizon, out)?))
     }
 
     fn is_empty_marker(&mut self, header: &BatchHeader, bytes: &[u8]) -> bool {

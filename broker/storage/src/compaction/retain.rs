@@ -21,7 +21,8 @@ impl RetainPolicy<'_> {
     pub(crate) fn should_retain(
         &self,
         header: &BatchHeader,
-        (record, key): (&RecordRef<'_>, Option<HashedKey>),
+        record: &RecordRef<'_>,
+        key: Option<HashedKey>,
         can_drop_tombstones: bool,
     ) -> bool {
         let offset = header.base_offset + i64::from(record.offset_delta);
@@ -79,7 +80,7 @@ mod tests {
         let records = batch.records(1 << 20).unwrap();
         let should_retain = |record: RecordRef<'_>| {
             let key = record.key.map(|key| policy.latest.hash(key));
-            policy.should_retain(&batch.header, (&record, key), can_drop_tombstones)
+            policy.should_retain(&batch.header, &record, key, can_drop_tombstones)
         };
         records.refs().map(|record| should_retain(record.unwrap())).collect()
     }

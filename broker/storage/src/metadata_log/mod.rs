@@ -150,7 +150,7 @@ impl MetadataLog {
     pub fn append(&mut self, entries: &[Entry], now: TimestampMs) -> Result<(), MetadataLogError> {
         let mut bytes = BytesMut::new();
         for (index, term, data) in entries {
-            bytes.extend_from_slice(&batch(*index, *term, data, now)?);
+            bytes.extend_from_slice(&encode_batch(*index, *term, None, data, now)?);
         }
         self.log.append_as_follower(bytes.freeze(), now)?;
         Ok(())
@@ -288,12 +288,9 @@ fn offset_of(index: u64, term: u64) -> Result<Offset, MetadataLogError> {
     if in_range { Ok(index as Offset) } else { Err(MetadataLogError::OutOfRange { index, term }) }
 }
 
-fn batch(index: u64, term: u64, data: &[u8], now: TimestampMs) -> Result<Bytes, MetadataLogError> {
-    keyed_batch((index, term), None, data, now)
-}
-
-fn keyed_batch(
-    (index, term): (u64, u64),
+fn encode_batch(
+    index: u64,
+    term: u64,
     key: Option<&[u8]>,
     data: &[u8],
     now: TimestampMs,

@@ -3,7 +3,7 @@
 //! The content is split into single-record batches. A final record with the key `end` holds the total length,
 //! which exposes a file truncated at a batch boundary.
 
-use super::{Entry, MAX_ENTRY_BYTES, MetadataLogError, keyed_batch};
+use super::{Entry, MAX_ENTRY_BYTES, MetadataLogError, encode_batch};
 use crate::disk::{Disk, write_all_at};
 use crate::error::IoContext;
 use bytes::{Bytes, BytesMut};
@@ -38,7 +38,7 @@ pub(super) fn write(
     let mut position = 0;
     let mut number = 0;
     let mut put = |key: Option<&[u8]>, data: &[u8]| -> Result<(), MetadataLogError> {
-        let batch = keyed_batch((number, term), key, data, now)?;
+        let batch = encode_batch(number, term, key, data, now)?;
         write_all_at(&*file, &batch, position).during("write", &part)?;
         position += batch.len() as u64;
         number += 1;

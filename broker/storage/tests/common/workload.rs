@@ -57,7 +57,9 @@ impl Workload {
         self.dirs.flush_all();
         let reached = self.log()?.lock().recovery_point() as usize;
         self.model.synced = self.model.synced.max(reached.min(self.model.acked));
-        self.dirs.offline_dirs().is_empty().then_some(())?;
+        if !self.dirs.offline_dirs().is_empty() {
+            return None;
+        }
         self.model.checkpointed_start = self.log()?.lock().log_start_offset() as usize;
         Some(())
     }

@@ -1,7 +1,6 @@
 //! Any batch that passes validation must also be accepted by reads, recovery, timestamp lookup and
 //! compaction.
 
-use crate::basics::{new_disk, open};
 use crate::harness::*;
 use ottla_records::validate::{ProduceRules, for_produce};
 use ottla_records::{BatchHeader, Compression, RecordBatch};

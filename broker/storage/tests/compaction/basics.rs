@@ -4,25 +4,11 @@ use crate::harness::*;
 use ottla_records::Compression;
 use ottla_storage::compaction::CleanError;
 use ottla_storage::sim_disk::SimDisk;
-use ottla_storage::{Disk, Log, LogConfig, Recovery};
+use ottla_storage::{Disk, Log, Recovery};
 use ottla_types::Offset;
 use parking_lot::Mutex;
 use std::path::Path;
 use std::sync::Arc;
-
-const DIR: &str = "/d/t-0";
-
-pub fn new_disk() -> SimDisk {
-    let disk = SimDisk::new(1);
-    disk.create_dir_all(Path::new(DIR)).unwrap();
-    disk
-}
-
-pub fn open(disk: &SimDisk, config: LogConfig) -> Arc<Mutex<Log>> {
-    let recovery = Recovery { trust_written: true, ..Recovery::default() };
-    let log = Log::open(Arc::new(disk.clone()), Path::new(DIR), Arc::new(config), recovery, NOW).unwrap().0;
-    shared(log)
-}
 
 fn new_log() -> Arc<Mutex<Log>> {
     open(&new_disk(), config())

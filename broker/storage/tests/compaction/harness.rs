@@ -3,13 +3,29 @@
 use bytes::Bytes;
 use ottla_records::{BuilderOptions, Compression, Record, RecordBatch, RecordBatchBuilder};
 use ottla_storage::compaction::{CleanError, CleanOptions, CleanReport, clean};
-use ottla_storage::{Log, LogConfig};
+use ottla_storage::sim_disk::SimDisk;
+use ottla_storage::{Disk, Log, LogConfig, Recovery};
 use ottla_types::{LeaderEpoch, Offset, TimestampMs};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::Arc;
 
 pub const NOW: TimestampMs = 1_000_000;
+
+pub const DIR: &str = "/d/t-0";
+
+pub fn new_disk() -> SimDisk {
+    let disk = SimDisk::new(1);
+    disk.create_dir_all(Path::new(DIR)).unwrap();
+    disk
+}
+
+pub fn open(disk: &SimDisk, config: LogConfig) -> Arc<Mutex<Log>> {
+    let recovery = Recovery { trust_written: true, ..Recovery::default() };
+    let log = Log::open(Arc::new(disk.clone()), Path::new(DIR), Arc::new(config), recovery, NOW).unwrap().0;
+    shared(log)
+}
 
 pub fn config() -> LogConfig {
     LogConfig {

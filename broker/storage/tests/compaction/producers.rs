@@ -11,18 +11,9 @@ use parking_lot::Mutex;
 use std::path::Path;
 use std::sync::Arc;
 
-const DIR: &str = "/d/t-0";
-
 fn open(disk: &SimDisk) -> Arc<Mutex<Log>> {
-    let recovery = Recovery::default();
-    let log = Log::open(Arc::new(disk.clone()), Path::new(DIR), Arc::new(config()), recovery, NOW).unwrap().0;
-    shared(log)
-}
-
-fn new_disk() -> SimDisk {
-    let disk = SimDisk::new(1);
-    disk.create_dir_all(Path::new(DIR)).unwrap();
-    disk
+    let log = Log::open(Arc::new(disk.clone()), Path::new(DIR), Arc::new(config()), Recovery::default(), NOW);
+    shared(log.unwrap().0)
 }
 
 fn transactional(records: &[KeyValue<'_>], producer_id: i64, sequence: i32) -> RecordBatch {
