@@ -117,6 +117,14 @@ mod tests {
     }
 
     #[test]
+    #[should_panic(expected = "epochs are out of order")]
+    fn check_detects_unordered_epochs() {
+        let mut cache = cache();
+        cache.entries.reverse();
+        cache.check();
+    }
+
+    #[test]
     fn an_epoch_ends_where_the_next_one_starts() {
         assert_eq!(cache().end_offset_for(LeaderEpoch(2), 50), Some((LeaderEpoch(2), 20)));
         assert_eq!(cache().end_offset_for(LeaderEpoch(3), 50), Some((LeaderEpoch(2), 20)));

@@ -21,6 +21,8 @@ mod read;
 mod recovery;
 mod retention;
 mod swap;
+#[cfg(test)]
+mod tests;
 mod timestamps;
 mod truncate;
 

@@ -143,6 +143,7 @@ impl MetadataLog {
         }
         let first = snapshot.as_ref().map_or(0, |(index, ..)| index + 1);
         let entries = metadata_log.entries(first, u64::MAX, u64::MAX)?;
+        metadata_log.debug_check();
         Ok((metadata_log, RecoveredMetadata { entries, hard_state: saved, snapshot }))
     }
 
@@ -204,7 +205,10 @@ impl MetadataLog {
         self.snapshots.retain(|known| *known != (index, term));
         self.snapshots.push((index, term));
         self.snapshots.sort_unstable();
-        self.drop_conflicting(index, term, now)
+        self.drop_conflicting(index, term, now)?;
+        debug_assert!(index < self.end_index(), "the log does not continue the snapshot at index {index}");
+        self.debug_check();
+        Ok(())
     }
 
     /// Deletes the entries up to `index` that the newest snapshot covers, and all older snapshots.
@@ -219,6 +223,7 @@ impl MetadataLog {
             let path = self.log.dir().join(snapshot::file_name(index, term));
             self.log.log_dir().disk().remove_file(&path).during("remove", &path)?;
         }
+        self.debug_check();
         Ok(())
     }
 
@@ -265,6 +270,20 @@ impl MetadataLog {
 
     pub fn close(self) -> Result<(), MetadataLogError> {
         Ok(self.log.close()?)
+    }
+
+    /// Panics if an in-memory invariant is violated. Debug builds call this whenever the snapshots change, and the
+    /// underlying [`Log`] checks itself after all other mutations.
+    pub fn check(&self) {
+        self.log.check();
+        // Compaction deletes all snapshots except the last one in this list.
+        assert!(self.snapshots.is_sorted(), "metadata snapshots are out of order: {:?}", self.snapshots);
+    }
+
+    fn debug_check(&self) {
+        if cfg!(debug_assertions) {
+            self.check();
+        }
     }
 
     /// Discards the log unless it contains the snapshot's last included entry.
@@ -314,4 +333,19 @@ fn entry_of(batch: &RecordBatch, path: &std::path::Path) -> Result<Entry, Metada
     let term = u64::try_from(batch.header.leader_epoch).map_err(|_| damaged("an entry without a term"))?;
     let index = u64::try_from(record.offset).map_err(|_| damaged("an entry with a negative index"))?;
     Ok((index, term, record.value.unwrap_or_default()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sim_disk::SimDisk;
+
+    #[test]
+    #[should_panic(expected = "metadata snapshots are out of order")]
+    fn check_detects_unordered_snapshots() {
+        let log_dir = LogDir::standalone(Arc::new(SimDisk::new(1)), "/".into());
+        let (mut log, _) = MetadataLog::open(log_dir, false, 0).unwrap();
+        log.snapshots = vec![(9, 1), (5, 1)];
+        log.check();
+    }
 }

@@ -104,6 +104,10 @@ impl Producer {
         }
     }
 
+    fn check(&self) {
+        assert!(self.batches.len() <= BATCHES_KEPT, "too many cached batches: {self:?}");
+    }
+
     fn last_sequence(&self) -> i32 {
         self.batches.last().map_or(NO_SEQUENCE, |batch| batch.last_sequence)
     }
@@ -157,6 +161,34 @@ pub struct ProducerStates {
 }
 
 impl ProducerStates {
+    /// Panics if an invariant is violated. Debug builds check every producer after a bulk change, but only the
+    /// affected one after an append.
+    pub fn check(&self) {
+        self.producers.values().for_each(Producer::check);
+        self.check_transactions();
+    }
+
+    fn check_transactions(&self) {
+        // A stale entry would hold back the last stable offset forever.
+        for (&first_offset, id) in &self.ongoing {
+            let start = self.producers.get(id).and_then(|producer| producer.transaction_start);
+            assert_eq!(start, Some(first_offset), "producer {id} does not own its open transaction");
+        }
+    }
+
+    fn debug_check(&self) {
+        if cfg!(debug_assertions) {
+            self.check();
+        }
+    }
+
+    fn debug_check_producer(&self, id: ProducerId) {
+        if cfg!(debug_assertions) {
+            self.producers[&id].check();
+            self.check_transactions();
+        }
+    }
+
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.producers.is_empty()
@@ -248,6 +280,7 @@ impl ProducerStates {
             producer.transaction_start = Some(batch.base_offset);
             self.ongoing.insert(batch.base_offset, batch.producer_id);
         }
+        self.debug_check_producer(batch.producer_id);
     }
 
     /// Applies an appended marker and returns the transaction that it completed, if any.
@@ -267,6 +300,7 @@ impl ProducerStates {
         self.ongoing.remove(&first_offset);
         let last_offset = batch.last_offset;
         self.unreplicated.insert(first_offset, last_offset);
+        self.debug_check_producer(batch.producer_id);
         Some(CompletedTransaction { producer_id: batch.producer_id, first_offset, last_offset, aborted })
     }
 
@@ -295,6 +329,7 @@ impl ProducerStates {
             let idle_since = *producer.idle_since.get_or_insert(now);
             producer.transaction_start.is_some() || now.saturating_sub(idle_since) < expiration_ms
         });
+        self.debug_check();
     }
 
     /// Retains only the `count` most recent producers and those with an open transaction.
@@ -306,6 +341,7 @@ impl ProducerStates {
         self.producers.retain(|_, producer| {
             producer.transaction_start.is_some() || last_offset(producer) > newest_forgotten
         });
+        self.debug_check();
     }
 
     pub(crate) fn last_batches(&self) -> impl Iterator<Item = (ProducerId, LastBatch)> + '_ {

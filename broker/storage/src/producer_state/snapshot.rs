@@ -28,6 +28,8 @@ pub enum SnapshotError {
     UnknownVersion(i16),
     #[error("the snapshot's CRC does not match")]
     Crc,
+    #[error("the snapshot lists a producer twice")]
+    DuplicateProducer,
 }
 
 impl ProducerStates {
@@ -81,6 +83,12 @@ impl ProducerStates {
         for _ in 0..count {
             ids.push(states.decode_entry(&mut rest));
         }
+        if states.producers.len() != count {
+            return Err(SnapshotError::DuplicateProducer);
+        }
+        let open =
+            states.producers.iter().filter_map(|(&id, producer)| Some((producer.transaction_start?, id)));
+        states.ongoing = open.collect();
         if rest.len() >= 4 && rest.get_u32() == OLDER_BATCHES_MARKER {
             for id in ids {
                 let older = decode_older(&mut rest).ok_or(SnapshotError::Truncated)?;
@@ -94,6 +102,7 @@ impl ProducerStates {
                 producer.idle_since = Some(rest.get_i64()).filter(|since| *since >= 0);
             }
         }
+        states.debug_check();
         Ok(states)
     }
 
@@ -110,10 +119,7 @@ impl ProducerStates {
         if last_offset >= 0 {
             producer.batches.push(ProducerBatch { last_sequence, last_offset, offset_delta, timestamp });
         }
-        if transaction_start >= 0 {
-            producer.transaction_start = Some(transaction_start);
-            self.ongoing.insert(transaction_start, id);
-        }
+        producer.transaction_start = (transaction_start >= 0).then_some(transaction_start);
         self.producers.insert(id, producer);
         id
     }

@@ -171,3 +171,21 @@ fn a_snapshot_written_by_kafka_reads_back_with_the_last_batches() {
     assert!(after.validate(&batch(0, 0, 5, 0)).is_err());
     assert_eq!(after.validate(&batch(0, 10, 5, 0)), Ok(SequenceCheck::Append));
 }
+
+#[test]
+fn a_snapshot_with_a_duplicate_producer_is_rejected() {
+    let other = BatchSummary { producer_id: ProducerId(8), ..batch(0, 0, 1, 1) };
+    let mut bytes = states(&[transactional(batch(0, 0, 1, 0)), other]).encode();
+    bytes.copy_within(10..18, 10 + 46);
+    let crc = ottla_records::crc32c(&bytes[6..]);
+    bytes[2..6].copy_from_slice(&crc.to_be_bytes());
+    assert_eq!(ProducerStates::decode(&bytes), Err(SnapshotError::DuplicateProducer));
+}
+
+#[test]
+#[should_panic(expected = "does not own its open transaction")]
+fn check_detects_a_transaction_without_a_producer() {
+    let mut states = states(&[transactional(batch(0, 0, 5, 10))]);
+    states.producers.clear();
+    states.check();
+}
