@@ -1,4 +1,5 @@
-//! Control records: the markers that end a transaction in a partition (`EndTransactionMarker`, `ControlRecordType`).
+//! Control records: the markers that end a transaction in a partition (`EndTransactionMarker`,
+//! `ControlRecordType`).
 
 use crate::builder::{BuilderOptions, RecordBatchBuilder};
 use crate::error::BatchError;

@@ -41,7 +41,8 @@ pub const BOOT_ID: &str = ".ottla_boot";
 pub const RESERVE: &str = ".ottla_reserve";
 /// Lists the replicas created on this broker.
 pub const REPLICA_JOURNAL: &str = ".ottla_replicas";
-/// The last metadata offset that the broker applied. It is kept outside of [`METADATA_DIR`] to outlive its loss.
+/// The last metadata offset that the broker applied. It is kept outside of [`METADATA_DIR`] to outlive its
+/// loss.
 pub const METADATA_APPLIED: &str = ".ottla_metadata_offset";
 pub const METADATA_DIR: &str = "__cluster_metadata-0";
 

@@ -1,7 +1,8 @@
 //! Decides which compressed batches of one producer connection are decompressed for validation.
 //!
-//! A client library that writes malformed batches does so from the start, and decompression costs several times as much
-//! as everything else that a broker does with a batch. See `docs/decisions/0012-compressed-batch-validation.md`.
+//! A client library that writes malformed batches does so from the start, and decompression costs several
+//! times as much as everything else that a broker does with a batch. See
+//! `docs/decisions/0012-compressed-batch-validation.md`.
 
 use super::{ProduceError, Validated};
 

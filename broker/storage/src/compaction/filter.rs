@@ -31,8 +31,8 @@ pub(super) struct Filter<'a> {
 }
 
 impl Filter<'_> {
-    /// Appends the retained part of a batch to `out` and returns its header, or `None` if the batch is dropped.
-    /// With `retain_empty`, the header is retained even if no record is.
+    /// Appends the retained part of a batch to `out` and returns its header, or `None` if the batch is
+    /// dropped. With `retain_empty`, the header is retained even if no record is.
     pub(super) fn apply(
         &mut self,
         header: &BatchHeader,

@@ -24,7 +24,8 @@ impl MetaProperties {
         Ok(text.map(|text| Self::parse(&text)))
     }
 
-    /// Reads only the cluster id, so that a directory with an otherwise damaged file is not mistaken for empty.
+    /// Reads only the cluster id, so that a directory with an otherwise damaged file is not mistaken for
+    /// empty.
     pub fn read_cluster_id(disk: &dyn Disk, dir: &Path) -> Option<String> {
         let text = read_text(disk, &dir.join(names::META_PROPERTIES)).ok()??;
         parse_properties(&text).remove("cluster.id")

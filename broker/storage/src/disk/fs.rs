@@ -93,7 +93,8 @@ impl Disk for FsDisk {
             return Ok(false);
         }
         rustix::fs::syncfs(&dir)?;
-        // Without a journal, ext4 writes inodes after its cache flush; this sync flushes the device's cache again.
+        // Without a journal, ext4 writes inodes after its cache flush; this sync flushes the device's cache
+        // again.
         dir.sync_all()?;
         Ok(true)
     }
@@ -125,7 +126,7 @@ impl FsFile {
         let count = slices.len().min(MAX_SLICES);
         let offset = libc::off_t::try_from(position).map_err(io::Error::other)?;
         loop {
-            // SAFETY: IoSlice has the layout of iovec, `count` of them are readable, and each names readable memory.
+            // SAFETY: `IoSlice` has the layout of `iovec`, and `slices` holds at least `count` of them.
             let written = unsafe {
                 libc::pwritev(self.0.as_raw_fd(), slices.as_ptr().cast(), count as libc::c_int, offset)
             };
@@ -173,8 +174,8 @@ impl DiskFile for FsFile {
     }
 
     fn check_writeback(&self) -> io::Result<()> {
-        // `syncfs` reports an error once for the whole file system, and not at all before Linux 5.8. This call
-        // reports the file's own error and starts no I/O.
+        // `syncfs` reports an error once for the whole file system, and not at all before Linux 5.8. This
+        // call reports the file's own error and starts no I/O.
         // SAFETY: the descriptor is open for as long as `self` lives.
         match unsafe { libc::sync_file_range(self.0.as_raw_fd(), 0, 0, libc::SYNC_FILE_RANGE_WAIT_BEFORE) } {
             0 => Ok(()),

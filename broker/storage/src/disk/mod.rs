@@ -54,9 +54,9 @@ pub trait Disk: Send + Sync + Debug {
     /// Locks a file exclusively, creating it if necessary. Fails with `WouldBlock` if it is already locked.
     fn lock(&self, path: &Path) -> io::Result<Box<dyn DiskLock>>;
 
-    /// Syncs the whole file system that holds `dir`, which is much cheaper than syncing many small files one by one.
-    /// Returns false, having done nothing, where that does not guarantee durability. A file counts as synced only if
-    /// [`DiskFile::check_writeback`] succeeds afterwards.
+    /// Syncs the whole file system that holds `dir`, which is much cheaper than syncing many small files one
+    /// by one. Returns false, having done nothing, where that does not guarantee durability. A file counts as
+    /// synced only if [`DiskFile::check_writeback`] succeeds afterwards.
     fn sync_volume(&self, dir: &Path) -> io::Result<bool>;
 
     fn read_all(&self, path: &Path) -> io::Result<Vec<u8>> {

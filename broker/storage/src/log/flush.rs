@@ -176,7 +176,8 @@ impl Log {
         if self.offline_reason().is_some() {
             return;
         }
-        // Rewriting the epoch file changes the directory, so an unchanged directory means that it was covered.
+        // Rewriting the epoch file changes the directory, so an unchanged directory means that it was
+        // covered.
         if self.sync.complete(&plan.ticket) {
             self.epochs.mark_synced();
         }

@@ -1,7 +1,8 @@
 //! Detects records that disappeared while a log was closed, from the files that outlived them.
 //!
-//! A shortened segment is well formed, so only its neighbours show the loss: recovery point, producer snapshots, leader
-//! epochs and indexes. Truncation therefore removes this evidence before it removes the records.
+//! A shortened segment is well formed, so only its neighbours show the loss: recovery point, producer
+//! snapshots, leader epochs and indexes. Truncation therefore removes this evidence before it removes the
+//! records.
 
 use super::{Log, Recovery};
 use crate::error::{DiskError, IoContext, OpenError};
@@ -45,7 +46,8 @@ impl Log {
         Ok(())
     }
 
-    /// Removes the leader epoch file of a log that is about to be empty. It is rebuilt from the batches if any remain.
+    /// Removes the leader epoch file of a log that is about to be empty. It is rebuilt from the batches if
+    /// any remain.
     pub(super) fn remove_epochs_file(&self) -> Result<(), DiskError> {
         let path = self.dir.join(names::LEADER_EPOCH_CHECKPOINT);
         let disk = self.log_dir.disk();

@@ -74,8 +74,8 @@ pub struct Log {
 }
 
 impl Log {
-    /// Panics if an in-memory invariant is violated. Debug builds call this after every mutation. The producer state
-    /// can be large, and checks itself incrementally instead.
+    /// Panics if an in-memory invariant is violated. Debug builds call this after every mutation. The
+    /// producer state can be large, and checks itself incrementally instead.
     pub fn check(&self) {
         let log_end_offset = self.offsets.end();
         self.offsets.check();

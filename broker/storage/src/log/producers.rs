@@ -47,8 +47,8 @@ impl Log {
         self.producers.views()
     }
 
-    /// Forgets producers that have been idle for `producer.id.expiration.ms`. Idle time counts from the first call
-    /// after a producer's last append, so this must be called periodically.
+    /// Forgets producers that have been idle for `producer.id.expiration.ms`. Idle time counts from the first
+    /// call after a producer's last append, so this must be called periodically.
     pub fn expire_producers(&mut self, now: TimestampMs) {
         if !self.producers.is_empty() {
             self.producers.expire(now, self.config.producer_expiration_ms);

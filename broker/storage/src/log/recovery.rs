@@ -250,8 +250,8 @@ impl Log {
     }
 }
 
-/// Writes `start..end` of a file again and syncs it. After a failed sync Linux keeps the pages readable but marks them
-/// clean, so a later sync would report them durable without writing them.
+/// Writes `start..end` of a file again and syncs it. After a failed sync Linux keeps the pages readable but
+/// marks them clean, so a later sync would report them durable without writing them.
 fn rewrite(file: &dyn DiskFile, start: u64, end: u64) -> io::Result<()> {
     const CHUNK_BYTES: u64 = 1 << 20;
     if start == end {

@@ -1,7 +1,7 @@
 //! Crash recovery for the replacement of segments by compaction.
 //!
-//! The new files are renamed from `.cleaned` to `.swap`, the old segments are deleted, and the `.swap` suffix is
-//! dropped. The appearance of the `.log.swap` file is the commit point.
+//! The new files are renamed from `.cleaned` to `.swap`, the old segments are deleted, and the `.swap` suffix
+//! is dropped. The appearance of the `.log.swap` file is the commit point.
 
 use crate::disk::DirEntry;
 use crate::error::{DiskError, IoContext, OpenError};

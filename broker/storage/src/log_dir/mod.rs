@@ -141,7 +141,8 @@ impl LogDir {
         self.lacks_descriptors.swap(false, Ordering::Relaxed)
     }
 
-    /// True if `error` is about a missing or misplaced file of the log in `log` while the directory itself works.
+    /// True if `error` is about a missing or misplaced file of the log in `log` while the directory itself
+    /// works.
     pub(crate) fn is_confined_to(&self, log: &Path, error: &DiskError) -> bool {
         use ErrorKind::{IsADirectory, NotADirectory, NotFound, PermissionDenied};
         matches!(error.source.kind(), NotFound | IsADirectory | NotADirectory | PermissionDenied)

@@ -272,8 +272,8 @@ impl MetadataLog {
         Ok(self.log.close()?)
     }
 
-    /// Panics if an in-memory invariant is violated. Debug builds call this whenever the snapshots change, and the
-    /// underlying [`Log`] checks itself after all other mutations.
+    /// Panics if an in-memory invariant is violated. Debug builds call this whenever the snapshots change,
+    /// and the underlying [`Log`] checks itself after all other mutations.
     pub fn check(&self) {
         self.log.check();
         // Compaction deletes all snapshots except the last one in this list.

@@ -161,8 +161,8 @@ pub struct ProducerStates {
 }
 
 impl ProducerStates {
-    /// Panics if an invariant is violated. Debug builds check every producer after a bulk change, but only the
-    /// affected one after an append.
+    /// Panics if an invariant is violated. Debug builds check every producer after a bulk change, but only
+    /// the affected one after an append.
     pub fn check(&self) {
         self.producers.values().for_each(Producer::check);
         self.check_transactions();

@@ -1,5 +1,5 @@
-//! The entries of Kafka's indexes (`OffsetIndex`, `TimeIndex`, `TransactionIndex`). Offsets in the first two are
-//! relative to the segment's base offset.
+//! The entries of Kafka's indexes (`OffsetIndex`, `TimeIndex`, `TransactionIndex`). Offsets in the first two
+//! are relative to the segment's base offset.
 
 use super::index_file::IndexEntry;
 use bytes::{Buf, BufMut};

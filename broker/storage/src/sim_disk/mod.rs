@@ -73,7 +73,8 @@ impl SimDisk {
         state.restart();
     }
 
-    /// Makes every call that needs a file descriptor fail with `EMFILE`, or work again; returns the previous state.
+    /// Makes every call that needs a file descriptor fail with `EMFILE`, or work again; returns the previous
+    /// state.
     pub fn exhaust_descriptors(&self, exhausted: bool) -> bool {
         std::mem::replace(&mut self.state.lock().is_out_of_descriptors, exhausted)
     }

@@ -29,7 +29,8 @@ impl DeletedFiles {
         Ok(())
     }
 
-    /// Unlinks the files that are due. Any that remain after a failure are removed when the log is next opened.
+    /// Unlinks the files that are due. Any that remain after a failure are removed when the log is next
+    /// opened.
     pub fn remove_due(&mut self, disk: &dyn Disk, now: TimestampMs) {
         for (path, _) in self.0.extract_if(.., |(_, due)| *due <= now) {
             if let Err(error) = disk.remove_file(&path) {

@@ -57,7 +57,8 @@ impl Segments {
 
     pub fn check(&self, log_end_offset: Offset) {
         assert!(self.0.is_sorted_by(|a, b| a.base_offset < b.base_offset), "segments are out of order");
-        // A follower that rolls across an offset gap and then fails to write has an empty segment past the end.
+        // A follower that rolls across an offset gap and then fails to write has an empty segment past the
+        // end.
         let active = self.active();
         assert!(
             active.size_bytes == 0 || active.base_offset <= log_end_offset,

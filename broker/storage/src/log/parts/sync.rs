@@ -106,7 +106,8 @@ impl SyncState {
         SyncTicket { kind, upto, planned }
     }
 
-    /// Credits a successful sync. Returns true if it was a checkpoint that covers the current directory entries.
+    /// Credits a successful sync. Returns true if it was a checkpoint that covers the current directory
+    /// entries.
     pub fn complete(&mut self, ticket: &SyncTicket) -> bool {
         let SyncTicket { kind, upto, planned } = ticket;
         self.synced_dir_version = self.synced_dir_version.max(Some(planned.dir_version));
