@@ -13,7 +13,7 @@ use crate::metadata::recovery;
 use crate::metadata::{Metadata, QuorumLeader};
 use crate::observability::metrics::Metrics;
 use crate::process::clock::Clock;
-use crate::replicas::apply::ReplicaApplier;
+use crate::replicas::apply::{ApplierTargets, ReplicaApplier};
 use crate::replicas::{Outbox, Replicas};
 use crate::rpc::Peers;
 use bytes::Bytes;
@@ -131,14 +131,14 @@ pub async fn start(
             replies: Vec::new(),
         });
     }
-    let applier = ReplicaApplier::new(
-        (config.clone(), identity.incarnation_id),
-        clock,
-        dirs.clone(),
-        replicas.clone(),
-        metrics.clone(),
-        (outbox.clone(), fetchers.clone()),
-    );
+    let targets = ApplierTargets {
+        dirs: dirs.clone(),
+        replicas: replicas.clone(),
+        metrics: metrics.clone(),
+        outbox: outbox.clone(),
+        fetchers: fetchers.clone(),
+    };
+    let applier = ReplicaApplier::new(config.clone(), identity.incarnation_id, clock, targets);
     let mut transport = PeerTransport { peers: peers.clone() };
     node::Transport::update_addresses(&mut transport, &image);
     let node = Node {

@@ -47,15 +47,24 @@ pub struct ReplicaApplier {
     retries: BTreeSet<TopicIdPartition>,
 }
 
+/// The broker components that a [`ReplicaApplier`] updates.
+#[derive(Debug)]
+pub struct ApplierTargets {
+    pub dirs: Arc<LogDirs>,
+    pub replicas: Arc<Replicas>,
+    pub metrics: Arc<Metrics>,
+    pub outbox: Outbox,
+    pub fetchers: Arc<ReplicaFetcherManager>,
+}
+
 impl ReplicaApplier {
     pub fn new(
-        (config, incarnation_id): (Arc<BrokerConfig>, Uuid),
+        config: Arc<BrokerConfig>,
+        incarnation_id: Uuid,
         clock: Clock,
-        dirs: Arc<LogDirs>,
-        replicas: Arc<Replicas>,
-        metrics: Arc<Metrics>,
-        (outbox, fetchers): (Outbox, Arc<ReplicaFetcherManager>),
+        targets: ApplierTargets,
     ) -> Self {
+        let ApplierTargets { dirs, replicas, metrics, outbox, fetchers } = targets;
         let high_watermarks = dirs.high_watermarks();
         let me = config.node_id;
         let applier = Self {
