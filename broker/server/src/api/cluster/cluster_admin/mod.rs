@@ -17,22 +17,22 @@ use ottla_types::{BrokerEpoch, BrokerId, ErrorCode, TopicIdPartition};
 use std::time::Duration;
 
 /// The controller timeout during a full cluster shutdown. It is short because the quorum may already be lost.
-const LAST_PATIENCE: Duration = Duration::from_secs(3);
+const CLUSTER_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(3);
 /// The longest permit that can be requested on a broker's behalf. The broker renews it when it begins to stop.
-const LONGEST_RESERVATION_MS: i64 = 600_000;
+const MAX_RESERVATION_MS: i64 = 600_000;
 
 /// A malformed request gets an error response instead of a disconnect.
 pub async fn handle(context: &Context, body: &Bytes) -> Response {
-    let answer = match read(context.version, body) {
-        Ok(question) => answer(context, question).await,
+    let response = match decode(context.version, body) {
+        Ok(request) => execute(context, request).await,
         Err((code, message)) => failed(code, message),
     };
-    let body = wire::to_bytes(&answer);
+    let body = wire::to_bytes(&response);
     ottla_protocol::encode_raw_response(context.key, context.correlation_id, &body)
         .map_or(Response::Close, Response::bytes)
 }
 
-fn read(version: i16, body: &Bytes) -> Result<AdminRequest, (ErrorCode, String)> {
+fn decode(version: i16, body: &Bytes) -> Result<AdminRequest, (ErrorCode, String)> {
     if version != wire::VERSION {
         let message = format!("version {version} of ClusterAdmin is unsupported; use {}", wire::VERSION);
         return Err((ErrorCode::UnsupportedVersion, message));
@@ -43,8 +43,8 @@ fn read(version: i16, body: &Bytes) -> Result<AdminRequest, (ErrorCode, String)>
     wire::from_bytes(body).map_err(|error| (ErrorCode::InvalidRequest, error))
 }
 
-async fn answer(context: &Context, question: AdminRequest) -> AdminResponse {
-    let request = match question {
+async fn execute(context: &Context, request: AdminRequest) -> AdminResponse {
+    let command = match request {
         AdminRequest::CheckMetadata {} => {
             return AdminResponse::Metadata(context.broker.quorum_monitor.check().await);
         }
@@ -57,7 +57,7 @@ async fn answer(context: &Context, question: AdminRequest) -> AdminResponse {
             );
         }
         AdminRequest::DescribeCluster {} => Request::DescribeSessions,
-        AdminRequest::AskPermit(ref ask) => Request::AskPermit(ask_of(ask)),
+        AdminRequest::AskPermit(ref request) => Request::AskPermit(acquire_command(request)),
         AdminRequest::PermitAll { duration_ms, ref reason } => {
             tracing::warn!(reason, duration_ms, "full cluster shutdown requested: all brokers may stop");
             Request::PermitAll { duration_ms, reason: reason.clone() }
@@ -73,11 +73,11 @@ async fn answer(context: &Context, question: AdminRequest) -> AdminResponse {
         }
     };
     let metadata = &context.broker.metadata;
-    let submitted = match question {
-        AdminRequest::PermitAll { .. } => metadata.submit_within(request, LAST_PATIENCE).await,
-        _ => metadata.submit(request).await,
+    let submitted = match request {
+        AdminRequest::PermitAll { .. } => metadata.submit_within(command, CLUSTER_SHUTDOWN_TIMEOUT).await,
+        _ => metadata.submit(command).await,
     };
-    let reply = match (submitted, &question) {
+    let reply = match (submitted, &request) {
         (Ok(reply), _) => reply,
         (Err(code), AdminRequest::PermitAll { duration_ms, .. }) => {
             let time = (*duration_ms).clamp(1, MAX_PERMIT_MS).unsigned_abs();
@@ -86,21 +86,21 @@ async fn answer(context: &Context, question: AdminRequest) -> AdminResponse {
         }
         (Err(code), _) => return failed(code, "no active controller has answered".to_owned()),
     };
-    match (reply, question) {
+    match (reply, request) {
         (Reply::Sessions(sessions), _) => {
             let controller = context.broker.metadata.controller();
-            let file = &context.broker.config.static_settings;
-            AdminResponse::Cluster(status::of(
+            let static_settings = &context.broker.config.static_settings;
+            AdminResponse::Cluster(status::build(
                 &context.image(),
                 &sessions,
                 controller,
-                file,
+                static_settings,
                 &context.listener,
             ))
         }
-        (Reply::Permit(answer), AdminRequest::AskPermit(ask)) => {
-            note(&ask, &answer);
-            AdminResponse::Permit(permit_of(&context.image(), answer, &ask))
+        (Reply::Permit(reply), AdminRequest::AskPermit(request)) => {
+            log_permit(&request, &reply);
+            AdminResponse::Permit(permit_decision(&context.image(), reply, &request))
         }
         (Reply::PermitAll, _) => AdminResponse::Done {},
         (Reply::ReleasePermit(result) | Reply::CordonBroker(result) | Reply::UnregisterBroker(result), _) => {
@@ -111,10 +111,10 @@ async fn answer(context: &Context, question: AdminRequest) -> AdminResponse {
 }
 
 /// Logs granted permits for auditing, forced ones at error level.
-fn note(ask: &PermitRequest, answer: &PermitReply) {
-    let (broker, reason) = (ask.broker, &ask.reason);
-    match answer {
-        _ if ask.dry_run => {}
+fn log_permit(request: &PermitRequest, reply: &PermitReply) {
+    let (broker, reason) = (request.broker, &request.reason);
+    match reply {
+        _ if request.dry_run => {}
         PermitReply::Granted { epoch, overridden } if overridden.is_empty() => {
             tracing::info!(broker, epoch, reason, "restart permit");
         }
@@ -149,22 +149,22 @@ fn done_or(result: Result<(), controller::ApiError>) -> AdminResponse {
     }
 }
 
-fn ask_of(ask: &PermitRequest) -> controller::AcquirePermit {
+fn acquire_command(request: &PermitRequest) -> controller::AcquirePermit {
     controller::AcquirePermit {
-        broker: BrokerId(ask.broker),
-        broker_epoch: ask.broker_epoch.map_or(BrokerEpoch::NONE, BrokerEpoch),
-        duration_ms: ask.duration_ms.min(LONGEST_RESERVATION_MS),
+        broker: BrokerId(request.broker),
+        broker_epoch: request.broker_epoch.map_or(BrokerEpoch::NONE, BrokerEpoch),
+        duration_ms: request.duration_ms.min(MAX_RESERVATION_MS),
         is_stopping: false,
-        force: ask.force,
-        dry_run: ask.dry_run,
-        reason: ask.reason.clone(),
-        single_replica: ask.single_replica,
+        force: request.force,
+        dry_run: request.dry_run,
+        reason: request.reason.clone(),
+        single_replica: request.single_replica,
     }
 }
 
-fn permit_of(image: &Image, answer: PermitReply, ask: &PermitRequest) -> PermitDecision {
-    let expires_in_ms = ask.duration_ms.clamp(1, LONGEST_RESERVATION_MS);
-    match answer {
+fn permit_decision(image: &Image, reply: PermitReply, request: &PermitRequest) -> PermitDecision {
+    let expires_in_ms = request.duration_ms.clamp(1, MAX_RESERVATION_MS);
+    match reply {
         PermitReply::Granted { epoch, overridden } => {
             PermitDecision::Granted { epoch, expires_in_ms, overridden: reasons_of(image, overridden) }
         }

@@ -10,11 +10,11 @@ use ottla_protocol::cluster_admin::{
 use ottla_types::BrokerId;
 use std::collections::BTreeMap;
 
-pub fn of(
+pub fn build(
     image: &Image,
     sessions: &[BrokerSession],
     controller: QuorumLeader,
-    file: &StaticSettings,
+    static_settings: &StaticSettings,
     listener: &str,
 ) -> ClusterStatus {
     let mut brokers: BTreeMap<BrokerId, BrokerStatus> = image
@@ -22,19 +22,19 @@ pub fn of(
         .values()
         .map(|broker| {
             let session = sessions.iter().find(|session| session.broker == broker.id);
-            (broker.id, registered(image, broker, session, listener))
+            (broker.id, broker_status(image, broker, session, listener))
         })
         .collect();
     let mut unregistered = std::collections::BTreeSet::new();
     for partition in image.topics().values().flat_map(|topic| &topic.partitions) {
         for replica in &partition.replicas {
             match brokers.get_mut(replica) {
-                Some(broker) => count_on(broker, partition, *replica),
+                Some(broker) => count_replica(broker, partition, *replica),
                 None => drop(unregistered.insert(replica.0)),
             }
         }
     }
-    let (partitions, examples) = count_partitions(image, file);
+    let (partitions, examples) = count_partitions(image, static_settings);
     ClusterStatus {
         examples,
         cluster_id: image.cluster_id().to_owned(),
@@ -47,7 +47,7 @@ pub fn of(
     }
 }
 
-fn registered(
+fn broker_status(
     image: &Image,
     broker: &BrokerImage,
     session: Option<&BrokerSession>,
@@ -82,12 +82,12 @@ fn registered(
     }
 }
 
-fn count_partitions(image: &Image, file: &StaticSettings) -> (PartitionCounts, PartitionExamples) {
+fn count_partitions(image: &Image, static_settings: &StaticSettings) -> (PartitionCounts, PartitionExamples) {
     let mut counts = PartitionCounts { total: image.partition_count(), ..PartitionCounts::default() };
     let mut names: [Examples; 3] = Default::default();
     for topic in image.topics().values() {
         for (index, partition) in topic.partitions.iter().enumerate() {
-            let health = PartitionHealth::of(partition, topic, image, file);
+            let health = PartitionHealth::of(partition, topic, image, static_settings);
             let states = [
                 (health == PartitionHealth::Offline, &mut counts.offline),
                 (health == PartitionHealth::UnderMinIsr, &mut counts.under_min_isr),
@@ -106,7 +106,7 @@ fn count_partitions(image: &Image, file: &StaticSettings) -> (PartitionCounts, P
     (counts, PartitionExamples { offline, under_min_isr, under_replicated })
 }
 
-fn count_on(broker: &mut BrokerStatus, partition: &PartitionImage, id: BrokerId) {
+fn count_replica(broker: &mut BrokerStatus, partition: &PartitionImage, id: BrokerId) {
     let is_in_sync = partition.isr.contains(&id);
     broker.replicas += 1;
     broker.in_sync += usize::from(is_in_sync);
