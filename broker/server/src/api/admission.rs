@@ -50,7 +50,8 @@ impl Admission {
         }
     }
 
-    /// The number of elements in a request, estimated if it is small. Fails if it is malformed or has too many.
+    /// The number of elements in a request, estimated if it is small. Fails if it is malformed or has too
+    /// many.
     pub(super) fn measure(&self, context: &Context, body: &Bytes) -> Result<usize, String> {
         if body.len() < SMALL_ELEMENTS {
             return Ok(body.len() / 32);

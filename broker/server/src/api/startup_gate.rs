@@ -11,7 +11,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::SetOnce;
 
-/// How long a client's request waits for startup. Then its connection is closed, so that it tries another broker.
+/// How long a client's request waits for startup. Then its connection is closed, so that it tries another
+/// broker.
 const STARTUP_WAIT: Duration = Duration::from_secs(2);
 
 /// The handler of all listeners and of the health probes.

@@ -73,7 +73,8 @@ impl ReplicaFetcher {
         }
     }
 
-    /// Runs `action` on the log and the high watermark, if the replica still follows this leader in that epoch.
+    /// Runs `action` on the log and the high watermark, if the replica still follows this leader in that
+    /// epoch.
     fn with_log<T>(
         &self,
         target: &EffectTarget,

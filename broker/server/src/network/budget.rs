@@ -1,11 +1,11 @@
 //! The memory budget for large request frames that are still arriving.
 //!
-//! A frame is charged as its buffer grows, and until its handler has been polled once. A request that then waits, for
-//! replicas or for a group, holds none of the budget. While a connection waits for the budget it is not read, so the
-//! pressure reaches the sender through TCP.
+//! A frame is charged as its buffer grows, and until its handler has been polled once. A request that then
+//! waits, for replicas or for a group, holds none of the budget. While a connection waits for the budget it
+//! is not read, so the pressure reaches the sender through TCP.
 //!
-//! Frames that each hold a part could wait for each other forever, so one frame at a time may overdraw the budget. The
-//! bound is the budget plus one frame of the largest allowed size.
+//! Frames that each hold a part could wait for each other forever, so one frame at a time may overdraw the
+//! budget. The bound is the budget plus one frame of the largest allowed size.
 
 use std::sync::Arc;
 

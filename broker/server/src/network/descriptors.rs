@@ -2,8 +2,8 @@
 
 use std::io;
 
-/// The connections that a process with `descriptors` may accept. A quarter, and at most 4,096, is kept for logs and
-/// for connections to other brokers, so that idle clients cannot make reads and writes fail.
+/// The connections that a process with `descriptors` may accept. A quarter, and at most 4,096, is kept for
+/// logs and for connections to other brokers, so that idle clients cannot make reads and writes fail.
 pub fn connections_within(descriptors: u64) -> usize {
     usize::try_from(descriptors - (descriptors / 4).min(4096)).unwrap_or(usize::MAX)
 }

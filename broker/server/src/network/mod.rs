@@ -46,8 +46,8 @@ pub struct NetConfig {
     /// Budget for request frames in flight over all connections (`queued.max.request.bytes`, else a
     /// share of the memory limit).
     pub request_memory_bytes: usize,
-    /// Memory for partial small frames, waiting requests and unsent responses of all connections. Beyond it, the
-    /// connections that have held the most for the longest are closed.
+    /// Memory for partial small frames, waiting requests and unsent responses of all connections. Beyond it,
+    /// the connections that have held the most for the longest are closed.
     pub backlog_bytes: usize,
     /// Limit on outstanding requests per connection.
     pub max_in_flight: usize,

@@ -217,7 +217,8 @@ impl FrameReader {
         self.received
     }
 
-    /// Frees the unused part of the chunk before the connection waits; returns the bytes that remain allocated.
+    /// Frees the unused part of the chunk before the connection waits; returns the bytes that remain
+    /// allocated.
     pub(crate) fn shrink(&mut self) -> usize {
         if self.shrunk_bytes.is_none() || self.chunk.is_empty() {
             self.chunk = BytesMut::from(&self.chunk[..]);

@@ -17,7 +17,8 @@ use tokio::task::JoinSet;
 const TICK: Duration = Duration::from_millis(500);
 /// The interval at which idle files are closed and full disks are checked for free space.
 const DIRECTORY_CHECK: Duration = Duration::from_secs(2);
-/// The longest interval between checks for idle producers (Kafka's `producer.id.expiration.check.interval.ms`).
+/// The longest interval between checks for idle producers (Kafka's
+/// `producer.id.expiration.check.interval.ms`).
 const PRODUCER_EXPIRATION_CHECK: Duration = Duration::from_secs(600);
 
 /// The receiving end of the partitions' [`Outbox`].

@@ -24,8 +24,8 @@ pub struct DirMover {
 }
 
 impl DirMover {
-    /// Starts moving a replica to the log directory `to`, or cancels its move if it is already in `to`. On error
-    /// the replica stays in place.
+    /// Starts moving a replica to the log directory `to`, or cancels its move if it is already in `to`. On
+    /// error the replica stays in place.
     pub fn begin(self: &Arc<Self>, name: &TopicPartition, to: &Path) -> Result<(), MoveError> {
         if !self.dirs.begin_move(name, to, self.clock.wall_ms())? {
             return Ok(());

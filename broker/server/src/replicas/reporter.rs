@@ -60,7 +60,8 @@ impl ReplicaReporter {
         }
     }
 
-    /// Reports the log directories of replicas, and lost replicas, until the controller accepts them (KIP-858).
+    /// Reports the log directories of replicas, and lost replicas, until the controller accepts them
+    /// (KIP-858).
     pub async fn send_assignments(
         self: Arc<Self>,
         mut locations: mpsc::UnboundedReceiver<(TopicIdPartition, ReplicaLocation)>,

@@ -129,7 +129,8 @@ impl ReplicaApplier {
         let now = self.clock.wall_ms();
         let mut created = self.dirs.create(name, id.topic_id, wanted, settings.log.clone(), now);
         if let Err(CreateError::TopicIdMismatch { found, .. }) = &created {
-            // Logs of deleted topics are removed before this point, so this one is unaccounted for and is kept.
+            // Logs of deleted topics are removed before this point, so this one is unaccounted for and is
+            // kept.
             self.dirs.forget_replica(name, *found)?;
             created = self.dirs.create(name, id.topic_id, wanted, settings.log.clone(), now);
         }

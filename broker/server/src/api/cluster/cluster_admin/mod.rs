@@ -18,7 +18,8 @@ use std::time::Duration;
 
 /// The controller timeout during a full cluster shutdown. It is short because the quorum may already be lost.
 const CLUSTER_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(3);
-/// The longest permit that can be requested on a broker's behalf. The broker renews it when it begins to stop.
+/// The longest permit that can be requested on a broker's behalf. The broker renews it when it begins to
+/// stop.
 const MAX_RESERVATION_MS: i64 = 600_000;
 
 /// A malformed request gets an error response instead of a disconnect.

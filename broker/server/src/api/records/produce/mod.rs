@@ -101,7 +101,8 @@ fn topic_response(records: &TopicRecords, version: i16) -> TopicProduceResponse 
     if version >= TOPIC_IDS_FROM {
         TopicProduceResponse::default().with_topic_id(records.topic_id)
     } else {
-        // A slice of the request would keep all its records in memory while the response waits for the replicas.
+        // A slice of the request would keep all its records in memory while the response waits for the
+        // replicas.
         TopicProduceResponse::default().with_name(TopicName(StrBytes::from_string(records.name.to_string())))
     }
 }
