@@ -1,6 +1,11 @@
-//! The other brokers: where they are, connections to them, and questions to the active controller.
-//! Responses on a connection keep their order, so there are three to each peer: for the quorum's messages, for the
-//! broker's own requests such as heartbeats, and for what it forwards for clients, which may take seconds.
+//! The client side of inter-broker communication, built on [`ottla_client::Connection`].
+//!
+//! Responses on a connection are ordered, so a slow request delays those behind it. Each peer therefore gets
+//! separate connections for:
+//! - Raft messages;
+//! - this broker's own controller requests, such as heartbeats;
+//! - requests on behalf of clients, which may take seconds;
+//! - replica fetches.
 
 pub mod address_book;
 pub mod connector;
@@ -25,12 +30,12 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::time::Instant;
 use wire::{ControllerCall, ForwardedRequest, ForwardedResponse, Handshake};
 
-/// Questions under way, so that a peer never stops reading because too many wait there.
+/// The request limit of a lane. It is below the number at which a peer stops reading from a connection.
 const QUESTIONS: usize = 16;
 /// The time within which the partitions of a dead broker normally have new leaders.
 const FAILOVER_TIME: Duration = Duration::from_millis(700);
 
-/// The connections for one kind of request, and the limit on those in flight.
+/// The links for one class of requests, with their shared in-flight limit.
 #[derive(Debug)]
 struct Lane {
     links: Mutex<BTreeMap<BrokerId, Link>>,
@@ -43,7 +48,7 @@ impl Default for Lane {
     }
 }
 
-/// The other brokers.
+/// The addresses of the other brokers and the connections to them.
 #[derive(Debug)]
 pub struct Peers {
     me: BrokerId,
@@ -61,7 +66,7 @@ pub struct Peers {
 }
 
 impl Peers {
-    /// Nobody is known yet. Must be called on a tokio runtime. The receiver is told of broken connections.
+    /// Must be called on a tokio runtime. The receiver yields a peer's id whenever a link to it breaks.
     pub fn new(me: BrokerId, listener: &str) -> (Arc<Self>, mpsc::UnboundedReceiver<BrokerId>) {
         let (broken, receiver) = mpsc::unbounded_channel();
         let peers = Self {
@@ -106,18 +111,18 @@ impl Peers {
         &self.book
     }
 
-    /// This broker belongs to that cluster from now on.
+    /// No request can be sent before this call.
     pub fn set_cluster_id(&self, cluster_id: &str) {
         let known = self.cluster_id.get_or_init(|| cluster_id.to_owned());
         assert_eq!(known, cluster_id, "a broker belongs to one cluster");
     }
 
-    /// The cluster, once it is known.
+    /// `None` until discovery has finished.
     pub fn cluster_id(&self) -> Option<&str> {
         self.cluster_id.get().map(String::as_str)
     }
 
-    /// Takes the registrations.
+    /// Adopts the registered endpoints and closes the links to unregistered brokers.
     pub fn update_addresses(&self, image: &Image) {
         self.book.update(image, &self.listener);
         let known = self.book.all();
@@ -127,33 +132,30 @@ impl Peers {
         self.connector.retain(|address| known.values().any(|known| known == address));
     }
 
-    /// Sends a message of the quorum, or loses it.
+    /// Sends a Raft message on a best-effort basis.
     pub fn send_quorum(&self, to: NodeId, message: &[u8]) {
         let Some(cluster_id) = self.cluster_id.get() else { return };
         let body = wire::encode_quorum_message(cluster_id, message);
         self.link(&self.quorum, to.broker()).send(ApiKey::PeerQuorum, body);
     }
 
-    /// Connects for the quorum's messages, if that was not begun yet.
+    /// Opens the link for Raft messages, unless it exists.
     pub fn connect(&self, peer: BrokerId) {
         self.link(&self.quorum, peer);
     }
 
-    /// True if the connection for the quorum's messages broke and is not back.
+    /// True if the link for Raft messages has failed and is not restored yet.
     pub fn is_down(&self, peer: BrokerId) -> bool {
         self.quorum.lock().get(&peer).is_some_and(|link| link.state() == LinkState::Down)
     }
 
-    /// Asks a broker that its fetches wait no longer: there is something new to ask it.
+    /// Makes `peer` complete this broker's pending fetch, so that the next one can add partitions.
     pub fn wake_fetch(&self, peer: BrokerId) {
         let body = Bytes::copy_from_slice(&self.me.0.to_be_bytes());
         self.link(&self.own.links, peer).send(ApiKey::PeerNudge, body);
     }
 
-    /// Puts a question to a broker.
-    ///
-    /// # Errors
-    /// If there is no answer in time.
+    /// Forwards a controller call to `peer`.
     pub async fn forward(
         &self,
         peer: BrokerId,
@@ -190,7 +192,7 @@ impl Peers {
         })
     }
 
-    /// Somebody to ask who leads, another one each time.
+    /// Picks a peer that may know the leader, rotating with `attempt`.
     pub fn any_peer(&self, turn: usize) -> Option<BrokerId> {
         let others: Vec<_> = self.book.all().into_keys().filter(|id| *id != self.me).collect();
         others.get(turn.checked_rem(others.len())?).copied()

@@ -1,4 +1,4 @@
-//! Asking the leaders of partitions how far those go, for groups that are coordinated elsewhere.
+//! The request with which a group coordinator obtains high watermarks and timestamps to compute consumer lag.
 
 use crate::rpc::Peers;
 use crate::rpc::link::Lost;
@@ -7,43 +7,35 @@ use ottla_types::{BrokerId, Offset, TimestampMs, TopicId};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-/// Partitions in one question.
+/// The most partitions in one request.
 pub const MAX_PROBES: usize = 2_000;
 
-/// Which partition, and from where on.
+/// A group's position in one partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Probe {
-    /// The topic.
     pub topic_id: TopicId,
-    /// The partition's index.
     pub partition: i32,
-    /// The first offset that was not read.
+    /// The committed offset, which is the first unread one.
     pub offset: Offset,
 }
 
-/// What the leader knows.
+/// The leader's response to a [`Probe`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Progress {
-    /// Everything below is committed.
     pub high_watermark: Offset,
-    /// When the batch that holds the probe's offset was begun; none if there is no such batch.
+    /// The first timestamp of the batch at the probe's offset, if there is such a batch.
     pub time_ms: Option<TimestampMs>,
 }
 
-/// A question and its cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProgressRequest {
-    /// The asker's.
     pub cluster_id: String,
-    /// Up to [`MAX_PROBES`].
+    /// At most [`MAX_PROBES`] entries.
     pub probes: Vec<Probe>,
 }
 
 impl Peers {
-    /// Asks a leader; one answer for each probe, none for a partition that it does not lead.
-    ///
-    /// # Errors
-    /// If there is no answer in time.
+    /// Returns one entry per probe, which is `None` if `leader` does not lead that partition.
     pub async fn progress(
         &self,
         leader: BrokerId,

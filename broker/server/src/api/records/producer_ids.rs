@@ -1,14 +1,14 @@
-//! Hands out producer ids from a block that the controller gave to this broker (KIP-730).
+//! Assigns producer ids from blocks that the controller allocates to this broker (KIP-730).
 
 use crate::metadata::Metadata;
 use ottla_core::controller::{Reply, Request};
 use ottla_types::{BrokerEpoch, BrokerId, ErrorCode, ProducerId};
 use std::ops::Range;
 
-/// The block in use.
+/// The unused remainder of the current block.
 #[derive(Debug)]
 pub struct ProducerIds {
-    /// A lock that waits: whoever comes while the next block is fetched shares it.
+    /// Held across an allocation, so that concurrent requests share the new block.
     block: tokio::sync::Mutex<Range<i64>>,
 }
 
@@ -19,10 +19,7 @@ impl Default for ProducerIds {
 }
 
 impl ProducerIds {
-    /// An id that nobody has had and nobody else will get.
-    ///
-    /// # Errors
-    /// If the controller cannot give a new block now.
+    /// Returns a cluster-wide unique id. Fails if a new block is needed and the controller is unavailable.
     pub async fn next(&self, metadata: &Metadata, broker: BrokerId) -> Result<ProducerId, ErrorCode> {
         let mut block = self.block.lock().await;
         if block.is_empty() {

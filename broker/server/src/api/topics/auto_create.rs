@@ -1,12 +1,12 @@
-//! Topics that are created when somebody first asks for them (`auto.create.topics.enable`).
+//! Creates topics on first use (`auto.create.topics.enable`).
 
 use crate::metadata::Metadata;
 use ottla_core::controller::{CreateTopic, Reply, Request};
 use ottla_types::ErrorCode;
 use std::collections::BTreeMap;
 
-/// Creates `names` with the broker's defaults; returns those that could not be, and why. A topic that somebody else
-/// creates at the same time counts as created.
+/// Creates `names` with the default settings and returns the failures. A concurrent creation counts as
+/// success.
 pub async fn topics(metadata: &Metadata, names: Vec<String>) -> BTreeMap<String, ErrorCode> {
     let failed = |error: ErrorCode| names.iter().map(|name| (name.clone(), error)).collect();
     let topics = names.iter().map(|name| CreateTopic::with_defaults(name.as_str())).collect();
