@@ -21,7 +21,7 @@ pub use admin::{
     ResolvedOffset, ResourceKind, TopicDescription,
 };
 pub use client::Client;
-pub use connection::Connection;
+pub use connection::{Connection, ResponseSender};
 pub use consumer::{Consumer, ConsumerOptions, Fetched, FetchedRecord, Isolation, Start};
 pub use error::{ApiError, ClientError};
 pub use options::{ClientOptions, DelayListener};
@@ -32,4 +32,4 @@ pub use ottla_protocol::cluster_admin::{
 };
 pub use partitioner::murmur2;
 pub use producer::{Acks, Delivered, Delivery, OutgoingRecord, Producer, ProducerOptions};
-pub use socket::notice_silence;
+pub use socket::set_silence_timeout;

@@ -16,6 +16,9 @@ pub struct ClientOptions {
     /// Closes the connection when the peer's TCP stack acknowledges nothing for this long. With `None`, only
     /// request timeouts detect a dead peer.
     pub silence_timeout: Option<Duration>,
+    /// Closes a connection on which writing one request takes longer. This detects a hung broker even if only
+    /// one-way requests are sent.
+    pub write_timeout: Option<Duration>,
     pub max_response_bytes: usize,
     /// Receives the cause when an operation has been waiting or retrying for three seconds.
     pub on_delay: DelayListener,
@@ -29,6 +32,7 @@ impl Default for ClientOptions {
             request_timeout: Duration::from_secs(30),
             retry_timeout: Duration::from_secs(30),
             silence_timeout: None,
+            write_timeout: None,
             max_response_bytes: limits::RESPONSE_BYTES,
             on_delay: DelayListener(None),
         }

@@ -77,7 +77,7 @@ async fn an_answer_that_nobody_asked_for_ends_the_connection() {
     })
     .await;
     let error = Connection::open(&address, &options()).await.unwrap_err();
-    assert!(error.to_string().contains("nobody asked"), "{error}");
+    assert!(error.to_string().contains("unknown correlation id"), "{error}");
 }
 
 #[tokio::test]
@@ -111,4 +111,38 @@ async fn an_older_broker_is_asked_again_in_the_version_it_knows() {
     assert_eq!(connection.version(ApiKey::ApiVersions, 2), Ok(2));
     let never = connection.version(ApiKey::ShareFetch, i16::MAX);
     assert!(matches!(never, Err(ClientError::Unsupported { .. })));
+}
+
+#[tokio::test]
+async fn a_broker_that_stops_reading_one_way_requests_is_disconnected() {
+    let address = broker(|stream| async move {
+        let _unread = stream;
+        std::future::pending().await
+    })
+    .await;
+    let options = ClientOptions { write_timeout: Some(Duration::from_millis(50)), ..options() };
+    let connection = Connection::open_raw(&address, &options).await.unwrap();
+    let body = vec![0; 1 << 20];
+    while connection.enqueue_raw(ApiKey::PeerQuorum, 0, &body, None).await.is_ok() {}
+    connection.closed().await;
+}
+
+#[tokio::test]
+async fn one_way_and_abandoned_requests_do_not_disturb_later_responses() {
+    let address = broker(|mut stream| async move {
+        while let Some(RequestHeader { api_key, correlation_id, .. }) = request(&mut stream).await {
+            if api_key != ApiKey::PeerNudge {
+                let frame =
+                    ottla_protocol::encode_raw_response(api_key, correlation_id, api_key.name().as_bytes());
+                stream.write_all(&frame.unwrap()).await.unwrap();
+            }
+        }
+    })
+    .await;
+    let connection = Connection::open_raw(&address, &options()).await.unwrap();
+    let (abandoned, _) = tokio::sync::oneshot::channel();
+    connection.enqueue_raw(ApiKey::PeerAsk, 0, b"", Some(abandoned)).await.unwrap();
+    connection.enqueue_raw(ApiKey::PeerNudge, 0, b"", None).await.unwrap();
+    let response = connection.exchange_raw(ApiKey::PeerHello, 0, b"", Duration::from_secs(30)).await;
+    assert_eq!(response.unwrap(), ApiKey::PeerHello.name());
 }

@@ -3,7 +3,8 @@
 //! The length is validated before any memory is reserved. As in Kafka, a length that is negative or exceeds
 //! `socket.request.max.bytes` closes the connection.
 
-use bytes::{Buf, Bytes, BytesMut};
+use crate::header::RequestHeader;
+use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 /// The size of the length prefix.
 pub const LENGTH_BYTES: usize = 4;
@@ -37,6 +38,22 @@ pub fn take(buffer: &mut BytesMut, max_bytes: usize) -> Result<Option<Bytes>, Fr
     }
     buffer.advance(LENGTH_BYTES);
     Ok(Some(buffer.split_to(frame_bytes).freeze()))
+}
+
+/// Builds a request frame from `header` and the body that `put_body` appends, which is expected to take about
+/// `body_bytes`. Fails with the error of `put_body`, or if the frame exceeds 2 GiB.
+pub fn request(
+    header: &RequestHeader,
+    body_bytes: usize,
+    put_body: impl FnOnce(&mut BytesMut) -> Result<(), String>,
+) -> Result<Bytes, String> {
+    let mut out = BytesMut::with_capacity(64 + body_bytes);
+    out.put_i32(0);
+    header.encode(&mut out);
+    put_body(&mut out)?;
+    let length = i32::try_from(out.len() - LENGTH_BYTES).map_err(|_| "the frame exceeds 2 GiB")?;
+    out[..LENGTH_BYTES].copy_from_slice(&length.to_be_bytes());
+    Ok(out.freeze())
 }
 
 #[cfg(test)]

@@ -152,7 +152,7 @@ async fn exchange(
     timeout: Duration,
 ) -> Result<AdminResponse, ClientError> {
     let body = cluster_admin::to_bytes(request);
-    let bytes = connection.exchange_own(ApiKey::ClusterAdmin, cluster_admin::VERSION, &body, timeout).await?;
+    let bytes = connection.exchange_raw(ApiKey::ClusterAdmin, cluster_admin::VERSION, &body, timeout).await?;
     match cluster_admin::from_bytes(&bytes) {
         Ok(AdminResponse::Failed { code, message }) => Err(ClientError::refused(
             what,

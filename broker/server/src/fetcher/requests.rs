@@ -2,7 +2,7 @@
 
 use super::FetcherContext;
 use crate::replicas::Partition;
-use crate::rpc::link::SILENCE_TIMEOUT;
+use crate::rpc::connector::SILENCE_TIMEOUT;
 use crate::rpc::outage::Outage;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic, ReplicaState};
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
@@ -39,10 +39,7 @@ pub async fn connect(
         max_response_bytes: usize::try_from(context.response_max_bytes).unwrap_or(0).max(1 << 26) * 2,
         ..ClientOptions::default()
     };
-    let attempt = Connection::open(&address, &options).await.map_err(|error| match error {
-        ClientError::Connect { reason, .. } => reason,
-        other => other.to_string(),
-    });
+    let attempt = context.peers.open(leader, &options).await.map_err(|error| error.to_string());
     outage.record(leader, &address, &attempt);
     attempt
 }

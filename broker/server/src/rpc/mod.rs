@@ -18,7 +18,8 @@ pub mod wire;
 use address_book::AddressBook;
 use bytes::Bytes;
 use connector::Connector;
-use link::{Link, LinkOptions, LinkState, Lost};
+use link::{Link, LinkOptions, NoResponse};
+use ottla_client::{ClientOptions, Connection};
 use ottla_core::metadata::{Image, NodeId};
 use ottla_protocol::ApiKey;
 use ottla_types::BrokerId;
@@ -31,7 +32,7 @@ use tokio::time::Instant;
 use wire::{ControllerCall, ForwardedRequest, ForwardedResponse, Handshake};
 
 /// The request limit of a lane. It is below the number at which a peer stops reading from a connection.
-const QUESTIONS: usize = 16;
+const MAX_IN_FLIGHT: usize = 16;
 /// The time within which the partitions of a dead broker normally have new leaders.
 const FAILOVER_TIME: Duration = Duration::from_millis(700);
 
@@ -44,7 +45,7 @@ struct Lane {
 
 impl Default for Lane {
     fn default() -> Self {
-        Self { links: Mutex::default(), in_flight: Semaphore::new(QUESTIONS) }
+        Self { links: Mutex::default(), in_flight: Semaphore::new(MAX_IN_FLIGHT) }
     }
 }
 
@@ -54,32 +55,30 @@ pub struct Peers {
     me: BrokerId,
     listener: String,
     cluster_id: OnceLock<String>,
-    book: Arc<AddressBook>,
     connector: Arc<Connector>,
     quorum: Mutex<BTreeMap<BrokerId, Link>>,
     own: Lane,
     forwarded: Lane,
     /// The brokers whose connection broke recently, with the time of the break.
     suspects: Mutex<BTreeMap<BrokerId, Instant>>,
-    broken: mpsc::UnboundedSender<BrokerId>,
+    disconnects: mpsc::UnboundedSender<BrokerId>,
     runtime: tokio::runtime::Handle,
 }
 
 impl Peers {
     /// Must be called on a tokio runtime. The receiver yields a peer's id whenever a link to it breaks.
     pub fn new(me: BrokerId, listener: &str) -> (Arc<Self>, mpsc::UnboundedReceiver<BrokerId>) {
-        let (broken, receiver) = mpsc::unbounded_channel();
+        let (disconnects, receiver) = mpsc::unbounded_channel();
         let peers = Self {
             me,
             listener: listener.to_owned(),
             cluster_id: OnceLock::new(),
-            book: Arc::default(),
             connector: Arc::default(),
             quorum: Mutex::default(),
             own: Lane::default(),
             forwarded: Lane::default(),
             suspects: Mutex::default(),
-            broken,
+            disconnects,
             runtime: tokio::runtime::Handle::current(),
         };
         (Arc::new(peers), receiver)
@@ -108,7 +107,7 @@ impl Peers {
     }
 
     pub fn addresses(&self) -> &AddressBook {
-        &self.book
+        &self.connector.book
     }
 
     /// No request can be sent before this call.
@@ -124,8 +123,8 @@ impl Peers {
 
     /// Adopts the registered endpoints and closes the links to unregistered brokers.
     pub fn update_addresses(&self, image: &Image) {
-        self.book.update(image, &self.listener);
-        let known = self.book.all();
+        self.connector.book.update(image, &self.listener);
+        let known = self.connector.book.all();
         for links in [&self.quorum, &self.own.links, &self.forwarded.links] {
             links.lock().retain(|peer, _| known.contains_key(peer));
         }
@@ -144,9 +143,20 @@ impl Peers {
         self.link(&self.quorum, peer);
     }
 
+    /// Opens a dedicated connection for Kafka requests, which is not re-established when it breaks.
+    pub async fn open(&self, peer: BrokerId, options: &ClientOptions) -> std::io::Result<Connection> {
+        let handshake = Handshake::new(self.me, self.cluster_id());
+        self.connector
+            .connect(peer, &handshake, options)
+            .await?
+            .negotiate()
+            .await
+            .map_err(std::io::Error::other)
+    }
+
     /// True if the link for Raft messages has failed and is not restored yet.
     pub fn is_down(&self, peer: BrokerId) -> bool {
-        self.quorum.lock().get(&peer).is_some_and(|link| link.state() == LinkState::Down)
+        self.quorum.lock().get(&peer).is_some_and(Link::is_down)
     }
 
     /// Makes `peer` complete this broker's pending fetch, so that the next one can add partitions.
@@ -160,15 +170,15 @@ impl Peers {
         &self,
         peer: BrokerId,
         call: ControllerCall,
-        within: Duration,
-    ) -> Result<ForwardedResponse, Lost> {
-        let cluster_id = self.cluster_id.get().ok_or(Lost)?.clone();
+        timeout: Duration,
+    ) -> Result<ForwardedResponse, NoResponse> {
+        let cluster_id = self.cluster_id.get().ok_or(NoResponse)?.clone();
         let lane = if matches!(&call, ControllerCall::Control(request) if request.is_from_broker()) {
             &self.own
         } else {
             &self.forwarded
         };
-        self.exchange(lane, peer, ApiKey::PeerAsk, &ForwardedRequest { cluster_id, call }, within).await
+        self.exchange(lane, peer, ApiKey::PeerAsk, &ForwardedRequest { cluster_id, call }, timeout).await
     }
 
     async fn exchange<A: serde::de::DeserializeOwned>(
@@ -177,25 +187,25 @@ impl Peers {
         peer: BrokerId,
         key: ApiKey,
         call: &impl serde::Serialize,
-        within: Duration,
-    ) -> Result<A, Lost> {
+        timeout: Duration,
+    ) -> Result<A, NoResponse> {
         let body = wire::to_json(call);
         let exchange = async {
-            let _permit = lane.in_flight.acquire().await.map_err(|_| Lost)?;
+            let _permit = lane.in_flight.acquire().await.map_err(|_| NoResponse)?;
             let link = self.link(&lane.links, peer);
-            link.ask(key, body).await
+            link.request(key, body).await
         };
-        let answer = tokio::time::timeout(within, exchange).await.map_err(|_| Lost)??;
-        wire::from_json(&answer).map_err(|error| {
-            tracing::warn!(%peer, %error, "an answer cannot be read");
-            Lost
+        let response = tokio::time::timeout(timeout, exchange).await.map_err(|_| NoResponse)??;
+        wire::from_json(&response).map_err(|error| {
+            tracing::warn!(%peer, %error, "cannot decode an inter-broker response");
+            NoResponse
         })
     }
 
     /// Picks a peer that may know the leader, rotating with `attempt`.
-    pub fn any_peer(&self, turn: usize) -> Option<BrokerId> {
-        let others: Vec<_> = self.book.all().into_keys().filter(|id| *id != self.me).collect();
-        others.get(turn.checked_rem(others.len())?).copied()
+    pub fn any_peer(&self, attempt: usize) -> Option<BrokerId> {
+        let others: Vec<_> = self.connector.book.all().into_keys().filter(|id| *id != self.me).collect();
+        others.get(attempt.checked_rem(others.len())?).copied()
     }
 
     fn link(&self, links: &Mutex<BTreeMap<BrokerId, Link>>, peer: BrokerId) -> Link {
@@ -203,10 +213,9 @@ impl Peers {
         let start = || {
             let options = LinkOptions {
                 peer,
-                book: self.book.clone(),
                 connector: self.connector.clone(),
-                hello: Handshake::new(self.me, self.cluster_id()),
-                broken: self.broken.clone(),
+                handshake: Handshake::new(self.me, self.cluster_id()),
+                disconnects: self.disconnects.clone(),
             };
             Link::start(options, &self.runtime)
         };

@@ -1,7 +1,7 @@
 //! The request with which a group coordinator obtains high watermarks and timestamps to compute consumer lag.
 
 use crate::rpc::Peers;
-use crate::rpc::link::Lost;
+use crate::rpc::link::NoResponse;
 use ottla_protocol::ApiKey;
 use ottla_types::{BrokerId, Offset, TimestampMs, TopicId};
 use serde::{Deserialize, Serialize};
@@ -40,10 +40,10 @@ impl Peers {
         &self,
         leader: BrokerId,
         probes: &[Probe],
-        within: Duration,
-    ) -> Result<Vec<Option<Progress>>, Lost> {
-        let cluster_id = self.cluster_id().ok_or(Lost)?.to_owned();
-        let ask = ProgressRequest { cluster_id, probes: probes.to_vec() };
-        self.exchange(&self.forwarded, leader, ApiKey::PeerProgress, &ask, within).await
+        timeout: Duration,
+    ) -> Result<Vec<Option<Progress>>, NoResponse> {
+        let cluster_id = self.cluster_id().ok_or(NoResponse)?.to_owned();
+        let request = ProgressRequest { cluster_id, probes: probes.to_vec() };
+        self.exchange(&self.forwarded, leader, ApiKey::PeerProgress, &request, timeout).await
     }
 }

@@ -1,6 +1,6 @@
 //! The reader task: reads response frames and completes the matching requests.
 
-use super::Shared;
+use super::in_flight::InFlight;
 use bytes::{BufMut, Bytes, BytesMut};
 use ottla_protocol::frame::{self, LENGTH_BYTES};
 use std::sync::Arc;
@@ -15,22 +15,20 @@ const BUFFER_IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The buffer grows in steps as bytes arrive, so that a bogus length cannot exhaust memory.
 const GROWTH_STEP_BYTES: usize = 1 << 20;
 
-pub(super) async fn read(mut half: OwnedReadHalf, shared: Arc<Shared>, max_bytes: usize) {
+pub(super) async fn read(mut half: OwnedReadHalf, in_flight: Arc<InFlight>, max_bytes: usize) {
     let mut buffer = BytesMut::new();
     let reason = loop {
         match read_frame(&mut half, &mut buffer, max_bytes).await {
             Ok(Some(response)) => {
-                let id = response.first_chunk::<4>().map(|bytes| i32::from_be_bytes(*bytes));
-                match id.and_then(|id| shared.take(id)) {
-                    Some(requester) => drop(requester.send(Ok(response))),
-                    None => break Some("it answered what nobody asked".to_owned()),
+                if !in_flight.complete(response) {
+                    break Some("received a response with an unknown correlation id".to_owned());
                 }
             }
             Ok(None) => break None,
             Err(reason) => break Some(reason),
         }
     };
-    shared.close(&shared.closed(reason));
+    in_flight.close(&in_flight.closed_error(reason));
 }
 
 /// Reads the next response, or `None` at the end of the stream. `buffer` is reused once the previous large
@@ -60,7 +58,7 @@ async fn read_frame(
         let read =
             half.read_buf(&mut (&mut *body).limit(missing)).await.map_err(|error| error.to_string())?;
         if read == 0 {
-            return Err("the connection ended within an answer".to_owned());
+            return Err("the connection ended in the middle of a response".to_owned());
         }
     }
     Ok(Some(body.split().freeze()))
@@ -68,7 +66,7 @@ async fn read_frame(
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used, reason = "a test that cannot go on should stop")]
+    #![allow(clippy::unwrap_used, reason = "tests panic on unexpected errors")]
 
     use super::*;
     use tokio::io::AsyncWriteExt;

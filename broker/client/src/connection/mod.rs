@@ -1,0 +1,337 @@
+//! One pipelined connection to a broker, used by clients and between brokers.
+//!
+//! A writer task sends requests in the order in which they were queued, and a reader task matches responses by
+//! correlation id. When either fails, all pending requests fail and the connection stays closed; reconnecting
+//! is up to its owner. A request timeout also closes it, because all later responses queue behind the late one.
+
+mod in_flight;
+mod reader;
+
+pub use in_flight::ResponseSender;
+
+use crate::error::ClientError;
+use crate::options::ClientOptions;
+use bytes::{BufMut, Bytes};
+use in_flight::InFlight;
+use kafka_protocol::protocol::{Decodable, Request};
+use ottla_protocol::frame;
+use ottla_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse, ProduceResponse};
+use ottla_protocol::{ApiKey, ProduceRequest, RequestBody, RequestHeader, StrBytes, api, encode_request};
+use ottla_types::ErrorCode;
+use ottla_types::limits::REQUESTS_IN_FLIGHT;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::io::{AsyncWriteExt, BufWriter};
+use tokio::net::TcpStream;
+use tokio::net::tcp::OwnedWriteHalf;
+use tokio::sync::{mpsc, oneshot};
+
+/// A connection to a broker. Clones share it; it closes when the last one is dropped.
+#[derive(Debug, Clone)]
+pub struct Connection {
+    in_flight: Arc<InFlight>,
+    outgoing: mpsc::Sender<Bytes>,
+    versions: Arc<BTreeMap<i16, (i16, i16)>>,
+    /// An empty client id is sent as null.
+    client_id: Option<StrBytes>,
+    request_timeout: Duration,
+    on_delay: crate::DelayListener,
+}
+
+impl Connection {
+    /// Connects to `host:port` and negotiates API versions.
+    pub async fn open(address: &str, options: &ClientOptions) -> Result<Self, ClientError> {
+        Self::open_raw(address, options).await?.negotiate().await
+    }
+
+    /// Connects without negotiating, which suffices for requests with an explicit version.
+    pub async fn open_raw(address: &str, options: &ClientOptions) -> Result<Self, ClientError> {
+        let failed = |reason: String| ClientError::Connect { address: address.to_owned(), reason };
+        let cause = || format!("no connection to {address} yet; check the network and advertised.listeners");
+        let stream = tokio::time::timeout(
+            options.connect_timeout,
+            options.on_delay.during(cause, TcpStream::connect(address)),
+        )
+        .await
+        .map_err(|_| failed(format!("no answer within {:?}", options.connect_timeout)))?
+        .map_err(|error| failed(error.to_string()))?;
+        Self::from_stream(stream, address.to_owned(), options).map_err(|error| failed(error.to_string()))
+    }
+
+    /// Like [`Connection::open_raw`], for a stream that is already connected to `address`.
+    pub fn from_stream(stream: TcpStream, address: String, options: &ClientOptions) -> std::io::Result<Self> {
+        let _ = stream.set_nodelay(true);
+        if let Some(after) = options.silence_timeout {
+            crate::set_silence_timeout(&stream, after)?;
+        }
+        let (reading, writing) = stream.into_split();
+        let in_flight = Arc::new(InFlight::new(address));
+        let (outgoing, queue) = mpsc::channel(REQUESTS_IN_FLIGHT);
+        let reader = tokio::spawn(reader::read(reading, in_flight.clone(), options.max_response_bytes));
+        let (requests, write_timeout) = (in_flight.clone(), options.write_timeout);
+        tokio::spawn(async move {
+            let written = write(writing, queue, &requests, write_timeout).await;
+            // Either the last handle was dropped or the connection is dead, so no response is awaited.
+            reader.abort();
+            requests.close(&requests.closed_error(written.err().map(|error| error.to_string())));
+        });
+        Ok(Self {
+            in_flight,
+            outgoing,
+            versions: Arc::default(),
+            client_id: Some(options.client_id.clone()).filter(|id| !id.is_empty()).map(StrBytes::from_string),
+            request_timeout: options.request_timeout,
+            on_delay: options.on_delay,
+        })
+    }
+
+    /// The `host:port` of the broker.
+    #[must_use]
+    pub fn address(&self) -> &str {
+        &self.in_flight.address
+    }
+
+    #[must_use]
+    pub fn is_closed(&self) -> bool {
+        self.in_flight.closed.initialized()
+    }
+
+    /// Resolves when the connection fails or the broker closes it. Cancel safe.
+    pub async fn closed(&self) {
+        self.in_flight.closed.wait().await;
+    }
+
+    /// Fetches the broker's API versions, from which [`Connection::send`] chooses.
+    pub async fn negotiate(mut self) -> Result<Self, ClientError> {
+        let request = ApiVersionsRequest::default()
+            .with_client_software_name("ottla".into())
+            .with_client_software_version(env!("CARGO_PKG_VERSION").into());
+        let mut response = self.api_versions(request, 4).await?;
+        if response.error_code == ErrorCode::UnsupportedVersion.code() {
+            response = self.api_versions(ApiVersionsRequest::default(), 0).await?;
+        }
+        let ranges = response.api_keys.iter().map(|api| (api.api_key, (api.min_version, api.max_version)));
+        self.versions = Arc::new(ranges.collect());
+        Ok(self)
+    }
+
+    async fn api_versions(
+        &self,
+        request: ApiVersionsRequest,
+        version: i16,
+    ) -> Result<ApiVersionsResponse, ClientError> {
+        let body = self.exchange(&RequestBody::ApiVersions(request), version, self.request_timeout).await?;
+        let first = ApiVersionsResponse::decode(&mut body.clone(), version);
+        // A broker that does not know the version answers in version 0 (KIP-511).
+        first.or_else(|_| ApiVersionsResponse::decode(&mut body.clone(), 0)).map_err(|error| {
+            ClientError::Protocol {
+                what: format!("{} is not a Kafka broker", self.address()),
+                reason: error.to_string(),
+            }
+        })
+    }
+
+    /// The inclusive range of versions that the broker supports for `key`.
+    #[must_use]
+    pub fn offered(&self, key: ApiKey) -> Option<(i16, i16)> {
+        self.versions.get(&key.code()).copied()
+    }
+
+    /// The highest version of `key`, up to `max_version`, that both sides support.
+    pub fn version(&self, key: ApiKey, max_version: i16) -> Result<i16, ClientError> {
+        let ours = key.api();
+        let min_version = if key == ApiKey::Produce { 3 } else { ours.min };
+        let offered = self.offered(key);
+        let unsupported = || ClientError::Unsupported {
+            address: self.address().to_owned(),
+            key,
+            offered: offered.map_or("not at all".to_owned(), |(min, max)| format!("versions {min} to {max}")),
+        };
+        let (min, max) = offered.ok_or_else(unsupported)?;
+        let best = max.min(max_version).min(max_client_version(key)).min(ours.max);
+        if best < min.max(min_version) { Err(unsupported()) } else { Ok(best) }
+    }
+
+    /// Sends a request in the highest common version and decodes the response.
+    ///
+    /// # Errors
+    /// Fails if there is no common version, the connection closes, or the request times out.
+    pub async fn send<R>(&self, request: R) -> Result<R::Response, ClientError>
+    where
+        R: Request + Into<RequestBody>,
+    {
+        self.send_with(request, i16::MAX, Duration::ZERO).await
+    }
+
+    /// Like [`Connection::send`], with a version cap. `broker_wait` is the time for which the request allows the
+    /// broker to delay its response, and extends the timeout.
+    pub async fn send_with<R>(
+        &self,
+        request: R,
+        max_version: i16,
+        broker_wait: Duration,
+    ) -> Result<R::Response, ClientError>
+    where
+        R: Request + Into<RequestBody>,
+    {
+        let body: RequestBody = request.into();
+        let key = body.key();
+        let version = self.version(key, max_version)?;
+        let mut response = self.exchange(&body, version, self.request_timeout + broker_wait).await?;
+        R::Response::decode(&mut response, api::generated_version(key, version))
+            .map_err(|error| self.in_flight.malformed(key, error))
+    }
+
+    /// Sends a Produce request by topic name. Returns `None` for `acks=0`, which has no response.
+    pub async fn produce(&self, request: ProduceRequest) -> Result<Option<ProduceResponse>, ClientError> {
+        let version = self.version(ApiKey::Produce, 12)?;
+        let broker_wait = Duration::from_millis(request.timeout_ms.max(0).unsigned_abs().into());
+        let is_one_way = request.acks == 0;
+        let body = RequestBody::Produce(request);
+        if is_one_way {
+            self.enqueue(&body, version, None).await?;
+            return Ok(None);
+        }
+        let mut response = self.exchange(&body, version, self.request_timeout + broker_wait).await?;
+        ProduceResponse::decode(&mut response, version)
+            .map(Some)
+            .map_err(|error| self.in_flight.malformed(ApiKey::Produce, error))
+    }
+
+    /// Sends a request in an explicit version and returns the undecoded response body.
+    pub async fn exchange(
+        &self,
+        body: &RequestBody,
+        version: i16,
+        timeout: Duration,
+    ) -> Result<Bytes, ClientError> {
+        self.await_response(body.key(), timeout, |sender| self.enqueue(body, version, Some(sender))).await
+    }
+
+    /// Like [`Connection::exchange`], for the encoded body of one of Ottla's own APIs. A broker that does not
+    /// know the API closes the connection.
+    pub async fn exchange_raw(
+        &self,
+        key: ApiKey,
+        version: i16,
+        body: &[u8],
+        timeout: Duration,
+    ) -> Result<Bytes, ClientError> {
+        self.await_response(key, timeout, |sender| self.enqueue_raw(key, version, body, Some(sender))).await
+    }
+
+    /// Queues an encoded request, waiting only for space in the queue. No timeout applies to the `response`,
+    /// which must be `None` exactly if the API is one-way.
+    pub async fn enqueue_raw(
+        &self,
+        key: ApiKey,
+        version: i16,
+        body: &[u8],
+        response: Option<ResponseSender>,
+    ) -> Result<(), ClientError> {
+        let header = self.header(key, version);
+        let frame = frame::request(&header, body.len(), |out| {
+            out.put_slice(body);
+            Ok(())
+        });
+        self.enqueue_frame(&header, frame, response).await
+    }
+
+    async fn enqueue(
+        &self,
+        body: &RequestBody,
+        version: i16,
+        response: Option<ResponseSender>,
+    ) -> Result<(), ClientError> {
+        let header = self.header(body.key(), version);
+        let frame = frame::request(&header, 0, |out| {
+            encode_request(body, version, out).map_err(|error| error.to_string())
+        });
+        self.enqueue_frame(&header, frame, response).await
+    }
+
+    async fn enqueue_frame(
+        &self,
+        header: &RequestHeader,
+        frame: Result<Bytes, String>,
+        response: Option<ResponseSender>,
+    ) -> Result<(), ClientError> {
+        let frame = frame.map_err(|reason| ClientError::Protocol {
+            what: format!("cannot encode the {} request", header.api_key),
+            reason,
+        })?;
+        // The request is registered first, because the response may arrive before this task runs again.
+        if let Some(sender) = response {
+            self.in_flight.register(header, sender)?;
+        }
+        self.outgoing.send(frame).await.map_err(|_| self.in_flight.closed_error(None))
+    }
+
+    async fn await_response<F: Future<Output = Result<(), ClientError>>>(
+        &self,
+        key: ApiKey,
+        timeout: Duration,
+        enqueue: impl FnOnce(ResponseSender) -> F,
+    ) -> Result<Bytes, ClientError> {
+        let exchange = async {
+            let (sender, receiver) = oneshot::channel();
+            enqueue(sender).await?;
+            receiver.await.unwrap_or_else(|_| Err(self.in_flight.closed_error(None)))
+        };
+        let cause = || format!("{} has not responded to {key}", self.address());
+        tokio::time::timeout(timeout, self.on_delay.during(cause, exchange)).await.unwrap_or_else(|_| {
+            let error = ClientError::TimedOut {
+                address: self.address().to_owned(),
+                what: key.to_string(),
+                after: timeout,
+            };
+            self.in_flight.close(&error);
+            Err(error)
+        })
+    }
+
+    fn header(&self, api_key: ApiKey, api_version: i16) -> RequestHeader {
+        RequestHeader {
+            api_key,
+            api_version,
+            correlation_id: self.in_flight.next_id(),
+            client_id: self.client_id.clone(),
+        }
+    }
+}
+
+/// Caps the APIs whose later versions need features that this client lacks, such as topic ids or cordoning.
+fn max_client_version(key: ApiKey) -> i16 {
+    match key {
+        ApiKey::OffsetCommit | ApiKey::OffsetFetch => 9,
+        ApiKey::DescribeLogDirs => 4,
+        ApiKey::WriteTxnMarkers => 1,
+        ApiKey::AddRaftVoter => 0,
+        _ => i16::MAX,
+    }
+}
+
+/// The writer task. Small frames that are queued together share a system call; large ones bypass the buffer.
+async fn write(
+    half: OwnedWriteHalf,
+    mut queue: mpsc::Receiver<Bytes>,
+    in_flight: &InFlight,
+    timeout: Option<Duration>,
+) -> std::io::Result<()> {
+    let mut half = BufWriter::new(half);
+    while !in_flight.closed.initialized()
+        && let Some(frame) = queue.recv().await
+    {
+        let written = async {
+            half.write_all(&frame).await?;
+            if queue.is_empty() { half.flush().await } else { Ok(()) }
+        };
+        match timeout {
+            Some(timeout) => tokio::time::timeout(timeout, written).await??,
+            None => written.await?,
+        }
+    }
+    // Bytes are still buffered only if the connection has failed, and then a flush could hang.
+    half.into_inner().shutdown().await
+}
