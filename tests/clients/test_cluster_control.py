@@ -169,7 +169,7 @@ def test_a_cluster_that_stops_as_a_whole_needs_no_majority(cluster):
     code, text = ottla(cluster, "permit", "all", check=False)
     assert code != 0, f"nobody has recorded it: {text}"
     assert last.process.wait(10) == 0
-    assert "nobody to ask" in last.output(400)
+    assert "full cluster shutdown without a controller" in last.output(400)
     for item in cluster.brokers.values():
         item.launch()
     eventually(lambda: cluster.is_whole("t"), 60)

@@ -1,6 +1,6 @@
 //! Runs three broker processes and checks that acknowledged records survive killed leaders and a lost disk.
 
-#![allow(clippy::unwrap_used, reason = "a test fails where something is missing")]
+#![allow(clippy::unwrap_used, reason = "tests panic on unexpected errors")]
 
 use bytes::Bytes;
 use ottla_client::{
@@ -103,7 +103,7 @@ async fn wait_for_replicas(admin: &Admin, in_sync: usize) -> PartitionDescriptio
             }
         }
     };
-    tokio::time::timeout(TIMEOUT, waiting).await.expect("the replicas come in sync")
+    tokio::time::timeout(TIMEOUT, waiting).await.expect("the ISR reaches the expected size")
 }
 
 async fn create_topic(admin: &Admin) {
@@ -178,6 +178,6 @@ async fn acknowledged_records_survive_killed_leaders_and_a_lost_disk() {
     produce(&producer, 200, 300).await;
 
     let read = read_all(client, 300).await;
-    assert_eq!(read.iter().copied().collect::<BTreeSet<_>>().len(), read.len(), "no record came twice");
-    assert_eq!(read, (0..300).collect::<Vec<_>>(), "every record is there, in order");
+    assert_eq!(read.iter().copied().collect::<BTreeSet<_>>().len(), read.len(), "no record is duplicated");
+    assert_eq!(read, (0..300).collect::<Vec<_>>(), "all records are read in order");
 }

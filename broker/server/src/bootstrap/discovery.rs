@@ -49,8 +49,8 @@ pub enum BootstrapMode {
 #[derive(Debug, thiserror::Error)]
 pub enum DiscoveryError {
     #[error(
-        "this broker's data belongs to cluster {ours}, but broker {peer} at {address} is of cluster {theirs}: \
-         give it the data directory of its cluster, or an empty one"
+        "this broker's data belongs to cluster {ours}, but broker {peer} at {address} belongs to cluster {theirs}: \
+         check log.dirs and the controller.quorum settings, or start with an empty data directory"
     )]
     OtherCluster { ours: String, theirs: String, peer: BrokerId, address: String },
     #[error("founding.json: {0}")]
@@ -100,7 +100,7 @@ impl State {
             .vote()
             .is_some_and(|vote| vote.to == from && candidate != Some(vote.token) && !is_member);
         if is_abandoned && let Err(error) = vote_file.set_vote(None) {
-            tracing::error!(%error, "a grant could not be taken back");
+            tracing::error!(%error, "cannot withdraw the founding vote; check the first log directory");
         }
     }
 
@@ -111,7 +111,7 @@ impl State {
             None => match vote_file.set_vote(Some(vote)) {
                 Ok(()) => true,
                 Err(error) => {
-                    tracing::error!(%error, "a grant could not be given");
+                    tracing::error!(%error, "cannot persist the founding vote; check the first log directory");
                     false
                 }
             },
@@ -149,7 +149,7 @@ pub async fn discover(
     if let Some(ours) = on_disk {
         return rejoin(config.node_id, ours, seeds, peers).await;
     }
-    tracing::info!("an empty data directory: looking for a cluster");
+    tracing::info!("the data directory is empty: looking for a cluster");
     let configured_cluster_id = config.cluster_id.clone();
     let mut election = Election {
         me: config.node_id,
@@ -324,7 +324,7 @@ mod tests {
         assert!(founding_state.handle_handshake(me, &handshake(1, 5, true)).0);
         assert!(
             founding_state.handle_handshake(me, &handshake(1, 5, true)).0,
-            "the same candidature keeps it"
+            "the same candidacy keeps the vote"
         );
         assert!(!founding_state.handle_handshake(me, &handshake(2, 6, true)).0);
         // Broker 1 restarted with an empty disk, so it can no longer count the vote.

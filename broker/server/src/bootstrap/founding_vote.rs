@@ -74,7 +74,7 @@ impl VoteFile {
         if let Err(error) = self.disk.remove_file(&self.path)
             && error.kind() != io::ErrorKind::NotFound
         {
-            tracing::warn!(%error, path = %self.path.display(), "could not be removed");
+            tracing::warn!(%error, path = %self.path.display(), "cannot delete the founding vote");
         }
     }
 

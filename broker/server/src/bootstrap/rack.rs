@@ -28,8 +28,8 @@ pub async fn resolve(mut config: BrokerConfig, disk: &dyn Disk) -> BrokerConfig 
         }
     };
     match &config.rack {
-        Some(rack) => tracing::info!(rack, "rack"),
-        None => tracing::warn!(file = %file.display(), "nobody says which rack this broker is in"),
+        Some(rack) => tracing::info!(rack, "rack resolved"),
+        None => tracing::warn!(file = %file.display(), "no rack in the rack file: starting without one"),
     }
     config
 }
@@ -43,7 +43,7 @@ pub fn cache(config: &BrokerConfig, disk: &dyn Disk) {
     if first_line(disk.read_all(&path)).as_ref() != Some(rack)
         && let Err(error) = replace_file(disk, &path, format!("{rack}\n").as_bytes(), Durability::Cached)
     {
-        tracing::warn!(%error, path = %path.display(), "the rack could not be noted");
+        tracing::warn!(%error, "cannot cache the rack");
     }
 }
 

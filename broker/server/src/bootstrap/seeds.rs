@@ -39,7 +39,7 @@ impl Seeds {
             // A single name may resolve to all brokers, as that of a headless Service does.
             [name] => match resolve(name).await {
                 Ok(found) => addresses.extend(found),
-                Err(error) => tracing::debug!(name, %error, "the name has no address yet"),
+                Err(error) => tracing::debug!(name, %error, "the bootstrap name does not resolve yet"),
             },
             several => addresses.extend(several.iter().cloned()),
         }

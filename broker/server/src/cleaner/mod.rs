@@ -157,7 +157,7 @@ impl Cleaner {
             }
         });
         if done.await.is_err() {
-            tracing::error!("a cleaner panicked");
+            tracing::error!("a log cleaner thread panicked");
         }
         self.state.lock().workers -= 1;
     }
@@ -218,7 +218,7 @@ impl Job {
         }
         // The failure of an offline or deleted log has already been reported.
         if error.is_transient() || self.candidate.log.lock().offline_reason().is_some() {
-            tracing::warn!(%partition, %error, "cleaning ended early and is tried again");
+            tracing::warn!(%partition, %error, "log cleaning was interrupted; retrying");
             let retry_ms = self.cleaner.clock.now_ms() + settings.backoff.as_millis() as u64;
             self.cleaner.state.lock().retry_at_ms.insert(partition.id, retry_ms);
             return;

@@ -91,7 +91,12 @@ impl Stats {
         for (name, kind, help, value) in [
             ("runs_total", "counter", "Passes over compacted logs.", counters.runs as f64),
             ("failures_total", "counter", "Passes that failed.", counters.failures as f64),
-            ("key_read_bytes_total", "counter", "Bytes read for keys.", counters.key_bytes_read as f64),
+            (
+                "key_read_bytes_total",
+                "counter",
+                "Bytes read to build offset maps.",
+                counters.key_bytes_read as f64,
+            ),
             (
                 "read_bytes_total",
                 "counter",
@@ -101,7 +106,7 @@ impl Stats {
             (
                 "written_bytes_total",
                 "counter",
-                "Bytes of the segments that replaced them.",
+                "Bytes written to cleaned segments.",
                 counters.written_bytes as f64,
             ),
             (
@@ -110,7 +115,7 @@ impl Stats {
                 "Records in segments that were rewritten.",
                 counters.records_seen as f64,
             ),
-            ("records_kept_total", "counter", "Records that are left of them.", counters.records_kept as f64),
+            ("records_kept_total", "counter", "Records retained by cleaning.", counters.records_kept as f64),
             ("busy_seconds_total", "counter", "Time spent cleaning.", counters.busy.as_secs_f64()),
             (
                 "longest_run_seconds",
@@ -121,10 +126,10 @@ impl Stats {
             (
                 "buffer_utilization_ratio",
                 "gauge",
-                "Share of the memory for keys the last pass used.",
+                "Fill ratio of the offset map in the last pass.",
                 counters.buffer_utilization,
             ),
-            ("max_dirty_ratio", "gauge", "Dirty share of the dirtiest log.", scan.max_dirty_ratio),
+            ("max_dirty_ratio", "gauge", "Highest dirty ratio of any log.", scan.max_dirty_ratio),
             (
                 "max_overdue_seconds",
                 "gauge",
@@ -145,7 +150,7 @@ impl Stats {
             out.sample(&name, &[], value);
         }
         const PROGRESS: &str = "ottla_cleaner_progress_ratio";
-        out.family(PROGRESS, "gauge", "How much of a log that is being cleaned is done.");
+        out.family(PROGRESS, "gauge", "Completed fraction of a running pass.");
         for ((topic, partition), progress) in &counters.active {
             let labels = [("topic", &**topic), ("partition", &*partition.to_string())];
             out.sample(PROGRESS, &labels, progress.ratio());

@@ -49,8 +49,8 @@ mod tests {
         assert_eq!(throttle.record(1 << 30, start).as_millis(), 0, "no limit yet");
         throttle.set(1_000.0);
         assert_eq!(throttle.record(500, start).as_millis(), 500);
-        assert_eq!(throttle.record(500, start).as_millis(), 1_000, "another thread's turn comes later");
+        assert_eq!(throttle.record(500, start).as_millis(), 1_000, "delays accumulate across threads");
         let later = start + Duration::from_secs(10);
-        assert_eq!(throttle.record(100, later).as_millis(), 100, "what was not used is lost");
+        assert_eq!(throttle.record(100, later).as_millis(), 100, "unused capacity does not accumulate");
     }
 }

@@ -88,16 +88,14 @@ const COUNTERS: [CounterRow; 6] = [
     ("ottla_group_offset_deletions_total", "Committed offsets deleted by request.", |all| {
         all.offset_deletions
     }),
-    ("ottla_group_offset_expirations_total", "Committed offsets that became too old.", |all| {
-        all.offset_expirations
-    }),
+    ("ottla_group_offset_expirations_total", "Committed offsets that expired.", |all| all.offset_expirations),
     ("ottla_group_classic_rebalances_total", "Rebalances of classic groups completed.", |all| {
         all.classic_rebalances
     }),
     ("ottla_group_consumer_rebalances_total", "New epochs of consumer groups.", |all| {
         all.consumer_rebalances
     }),
-    ("ottla_group_expired_members_total", "Members removed because they were silent or slow.", |all| {
+    ("ottla_group_expired_members_total", "Members removed after a session or rebalance timeout.", |all| {
         all.expired_members
     }),
 ];
@@ -105,7 +103,7 @@ const COUNTERS: [CounterRow; 6] = [
 type PartitionRow = (&'static str, &'static str, fn(&PartitionSample) -> Option<f64>);
 
 const PARTITION_ROWS: [PartitionRow; 3] = [
-    ("ottla_group_partition_committed_offset", "The next offset the group wants to read.", |sample| {
+    ("ottla_group_partition_committed_offset", "The group's committed offset.", |sample| {
         Some(sample.committed as f64)
     }),
     ("ottla_group_partition_lag", "Records the group has not read.", |sample| {
@@ -271,7 +269,7 @@ fn write_totals(snapshot: &Snapshot, out: &mut Exposition) {
         ),
         (
             "ottla_groups_left_out",
-            "Groups that have no series of their own, or none of their lag.",
+            "Groups whose series are omitted because of the metrics limits.",
             snapshot.omitted,
         ),
     ];
@@ -286,7 +284,7 @@ fn write_totals(snapshot: &Snapshot, out: &mut Exposition) {
 }
 
 fn write_groups(snapshot: &Snapshot, out: &mut Exposition) {
-    out.family("ottla_group_state", "gauge", "Always 1; the labels tell the group's type and state.");
+    out.family("ottla_group_state", "gauge", "Always 1; the labels carry the group's type and state.");
     for group in &snapshot.groups {
         let labels = [("group", &*group.id), ("type", group.group_type.name()), ("state", group.state)];
         out.sample("ottla_group_state", &labels, 1);

@@ -21,9 +21,9 @@ impl Lifecycle {
         tokio::select! {
             () = self.hand_over() => {}
             () = clearance.granted() => {
-                tracing::info!("the whole cluster stops and has no controller any more: nobody to ask");
+                tracing::info!("full cluster shutdown without a controller: stopping without a permit");
             }
-            () = abort => tracing::warn!("told twice to stop: stopping at once"),
+            () = abort => tracing::warn!("second stop signal: shutting down immediately"),
         }
     }
 
@@ -36,7 +36,7 @@ impl Lifecycle {
         let started = Instant::now();
         while started.elapsed() < HANDOVER_TIMEOUT {
             if self.metadata.image().is_cluster_stopping() {
-                tracing::info!("the whole cluster stops: nobody to hand leaders over to");
+                tracing::info!("full cluster shutdown: skipping leadership transfer");
                 return;
             }
             let request = Request::BrokerHeartbeat(self.heartbeat_request());
@@ -48,7 +48,7 @@ impl Lifecycle {
                     return;
                 }
                 Ok(Reply::BrokerHeartbeat(Err(error))) => {
-                    tracing::warn!(%error, "the controller does not let this broker hand over");
+                    tracing::warn!(%error, "the controller rejected the controlled shutdown");
                     return;
                 }
                 _ => tokio::time::sleep(RETRY_BACKOFF / 2).await,
@@ -80,12 +80,18 @@ impl Lifecycle {
                     return;
                 }
                 Ok(Reply::Permit(PermitReply::NotNeeded)) => {
-                    tracing::info!("nobody misses this broker: no permit needed");
+                    tracing::info!(
+                        "no restart permit needed: this broker hosts no replicas and is not a voter"
+                    );
                     return;
                 }
                 Ok(Reply::Permit(PermitReply::Refused(reasons))) if !has_warned => {
                     let first = reasons.named.first().map(ToString::to_string).unwrap_or_default();
-                    tracing::warn!(reasons = reasons.total, first, "may not stop yet, waiting");
+                    tracing::warn!(
+                        reasons = reasons.total,
+                        first,
+                        "restart permit refused: this broker may not stop yet"
+                    );
                     has_warned = true;
                 }
                 _ => {}

@@ -29,7 +29,7 @@ impl Isolation {
         let mut renewed_at = self.renewed_at.lock();
         *renewed_at = (*renewed_at).max(sent);
         if self.isolated.swap(false, Ordering::AcqRel) {
-            tracing::info!("a controller answers again");
+            tracing::info!("controller session restored");
         }
     }
 
@@ -42,7 +42,7 @@ impl Isolation {
         if !self.isolated.swap(true, Ordering::AcqRel) {
             tracing::warn!(
                 ms = silence.as_millis() as u64,
-                "no controller answers: others may lead in this broker's place, so it takes no records where they may"
+                "controller session expired: rejecting writes to partitions that may have a new leader"
             );
         }
         true

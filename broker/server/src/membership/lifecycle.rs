@@ -114,10 +114,10 @@ impl Lifecycle {
                 }
                 Ok(Reply::RegisterBroker(Err(error))) => {
                     if LIMIT.pass().is_some() {
-                        tracing::warn!(%error, "registration refused, trying again");
+                        tracing::warn!(%error, "registration refused, retrying");
                     }
                 }
-                Ok(_) | Err(_) => tracing::info!("no controller answers yet, registering again"),
+                Ok(_) | Err(_) => tracing::info!("no controller is available yet; retrying the registration"),
             }
             tokio::time::sleep(RETRY_BACKOFF).await;
         }
@@ -197,7 +197,7 @@ impl Lifecycle {
                 }
             }
             Ok(_) => {}
-            Err(error) => tracing::debug!(%error, "heartbeat not answered"),
+            Err(error) => tracing::debug!(%error, "heartbeat failed"),
         }
         let session = self.config.broker_session_timeout;
         if self.registration.isolation.check(Instant::now().into_std(), session) {
@@ -210,7 +210,7 @@ impl Lifecycle {
         let is_full = !request.full_directories.is_empty();
         let was_full = self.registration.is_full.swap(is_full, Ordering::AcqRel);
         if is_full && !was_full {
-            tracing::warn!("no room on a disk: others in sync lead in this broker's place");
+            tracing::warn!("a log directory is full: moving its leaderships to other in-sync replicas");
             if request.full_directories.contains(&self.identity.metadata_directory) {
                 self.metadata.resign();
             }

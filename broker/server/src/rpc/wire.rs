@@ -105,7 +105,7 @@ pub fn decode_quorum_message(mut body: Bytes, cluster_id: &str) -> Option<Bytes>
 pub fn to_json(body: &impl Serialize) -> Bytes {
     match serde_json::to_vec(body) {
         Ok(bytes) => bytes.into(),
-        Err(error) => unreachable!("plain data can be written: {error}"),
+        Err(error) => unreachable!("plain data always serializes: {error}"),
     }
 }
 

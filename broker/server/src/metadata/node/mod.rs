@@ -76,7 +76,7 @@ pub struct Node {
     pub tick_ms: u64,
 }
 
-/// What an administrator can do about a metadata log that is damaged or incomplete.
+/// The remedy for a metadata log that is damaged or incomplete.
 pub const DAMAGE_ADVICE: &str = "No data was deleted. Restore the data directory from a backup or, if other brokers \
     have replicas of its partitions, move it away and start with an empty one (see docs/recovery.md)";
 
@@ -92,7 +92,7 @@ pub enum NodeError {
     Codec(#[from] ottla_core::quorum::CodecError),
     #[error("a committed metadata batch cannot be read: {0}")]
     Decode(#[from] metadata::DecodeError),
-    #[error("a committed metadata record does not fit: {0}")]
+    #[error("a committed metadata record cannot be replayed: {0}")]
     Replay(#[from] metadata::ReplayError),
 }
 
@@ -183,10 +183,9 @@ impl Running {
     /// DNS may have failed with it, so they connect in advance.
     fn connect_to_voters(&mut self) {
         let voters = self.node.quorum.membership().voters;
-        let mut voters: BTreeSet<BrokerId> = match voters.contains(&self.node.quorum.node()) {
-            true => voters.iter().map(|voter| voter.broker()).collect(),
-            false => BTreeSet::new(),
-        };
+        let is_voter = voters.contains(&self.node.quorum.node());
+        let mut voters: BTreeSet<BrokerId> =
+            voters.iter().filter(|_| is_voter).map(|voter| voter.broker()).collect();
         voters.remove(&self.node.quorum.node().broker());
         for &voter in voters.difference(&self.connected_voters) {
             self.node.transport.connect(voter);
@@ -206,11 +205,11 @@ impl Running {
                 Err(error @ StepError::Unreadable) => {
                     static LIMIT: crate::network::LogLimit = crate::network::LogLimit::new();
                     if LIMIT.pass().is_some() {
-                        tracing::warn!(%error, "a message of the metadata quorum was refused");
+                        tracing::warn!(%error, "rejected an invalid metadata quorum message");
                     }
                 }
                 Err(error @ StepError::EntriesLost { .. }) => return Err(NodeError::EntriesLost(error)),
-                Err(error) => tracing::debug!(%error, "a message of the metadata quorum was ignored"),
+                Err(error) => tracing::debug!(%error, "ignored a metadata quorum message"),
                 Ok(()) => {}
             },
             Event::PeerLost(peer) => self.peer_lost(peer),
@@ -328,7 +327,7 @@ impl Running {
         let index = self.node.quorum.propose(metadata::encode(records)).map_err(|error| {
             // The controller has already applied these records to its own state, so it must be discarded. Its
             // successor starts from the committed image.
-            tracing::warn!(%error, "a decision of the controller could not be proposed");
+            tracing::warn!(%error, "cannot propose metadata records; deactivating the controller");
             self.deactivate_controller();
             error.code()
         })?;
