@@ -131,7 +131,7 @@ async fn a_broker_that_stops_reading_one_way_requests_is_disconnected() {
 async fn one_way_and_abandoned_requests_do_not_disturb_later_responses() {
     let address = broker(|mut stream| async move {
         while let Some(RequestHeader { api_key, correlation_id, .. }) = request(&mut stream).await {
-            if api_key != ApiKey::PeerNudge {
+            if api_key != ApiKey::PeerWakeFetch {
                 let frame =
                     ottla_protocol::encode_raw_response(api_key, correlation_id, api_key.name().as_bytes());
                 stream.write_all(&frame.unwrap()).await.unwrap();
@@ -141,8 +141,8 @@ async fn one_way_and_abandoned_requests_do_not_disturb_later_responses() {
     .await;
     let connection = Connection::open_raw(&address, &options()).await.unwrap();
     let (abandoned, _) = tokio::sync::oneshot::channel();
-    connection.enqueue_raw(ApiKey::PeerAsk, 0, b"", Some(abandoned)).await.unwrap();
-    connection.enqueue_raw(ApiKey::PeerNudge, 0, b"", None).await.unwrap();
-    let response = connection.exchange_raw(ApiKey::PeerHello, 0, b"", Duration::from_secs(30)).await;
-    assert_eq!(response.unwrap(), ApiKey::PeerHello.name());
+    connection.enqueue_raw(ApiKey::PeerForward, 0, b"", Some(abandoned)).await.unwrap();
+    connection.enqueue_raw(ApiKey::PeerWakeFetch, 0, b"", None).await.unwrap();
+    let response = connection.exchange_raw(ApiKey::PeerHandshake, 0, b"", Duration::from_secs(30)).await;
+    assert_eq!(response.unwrap(), ApiKey::PeerHandshake.name());
 }

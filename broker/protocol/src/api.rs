@@ -173,10 +173,10 @@ apis! {
     DescribeShareGroupOffsets = 90, 0..=1, flexible 0, Planned;
     AlterShareGroupOffsets = 91, 0..=0, flexible 0, Planned;
     DeleteShareGroupOffsets = 92, 0..=0, flexible 0, Planned;
-    PeerHello = 10_000, 0..=0, flexible NEVER, Internal;
+    PeerHandshake = 10_000, 0..=0, flexible NEVER, Internal;
     PeerQuorum = 10_001, 0..=0, flexible NEVER, Internal;
-    PeerAsk = 10_002, 0..=0, flexible NEVER, Internal;
-    PeerNudge = 10_003, 0..=0, flexible NEVER, Internal;
+    PeerForward = 10_002, 0..=0, flexible NEVER, Internal;
+    PeerWakeFetch = 10_003, 0..=0, flexible NEVER, Internal;
     PeerProgress = 10_004, 0..=0, flexible NEVER, Internal;
     ClusterAdmin = 10_005, 0..=0, flexible NEVER, Extension;
 }

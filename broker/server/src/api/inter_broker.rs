@@ -82,12 +82,12 @@ impl InterBrokerApi {
         let _retained = Retained::of(&request);
         match request.header.api_key {
             ApiKey::PeerQuorum => self.quorum_message(request.body),
-            ApiKey::PeerNudge => self.wake_fetch(&request.body),
-            ApiKey::PeerHello => match wire::from_json(&request.body) {
+            ApiKey::PeerWakeFetch => self.wake_fetch(&request.body),
+            ApiKey::PeerHandshake => match wire::from_json(&request.body) {
                 Ok(handshake) => reply(&request.header, &self.handshake(&handshake)),
                 Err(_) => Response::Close,
             },
-            ApiKey::PeerAsk => match wire::from_json(&request.body) {
+            ApiKey::PeerForward => match wire::from_json(&request.body) {
                 Ok(forwarded) => reply(&request.header, &self.forwarded(forwarded).await),
                 Err(error) => {
                     tracing::warn!(

@@ -40,7 +40,7 @@ impl StartupGate {
 impl Handler for StartupGate {
     fn handle(self: Arc<Self>, request: Request) -> BoxFuture<Response> {
         match (request.header.api_key, self.started.get()) {
-            (ApiKey::PeerHello | ApiKey::PeerQuorum | ApiKey::PeerAsk | ApiKey::PeerNudge, _) => {
+            (ApiKey::PeerHandshake | ApiKey::PeerQuorum | ApiKey::PeerForward | ApiKey::PeerWakeFetch, _) => {
                 Box::pin(self.inter_broker.clone().handle(request))
             }
             (ApiKey::PeerProgress, Some(_)) => Box::pin(self.inter_broker.clone().handle_progress(request)),

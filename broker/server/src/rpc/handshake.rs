@@ -45,6 +45,6 @@ pub async fn exchange(
     request: &Handshake,
     timeout: Duration,
 ) -> io::Result<HandshakeResponse> {
-    let body = connection.exchange_raw(ApiKey::PeerHello, 0, &wire::to_json(request), timeout).await;
+    let body = connection.exchange_raw(ApiKey::PeerHandshake, 0, &wire::to_json(request), timeout).await;
     Ok(wire::from_json(&body.map_err(io::Error::other)?)?)
 }

@@ -162,7 +162,7 @@ impl Peers {
     /// Makes `peer` complete this broker's pending fetch, so that the next one can add partitions.
     pub fn wake_fetch(&self, peer: BrokerId) {
         let body = Bytes::copy_from_slice(&self.me.0.to_be_bytes());
-        self.link(&self.own.links, peer).send(ApiKey::PeerNudge, body);
+        self.link(&self.own.links, peer).send(ApiKey::PeerWakeFetch, body);
     }
 
     /// Forwards a controller call to `peer`.
@@ -178,7 +178,7 @@ impl Peers {
         } else {
             &self.forwarded
         };
-        self.exchange(lane, peer, ApiKey::PeerAsk, &ForwardedRequest { cluster_id, call }, timeout).await
+        self.exchange(lane, peer, ApiKey::PeerForward, &ForwardedRequest { cluster_id, call }, timeout).await
     }
 
     async fn exchange<A: serde::de::DeserializeOwned>(
