@@ -8,14 +8,13 @@ use std::sync::Arc;
 /// The groups that are named for one kind of event between two calls of [`GroupEvents::drain`].
 const NAMED_GROUPS: usize = 10;
 
-/// What identifies a group member to an administrator.
+/// Identifies a group member to an administrator.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberName {
     /// The member id, as `kafka-consumer-groups` shows it.
     pub id: Arc<str>,
-    /// The `client.id` of the member.
     pub client_id: Arc<str>,
-    /// Its address in Kafka's notation, with a leading slash.
+    /// The address in Kafka's notation, with a leading slash.
     pub client_host: Arc<str>,
 }
 
@@ -51,11 +50,8 @@ pub enum GroupEventKind {
 /// One event of one member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupEvent {
-    /// The id of the group.
     pub group: Arc<str>,
-    /// What the member did or failed to do.
     pub kind: GroupEventKind,
-    /// The member that the event is about.
     pub member: MemberName,
 }
 

@@ -1,7 +1,7 @@
-//! What an administrator needs to know about an incident: log messages, event counters and follower lag.
+//! Log messages, event counters and follower lag for diagnosing incidents.
 //!
-//! No decision of a broker depends on this module. Messages name a few examples and count the rest, so that their
-//! number does not grow with the number of partitions or group members.
+//! No decision of a broker depends on this module. Messages name a few examples and count the rest, so that
+//! their number does not grow with the number of partitions or group members.
 
 mod cluster;
 mod follower_lag;
@@ -21,7 +21,7 @@ const EXAMPLES: usize = 3;
 pub struct Message {
     /// The event was not planned, and may need an administrator.
     pub is_warning: bool,
-    /// What happened and, in a warning, what to do next.
+    /// Describes the event and, in a warning, the next step.
     pub text: String,
 }
 

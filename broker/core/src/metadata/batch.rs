@@ -1,7 +1,6 @@
-//! A batch of records: the bytes of one entry of the metadata log.
+//! The encoding of one metadata log entry: a format version byte, then a protobuf message with the records.
 //!
-//! The first byte is the format version of the batch; the rest is a protobuf message. A batch is atomic: all of its
-//! records are committed together or none is.
+//! The records of a batch are committed atomically.
 
 use super::record::MetadataRecord;
 use bytes::Bytes;
@@ -17,36 +16,22 @@ struct Batch {
     records: Vec<MetadataRecord>,
 }
 
-/// Bytes that are not a batch of records this version can read.
+/// A batch or snapshot that is corrupt, or was written by a newer version.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
-    /// Not even a format version.
     #[error("the batch of metadata records is empty")]
     Empty,
-    /// Written by a version with another format.
     #[error("metadata records of format {0} are not known to this version")]
     Format(u8),
-    /// Not a protobuf message.
     #[error("metadata records are corrupt: {0}")]
     Corrupt(String),
-    /// A record whose kind is not known: a newer version wrote it and the feature level was raised.
     #[error("record {index} of the batch is of a kind that this version does not know")]
-    UnknownRecord {
-        /// Its place in the batch.
-        index: usize,
-    },
-    /// A record that says what cannot be.
+    UnknownRecord { index: usize },
     #[error("record {index} of the batch is invalid: {reason}")]
-    Invalid {
-        /// Its place in the batch.
-        index: usize,
-        /// What is wrong with it.
-        reason: String,
-    },
+    Invalid { index: usize, reason: String },
 }
 
 impl DecodeError {
-    /// Kafka's error code.
     #[must_use]
     pub const fn code(&self) -> ErrorCode {
         match self {
@@ -56,7 +41,7 @@ impl DecodeError {
     }
 }
 
-/// The bytes of one entry.
+/// Encodes `records` as one log entry.
 #[must_use]
 pub fn encode(records: &[MetadataRecord]) -> Bytes {
     let batch = BatchRef(records);
@@ -66,10 +51,7 @@ pub fn encode(records: &[MetadataRecord]) -> Bytes {
     bytes.into()
 }
 
-/// The records of one entry.
-///
-/// # Errors
-/// When the bytes are not a batch, or hold a record that this version does not know.
+/// Decodes one log entry. A record of an unknown kind is an error and is never skipped.
 pub fn decode(mut bytes: Bytes) -> Result<Vec<MetadataRecord>, DecodeError> {
     if bytes.is_empty() {
         return Err(DecodeError::Empty);

@@ -1,8 +1,8 @@
-//! Resources that have settings, and where a setting's value comes from.
+//! Resolves the effective value of a setting.
 //!
-//! The order, as in Kafka (`org.apache.kafka.clients.admin.ConfigEntry.ConfigSource`): the topic's own value, the
-//! value of this broker, the default of all brokers, the file of this broker, the built-in default. A topic's setting
-//! falls back to the broker setting that is its synonym (`retention.ms` to `log.retention.ms`).
+//! The precedence is Kafka's (`ConfigEntry.ConfigSource`): topic override, dynamic broker config, dynamic
+//! cluster default, static broker config, built-in default. A topic setting falls back to its broker synonym,
+//! such as `retention.ms` to `log.retention.ms`.
 
 use super::image::Image;
 use super::record::Config;
@@ -15,12 +15,12 @@ use std::collections::BTreeMap;
 /// the metadata, never from a single broker.
 pub const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
 
-/// What kind of thing has settings.
+/// The type of a resource with dynamic settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
 pub enum ConfigResourceKind {
     /// A topic, by name.
     Topic,
-    /// A broker, by id as text, or all of them by the empty name.
+    /// A broker, by decimal id. The empty name is the cluster-wide default.
     Broker,
     /// A client metrics subscription, by name.
     ClientMetrics,
@@ -29,7 +29,7 @@ pub enum ConfigResourceKind {
 }
 
 impl ConfigResourceKind {
-    /// Kafka's `ConfigResource.Type` id.
+    /// Returns the id of Kafka's `ConfigResource.Type`.
     #[must_use]
     pub const fn id(self) -> i32 {
         match self {
@@ -40,7 +40,6 @@ impl ConfigResourceKind {
         }
     }
 
-    /// Reads Kafka's id.
     #[must_use]
     pub const fn from_id(id: i32) -> Option<Self> {
         match id {
@@ -53,29 +52,25 @@ impl ConfigResourceKind {
     }
 }
 
-/// Something that has settings.
+/// The owner of a set of dynamic settings.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
 pub struct ConfigResource {
-    /// What it is.
     pub kind: ConfigResourceKind,
-    /// Which one.
     pub name: String,
 }
 
 impl ConfigResource {
-    /// A topic.
     #[must_use]
     pub fn topic(name: impl Into<String>) -> Self {
         Self { kind: ConfigResourceKind::Topic, name: name.into() }
     }
 
-    /// A broker.
     #[must_use]
     pub fn broker(id: BrokerId) -> Self {
         Self { kind: ConfigResourceKind::Broker, name: id.to_string() }
     }
 
-    /// The default of all brokers.
+    /// The dynamic default for all brokers.
     #[must_use]
     pub fn all_brokers() -> Self {
         Self { kind: ConfigResourceKind::Broker, name: String::new() }
@@ -88,7 +83,6 @@ impl ConfigResource {
         Self::broker(BrokerId::NONE)
     }
 
-    /// A consumer group.
     #[must_use]
     pub fn group(id: impl Into<String>) -> Self {
         Self { kind: ConfigResourceKind::Group, name: id.into() }
@@ -101,43 +95,34 @@ impl ConfigResource {
     }
 }
 
-/// Where a value comes from, with Kafka's `ConfigSource` ids.
+/// The origin of a value, with Kafka's `ConfigSource` ids.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[repr(i8)]
 pub enum ConfigSource {
-    /// Set on the topic.
     DynamicTopic = 1,
-    /// Set on this broker.
     DynamicBroker = 2,
-    /// Set for all brokers.
     DynamicDefaultBroker = 3,
     /// From this broker's `server.properties`, environment or flags.
     StaticBroker = 4,
-    /// Built in.
     Default = 5,
-    /// Set on the client metrics subscription.
     ClientMetrics = 7,
-    /// Set on the group.
     Group = 8,
 }
 
-/// One place that gives a setting a value.
+/// The value of a setting in one source, as DescribeConfigs reports it (KIP-226).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConfigSynonym {
-    /// The key it has there.
     pub key: String,
-    /// The value.
     pub value: String,
-    /// The place.
     pub source: ConfigSource,
 }
 
-/// What a broker brings with it: its settings' file.
+/// A broker's static configuration, by key.
 pub type StaticSettings = BTreeMap<String, String>;
 
 impl Image {
-    /// Every place that gives a broker setting a value, the one that wins first. `Default` comes last, if there is a
-    /// default. `broker` may be [`BrokerId::NONE`] for what holds for all.
+    /// Returns the values of a broker setting in order of precedence. With [`BrokerId::NONE`], per-broker
+    /// overrides are ignored.
     #[must_use]
     pub fn broker_setting(&self, key: &str, broker: BrokerId, file: &StaticSettings) -> Vec<ConfigSynonym> {
         let mut found = self.set_on_broker(&[topic::Synonym { key: "", factor: 1 }], Some(key), broker, file);
@@ -146,8 +131,7 @@ impl Image {
         found
     }
 
-    /// Every place that gives a topic setting a value, the one that wins first, each value in the topic setting's
-    /// own unit. `Default` comes last, if there is a default.
+    /// Returns the values of a topic setting in order of precedence, converted to the topic setting's unit.
     #[must_use]
     pub fn topic_setting(
         &self,
@@ -165,7 +149,7 @@ impl Image {
         found
     }
 
-    /// Every place that gives a group's setting a value, the one that wins first. `Default` comes last.
+    /// Returns the values of a group setting in order of precedence.
     #[must_use]
     pub fn group_setting(
         &self,
@@ -187,7 +171,7 @@ impl Image {
         found
     }
 
-    /// The value of a topic setting, if anything gives it one.
+    /// The effective value of a topic setting.
     #[must_use]
     pub fn topic_value(
         &self,
@@ -199,7 +183,7 @@ impl Image {
         self.topic_setting(topic, key, broker, file).into_iter().next().map(|winner| winner.value)
     }
 
-    /// The value of a broker setting, if anything gives it one.
+    /// The effective value of a broker setting.
     #[must_use]
     pub fn broker_value(&self, key: &str, broker: BrokerId, file: &StaticSettings) -> Option<String> {
         self.broker_setting(key, broker, file).into_iter().next().map(|winner| winner.value)
@@ -229,7 +213,8 @@ impl Image {
         self.config(&ConfigResource::static_defaults())?.get(MIN_INSYNC_REPLICAS)?.parse().ok()
     }
 
-    /// The places in which a broker has a value under one of the keys; `only` stands for all of them.
+    /// Returns the broker-level values of `keys` in order of precedence. If set, `only` replaces each key's
+    /// name.
     fn set_on_broker(
         &self,
         keys: &[topic::Synonym],
@@ -268,7 +253,8 @@ fn synonym(key: &str, value: &str, source: ConfigSource) -> ConfigSynonym {
     ConfigSynonym { key: key.to_owned(), value: value.to_owned(), source }
 }
 
-/// Hours to milliseconds; negative values mean "no limit" in every unit.
+/// Converts a synonym's value, for example from hours to milliseconds. Negative values mean "unlimited" in
+/// every unit.
 fn in_unit(value: &str, factor: i64) -> String {
     if factor == 1 {
         return value.to_owned();

@@ -1,4 +1,4 @@
-//! What a batch of records changes, so that a broker acts on that alone.
+//! The changes between two images, which let a broker update its state incrementally.
 
 use super::config::ConfigResource;
 use super::image::{Image, TopicImage};
@@ -8,39 +8,38 @@ use ottla_types::{BrokerId, TopicId, TopicIdPartition};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// What changed between two images. Naming something that stayed the same is allowed; leaving out what changed is not.
+/// The changes between two images. A delta may include unchanged items, but never omits a changed one.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct ImageDelta {
-    /// Topics that are new; all of their partitions are in `partitions`.
+    /// New topics; all their partitions are also in `partitions`.
     pub topics_created: BTreeSet<TopicId>,
-    /// Topics that are gone, as they were.
+    /// Deleted topics, with their last state.
     pub topics_deleted: BTreeMap<TopicId, Arc<TopicImage>>,
     /// Partitions that are new or changed.
     pub partitions: BTreeSet<TopicIdPartition>,
     /// Resources whose own settings changed.
     pub configs: BTreeSet<ConfigResource>,
-    /// Brokers that registered, changed or went.
+    /// Brokers that registered, changed or were unregistered.
     pub brokers: BTreeSet<BrokerId>,
     /// The cluster id or a feature's level changed.
     pub cluster: bool,
-    /// Producer ids were handed out.
+    /// A block of producer ids was allocated.
     pub producer_ids: bool,
     /// A restart permit was granted or ended.
     pub permits: bool,
 }
 
 impl ImageDelta {
-    /// True if nothing changed.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
 
-    /// What changed after this; the sum is what changed over both.
+    /// Extends this delta with the one that follows it.
     pub fn merge(&mut self, later: Self) {
         for (id, topic) in later.topics_deleted {
             self.partitions.retain(|partition| partition.topic_id != id);
-            // A topic that came and went was never there.
+            // A creation and a deletion within one delta cancel out.
             if !self.topics_created.remove(&id) {
                 self.topics_deleted.insert(id, topic);
             }
@@ -54,14 +53,14 @@ impl ImageDelta {
         self.permits |= later.permits;
     }
 
-    /// Everything: from nothing to `image`.
+    /// The delta from the empty image to `image`.
     #[must_use]
     pub fn everything(image: &Image) -> Self {
         Self::between(&Image::default(), image)
     }
 
-    /// What differs between two images; takes time in proportion to their size. For a snapshot that replaces the
-    /// image; from one entry to the next use [`Image::apply`].
+    /// Compares two images in linear time, as needed after loading a snapshot. For log entries, use
+    /// [`Image::apply`].
     #[must_use]
     pub fn between(old: &Image, new: &Image) -> Self {
         let mut delta = Self {
@@ -98,7 +97,7 @@ impl ImageDelta {
         }
     }
 
-    /// Notes what a record is about to change in `image`.
+    /// Adds the changes of `record`, which must not have been replayed into `image` yet.
     pub(super) fn note(&mut self, image: &Image, record: &MetadataRecord) -> Result<(), ReplayError> {
         match record.kind.as_ref().ok_or(ReplayError::UnknownKind)? {
             Kind::Cluster(_) | Kind::FeatureLevel(_) => self.cluster = true,
@@ -143,7 +142,7 @@ impl ImageDelta {
         for partition in 0..topic.partitions.len() as i32 {
             self.partitions.remove(&TopicIdPartition { topic_id: id, partition });
         }
-        // A topic that came and went within the delta was never there.
+        // A creation and a deletion within one delta cancel out.
         if !self.topics_created.remove(&id) {
             self.topics_deleted.insert(id, topic.clone());
         }

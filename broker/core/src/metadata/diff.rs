@@ -1,11 +1,11 @@
-//! What differs between two images that readers hold, at a cost in proportion to what does.
+//! Comparisons of two images that share structure, in time proportional to their difference.
 
 use super::image::{Image, TopicImage};
 use imbl::ordmap::DiffItem;
 use std::sync::Arc;
 
 impl Image {
-    /// Topics of `old` that are not here any more, as they were.
+    /// Returns the topics of `old` that this image no longer has.
     #[must_use]
     pub fn topics_deleted_since(&self, old: &Self) -> Vec<Arc<TopicImage>> {
         let gone = old.topics.diff(&self.topics).filter_map(|item| match item {

@@ -1,22 +1,22 @@
-//! Feature levels: what may be written to the metadata log.
+//! Feature levels (KIP-584), which gate the records that may be written to the metadata log.
 
-/// The feature that says which metadata records may be written. A broker whose range does not hold the finalized
-/// level may not register, so what every broker knows is what the level allows.
+/// The version of the metadata records. A broker can register only if it supports the finalized level, so
+/// every broker can read every record.
 pub const METADATA_VERSION: &str = "ottla.metadata.version";
 
-/// The lowest level of [`METADATA_VERSION`] that this version can run at.
+/// The lowest supported level of [`METADATA_VERSION`].
 pub const METADATA_VERSION_MIN: i32 = 1;
 
-/// The highest level of [`METADATA_VERSION`] that this version can run at. Level 1: the records of tags 1 to 13.
-/// Level 2: [`super::record::VotePreference`].
+/// The highest supported level of [`METADATA_VERSION`]. Level 1 has the records with tags 1 to 13; level 2
+/// adds [`super::record::VotePreference`].
 pub const METADATA_VERSION_MAX: i32 = 2;
 
-/// The level from which on it may be recorded who should vote.
+/// The first level that supports vote preferences.
 pub const VOTE_PREFERENCES: i32 = 2;
 
 use super::record::FeatureRange;
 
-/// What this version can run at, as it tells the controller when it registers.
+/// The feature ranges that this broker reports when it registers.
 #[must_use]
 pub fn supported() -> Vec<FeatureRange> {
     vec![FeatureRange {

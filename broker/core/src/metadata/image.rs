@@ -1,8 +1,8 @@
-//! The cluster's metadata at one offset of its log.
+//! The cluster metadata at one offset of the metadata log (Kafka's `MetadataImage`).
 //!
-//! An image is made of persistent maps: a clone costs nothing and shares what it does not change, so that readers
-//! keep the one they began with while the next is made. Only [`replay`](Image::replay) changes it. Indexes (by name,
-//! by broker, without leader) are derived and always agree with the rest. 10,000 partitions cost a few megabytes.
+//! An image consists of persistent maps, so clones are cheap and share structure: a reader keeps its image
+//! while the next one is built. 10,000 partitions take a few megabytes. Records change it only through
+//! [`replay`](Image::replay), which keeps the derived indexes consistent with the topics.
 
 use super::config::ConfigResource;
 use super::membership::{Membership, NodeId};
@@ -15,7 +15,7 @@ use ottla_types::{
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The directory of a replica that may have been on a disk which is gone (Kafka's `DirectoryId.LOST`).
+/// The directory of a replica that may have been on a lost disk (Kafka's `DirectoryId.LOST`).
 pub const LOST_DIRECTORY: DirectoryId = DirectoryId(Uuid::from_u128(1));
 
 /// The cluster's metadata at one offset of its log.
@@ -41,55 +41,48 @@ pub struct Image {
     pub(super) membership: Arc<Membership>,
 }
 
-/// A registered broker.
+/// The registration of a broker.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BrokerImage {
-    /// `node.id`.
     pub id: BrokerId,
-    /// This registration.
     pub epoch: BrokerEpoch,
-    /// Made anew each time the process starts.
+    /// A random id that changes with every process start.
     pub incarnation_id: Uuid,
-    /// Where it is reached.
     pub endpoints: Vec<Endpoint>,
-    /// What it can run at.
     pub features: Vec<FeatureRange>,
-    /// `broker.rack`.
     pub rack: Option<String>,
-    /// It may not lead nor be in an ISR.
+    /// A fenced broker can neither lead nor be in an ISR.
     pub fenced: bool,
-    /// It is moving its leaders away in order to stop.
     pub in_controlled_shutdown: bool,
-    /// It gets no new replicas.
+    /// A cordoned broker receives no new replicas.
     pub cordoned: bool,
-    /// Its data directories that are online, in order.
+    /// The online log directories, sorted.
     pub directories: Vec<DirectoryId>,
     /// The directory that holds its metadata log.
     pub metadata_directory: DirectoryId,
-    /// Whether it should vote in the metadata quorum.
+    /// An administrator's preference for or against this broker as a voter.
     pub preference: Preference,
 }
 
 impl BrokerImage {
-    /// It may lead and be in an ISR: neither fenced nor shutting down.
+    /// True if the broker may lead and be in an ISR.
     #[must_use]
     pub const fn is_active(&self) -> bool {
         !self.fenced && !self.in_controlled_shutdown
     }
 
-    /// True if a replica in this directory can be used: it is online, or it is not known where the replica is.
+    /// True if the directory is online or unassigned (zero).
     #[must_use]
     pub fn is_online(&self, directory: DirectoryId) -> bool {
         directory.is_zero() || self.directories.binary_search(&directory).is_ok()
     }
 
-    /// Its address at a listener.
     #[must_use]
     pub fn endpoint(&self, listener: &str) -> Option<&Endpoint> {
         self.endpoints.iter().find(|endpoint| endpoint.listener == listener)
     }
 
-    /// Its node in the quorum.
+    /// The broker's identity in the metadata quorum.
     #[must_use]
     pub fn node(&self) -> NodeId {
         NodeId::new(self.id, self.metadata_directory)
@@ -99,26 +92,22 @@ impl BrokerImage {
 /// A topic and its partitions.
 #[derive(Debug, Clone, PartialEq)]
 pub struct TopicImage {
-    /// Its name.
     pub name: Arc<str>,
-    /// Its id.
     pub id: TopicId,
-    /// Its partitions by index.
     pub partitions: Vector<Arc<PartitionImage>>,
 }
 
 impl TopicImage {
-    /// A partition, if there is one of this index.
     #[must_use]
     pub fn partition(&self, partition: i32) -> Option<&Arc<PartitionImage>> {
         self.partitions.get(usize::try_from(partition).ok()?)
     }
 }
 
-/// A partition: who holds it, who is in sync, who leads.
+/// The assignment, leader and ISR of a partition (Kafka's `PartitionRegistration`).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PartitionImage {
-    /// Brokers that hold it, the preferred leader first. Never empty, no broker twice.
+    /// The assigned brokers, preferred leader first. Never empty and without duplicates.
     pub replicas: Vec<BrokerId>,
     /// The replicas in sync; empty only if there is no leader.
     pub isr: Vec<BrokerId>,
@@ -126,7 +115,7 @@ pub struct PartitionImage {
     pub adding: Vec<BrokerId>,
     /// Replicas that a reassignment removes; all of them are in `replicas`.
     pub removing: Vec<BrokerId>,
-    /// Replicas out of the ISR that have all that was acknowledged (KIP-966).
+    /// Eligible leader replicas: outside the ISR, but with every committed record (KIP-966).
     pub elr: Vec<BrokerId>,
     /// While there is no leader: former members of the ISR or ELR that shut down uncleanly. They had every committed
     /// record and may have lost those that were not flushed (KIP-966).
@@ -135,28 +124,25 @@ pub struct PartitionImage {
     pub directories: Vec<DirectoryId>,
     /// The leader, or [`BrokerId::NONE`].
     pub leader: BrokerId,
-    /// Counts leaders.
+    /// Increases with every leader change, and whenever followers must be fenced.
     pub leader_epoch: LeaderEpoch,
-    /// Counts changes.
+    /// Increases with every change of the partition.
     pub partition_epoch: PartitionEpoch,
     /// The leader was elected uncleanly and has not recovered yet (Kafka's `LeaderRecoveryState`).
     pub recovering: bool,
 }
 
 impl PartitionImage {
-    /// The broker that should lead: the first replica.
     #[must_use]
     pub fn preferred_leader(&self) -> BrokerId {
         self.replicas.first().copied().unwrap_or(BrokerId::NONE)
     }
 
-    /// True if its preferred replica leads.
     #[must_use]
     pub fn has_preferred_leader(&self) -> bool {
         self.leader == self.preferred_leader()
     }
 
-    /// True while a reassignment is under way.
     #[must_use]
     pub fn is_reassigning(&self) -> bool {
         !self.adding.is_empty() || !self.removing.is_empty()
@@ -170,25 +156,24 @@ impl PartitionImage {
     }
 }
 
-/// A broker's permission to stop and start again.
+/// A restart permit: the permission for one broker to stop. See [`crate::permit`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Permit {
-    /// The broker that may.
     pub broker_id: BrokerId,
-    /// Its registration when it was granted.
+    /// The registration that the permit was granted to.
     pub broker_epoch: BrokerEpoch,
-    /// This permit; a later one has a higher epoch.
+    /// Identifies the permit, and increases with each new one.
     pub epoch: i64,
-    /// How long it holds, milliseconds from when a controller first sees it.
+    /// The lifetime, counted from when the active controller first sees the permit.
     pub duration_ms: i64,
-    /// Granted although partitions may lose their minimum of in-sync replicas.
+    /// True if the permit was granted despite failing safety checks.
     pub forced: bool,
-    /// Who asked and why, for people.
+    /// Free text that identifies the requester and its purpose.
     pub reason: String,
 }
 
 impl Image {
-    /// The last offset (raft index) that is in it; 0 before the first.
+    /// The offset (Raft index) of the last applied entry; 0 for an empty image.
     #[must_use]
     pub const fn offset(&self) -> u64 {
         self.offset
@@ -200,13 +185,11 @@ impl Image {
         &self.cluster_id
     }
 
-    /// The registered brokers by id.
     #[must_use]
     pub const fn brokers(&self) -> &OrdMap<BrokerId, Arc<BrokerImage>> {
         &self.brokers
     }
 
-    /// A registered broker.
     #[must_use]
     pub fn broker(&self, id: BrokerId) -> Option<&Arc<BrokerImage>> {
         self.brokers.get(&id)
@@ -218,43 +201,37 @@ impl Image {
         self.brokers.get(&id).is_some_and(|broker| broker.is_active())
     }
 
-    /// The topics by id.
     #[must_use]
     pub const fn topics(&self) -> &OrdMap<TopicId, Arc<TopicImage>> {
         &self.topics
     }
 
-    /// The ids of the topics by name, in the order of the names.
     #[must_use]
     pub const fn topic_ids(&self) -> &OrdMap<Arc<str>, TopicId> {
         &self.topic_ids
     }
 
-    /// A topic.
     #[must_use]
     pub fn topic(&self, id: TopicId) -> Option<&Arc<TopicImage>> {
         self.topics.get(&id)
     }
 
-    /// The id of the topic that has this name.
     #[must_use]
     pub fn topic_id(&self, name: &str) -> Option<TopicId> {
         self.topic_ids.get(name).copied()
     }
 
-    /// A topic by its name.
     #[must_use]
     pub fn topic_by_name(&self, name: &str) -> Option<&Arc<TopicImage>> {
         self.topics.get(self.topic_ids.get(name)?)
     }
 
-    /// A partition.
     #[must_use]
     pub fn partition(&self, partition: TopicIdPartition) -> Option<&Arc<PartitionImage>> {
         self.topics.get(&partition.topic_id)?.partition(partition.partition)
     }
 
-    /// How many partitions there are in all topics.
+    /// The total number of partitions in all topics.
     #[must_use]
     pub const fn partition_count(&self) -> usize {
         self.partition_count
@@ -265,7 +242,7 @@ impl Image {
         self.by_broker.get(&broker).into_iter().flat_map(|set| set.iter().copied())
     }
 
-    /// How many partitions a broker holds a replica of.
+    /// The number of replicas assigned to a broker.
     #[must_use]
     pub fn replica_count(&self, broker: BrokerId) -> usize {
         self.by_broker.get(&broker).map_or(0, OrdSet::len)
@@ -283,7 +260,7 @@ impl Image {
         &self.reassigning
     }
 
-    /// The settings that were set on a resource (not those it inherits).
+    /// The dynamic settings of a resource, without inherited values.
     #[must_use]
     pub fn config(&self, resource: &ConfigResource) -> Option<&BTreeMap<String, String>> {
         self.configs.get(resource).map(|settings| &**settings)
@@ -295,7 +272,7 @@ impl Image {
         &self.configs
     }
 
-    /// The finalized features.
+    /// The finalized level of each feature.
     #[must_use]
     pub const fn features(&self) -> &OrdMap<Arc<str>, i32> {
         &self.features
@@ -307,19 +284,20 @@ impl Image {
         self.features.get(name).copied().unwrap_or(0)
     }
 
-    /// The first producer id that nobody has.
+    /// The first producer id that has not been allocated.
     #[must_use]
     pub const fn next_producer_id(&self) -> ProducerId {
         ProducerId(self.next_producer_id)
     }
 
-    /// The restart permits that are out.
+    /// The outstanding restart permits, by holder.
     #[must_use]
     pub const fn permits(&self) -> &OrdMap<BrokerId, Permit> {
         &self.permits
     }
 
-    /// Every broker that is there has a permit to stop: the whole cluster stops, and nobody stays to hand over to.
+    /// True during a full cluster shutdown: every unfenced broker holds a permit, so none can take over
+    /// leadership.
     #[must_use]
     pub fn is_cluster_stopping(&self) -> bool {
         let mut there = self.brokers.values().filter(|broker| !broker.fenced).peekable();
@@ -341,7 +319,7 @@ impl Image {
         BrokerEpoch(self.last_broker_epoch)
     }
 
-    /// Who takes part in the metadata quorum.
+    /// The voters and learners of the metadata quorum.
     #[must_use]
     pub fn membership(&self) -> &Membership {
         &self.membership

@@ -1,7 +1,7 @@
-//! Who takes part in the metadata quorum.
+//! The members of the metadata quorum.
 //!
-//! A node of the quorum is a broker id together with the directory that holds its metadata log. A broker that comes
-//! back with an empty disk is a different node: it has forgotten its vote, so it may not use the old one's.
+//! A node is identified by its broker id and the directory of its metadata log, as in KIP-853. A broker that
+//! restarts with an empty disk has lost its vote and its log, so it is a different node.
 
 use ottla_types::{BrokerId, DirectoryId};
 use std::collections::BTreeSet;
@@ -21,7 +21,6 @@ impl NodeId {
         Self(u64::from(fingerprint) << 32 | u64::from(broker.0 as u32))
     }
 
-    /// The broker it runs in.
     #[must_use]
     pub const fn broker(self) -> BrokerId {
         BrokerId(self.0 as u32 as i32)
@@ -34,23 +33,21 @@ impl fmt::Display for NodeId {
     }
 }
 
-/// The nodes of the quorum. Voters decide, learners only follow; nobody is both.
+/// The Raft configuration. The two sets are disjoint.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Membership {
-    /// A majority of these decides.
     pub voters: BTreeSet<NodeId>,
-    /// These receive the log.
+    /// Learners replicate the log but do not vote.
     pub learners: BTreeSet<NodeId>,
 }
 
 impl Membership {
-    /// True if the node has a part in it.
     #[must_use]
     pub fn contains(&self, node: NodeId) -> bool {
         self.voters.contains(&node) || self.learners.contains(&node)
     }
 
-    /// Everybody, in order.
+    /// All voters and learners, sorted.
     pub fn nodes(&self) -> impl Iterator<Item = NodeId> + '_ {
         self.voters.union(&self.learners).copied()
     }

@@ -1,9 +1,12 @@
-//! The cluster's metadata: records, and the image they add up to.
+//! The cluster metadata: the records of the metadata log and the image built from them.
 //!
-//! The metadata log is a sequence of [`MetadataRecord`]s, one batch for each entry of the quorum's log. Replaying
-//! them in order makes the [`Image`], the same on every broker. Invariants: replay is a function of the records
-//! alone; a snapshot followed by the records after it makes the same image as all the records; what a version does
-//! not know is an error and never skipped.
+//! Each entry of the quorum's log is a batch of [`MetadataRecord`]s. Replaying them in order yields the same
+//! [`Image`] on every broker.
+//!
+//! Invariants:
+//! - Replay depends on the records alone.
+//! - A snapshot followed by the later records yields the same image as the whole log.
+//! - An unknown record is an error and is never skipped.
 
 mod batch;
 mod config;

@@ -1,7 +1,7 @@
-//! Records into the image: the only way it changes.
+//! Applies records to the image.
 //!
-//! Replay decides nothing. What it is given was decided by a controller, so a record that does not fit is corruption
-//! or a bug, and an error that a broker cannot go on after.
+//! Replay makes no decisions. The controller has validated every record, so one that does not apply indicates
+//! corruption or a bug, and is fatal to the broker.
 
 use super::config::ConfigResource;
 use super::delta::ImageDelta;
@@ -19,37 +19,29 @@ use ottla_types::{
 };
 use std::sync::Arc;
 
-/// A record that does not fit the image it is replayed into.
+/// A record that is inconsistent with the image.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ReplayError {
-    /// The kind is not known.
     #[error("a metadata record of a kind that this version does not know")]
     UnknownKind,
-    /// Bytes that are not as many as an id has.
     #[error("an id of {0} bytes")]
     IdLength(usize),
-    /// A broker that is not registered, or not with this epoch.
     #[error("broker {0} is not registered with epoch {1}")]
     NoBroker(BrokerId, BrokerEpoch),
-    /// A topic that does not exist.
     #[error("no topic has the id {0}")]
     NoTopic(TopicId),
-    /// A topic that exists already.
     #[error("a topic {0:?} exists already")]
     TopicExists(String),
     /// A partition that does not exist, or a new one that leaves a gap.
     #[error("topic {0} has no place for partition {1}")]
     NoPartition(TopicId, i32),
-    /// Something else than whether a broker should vote.
     #[error("{0} does not say whether a broker should vote")]
     NoPreference(i32),
-    /// A resource that cannot have settings.
     #[error("resource type {0} has no settings")]
     NoResource(i32),
 }
 
 impl ReplayError {
-    /// Kafka's error code.
     #[must_use]
     pub const fn code(&self) -> ErrorCode {
         match self {
@@ -81,10 +73,10 @@ fn broker_ids(ids: &[i32]) -> Vec<BrokerId> {
 }
 
 impl Image {
-    /// Applies the records of one entry of the log and notes in `delta` what they change.
+    /// Applies the records of one log entry and adds their changes to `delta`.
     ///
     /// # Errors
-    /// When a record does not fit; the image is then half changed and must not be used.
+    /// If a record does not apply. The image is then partially updated and must be discarded.
     pub fn apply(
         &mut self,
         records: &[MetadataRecord],
@@ -99,20 +91,20 @@ impl Image {
         Ok(())
     }
 
-    /// The log has reached this offset, with an entry that holds no records perhaps.
+    /// Advances the offset, which entries without records also do.
     pub fn set_offset(&mut self, offset: u64) {
         self.offset = self.offset.max(offset);
     }
 
-    /// The quorum consists of these nodes from now on (an entry of the log that the consensus itself wrote).
+    /// Applies a committed Raft configuration change.
     pub fn set_membership(&mut self, membership: Membership) {
         self.membership = Arc::new(membership);
     }
 
-    /// Applies one record.
+    /// Applies a single record.
     ///
     /// # Errors
-    /// When the record does not fit; the image is unchanged then, or half of a list of partitions is applied.
+    /// If the record does not apply. A list of partitions may then be partially applied.
     pub fn replay(&mut self, record: &MetadataRecord) -> Result<(), ReplayError> {
         match record.kind.as_ref().ok_or(ReplayError::UnknownKind)? {
             Kind::Cluster(cluster) => self.cluster_id = cluster.cluster_id.as_str().into(),
@@ -307,7 +299,7 @@ impl Image {
     }
 }
 
-/// Takes a partition from a broker; a broker that has none is not in the index.
+/// Removes a partition from a broker's index. Empty sets are dropped so that equal images compare equal.
 fn forget(
     by_broker: &mut OrdMap<BrokerId, OrdSet<TopicIdPartition>>,
     broker: BrokerId,
@@ -344,7 +336,6 @@ fn partition_image(record: &Partition) -> Result<PartitionImage, ReplayError> {
     })
 }
 
-/// Applies a change to one partition.
 pub(crate) fn change_partition(
     partition: &mut PartitionImage,
     change: &PartitionChange,

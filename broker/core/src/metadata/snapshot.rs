@@ -1,4 +1,4 @@
-//! An image as bytes: the records that lead to it.
+//! Image snapshots: the minimal records that rebuild an image.
 
 use super::batch::{self, DecodeError};
 use super::config::ConfigResource;
@@ -15,7 +15,7 @@ use prost::Message;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// What an image holds besides its records.
+/// The records of an image, and the state that they do not capture.
 #[derive(Clone, PartialEq, prost::Message)]
 struct Snapshot {
     #[prost(uint64, tag = "1")]
@@ -35,7 +35,6 @@ struct Snapshot {
 }
 
 impl Image {
-    /// The image as bytes.
     #[must_use]
     pub fn to_snapshot(&self) -> Bytes {
         let snapshot = Snapshot {
@@ -50,10 +49,10 @@ impl Image {
         snapshot.encode_to_vec().into()
     }
 
-    /// The image that the bytes were made of.
+    /// Decodes the output of [`to_snapshot`](Self::to_snapshot).
     ///
     /// # Errors
-    /// When the bytes are not a snapshot that this version can read.
+    /// If the snapshot is corrupt or has records of a newer version.
     pub fn from_snapshot(bytes: Bytes) -> Result<Self, DecodeError> {
         let snapshot = Snapshot::decode(bytes).map_err(|error| DecodeError::Corrupt(error.to_string()))?;
         let mut image = Image::default();
@@ -74,7 +73,7 @@ impl Image {
         Ok(image)
     }
 
-    /// The fewest records that lead to this image, in an order in which they can be replayed.
+    /// Returns the minimal records that rebuild this image, in replay order.
     #[must_use]
     pub fn to_records(&self) -> Vec<MetadataRecord> {
         let mut records = Vec::with_capacity(4 + self.brokers.len() + 2 * self.topics.len());
@@ -141,7 +140,6 @@ fn topic_records(topic: &TopicImage, records: &mut Vec<MetadataRecord>) {
     records.push(Partitions { topic_id, partitions }.into());
 }
 
-/// A partition's whole state as a record.
 #[must_use]
 pub(crate) fn partition_record(index: i32, partition: &PartitionImage) -> Partition {
     Partition {

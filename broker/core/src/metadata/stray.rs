@@ -20,7 +20,7 @@ pub struct LocalLog<'a> {
     pub latest_epoch: Option<LeaderEpoch>,
 }
 
-/// What a broker does with a [`LocalLog`].
+/// The action that a broker takes on a [`LocalLog`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LogDisposition {
     /// The log belongs to a replica that is assigned to the broker.

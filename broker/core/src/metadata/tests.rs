@@ -39,7 +39,7 @@ fn partition(index: i32, replicas: &[i32]) -> Partition {
     }
 }
 
-/// Something that a controller might record; made to fit the image by [`records`].
+/// A random metadata change, which [`records`] adapts to the image.
 #[derive(Debug, Clone)]
 enum Step {
     Register(i32),
@@ -98,7 +98,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// The records of a step, none if it does not fit.
+/// Returns the records of a step, or none if the step does not apply.
 fn records(image: &Image, step: Step) -> Vec<MetadataRecord> {
     let name = |topic: u8| format!("t{topic}");
     let topic = |topic: u8| image.topic_by_name(&name(topic));
@@ -177,7 +177,7 @@ fn records(image: &Image, step: Step) -> Vec<MetadataRecord> {
     }
 }
 
-/// The indexes, as they follow from the partitions.
+/// Recomputes the indexes from the partitions and compares them.
 fn indexes_agree(image: &Image) -> Result<(), TestCaseError> {
     let mut count = 0;
     for topic in image.topics().values() {
@@ -214,7 +214,7 @@ proptest! {
                 other = Some(Image::from_snapshot(image.to_snapshot()).unwrap());
                 prop_assert_eq!(other.as_ref(), Some(&image));
             }
-            // As it goes through the log.
+            // Round-trip through the log encoding.
             let batch = decode(encode(&records(&image, step))).unwrap();
             let offset = number as u64 + 1;
             image.apply(&batch, offset, &mut ImageDelta::default()).unwrap();
@@ -263,7 +263,7 @@ proptest! {
     }
 }
 
-/// A batch as the first version wrote it. If this fails, what is on people's disks cannot be read any more.
+/// The fixture was written by the first release. A failure means that existing logs have become unreadable.
 #[test]
 fn the_first_versions_bytes_are_still_read() {
     let mut all: Vec<MetadataRecord> = vec![Cluster { cluster_id: "c".into() }.into()];
@@ -287,7 +287,7 @@ fn the_first_versions_bytes_are_still_read() {
     assert_eq!(encode(&all), Bytes::from_static(stored));
 }
 
-/// A batch of records of level 2, as that level's first version wrote it.
+/// The fixture was written by the first release with metadata version 2.
 #[test]
 fn the_bytes_of_level_2_are_still_read() {
     let all: Vec<MetadataRecord> = vec![

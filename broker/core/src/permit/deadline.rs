@@ -1,16 +1,16 @@
-//! When permits end by themselves. A permit's duration runs from when this controller first saw it: a new controller
-//! gives it its whole time again, which is late rather than early.
+//! Permit expiry. A permit's lifetime starts when the active controller first sees it, so a controller
+//! failover can extend a permit but never shorten it.
 
 use std::collections::BTreeMap;
 
-/// The deadlines of the permits that are out, by permit epoch.
+/// The deadlines of the outstanding permits, by permit epoch.
 #[derive(Debug, Clone, Default)]
 pub struct Deadlines {
     ends_ms: BTreeMap<i64, u64>,
 }
 
 impl Deadlines {
-    /// These permits (epoch, duration in ms) are out: begins to count for new ones, forgets the others.
+    /// Synchronizes with the outstanding permits, given as epoch and duration. Existing deadlines are kept.
     pub fn observe(&mut self, now_ms: u64, permits: impl IntoIterator<Item = (i64, u64)>) {
         let mut ends_ms = BTreeMap::new();
         for (epoch, duration_ms) in permits {
@@ -20,24 +20,23 @@ impl Deadlines {
         self.ends_ms = ends_ms;
     }
 
-    /// The permit's whole time begins anew.
+    /// Restarts the lifetime of a permit.
     pub fn renew(&mut self, now_ms: u64, epoch: i64, duration_ms: u64) {
         self.ends_ms.insert(epoch, now_ms.saturating_add(duration_ms));
     }
 
-    /// How long the permit still holds; 0 if it is over or not known.
+    /// Returns 0 for an expired or unknown permit.
     #[must_use]
     pub fn remaining_ms(&self, now_ms: u64, epoch: i64) -> u64 {
         self.ends_ms.get(&epoch).map_or(0, |end| end.saturating_sub(now_ms))
     }
 
-    /// Has the permit's time passed?
     #[must_use]
     pub fn has_passed(&self, now_ms: u64, epoch: i64) -> bool {
         self.ends_ms.get(&epoch).is_some_and(|&end| now_ms >= end)
     }
 
-    /// When the next one passes.
+    /// The earliest deadline of any permit.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<u64> {
         self.ends_ms.values().copied().min()

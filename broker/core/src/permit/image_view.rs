@@ -1,4 +1,4 @@
-//! The metadata image as the permit sees it.
+//! Adapts the metadata image to [`ClusterView`].
 
 use super::{BrokerView, ClusterView, PartitionView, PermitView};
 use crate::metadata::{Image, TopicImage};
@@ -11,7 +11,6 @@ pub struct ImageView<'a> {
 }
 
 impl<'a> ImageView<'a> {
-    /// A view of `image`.
     #[must_use]
     pub fn new(image: &'a Image, min_insync_replicas: &'a dyn Fn(&TopicImage) -> usize) -> Self {
         Self { image, min_insync_replicas }
@@ -25,7 +24,7 @@ impl ClusterView for ImageView<'_> {
     }
 
     fn partitions_of(&self, broker: BrokerId, each: &mut dyn FnMut(PartitionView<'_>) -> bool) {
-        // Partitions come in order of their topics: ask for each topic's setting once.
+        // Partitions are sorted by topic, so each topic's setting is resolved once.
         let mut topic: Option<(TopicId, &TopicImage, usize)> = None;
         for id in self.image.partitions_of(broker) {
             if topic.is_none_or(|(known, ..)| known != id.topic_id) {

@@ -1,13 +1,13 @@
-//! The restart permit: may this broker stop now, and is it back?
+//! Restart permits, which serialize broker restarts.
 //!
-//! A broker may stop only if every partition keeps enough in-sync replicas without it, if the metadata quorum keeps
-//! its majority, and if nobody else may stop at the same time (or only brokers of its own rack). [`decide`] answers
-//! from a view of the metadata; the controller makes a grant atomic by writing it to the metadata log. [`end`] says
-//! when a permit is over: its holder is back and in every ISR, or its time has passed.
+//! A broker may stop only if every partition keeps enough in-sync replicas and the metadata quorum keeps its
+//! majority. [`decide`] evaluates a request, and the controller makes the grant atomic by writing it to the
+//! metadata log. [`end`] detects that the holder has rejoined every ISR or that the permit has expired.
 //!
-//! Invariants: two permits are never out together (unless of one rack, if that is wanted); a permit is granted to
-//! one registration of a broker, and a later registration begins without one; without `force`, no partition that
-//! could keep `min.insync.replicas` falls below it.
+//! Invariants:
+//! - [`decide`] grants one permit at a time, or several within one rack if the policy allows it.
+//! - A permit is valid for one broker epoch.
+//! - Without `force`, no partition that could keep `min.insync.replicas` falls below it.
 
 mod deadline;
 mod image_view;
@@ -24,16 +24,16 @@ use crate::metadata::record::PermitEndCause;
 use crate::planted::{self, Bug};
 use ottla_types::{BrokerEpoch, BrokerId, TopicIdPartition};
 
-/// What is allowed.
+/// The configurable rules for granting permits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PermitPolicy {
-    /// Partitions with one replica.
+    /// Applies to partitions with one replica.
     pub single_replica: SingleReplicaPolicy,
-    /// Partitions with as many replicas as `min.insync.replicas`, or fewer (and more than one).
+    /// Applies to replicated partitions with no more replicas than `min.insync.replicas`.
     pub at_min_isr: SingleReplicaPolicy,
     /// Brokers of one rack may stop together.
     pub same_rack: bool,
-    /// At most so many partitions are named in a refusal.
+    /// The maximum number of blockers that a refusal lists.
     pub max_blockers: usize,
 }
 
@@ -51,79 +51,64 @@ impl Default for PermitPolicy {
 /// A broker, as the decision sees it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BrokerView<'a> {
-    /// Its registration.
     pub epoch: BrokerEpoch,
-    /// Neither fenced nor on its way out.
+    /// Neither fenced nor in controlled shutdown.
     pub is_active: bool,
-    /// `broker.rack`.
     pub rack: Option<&'a str>,
 }
 
 /// A partition, as the decision sees it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PartitionView<'a> {
-    /// Which one.
     pub partition: TopicIdPartition,
-    /// All replicas.
     pub replicas: &'a [BrokerId],
-    /// Those of them that a reassignment adds.
+    /// The replicas that a reassignment is adding.
     pub adding: &'a [BrokerId],
-    /// The in-sync ones.
     pub isr: &'a [BrokerId],
-    /// The topic's `min.insync.replicas`.
     pub min_insync_replicas: usize,
 }
 
-/// A permit that is out.
+/// The identity of an outstanding permit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PermitView {
-    /// Who may stop.
     pub holder: BrokerId,
-    /// The registration that it was granted to.
     pub broker_epoch: BrokerEpoch,
-    /// Which permit.
     pub epoch: i64,
 }
 
 /// The cluster, as the decision sees it.
 pub trait ClusterView {
-    /// A registered broker.
     fn broker(&self, broker: BrokerId) -> Option<BrokerView<'_>>;
     /// Calls `each` for every partition that has a replica on `broker`, in order, until it returns false.
     fn partitions_of(&self, broker: BrokerId, each: &mut dyn FnMut(PartitionView<'_>) -> bool);
-    /// The permits that are out, by holder.
+    /// Returns all outstanding permits.
     fn permits(&self) -> Vec<PermitView>;
     /// The brokers that vote in the metadata quorum.
     fn voters(&self) -> Vec<BrokerId>;
 }
 
-/// The answer.
+/// The action that the controller must take on a permit request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Verdict {
-    /// Write the grant for this registration.
+    /// Record a permit for this broker epoch. `overridden` is empty unless the request was forced.
     Grant {
-        /// The registration.
         broker_epoch: BrokerEpoch,
-        /// What force has overridden; empty without force.
         overridden: Blockers,
     },
-    /// It has one already.
+    /// The broker already holds this permit.
     Held {
-        /// Which permit.
         epoch: i64,
     },
-    /// It holds nothing and does not vote: nobody misses it.
+    /// The broker hosts no replicas and is not a voter.
     NotNeeded,
-    /// Not now.
     Refuse(Blockers),
 }
 
-/// Why not.
+/// The reasons why a broker must not stop.
 #[derive(Debug, Clone, PartialEq, Eq, Default, serde::Serialize, serde::Deserialize)]
 pub struct Blockers {
-    /// The first of them.
+    /// The first blockers, at most [`PermitPolicy::max_blockers`].
     pub named: Vec<Blocker>,
-    /// How many there are in all.
     pub total: usize,
 }
 
@@ -135,69 +120,38 @@ impl Blockers {
         }
     }
 
-    /// True if there is none.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.total == 0
     }
 }
 
-/// One reason against it, in words for people.
+/// One reason why a broker must not stop.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, serde::Serialize, serde::Deserialize)]
 pub enum Blocker {
-    /// Nobody of this id is registered.
     #[error("broker {0} is not registered")]
     UnknownBroker(BrokerId),
-    /// The asker was replaced by a later registration.
     #[error("broker epoch {asked} is stale, {registered} is registered")]
-    StaleBrokerEpoch {
-        /// In the request.
-        asked: BrokerEpoch,
-        /// In the metadata.
-        registered: BrokerEpoch,
-    },
-    /// Somebody else may stop now.
+    StaleBrokerEpoch { asked: BrokerEpoch, registered: BrokerEpoch },
     #[error("broker {holder} holds restart permit {epoch} and is not back in sync yet")]
-    OtherPermit {
-        /// Who.
-        holder: BrokerId,
-        /// Which permit.
-        epoch: i64,
-    },
-    /// The metadata quorum would lose its majority.
+    OtherPermit { holder: BrokerId, epoch: i64 },
     #[error("the metadata quorum would have {remaining} of {voters} voters")]
-    Quorum {
-        /// Voters that would be left.
-        remaining: usize,
-        /// Voters in all.
-        voters: usize,
-    },
-    /// A partition would have too few in-sync replicas.
+    Quorum { remaining: usize, voters: usize },
     #[error("partition {partition:?} would have {remaining} in-sync replicas and needs {required}")]
-    NotEnoughInSync {
-        /// Which partition.
-        partition: TopicIdPartition,
-        /// In-sync replicas that would be left.
-        remaining: usize,
-        /// How many it must keep.
-        required: usize,
-    },
-    /// A partition cannot spare a replica, ever, and the policy says so.
+    NotEnoughInSync { partition: TopicIdPartition, remaining: usize, required: usize },
+    /// The partition has too few replicas to tolerate any restart, and the policy forbids the outage.
     #[error("partition {partition:?} cannot spare a replica: it has {replicas} and needs {required}")]
     #[serde(rename = "Unsparable")]
     NoSpareReplica {
-        /// Which partition.
         partition: TopicIdPartition,
-        /// Its replicas.
         replicas: usize,
-        /// `min.insync.replicas`.
         required: usize,
-        /// Moving its replica to another broker helps.
+        /// True if the policy is to reassign the replica first.
         move_away: bool,
     },
 }
 
-/// May `ask.broker` stop now?
+/// Decides whether `request.broker` may stop now.
 pub fn decide(view: &impl ClusterView, policy: &PermitPolicy, request: &AcquirePermit) -> Verdict {
     let refuse = |reason| Verdict::Refuse(Blockers { named: vec![reason], total: 1 });
     let Some(broker) = view.broker(request.broker) else {
@@ -215,7 +169,8 @@ pub fn decide(view: &impl ClusterView, policy: &PermitPolicy, request: &AcquireP
     if !view.voters().contains(&request.broker) && !holds_any(view, request.broker) {
         return Verdict::NotNeeded;
     }
-    // A permit of an earlier registration of the same broker is its own business: it is back, but not caught up.
+    // The broker's own permit from an earlier epoch does not block it: it has restarted, but is still
+    // catching up.
     let other = permits.iter().find(|permit| {
         permit.holder != request.broker && !(policy.same_rack && in_one_rack(view, permit.holder, broker))
     });
@@ -245,14 +200,14 @@ fn in_one_rack(view: &impl ClusterView, holder: BrokerId, broker: BrokerView<'_>
     broker.rack.is_some() && view.broker(holder).is_some_and(|holder| holder.rack == broker.rack)
 }
 
-/// What speaks against `broker` stopping when all of `out` are away.
+/// Collects the blockers for stopping `broker`, assuming that all `stopping` brokers are down.
 fn against(view: &impl ClusterView, policy: &PermitPolicy, broker: BrokerId, out: &[BrokerId]) -> Blockers {
     let mut reasons = Blockers::default();
     let stays = |member: BrokerId| {
         !out.contains(&member) && view.broker(member).is_some_and(|broker| broker.is_active)
     };
     let voters = view.voters();
-    // One or two voters cannot spare any: that is for whoever set it up so to know.
+    // A quorum of one or two voters tolerates no failure, so this check would block every restart.
     if voters.len() > 2 && voters.contains(&broker) {
         let remaining = voters.iter().filter(|&&voter| stays(voter)).count();
         if remaining <= voters.len() / 2 {
@@ -275,7 +230,7 @@ fn against_partition(
     stays: &dyn Fn(BrokerId) -> bool,
 ) -> Option<Blocker> {
     if !partition.isr.contains(&broker) || planted::is(Bug::ForgetMinInsync) {
-        // It does not count there now, so nothing is lost with it.
+        // Stopping a replica outside the ISR does not reduce availability.
         return None;
     }
     let remaining = partition.isr.iter().filter(|&&member| stays(member)).count();
@@ -293,13 +248,13 @@ fn against_partition(
             });
         }
     };
-    // What a reassignment has brought in sync already may carry it.
+    // Replicas that a reassignment is adding count once they are in sync.
     let spared = remaining >= partition.min_insync_replicas.max(1);
     if spared {
         return None;
     }
     match rule {
-        // Writes stop in any case, but no other copy may be missing as well.
+        // Writes fail during the restart in any case, but all other replicas must be in sync.
         SingleReplicaPolicy::Allow if remaining + 1 >= replicas => None,
         SingleReplicaPolicy::Allow => Some(Blocker::NotEnoughInSync {
             partition: partition.partition,
@@ -315,7 +270,7 @@ fn against_partition(
     }
 }
 
-/// Is `permit` over? `expired` says whether its deadline has passed (see [`Deadlines`]).
+/// Returns why `permit` has ended, if it has. [`Deadlines`] determines `expired`.
 pub fn end(view: &impl ClusterView, permit: &PermitView, expired: bool) -> Option<PermitEndCause> {
     let Some(holder) = view.broker(permit.holder) else { return Some(PermitEndCause::Unregistered) };
     let came_back = holder.epoch > permit.broker_epoch && holder.is_active;
@@ -325,7 +280,7 @@ pub fn end(view: &impl ClusterView, permit: &PermitView, expired: bool) -> Optio
     expired.then_some(PermitEndCause::Expired)
 }
 
-/// Is `broker` in the ISR of every partition it holds, but for replicas that a reassignment adds? Readiness, too.
+/// True if `broker` is in the ISR of all its partitions, except those that a reassignment is adding to it.
 pub fn is_caught_up(view: &impl ClusterView, broker: BrokerId) -> bool {
     let mut caught_up = true;
     view.partitions_of(broker, &mut |partition| {

@@ -1,4 +1,4 @@
-//! Brokers and the replica sets on them, by index: what the plans work on.
+//! An indexed model of brokers and replica sets, which the reassignment planners modify.
 
 use super::{Availability, Broker};
 use ottla_types::BrokerId;
@@ -10,28 +10,28 @@ pub(super) struct Fleet {
     ids: Vec<BrokerId>,
     racks: Vec<usize>,
     rack_count: usize,
-    /// May be given replicas.
+    /// Whether each broker accepts new replicas.
     is_open: Vec<bool>,
     /// The replica sets, the preferred leader first.
     pub sets: Vec<Vec<usize>>,
-    /// The sets that a broker is in, in no order.
+    /// The sets that each broker belongs to, unordered.
     on: Vec<Vec<usize>>,
     /// By broker and rack: sets of the broker that have fewer replicas in that rack than in the broker's own.
     crossable: Vec<Vec<u32>>,
     seed: u64,
 }
 
-/// A partition that is to have other replicas, or others of them first.
+/// A planned reassignment, which may only reorder the replicas.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Move {
-    /// Its place in the list that the plan was made for.
+    /// The index of the partition in the planner's input.
     pub partition: usize,
-    /// All of its replicas, the preferred leader first.
+    /// The target replicas, preferred leader first.
     pub replicas: Vec<BrokerId>,
 }
 
 impl Fleet {
-    /// Brokers that hold replicas and are not in `brokers` are there too, and get nothing.
+    /// Brokers that appear only in `partitions` are included, but accept no new replicas.
     pub fn new(brokers: &[Broker], partitions: &[Vec<BrokerId>], seed: u64) -> Self {
         let mut index: BTreeMap<BrokerId, usize> = BTreeMap::new();
         let known = brokers.iter().map(|broker| broker.id).chain(partitions.iter().flatten().copied());
@@ -68,7 +68,7 @@ impl Fleet {
         fleet
     }
 
-    /// Adds what a set contributes to `crossable`, or takes it away.
+    /// Adds a set's contribution to `crossable`, or subtracts it if `sign` is -1.
     fn count_crossings(&mut self, set: usize, sign: i32) {
         let in_racks = self.in_racks(set);
         for &member in &self.sets[set] {
@@ -101,7 +101,6 @@ impl Fleet {
         (0..self.ids.len()).filter(|&broker| self.is_open[broker])
     }
 
-    /// Who may lead: those that may be given replicas.
     pub fn may_lead(&self) -> Vec<bool> {
         self.is_open.clone()
     }
@@ -128,8 +127,8 @@ impl Fleet {
         self.racks[broker]
     }
 
-    /// The open broker that should get the next replica of a set: in the rack that has the fewest, then the one with
-    /// the least load. `leaving` is a member that is about to go.
+    /// Chooses the broker for a set's next replica, by rack diversity and then by load. `leaving` is the
+    /// member being replaced.
     pub fn best_for(&self, set: usize, leaving: Option<usize>) -> Option<usize> {
         let mut in_racks = self.in_racks(set);
         if let Some(leaving) = leaving {
@@ -142,8 +141,8 @@ impl Fleet {
         })
     }
 
-    /// A set of which a replica can go from one broker to the other without being less spread over racks; of those
-    /// the one that came last.
+    /// Finds a set whose replica can move between these brokers without reducing rack diversity, preferring
+    /// recently added ones.
     pub fn movable(&self, from: usize, to: usize) -> Option<usize> {
         let (old, new) = (self.racks[from], self.racks[to]);
         if old != new && self.crossable[from][new] == 0 {
@@ -187,7 +186,7 @@ impl Fleet {
         }
     }
 
-    /// What differs from how it was.
+    /// Returns the sets that differ from `before`.
     pub fn moves(&self, before: &[Vec<BrokerId>]) -> Vec<Move> {
         let now = self.sets.iter().map(|set| set.iter().map(|&member| self.ids[member]).collect());
         let changed = now

@@ -1,13 +1,12 @@
-//! Leaders spread evenly over replica sets that stay as they are.
+//! Balances preferred leaders without moving replicas.
 
 use std::collections::VecDeque;
 
-/// Reorders replica sets so that no broker is the first of two sets more than another, where a chain of sets leads
-/// from the one to the other. Brokers are indexes below `may_lead.len()`; `leaders` are counts that come on top.
-/// Only sets' first places change, and as few as it takes.
+/// Reorders replica sets until no augmenting path leads from a broker to one with at least two fewer leaders.
+/// Brokers are indexes into `may_lead`, and `leaders` counts what they lead outside `sets`.
 pub fn balance_leaders(sets: &mut [Vec<usize>], may_lead: &[bool], mut leaders: Vec<u32>) {
     let count = may_lead.len();
-    // `led[broker]` are the sets that it is the first of.
+    // `led[broker]` lists the sets whose preferred leader is `broker`.
     let mut led: Vec<Vec<usize>> = vec![Vec::new(); count];
     for (index, set) in sets.iter().enumerate() {
         if let Some(&first) = set.first() {
@@ -31,14 +30,14 @@ pub fn balance_leaders(sets: &mut [Vec<usize>], may_lead: &[bool], mut leaders: 
     }
 }
 
-/// A step of a chain: this set gets this broker as its first.
+/// One edge of a path: broker `to` becomes the preferred leader of `set`.
 #[derive(Clone, Copy)]
 struct Step {
     set: usize,
     to: usize,
 }
 
-/// The shortest chain from `from` to a broker that has at least two leaders fewer.
+/// Finds the shortest path from `from` to a broker with at least two fewer leaders.
 fn find_path(
     sets: &[Vec<usize>],
     may_lead: &[bool],
@@ -81,7 +80,7 @@ fn walk_back(came: &[Option<(usize, Step)>], from: usize, to: usize) -> Vec<Step
     path
 }
 
-/// Carries the chain out; returns the broker that it ends at.
+/// Transfers leadership along the path and returns its last broker.
 fn shift(sets: &mut [Vec<usize>], led: &mut [Vec<usize>], from: usize, path: &[Step]) -> usize {
     let mut holder = from;
     for step in path {

@@ -1,9 +1,11 @@
-//! Which brokers hold which replicas.
+//! Rack-aware replica placement, shared by the controller, the CLI and the operator.
 //!
-//! Pure functions over plain ids, shared with the operator: [`place`] for new partitions, and plans that move as few
-//! replicas as possible for those that there are. Everything is decided by the arguments; the same seed gives the
-//! same placement. Invariants: no broker twice in a replica set; replicas over as many racks as there are; nothing
-//! new on a broker that takes none.
+//! [`place`] assigns new partitions; the planners reassign existing ones with minimal movement. Results
+//! depend only on the arguments and the seed.
+//!
+//! Invariants:
+//! - A replica set has no duplicate broker and spans as many racks as possible.
+//! - A cordoned broker receives no new replicas.
 
 mod fleet;
 mod leaders;
@@ -22,35 +24,32 @@ use ottla_types::{BrokerId, ErrorCode};
 /// Whether a broker can be given replicas.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Availability {
-    /// It can hold and lead.
     Active,
-    /// It is registered and away: it gets replicas only where the active brokers are too few, and never leads.
+    /// Fenced or shutting down: receives replicas only if active brokers are too few, and never leads.
     Inactive,
-    /// It gets nothing new: cordoned or being drained.
+    /// Cordoned or being drained: receives no replicas.
     Cordoned,
 }
 
 /// A broker as placement sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Broker {
-    /// Its id.
     pub id: BrokerId,
-    /// Its rack; brokers without one are in one rack together.
+    /// Brokers without a rack are treated as sharing one.
     pub rack: Option<String>,
-    /// Whether it can be given replicas.
     pub availability: Availability,
-    /// Replicas it holds of all topics.
+    /// The number of replicas over all topics.
     pub replicas: u32,
-    /// Partitions of all topics whose preferred leader it is.
+    /// The number of preferred leaders over all topics.
     pub leaders: u32,
-    /// Replicas it holds of the topic that grows.
+    /// The number of replicas of the topic being placed.
     pub topic_replicas: u32,
-    /// Partitions of the topic that grows whose preferred leader it is.
+    /// The number of preferred leaders of the topic being placed.
     pub topic_leaders: u32,
 }
 
 impl Broker {
-    /// An active broker that holds nothing.
+    /// An active broker without replicas.
     #[must_use]
     pub const fn new(id: BrokerId, rack: Option<String>) -> Self {
         Self {
@@ -65,29 +64,20 @@ impl Broker {
     }
 }
 
-/// Why there is no placement.
+/// The requested replication factor cannot be satisfied.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PlacementError {
-    /// Nobody could lead.
     #[error("no broker is active")]
     NoActiveBroker,
-    /// More replicas are wanted than there are brokers.
     #[error(
         "the replication factor {replication_factor} cannot be reached: {brokers} broker(s) can take replicas"
     )]
-    TooFewBrokers {
-        /// What is wanted.
-        replication_factor: usize,
-        /// What there is.
-        brokers: usize,
-    },
-    /// No replicas are wanted.
+    TooFewBrokers { replication_factor: usize, brokers: usize },
     #[error("the replication factor must be at least 1")]
     NoReplicas,
 }
 
 impl PlacementError {
-    /// Kafka's error code.
     #[must_use]
     pub const fn code(&self) -> ErrorCode {
         ErrorCode::InvalidReplicationFactor

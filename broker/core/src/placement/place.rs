@@ -1,9 +1,9 @@
-//! Replicas for new partitions.
+//! Assigns replicas to new partitions.
 //!
-//! One partition after the other: the next replica goes to the rack that has the fewest replicas of this partition,
-//! there to the broker that has the fewest replicas of this topic, then the fewest of all, then to the one that the
-//! seed prefers. So a topic is spread over all brokers even while one of them is new and empty. Who leads is decided
-//! afterwards, over all of the new partitions together.
+//! Each replica is placed in the rack with the fewest replicas of its partition. Ties are broken by the
+//! broker's replicas of the topic, then by its total replicas, then by the seed. A topic therefore spreads
+//! over all brokers even if one is new and empty. Leaders are chosen afterwards, for all new partitions
+//! together.
 
 use super::leaders::balance_leaders;
 use super::{Availability, Broker, PlacementError};
@@ -46,8 +46,8 @@ pub fn place(
     Ok(sets.into_iter().map(|set| set.into_iter().map(|index| open[index].id).collect()).collect())
 }
 
-/// Puts the least loaded broker that may lead first in each set; `loads` are the leaders so far, the topic's own in
-/// the upper half.
+/// Moves the least loaded eligible broker to the front of each set. A load holds the broker's leader count
+/// for the topic in its upper 32 bits, and for all topics in the lower.
 fn assign_leaders(sets: &mut [Vec<usize>], may_lead: &[bool], mut loads: Vec<u64>) {
     for set in sets {
         let candidates = set.iter().enumerate().filter(|(_, broker)| may_lead[**broker]);
@@ -63,11 +63,11 @@ struct Placer {
     seed: u64,
     ids: Vec<u64>,
     racks: Vec<usize>,
-    /// Away brokers count as fuller than every active one.
+    /// Inactive brokers rank behind all active ones.
     is_away: Vec<bool>,
     topic_replicas: Vec<u32>,
     replicas: Vec<u32>,
-    /// Of the partition at hand: replicas in each rack.
+    /// The current partition's replica count in each rack.
     in_rack: Vec<u32>,
 }
 

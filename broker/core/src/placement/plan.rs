@@ -6,11 +6,11 @@ use super::{Broker, PlacementError};
 use ottla_types::BrokerId;
 use std::collections::VecDeque;
 
-/// Moves that spread the replicas of `partitions` evenly over the active brokers.
+/// Plans an even distribution of `partitions` over the active brokers.
 ///
-/// First every partition is spread over as many racks as it can be, then replicas go from the fullest broker to the
-/// emptiest until they differ by one at the most, or racks forbid it. Leaders are evened out at last, which moves
-/// nothing. Brokers that are away or closed keep what they have.
+/// The plan first maximizes rack diversity. It then moves replicas until the brokers' counts differ by at
+/// most one, as far as racks allow, and finally balances the preferred leaders. Inactive and cordoned brokers
+/// keep their replicas.
 #[must_use]
 pub fn rebalance(brokers: &[Broker], partitions: &[Vec<BrokerId>], seed: u64) -> Vec<Move> {
     let mut fleet = Fleet::new(brokers, partitions, seed);
@@ -23,10 +23,10 @@ pub fn rebalance(brokers: &[Broker], partitions: &[Vec<BrokerId>], seed: u64) ->
     fleet.moves(partitions)
 }
 
-/// Moves that take every replica away from the brokers that are leaving.
+/// Plans to move all replicas off the `leaving` brokers.
 ///
 /// # Errors
-/// When the other active brokers are too few for a partition.
+/// If too few active brokers remain for a partition.
 pub fn drain(
     brokers: &[Broker],
     partitions: &[Vec<BrokerId>],
@@ -56,11 +56,11 @@ pub fn drain(
     Ok(fleet.moves(partitions))
 }
 
-/// Moves after which every partition has `replication_factor` replicas. Those that are taken away are on the fullest
-/// rack and broker, and never the preferred leader.
+/// Plans a new replication factor. Replicas are removed from the most loaded rack and broker, and never from
+/// the preferred leader.
 ///
 /// # Errors
-/// When there are not as many active brokers.
+/// If there are too few active brokers.
 pub fn change_replication_factor(
     brokers: &[Broker],
     partitions: &[Vec<BrokerId>],
@@ -97,7 +97,7 @@ fn leader_counts(fleet: &Fleet) -> Vec<usize> {
     counts
 }
 
-/// The first of a set has gone: the member that leads least takes its place.
+/// Makes the member with the fewest leaderships the set's preferred leader.
 fn lead_by_least(fleet: &mut Fleet, set: usize, leads: &mut [usize]) {
     let may_lead = fleet.may_lead();
     let members = &mut fleet.sets[set];
@@ -126,7 +126,7 @@ fn spread_over_racks(fleet: &mut Fleet, set: usize) {
     }
 }
 
-/// Moves replicas from full brokers to empty ones until they differ by one at the most.
+/// Moves replicas until the brokers' counts differ by at most one, or no move is possible.
 fn even_out(fleet: &mut Fleet) {
     let mut stuck = vec![false; fleet.len()];
     let mut moved = false;
@@ -142,7 +142,7 @@ fn even_out(fleet: &mut Fleet) {
                 }
                 None => stuck[from] = true,
             },
-            // What was in somebody's way may have gone.
+            // The last moves may have opened a path for a stuck broker.
             None if moved => {
                 stuck.fill(false);
                 moved = false;

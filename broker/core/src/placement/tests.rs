@@ -19,7 +19,7 @@ fn counts<'a>(sets: impl IntoIterator<Item = &'a Vec<BrokerId>>) -> BTreeMap<i32
     counts
 }
 
-/// The difference of the fullest and the emptiest of these brokers: in replicas, in leaders.
+/// The difference between the most and the least loaded broker, in replicas and in leaders.
 fn spread(brokers: &[Broker], sets: &[Vec<BrokerId>]) -> (usize, usize) {
     let counts = counts(sets);
     let of = |broker: &Broker| counts.get(&broker.id.0).copied().unwrap_or_default();
@@ -92,11 +92,11 @@ proptest! {
         prop_assert!(has_no_repeats(&after));
         let (replicas, leaders) = spread(&all, &after);
         prop_assert!(replicas <= 1 && leaders <= 1, "{replicas} {leaders}");
-        // What the new brokers must get is all that moves.
+        // Replicas move only to the new brokers.
         let counts = counts(&after);
         let needed: usize = (old..old + new).map(|id| counts.get(&id).map_or(0, |count| count.0)).sum();
         prop_assert_eq!(replicas_moved(&before, &after), needed);
-        // And then it is done.
+        // A second rebalance changes nothing.
         prop_assert_eq!(rebalance(&all, &after, seed), vec![]);
     }
 
@@ -187,8 +187,8 @@ fn a_topic_that_grows_is_balanced_with_the_partitions_that_it_has() {
     assert!(sets.iter().all(|set| set == &[BrokerId(2)]));
 }
 
-/// The whole size where it is fast, `cargo test --release -p ottla-core placement -- --nocapture`; a tenth of the
-/// partitions otherwise.
+/// Debug builds use a tenth of the partitions. For the full size, run `cargo test --release -p ottla-core
+/// placement -- --nocapture`.
 #[test]
 fn a_hundred_brokers_and_a_hundred_thousand_partitions_are_spread_and_moved_as_few_as_can_be() {
     let partitions = if cfg!(debug_assertions) { 10_000 } else { 100_000 };

@@ -19,9 +19,9 @@ const MISSED_TERMS: u64 = 1 << 20;
 /// Application data in a message, for the caller of [`Quorum::step_checked`] to check.
 #[derive(Debug)]
 pub enum Content {
-    /// What was passed to [`Quorum::propose`].
+    /// The data passed to [`Quorum::propose`].
     Entry(Bytes),
-    /// What was passed to [`Quorum::snapshot`].
+    /// The data passed to [`Quorum::snapshot`].
     Snapshot(Bytes),
 }
 

@@ -1,32 +1,20 @@
-//! The bytes that the quorum stores.
+//! The on-disk encoding of the quorum's state.
 //!
-//! An entry is one byte for its kind and then its data. Hard state and snapshot are protobuf messages of our own, so
-//! that what is on disk does not depend on the consensus library.
+//! An entry is a kind byte followed by its data. The hard state and snapshots use Ottla's own protobuf
+//! messages, so that the format does not depend on the Raft library.
 
 use crate::metadata::{Membership, NodeId};
 use bytes::Bytes;
 use prost::Message as _;
 use raft::eraftpb;
 
-/// Stored bytes that are not what the quorum stores.
+/// Quorum state or a Raft message that cannot be decoded.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CodecError {
-    /// An entry of a kind that is not known.
     #[error("entry {index} of the metadata log is of kind {kind:?}, which this version does not know")]
-    EntryKind {
-        /// The entry.
-        index: u64,
-        /// Its kind, if it has any bytes at all.
-        kind: Option<u8>,
-    },
-    /// Not the message it should be.
+    EntryKind { index: u64, kind: Option<u8> },
     #[error("the quorum's {what} is corrupt: {reason}")]
-    Corrupt {
-        /// Hard state, snapshot or message.
-        what: &'static str,
-        /// What the decoder says.
-        reason: String,
-    },
+    Corrupt { what: &'static str, reason: String },
 }
 
 const DATA: u8 = 0;
@@ -76,7 +64,7 @@ pub(super) fn hard_state_to_bytes(node: NodeId, state: &eraftpb::HardState) -> B
     stored.encode_to_vec().into()
 }
 
-/// The hard state, and whose it is.
+/// Returns the hard state and the node that wrote it.
 pub(super) fn hard_state_from_bytes(bytes: Bytes) -> Result<(NodeId, eraftpb::HardState), CodecError> {
     let stored = StoredHardState::decode(bytes).map_err(|error| corrupt("hard state", error))?;
     let (term, vote, commit) = (stored.term, stored.vote, stored.commit);
@@ -120,7 +108,7 @@ pub(super) fn conf_state(membership: &Membership) -> eraftpb::ConfState {
     }
 }
 
-/// The members of a configuration that is not joint: changes are made one at a time.
+/// Ignores joint configurations, which never occur because members change one at a time.
 pub(super) fn membership(state: &eraftpb::ConfState) -> Membership {
     Membership {
         voters: state.voters.iter().copied().map(NodeId).collect(),
@@ -136,7 +124,7 @@ struct StoredMemberChange {
     node_id: u64,
 }
 
-/// The library's change of members, as it writes it into an entry's data.
+/// Mirrors `ConfChangeV2`, which the Raft library encodes into the entry's data.
 #[derive(Clone, PartialEq, prost::Message)]
 struct StoredMemberChanges {
     #[prost(int32, tag = "1")]
@@ -145,7 +133,7 @@ struct StoredMemberChanges {
     changes: Vec<StoredMemberChange>,
 }
 
-/// The change that an entry holds. Entries of the library's first kind of change are never proposed here.
+/// Decodes a configuration change. The legacy `ConfChange` type is never proposed and is rejected.
 pub(super) fn conf_change_from_entry(entry: &eraftpb::Entry) -> Result<eraftpb::ConfChangeV2, CodecError> {
     const WHAT: &str = "membership change";
     if entry.get_entry_type() != eraftpb::EntryType::EntryConfChangeV2 {

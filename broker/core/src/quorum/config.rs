@@ -1,4 +1,4 @@
-//! How a node starts.
+//! The configuration of a quorum node and the state that it recovers from disk.
 
 use super::codec::{self, CodecError};
 use super::effect::{StoredEntry, StoredSnapshot};
@@ -7,36 +7,34 @@ use crate::metadata::{Membership, NodeId};
 use bytes::Bytes;
 use raft::eraftpb::HardState;
 
-/// What a node is told once.
+/// The identity, timeouts and snapshot threshold of a node.
 #[derive(Debug, Clone)]
 pub struct QuorumConfig {
-    /// This node.
     pub node: NodeId,
-    /// Makes the election timeouts; nodes of one quorum should differ in it.
+    /// Seeds the randomized election timeouts.
     pub seed: u64,
-    /// Milliseconds from one tick to the next, for whoever calls [`super::Quorum::tick`].
+    /// The interval at which the caller must call [`super::Quorum::tick`].
     pub tick_ms: u64,
-    /// Ticks from one heartbeat to the next.
     pub heartbeat_ticks: usize,
-    /// A follower that hears nothing of its leader for this many ticks, and up to twice as many, wants to be elected; a
-    /// leader that hears nothing of a majority for so many steps down.
+    /// The election timeout. A follower campaigns after one to two times this long without a message from its
+    /// leader. A leader steps down after this long without contact to a majority.
     pub election_ticks: usize,
-    /// Where nobody leads, the next campaign begins after this many ticks, and up to twice as many.
+    /// The shorter election timeout that applies while no leader is known, randomized up to twice this value.
     pub campaign_ticks: usize,
-    /// A snapshot is due when the entries since the last take more bytes than this, or than the last snapshot. An
-    /// eighth of it is kept for nodes that are a little behind.
+    /// A snapshot is due when the entries since the last one exceed both this size and that snapshot's. An
+    /// eighth of this size is retained for lagging followers.
     pub snapshot_after_bytes: usize,
 }
 
-/// What [`QuorumConfig::snapshot_after_bytes`] is unless somebody says otherwise.
+/// The default of [`QuorumConfig::snapshot_after_bytes`].
 pub const SNAPSHOT_AFTER_BYTES: usize = 4 << 20;
 
-/// An hour and more: nobody is elected after so much silence, and nothing overflows.
+/// Caps the timeouts, at over an hour, to rule out overflow.
 const MOST_TICKS: usize = 100_000;
 
 impl QuorumConfig {
-    /// Heartbeats every 100 ms, elections after 1.5 to 3 seconds of silence. A broken connection tells of a dead leader
-    /// long before that; silence is also what a busy machine sounds like.
+    /// Returns the defaults: heartbeats every 100 ms and an election timeout of 1.5 to 3 seconds. The timeout
+    /// is long enough for a busy host; a crashed leader is detected sooner by its closed connection.
     #[must_use]
     pub const fn new(node: NodeId, seed: u64) -> Self {
         Self {
@@ -50,8 +48,7 @@ impl QuorumConfig {
         }
     }
 
-    /// With other times: of silence before a follower wants to be elected, and to the next campaign where nobody leads;
-    /// milliseconds. Less than three heartbeats of silence, or one of a campaign, says nothing and counts as so much.
+    /// Overrides the election timeout (at least three heartbeats) and the campaign timeout (at least one).
     #[must_use]
     pub fn with_timeouts(self, silence_ms: Option<u64>, campaign_ms: Option<u64>) -> Self {
         let ticks = |ms: u64, least: usize| {
@@ -87,47 +84,33 @@ impl QuorumConfig {
     }
 }
 
-/// What was found on disk.
+/// The durable state of a node, as read at startup.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Recovered {
     /// The last hard state that was persisted.
     pub hard_state: Option<Bytes>,
     /// The last snapshot that was persisted or saved.
     pub snapshot: Option<StoredSnapshot>,
-    /// The entries, ascending; those that the snapshot covers may be among them.
+    /// The entries in ascending order, possibly overlapping the snapshot.
     pub entries: Vec<StoredEntry>,
 }
 
 /// Why a node cannot start.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum StartError {
-    /// What is on disk cannot be read.
     #[error(transparent)]
     Codec(#[from] CodecError),
-    /// What is on disk is of another node.
     #[error("the metadata log belongs to node {found}, this is node {expected}")]
-    OtherNode {
-        /// Whose it is.
-        found: NodeId,
-        /// Who we are.
-        expected: NodeId,
-    },
-    /// Entries are missing.
+    OtherNode { found: NodeId, expected: NodeId },
     #[error("the metadata log has entry {found} where {expected} should be")]
-    Gap {
-        /// The index that should follow.
-        expected: u64,
-        /// The index that does.
-        found: u64,
-    },
-    /// The library refuses the configuration.
+    Gap { expected: u64, found: u64 },
     #[error("the consensus does not start: {0}")]
     Library(String),
 }
 
 impl Recovered {
-    /// The beginning of a new cluster: `node` is its only voter and `data` its image. It must be persisted before
-    /// it is used. Only one node of a cluster may begin like this, once.
+    /// The initial state of a new cluster with `node` as its only voter and `data` as its image. The caller
+    /// must persist it before use, and must ensure that only one node ever founds the cluster.
     #[must_use]
     pub fn founding(node: NodeId, data: Bytes) -> Self {
         let membership = Membership { voters: [node].into(), ..Membership::default() };
@@ -140,17 +123,13 @@ impl Recovered {
         }
     }
 
-    /// True if there was nothing: a node that has never been part of a cluster.
+    /// True if the node has never been part of a cluster.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
 
-    /// The image of the snapshot, if there is one, and the index that it holds: what the machine that replays the
-    /// entries begins with.
-    ///
-    /// # Errors
-    /// When the snapshot cannot be read.
+    /// Decodes the snapshot into its index, membership and image, from which replay starts.
     pub fn image(&self) -> Result<Option<(u64, Membership, Bytes)>, CodecError> {
         let Some(snapshot) = &self.snapshot else { return Ok(None) };
         let (membership, data) = codec::snapshot_from_bytes(snapshot.bytes.clone())?;

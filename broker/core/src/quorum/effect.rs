@@ -1,114 +1,91 @@
-//! What the quorum wants done.
+//! The I/O that a quorum node requests from its caller.
 
 use crate::metadata::{Membership, NodeId};
 use bytes::Bytes;
 
-/// Something to do, in the order in which it is given.
+/// An action for the caller. Effects must be executed in order.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Effect {
-    /// Write this to the metadata log, then call [`super::Quorum::persisted`]. Nothing else comes before that.
+    /// Write to the metadata log, then call [`super::Quorum::persisted`]. Raft makes no progress until then.
     Persist(Persist),
-    /// Send this to another node. It may get lost, be late, or arrive twice.
-    Send {
-        /// Whom.
-        to: NodeId,
-        /// What [`super::Quorum::step`] takes there.
-        bytes: Bytes,
-    },
-    /// These entries are committed: replay them. Each comes once since the last start, in order, without gaps.
+    /// Deliver `bytes` to [`super::Quorum::step`] on another node. Loss, delay and duplication are tolerated.
+    Send { to: NodeId, bytes: Bytes },
+    /// Replay these committed entries. Each is delivered once per process, in order and without gaps.
     Apply(Vec<Committed>),
-    /// Forget the image; this one is committed and takes its place.
+    /// Replace the image with this committed snapshot.
     ApplySnapshot(Snapshot),
-    /// Somebody leads, or nobody is known to.
+    /// The leader or the term has changed.
     Leadership(Leadership),
-    /// Save this snapshot of what was applied; when it is safe, entries up to `compact_to` may go.
-    SaveSnapshot {
-        /// What [`super::Recovered::snapshot`] takes at the next start.
-        snapshot: StoredSnapshot,
-        /// The last entry that is not needed any more.
-        compact_to: u64,
-    },
+    /// Store a local snapshot. Once it is durable, delete the entries up to and including `compact_to`.
+    SaveSnapshot { snapshot: StoredSnapshot, compact_to: u64 },
 }
 
-/// What must be on disk before the quorum goes on.
+/// Raft state that must be on disk before the node continues.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Persist {
-    /// For [`super::Quorum::persisted`].
+    /// The token to pass to [`super::Quorum::persisted`].
     pub number: u64,
-    /// Replaces the whole log and every snapshot before it, if there is one.
+    /// If present, replaces the whole log and all earlier snapshots.
     pub snapshot: Option<StoredSnapshot>,
-    /// Entries to append; those that are there from the index of the first on are to be cut off before.
+    /// Entries to append, after truncating the log at the index of the first.
     pub entries: Vec<StoredEntry>,
     /// The new hard state, if it changed.
     pub hard_state: Option<Bytes>,
-    /// It has to be synced to the disk, not only written.
+    /// True if the write must be followed by an fsync.
     pub must_sync: bool,
 }
 
-/// An entry as it is stored: its bytes mean something to the quorum only.
+/// A log entry, whose bytes are opaque to storage.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StoredEntry {
-    /// Its index, from 1, without gaps.
+    /// Indexes start at 1 and have no gaps.
     pub index: u64,
-    /// The term in which it was proposed.
     pub term: u64,
-    /// Its bytes.
     pub bytes: Bytes,
 }
 
-/// A snapshot as it is stored: its bytes mean something to the quorum only.
+/// A snapshot up to and including the entry at `index` and `term`. The bytes are opaque to storage.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StoredSnapshot {
-    /// The last index that is in it.
     pub index: u64,
-    /// That entry's term.
     pub term: u64,
-    /// Its bytes.
     pub bytes: Bytes,
 }
 
-/// A committed entry.
+/// A committed entry. Its index is also its offset in the metadata log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Committed {
-    /// Its index: the offset of the metadata log.
     pub index: u64,
-    /// The term in which it was proposed.
     pub term: u64,
-    /// What was proposed.
     pub payload: Payload,
 }
 
-/// What an entry holds.
+/// The content of a committed entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Payload {
-    /// What was given to [`super::Quorum::propose`].
+    /// The data passed to [`super::Quorum::propose`].
     Data(Bytes),
-    /// The quorum consists of these nodes from here on.
+    /// The configuration that takes effect at this entry.
     Membership(Membership),
-    /// Nothing: a leader begins its term with it.
+    /// A no-op, such as the entry that starts a leader's term.
     Empty,
 }
 
-/// A committed snapshot that came from the leader.
+/// A snapshot from the leader, up to and including the entry at `index` and `term`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Snapshot {
-    /// The last index that is in it.
     pub index: u64,
-    /// That entry's term.
     pub term: u64,
-    /// Who took part then.
     pub membership: Membership,
-    /// What was given to [`super::Quorum::snapshot`].
+    /// The data passed to [`super::Quorum::snapshot`].
     pub data: Bytes,
 }
 
-/// Who leads.
+/// The current leader, as known to this node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Leadership {
-    /// The leader, if this node knows one.
     pub leader: Option<NodeId>,
-    /// Its term; Kafka's controller epoch.
+    /// The Raft term, which is also Kafka's controller epoch.
     pub term: u64,
-    /// It is this node.
     pub am_leader: bool,
 }

@@ -1,8 +1,6 @@
-//! The entries in memory since the last snapshot.
+//! The in-memory Raft log, which backs the library's `Storage` trait. Disk writes are effects.
 //!
-//! The library reads its log from here; what is on disk is written by whoever runs the effects. Invariant: the
-//! entries follow the snapshot or overlap it, without gaps. Bound: [`Log::is_snapshot_due`] says when a snapshot has
-//! to be taken, and compaction keeps at most an eighth of that of entries that it covers.
+//! The entries follow or overlap the snapshot, without gaps. [`Log::is_snapshot_due`] bounds their size.
 
 use super::codec::{self, CodecError};
 use super::effect::StoredSnapshot;
@@ -13,30 +11,29 @@ use raft::{Error, GetEntriesContext, RaftState, Storage, StorageError};
 use std::cell::Cell;
 use std::collections::VecDeque;
 
-/// Of the bytes between two snapshots, the part that is kept for nodes that are a little behind.
+/// Compaction retains `snapshot_after_bytes` divided by this, so that lagging followers need no snapshot.
 const TRAILING_PART: usize = 8;
-/// What an entry costs besides its data.
+/// The memory of an entry in addition to its data.
 const ENTRY_OVERHEAD_BYTES: usize = 96;
 
-/// The log as the library sees it.
 #[derive(Debug, Default)]
 pub(super) struct Log {
     pub hard_state: HardState,
-    /// See [`super::QuorumConfig::snapshot_after_bytes`].
+    /// The value of [`super::QuorumConfig::snapshot_after_bytes`].
     pub snapshot_after_bytes: usize,
-    /// The members by the index from which they count, ascending; the first holds at the snapshot.
+    /// Each configuration with the index at which it took effect, ascending from that of the snapshot.
     memberships: VecDeque<(u64, ConfState)>,
-    /// The changes of the members up to here are in `memberships` since the start.
+    /// Configuration changes up to this index were already applied at startup.
     recovered_to: u64,
     snapshot_index: u64,
     snapshot_term: u64,
     snapshot_data: Bytes,
-    /// The entry before `entries[0]`.
+    /// The index of the entry before `entries[0]`.
     base_index: u64,
     base_term: u64,
     entries: VecDeque<Entry>,
     bytes_since_snapshot: usize,
-    /// A node needs a snapshot that knows it as a member, and the last one does not.
+    /// A new member needs a snapshot, but the latest one predates its membership.
     newcomer_waits: Cell<bool>,
 }
 
@@ -45,7 +42,7 @@ fn cost(entry: &Entry) -> usize {
 }
 
 impl Log {
-    /// Takes the place of everything.
+    /// Replaces the whole log with a snapshot.
     pub fn install(&mut self, index: u64, term: u64, members: ConfState, data: Bytes) {
         self.entries.clear();
         (self.base_index, self.base_term) = (index, term);
@@ -58,7 +55,7 @@ impl Log {
         self.hard_state.term = self.hard_state.term.max(term);
     }
 
-    /// Appends, cutting off what is there from the first new index on.
+    /// Appends entries, first truncating any conflicting suffix.
     pub fn append(&mut self, entries: &[Entry]) {
         let Some(first) = entries.first() else { return };
         assert!(
@@ -86,9 +83,8 @@ impl Log {
         self.memberships.push_back((index, members));
     }
 
-    /// Takes over the changes of the members among the entries that are known to be committed. They are applied a
-    /// second time later, but must count from the start: a node that goes by the members of an old snapshot could be
-    /// elected by a majority that is none any more.
+    /// Applies the committed configuration changes before Raft starts. With the snapshot's older
+    /// configuration, a node could be elected by voters that are no longer a majority.
     pub fn recover_memberships(&mut self) -> Result<(), CodecError> {
         self.recovered_to = self.hard_state.commit;
         let mut members = self.membership();
@@ -118,7 +114,8 @@ impl Log {
         Ok(())
     }
 
-    /// For an entry that changes the members: `None` if it has to be applied, else what came of it before the start.
+    /// For the configuration change at `index`: `None` if it is still to be applied, otherwise its result at
+    /// startup, which is `Some(None)` if it was rejected.
     pub fn recovered_membership(&self, index: u64) -> Option<Option<Membership>> {
         let known = || self.memberships.iter().find(|(since, _)| *since == index);
         (index <= self.recovered_to).then(|| known().map(|(_, members)| codec::membership(members)))
@@ -142,7 +139,8 @@ impl Log {
         self.snapshot_index
     }
 
-    /// Keeps a snapshot of what is applied up to `index`; returns it as stored, and up to where entries are gone.
+    /// Stores a snapshot at `index` and compacts the log. Returns the encoded snapshot and the last compacted
+    /// index.
     pub fn snapshot_at(&mut self, index: u64, data: Bytes) -> Option<(StoredSnapshot, u64)> {
         if index <= self.snapshot_index || index > self.last() {
             return None;
@@ -226,7 +224,7 @@ impl Storage for Log {
 
     fn snapshot(&self, request_index: u64, to: u64) -> raft::Result<Snapshot> {
         let members = self.conf_state_at(self.snapshot_index);
-        // A node refuses a snapshot that does not know it.
+        // A node rejects a snapshot whose configuration does not include it.
         let knows_node = members.voters.contains(&to) || members.learners.contains(&to);
         if request_index > self.snapshot_index || !knows_node {
             self.newcomer_waits.set(true);

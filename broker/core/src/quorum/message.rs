@@ -1,7 +1,7 @@
-//! What nodes of the quorum say to each other, as bytes of our own.
+//! The wire encoding of Raft messages.
 //!
-//! The library's messages are its own types; these mirror them field by field (the tags are those of `eraftpb.proto`),
-//! so that what comes from outside is decoded by the same code as all other metadata, with its limit on nesting.
+//! These types mirror `eraftpb.proto` tag for tag, so that untrusted input is decoded by prost, with its
+//! recursion limit, like all other metadata.
 
 use super::codec::{CodecError, corrupt};
 use bytes::Bytes;

@@ -1,30 +1,19 @@
-//! The consensus of the metadata quorum, around the `raft` crate.
+//! Consensus for the metadata log, built on the `raft` crate.
 //!
-//! [`Quorum`] decides which entry is at which index of the metadata log, and who leads. It has no clock, no disk and
-//! no network: what is to be done comes out of [`Quorum::drain`] as data. Pre-vote and check-quorum are on: a node
-//! that was cut off neither disturbs the others nor goes on believing that it leads.
+//! [`Quorum`] orders the entries and elects the leader. It performs no I/O and reads no clock. Pre-vote and
+//! check-quorum are enabled, so a partitioned node neither disrupts the others nor remains leader.
 //!
-//! How to run it:
-//! ```text
-//! loop {
-//!     let effects = quorum.drain()?;
-//!     if effects.is_empty() { break }
-//!     for effect in effects {
-//!         match effect {
-//!             Persist(it) => { write it; if it.must_sync { sync }; quorum.persisted(it.number) }
-//!             Send { to, bytes } => hand to the connection to that node, never wait
-//!             Apply(entries) => replay each into the image
-//!             ApplySnapshot(it) => the image is what the snapshot says
-//!             Leadership(it) => drop the controller; make one once `is_in_control`
-//!             SaveSnapshot { .. } => save, then drop the entries up to `compact_to`
-//!         }
-//!     }
-//!     if quorum.is_snapshot_due() { quorum.snapshot(image.offset(), image.to_snapshot()) }
-//! }
-//! ```
+//! After every message, tick or proposal, the caller must:
+//! 1. Call [`Quorum::drain`] and execute each [`Effect`] in order, until none is returned. Sends must not
+//!    block.
+//! 2. Drop the controller on [`Effect::Leadership`], and create one once [`Quorum::can_activate_controller`].
+//! 3. Call [`Quorum::snapshot`] if [`Quorum::is_snapshot_due`].
 //!
-//! Invariants: nothing is sent or applied that depends on bytes which are not on disk yet; entries come out once, in
-//! order; the same seed, messages and ticks make the same effects. Membership changes one node at a time.
+//! Invariants:
+//! - No message or applied entry depends on state that is not yet durable.
+//! - Entries are applied once, in order.
+//! - The same seed, messages and ticks produce the same effects.
+//! - Membership changes one node at a time.
 
 mod admit;
 mod codec;
@@ -47,33 +36,27 @@ pub use status::{Member, QuorumStatus};
 use crate::metadata::NodeId;
 use ottla_types::ErrorCode;
 
-/// A change of who takes part.
+/// A single-node change of the Raft configuration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum MembershipChange {
-    /// The node votes from now on; it should have the log already.
+    /// Promotes a node, which should have caught up as a learner.
     AddVoter(NodeId),
-    /// The node gets the log; a voter that becomes a learner stops voting.
+    /// Adds a learner, or demotes a voter.
     AddLearner(NodeId),
-    /// The node gets nothing any more.
     Remove(NodeId),
 }
 
-/// Why a proposal was not taken; nothing of it is in the log.
+/// A rejected proposal. Nothing was appended to the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ProposeError {
-    /// Another node leads, or none.
     #[error("this node does not lead the metadata quorum")]
-    NotLeader {
-        /// Who does, if known.
-        leader: Option<NodeId>,
-    },
-    /// It hands over leadership, or too much is under way, or an earlier membership change is not through.
+    NotLeader { leader: Option<NodeId> },
+    /// A leadership transfer or membership change is in progress, or too many entries are uncommitted.
     #[error("the metadata quorum cannot take more now")]
     Busy,
 }
 
 impl ProposeError {
-    /// Kafka's error code.
     #[must_use]
     pub const fn code(self) -> ErrorCode {
         match self {
@@ -97,18 +80,11 @@ pub enum StepError {
         /// The last index in the local log.
         last: u64,
     },
-    /// It cannot be read.
     #[error(transparent)]
     Codec(#[from] CodecError),
-    /// It is for a node that had another disk, perhaps.
+    /// The message may be meant for this broker's previous disk.
     #[error("a message for node {to} came to node {node}")]
-    NotForThisNode {
-        /// Whom it is for.
-        to: NodeId,
-        /// Who we are.
-        node: NodeId,
-    },
-    /// The consensus does not take it.
+    NotForThisNode { to: NodeId, node: NodeId },
     #[error("the message was refused: {0}")]
     Refused(String),
 }

@@ -1,4 +1,4 @@
-//! A node of the quorum.
+//! The state machine of a quorum node: its inputs and queries.
 
 use super::codec::{self, CodecError};
 use super::config::{QuorumConfig, Recovered, StartError};
@@ -13,15 +13,15 @@ use raft::eraftpb::{self, ConfChangeSingle, ConfChangeType, ConfChangeV2, Entry}
 use raft::{ProgressState, RawNode, SnapshotStatus, StateRole};
 use std::collections::BTreeMap;
 
-/// Entries that may be proposed and not committed; more are refused until some are.
+/// Proposals are rejected while this many entries are uncommitted.
 const MAX_UNCOMMITTED_ENTRIES: u64 = 4096;
 /// A snapshot that is not acknowledged for so many ticks is sent again.
 const SNAPSHOT_RETRY_TICKS: u32 = 150;
 
-/// A node of the metadata quorum: the consensus as a machine without clock, disk or network.
+/// A node of the metadata quorum.
 ///
-/// Give it messages ([`step`](Self::step)), time ([`tick`](Self::tick)) and proposals, then do what
-/// [`drain`](Self::drain) says until it says nothing more.
+/// Feed it messages ([`step`](Self::step)), time ([`tick`](Self::tick)) and proposals, then execute the
+/// effects from [`drain`](Self::drain).
 pub struct Quorum {
     pub(super) raft: RawNode<Log>,
     pub(super) node: NodeId,
@@ -34,16 +34,16 @@ pub struct Quorum {
     persisting: Option<Persisting>,
     outbox: Vec<Effect>,
     leadership: Leadership,
-    /// The last index that was handed out to be applied.
+    /// The last index that was emitted for the caller to apply.
     applied: u64,
-    /// Ticks since a snapshot went to a node that has not acknowledged it.
+    /// The age in ticks of each unacknowledged snapshot, by recipient.
     snapshots_sent: BTreeMap<u64, u32>,
 }
 
-/// A node that lost the connection to its leader waits at most so many ticks before it wants to be elected.
+/// The longest delay between losing the connection to the leader and campaigning.
 const SUSPECTED_TICKS: u64 = 4;
 
-/// What has to wait until something is on disk.
+/// A write in progress, and the effects that are deferred until it is durable.
 struct Persisting {
     number: u64,
     ready: u64,
@@ -65,11 +65,11 @@ impl std::fmt::Debug for Quorum {
 }
 
 impl Quorum {
-    /// A node that goes on where it stopped. The only voter of its quorum begins an election at once; a node that
-    /// recovered nothing waits for a leader that has added it.
+    /// Starts a node from its durable state. A sole voter campaigns immediately; a node without state waits
+    /// until a leader adds it.
     ///
     /// # Errors
-    /// When what was recovered is not this node's or is corrupt.
+    /// If the state is corrupt or belongs to another node.
     pub fn start(config: QuorumConfig, recovered: Recovered) -> Result<Self, StartError> {
         let node = config.node;
         let mut log = recovered.into_log(node)?;
@@ -95,47 +95,45 @@ impl Quorum {
         quorum.set_election_timeout();
         let members = quorum.membership();
         if members.voters.len() == 1 && members.voters.contains(&node) {
-            // Nobody else can have a say, so there is nothing to wait for.
+            // A sole voter need not wait for an election timeout.
             let _ = quorum.raft.campaign();
         }
         quorum.after();
         Ok(quorum)
     }
 
-    /// This node.
     #[must_use]
     pub const fn node(&self) -> NodeId {
         self.node
     }
 
-    /// Who leads, as far as this node knows.
     #[must_use]
     pub const fn leadership(&self) -> Leadership {
         self.leadership
     }
 
-    /// Who takes part, as far as this node has applied the log.
+    /// The configuration as of the last applied change.
     #[must_use]
     pub fn membership(&self) -> Membership {
         self.raft.store().membership()
     }
 
-    /// True if this node leads and its whole log was handed out to be applied: a controller may begin its work on the
-    /// image that results. One that began before decides things that are in the log and not in the image.
+    /// True if this node leads and has applied its whole log. A controller that started earlier would decide
+    /// on an image that lacks some of the log's records.
     #[must_use]
     pub fn can_activate_controller(&self) -> bool {
         self.leads_settled() && self.applied == self.raft.raft.raft_log.last_index()
     }
 
-    /// True if this node leads and everything from before its term was handed out to be applied.
+    /// True if this node leads and has applied all entries of earlier terms.
     fn leads_settled(&self) -> bool {
         let raft = &self.raft.raft;
         raft.state == StateRole::Leader
             && raft.raft_log.term(self.applied).is_ok_and(|term| term == raft.term)
     }
 
-    /// True if [`propose`](Self::propose) would be taken now. Ask before a controller decides something: what it
-    /// decides must be proposed.
+    /// True if [`propose`](Self::propose) would succeed. Check this before passing a request to the
+    /// controller, whose records must then be proposed.
     #[must_use]
     pub fn can_propose(&self) -> bool {
         let raft = &self.raft.raft;
@@ -143,17 +141,17 @@ impl Quorum {
         self.leads_settled() && raft.lead_transferee.is_none() && in_flight < MAX_UNCOMMITTED_ENTRIES
     }
 
-    /// True if time matters: false for the only node of its quorum, that has nobody to talk to.
+    /// False for a leader without peers, which has no timeouts.
     #[must_use]
     pub fn needs_ticks(&self) -> bool {
         let tracker = self.raft.raft.prs();
         self.raft.raft.state != StateRole::Leader || tracker.iter().count() > 1
     }
 
-    /// Time has passed: [`QuorumConfig::tick_ms`].
+    /// Advances the logical clock by [`QuorumConfig::tick_ms`].
     pub fn tick(&mut self) {
         if self.persisting.is_some() && self.raft.raft.state != StateRole::Leader {
-            // Its vote or its entries are not on disk yet: it may not want to be elected with them.
+            // A node must not campaign with a vote or entries that are not durable yet.
             return;
         }
         self.raft.tick();
@@ -161,10 +159,10 @@ impl Quorum {
         self.after();
     }
 
-    /// A message from another node.
+    /// Processes a message from another node.
     ///
     /// # Errors
-    /// When it is not for this node or makes no sense; it is then ignored.
+    /// If the message is invalid or addressed to another node. It is then ignored.
     pub fn step(&mut self, bytes: &[u8]) -> Result<(), StepError> {
         self.step_checked(bytes, |_| true)
     }
@@ -188,15 +186,15 @@ impl Quorum {
         result
     }
 
-    /// A node cannot be reached now: send it less until it answers.
+    /// Reports a failed send. The leader only probes the node until it responds.
     pub fn unreachable(&mut self, node: NodeId) {
         self.raft.report_unreachable(node.0);
         self.fail_snapshot(node.0);
         self.after();
     }
 
-    /// The connection to `node` broke. If it leads, this node forgets it and wants to be elected soon; a leader that is
-    /// alive after all is followed again with its next message.
+    /// Reports a lost connection. If `node` is the leader, this node campaigns early. A leader that is still
+    /// alive reasserts itself with its next message.
     pub fn suspect(&mut self, node: NodeId) {
         let raft = &mut self.raft.raft;
         if raft.leader_id != node.0 || raft.state != StateRole::Follower {
@@ -205,17 +203,14 @@ impl Quorum {
         let term = raft.term;
         raft.become_follower(term, 0);
         self.after();
-        // Not all at once: the draw differs from node to node.
+        // Stagger the followers to avoid a split vote.
         let drawn = self.drawn_election_timeout();
         let wait = 1 + (mix(drawn as u64 ^ self.node.0) % SUSPECTED_TICKS) as usize;
         self.raft.raft.election_elapsed = drawn.saturating_sub(wait);
     }
 
-    /// Puts a batch into the log; returns the index it has if it is committed. It is committed when it comes out as
-    /// [`Effect::Apply`] with the term of now, and lost if another term took its index.
-    ///
-    /// # Errors
-    /// When this node does not lead, is handing over, or has too much under way.
+    /// Appends a batch and returns its index. The batch is committed if [`Effect::Apply`] delivers that index
+    /// with the current term, and lost otherwise.
     pub fn propose(&mut self, data: Bytes) -> Result<u64, ProposeError> {
         self.check_leader()?;
         let proposed = self.raft.propose(Vec::new(), data.into());
@@ -224,10 +219,7 @@ impl Quorum {
         Ok(self.raft.raft.raft_log.last_index())
     }
 
-    /// Changes who takes part, one node at a time; it counts when it comes out as [`Payload::Membership`].
-    ///
-    /// # Errors
-    /// When this node does not lead, is handing over, or an earlier change is not applied yet.
+    /// Proposes a configuration change, which takes effect when it is applied as [`Payload::Membership`].
     pub fn propose_membership(&mut self, change: MembershipChange) -> Result<u64, ProposeError> {
         self.check_leader()?;
         if self.raft.raft.has_pending_conf() {
@@ -259,20 +251,20 @@ impl Quorum {
         Ok(())
     }
 
-    /// Hands leadership to a voter, once it has the whole log. Nothing happens if this node does not lead.
+    /// Transfers leadership to a voter once it has caught up. Has no effect unless this node leads.
     pub fn transfer_leader(&mut self, to: NodeId) {
         self.raft.transfer_leader(to.0);
         self.after();
     }
 
-    /// True if [`snapshot`](Self::snapshot) should be called soon: the log has grown, or a newcomer waits.
+    /// True if the log has outgrown the last [`snapshot`](Self::snapshot), or a new member needs a newer one.
     #[must_use]
     pub fn is_snapshot_due(&self) -> bool {
         let newest = self.raft.store().snapshot_index();
         self.applied > newest && self.raft.store().is_snapshot_due()
     }
 
-    /// Takes the image as it is after `index` in place of the entries up to there.
+    /// Compacts the log, with `data` as the image at `index`.
     pub fn snapshot(&mut self, index: u64, data: Bytes) {
         assert!(index <= self.applied, "a snapshot at {index}, but only {} is applied", self.applied);
         if let Some((snapshot, compact_to)) = self.raft.mut_store().snapshot_at(index, data) {
@@ -280,7 +272,7 @@ impl Quorum {
         }
     }
 
-    /// What [`Effect::Persist`] of this number asked for is on disk.
+    /// Reports that the [`Effect::Persist`] with this number is durable.
     pub fn persisted(&mut self, number: u64) {
         let Some(done) = self.persisting.take_if(|waiting| waiting.number == number) else {
             panic!("nothing of number {number} was to be persisted");
@@ -295,11 +287,10 @@ impl Quorum {
         self.after();
     }
 
-    /// What to do next, in this order; empty when there is nothing until something happens, or until
-    /// [`persisted`](Self::persisted) is called.
+    /// Returns the pending effects, in execution order.
     ///
     /// # Errors
-    /// When a committed entry cannot be read: this node cannot go on.
+    /// If a committed entry cannot be decoded, which is fatal.
     pub fn drain(&mut self) -> Result<Vec<Effect>, CodecError> {
         while self.persisting.is_none() && self.raft.has_ready() {
             self.handle_ready()?;
@@ -327,8 +318,8 @@ impl Quorum {
         }
         self.raft.mut_store().append(ready.entries());
         persist.entries = ready.entries().iter().map(stored_entry).collect();
-        // The commit index alone is not worth a write: a leader tells it again. But who the members are has to be known
-        // after a restart: by those before, too many of whom may be gone, there may be no majority to elect a leader.
+        // The commit index normally needs no write, because the leader resends it. A committed configuration
+        // must survive a restart, though: too few of the previous voters may remain to elect a leader.
         let appends_members = ready.entries().iter().any(changes_members);
         if persist.must_sync && (ready.hs().is_some() || appends_members || commits_members) {
             persist.hard_state = Some(codec::hard_state_to_bytes(self.node, &self.raft.raft.hard_state()));
@@ -384,7 +375,7 @@ impl Quorum {
                     return Ok(Committed { index, term, payload });
                 }
                 let change = codec::conf_change_from_entry(&entry)?;
-                // A change that makes no sense (the last voter removed) is refused by every node alike.
+                // Every node rejects an invalid change, such as removing the last voter, in the same way.
                 match self.raft.apply_conf_change(&change) {
                     Ok(members) => {
                         let membership = codec::membership(&members);
@@ -418,7 +409,7 @@ impl Quorum {
         }
     }
 
-    /// After everything that may have begun a new election timeout.
+    /// Must run after every call into the library, which may have reset the election timer.
     fn after(&mut self) {
         let role = self.raft.raft.state;
         let campaigns = |role| matches!(role, StateRole::Candidate | StateRole::PreCandidate);
@@ -431,7 +422,8 @@ impl Quorum {
         self.hasten_campaign();
     }
 
-    /// Where nobody leads there is no reason to wait as long as for a leader that is only slow.
+    /// Shortens the election timeout while there is no leader; the full timeout only serves to tolerate a
+    /// slow one.
     fn hasten_campaign(&mut self) {
         let drawn = self.drawn_election_timeout();
         let ticks = self.config.campaign_ticks;
@@ -442,8 +434,7 @@ impl Quorum {
         }
     }
 
-    /// The library draws its own random timeout at every reset; this one takes its place, so that a run depends on
-    /// the seed alone.
+    /// Overrides the library's random timeout with a seeded one, to keep runs reproducible.
     fn set_election_timeout(&mut self) {
         let drawn = self.drawn_election_timeout();
         self.raft.raft.set_randomized_election_timeout(drawn);

@@ -1,38 +1,33 @@
-//! What a node knows of the others.
+//! The replication progress of the quorum's members.
 
 use super::node::Quorum;
 use crate::metadata::NodeId;
 
-/// What a node knows of its quorum, for `DescribeQuorum` and for planning its membership.
+/// One node's view of the quorum, for DescribeQuorum and for planning membership changes.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct QuorumStatus {
-    /// The leader, if known.
     pub leader: Option<NodeId>,
-    /// Its term.
     pub term: u64,
     /// The last committed index.
     pub committed: u64,
     /// The last index in this node's log.
     pub last_index: u64,
-    /// Every member; positions are known to the leader only.
+    /// Only the leader knows the progress of other members.
     pub members: Vec<Member>,
 }
 
 /// A member of the quorum.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Member {
-    /// The node.
     pub node: NodeId,
-    /// It votes.
     pub is_voter: bool,
-    /// The last index it is known to have; 0 if not known.
+    /// The highest index known to be replicated on the member; 0 if unknown.
     pub matched: u64,
-    /// It was heard of within the last election timeout.
+    /// True if the member responded within the last election timeout.
     pub is_recently_active: bool,
 }
 
 impl Quorum {
-    /// What this node knows.
     #[must_use]
     pub fn status(&self) -> QuorumStatus {
         let raft = &self.raft.raft;
@@ -58,7 +53,7 @@ impl Quorum {
         }
     }
 
-    /// The voter that should lead after this one: active, and the furthest along.
+    /// The best target for a leadership transfer: the active voter with the longest log.
     #[must_use]
     pub fn successor(&self) -> Option<NodeId> {
         let members = self.status().members.into_iter();

@@ -1,20 +1,21 @@
-//! One replica that follows: where it continues to fetch, when it must truncate, what it knows to be committed.
+//! The state machine of a follower replica: fetch position, truncation and high watermark.
 //!
-//! The log itself is elsewhere; this machine is told its ends. Invariants: it asks only from its log's end (or from
-//! what is flushed, if only that counts); an answer to anything but its latest question changes nothing; what it
-//! calls committed is never past its own end.
+//! The caller owns the log and reports its offsets.
+//!
+//! Invariants:
+//! - The fetch offset is the log end offset, and is durable if `flush.messages` is 1.
+//! - Only a response to the latest fetch position has an effect.
+//! - The high watermark lies between the log start offset and the log end offset.
 
 use super::partition_state::EpochEnd;
 use crate::fetch_session::FetchPartition;
 use crate::planted::{self, Bug};
 use ottla_types::{ErrorCode, LeaderEpoch, Offset};
 
-/// The local log, as far as fetching goes.
+/// The offsets of the follower's local log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FollowerLog {
-    /// First offset.
     pub log_start_offset: Offset,
-    /// The offset to fetch next.
     pub log_end_offset: Offset,
     /// Everything below is on disk.
     pub flushed_offset: Offset,
@@ -22,29 +23,26 @@ pub struct FollowerLog {
     pub latest_epoch: LeaderEpoch,
 }
 
-/// Whom to follow, and from where.
+/// The state in which a replica starts to follow a leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct InitialFetchState {
-    /// The leader's epoch.
     pub leader_epoch: LeaderEpoch,
-    /// The local log.
     pub log: FollowerLog,
     /// The last known high watermark of this replica.
     pub high_watermark: Offset,
-    /// `flush.messages=1`: ask for more only when what came is on disk, for asking says that it is safe here.
+    /// Set for `flush.messages=1`. A fetch acknowledges all earlier records, so they are flushed first.
     pub flush_first: bool,
 }
 
 /// One partition of a Fetch response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FetchResult {
-    /// Its error.
     pub error: ErrorCode,
     /// The leader's high watermark.
     pub high_watermark: Offset,
     /// The first offset of the leader's log.
     pub log_start_offset: Offset,
-    /// The logs diverge: the leader's end of the last epoch that both may share.
+    /// If the logs diverge, the leader's end of the last epoch that they may share.
     pub diverging: Option<EpochEnd>,
     /// The size of the records; 0 if there are none.
     pub records_bytes: usize,
@@ -53,52 +51,47 @@ pub struct FetchResult {
 /// The first and the end offset of the leader's log (ListOffsets with -2 and -1 from a follower).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LeaderOffsets {
-    /// First offset.
     pub log_start_offset: Offset,
-    /// End (exclusive).
     pub log_end_offset: Offset,
 }
 
-/// What a follower asks its surroundings to do.
+/// An action that the caller must perform for a follower.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FollowerEffect {
     /// Append the records of the response, then call `handle_appended`.
     Append,
     /// Truncate to [`truncation_offset`] of this end, then call `handle_log_reset`.
     Truncate {
-        /// The leader's end of the epoch.
         leader_end: EpochEnd,
     },
     /// The leader's log ends before ours: truncate to this offset, then call `handle_log_reset`.
     TruncateTo(Offset),
-    /// The leader's log begins after our end: drop everything, continue at this offset, then call
+    /// The leader's log starts after the local end: delete the log, restart it at this offset, then call
     /// `handle_log_reset`.
     StartAt(Offset),
-    /// Ask the leader for the ends of its log, then call `handle_leader_offsets`.
+    /// Send ListOffsets to the leader, then call `handle_leader_offsets`.
     ListOffsets,
     /// Sync the log, then call `handle_flushed`.
     Flush,
-    /// Everything below is committed.
     HighWatermarkAdvanced(Offset),
-    /// The log may start here: the leader's does.
+    /// Advance the log start offset to follow the leader's.
     LogStartAdvanced(Offset),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Stage {
-    /// Asks for records.
     Fetching,
-    /// Something local or at the leader is under way (append, truncation, offsets).
+    /// An append, a truncation or a ListOffsets request is in progress.
     Busy,
     /// Records are appended, but not on disk.
     Flushing,
-    /// Until this time.
+    /// Backing off until this time, in milliseconds.
     Delayed(u64),
-    /// The leader has a newer epoch, which the metadata will bring.
+    /// Fenced by a newer leader epoch, and waiting for the metadata update.
     Stopped,
 }
 
-/// One replica that follows.
+/// A follower replica during one leader epoch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Follower {
     leader_epoch: LeaderEpoch,
@@ -106,13 +99,12 @@ pub struct Follower {
     high_watermark: Offset,
     flush_first: bool,
     stage: Stage,
-    /// What the last request that named this partition asked.
+    /// The position in the last request that included this partition.
     asked: Option<FetchPartition>,
-    /// The question to which the last answer was that the logs diverge.
+    /// The position for which the leader last reported a diverging epoch.
     diverged: Option<FetchPartition>,
-    /// Errors in a row.
+    /// The number of consecutive errors.
     failures: u32,
-    /// Offsets behind the leader's high watermark, as of the last answer.
     lag: Option<Offset>,
 }
 
@@ -137,7 +129,7 @@ impl Follower {
         follower
     }
 
-    /// What to ask, if it may ask now.
+    /// The position to fetch from, or `None` if the follower must not fetch now.
     pub(super) fn question(&self, max_bytes: i32) -> Option<FetchPartition> {
         (self.stage == Stage::Fetching).then_some(FetchPartition {
             fetch_offset: self.log.log_end_offset,
@@ -152,7 +144,7 @@ impl Follower {
         self.asked = Some(question);
     }
 
-    /// An answer; `backoff_ms` gives the delay after so many failures in a row.
+    /// Handles a fetch result. `backoff_ms` maps the number of consecutive failures to a delay.
     pub(super) fn handle_fetched(
         &mut self,
         now_ms: u64,
@@ -169,7 +161,7 @@ impl Follower {
             return;
         }
         match fetched.error {
-            // The truncation before changed nothing: again, but not at once.
+            // The last truncation made no progress, so back off instead of spinning.
             ErrorCode::None if fetched.diverging.is_some() && self.diverged == self.asked => {
                 self.diverged = None;
                 self.delay(now_ms, backoff_ms);
@@ -186,7 +178,7 @@ impl Follower {
 
     fn handle_answer(&mut self, fetched: &FetchResult, effects: &mut Vec<FollowerEffect>) {
         if let Some(leader_end) = fetched.diverging {
-            // Nothing else in this answer counts: the marks are about a log that is not ours.
+            // Ignore the leader's offsets until the logs agree: they refer to different records.
             self.stage = Stage::Busy;
             self.diverged = self.asked;
             effects.push(FollowerEffect::Truncate { leader_end });
@@ -203,7 +195,7 @@ impl Follower {
         self.advance(fetched.high_watermark, fetched.log_start_offset, effects);
     }
 
-    /// Takes the leader's marks as far as the local log goes.
+    /// Adopts the leader's high watermark and log start offset, within the bounds of the local log.
     pub(super) fn advance(
         &mut self,
         high_watermark: Offset,
@@ -227,7 +219,6 @@ impl Follower {
         self.failures = self.failures.saturating_add(1);
     }
 
-    /// The records are in the log, which ends at `log_end_offset` now with records of `latest_epoch`.
     pub(super) fn handle_appended(
         &mut self,
         log_end_offset: Offset,
@@ -244,7 +235,6 @@ impl Follower {
         self.stage = Stage::Stopped;
     }
 
-    /// The log was truncated or started anew.
     pub(super) fn handle_log_reset(&mut self, log: FollowerLog, effects: &mut Vec<FollowerEffect>) {
         self.log = log;
         self.high_watermark = self.high_watermark.clamp(log.log_start_offset, log.log_end_offset);
@@ -267,7 +257,7 @@ impl Follower {
         }
     }
 
-    /// The leader's log is elsewhere than ours: follow it there (Kafka's `fetchOffsetAndTruncate`).
+    /// Recovers from an out-of-range fetch offset (Kafka's `fetchOffsetAndTruncate`).
     pub(super) fn handle_leader_offsets(&mut self, leader: LeaderOffsets, effects: &mut Vec<FollowerEffect>) {
         if self.stage != Stage::Busy {
             return;
@@ -282,7 +272,6 @@ impl Follower {
         }
     }
 
-    /// Asking for the leader's offsets failed.
     pub(super) fn handle_no_offsets(&mut self, now_ms: u64, backoff_ms: impl Fn(u32) -> u64) {
         if self.stage == Stage::Busy {
             self.delay(now_ms, backoff_ms);
@@ -309,7 +298,7 @@ impl Follower {
         self.stage == Stage::Flushing
     }
 
-    /// Ends a delay that is over.
+    /// Resumes if the backoff has expired.
     pub(super) fn tick(&mut self, now_ms: u64, effects: &mut Vec<FollowerEffect>) {
         if self.delayed_until().is_some_and(|until| now_ms >= until) {
             self.resume(effects);
@@ -323,7 +312,6 @@ impl Follower {
         }
     }
 
-    /// The epoch it follows.
     #[must_use]
     pub fn leader_epoch(&self) -> LeaderEpoch {
         self.leader_epoch
@@ -335,28 +323,27 @@ impl Follower {
         self.high_watermark
     }
 
-    /// The end of its log.
     #[must_use]
     pub fn log_end_offset(&self) -> Offset {
         self.log.log_end_offset
     }
 
-    /// How far it is behind the leader's high watermark; `None` before the first answer.
+    /// The number of offsets behind the leader's high watermark; `None` before the first response.
     #[must_use]
     pub fn lag(&self) -> Option<Offset> {
         self.lag
     }
 
-    /// It gave up until it is followed anew.
+    /// True if the follower was fenced and waits for a new leader epoch.
     #[must_use]
     pub fn is_stopped(&self) -> bool {
         self.stage == Stage::Stopped
     }
 }
 
-/// Where to truncate when the leader says that the logs diverge (KIP-279): `local_end` is the local log's answer
-/// for `leader_end.epoch`. If the local log does not have that epoch, what follows the epochs both may share goes;
-/// the next fetch says whether that was enough.
+/// Returns the offset to truncate a diverging log to (KIP-279). `local_end` is the local end of
+/// `leader_end.epoch`. If the local log lacks that epoch, it is truncated to the end of the preceding one,
+/// and the next fetch checks again.
 #[must_use]
 pub fn truncation_offset(leader_end: EpochEnd, local_end: EpochEnd, log_end_offset: Offset) -> Offset {
     if local_end.epoch.is_none() || local_end.end_offset < 0 {

@@ -1,11 +1,8 @@
-//! One partition's replication, as step machines: who leads, who follows, and what counts as committed.
+//! The state machines of partition replication.
 //!
-//! [`Leader`] decides what may be appended, who is in sync and how far the high watermark goes. [`Follower`]
-//! decides where one replica continues to fetch and when it must truncate; [`Fetcher`] holds the followers of one
-//! leader broker and decides what to ask of it next.
-//!
-//! Invariants: the high watermark never moves back while one machine lives; it never passes the end of any
-//! member of the maximal ISR; the ISR is a subset of the replicas; nothing is decided on a stale leader epoch.
+//! [`Leader`] maintains the ISR and the high watermark. [`Follower`] tracks one replica's fetch position and
+//! truncation. [`Fetcher`] groups the followers of one leader broker into fetch requests. None of them acts
+//! on a stale leader epoch; each module lists its further invariants.
 
 mod fetcher;
 mod follower;

@@ -1,40 +1,36 @@
-//! What the metadata says about a partition and its brokers, as replication sees it; checks on leader epochs.
+//! Leader epoch validation, and the broker state that replication depends on.
 
 use crate::metadata::Image;
 use crate::planted::{self, Bug};
 use ottla_types::{BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Offset};
 
-/// What became of a partition's new registration that metadata delivered.
+/// The result of passing a partition's metadata to its leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum UpdateResult {
-    /// It is in force now.
     Applied,
-    /// It is older than, or the same as, what is known.
+    /// The leader already has this state or a newer one.
     Stale,
-    /// It names another leader: this machine is over, start the other role.
+    /// This broker no longer leads the partition.
     NotLeader,
 }
 
-/// A broker's registration as far as the ISR cares.
+/// The part of a broker's registration that determines its ISR eligibility.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BrokerLiveness {
-    /// Its registration epoch; a later one is a later incarnation.
     pub epoch: BrokerEpoch,
-    /// The controller does not hear it.
     pub fenced: bool,
-    /// It asked for a controlled shutdown and will leave.
     pub shutting_down: bool,
 }
 
 impl BrokerLiveness {
-    /// May a replica on this broker join an ISR (KIP-841)?
+    /// True if replicas on this broker may join an ISR (KIP-841).
     #[must_use]
     pub fn may_join_isr(self) -> bool {
         !self.fenced && !self.shutting_down
     }
 }
 
-/// The brokers of the metadata image.
+/// A lookup of broker registrations, normally the metadata image.
 pub trait Brokers {
     /// The registration of `broker`, if there is one.
     fn status(&self, broker: BrokerId) -> Option<BrokerLiveness>;
@@ -62,24 +58,13 @@ impl<F: Fn(BrokerId) -> Option<BrokerLiveness>> Brokers for F {
 pub enum InvalidEpoch {
     /// The sender is behind: there was a later election.
     #[error("leader epoch {asked} is fenced, the partition is at {current}")]
-    Fenced {
-        /// The epoch of the request.
-        asked: LeaderEpoch,
-        /// The partition's epoch here.
-        current: LeaderEpoch,
-    },
-    /// This broker is behind: it has not heard of that election yet.
+    Fenced { asked: LeaderEpoch, current: LeaderEpoch },
+    /// This broker's metadata is behind the sender's.
     #[error("leader epoch {asked} is not known yet, the partition is at {current}")]
-    Unknown {
-        /// The epoch of the request.
-        asked: LeaderEpoch,
-        /// The partition's epoch here.
-        current: LeaderEpoch,
-    },
+    Unknown { asked: LeaderEpoch, current: LeaderEpoch },
 }
 
 impl InvalidEpoch {
-    /// Kafka's error code.
     #[must_use]
     pub fn code(self) -> ErrorCode {
         match self {
@@ -89,10 +74,7 @@ impl InvalidEpoch {
     }
 }
 
-/// Checks the leader epoch a request names (KIP-320); `LeaderEpoch::NONE` asks for no check.
-///
-/// # Errors
-/// If the sender or this broker is behind.
+/// Validates the leader epoch of a request (KIP-320). `LeaderEpoch::NONE` skips the check.
 pub fn check_leader_epoch(current: LeaderEpoch, asked: LeaderEpoch) -> Result<(), InvalidEpoch> {
     if asked.is_none() || asked == current || planted::is(Bug::ForgetLeaderEpoch) {
         Ok(())
@@ -103,7 +85,7 @@ pub fn check_leader_epoch(current: LeaderEpoch, asked: LeaderEpoch) -> Result<()
     }
 }
 
-/// Where an epoch ends in a log: the largest epoch not above the one asked for, and its end (exclusive).
+/// The result of an epoch lookup: the largest epoch not above the requested one, and its end offset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct EpochEnd {
     /// The epoch; `LeaderEpoch::NONE` if the log knows none that old.
@@ -112,11 +94,11 @@ pub struct EpochEnd {
     pub end_offset: Offset,
 }
 
-/// Compares a fetch with the leader's log (KIP-595's diverging epoch, used by fetch version 12 and up):
-/// `leader_end` is the leader's answer for `last_fetched_epoch`. `Some` tells the fetcher to truncate.
+/// Checks a fetch for divergence from the leader's log (KIP-595, Fetch version 12 and later). `leader_end` is
+/// the leader's end of `last_fetched_epoch`. `Some` means that the fetcher must truncate.
 ///
 /// # Errors
-/// `OffsetOutOfRange` if the leader knows nothing of that epoch or the offset is below its log's start.
+/// `OffsetOutOfRange` if the epoch is unknown or the offset is below the log start offset.
 pub fn diverging(
     fetch_offset: Offset,
     last_fetched_epoch: LeaderEpoch,

@@ -1,10 +1,11 @@
-//! `ClusterAdmin` (key 10005): what Ottla's tools and its operator ask that Kafka's protocol has no words for.
+//! `ClusterAdmin` (key 10005): operations of Ottla's CLI and operator that the Kafka protocol lacks.
 //!
-//! Requests and answers are JSON behind Kafka's headers (request header 1, response header 0). Any broker answers,
-//! on any listener that clients use; what has to be decided is decided by the active controller, and an answer is
-//! given only after a majority of the voters has confirmed what it says. The key is not advertised. Versioning is by
-//! addition: fields and variants are added and keep their meaning, a reader leaves out fields that it does not know,
-//! and a broker that does not know a question says so. `docs/cluster-admin.md` is the contract.
+//! Bodies are JSON behind Kafka's request header 1 and response header 0. The key is not advertised. Any
+//! broker serves it on its client listeners and forwards decisions to the active controller, which responds
+//! only after a majority of the voters has confirmed the result.
+//!
+//! The protocol evolves by addition: readers ignore unknown fields, and unknown requests get an error.
+//! `docs/cluster-admin.md` is the specification.
 
 mod report;
 
@@ -14,195 +15,152 @@ pub use report::{AwaitedMember, BrokerReport, FollowerReport, GroupReport, Metad
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-/// The version of the request that this software speaks.
+/// The only supported request version.
 pub const VERSION: i16 = 0;
 
-/// Bytes of the largest question.
+/// The maximum size of a request body.
 pub const MAX_REQUEST_BYTES: usize = 1 << 16;
 
-/// What is asked.
+/// The body of a ClusterAdmin request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum AdminRequest {
-    /// How the brokers are.
+    /// Returns the state of all brokers and a summary of partition health.
     DescribeCluster {},
-    /// Whether the metadata of the broker that is asked is current. It is answered without a controller, too.
+    /// Checks whether the receiving broker's metadata is current. Works without a controller.
     CheckMetadata {},
-    /// What only the broker that is asked knows: its disks, its followers and the groups that it coordinates.
+    /// Reports the receiving broker's disks, followers and groups.
     DescribeBroker {},
-    /// May a broker stop? Grants a permit unless it is a dry run.
+    /// Requests or renews a restart permit.
     AskPermit(PermitRequest),
-    /// The whole cluster is to stop: a permit for every broker that is there, whatever suffers, and none waits for
-    /// another or hands its leaders over.
+    /// Starts a full cluster shutdown. Every unfenced broker gets a forced permit for `duration_ms` (at most
+    /// a day), and stops without waiting or transferring leadership.
     PermitAll {
-        /// How long the permits are to hold, milliseconds, at most a day.
         duration_ms: i64,
-        /// Who asks and why, for people.
         #[serde(default)]
         reason: String,
     },
-    /// A permit is not needed any more.
-    ReleasePermit {
-        /// Its holder.
-        broker: i32,
-        /// Which permit.
-        epoch: i64,
-    },
-    /// A broker is to get no new replicas, or to get them again.
-    Cordon {
-        /// Which broker.
-        broker: i32,
-        /// No new replicas.
-        cordoned: bool,
-    },
-    /// Takes a broker out of the cluster for good.
+    /// Releases an unused permit.
+    ReleasePermit { broker: i32, epoch: i64 },
+    /// Excludes a broker from replica placement, or readmits it.
+    Cordon { broker: i32, cordoned: bool },
+    /// Permanently removes a broker from the cluster.
     Unregister {
-        /// Which broker.
         broker: i32,
-        /// Even if it runs, holds replicas or votes.
+        /// Removes the broker even if it is running, hosts replicas or is a voter.
         #[serde(default)]
         force: bool,
     },
 }
 
-/// Whether a broker may stop.
+/// A request for a restart permit on a broker's behalf.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PermitRequest {
-    /// Which broker.
     pub broker: i32,
-    /// The registration that is meant; `None`: whichever there is.
+    /// The expected registration; `None` matches any.
     #[serde(default)]
     pub broker_epoch: Option<i64>,
-    /// How long the permit is to hold, milliseconds, at most a day. Asking again while it is held begins the time anew.
+    /// The lifetime of the permit, which the broker caps. Repeating the request restarts it.
     pub duration_ms: i64,
-    /// Grant it although partitions or the quorum suffer. Another broker's permit is never overridden.
+    /// Overrides the partition and quorum checks, but never another broker's permit.
     #[serde(default)]
     pub force: bool,
-    /// Only say what the answer would be.
+    /// Evaluates the request without granting or renewing a permit.
     #[serde(default)]
     pub dry_run: bool,
-    /// Who asks and why, for people.
+    /// Free text that identifies the requester and its purpose.
     #[serde(default)]
     pub reason: String,
-    /// What to do about partitions with a single replica; `None`: what `ottla.permit.single.replica` says.
+    /// Overrides `ottla.permit.single.replica` for this request.
     #[serde(default)]
     pub single_replica: Option<SingleReplicaPolicy>,
 }
 
-/// What came of it.
+/// The body of a ClusterAdmin response.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum AdminResponse {
-    /// How the brokers are.
     Cluster(ClusterStatus),
-    /// The response to [`AdminRequest::CheckMetadata`].
     Metadata(MetadataState),
-    /// The response to [`AdminRequest::DescribeBroker`].
     Broker(BrokerReport),
-    /// Whether a broker may stop.
     Permit(PermitDecision),
-    /// It is done.
     Done {},
-    /// It was not done, or it is not known whether it was.
+    /// The request failed with this Kafka error code. After a timeout, it may still have taken effect.
     Failed {
-        /// Kafka's error code.
         code: i16,
-        /// In words.
         message: String,
     },
 }
 
-/// Whether a broker may stop.
+/// The response to a [`PermitRequest`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum PermitDecision {
-    /// It may (or might, in a dry run).
-    Granted {
-        /// The permit; 0 in a dry run.
-        epoch: i64,
-        /// How long it holds unless the broker is back before, milliseconds.
-        expires_in_ms: i64,
-        /// What `force` has overridden.
-        overridden: Reasons,
-    },
-    /// It had a permit already, and holds it for the whole time from now on.
-    Held {
-        /// The permit.
-        epoch: i64,
-        /// How long it holds unless the broker is back before, milliseconds.
-        expires_in_ms: i64,
-    },
-    /// It holds no replica and does not vote: nobody misses it, so it needs no permit.
+    /// A new permit, with epoch 0 in a dry run. `overridden` lists the checks that `force` skipped.
+    Granted { epoch: i64, expires_in_ms: i64, overridden: Reasons },
+    /// The broker already holds this permit. Except in a dry run, its lifetime restarts.
+    Held { epoch: i64, expires_in_ms: i64 },
+    /// The broker hosts no replicas and is not a voter.
     NotNeeded {},
-    /// It may not.
+    /// The broker must not stop yet.
     Refused(Reasons),
 }
 
-/// What speaks against it.
+/// The reasons why a broker must not stop.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Reasons {
-    /// How many there are in all.
     pub total: usize,
-    /// The first of them.
+    /// The first reasons; the list may be shorter than `total`.
     pub named: Vec<Reason>,
 }
 
-/// One reason.
+/// One failed safety check, with the partition that it concerns, if any.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reason {
-    /// What kind it is.
     pub kind: ReasonKind,
-    /// In words for people.
     pub message: String,
-    /// The partition, if it is about one.
     #[serde(default)]
     pub topic: Option<String>,
-    /// Its index.
     #[serde(default)]
     pub partition: Option<i32>,
 }
 
-/// Kinds of reason.
+/// The machine-readable category of a [`Reason`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ReasonKind {
-    /// Nobody of this id is registered.
     UnknownBroker,
-    /// The registration that was named is not the one there is.
     StaleBrokerEpoch,
-    /// Another broker may stop now, or is on its way back.
+    /// Another broker holds a permit and has not caught up yet.
     OtherPermit,
     /// The metadata quorum would lose its majority.
     Quorum,
     /// A partition would have too few in-sync replicas; waiting may help.
     NotEnoughInSync,
-    /// A partition can never spare a replica, and the policy says so.
+    /// A partition has too few replicas to tolerate any restart, and the policy forbids the outage.
     #[serde(rename = "unsparable")]
     NoSpareReplica,
-    /// As before, and its replica has to move away, or is on its way.
+    /// A partition's only replica must be reassigned first.
     MoveAwayFirst,
-    /// Something a newer broker says.
+    /// A kind that a newer version introduced.
     #[serde(other)]
     Other,
 }
 
-/// How the cluster is.
+/// The state of the cluster as of `metadata_offset`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterStatus {
-    /// Kafka's cluster id.
     pub cluster_id: String,
     /// The broker that is the active controller.
     pub controller: i32,
-    /// Its term, Kafka's controller epoch.
+    /// The Raft term of the active controller.
     pub controller_epoch: i64,
-    /// All of this is true at this offset of the metadata log.
     pub metadata_offset: u64,
     /// The registered brokers, by id.
     pub brokers: Vec<BrokerStatus>,
     /// Brokers that hold replicas and are not registered.
     #[serde(default)]
     pub unregistered_holders: Vec<i32>,
-    /// How the partitions are.
     pub partitions: PartitionCounts,
     /// Some of the partitions behind those counts.
     #[serde(default)]
@@ -220,98 +178,82 @@ pub struct PartitionExamples {
     pub under_replicated: String,
 }
 
-/// Counts of partitions.
+/// The number of partitions in each state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct PartitionCounts {
-    /// All of them.
     pub total: usize,
-    /// Without a leader.
+    /// Partitions without a leader.
     pub offline: usize,
-    /// With a replica out of sync that is not just being added.
+    /// Partitions with a replica outside the ISR, other than one being added.
     pub under_replicated: usize,
-    /// With a leader, but fewer in-sync replicas than `min.insync.replicas`.
+    /// Partitions with a leader, but fewer in-sync replicas than `min.insync.replicas`.
     pub under_min_isr: usize,
-    /// Whose replicas move.
     pub reassigning: usize,
-    /// Not led by their preferred replica.
+    /// Partitions that their preferred replica does not lead.
     pub not_preferred: usize,
 }
 
-/// How a registered broker is.
+/// The state of a registered broker.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BrokerStatus {
-    /// `node.id`.
     pub id: i32,
     /// The `host:port` that it advertises on the listener of the request; empty if it has none.
     #[serde(default)]
     pub address: String,
-    /// Its registration; each start of the process has a higher one.
+    /// The broker epoch, which increases with every restart.
     pub epoch: i64,
-    /// The directory that holds its metadata log: another one is another disk.
+    /// The directory of the metadata log. A new id means a new disk.
     pub directory_id: String,
-    /// All of its directories that are online.
+    /// The ids of the online log directories.
     pub directories: Vec<String>,
-    /// Version of its software; empty while the controller has not heard it.
+    /// The software version; empty until the broker has reported it to this controller.
     pub version: String,
-    /// `broker.rack`.
     pub rack: Option<String>,
-    /// The controller takes it for dead, or has not let it in yet.
     pub fenced: bool,
-    /// It hands over its leaders in order to stop.
+    /// True during a controlled shutdown.
     pub stopping: bool,
-    /// It gets no new replicas.
     pub cordoned: bool,
-    /// It votes in the metadata quorum.
     pub voter: bool,
-    /// Milliseconds since the controller last heard of it.
+    /// The time since the broker last contacted the controller.
     pub silent_ms: u64,
-    /// Replicas on it.
     pub replicas: usize,
-    /// Those that are in sync.
     pub in_sync: usize,
-    /// Those that are not in sync since a move has just brought them here.
+    /// The number of replicas that a reassignment is adding and that are not in sync yet.
     pub arriving: usize,
-    /// Partitions it leads.
     pub leaders: usize,
-    /// Partitions it should lead.
     pub preferred_leaders: usize,
-    /// The permit it holds.
     pub permit: Option<HeldPermit>,
 }
 
 impl BrokerStatus {
-    /// It is there and has every replica in sync but those that are arriving.
+    /// True if the broker is active and all its replicas are in sync, except those being added.
     #[must_use]
     pub const fn is_caught_up(&self) -> bool {
         !self.fenced && !self.stopping && self.in_sync + self.arriving == self.replicas
     }
 
-    /// Nothing of the cluster is on it: no replica, no vote. A cordoned broker stays so.
+    /// True if the broker hosts no replicas and is not a voter. Cordoning keeps it that way.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.replicas == 0 && !self.voter
     }
 }
 
-/// A permit that is out.
+/// An outstanding restart permit.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HeldPermit {
-    /// Which; a later one has a higher epoch.
+    /// Identifies the permit, and increases with each new one.
     pub epoch: i64,
-    /// The registration it was granted to. A higher one: the holder has started again and is not caught up yet.
+    /// The holder's epoch at the grant. If its current epoch is higher, it has restarted and is catching up.
     pub broker_epoch: i64,
-    /// How long it still holds, milliseconds.
     pub expires_in_ms: u64,
-    /// Granted although something suffers.
+    /// True if the permit was granted despite failing safety checks.
     pub forced: bool,
-    /// Who asked and why.
+    /// Free text that identifies the requester and its purpose.
     pub reason: String,
 }
 
-/// Writes a question or an answer.
-///
-/// # Panics
-/// Never: plain data can be written.
+/// Encodes a request or response body.
 #[must_use]
 pub fn to_bytes(body: &impl Serialize) -> Bytes {
     match serde_json::to_vec(body) {
@@ -320,10 +262,7 @@ pub fn to_bytes(body: &impl Serialize) -> Bytes {
     }
 }
 
-/// Reads a question or an answer.
-///
-/// # Errors
-/// With words for people if it is none that this version knows.
+/// Decodes a request or response body. The error is a message for the user.
 pub fn from_bytes<T: for<'a> Deserialize<'a>>(body: &[u8]) -> Result<T, String> {
     serde_json::from_slice(body).map_err(|error| error.to_string())
 }

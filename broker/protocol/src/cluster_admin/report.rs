@@ -1,4 +1,4 @@
-//! What a single broker reports without the controller, for `ottla cluster health`.
+//! The reports that a broker produces without the controller, for `ottla cluster health`.
 
 use serde::{Deserialize, Serialize};
 
@@ -38,16 +38,14 @@ pub struct BrokerReport {
 pub struct FollowerReport {
     /// The `node.id` of the follower.
     pub broker: i32,
-    /// Its largest lag as a member of an ISR during the last ten seconds, in milliseconds.
+    /// The follower's peak lag as an ISR member during the last ten seconds.
     pub in_sync_lag_ms: u64,
 }
 
 /// The size and the lag of a consumer group.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupReport {
-    /// The id of the group.
     pub group: String,
-    /// The number of its members.
     pub members: usize,
     /// Unread records in all partitions that it commits to; `None` if that is unknown for one of them.
     pub lag: Option<i64>,
@@ -58,11 +56,9 @@ pub struct GroupReport {
 /// A member that holds up a rebalance.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AwaitedMember {
-    /// The id of its group.
     pub group: String,
-    /// The id of the member.
     pub member: String,
-    /// Its id, client id and address, escaped for a terminal.
+    /// The member id, client id and address, escaped for a terminal.
     pub description: String,
     /// How long the group has been waiting, in milliseconds.
     pub waited_ms: u64,

@@ -1,4 +1,4 @@
-//! Several nodes over a network that loses and cuts.
+//! Fixtures shared by the quorum tests.
 
 use super::*;
 use crate::metadata::{Membership, NodeId};

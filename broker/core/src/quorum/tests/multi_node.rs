@@ -57,7 +57,7 @@ fn another_leads_within_three_seconds_when_the_leader_falls_silent() {
     let mut network = three(5);
     let leader = network.leader().unwrap();
     network.crash(leader);
-    // 30 to 60 ticks of silence and a vote.
+    // The election timeout is 30 to 60 ticks.
     network.ticks(29);
     assert_eq!(network.leader(), None, "a leader that is only slow keeps its place");
     network.ticks(32);
@@ -148,7 +148,7 @@ fn a_node_can_campaign_right_after_it_installed_a_snapshot() {
     assert_eq!(network.peers[&away].quorum.as_ref().unwrap().raft.raft.state, raft::StateRole::PreCandidate);
 }
 
-/// The victim's broker comes back with a new directory, which takes the old one's place among the voters.
+/// Restarts the victim's broker with a new directory, which replaces the old one as a voter.
 fn lose_disk(network: &mut Network, victim: NodeId) -> NodeId {
     network.crash(victim);
     network.peers.remove(&victim);
@@ -185,7 +185,7 @@ fn two_lost_disks_one_after_the_other_do_not_count_together_after_a_restart() {
     let fresh = lose_disk(&mut network, victim);
     network.crash(fresh);
     network.peers.remove(&fresh);
-    // The other two are a majority of the three voters that there are, not of those with the first one.
+    // The other two are a majority of the current voters, but not of the previous four.
     let left: Vec<NodeId> = network.peers.keys().copied().collect();
     left.iter().for_each(|id| network.crash(*id));
     left.iter().for_each(|id| network.start(*id));
@@ -212,7 +212,6 @@ fn all_nodes_crash_and_nothing_that_was_committed_is_lost() {
     assert_eq!(texts(&network, 2).len(), 20);
 }
 
-/// Something that happens between two ticks.
 #[derive(Debug, Clone)]
 enum Event {
     Propose,
@@ -241,7 +240,7 @@ fn event() -> impl Strategy<Value = Event> {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 48, ..ProptestConfig::default() })]
 
-    /// The network itself checks: one leader in a term, the same entries for all, no gaps, nothing twice.
+    /// The network asserts election safety and that all nodes apply the same entries, once and in order.
     #[test]
     fn whatever_happens_all_agree_and_service_comes_back(
         seed: u64,
@@ -267,7 +266,7 @@ proptest! {
             }
             promised = promised.max(network.history.keys().last().copied().unwrap_or(0));
         }
-        // Then everything works again, and so do they.
+        // Heal all faults and check liveness.
         network.cut.clear();
         network.loses_one_in = 0;
         for id in 0..3 {

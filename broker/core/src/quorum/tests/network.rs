@@ -1,15 +1,14 @@
-//! Nodes with disks over a network that loses, delays and cuts; all of it from one seed.
+//! A seeded network of nodes, with message loss, delays and partitions.
 
 use super::*;
 use crate::quorum::codec;
 use ottla_types::random::mix;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// A node as the network sees it.
 pub struct Peer {
     pub quorum: Option<Quorum>,
     pub disk: Disk,
-    /// What was applied, from the snapshot that it began with on.
+    /// The entries applied since the node started.
     pub applied: Vec<Committed>,
     /// The image: the data of all entries.
     pub image: Vec<Bytes>,
@@ -17,11 +16,10 @@ pub struct Peer {
     pub leaderships: Vec<Leadership>,
 }
 
-/// Nodes, and what is on its way between them.
 pub struct Network {
     pub peers: BTreeMap<NodeId, Peer>,
     in_flight: VecDeque<(NodeId, NodeId, Bytes)>,
-    /// Pairs that cannot talk, in this direction.
+    /// Directed links that drop all messages.
     pub cut: BTreeSet<(NodeId, NodeId)>,
     /// One message in this many is lost; 0 for none.
     pub loses_one_in: u64,
@@ -29,7 +27,7 @@ pub struct Network {
     pub isolates_after_snapshot: bool,
     seed: u64,
     drawn: u64,
-    /// Everything that was applied by anybody, by index.
+    /// The entries applied by any node, by index.
     pub history: BTreeMap<u64, Committed>,
     /// The leader of each term.
     pub leaders: BTreeMap<u64, NodeId>,
@@ -56,7 +54,7 @@ fn unpack(mut bytes: Bytes) -> Vec<Bytes> {
 }
 
 impl Network {
-    /// Node 0 has founded a cluster; the others up to `nodes` know nothing.
+    /// Node 0 founds the cluster, and the other nodes start empty.
     pub fn new(nodes: i32, seed: u64) -> Self {
         let mut network = Self {
             peers: BTreeMap::new(),
@@ -79,7 +77,7 @@ impl Network {
         network
     }
 
-    /// A node that has nothing.
+    /// Starts a node with an empty disk.
     pub fn add(&mut self, id: NodeId) {
         self.peers.insert(id, Peer::new(Disk::default()));
         self.start(id);
@@ -103,7 +101,7 @@ impl Network {
         self.settle(id);
     }
 
-    /// Stops a node as a crash does: what was on its way from it may still arrive.
+    /// Crashes a node. Its messages in flight may still arrive.
     pub fn crash(&mut self, id: NodeId) {
         self.peers.get_mut(&id).unwrap().quorum = None;
     }
@@ -116,7 +114,7 @@ impl Network {
         }
     }
 
-    /// Does all that a node wants done.
+    /// Executes a node's effects until it has none.
     fn settle(&mut self, id: NodeId) {
         loop {
             let peer = self.peers.get_mut(&id).unwrap();
@@ -164,7 +162,7 @@ impl Network {
                     if let Payload::Data(data) = &entry.payload {
                         peer.image.push(data.clone());
                     }
-                    // What anybody applied at an index is what everybody applies there.
+                    // State machine safety: all nodes apply the same entry at an index.
                     let known = self.history.entry(entry.index).or_insert_with(|| entry.clone());
                     assert_eq!(*known, entry, "{id} applied something else");
                     peer.applied.push(entry);
@@ -201,7 +199,7 @@ impl Network {
         self.deliver();
     }
 
-    /// Delivers for a while: answers to answers wait for the next tick at the latest.
+    /// Delivers messages until none is in flight.
     pub fn deliver(&mut self) {
         for _ in 0..10_000 {
             let Some((from, to, bytes)) = self.in_flight.pop_front() else { return };
@@ -210,7 +208,7 @@ impl Network {
                 continue;
             }
             if let Some(quorum) = self.peers.get_mut(&to).and_then(|peer| peer.quorum.as_mut()) {
-                // A message that makes no sense any more is ignored.
+                // Stale messages are rejected, which is harmless.
                 let _ = quorum.step(&bytes);
                 self.settle(to);
             }
@@ -233,7 +231,7 @@ impl Network {
         leading.max().map(|(_, id)| id)
     }
 
-    /// Proposes at the leader; the index it will have.
+    /// Proposes at the leader and returns the entry's index.
     pub fn propose(&mut self, data: &str) -> Option<u64> {
         let leader = self.leader()?;
         let quorum = self.peers.get_mut(&leader).unwrap().quorum.as_mut().unwrap();

@@ -1,6 +1,6 @@
 use super::*;
 
-/// Runs a node that is alone; returns what came out to be applied.
+/// Executes all effects of a single node and returns the applied entries.
 fn run(quorum: &mut Quorum, disk: &mut Disk) -> Vec<Committed> {
     let mut applied = Vec::new();
     loop {

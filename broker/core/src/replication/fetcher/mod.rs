@@ -1,10 +1,9 @@
-//! What to ask next of one leader broker, for all the partitions followed from it: one request at a time, of an
-//! incremental session that names only partitions that moved.
+//! Builds the fetch requests to one leader broker, one at a time, in an incremental session (KIP-227).
 //!
-//! A partition is asked for while its [`Follower`] may ask, is not delayed after an error, and is not throttled;
-//! one that may not is taken out of the session and put back later, so it never holds up the others. A failed
-//! connection delays everything, briefly at first. Invariant: what the session wants is exactly what the followers
-//! may ask.
+//! A partition that is busy, backing off or throttled leaves the session until it can fetch again, so it
+//! never blocks the others. A connection failure delays all partitions, with exponential backoff.
+//!
+//! Invariant: the session holds exactly the positions of the followers that may fetch.
 
 #[cfg(test)]
 mod tests;
@@ -17,10 +16,10 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 /// The first delay after an error; it doubles up to `backoff_ms`.
 const FIRST_BACKOFF_MS: u64 = 20;
 
-/// Kafka's `replica.fetch.*` settings.
+/// The `replica.fetch.*` settings of a fetcher.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FetcherConfig {
-    /// `replica.fetch.max.bytes`: per partition.
+    /// The per-partition limit `replica.fetch.max.bytes`.
     pub partition_max_bytes: i32,
     /// `replica.fetch.backoff.ms`: the longest delay after errors.
     pub backoff_ms: u64,
@@ -34,7 +33,7 @@ pub struct Fetcher {
     session: ClientSession<TopicIdPartition>,
     throttled: BTreeSet<TopicIdPartition>,
     over_quota: bool,
-    /// Ends of delays.
+    /// The partitions that are backing off, ordered by deadline.
     delays: BTreeSet<(u64, TopicIdPartition)>,
     request_out: bool,
     connect_not_before_ms: u64,
@@ -44,7 +43,6 @@ pub struct Fetcher {
 }
 
 impl Fetcher {
-    /// Follows nothing yet.
     #[must_use]
     pub fn new(config: FetcherConfig) -> Self {
         Self {
@@ -62,7 +60,7 @@ impl Fetcher {
         }
     }
 
-    /// Follows `partition` from this leader. If it does so already in the same epoch, nothing changes.
+    /// Starts following `partition`. Has no effect if it is already being fetched in this or a later epoch.
     pub fn follow(&mut self, partition: TopicIdPartition, follow: InitialFetchState) {
         let known = self.followers.get(&partition);
         if known.is_some_and(|known| known.leader_epoch() >= follow.leader_epoch && !known.is_stopped()) {
@@ -77,7 +75,7 @@ impl Fetcher {
         self.update(partition);
     }
 
-    /// Does not follow `partition` any more; answers for it that are under way are ignored.
+    /// Stops following `partition`. Its pending effects and responses in flight are discarded.
     pub fn unfollow(&mut self, partition: &TopicIdPartition) -> Option<Follower> {
         self.session.remove(partition);
         let follower = self.followers.remove(partition)?;
@@ -88,8 +86,8 @@ impl Fetcher {
         Some(follower)
     }
 
-    /// The next request, if one may be sent now. Its outcome goes to [`handle_response`](Self::handle_response) or
-    /// [`handle_failure`](Self::handle_failure).
+    /// Returns the next request, if one may be sent. Report its result with
+    /// [`handle_response`](Self::handle_response) or [`handle_failure`](Self::handle_failure).
     pub fn request(&mut self, now_ms: u64) -> Option<SessionRequest<TopicIdPartition>> {
         self.end_delays(now_ms);
         if self.request_out || now_ms < self.connect_not_before_ms || self.session.is_empty() {
@@ -105,7 +103,7 @@ impl Fetcher {
         Some(request)
     }
 
-    /// When [`request`](Self::request) is worth a call if nothing else happens; `None` for never.
+    /// The earliest time at which [`request`](Self::request) can make progress without another event.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<u64> {
         if self.request_out {
@@ -116,14 +114,13 @@ impl Fetcher {
         delayed.into_iter().chain(ready).min().map(|at| at.max(self.connect_not_before_ms))
     }
 
-    /// When the next partition that waits after an error may be asked for again: a request that lets the leader wait
-    /// for longer would hold it up.
+    /// The end of the earliest partition backoff. A request's maximum wait should not extend past it.
     #[must_use]
     pub fn next_delay(&self) -> Option<u64> {
         self.delays.first().map(|&(until, _)| until)
     }
 
-    /// The response's top-level error and session id came. True: pass each of its partitions to
+    /// Handles the top level of a response. If this returns true, pass each partition to
     /// [`handle_partition`](Self::handle_partition).
     pub fn handle_response(&mut self, now_ms: u64, error: ErrorCode, session_id: i32) -> bool {
         self.request_out = false;
@@ -144,7 +141,7 @@ impl Fetcher {
         false
     }
 
-    /// No response: the connection failed or the time is over.
+    /// Handles a connection failure or a request timeout.
     pub fn handle_failure(&mut self, now_ms: u64) {
         self.request_out = false;
         self.session.handle_error();
@@ -156,7 +153,6 @@ impl Fetcher {
         self.failures = self.failures.saturating_add(1);
     }
 
-    /// One partition of the response.
     pub fn handle_partition(&mut self, now_ms: u64, partition: &TopicIdPartition, fetched: &FetchResult) {
         let config = self.config;
         self.with(partition, |follower, effects| {
@@ -178,13 +174,13 @@ impl Fetcher {
         });
     }
 
-    /// The log was truncated or started anew, as asked.
+    /// Reports that the log was truncated or restarted at a new offset.
     pub fn handle_log_reset(&mut self, partition: &TopicIdPartition, log: FollowerLog) {
         self.with(partition, |follower, effects| follower.handle_log_reset(log, effects));
     }
 
-    /// An append, a truncation or a sync failed. The follower retries after a backoff whatever the cause, because
-    /// most causes pass and the metadata ends the following of a replica that is lost.
+    /// Reports a failed append, truncation or sync. The follower always retries after a backoff: most causes
+    /// are transient, and a metadata update removes a replica that is lost.
     pub fn handle_log_failure(&mut self, now_ms: u64, partition: &TopicIdPartition) {
         let config = self.config;
         self.with(partition, |follower, _| follower.delay(now_ms, |failures| backoff_ms(config, failures)));
@@ -206,7 +202,7 @@ impl Fetcher {
         (self.followers.get(partition)?.leader_epoch() == leader_epoch).then_some(self)
     }
 
-    /// The leader's offsets, or why there are none.
+    /// Reports the result of [`FollowerEffect::ListOffsets`].
     pub fn handle_leader_offsets(
         &mut self,
         now_ms: u64,
@@ -221,7 +217,7 @@ impl Fetcher {
         });
     }
 
-    /// Whether a partition is under `follower.replication.throttled.replicas`.
+    /// Sets whether `follower.replication.throttled.replicas` includes the partition.
     pub fn set_throttled(&mut self, partition: TopicIdPartition, is_throttled: bool) {
         let changed = match is_throttled {
             true => self.throttled.insert(partition),
@@ -232,14 +228,13 @@ impl Fetcher {
         }
     }
 
-    /// Whether it is.
     #[must_use]
     pub fn is_throttled(&self, partition: &TopicIdPartition) -> bool {
         self.throttled.contains(partition)
     }
 
-    /// Whether more than `follower.replication.throttled.rate` came lately. While it is so, throttled partitions
-    /// that are behind are not asked for.
+    /// Sets whether `follower.replication.throttled.rate` is exceeded. While it is, throttled partitions that
+    /// lag are not fetched.
     pub fn set_over_quota(&mut self, over_quota: bool) {
         if self.over_quota != over_quota {
             self.over_quota = over_quota;
@@ -281,7 +276,7 @@ impl Fetcher {
         self.update(*partition);
     }
 
-    /// Brings the session in line with what the follower may ask.
+    /// Updates the partition's entry in the fetch session.
     fn update(&mut self, partition: TopicIdPartition) {
         let Some(follower) = self.followers.get(&partition) else { return };
         let behind = follower.lag() != Some(0);
@@ -292,13 +287,12 @@ impl Fetcher {
         }
     }
 
-    /// Takes the next thing to do, with the partition and the leader epoch that it belongs to.
+    /// Returns the next effect, with its partition and leader epoch.
     pub fn next_effect(&mut self) -> Option<(TopicIdPartition, LeaderEpoch, FollowerEffect)> {
         let (partition, effect) = self.effects.pop_front()?;
         Some((partition, self.followers.get(&partition)?.leader_epoch(), effect))
     }
 
-    /// The state of one partition.
     #[must_use]
     pub fn follower(&self, partition: &TopicIdPartition) -> Option<&Follower> {
         self.followers.get(partition)
@@ -309,13 +303,11 @@ impl Fetcher {
         self.followers.iter()
     }
 
-    /// How many there are.
     #[must_use]
     pub fn len(&self) -> usize {
         self.followers.len()
     }
 
-    /// True if nothing is followed: the fetcher may end.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.followers.is_empty()

@@ -57,7 +57,7 @@ fn effects(fetcher: &mut Fetcher) -> Vec<FollowerEffect> {
     std::iter::from_fn(|| fetcher.next_effect()).map(|(.., effect)| effect).collect()
 }
 
-/// One request and its answer for partition 0.
+/// Runs one request and its response for partition 0.
 fn exchange(fetcher: &mut Fetcher, now_ms: u64, answer: &FetchResult) -> Vec<FollowerEffect> {
     assert!(fetcher.request(now_ms).is_some());
     assert!(fetcher.handle_response(now_ms, ErrorCode::None, 5));

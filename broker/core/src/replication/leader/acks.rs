@@ -1,27 +1,28 @@
-//! When a produce request may be answered: a condition as data, checked whenever the high watermark or the ISR moves.
+//! The completion condition of `acks=all` produce requests, checked when the high watermark or the ISR
+//! changes.
 
 use super::Leader;
 use crate::planted::{self, Bug};
 use ottla_types::{ErrorCode, LeaderEpoch, Offset};
 
-/// What a produce request with `acks=all` waits for.
+/// The condition that a produce request with `acks=all` waits for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Ack {
-    /// The leader epoch in which the unbroken leadership began that appended the records. After another leader has
-    /// been in between, the same offsets may hold other records.
+    /// The first epoch of the uninterrupted leadership that appended the records. After another broker has
+    /// led, the same offsets may hold other records.
     pub since_epoch: LeaderEpoch,
     /// The high watermark that commits the records: the offset after the last of them.
     pub required_offset: Offset,
 }
 
-/// Where an [`Ack`] stands.
+/// The result of checking an [`Ack`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AckState {
-    /// Not committed yet: look again when the high watermark advances.
+    /// Not committed yet; check again when the high watermark advances.
     Waiting,
     /// Committed by enough replicas.
     Done,
-    /// Answer with this error. The records may or may not survive.
+    /// Respond with this error. The records may or may not survive.
     Failed(ErrorCode),
 }
 
@@ -36,7 +37,6 @@ pub struct AppendRefused {
 }
 
 impl AppendRefused {
-    /// Kafka's error code.
     #[must_use]
     pub fn code(self) -> ErrorCode {
         ErrorCode::NotEnoughReplicas
@@ -44,10 +44,7 @@ impl AppendRefused {
 }
 
 impl Leader {
-    /// May records that want `acks` be appended? Only `acks=all` (-1) asks for enough replicas in sync.
-    ///
-    /// # Errors
-    /// If the ISR is smaller than `min.insync.replicas`.
+    /// Rejects an append with `acks=all` (-1) while the ISR is smaller than `min.insync.replicas`.
     #[inline]
     pub fn check_append(&self, acks: i16) -> Result<(), AppendRefused> {
         if acks == -1 && self.is_under_min_isr() {
@@ -56,7 +53,7 @@ impl Leader {
         Ok(())
     }
 
-    /// The condition for answering `acks=all` after an append whose last record has `last_offset`.
+    /// Returns the condition for acknowledging the records up to and including `last_offset`.
     #[inline]
     #[must_use]
     pub fn ack(&self, last_offset: Offset) -> Ack {
@@ -69,7 +66,6 @@ impl Leader {
         self.since_epoch
     }
 
-    /// Where `ack` stands now.
     #[inline]
     #[must_use]
     pub fn check_ack(&self, ack: Ack) -> AckState {
@@ -83,7 +79,7 @@ impl Leader {
         if !is_committed && !self.is_under_min_isr() {
             return AckState::Waiting;
         }
-        // Below the minimum the high watermark stands still (KIP-966).
+        // The high watermark cannot advance below the minimum ISR (KIP-966), so fail instead of waiting.
         if !is_committed || self.maximal_isr_len() < self.required_in_sync() {
             return AckState::Failed(ErrorCode::NotEnoughReplicasAfterAppend);
         }

@@ -1,4 +1,4 @@
-//! What a leader knows about one follower's log (Kafka's `Replica`).
+//! The leader's record of one follower's progress (Kafka's `Replica`).
 
 use super::super::partition_state::BrokerLiveness;
 use ottla_types::{BrokerEpoch, BrokerId, Offset};
@@ -6,19 +6,17 @@ use ottla_types::{BrokerEpoch, BrokerId, Offset};
 /// One follower as its leader sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FollowerProgress {
-    /// The follower.
     pub broker: BrokerId,
-    /// The offset it fetches next: it has everything below. `None` until its first fetch in this incarnation.
+    /// The last fetch offset; `None` until the follower's first fetch in this incarnation and leader epoch.
     pub log_end_offset: Option<Offset>,
-    /// Its log's first offset; `None` until its first fetch.
     pub log_start_offset: Option<Offset>,
-    /// The registration its last fetch named. `None` until its first fetch; `BrokerEpoch::NONE` if it names none.
+    /// The broker epoch in the last fetch; `Some(BrokerEpoch::NONE)` if the request had none.
     pub fetch_epoch: Option<BrokerEpoch>,
-    /// When it last had everything the leader had; `None` if never during this leadership.
+    /// The last time that the follower had the leader's whole log, if ever in this leader epoch.
     pub last_caught_up_ms: Option<u64>,
     last_fetch_ms: Option<u64>,
     leader_end_at_last_fetch: Offset,
-    /// Its registration in the metadata; `None` if it has none.
+    /// `None` if the broker is not registered.
     pub status: Option<BrokerLiveness>,
 }
 
@@ -36,9 +34,8 @@ impl FollowerProgress {
         }
     }
 
-    /// A new leader epoch begins: a member of the ISR gets a full `replica.lag.time.max.ms`, others must prove
-    /// themselves first. Where its log ends it has to say anew: somebody else may have led in between, by whom it cut off
-    /// what it had.
+    /// Resets the progress for a new leader epoch. ISR members get a full `replica.lag.time.max.ms`. The
+    /// position is discarded, because the follower may have truncated under an intervening leader.
     pub(super) fn begin_epoch(&mut self, now_ms: u64, leader_end: Offset, in_isr: bool) {
         (self.log_end_offset, self.log_start_offset) = (None, None);
         self.leader_end_at_last_fetch = leader_end;
@@ -46,8 +43,8 @@ impl FollowerProgress {
         self.last_caught_up_ms = in_isr.then_some(now_ms);
     }
 
-    /// Notes a fetch. The follower was caught up now if it asks for the leader's end, and at its previous fetch if
-    /// it asks for what the leader's end was then: so a steady stream of small appends does not make it lag.
+    /// Records a fetch. A follower that reaches the leader's end as of its previous fetch was caught up at
+    /// that time, so a steady stream of small appends does not count as lag.
     pub(super) fn fetched(
         &mut self,
         now_ms: u64,
@@ -69,8 +66,7 @@ impl FollowerProgress {
         self.log_start_offset = Some(log_start);
     }
 
-    /// The leader's log grows beyond `leader_end`: a follower that was there lags from now on, however long ago it last
-    /// had a reason to ask.
+    /// Called before an append. A follower at `leader_end` starts to lag now, however old its last fetch is.
     #[inline]
     pub(super) fn leader_appends(&mut self, now_ms: u64, leader_end: Offset) {
         if self.log_end_offset == Some(leader_end) {
@@ -78,8 +74,8 @@ impl FollowerProgress {
         }
     }
 
-    /// Takes over the broker's registration. A new incarnation may have lost what the old one had not flushed, so
-    /// its position counts for nothing until it fetches.
+    /// Updates the broker's registration. A restarted broker may have lost unflushed records, so its position
+    /// is discarded.
     pub(super) fn set_status(&mut self, status: Option<BrokerLiveness>) {
         let restarted = match (status, self.fetch_epoch) {
             (Some(status), Some(fetched)) => !fetched.is_none() && status.epoch > fetched,
@@ -92,19 +88,18 @@ impl FollowerProgress {
         self.status = status;
     }
 
-    /// At the leader's end, or there within `max_lag_ms`.
+    /// True if the follower is at the leader's end, or was within the last `max_lag_ms`.
     pub(super) fn is_caught_up(&self, now_ms: u64, leader_end: Offset, max_lag_ms: u64) -> bool {
         self.log_end_offset == Some(leader_end)
             || self.last_caught_up_ms.is_some_and(|then| now_ms.saturating_sub(then) <= max_lag_ms)
     }
 
-    /// It fetched within `max_lag_ms`.
     pub(super) fn is_fetching(&self, now_ms: u64, max_lag_ms: u64) -> bool {
         self.last_fetch_ms.is_some_and(|then| now_ms.saturating_sub(then) <= max_lag_ms)
     }
 
-    /// May it join the ISR as far as its broker goes (KIP-841, KIP-903)? Not fenced, not shutting down, and its
-    /// fetches come from the incarnation that the metadata knows.
+    /// True if the broker may join the ISR: it is active (KIP-841) and fetches with its registered epoch
+    /// (KIP-903).
     pub(super) fn is_eligible(&self) -> bool {
         let (Some(status), Some(fetched)) = (self.status, self.fetch_epoch) else { return false };
         status.may_join_isr() && (fetched.is_none() || fetched == status.epoch)

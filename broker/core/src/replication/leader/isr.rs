@@ -1,54 +1,50 @@
-//! Changes of the ISR: proposed to the controller, counted strictly until it has answered (KIP-497).
+//! ISR changes, which the leader proposes to the controller with AlterPartition (KIP-497).
 //!
-//! While a replica is proposed to join, the high watermark already waits for it; while one is proposed to leave, it
-//! still does. So whichever way the answer goes, nothing was called committed that a member of the ISR lacks.
+//! While a proposal is pending, the high watermark waits for the maximal ISR: the union of the old and the
+//! proposed one. Whatever the controller decides, every ISR member therefore has every committed record.
 
 use super::{Effect, FollowerProgress, Leader};
 use crate::controller::LeaderAndIsr;
 use crate::planted::{self, Bug};
 use ottla_types::{BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, PartitionEpoch};
 
-/// Waits before a proposal that failed or was refused is made again.
+/// The backoff after a failed or rejected proposal.
 pub(super) const PROPOSE_AGAIN_MS: u64 = 50;
 
 /// A member of a proposed ISR, with the incarnation that the leader has seen fetch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct IsrMember {
-    /// The replica.
     pub broker: BrokerId,
-    /// Its registration; `BrokerEpoch::NONE` for a member that has not fetched from this leader yet.
+    /// `BrokerEpoch::NONE` for a member that has not fetched from this leader yet.
     pub broker_epoch: BrokerEpoch,
 }
 
 /// One partition of an AlterPartition request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AlterPartition {
-    /// Which proposal of this leader it is: bring it back with the answer.
+    /// Identifies the proposal, and must be passed back with the response.
     pub proposal: u64,
-    /// The leader's epoch.
     pub leader_epoch: LeaderEpoch,
     /// The partition epoch that the proposal changes.
     pub partition_epoch: PartitionEpoch,
-    /// The whole new ISR.
     pub new_isr: Vec<IsrMember>,
 }
 
-/// The proposal that is open.
+/// A proposal whose result is not known yet.
 #[derive(Debug)]
 pub(super) struct Pending {
     request: AlterPartition,
-    /// Those it adds; empty for a shrink.
+    /// The replicas being added; empty for a shrink.
     joining: Vec<BrokerId>,
     stage: Stage,
 }
 
 #[derive(Debug, PartialEq, Eq)]
 enum Stage {
-    /// Sent, no answer yet.
     Asked,
-    /// The answer was lost or asks to try again; send the same at this time.
+    /// The request failed with a retriable error, and is resent at this time.
     RetryAt(u64),
-    /// The controller knows better than we: the metadata will tell.
+    /// The controller has newer state, which a metadata update will deliver.
     AwaitingMetadata,
 }
 
@@ -62,8 +58,8 @@ impl Pending {
 }
 
 impl Leader {
-    /// The controller answered proposal `proposal`, or nobody could be asked (then pass the reason, such as
-    /// `NotController`, `RequestTimedOut`, `NetworkException`: it is asked again).
+    /// Handles the controller's response to a proposal. Pass transport failures as `NotController`,
+    /// `RequestTimedOut` or `NetworkException`, which are retried.
     pub fn handle_alter_partition_response(
         &mut self,
         now_ms: u64,
@@ -79,7 +75,7 @@ impl Leader {
                 if altered.leader_epoch != self.leader_epoch
                     || altered.partition_epoch < self.partition_epoch =>
             {
-                // Something newer happened, which the metadata will bring.
+                // The response is for another state of the partition.
                 pending.stage = Stage::AwaitingMetadata;
             }
             Ok(altered) => {
@@ -94,13 +90,13 @@ impl Leader {
 
     fn proposal_failed(&mut self, now_ms: u64, code: ErrorCode) {
         match code {
-            // The controller says for certain that the request was not, and never will be, applied.
+            // These errors guarantee that the proposal was not, and never will be, applied.
             ErrorCode::OperationNotAttempted | ErrorCode::IneligibleReplica => {
                 self.pending = None;
                 self.propose_not_before_ms = now_ms + PROPOSE_AGAIN_MS;
                 self.advance_high_watermark(now_ms);
             }
-            // It may have been applied, or this broker's view is old: keep counting strictly.
+            // An earlier attempt may have been applied, so keep waiting for the maximal ISR.
             ErrorCode::UnknownTopicOrPartition
             | ErrorCode::UnknownTopicId
             | ErrorCode::FencedLeaderEpoch
@@ -126,9 +122,8 @@ impl Leader {
         }
     }
 
-    /// After the committed ISR, the replicas or the brokers changed: the high watermark may have waited for one that is
-    /// gone, and others may join. In that order: one that was just dropped because it does not get on would be back at
-    /// once, with the high watermark still where it stands.
+    /// Runs after a change of the ISR, the replicas or the brokers. The high watermark advances before
+    /// expansion is considered; otherwise a stalled follower that was just removed would rejoin immediately.
     pub(super) fn isr_changed(&mut self, now_ms: u64) {
         self.advance_high_watermark(now_ms);
         self.consider_expansion(now_ms);
@@ -140,7 +135,7 @@ impl Leader {
         self.too_few_said = too_few;
     }
 
-    /// Proposes everybody who may join.
+    /// Proposes to add all followers that may join the ISR.
     pub(super) fn consider_expansion(&mut self, now_ms: u64) {
         if !self.may_propose(now_ms) {
             return;
@@ -157,7 +152,7 @@ impl Leader {
         }
     }
 
-    /// Proposes to drop the members of the ISR that have not had everything for `replica.lag.time.max.ms`.
+    /// Proposes to remove the followers that have lagged for longer than `replica.lag.time.max.ms`.
     pub(super) fn consider_shrink(&mut self, now_ms: u64) {
         if !self.may_propose(now_ms) {
             return;
@@ -180,8 +175,8 @@ impl Leader {
         !self.followers.is_empty() && self.pending.is_none() && now_ms >= self.propose_not_before_ms
     }
 
-    /// It has everything that is committed, and everything that earlier leaders may have committed: otherwise it
-    /// could be elected without it. And it is at it now: it has fetched within `replica.lag.time.max.ms`.
+    /// True if the follower is eligible, still fetching, and has every committed record. That includes all
+    /// records of earlier epochs, which a previous leader may have committed.
     pub(super) fn may_join(&self, now_ms: u64, follower: &FollowerProgress) -> bool {
         let has_all = follower
             .log_end_offset
@@ -240,7 +235,7 @@ impl Leader {
         self.isr.iter().chain(joining).copied()
     }
 
-    /// True while the controller has not answered a proposal.
+    /// True while the result of a proposal is unknown.
     #[must_use]
     pub fn has_open_proposal(&self) -> bool {
         self.pending.is_some()

@@ -1,12 +1,13 @@
-//! The leader of one partition: what is committed, who is in sync, what the controller must be asked.
+//! The state machine of a partition leader: high watermark and ISR (Kafka's `Partition`).
 //!
-//! It sees offsets and epochs, never records. The server tells it what happened to the log (appended, flushed),
-//! what followers fetched and what the metadata says; it answers with [`Effect`]s.
+//! The machine sees offsets and epochs, never records. The server reports appends, flushes, follower fetches
+//! and metadata changes, and executes the resulting [`Effect`]s.
 //!
-//! Invariants: the high watermark only grows; it stays at or below what every member of the maximal ISR (the
-//! committed ISR and those proposed to join) has, and it does not move while the committed ISR is smaller than
-//! `min.insync.replicas` (KIP-966); one proposal to the controller is open at a time, and its answer is taken only
-//! if nothing newer was learnt in between (KIP-497).
+//! Invariants:
+//! - The high watermark never decreases, and advances only to an offset that the whole maximal ISR has
+//!   reached.
+//! - The high watermark does not advance while the ISR is smaller than `min.insync.replicas` (KIP-966).
+//! - At most one ISR proposal is pending, and newer metadata supersedes it (KIP-497).
 
 mod acks;
 mod follower_progress;
@@ -24,39 +25,35 @@ use crate::planted::{self, Bug};
 use isr::Pending;
 use ottla_types::{BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Offset, PartitionEpoch};
 
-/// What a leader asks its surroundings to do.
+/// An action that the caller must perform for a leader.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Effect {
-    /// Everything below is committed: answer those who wait for it.
+    /// Complete the requests that wait for records below this offset.
     HighWatermarkAdvanced(Offset),
     /// Every live replica's log starts at or after this offset (answers DeleteRecords).
     LowWatermarkAdvanced(Offset),
-    /// Fewer replicas are in sync than `min.insync.replicas`, and were enough before: what is not committed will not be
-    /// soon. Answer the producers that wait for it with `NOT_ENOUGH_REPLICAS_AFTER_APPEND`.
+    /// The ISR has fallen below `min.insync.replicas`. Fail the waiting produce requests with
+    /// `NOT_ENOUGH_REPLICAS_AFTER_APPEND`.
     UnderMinIsr,
-    /// Ask the controller to change the ISR, and bring the answer, whatever it is, to
+    /// Send this to the controller and pass the result, including any failure, to
     /// [`Leader::handle_alter_partition_response`].
     AlterPartition(AlterPartition),
 }
 
-/// What settings say about this partition.
+/// The topic and broker settings that affect a leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LeaderConfig {
-    /// `min.insync.replicas`.
     pub min_insync_replicas: usize,
-    /// `replica.lag.time.max.ms`.
     pub replica_lag_time_max_ms: u64,
     /// `flush.messages=1`: the leader's own copy counts only as far as it is on disk. (Followers with this setting
     /// fetch only from where they have flushed.)
     pub count_flushed_only: bool,
 }
 
-/// Where the local log stands when leadership begins.
+/// The offsets of the local log when leadership begins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LogPosition {
-    /// First offset.
     pub log_start_offset: Offset,
-    /// The offset the next record gets.
     pub log_end_offset: Offset,
     /// Everything below is on disk.
     pub flushed_offset: Offset,
@@ -67,54 +64,33 @@ pub struct LogPosition {
 /// One partition's part of a follower's Fetch request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FollowerFetch {
-    /// The follower.
     pub broker: BrokerId,
-    /// Its registration, or `BrokerEpoch::NONE` in old request versions.
+    /// `BrokerEpoch::NONE` in request versions before KIP-903.
     pub broker_epoch: BrokerEpoch,
-    /// The leader epoch it follows, or `LeaderEpoch::NONE`.
+    /// `LeaderEpoch::NONE` skips the epoch check.
     pub leader_epoch: LeaderEpoch,
-    /// The offset it asks for: it has everything below.
+    /// Acknowledges all records below this offset.
     pub fetch_offset: Offset,
-    /// The first offset of its log.
     pub log_start_offset: Offset,
 }
 
-/// A follower's fetch changes nothing and is answered with an error.
+/// The reason for rejecting a follower's fetch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum FetchRefused {
-    /// One side has not heard of the last election.
     #[error(transparent)]
     Epoch(#[from] InvalidEpoch),
-    /// The follower is no replica here; if it named the right leader epoch, this broker may not know it yet.
+    /// The broker is not an assigned replica. If the request had the current leader epoch (`named_epoch`),
+    /// this broker's metadata may be behind.
     #[error("broker {broker} is not known as a replica")]
-    NotReplica {
-        /// Who asked.
-        broker: BrokerId,
-        /// Whether the request named a leader epoch.
-        named_epoch: bool,
-    },
+    NotReplica { broker: BrokerId, named_epoch: bool },
     /// The request is from an incarnation of the follower that was replaced (KIP-903).
     #[error("broker epoch {asked} of the follower is stale, {current} is registered")]
-    StaleBrokerEpoch {
-        /// The epoch in the request.
-        asked: BrokerEpoch,
-        /// The registered epoch.
-        current: BrokerEpoch,
-    },
-    /// The offset is not in this log.
+    StaleBrokerEpoch { asked: BrokerEpoch, current: BrokerEpoch },
     #[error("offset {asked} is outside of the log, which holds {start} to {end}")]
-    OffsetOutOfRange {
-        /// The offset in the request.
-        asked: Offset,
-        /// First offset here.
-        start: Offset,
-        /// End here (exclusive).
-        end: Offset,
-    },
+    OffsetOutOfRange { asked: Offset, start: Offset, end: Offset },
 }
 
 impl FetchRefused {
-    /// Kafka's error code.
     #[must_use]
     pub fn code(self) -> ErrorCode {
         match self {
@@ -128,7 +104,7 @@ impl FetchRefused {
     }
 }
 
-/// The leader of one partition on this broker. See the module's description.
+/// The leader of one partition, for as long as this broker leads it without interruption.
 #[derive(Debug)]
 pub struct Leader {
     local: BrokerId,
@@ -146,7 +122,7 @@ pub struct Leader {
     high_watermark: Offset,
     low_watermark: Offset,
     replicas: Vec<BrokerId>,
-    /// Committed.
+    /// The ISR as committed by the controller.
     isr: Vec<BrokerId>,
     /// All replicas but this one.
     followers: Vec<FollowerProgress>,
@@ -154,16 +130,16 @@ pub struct Leader {
     next_proposal: u64,
     /// No new proposal before this time: the controller refused the last one.
     propose_not_before_ms: u64,
-    /// Whether [`Effect::UnderMinIsr`] was said of the ISR as it is.
+    /// True if [`Effect::UnderMinIsr`] was emitted since the ISR last had its minimum size.
     too_few_said: bool,
     effects: Vec<Effect>,
 }
 
 impl Leader {
-    /// Begins to lead `local`'s replica as `state` (which must name `local` as leader) says.
+    /// Starts leading a partition.
     ///
     /// # Panics
-    /// If `state.leader` is another broker.
+    /// If `state.leader` is not the local broker.
     pub fn new(
         now_ms: u64,
         local: (BrokerId, BrokerEpoch),
@@ -190,7 +166,8 @@ impl Leader {
             isr: Vec::new(),
             followers: Vec::new(),
             pending: None,
-            // Each leadership has its own range of numbers, so that a late answer matches no later proposal.
+            // Each leadership has its own range of numbers, so that a late response matches no later
+            // proposal.
             next_proposal: u64::from(state.leader_epoch.0.unsigned_abs()) << 32,
             propose_not_before_ms: 0,
             too_few_said: false,
@@ -217,10 +194,11 @@ impl Leader {
         self.handle_partition_change(now_ms, state, brokers)
     }
 
-    /// The metadata has a (possibly new) registration of the partition. After [`UpdateResult::NotLeader`] this
-    /// machine must not be used any more; those who wait for acks get `NOT_LEADER_OR_FOLLOWER`.
+    /// Applies the partition's state from a metadata image. Follower progress is kept unless the leader epoch
+    /// changes.
     ///
-    /// A change that leaves the leader epoch alone keeps everything known about the followers.
+    /// After [`UpdateResult::NotLeader`], the caller must drop this machine and fail waiting requests with
+    /// `NOT_LEADER_OR_FOLLOWER`.
     pub fn handle_partition_change(
         &mut self,
         now_ms: u64,
@@ -251,8 +229,9 @@ impl Leader {
         UpdateResult::Applied
     }
 
-    /// The answer to AlterPartition came before the metadata that says the same: the ISR is known, but the change
-    /// may also have completed a reassignment. An open proposal is based on this epoch and stays open.
+    /// Handles metadata whose epoch is already known from an AlterPartition response. The response lacks the
+    /// replicas, which change if a reassignment completed. A pending proposal is based on this epoch and
+    /// remains valid.
     fn complete_answer(
         &mut self,
         now_ms: u64,
@@ -282,7 +261,7 @@ impl Leader {
         self.isr.clone_from(&state.isr);
     }
 
-    /// Brokers came, went, were fenced or restarted.
+    /// Applies changed broker registrations, such as fencing and restarts.
     pub fn handle_brokers_change(&mut self, now_ms: u64, brokers: &impl Brokers) {
         for follower in &mut self.followers {
             follower.set_status(brokers.status(follower.broker));
@@ -293,13 +272,12 @@ impl Leader {
         self.isr_changed(now_ms);
     }
 
-    /// Settings of the topic or broker changed.
     pub fn handle_config_change(&mut self, now_ms: u64, config: LeaderConfig) {
         self.config = config;
         self.isr_changed(now_ms);
     }
 
-    /// Records were appended: the log ends at `log_end_offset` now. On the produce path.
+    /// Records the new log end offset. Runs for every produce request.
     #[inline]
     pub fn handle_append(&mut self, now_ms: u64, log_end_offset: Offset) {
         debug_assert!(log_end_offset >= self.log_end_offset, "a leader never truncates");
@@ -321,18 +299,17 @@ impl Leader {
         }
     }
 
-    /// The log starts at `log_start_offset` now (retention, DeleteRecords).
+    /// Records the new log start offset after retention or DeleteRecords.
     pub fn handle_log_start_change(&mut self, log_start_offset: Offset) {
         self.log_start_offset = self.log_start_offset.max(log_start_offset);
         self.high_watermark = self.high_watermark.max(self.log_start_offset);
         self.advance_low_watermark();
     }
 
-    /// A follower asks for records: it has what is below, if the fetch does not diverge from this log (which the
-    /// caller has checked with [`super::diverging`]).
+    /// Records a follower's position. The caller must have ruled out divergence with [`super::diverging`].
     ///
     /// # Errors
-    /// If the follower must not be counted; the state is as before.
+    /// If the fetch is invalid. The state is then unchanged.
     pub fn handle_follower_fetch(&mut self, now_ms: u64, fetch: FollowerFetch) -> Result<(), FetchRefused> {
         check_leader_epoch(self.leader_epoch, fetch.leader_epoch)?;
         let (start, end, low) = (self.log_start_offset, self.log_end_offset, self.high_watermark);
@@ -367,7 +344,7 @@ impl Leader {
         Ok(())
     }
 
-    /// Time passed: followers that lag leave the ISR, refused proposals are made again.
+    /// Proposes to remove lagging followers from the ISR, and retries failed proposals.
     pub fn tick(&mut self, now_ms: u64) {
         if now_ms >= self.propose_not_before_ms {
             self.propose_not_before_ms = 0;
@@ -378,7 +355,7 @@ impl Leader {
         self.advance_high_watermark(now_ms);
     }
 
-    /// When [`tick`](Self::tick) has something to do at the earliest, if nothing else happens; `None` for never.
+    /// The earliest time at which [`tick`](Self::tick) has work, unless another event occurs first.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<u64> {
         if let Some(pending) = &self.pending {
@@ -397,21 +374,21 @@ impl Leader {
         lagging.chain(joining.then_some(0)).map(|at| at.max(self.propose_not_before_ms)).min()
     }
 
-    /// Takes what is to be done, in order. Keeps the buffer, so that a produce request allocates nothing.
+    /// Returns the pending effects in order. The buffer is reused, so that a produce request does not
+    /// allocate.
     #[inline]
     pub fn drain_effects(&mut self) -> std::vec::Drain<'_, Effect> {
         self.effects.drain(..)
     }
 
-    /// True if [`drain_effects`](Self::drain_effects) has something.
     #[inline]
     #[must_use]
     pub fn has_effects(&self) -> bool {
         !self.effects.is_empty()
     }
 
-    /// Moves the high watermark to the lowest end among the maximal ISR and among those who could join at once and
-    /// are only held up by the high watermark running away from them.
+    /// Advances the high watermark to the lowest log end offset in the maximal ISR. Caught-up followers
+    /// outside the ISR count too: under load they would otherwise never reach the high watermark and rejoin.
     #[inline]
     fn advance_high_watermark(&mut self, now_ms: u64) {
         let flushed_only = self.config.count_flushed_only && !planted::is(Bug::AnswerBeforeFlush);
@@ -467,19 +444,16 @@ impl Leader {
             .fold(self.log_start_offset, Offset::min)
     }
 
-    /// Checks the leader epoch that a request names.
-    ///
-    /// # Errors
-    /// If the sender or this broker is behind.
+    /// Validates the leader epoch of a request (KIP-320).
     pub fn check_epoch(&self, asked: LeaderEpoch) -> Result<(), InvalidEpoch> {
         check_leader_epoch(self.leader_epoch, asked)
     }
 
-    /// The end that consumers may be told of: the high watermark, once it has reached what was committed under
-    /// earlier leaders (KIP-207).
+    /// The latest offset for ListOffsets.
     ///
     /// # Errors
-    /// `OffsetNotAvailable` until then.
+    /// `OffsetNotAvailable` until the high watermark reaches the start of this epoch, because a previous
+    /// leader may have reported a higher one (KIP-207).
     pub fn latest_offset(&self) -> Result<Offset, ErrorCode> {
         if self.high_watermark < self.epoch_start_offset {
             return Err(ErrorCode::OffsetNotAvailable);
@@ -487,74 +461,66 @@ impl Leader {
         Ok(self.high_watermark)
     }
 
-    /// Everything below is committed.
     #[inline]
     #[must_use]
     pub fn high_watermark(&self) -> Offset {
         self.high_watermark
     }
 
-    /// Every replica, in sync or not, is known to have everything below that is committed; 0 while one has not been
-    /// heard of.
+    /// The committed offset that all replicas have reached, including those outside the ISR; 0 if a position
+    /// is unknown.
     #[must_use]
     pub fn replicated_offset(&self) -> Offset {
         let followers = self.followers.iter().map(|follower| follower.log_end_offset.unwrap_or(0));
         followers.chain([self.high_watermark]).min().unwrap_or(0)
     }
 
-    /// The end of the log as this machine knows it.
     #[inline]
     #[must_use]
     pub fn log_end_offset(&self) -> Offset {
         self.log_end_offset
     }
 
-    /// The current leader epoch.
     #[inline]
     #[must_use]
     pub fn leader_epoch(&self) -> LeaderEpoch {
         self.leader_epoch
     }
 
-    /// The newest partition epoch known.
     #[must_use]
     pub fn partition_epoch(&self) -> PartitionEpoch {
         self.partition_epoch
     }
 
-    /// All replicas.
     #[must_use]
     pub fn replicas(&self) -> &[BrokerId] {
         &self.replicas
     }
 
-    /// The committed ISR.
+    /// The ISR as committed by the controller.
     #[must_use]
     pub fn isr(&self) -> &[BrokerId] {
         &self.isr
     }
 
-    /// What is known of the followers.
     #[must_use]
     pub fn followers(&self) -> &[FollowerProgress] {
         &self.followers
     }
 
-    /// `min.insync.replicas`, but never more than there are replicas.
+    /// The effective `min.insync.replicas`, capped at the number of replicas.
     #[inline]
     #[must_use]
     pub fn required_in_sync(&self) -> usize {
         self.config.min_insync_replicas.min(self.followers.len() + 1)
     }
 
-    /// Fewer in sync than required.
     #[inline]
     #[must_use]
     pub fn is_under_min_isr(&self) -> bool {
         self.isr.len() < self.required_in_sync()
     }
 
-    /// Some replica is not in sync.
     #[must_use]
     pub fn is_under_replicated(&self) -> bool {
         self.isr.len() < self.replicas.len()

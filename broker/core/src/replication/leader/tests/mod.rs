@@ -139,7 +139,7 @@ fn what_followers_had_before_somebody_else_led_does_not_count() {
     let mut leader = leader(&[1, 2, 3]);
     leader.handle_append(1, 10);
     leader.handle_follower_fetch(2, fetch(3, 10)).unwrap();
-    // 2 led in the epoch between, of which this leader never heard: 3 has cut off what it had from here.
+    // Broker 2 led in an epoch that this leader missed, and broker 3 truncated to its log.
     let again = PartitionImage {
         leader_epoch: LeaderEpoch(7),
         partition_epoch: PartitionEpoch(12),

@@ -11,7 +11,7 @@ enum Step {
     Restart(i32),
     Fence(i32, bool),
     Tick(u64),
-    /// The controller decides the last proposal; the answer is on its way.
+    /// The controller decides the last proposal, but its response is still in flight.
     Decide(Option<ErrorCode>),
     /// The answer to the latest decision arrives, or one that is this many decisions older.
     Deliver(usize),
