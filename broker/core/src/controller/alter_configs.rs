@@ -1,4 +1,4 @@
-//! IncrementalAlterConfigs and AlterConfigs.
+//! Handles IncrementalAlterConfigs (KIP-339) and AlterConfigs.
 
 use super::draft::Draft;
 use super::error::ApiError;
@@ -9,34 +9,30 @@ use crate::metadata::{ConfigResource, ConfigResourceKind, Image};
 use ottla_types::{BrokerId, ErrorCode};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What to do with a setting (`AlterConfigOp.OpType`).
+/// An operation on a setting (Kafka's `AlterConfigOp.OpType`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum AlterOp {
-    /// Give it this value.
     Set,
-    /// Take it away: what it inherits counts again.
+    /// Removes the override, so that the inherited value applies.
     Delete,
-    /// Add these elements to a list.
+    /// Adds elements to a list.
     Append,
-    /// Take these elements out of a list.
+    /// Removes elements from a list.
     Subtract,
 }
 
 /// A change of one setting.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct AlterConfig {
-    /// The setting.
     pub key: String,
-    /// What to do.
     pub op: AlterOp,
-    /// The value; not needed to delete.
+    /// Required for every operation except `Delete`.
     pub value: Option<String>,
 }
 
-/// All the settings that a resource is to have.
+/// A resource and the complete set of its new overrides.
 pub type ReplaceConfigs = (ConfigResource, Vec<(String, Option<String>)>);
 
-/// The settings of a resource before and after.
 type Settings = BTreeMap<String, String>;
 
 impl Controller {
@@ -58,7 +54,7 @@ impl Controller {
         })
     }
 
-    /// The old form: what is not named is taken away.
+    /// Handles the legacy AlterConfigs, which deletes every override that the request omits.
     pub(super) fn replace_configs(
         &mut self,
         resources: Vec<ReplaceConfigs>,
@@ -112,7 +108,7 @@ impl Controller {
         self.finish(draft, Reply::AlterConfigs(results))
     }
 
-    /// Records what differs, once all of it was checked.
+    /// Validates all changed settings, and only then adds their records.
     fn store(&self, draft: &mut Draft, resource: &ConfigResource, after: &Settings) -> Result<(), ApiError> {
         let before = draft.image.config(resource).cloned().unwrap_or_default();
         for (key, value) in after.iter().filter(|(key, value)| before.get(*key) != Some(*value)) {
@@ -146,7 +142,7 @@ impl Controller {
     }
 }
 
-/// The memory of a resource with settings, without their text.
+/// The estimated memory of a resource's settings, excluding their text.
 const RESOURCE_BYTES: usize = 1024;
 
 fn memory_bytes(resource: &ConfigResource, settings: &Settings) -> usize {
@@ -154,7 +150,8 @@ fn memory_bytes(resource: &ConfigResource, settings: &Settings) -> usize {
     if settings.is_empty() { 0 } else { RESOURCE_BYTES + resource.name.len() * settings.len() + text }
 }
 
-/// Takes the growth of a resource's settings out of `room`. Any name can be given settings as a group.
+/// Charges the growth of a resource's settings to `budget`. Group names are arbitrary, so nothing else bounds
+/// them.
 fn reserve(
     room: &mut usize,
     image: &Image,
@@ -241,7 +238,7 @@ fn split(list: &str) -> impl Iterator<Item = &str> {
     list.split(',').map(str::trim).filter(|element| !element.is_empty())
 }
 
-/// What a list is while the resource has no value of its own: elements are added to that.
+/// The inherited value of a list, which `Append` and `Subtract` start from if there is no override.
 fn inherited(image: &Image, resource: &ConfigResource, key: &str) -> Option<String> {
     let file = crate::metadata::StaticSettings::new();
     match resource.kind {

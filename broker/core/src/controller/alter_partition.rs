@@ -1,4 +1,4 @@
-//! AlterPartition: a leader says who is in sync (KIP-497, KIP-903).
+//! Handles AlterPartition, with which a leader changes its ISR (KIP-497, KIP-903).
 
 use super::draft::Draft;
 use super::{Controller, ControllerResult, Reply, sweep};
@@ -8,37 +8,30 @@ use ottla_types::{
     BrokerEpoch, BrokerId, DirectoryId, ErrorCode, LeaderEpoch, PartitionEpoch, TopicId, TopicIdPartition,
 };
 
-/// What a leader asks for one partition.
+/// A proposed ISR, with the epochs of the state that it is based on.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct IsrChange {
-    /// The partition's index.
     pub partition: i32,
-    /// The epoch in which it leads.
     pub leader_epoch: LeaderEpoch,
-    /// The partition's state that it knows.
     pub partition_epoch: PartitionEpoch,
-    /// Who is in sync, with the registration that the leader knows of each; none to not check it.
+    /// The members with their broker epochs. `BrokerEpoch::NONE` skips the epoch check.
     pub isr: Vec<(BrokerId, BrokerEpoch)>,
-    /// It has not recovered from an unclean election yet.
+    /// The leader has not recovered from an unclean election yet (KIP-704).
     pub recovering: bool,
 }
 
-/// A partition as it is after that.
+/// The state of a partition after a successful [`IsrChange`].
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct LeaderAndIsr {
-    /// The leader, or none.
     pub leader: BrokerId,
-    /// Its epoch.
     pub leader_epoch: LeaderEpoch,
-    /// Who is in sync.
     pub isr: Vec<BrokerId>,
     /// The leader has not recovered from an unclean election yet.
     pub recovering: bool,
-    /// The state's epoch.
     pub partition_epoch: PartitionEpoch,
 }
 
-/// The answer for each partition of each topic, in the order of the request.
+/// The result for each partition, in request order.
 pub type AlteredPartitions = Vec<(TopicId, Vec<(i32, Result<LeaderAndIsr, ErrorCode>)>)>;
 
 impl Controller {
@@ -75,7 +68,8 @@ impl Controller {
         let partition = topic.partition(change.partition).ok_or(ErrorCode::UnknownTopicOrPartition)?;
         if let Err(code) = check(&draft.image, partition, broker, change) {
             if code == ErrorCode::IneligibleReplica {
-                // The leader takes this refusal as final, so a delayed copy of the request must not succeed later.
+                // The leader treats this error as final, so a delayed copy of the request must not succeed
+                // later.
                 draft.change_partition(key, PartitionChange::epoch_bump(change.partition));
             }
             return Err(code);
@@ -90,7 +84,7 @@ impl Controller {
 
         let after = draft.image.partition(key).ok_or(ErrorCode::UnknownTopicOrPartition)?;
         if after.leader != broker {
-            // A reassignment is through and has taken this replica away, or the leader is not active any more.
+            // The change completed a reassignment that removed the leader, or the leader is no longer active.
             return Err(ErrorCode::NewLeaderElected);
         }
         Ok(LeaderAndIsr {
@@ -110,7 +104,7 @@ fn check(
     change: &IsrChange,
 ) -> Result<(), ErrorCode> {
     if change.leader_epoch > partition.leader_epoch || change.partition_epoch > partition.partition_epoch {
-        // The leader knows more than this controller, which is therefore not the controller any more.
+        // The leader has newer metadata, so this controller must have been deposed.
         return Err(ErrorCode::NotController);
     }
     if change.leader_epoch < partition.leader_epoch {
@@ -139,7 +133,7 @@ fn check(
     if ineligible { Err(ErrorCode::IneligibleReplica) } else { Ok(()) }
 }
 
-/// A replica that is in sync again after its disk was replaced is on one of the disks that are there now.
+/// Updates the directories of replicas that rejoin the ISR after their disk was replaced.
 fn places_of_new_members(
     image: &Image,
     partition: &PartitionImage,

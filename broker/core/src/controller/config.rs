@@ -1,9 +1,9 @@
-//! What a controller is told of its surroundings.
+//! The static configuration of the controller.
 
 use crate::metadata::StaticSettings;
 use crate::permit::PermitPolicy;
 
-/// What a controller is told of its surroundings; it stays the same while it is in control.
+/// The controller's settings, which are fixed for its term.
 #[derive(Debug, Clone)]
 pub struct ControllerConfig {
     /// `broker.session.timeout.ms`: a broker that is silent for longer is fenced.
@@ -12,26 +12,26 @@ pub struct ControllerConfig {
     pub suspect_timeout_ms: u64,
     /// `ottla.unclean.recovery.timeout.ms`: how long unclean recovery waits for the remaining replicas.
     pub unclean_recovery_timeout_ms: u64,
-    /// `num.partitions`.
+    /// The value of `num.partitions`.
     pub default_partitions: i32,
-    /// `default.replication.factor`.
+    /// The value of `default.replication.factor`.
     pub default_replication_factor: i16,
     /// How many brokers the quorum settings name; internal topics wait briefly for them to register.
     pub configured_brokers: usize,
     /// The most replicas per broker plus topics that fit into a broker's memory, assuming that all brokers have as much.
     pub max_replicas: usize,
-    /// `leader.imbalance.check.interval.seconds`, if `auto.leader.rebalance.enable`.
+    /// The interval of automatic preferred leader election; `None` unless `auto.leader.rebalance.enable` is
+    /// set.
     pub balance_interval_ms: Option<u64>,
-    /// This broker's settings' file, for values that no resource has.
+    /// This broker's static settings, which apply where the metadata has no override.
     pub file: StaticSettings,
-    /// When a broker may stop.
     pub permit_policy: PermitPolicy,
-    /// Makes topic ids and placements; has to be different at every start.
+    /// Seeds topic ids and placement, and must differ for every controller.
     pub seed: u64,
 }
 
 impl ControllerConfig {
-    /// Kafka's defaults.
+    /// Returns the defaults, which are Kafka's where it has the setting.
     #[must_use]
     pub fn new(seed: u64) -> Self {
         Self {

@@ -1,20 +1,18 @@
-//! What the controller knows of the brokers that is not in the log.
+//! Reports the controller's in-memory state of each broker.
 
 use super::{Controller, ControllerResult, Reply};
 use ottla_types::{BrokerEpoch, BrokerId};
 
-/// What the controller knows of a broker that is not in the log.
+/// The state of a broker that is not part of the metadata log.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct BrokerSession {
-    /// Which broker.
     pub broker: BrokerId,
-    /// Its registration.
     pub epoch: BrokerEpoch,
-    /// Since it was last heard of, milliseconds.
+    /// The time since the broker last contacted the controller.
     pub silent_ms: u64,
-    /// Version of its software; empty if this controller has not heard it yet.
+    /// Empty until the broker has reported its version to this controller.
     pub software_version: String,
-    /// How long its permit still holds, milliseconds; 0 if it has none.
+    /// The remaining lifetime of the broker's permit; 0 if it has none.
     pub permit_remaining_ms: u64,
 }
 

@@ -1,4 +1,4 @@
-//! AssignReplicasToDirs: where replicas are (KIP-858).
+//! Handles AssignReplicasToDirs, which records the log directory of each replica (KIP-858).
 
 use super::draft::Draft;
 use super::{Controller, ControllerResult, Reply, sweep};
@@ -6,21 +6,19 @@ use crate::metadata::{BrokerImage, LOST_DIRECTORY};
 use ottla_types::{BrokerEpoch, BrokerId, DirectoryId, ErrorCode, TopicIdPartition};
 use std::collections::BTreeSet;
 
-/// A broker tells in which of its directories replicas are; [`LOST_DIRECTORY`] for one whose log is gone or damaged.
+/// A broker's report of where its replicas are stored.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct AssignReplicas {
-    /// The broker.
     pub broker: BrokerId,
-    /// Its registration.
     pub epoch: BrokerEpoch,
-    /// The directory of each replica.
+    /// The directory of each replica; [`LOST_DIRECTORY`] if its log is missing or corrupt.
     pub replicas: Vec<(TopicIdPartition, DirectoryId)>,
-    /// Those of them whose logs are as they were when they were last seen, though they counted as lost.
+    /// The replicas that were reported lost, but whose logs have reappeared intact.
     #[serde(default)]
     pub found: BTreeSet<TopicIdPartition>,
 }
 
-/// What became of each replica.
+/// The result for each replica, in request order.
 pub type AssignedReplicas = Vec<(TopicIdPartition, Result<(), ErrorCode>)>;
 
 impl Controller {
@@ -63,21 +61,21 @@ impl Controller {
         let is_restored = is_found && place == LOST_DIRECTORY;
         let is_replaced = !is_restored && !broker.is_online(place);
         if is_replaced && partition.leader.is_none() {
-            // The disk that is not there may be the last with the data: it has to be known where that was.
+            // The offline directory may hold the last copy, so its assignment must be kept.
             return Err(ErrorCode::KafkaStorageError);
         }
         let of_topic = self.rules.topic_rules(&draft.image, &topic.name);
         let mut update = sweep::update(&draft.image, partition, key, of_topic);
         update.assigned = vec![(broker.id, directory)];
-        // A leader without its disk was elected by an administrator who knows: there is nothing else to keep.
+        // A leader without its disk results from a deliberate unclean election, and remains leader.
         update.lost = (is_replaced && partition.leader != broker.id).then_some(broker.id);
         let change = update.build();
         sweep::apply(draft, key, change);
         Ok(())
     }
 
-    /// A replica's log is not there. If somebody else can lead, the replica is filled again like a new one. If not, it
-    /// was the last that had everything: the partition stays without a leader, and it stays known who had the records.
+    /// Handles a missing log. If another replica can lead, this one is rebuilt from it. Otherwise the
+    /// partition stays offline, and the replica remains in the ELR in case its log is restored.
     fn lose_replica(&self, draft: &mut Draft, broker: BrokerId, key: TopicIdPartition) {
         let (Some(topic), Some(partition)) = (draft.image.topic(key.topic_id), draft.image.partition(key))
         else {

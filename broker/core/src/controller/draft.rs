@@ -1,12 +1,12 @@
-//! What a request is about to change.
+//! Accumulates the records of one request.
 
 use crate::metadata::record::{PartitionChange, PartitionChanges, topic_id_bytes};
 use crate::metadata::{Image, MetadataRecord, record::Kind};
 use ottla_types::TopicIdPartition;
 
-/// An image with the records that led to it: each one is replayed as it is added, so what follows sees it.
+/// Pending records, and an image that includes them so that later steps see earlier ones.
 ///
-/// Records that were added stay; whoever adds one has checked everything before.
+/// A record cannot be withdrawn, so callers validate before they add it.
 #[derive(Debug, Clone)]
 pub(super) struct Draft {
     pub image: Image,
@@ -18,14 +18,13 @@ impl Draft {
         Self { image, records: Vec::new() }
     }
 
-    /// Adds a record.
     pub fn push(&mut self, record: impl Into<MetadataRecord>) {
         let record = record.into();
         self.replay(&record);
         self.records.push(record);
     }
 
-    /// Adds the change of a partition, to the record before if that is of the same topic.
+    /// Adds a partition change, merging it into the previous record if that is for the same topic.
     pub fn change_partition(&mut self, partition: TopicIdPartition, change: PartitionChange) {
         debug_assert_eq!(partition.partition, change.partition);
         let topic_id = topic_id_bytes(partition.topic_id);

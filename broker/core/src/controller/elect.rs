@@ -1,4 +1,4 @@
-//! ElectLeaders, and the leaders going back to their preferred replicas by themselves.
+//! Handles ElectLeaders (KIP-460) and automatic preferred leader election.
 
 use super::draft::Draft;
 use super::error::ApiError;
@@ -8,20 +8,20 @@ use super::unclean_recovery::longest_log;
 use super::{Controller, ControllerResult, Reply};
 use ottla_types::{BrokerId, ErrorCode, TopicIdPartition, TopicPartition};
 
-/// Elections that the automatic balance makes at once (`MAX_ELECTIONS_PER_IMBALANCE`).
+/// The maximum number of automatic elections per batch (Kafka's `MAX_ELECTIONS_PER_IMBALANCE`).
 const BALANCE_AT_ONCE: usize = 1_000;
 
-/// Which leader is wanted (`ElectionType`).
+/// The kind of election that an administrator requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum ElectionType {
-    /// The preferred replica.
+    /// Elects the preferred replica if it is in sync.
     Preferred,
-    /// Any, even one that is not in sync.
+    /// Elects a leader for an offline partition, even from outside the ISR.
     Unclean,
 }
 
 impl Controller {
-    /// Elects leaders of the partitions, or of all; of all, those that need no election are not named in the reply.
+    /// `None` selects all partitions, and omits from the reply those that need no election.
     pub(super) fn elect_leaders(
         &mut self,
         kind: ElectionType,
@@ -99,7 +99,7 @@ impl Controller {
         Ok(())
     }
 
-    /// Gives partitions back to their preferred leaders where those are in sync; true if more are left.
+    /// Elects preferred leaders that are in sync. Returns true if more remain than fit in one batch.
     pub(super) fn balance_leaders(&self, draft: &mut Draft) -> bool {
         let mut topic_rules = RulesOfTopic::default();
         let mut found: Vec<TopicIdPartition> = Vec::new();

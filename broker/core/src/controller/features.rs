@@ -10,27 +10,24 @@ use std::collections::BTreeSet;
 /// A feature's new level.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct FeatureUpdate {
-    /// The feature.
     pub name: String,
-    /// Its new level; 0 takes it away.
+    /// Level 0 disables the feature.
     pub level: i32,
-    /// Whether the level may go down, and how.
     pub upgrade_type: UpgradeType,
 }
 
-/// Whether a level may go down (`FeatureUpdate.UpgradeType`).
+/// Whether a level may decrease (Kafka's `FeatureUpdate.UpgradeType`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum UpgradeType {
-    /// Only up.
     Upgrade,
-    /// Down, if nothing is lost.
+    /// Allows a downgrade that loses no metadata.
     SafeDowngrade,
-    /// Down, whatever is lost.
+    /// Allows a downgrade even if it loses metadata.
     UnsafeDowngrade,
 }
 
 impl Controller {
-    /// All of the updates or none.
+    /// Applies all updates or none.
     pub(super) fn update_features(
         &mut self,
         updates: &[FeatureUpdate],

@@ -1,7 +1,8 @@
-//! Brokers without room on a disk: they serve what they have and take no records, so others lead in their place.
+//! Moves leadership away from full log directories, which serve reads but reject writes.
 //!
-//! What is full is told with each heartbeat and not kept in the log. A broker stays in sync for as long as it is, and
-//! leads on where nobody else in sync has room: reads go on there. Leaders come back as by any other election.
+//! Brokers report full directories in every heartbeat; the state is not persisted. A replica on a full disk
+//! stays in the ISR until it lags, and remains leader if no other ISR member has space. Preferred leader
+//! election later restores its leadership.
 
 use super::sweep::{self, RulesOfTopic};
 use super::{Controller, Draft};
@@ -9,7 +10,7 @@ use crate::metadata::PartitionImage;
 use ottla_types::{BrokerId, TopicIdPartition};
 
 impl Controller {
-    /// Elects others where this broker leads without room.
+    /// Elects new leaders for the partitions that `broker` leads from a full directory.
     pub(super) fn hand_over_full(&self, draft: &mut Draft, broker: BrokerId) {
         if self.sessions.get(broker).is_none_or(|session| session.full_directories.is_empty()) {
             return;
@@ -33,7 +34,7 @@ impl Controller {
         }
     }
 
-    /// The replica's disk has no room. Where that replica is may not be known yet: then if any disk has none.
+    /// True if the replica's directory is full. If that directory is unknown, any full one counts.
     pub(super) fn lacks_room(&self, broker: BrokerId, partition: &PartitionImage) -> bool {
         let Some(session) = self.sessions.get(broker).filter(|session| !session.full_directories.is_empty())
         else {

@@ -1,4 +1,4 @@
-//! What a group's settings must be to each other and to the bounds that brokers set (Kafka's `GroupConfig`).
+//! Validates a group's settings against each other and the broker's bounds (Kafka's `GroupConfig`).
 
 use super::error::ApiError;
 use super::validate_configs::invalid;
@@ -7,7 +7,7 @@ use ottla_types::BrokerId;
 use ottla_types::settings::group;
 use std::collections::BTreeMap;
 
-/// Checks all the settings that a group is to have; each of them alone is valid already.
+/// Checks the complete new settings of a group, each of which is already valid by itself.
 pub(super) fn check(
     image: &Image,
     file: &StaticSettings,

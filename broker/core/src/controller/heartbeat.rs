@@ -8,27 +8,22 @@ use crate::metadata::BrokerImage;
 use crate::metadata::record::{BrokerChange, directory_bytes};
 use ottla_types::{BrokerEpoch, BrokerId, DirectoryId, ErrorCode, TopicIdPartition};
 
-/// A broker says that it is there, and what it wants.
+/// Renews a broker's session and requests state changes (KIP-631).
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct BrokerHeartbeat {
-    /// Its id.
     pub broker_id: BrokerId,
-    /// Its registration.
     pub broker_epoch: BrokerEpoch,
-    /// The metadata offset that it has applied.
+    /// The last metadata offset that the broker has applied.
     pub metadata_offset: u64,
-    /// It does not want to lead or be in sync.
     pub want_fence: bool,
-    /// It wants to stop.
     pub want_shutdown: bool,
-    /// Directories of its that failed.
     pub offline_directories: Vec<DirectoryId>,
-    /// Directories of its without room: what it leads there others should lead.
+    /// Directories without free space, whose partitions should get other leaders.
     #[serde(default)]
     pub full_directories: Vec<DirectoryId>,
-    /// Whether it wants new replicas; `None` leaves it as it is.
+    /// `None` leaves the cordon unchanged.
     pub cordoned: Option<bool>,
-    /// Version of its software, for people; empty: as before.
+    /// An empty string keeps the last reported version.
     #[serde(default)]
     pub software_version: String,
     /// The `min.insync.replicas` of its configuration file; `None` from older versions.
@@ -39,18 +34,17 @@ pub struct BrokerHeartbeat {
     pub leaderless_logs: Vec<(TopicIdPartition, ReplicaLogInfo)>,
 }
 
-/// What the controller makes of it.
+/// The broker's state after a heartbeat.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct HeartbeatReply {
-    /// It has applied its own registration.
+    /// The broker has applied its own registration record.
     pub is_caught_up: bool,
-    /// It may not lead nor be in sync.
     pub is_fenced: bool,
-    /// It may stop now.
+    /// The controlled shutdown is complete, and the process may exit.
     pub should_shutdown: bool,
 }
 
-/// Where a broker stands.
+/// The target state of a broker (Kafka's `BrokerControlState`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum State {
     Fenced,
@@ -60,7 +54,6 @@ enum State {
 }
 
 impl Controller {
-    /// Answers a heartbeat.
     pub(super) fn heartbeat(&mut self, now_ms: u64, request: &BrokerHeartbeat) -> ControllerResult {
         let broker = match self.check_broker(request.broker_id, request.broker_epoch) {
             Ok(broker) => broker.clone(),
@@ -125,10 +118,10 @@ impl Controller {
         }
     }
 
-    /// Every active broker knows by now that the leaders are elsewhere.
+    /// True once every active broker has applied the leader changes of this broker's controlled shutdown.
     fn has_everybody_seen_shutdown(&self, id: BrokerId) -> bool {
         match self.sessions.get(id).map_or(Shutdown::None, |session| session.shutdown) {
-            // An earlier controller moved the leaders; every broker has been told to get its metadata from this one.
+            // A previous controller moved the leaders, and brokers now replicate from this one.
             Shutdown::None => true,
             Shutdown::Begun => false,
             Shutdown::At(offset) => {
@@ -186,14 +179,14 @@ impl Controller {
         Err(ApiError::new(ErrorCode::StaleBrokerEpoch, message))
     }
 
-    /// The connection of a broker broke: unless it is heard of again soon it is gone.
+    /// Shortens a broker's session after its connection closed. A heartbeat restores the session.
     pub(super) fn suspect(&mut self, now_ms: u64, id: BrokerId, epoch: BrokerEpoch) {
         if let Some(session) = self.sessions.get_mut(id).filter(|session| session.epoch == epoch) {
             session.suspect_since_ms.get_or_insert(now_ms);
         }
     }
 
-    /// Fences every broker that was silent for too long.
+    /// Fences every broker whose session has expired.
     pub(super) fn fence_silent(&self, now_ms: u64, draft: &mut Draft) {
         for id in self.mark_fenced(draft, |session| now_ms >= session.deadline_ms(&self.rules)) {
             sweep::leave(draft, &self.rules, id, Cause::Gone);
@@ -221,7 +214,7 @@ fn leads_any(draft: &Draft, id: BrokerId) -> bool {
     partitions.any(|key| draft.image.partition(key).is_some_and(|partition| partition.leader == id))
 }
 
-/// A change of this registration that changes nothing yet.
+/// An empty change record for this registration.
 pub(super) fn change_of(broker: &BrokerImage) -> BrokerChange {
     BrokerChange { broker_id: broker.id.0, broker_epoch: broker.epoch.0, ..BrokerChange::default() }
 }

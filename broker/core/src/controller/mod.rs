@@ -1,13 +1,15 @@
-//! The controller: what the cluster's metadata is to be.
+//! The active controller, which turns requests into metadata records (Kafka's `QuorumController`).
 //!
-//! A record machine: [`Controller::handle`] looks at the image and returns records and a reply. The records are to be
-//! proposed to the quorum, the reply is to be sent once they are committed. The controller goes on with an image that
-//! has them already, so that requests need not wait for one another; if they cannot be proposed, or leadership is
-//! lost, the controller is thrown away with that image and the next begins with what was committed.
+//! [`Controller::handle`] returns records and a reply. The caller proposes the records to the quorum and
+//! sends the reply once they are committed. The controller applies them to its own image immediately, so
+//! requests are pipelined. If a proposal fails or leadership is lost, the caller discards the controller, and
+//! the next one starts from the committed image. Broker sessions are not persisted: a new controller gives
+//! each broker a full timeout.
 //!
-//! What is not in the log (when a broker was last heard of) begins anew with each controller: every broker gets a
-//! whole session again. Invariants: what `handle` returns is one atomic batch; all is decided by the image, the
-//! arguments and the seed; a refused item changes nothing but, at most, a partition epoch.
+//! Invariants:
+//! - The records of one request form one atomic batch.
+//! - Decisions are deterministic given the image, the requests, the time and the seed.
+//! - A rejected item changes at most a partition epoch.
 
 mod alter_configs;
 mod alter_partition;
@@ -66,13 +68,13 @@ use ottla_types::random::SplitMix64;
 use sessions::{Sessions, Shutdown};
 use std::collections::BTreeMap;
 
-/// Between two parts of a balance that does not fit one batch.
+/// The pause between batches of automatic preferred leader elections.
 const BALANCE_AGAIN_MS: u64 = 1_000;
 
-/// The controller of a term.
+/// The active controller during one Raft term.
 #[derive(Debug)]
 pub struct Controller {
-    /// What was committed when it began, and all that it decided since.
+    /// The committed metadata plus this controller's uncommitted records.
     image: Image,
     rules: ControllerConfig,
     sessions: Sessions,
@@ -80,14 +82,14 @@ pub struct Controller {
     permit_deadlines: Deadlines,
     /// When this controller took over, monotonic milliseconds.
     since_ms: u64,
-    /// When leaders go back to their preferred replicas, monotonic milliseconds.
+    /// The time of the next automatic preferred leader election.
     balance_at_ms: Option<u64>,
     /// Since when each partition in unclean recovery has had enough reports, monotonic milliseconds.
     recoverable_since_ms: BTreeMap<TopicIdPartition, u64>,
 }
 
 impl Controller {
-    /// A controller that begins with `image`: everything that was committed before its term.
+    /// Activates a controller. `image` must include every entry of earlier terms.
     #[must_use]
     pub fn new(image: Image, now_ms: u64, rules: ControllerConfig) -> Self {
         let mut sessions = Sessions::default();
@@ -113,13 +115,13 @@ impl Controller {
         controller
     }
 
-    /// The image with all that was decided, committed or not.
+    /// The controller's image, including uncommitted records.
     #[must_use]
     pub const fn image(&self) -> &Image {
         &self.image
     }
 
-    /// The records of the last outcome are at this offset of the log, if they are committed.
+    /// Reports the log offset at which the last result's records were proposed.
     pub fn appended(&mut self, offset: u64) {
         self.image.set_offset(offset);
         for session in self.sessions.values_mut() {
@@ -129,20 +131,20 @@ impl Controller {
         }
     }
 
-    /// This is what was committed and applied. If nothing that the controller decided is missing in it, the controller
-    /// goes on with it, so that its own and the broker's image share their memory.
+    /// Adopts the committed image if it has caught up, so that the controller and the broker share its
+    /// memory.
     pub fn committed(&mut self, image: &Image) {
         if image.offset() >= self.image.offset() {
             self.image = image.clone();
         }
     }
 
-    /// The quorum consists of these nodes now.
+    /// Applies a committed change of the quorum's membership.
     pub fn membership_changed(&mut self, membership: Membership) {
         self.image.set_membership(membership);
     }
 
-    /// Decides a request.
+    /// Handles a request. The caller must propose the returned records or discard the controller.
     pub fn handle(&mut self, now_ms: u64, request: Request) -> ControllerResult {
         let outcome = self.dispatch(now_ms, request);
         self.then_end_permits(now_ms, outcome)
@@ -193,7 +195,7 @@ impl Controller {
         }
     }
 
-    /// A holder of a permit may be back in every ISR now.
+    /// Ends the permits whose holders have rejoined their last ISR through this request.
     fn then_end_permits(&mut self, now_ms: u64, mut outcome: ControllerResult) -> ControllerResult {
         if !self.image.permits().is_empty() && !outcome.records.is_empty() {
             let mut draft = self.draft();
@@ -214,7 +216,7 @@ impl Controller {
         sessions.chain(self.permit_deadlines.poll_timeout()).chain(self.balance_at_ms).min()
     }
 
-    /// Does what is due.
+    /// Expires sessions and permits, and runs automatic preferred leader election.
     pub fn tick(&mut self, now_ms: u64) -> ControllerResult {
         let mut draft = self.draft();
         self.fence_silent(now_ms, &mut draft);
@@ -234,7 +236,7 @@ impl Controller {
         Draft::new(self.image.clone())
     }
 
-    /// Takes over what was drafted.
+    /// Adopts the draft's image and returns its records.
     fn finish(&mut self, draft: Draft, reply: Reply) -> ControllerResult {
         self.image = draft.image;
         ControllerResult { records: draft.records, reply }

@@ -1,4 +1,4 @@
-//! Replicas that nobody else has leave a broker before it may stop, if that is the policy.
+//! Implements [`SingleReplicaPolicy::MoveAway`]: reassigns unreplicated partitions before their broker stops.
 
 use super::topics;
 use super::{Controller, ControllerResult, Draft, Reply};
@@ -6,11 +6,11 @@ use crate::permit::{AcquirePermit, Blockers, PermitPolicy, PermitReply, SingleRe
 use crate::placement::{self, Availability};
 use ottla_types::{BrokerId, TopicPartition};
 
-/// Partitions that begin to move at each request; whoever waits for the permit asks again.
+/// The maximum number of reassignments per permit request. The requester's retries start the rest.
 const AT_ONCE: usize = 200;
 
 impl Controller {
-    /// A refusal. If it is one because of replicas that are to move away first, they begin to.
+    /// Refuses a permit, and starts the reassignments that the policy calls for.
     pub(super) fn refuse_permit(
         &mut self,
         request: &AcquirePermit,
@@ -38,7 +38,7 @@ impl Controller {
         let mut brokers = topics::brokers(image, None);
         brokers.retain(|other| other.availability == Availability::Active && other.id != broker);
         let seed = self.random.next_u64();
-        // Without another broker nothing can move, and the refusal says what it waits for.
+        // Without another active broker nothing can move. The refusal names the blocking partitions.
         let Ok(targets) = placement::place(&brokers, moving.len(), 1, seed) else { return };
         for (partition, target) in moving.iter().zip(targets) {
             if let Err(error) = self.reassign_one(draft, partition, Some(target), false) {

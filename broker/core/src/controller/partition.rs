@@ -1,9 +1,13 @@
-//! What follows for one partition when its replicas, its ISR or its brokers' states change.
+//! Computes a partition's next leader, ISR and ELR (Kafka's `PartitionChangeBuilder`).
 //!
-//! Kafka's `PartitionChangeBuilder`, with KIP-966 always on: a replica that leaves an ISR below
-//! `min.insync.replicas` has all that was acknowledged and stays eligible (ELR). Invariants: a leader is in the ISR;
-//! an election is clean unless it was asked to be otherwise or follows from unclean recovery; a replica whose
-//! disk is not there is in no ISR and is not elected, so that an emptied disk never takes the place of data.
+//! KIP-966 is always enabled: a replica that leaves an ISR below `min.insync.replicas` has every committed
+//! record and remains eligible to lead.
+//!
+//! Invariants:
+//! - The leader is in the ISR.
+//! - An election is clean unless an unclean one was requested or results from unclean recovery.
+//! - A replica whose directory is offline leaves the ISR and is not elected, so an empty disk never replaces
+//!   data.
 
 use crate::metadata::record::{PartitionChange, broker_list, brokers, directory_bytes};
 use crate::metadata::{Image, LOST_DIRECTORY, PartitionImage};
@@ -13,15 +17,15 @@ use ottla_types::{BrokerId, DirectoryId};
 /// How a leader may be chosen.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Election {
-    /// Keep the leader if it can stay; else any that is in sync.
+    /// Keeps the current leader if possible, and otherwise elects an in-sync replica.
     Online,
     /// The preferred replica if it is in sync, else as `Online`.
     Preferred,
-    /// As `Online`, and if none is in sync any replica that is there.
+    /// As `Online`, but falls back to any live replica.
     Unclean,
 }
 
-/// A change of a partition in the making.
+/// A builder for one partition change. Callers set the target state in the public fields.
 #[derive(Debug)]
 pub(super) struct PartitionUpdate<'a> {
     partition: &'a PartitionImage,
@@ -35,14 +39,14 @@ pub(super) struct PartitionUpdate<'a> {
     pub removing: Vec<BrokerId>,
     /// A broker that may have lost what it had not flushed.
     pub unclean_shutdown: Option<BrokerId>,
-    /// A broker that has lost this replica altogether, wherever it makes a new one.
+    /// A broker that has lost its copy of the partition entirely.
     pub lost: Option<BrokerId>,
-    /// Directories that are known better now.
+    /// New directory assignments of replicas.
     pub assigned: Vec<(BrokerId, DirectoryId)>,
     pub recovering: bool,
-    /// An administrator insists: if no disk with a replica is there, an empty one may lead.
+    /// Allows an empty replica to lead if no copy is available. Only an explicit unclean election sets this.
     pub accept_total_loss: bool,
-    /// Brokers that lead only if nobody else in sync can.
+    /// Brokers that lead only if no other in-sync replica can.
     pub last_choice: Vec<BrokerId>,
     /// The result of comparing the replicas' logs; it is elected if no clean election is possible.
     pub longest_log: Option<BrokerId>,
@@ -81,7 +85,7 @@ impl<'a> PartitionUpdate<'a> {
         }
     }
 
-    /// The change that all of this leads to; none if everything stays.
+    /// Returns the change record, or `None` if the partition is unchanged.
     pub fn build(mut self) -> Option<PartitionChange> {
         self.leave_if_gone();
         self.complete_reassignment();
@@ -92,7 +96,7 @@ impl<'a> PartitionUpdate<'a> {
         (change != PartitionChange::epoch_bump(self.index)).then_some(change)
     }
 
-    /// Who lost data is not in sync, and who is not active cannot be.
+    /// Removes from the ISR the replicas that are unavailable or may have lost data.
     fn leave_if_gone(&mut self) {
         let isr = std::mem::take(&mut self.isr);
         let gone = [self.unclean_shutdown, self.lost];
@@ -142,7 +146,7 @@ impl<'a> PartitionUpdate<'a> {
         self.last_known_elr.retain(|broker| self.lost != Some(*broker) && self.replicas.contains(broker));
     }
 
-    /// It is there, and the disk with its replica too.
+    /// True if the broker is active and the replica's directory is online.
     fn is_acceptable(&self, broker: BrokerId) -> bool {
         let known = self.image.broker(broker);
         known.is_some_and(|known| known.is_active() && known.is_online(self.directory(broker)))
@@ -180,7 +184,7 @@ impl<'a> PartitionUpdate<'a> {
         match self.unclean_leader() {
             Some(leader) => {
                 if !self.is_acceptable(leader) {
-                    // It may begin with an empty log.
+                    // This allows the new leader to start with an empty log.
                     self.assigned.push((leader, LOST_DIRECTORY));
                 }
                 self.leader = leader;
@@ -233,7 +237,7 @@ impl<'a> PartitionUpdate<'a> {
             known.sort_unstable();
             new == known
         };
-        // A replica that is taken away must not go on as if it belonged here: the epoch says so.
+        // A new leader epoch fences the replicas that are removed.
         let drops_replica = old.replicas.iter().any(|replica| !self.replicas.contains(replica));
         let bumps_epoch = self.leader != old.leader || drops_replica;
         let directories = self.directories();

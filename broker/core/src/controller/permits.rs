@@ -1,4 +1,4 @@
-//! Restart permits: granted and ended here, decided by [`crate::permit`].
+//! Records the grants and ends of restart permits. The rules are in [`crate::permit`].
 
 use super::draft::Draft;
 use super::{Controller, ControllerResult, Reply};
@@ -7,7 +7,7 @@ use crate::metadata::{Image, Permit, TopicImage};
 use crate::permit::{self, AcquirePermit, ImageView, PermitReply, PermitView, Verdict};
 use ottla_types::{BrokerId, ErrorCode};
 
-/// The longest time a permit can hold, milliseconds.
+/// The maximum lifetime of a permit.
 pub const MAX_PERMIT_MS: i64 = 24 * 3_600_000;
 
 /// How long a stopping broker waits for a permit whose holder is not stopping, in milliseconds.
@@ -75,7 +75,7 @@ impl Controller {
         outcome
     }
 
-    /// Who asks again holds on: the permit has the whole time from now on.
+    /// Restarts the lifetime of a permit that is requested again.
     fn hold_permit(&mut self, now_ms: u64, request: &AcquirePermit, epoch: i64) -> ControllerResult {
         let reply = Reply::Permit(PermitReply::Held { epoch });
         let held = self.image.permits().get(&request.broker).filter(|held| held.epoch == epoch).cloned();
@@ -95,8 +95,7 @@ impl Controller {
         outcome
     }
 
-    /// A permit for every broker that is there, whatever suffers: the whole cluster is to stop. Those that are out
-    /// begin anew.
+    /// Grants or renews a forced permit for every unfenced broker, for a full cluster shutdown.
     pub(super) fn permit_all(&mut self, now_ms: u64, duration_ms: i64, reason: &str) -> ControllerResult {
         let duration_ms = duration_ms.clamp(1, MAX_PERMIT_MS);
         let mut draft = self.draft();
@@ -134,7 +133,6 @@ impl Controller {
         outcome
     }
 
-    /// Gives a permit back.
     pub(super) fn release_permit(&mut self, now_ms: u64, broker: BrokerId, epoch: i64) -> ControllerResult {
         let Some(held) = self.image.permits().get(&broker).filter(|held| held.epoch == epoch).cloned() else {
             return ControllerResult::reply(Reply::ReleasePermit(Err(ErrorCode::ResourceNotFound.into())));
@@ -146,8 +144,7 @@ impl Controller {
         outcome
     }
 
-    /// Ends the permits whose holders are back or whose time has passed. Called after everything that may have
-    /// brought a holder back.
+    /// Ends the permits that have expired or whose holders have caught up.
     pub(super) fn end_permits(&self, now_ms: u64, draft: &mut Draft) {
         let permits: Vec<Permit> = draft.image.permits().values().cloned().collect();
         for held in permits {
@@ -160,14 +157,13 @@ impl Controller {
         }
     }
 
-    /// Counts the time of the permits that are out.
+    /// Synchronizes the deadlines with the image's permits.
     pub(super) fn observe_permits(&mut self, now_ms: u64) {
         let permits = self.image.permits().values();
         let durations = permits.map(|permit| (permit.epoch, permit.duration_ms.max(0) as u64));
         self.permit_deadlines.observe(now_ms, durations);
     }
 
-    /// How long a permit that is out still holds.
     pub(super) fn permit_remaining_ms(&self, now_ms: u64, epoch: i64) -> u64 {
         self.permit_deadlines.remaining_ms(now_ms, epoch)
     }

@@ -1,7 +1,7 @@
-//! AlterPartitionReassignments: replicas move to other brokers (KIP-455).
+//! Handles AlterPartitionReassignments (KIP-455).
 //!
-//! While a reassignment is under way a partition has the old replicas and the new; it is through when all of the new
-//! are in sync (see `partition`). Cancelling takes the new ones away again.
+//! During a reassignment, a partition has both its old and its new replicas. The `partition` module completes
+//! it once the new ones are in sync. Cancelling removes the new replicas.
 
 use super::draft::Draft;
 use super::error::ApiError;
@@ -12,7 +12,7 @@ use super::{Controller, ControllerResult, Reply};
 use crate::metadata::{Image, PartitionImage};
 use ottla_types::{BrokerId, DirectoryId, ErrorCode, TopicIdPartition, TopicPartition};
 
-/// The replicas that a partition is to have, or `None` to cancel what is under way.
+/// A partition and its target replicas; `None` cancels its reassignment.
 pub type ReassignmentTarget = (TopicPartition, Option<Vec<BrokerId>>);
 
 impl Controller {
@@ -92,7 +92,7 @@ fn cancel(
     Ok(())
 }
 
-/// The way from what a partition has to what it is to have.
+/// The replica lists of a partition while it moves to `target`.
 struct Plan {
     target: Vec<BrokerId>,
     replicas: Vec<BrokerId>,
@@ -102,7 +102,7 @@ struct Plan {
 
 impl Plan {
     fn new(partition: &PartitionImage, target: Vec<BrokerId>) -> Self {
-        // What an unfinished reassignment adds still has to be added.
+        // Replicas that an unfinished reassignment is adding must still catch up.
         let is_new =
             |broker: &BrokerId| !partition.replicas.contains(broker) || partition.adding.contains(broker);
         let adding = target.iter().copied().filter(is_new).collect();
@@ -143,7 +143,7 @@ impl Plan {
     }
 }
 
-/// The reassignments that are under way: of all partitions, or of those that are named.
+/// Lists the ongoing reassignments, optionally restricted to the `wanted` partitions.
 #[must_use]
 pub fn reassignments(image: &Image, wanted: Option<&[TopicPartition]>) -> Vec<TopicIdPartition> {
     match wanted {

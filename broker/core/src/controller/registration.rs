@@ -1,4 +1,4 @@
-//! Brokers that register and that are unregistered (Kafka's `ClusterControlManager`).
+//! Broker registration, unregistration and cordoning (Kafka's `ClusterControlManager`).
 
 use super::error::ApiError;
 use super::heartbeat::change_of;
@@ -8,36 +8,27 @@ use crate::metadata::record::{self, Endpoint, FeatureRange, directory_bytes, uui
 use crate::metadata::{BrokerImage, LOST_DIRECTORY};
 use ottla_types::{BrokerEpoch, BrokerId, DirectoryId, ErrorCode, TopicIdPartition, Uuid};
 
-/// A broker wants to be part of the cluster.
+/// A broker's request to join the cluster. [`BrokerImage`] documents the shared fields.
 #[derive(Debug, Clone, PartialEq, serde::Serialize, serde::Deserialize)]
 pub struct RegisterBroker {
-    /// `node.id`.
     pub broker_id: BrokerId,
-    /// The cluster it believes to be part of.
     pub cluster_id: String,
-    /// Made anew each time the process starts.
     pub incarnation_id: Uuid,
-    /// Where it is reached.
     pub endpoints: Vec<Endpoint>,
-    /// What it can run at.
     pub features: Vec<FeatureRange>,
-    /// `broker.rack`.
     pub rack: Option<String>,
-    /// Its data directories that are online.
     pub directories: Vec<DirectoryId>,
-    /// The one of them that holds its metadata log.
     pub metadata_directory: DirectoryId,
-    /// The registration it had before, if everything is there that it acknowledged; else [`BrokerEpoch::NONE`].
+    /// The previous broker epoch if no acknowledged write can have been lost, otherwise [`BrokerEpoch::NONE`]
+    /// (KIP-966).
     pub previous_epoch: BrokerEpoch,
-    /// It wants no new replicas.
     pub cordoned: bool,
-    /// Version of its software, for people.
     #[serde(default)]
     pub software_version: String,
 }
 
 impl Controller {
-    /// Registers a broker; it begins fenced.
+    /// Registers a broker. A new incarnation starts fenced.
     pub(super) fn register_broker(&mut self, now_ms: u64, request: RegisterBroker) -> ControllerResult {
         if let Err(error) = self.check_registration(now_ms, &request) {
             return ControllerResult::reply(Reply::RegisterBroker(Err(error)));
@@ -115,7 +106,7 @@ impl Controller {
             let may_be_alive = known.incarnation_id != request.incarnation_id
                 && !known.fenced
                 && self.sessions.is_valid(id, now_ms, &self.rules);
-            // Two processes cannot hold the lock of one directory, so the one before is gone.
+            // Only one process can lock a directory, so the previous incarnation has exited.
             if may_be_alive && !is_restart {
                 let message = "Another broker is registered with that broker id. If the broker was recently \
                     restarted this should self-resolve once the heartbeat manager expires the broker's session.";
@@ -159,7 +150,7 @@ impl Controller {
         Ok(())
     }
 
-    /// Takes a broker out of the cluster; with `only_if_unused` not if it runs, holds replicas or votes.
+    /// Unregisters a broker. With `only_if_unused`, fails if it is running, hosts replicas or is a voter.
     pub(super) fn unregister_broker(&mut self, id: BrokerId, only_if_unused: bool) -> ControllerResult {
         let Some(known) = self.image.broker(id).cloned() else {
             let message = format!("Broker ID {id} is not currently registered");
@@ -184,7 +175,7 @@ impl Controller {
         self.finish(draft, Reply::UnregisterBroker(Ok(())))
     }
 
-    /// What the cluster still uses a broker for, in words.
+    /// Explains why the broker is still in use, if it is.
     fn use_of(&self, broker: &BrokerImage) -> Option<String> {
         let replicas = self.image.replica_count(broker.id);
         if replicas > 0 {
@@ -196,7 +187,7 @@ impl Controller {
         (!broker.fenced).then(|| "still runs: stop it first, or it registers again.".to_owned())
     }
 
-    /// Keeps new replicas away from a broker, or not any more.
+    /// Excludes a broker from replica placement, or readmits it.
     pub(super) fn cordon(&mut self, id: BrokerId, cordoned: bool) -> ControllerResult {
         let Some(known) = self.image.broker(id).cloned() else {
             let message = format!("Broker ID {id} is not currently registered");
@@ -210,14 +201,15 @@ impl Controller {
         self.finish(draft, Reply::CordonBroker(Ok(())))
     }
 
-    /// Later than every registration, and not later than the offset that this one will have.
+    /// The offset that the registration record will have, raised above all earlier epochs if necessary.
     fn next_broker_epoch(&self) -> BrokerEpoch {
         let next_offset = i64::try_from(self.image.offset() + 1).unwrap_or(i64::MAX);
         BrokerEpoch(next_offset.max(self.image.last_broker_epoch().0 + 1))
     }
 }
 
-/// Where a disk is gone, replicas of which it was not known where they are may have been on it.
+/// If the broker has lost a directory, marks its replicas without a known directory as lost: they may have
+/// been in it.
 fn lose_unplaced_replicas(draft: &mut Draft, controller: &Controller, before: &BrokerImage) {
     let Some(now) = draft.image.broker(before.id).cloned() else { return };
     if before.directories.iter().all(|directory| now.is_online(*directory)) {

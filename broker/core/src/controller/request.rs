@@ -1,4 +1,4 @@
-//! What a controller can be asked, and what it answers.
+//! The controller's requests and replies. Their serde names are part of the inter-broker protocol.
 
 use super::alter_configs::{AlterConfig, ReplaceConfigs};
 use super::alter_partition::{AlteredPartitions, IsrChange};
@@ -17,192 +17,131 @@ use crate::permit::{AcquirePermit, PermitReply};
 use ottla_types::{BrokerEpoch, BrokerId, DirectoryId, TopicId, TopicPartition};
 use std::ops::Range;
 
-/// What a controller can be asked.
+/// A request to the active controller. Most variants correspond to the Kafka API of the same name.
 #[derive(Debug, Clone, PartialEq, serde::Serialize, serde::Deserialize)]
 pub enum Request {
-    /// A broker wants to be part of the cluster.
     RegisterBroker(RegisterBroker),
-    /// A broker is to be taken out of the cluster.
     UnregisterBroker {
-        /// Which.
         broker: BrokerId,
-        /// Not if it runs, holds replicas or votes.
+        /// Fails if the broker is running, hosts replicas or is a voter.
         #[serde(default)]
         only_if_unused: bool,
     },
-    /// A broker says that it is there.
     BrokerHeartbeat(BrokerHeartbeat),
-    /// The connection to a broker broke. It is fenced soon, unless a heartbeat comes.
+    /// The broker's connection closed. It is fenced soon unless it sends a heartbeat.
     SuspectBroker {
-        /// Which.
         broker: BrokerId,
-        /// The registration that the connection was of.
         epoch: BrokerEpoch,
     },
-    /// Topics are to be created.
     CreateTopics {
-        /// Which.
         topics: Vec<CreateTopic>,
-        /// Only say whether they could be.
         validate_only: bool,
     },
-    /// Topics are to be deleted.
     DeleteTopics {
-        /// Which.
         topics: Vec<TopicRef>,
     },
-    /// Topics are to have more partitions.
     CreatePartitions {
-        /// Which.
         topics: Vec<NewPartitions>,
-        /// Only say whether they could.
         validate_only: bool,
     },
-    /// Single settings are to change. A topic, broker or other resource may be named once.
     IncrementalAlterConfigs {
-        /// What changes.
         resources: Vec<(ConfigResource, Vec<AlterConfig>)>,
-        /// Only say whether it could.
         validate_only: bool,
     },
-    /// All settings of resources are to be these.
     AlterConfigs {
-        /// The settings.
         resources: Vec<ReplaceConfigs>,
-        /// Only say whether they could be.
         validate_only: bool,
     },
-    /// A leader says who is in sync.
     AlterPartition {
-        /// The leader.
         broker: BrokerId,
-        /// Its registration.
         epoch: BrokerEpoch,
-        /// The partitions by topic.
         topics: Vec<(TopicId, Vec<IsrChange>)>,
     },
-    /// A broker says in which directories replicas are.
     AssignReplicas(AssignReplicas),
-    /// Leaders are to be elected.
     ElectLeaders {
-        /// Which leaders are wanted.
         kind: ElectionType,
-        /// Of which partitions; of all if absent.
+        /// `None` selects all partitions.
         partitions: Option<Vec<TopicPartition>>,
     },
-    /// Replicas are to move, or not to move any more.
+    /// Starts or cancels partition reassignments.
     Reassign {
-        /// What is to move where.
         moves: Vec<ReassignmentTarget>,
-        /// Partitions may have more or fewer replicas after it.
         allow_replication_factor_change: bool,
     },
-    /// Features are to have other levels.
     UpdateFeatures {
-        /// Which.
         updates: Vec<FeatureUpdate>,
-        /// Only say whether they could.
         validate_only: bool,
     },
-    /// A broker is to get no new replicas, or to get them again.
+    /// Excludes a broker from replica placement, or readmits it.
     CordonBroker {
-        /// Which.
         broker: BrokerId,
-        /// No new replicas.
         cordoned: bool,
     },
-    /// May a broker stop?
     AskPermit(AcquirePermit),
-    /// The whole cluster stops: every broker that is there may go, and none waits for another.
+    /// Grants a permit to every unfenced broker, for a full cluster shutdown.
     PermitAll {
-        /// How long the permits are to hold, milliseconds.
         duration_ms: i64,
-        /// Who asks and why, for people.
         reason: String,
     },
-    /// A permit is not needed any more.
     ReleasePermit {
-        /// Whose.
         broker: BrokerId,
-        /// Which.
         epoch: i64,
     },
-    /// A broker should vote in the metadata quorum, or should not.
+    /// AddRaftVoter or RemoveRaftVoter, for the node whose metadata log is in `directory`.
     PreferVoter {
-        /// Which.
         broker: BrokerId,
-        /// The directory of its metadata log.
         directory: DirectoryId,
-        /// Whether it should.
         preference: Preference,
     },
-    /// What does the controller know of the brokers that is not in the metadata?
+    /// Returns the controller's in-memory state of each broker.
     DescribeSessions,
-    /// A broker needs producer ids.
     AllocateProducerIds {
-        /// Which.
         broker: BrokerId,
-        /// Its registration.
         epoch: BrokerEpoch,
     },
 }
 
-/// What a controller answers; the variant follows the request's.
+/// The reply to the corresponding [`Request`]. Per-item results are in request order.
 #[derive(Debug, Clone, PartialEq, serde::Serialize, serde::Deserialize)]
 pub enum Reply {
-    /// There is nothing to say.
+    /// The reply to a request that has no result.
     Done,
-    /// The registration's epoch.
     RegisterBroker(Result<BrokerEpoch, ApiError>),
-    /// It is out.
     UnregisterBroker(Result<(), ApiError>),
-    /// Where the broker stands.
     BrokerHeartbeat(Result<HeartbeatReply, ApiError>),
-    /// For each topic of the request, in its order.
     CreateTopics(Vec<(String, Result<CreatedTopic, ApiError>)>),
-    /// For each topic of the request, in its order.
     DeleteTopics(Vec<DeleteTopicResult>),
-    /// For each topic of the request, in its order.
     CreatePartitions(Vec<(String, Result<(), ApiError>)>),
-    /// For each resource of the request (of either kind), in its order.
+    /// The reply to both AlterConfigs and IncrementalAlterConfigs.
     AlterConfigs(Vec<(ConfigResource, Result<(), ApiError>)>),
-    /// For each partition of the request, or why none of it was looked at.
     AlterPartition(Result<AlteredPartitions, ApiError>),
-    /// For each replica of the request, or why none of it was looked at.
     AssignReplicas(Result<AssignedReplicas, ApiError>),
-    /// For each partition, in the order of the request.
     ElectLeaders(Vec<(TopicPartition, Result<(), ApiError>)>),
-    /// For each partition, in the order of the request.
     Reassign(Vec<(TopicPartition, Result<(), ApiError>)>),
-    /// The features have their levels, or the first that cannot.
+    /// An error names the first feature that was rejected.
     UpdateFeatures(Result<(), (String, ApiError)>),
-    /// It is cordoned, or not any more.
     CordonBroker(Result<(), ApiError>),
-    /// Whether the broker may stop.
     Permit(PermitReply),
-    /// All may stop.
     PermitAll,
-    /// The permit is given back.
     ReleasePermit(Result<(), ApiError>),
-    /// It is noted; the voters follow.
+    /// The preference is recorded; the voter set changes asynchronously.
     PreferVoter(Result<(), ApiError>),
-    /// For each registered broker, by id.
     Sessions(Vec<BrokerSession>),
-    /// The ids that belong to the broker now.
+    /// The block allocated to the broker.
     ProducerIds(Result<Range<i64>, ApiError>),
 }
 
-/// What follows from a request.
+/// The records and the reply that a request produces.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ControllerResult {
-    /// One batch for the metadata log; if it is empty there is nothing to wait for.
+    /// One atomic batch for the metadata log, possibly empty.
     pub records: Vec<MetadataRecord>,
-    /// What to answer once they are committed.
+    /// Must be sent only after the records are committed.
     pub reply: Reply,
 }
 
 impl ControllerResult {
-    /// An answer that changes nothing.
+    /// A result without records.
     #[must_use]
     pub const fn reply(reply: Reply) -> Self {
         Self { records: Vec::new(), reply }
@@ -210,7 +149,8 @@ impl ControllerResult {
 }
 
 impl Request {
-    /// True for what a broker needs to stay in the cluster and to replicate. It must not queue behind clients.
+    /// True for requests that keep a broker registered and replicating. They must not queue behind client
+    /// requests.
     #[must_use]
     pub fn is_from_broker(&self) -> bool {
         matches!(

@@ -1,27 +1,22 @@
-//! When each broker was last heard of: state that is not in the log and begins anew with each controller.
+//! Broker sessions: in-memory state that each new controller rebuilds from heartbeats.
 
 use super::ReplicaLogInfo;
 use super::config::ControllerConfig;
 use ottla_types::{BrokerEpoch, BrokerId, DirectoryId, TopicIdPartition};
 use std::collections::BTreeMap;
 
-/// When a broker was last heard of, and what it said.
+/// A broker's liveness and last reported state. Times are monotonic.
 #[derive(Debug, Clone)]
 pub(super) struct Session {
     pub epoch: BrokerEpoch,
-    /// Monotonic milliseconds.
     pub last_contact_ms: u64,
-    /// Its connection broke then.
+    /// When the broker's connection closed, unless a heartbeat has arrived since.
     pub suspect_since_ms: Option<u64>,
-    /// The metadata offset that it has applied.
     pub metadata_offset: u64,
-    /// How far its controlled shutdown is.
     pub shutdown: Shutdown,
-    /// When it first asked for a permit to stop, monotonic milliseconds.
+    /// When the broker first requested a permit for its own shutdown.
     pub stopping_since_ms: Option<u64>,
-    /// Version of its software; empty if not known.
     pub software_version: String,
-    /// Its directories without room.
     pub full_directories: Vec<DirectoryId>,
     /// False until this controller has had a heartbeat: the process may have died before the controller began.
     pub has_heartbeat: bool,
@@ -31,14 +26,14 @@ pub(super) struct Session {
     pub leaderless_logs: BTreeMap<TopicIdPartition, ReplicaLogInfo>,
 }
 
-/// How far a controlled shutdown is.
+/// The progress of a controlled shutdown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Shutdown {
     /// This controller has not begun one.
     None,
-    /// Its leaders were moved away by records whose offset is not known yet.
+    /// The leader changes are decided, but their offset is not known yet.
     Begun,
-    /// Its leaders were moved away at this offset.
+    /// The leader changes are at this offset.
     At(u64),
 }
 
@@ -49,7 +44,7 @@ pub(super) struct Sessions {
 }
 
 impl Sessions {
-    /// A broker registered, or is known from before.
+    /// Starts a session, replacing any earlier one of the broker.
     pub fn begin(&mut self, id: BrokerId, epoch: BrokerEpoch, now_ms: u64) {
         let session = Session {
             epoch,
@@ -87,14 +82,14 @@ impl Sessions {
         self.by_broker.values_mut()
     }
 
-    /// True if the broker was heard of lately.
+    /// True if the broker has an unexpired session.
     pub fn is_valid(&self, id: BrokerId, now_ms: u64, rules: &ControllerConfig) -> bool {
         self.by_broker.get(&id).is_some_and(|session| now_ms < session.deadline_ms(rules))
     }
 }
 
 impl Session {
-    /// When it is over unless the broker is heard of; monotonic milliseconds.
+    /// When the session expires unless a heartbeat arrives.
     pub fn deadline_ms(&self, rules: &ControllerConfig) -> u64 {
         let silent = self.last_contact_ms + rules.session_timeout_ms;
         let suspect = self.suspect_since_ms.map(|since| since + rules.suspect_timeout_ms);

@@ -1,4 +1,4 @@
-//! What follows for the partitions of a broker when it comes, goes or changes.
+//! Updates all partitions of a broker when it is fenced, unfenced or restarted.
 
 use super::config::ControllerConfig;
 use super::draft::Draft;
@@ -11,21 +11,20 @@ use ottla_types::{BrokerId, TopicId, TopicIdPartition, topic_key};
 /// The settings of a topic that elections depend on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct TopicRules {
-    /// `min.insync.replicas`, at least 1.
+    /// The effective `min.insync.replicas`, at least 1.
     pub min_insync_replicas: usize,
-    /// `unclean.leader.election.enable`.
+    /// The value of `unclean.leader.election.enable`.
     pub unclean_election: bool,
     /// True if `flush.messages` is 1.
     pub flushes_every_append: bool,
 }
 
 impl ControllerConfig {
-    /// A topic's setting as it counts in the whole cluster.
+    /// The effective value of a topic setting, ignoring per-broker overrides.
     pub(super) fn topic_value<T: Value>(&self, image: &Image, topic: &str, key: TopicKey<T>) -> T {
         image.topic_config(topic, key, BrokerId::NONE, &self.file)
     }
 
-    /// The settings that elections depend on.
     pub(super) fn topic_rules(&self, image: &Image, topic: &str) -> TopicRules {
         let min_insync: usize = self.topic_value(image, topic, topic_key!(MIN_INSYNC_REPLICAS));
         let flush_messages: i64 = self.topic_value(image, topic, topic_key!("flush.messages"));
@@ -37,7 +36,7 @@ impl ControllerConfig {
     }
 }
 
-/// The rules of the topic at hand, kept while partitions come topic by topic.
+/// Caches the last topic's settings while iterating over partitions sorted by topic.
 #[derive(Debug, Default)]
 pub(super) struct RulesOfTopic(Option<(TopicId, TopicRules)>);
 
@@ -55,16 +54,16 @@ impl RulesOfTopic {
     }
 }
 
-/// Why the partitions of a broker are looked at.
+/// The reason for removing a broker from its ISRs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Cause {
-    /// It is not active any more, or a disk of it is not there.
+    /// The broker is inactive, or one of its directories is offline.
     Gone,
-    /// It came back after it stopped without warning: what it had not flushed may be lost.
+    /// The broker restarted and may have lost unflushed records, so it also leaves the ELRs.
     UncleanShutdown,
 }
 
-/// Takes a broker out of the ISRs and leaderships that it may not have any more.
+/// Removes the broker's unavailable replicas from their ISRs and elects new leaders.
 pub(super) fn leave(draft: &mut Draft, rules: &ControllerConfig, broker: BrokerId, cause: Cause) {
     let partitions: Vec<TopicIdPartition> = draft.image.partitions_of(broker).collect();
     let mut topic_rules = RulesOfTopic::default();
@@ -85,7 +84,7 @@ pub(super) fn leave(draft: &mut Draft, rules: &ControllerConfig, broker: BrokerI
     }
 }
 
-/// Elects leaders where there are none and this broker can be one.
+/// Holds elections for the leaderless partitions that have a replica on `broker`.
 pub(super) fn come(draft: &mut Draft, rules: &ControllerConfig, broker: BrokerId) {
     let leaderless: Vec<TopicIdPartition> = draft.image.leaderless().iter().copied().collect();
     let mut topic_rules = RulesOfTopic::default();
@@ -99,7 +98,7 @@ pub(super) fn come(draft: &mut Draft, rules: &ControllerConfig, broker: BrokerId
     }
 }
 
-/// An update that elects as the topic's settings allow.
+/// Starts an update with the election type that the topic's settings allow.
 pub(super) fn update<'a>(
     image: &'a Image,
     partition: &'a PartitionImage,
@@ -113,7 +112,6 @@ pub(super) fn update<'a>(
     update
 }
 
-/// Adds a change if there is one.
 pub(super) fn apply(draft: &mut Draft, key: TopicIdPartition, change: Option<PartitionChange>) {
     if let Some(change) = change {
         draft.change_partition(key, change);

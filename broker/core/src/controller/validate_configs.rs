@@ -1,4 +1,4 @@
-//! Settings of topics, brokers, groups and client metrics (Kafka's `ConfigurationControlManager`).
+//! Validates dynamic settings of topics, brokers, groups and client metrics subscriptions.
 
 use super::error::ApiError;
 use crate::metadata::{ConfigResourceKind, MIN_INSYNC_REPLICAS};
@@ -12,7 +12,7 @@ pub(super) fn invalid(message: impl Into<String>) -> ApiError {
     ApiError::new(ErrorCode::InvalidConfig, message)
 }
 
-/// Checks that a resource can be given this value while running. An empty broker name means all brokers.
+/// Checks that the setting is dynamic and the value is valid. An empty broker name means the cluster default.
 pub(super) fn check(kind: ConfigResourceKind, name: &str, key: &str, value: &str) -> Result<(), ApiError> {
     match kind {
         ConfigResourceKind::Topic => {

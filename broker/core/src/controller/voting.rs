@@ -1,7 +1,7 @@
-//! AddRaftVoter and RemoveRaftVoter (KIP-853): who should vote, as far as anybody has said so.
+//! Handles AddRaftVoter and RemoveRaftVoter (KIP-853) by recording a vote preference.
 //!
-//! How many vote follows the number of brokers, and the plan in [`super::membership`] brings it about. Here it is
-//! recorded who is to be among them before others, and who is not.
+//! The number of voters follows the number of brokers. [`super::membership`] uses the preferences to choose
+//! them.
 
 use super::error::ApiError;
 use super::{Controller, ControllerResult, Reply};
@@ -11,7 +11,6 @@ use crate::metadata::record::{Preference, VotePreference};
 use ottla_types::{BrokerId, DirectoryId, ErrorCode};
 
 impl Controller {
-    /// The node of that broker and disk should vote, or should not.
     pub(super) fn prefer_voter(
         &mut self,
         id: BrokerId,
@@ -29,7 +28,7 @@ impl Controller {
         }
     }
 
-    /// Whether there is something to record.
+    /// Validates the request and returns whether it changes the preference.
     fn check_preference(
         &self,
         id: BrokerId,

@@ -1,13 +1,13 @@
-//! Who is to take part in the metadata quorum: the voters follow the registered brokers.
+//! Reconciles the quorum's membership with the registered brokers, one stateless step at a time.
 //!
-//! A plan function, without memory: from who takes part, who is registered and who has caught up to at most one
-//! change. Every registered broker gets the log; one, three or five of them vote, never more than there are. A node
-//! whose broker is not registered, or is registered with another disk, goes. Invariants: a node votes only after it
-//! has caught up as a learner; a voter that can be spared goes only after the one that takes its place votes.
+//! Every registered broker replicates the log, and one, three or five of them vote. A node is removed when
+//! its broker is unregistered or registers with another disk. A cordoned broker without replicas is being
+//! decommissioned and does not vote, unless that applies to all brokers. Vote preferences exclude or
+//! prioritize individual brokers.
 //!
-//! A broker that is cordoned and holds no replica is on its way out of the cluster: it does not vote, so that nothing
-//! of the cluster is on it when it goes; unless that is true of all. A broker that somebody barred does not vote
-//! either, and one that somebody wants votes before others.
+//! Invariants:
+//! - A node becomes a voter only after it has caught up as a learner.
+//! - If a replacement is available, it is promoted before the old voter is demoted.
 
 use crate::metadata::record::Preference;
 use crate::metadata::{BrokerImage, Image, Membership, NodeId};
@@ -15,7 +15,7 @@ use crate::quorum::{Member, MembershipChange, QuorumStatus};
 use ottla_types::limits;
 use std::collections::BTreeSet;
 
-/// Entries that a learner may be behind and still become a voter.
+/// The maximum lag, in entries, at which a learner can be promoted.
 const CAUGHT_UP_ENTRIES: u64 = 100;
 
 /// The next change of the quorum's membership, if one is due. `status` is the leader's.
@@ -39,12 +39,12 @@ pub fn plan(image: &Image, membership: &Membership, status: &QuorumStatus) -> Op
     let mut others = voters.iter().copied().filter(|node| *node != leader);
     let mut gone = others.clone().filter(|node| !nodes.registered.contains(node)).peekable();
     if gone.peek().is_some() {
-        // Whoever does not exist any more can only stand in the way of a majority; whoever was only unregistered may be
-        // part of it.
+        // A dead voter only makes a majority harder to reach, but an unregistered one may still be running
+        // and needed.
         return gone.find(|node| keeps_majority(membership, *node, status)).map(MembershipChange::Remove);
     }
     if nodes.is_off(leader) && staying > 0 {
-        // It hands over first (see `successor`); who leads then sends it away.
+        // The leader first transfers leadership (see `successor`), and the next leader demotes it.
         return None;
     }
     if let Some(barred) = others.clone().find(|node| nodes.barred.contains(node)) {
@@ -54,7 +54,7 @@ pub fn plan(image: &Image, membership: &Membership, status: &QuorumStatus) -> Op
         return others.max_by_key(|node| nodes.expendability(*node)).map(MembershipChange::AddLearner);
     }
     let candidate = candidate?;
-    // Whoever comes makes one too many, and then the most expendable goes.
+    // The promotion creates a surplus voter, so the next step demotes the most expendable one.
     let is_dead = |node: &NodeId| !nodes.active.contains(node);
     let has_majority_to_spare = voters.len() > 2;
     let replaces_dead = has_majority_to_spare && others.clone().any(|node| is_dead(&node));
@@ -63,16 +63,14 @@ pub fn plan(image: &Image, membership: &Membership, status: &QuorumStatus) -> Op
     (replaces_dead || is_wanted_more).then_some(MembershipChange::AddVoter(candidate))
 }
 
-/// The nodes of the registered brokers, by what follows from the image for their votes.
+/// The nodes of the registered brokers, classified by their eligibility to vote.
 struct Nodes {
     registered: BTreeSet<NodeId>,
-    /// Not fenced, and may vote.
+    /// Unfenced nodes that may vote.
     active: BTreeSet<NodeId>,
-    /// Nothing is left on them and nothing new comes to them.
+    /// Cordoned nodes without replicas.
     leaving: BTreeSet<NodeId>,
-    /// Somebody said that they should not vote.
     barred: BTreeSet<NodeId>,
-    /// Somebody said that they should.
     wanted: BTreeSet<NodeId>,
 }
 
@@ -93,7 +91,6 @@ impl Nodes {
         Self { registered: those(&|_| true), active, leaving, barred, wanted }
     }
 
-    /// It should not vote.
     fn is_off(&self, node: NodeId) -> bool {
         self.leaving.contains(&node) || self.barred.contains(&node)
     }
@@ -102,7 +99,7 @@ impl Nodes {
         self.registered.contains(&node) && !self.is_off(node)
     }
 
-    /// The learner that should vote next: one that is wanted before the others.
+    /// The next learner to promote, preferring those with [`Preference::Wanted`].
     fn candidate(&self, membership: &Membership, status: &QuorumStatus) -> Option<NodeId> {
         let learners = membership.learners.iter().copied();
         let mut fit = learners.filter(|node| self.active.contains(node) && has_caught_up(*node, status));
@@ -110,13 +107,14 @@ impl Nodes {
         first.or_else(|| fit.next())
     }
 
-    /// Those that should not vote before the dead, the dead before the living, the high ids before the low.
+    /// The sort key for demotion: excluded nodes first, then fenced ones, then those not preferred, then high
+    /// ids.
     fn expendability(&self, node: NodeId) -> (bool, bool, bool, NodeId) {
         (self.is_off(node), !self.active.contains(&node), !self.wanted.contains(&node), node)
     }
 }
 
-/// To whom the leader should hand over because it should not vote; `None` if it should go on.
+/// The voter to transfer leadership to, if the current leader should stop voting.
 #[must_use]
 pub fn successor(image: &Image, status: &QuorumStatus) -> Option<NodeId> {
     let nodes = Nodes::of(image);
@@ -126,7 +124,7 @@ pub fn successor(image: &Image, status: &QuorumStatus) -> Option<NodeId> {
     fit.max_by_key(|member| (member.matched, std::cmp::Reverse(member.node))).map(|member| member.node)
 }
 
-/// One, three or five, as many as there are brokers for; two brokers have one voter.
+/// The target number of voters, which is always odd.
 const fn voters_for(brokers: usize) -> usize {
     match brokers {
         0..3 => 1,
@@ -135,7 +133,7 @@ const fn voters_for(brokers: usize) -> usize {
     }
 }
 
-/// Of the voters without `gone`, more than half were heard of lately.
+/// True if a majority of the voters other than `removed` is recently active.
 fn keeps_majority(membership: &Membership, gone: NodeId, status: &QuorumStatus) -> bool {
     let is_heard =
         |node: &NodeId| status.members.iter().any(|member| member.node == *node && member.is_recently_active);

@@ -7,9 +7,9 @@ struct Model {
     image: Image,
     membership: Membership,
     epoch: i64,
-    /// Who leads, if it votes; else whoever comes first.
+    /// The leader while it is a voter; otherwise the first voter leads.
     leader: Option<NodeId>,
-    /// Who has not caught up.
+    /// The nodes that have not caught up.
     behind: BTreeSet<NodeId>,
 }
 
@@ -100,7 +100,7 @@ impl Model {
         plan(&self.image, &self.membership, &self.status())
     }
 
-    /// Does what is planned until nothing is; returns the broker ids of voters and learners.
+    /// Applies planned changes until none remains. Returns the broker ids of voters and learners.
     fn settle(&mut self) -> (Vec<i32>, Vec<i32>) {
         for _ in 0..50 {
             if let Some(successor) = successor(&self.image, &self.status()) {

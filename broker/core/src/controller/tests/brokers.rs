@@ -85,7 +85,7 @@ fn an_emptied_disk_is_never_elected_in_place_of_the_data() {
     let outcome = controller.handle(10, Request::RegisterBroker(empty.clone()));
     let Reply::RegisterBroker(Err(error)) = outcome.reply else { panic!() };
     assert_eq!(error.code, ErrorCode::DuplicateBrokerRegistration);
-    // Its session ends; the other one's does not.
+    // Only the session of broker 1 expires.
     controller.handle(8_000, Request::BrokerHeartbeat(heartbeat(&controller, 2)));
     controller.tick(9_000);
     controller.handle(9_001, Request::RegisterBroker(empty));
@@ -130,7 +130,7 @@ fn a_lost_replica_leaves_the_isr_to_the_others_and_may_be_made_anew() {
     let mut controller = cluster(2);
     let key = create(&mut controller, "t", &[&[1, 2]], &[("min.insync.replicas", "2")])[0];
     lose(&mut controller, 1, key);
-    // It has lost what was committed, so it is not eligible either.
+    // The replica has lost committed records, so it is not in the ELR either.
     assert_eq!(state(&controller, key), (2, vec![2], vec![]));
     assert_eq!(place(&mut controller, 1, key), Ok(()));
     assert_eq!(partition(&controller, key).directory(BrokerId(1)), directory(1));
@@ -148,7 +148,7 @@ fn the_last_in_sync_replica_that_is_lost_takes_the_partition_offline() {
     lose(&mut controller, 1, key);
     assert_eq!(state(&controller, key), (-1, vec![], vec![1]));
     assert_eq!(place(&mut controller, 1, key), Err(ErrorCode::KafkaStorageError));
-    // Broker 2 is there and lacks records: only an administrator may have it lead.
+    // Broker 2 is active but lacks records, so it needs an unclean election.
     let of = vec![TopicPartition::new("t", 0)];
     controller.handle(9_002, Request::ElectLeaders { kind: ElectionType::Unclean, partitions: Some(of) });
     assert_eq!(state(&controller, key).0, 2);

@@ -31,7 +31,7 @@ fn settings_are_set_appended_subtracted_and_deleted() {
         (1, ErrorCode::None)
     );
     assert_eq!(value(&controller, "retention.ms").as_deref(), Some("7"));
-    // The same again is no change.
+    // Setting the same value produces no record.
     assert_eq!(
         alter(&mut controller, topic.clone(), &[("retention.ms", AlterOp::Set, Some("7"))]),
         (0, ErrorCode::None)
@@ -111,7 +111,7 @@ fn the_old_form_takes_away_what_it_does_not_name() {
 fn a_topic_that_allows_unclean_elections_gets_its_leader_at_once() {
     let mut controller = cluster(2);
     let key = create(&mut controller, "t", &[&[1, 2]], &[])[0];
-    // 2 falls out of sync, then 1 goes away.
+    // Broker 2 leaves the ISR, then broker 1 is fenced.
     isr::shrink(&mut controller, key, 1, &[1]);
     controller.handle(8_000, Request::BrokerHeartbeat(heartbeat(&controller, 2)));
     controller.tick(9_000);

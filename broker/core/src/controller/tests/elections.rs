@@ -14,7 +14,7 @@ fn elect(
     results.into_iter().map(|(of, result)| (of.partition, code(result))).collect()
 }
 
-/// Broker 1 goes away and comes back, in sync again.
+/// Fences and unfences broker 1, and returns it to every ISR.
 fn bounce(controller: &mut Controller, keys: &[TopicIdPartition]) {
     for id in 2..=3 {
         controller.handle(8_000, Request::BrokerHeartbeat(heartbeat(controller, id)));
@@ -38,7 +38,7 @@ fn a_preferred_leader_gets_its_partitions_back_when_asked() {
     let expected =
         [(0, ErrorCode::None), (1, ErrorCode::ElectionNotNeeded), (9, ErrorCode::UnknownTopicOrPartition)];
     assert_eq!(asked, expected);
-    // For all, those that need nothing are not named.
+    // A request for all partitions omits those that need no election.
     assert_eq!(elect(&mut controller, ElectionType::Preferred, None), [(2, ErrorCode::None)]);
     assert_eq!(keys.iter().map(|&key| state(&controller, key).0).collect::<Vec<_>>(), [1, 2, 1]);
 }

@@ -1,4 +1,4 @@
-//! Brokers without room on a disk.
+//! Leadership on brokers with a full disk.
 
 use super::*;
 
@@ -16,7 +16,7 @@ fn a_broker_without_room_hands_its_leaders_to_others_in_sync_and_stays_in_sync()
     assert_eq!(outcome.records.len(), 1, "{outcome:?}");
     assert_eq!(state(&controller, keys[0]), (2, vec![1, 2, 3], vec![]));
     assert_eq!(state(&controller, keys[1]), (2, vec![2, 1, 3], vec![]));
-    // Nobody else has it: it is read here.
+    // The only replica remains leader and serves reads.
     assert_eq!(state(&controller, alone), (1, vec![1], vec![]));
 }
 

@@ -1,6 +1,6 @@
 use super::*;
 
-/// What the leader would ask to have this ISR.
+/// Builds a valid proposal for this ISR.
 pub fn change(controller: &Controller, key: TopicIdPartition, isr: &[i32]) -> IsrChange {
     let partition = partition(controller, key);
     IsrChange {
@@ -26,7 +26,7 @@ pub fn alter(
     results.remove(0).1.remove(0).1
 }
 
-/// The leader makes this the ISR.
+/// Sets the ISR through AlterPartition.
 pub fn shrink(controller: &mut Controller, key: TopicIdPartition, leader: i32, isr: &[i32]) {
     let change = change(controller, key, isr);
     alter(controller, key, leader, change).unwrap();
@@ -42,7 +42,7 @@ fn a_leader_shrinks_and_expands_the_isr() {
         (state_after.isr, state_after.partition_epoch.0, state_after.leader_epoch.0),
         (ids(&[1, 3]), 1, 0)
     );
-    // Below the minimum: those who had everything stay eligible.
+    // A replica that leaves an ISR below the minimum joins the ELR.
     shrink(&mut controller, key, 1, &[1]);
     assert_eq!(state(&controller, key), (1, vec![1], vec![3]));
     shrink(&mut controller, key, 1, &[1, 2]);
@@ -113,7 +113,7 @@ fn a_replica_on_a_replaced_disk_is_not_eligible_any_more() {
     let mut controller = cluster(3);
     let key = create(&mut controller, "t", &[&[1, 2, 3]], &[("min.insync.replicas", "3")])[0];
     let epoch = controller.image().broker(BrokerId(2)).unwrap().epoch;
-    // 2 has a second disk; the first fails, so 2 is out of sync, but what it had is still there.
+    // The first of broker 2's disks fails. The replica leaves the ISR, but its data may still exist.
     let two = controller.image().broker(BrokerId(2)).unwrap().clone();
     let added = record::BrokerChange {
         directories: Some(record::directory_bytes(&[directory(2), directory(50)])),
@@ -123,7 +123,7 @@ fn a_replica_on_a_replaced_disk_is_not_eligible_any_more() {
     let failed = BrokerHeartbeat { offline_directories: vec![directory(2)], ..heartbeat(&controller, 2) };
     controller.handle(0, Request::BrokerHeartbeat(failed));
     assert_eq!(state(&controller, key), (1, vec![1, 3], vec![2]));
-    // It makes a new replica on the other disk.
+    // The broker recreates the replica on its other disk.
     let assign = AssignReplicas {
         broker: BrokerId(2),
         epoch,

@@ -1,4 +1,4 @@
-//! Handlers: a state, one request, the exact outcome.
+//! Controller tests: each sets up a state, sends requests and asserts the exact result.
 
 use super::*;
 use crate::metadata::record::{self, Endpoint, Kind, broker_list};

@@ -9,7 +9,7 @@ fn ask(controller: &mut Controller, now_ms: u64, id: i32) -> PermitReply {
     answer(controller.handle(now_ms, Request::AskPermit(AcquirePermit::for_test(id))))
 }
 
-/// A cluster in which every broker is needed for something.
+/// A cluster in which every broker hosts a replica.
 fn busy_cluster(brokers: i32) -> Controller {
     let mut controller = cluster(brokers);
     let everybody: Vec<i32> = (1..=brokers).collect();
@@ -24,7 +24,7 @@ fn a_second_broker_is_refused_until_the_first_is_back_in_every_isr() {
     assert!(matches!(ask(&mut controller, 0, 1), PermitReply::Granted { epoch: 1, .. }));
     assert_eq!(ask(&mut controller, 0, 1), PermitReply::Held { epoch: 1 });
     assert!(matches!(ask(&mut controller, 0, 2), PermitReply::Refused(_)));
-    // It stops and comes back.
+    // The permit's holder restarts.
     let again = RegisterBroker { incarnation_id: Uuid::from_u128(99), ..registration(1) };
     controller.handle(10, Request::RegisterBroker(again));
     controller.handle(11, Request::BrokerHeartbeat(heartbeat(&controller, 1)));
@@ -141,7 +141,7 @@ fn when_the_whole_cluster_stops_every_broker_that_is_there_may_go() {
     assert_eq!(ask(&mut controller, 50_000, 2), PermitReply::Held { epoch: 1 });
     assert_eq!(ask(&mut controller, 50_000, 3), PermitReply::Held { epoch: 3 });
     assert!(controller.image().permits()[&BrokerId(1)].forced);
-    // Who starts again is bound by the rule again, and the word is not for ever.
+    // A broker that restarts is subject to the normal rules again.
     let again = RegisterBroker { incarnation_id: Uuid::from_u128(99), ..registration(1) };
     controller.handle(51_000, Request::RegisterBroker(again));
     controller.handle(51_001, Request::BrokerHeartbeat(heartbeat(&controller, 1)));

@@ -24,7 +24,7 @@ fn a_reassignment_is_through_when_all_new_replicas_are_in_sync() {
     assert_eq!(partition(&controller, key).directory(BrokerId(3)), directory(3));
     isr::shrink(&mut controller, key, 1, &[1, 2, 3]);
     assert_eq!(lists(&controller, key)[2], [1, 2]);
-    // The leader is among those that go: it is told that another leads.
+    // The reassignment removes the leader, which gets NEW_LEADER_ELECTED.
     let leader = controller.image().broker(BrokerId(1)).unwrap().clone();
     let change = IsrChange {
         partition: 0,

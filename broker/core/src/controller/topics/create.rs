@@ -1,4 +1,4 @@
-//! CreateTopics.
+//! Handles the CreateTopics request.
 
 use super::super::draft::Draft;
 use super::super::validate_configs;
@@ -84,7 +84,7 @@ impl Controller {
         })
     }
 
-    /// The replicas of each partition, as they were asked for or as placement wants them.
+    /// Returns each partition's replicas, from the manual assignment or from placement.
     fn replica_sets(
         &mut self,
         image: &Image,
@@ -118,7 +118,7 @@ impl Controller {
         loop {
             let bits = u128::from(self.random.next_u64()) << 64 | u128::from(self.random.next_u64());
             let id = TopicId(uuid::Builder::from_random_bytes(bits.to_be_bytes()).into_uuid());
-            // Kafka's tools take a leading '-' for an option.
+            // Kafka's tools would parse a leading '-' as an option.
             if image.topic(id).is_none() && !id.to_string().starts_with('-') {
                 return id;
             }

@@ -1,4 +1,4 @@
-//! CreatePartitions.
+//! Handles the CreatePartitions request (KIP-195).
 
 use super::super::draft::Draft;
 use super::super::{Controller, ControllerResult, Reply};
@@ -8,14 +8,13 @@ use crate::metadata::TopicImage;
 use crate::metadata::record::{Partition, topic_id_bytes};
 use ottla_types::{BrokerId, ErrorCode, limits};
 
-/// More partitions for a topic.
+/// A request to add partitions to one topic.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct NewPartitions {
-    /// Its name.
     pub name: String,
-    /// How many it is to have in all.
+    /// The new total number of partitions.
     pub count: i32,
-    /// The replicas of each new one, or `None` to let the controller decide.
+    /// The replicas of each new partition, or `None` for automatic placement.
     pub assignments: Option<Vec<Vec<BrokerId>>>,
 }
 
@@ -83,7 +82,7 @@ impl Controller {
     }
 }
 
-/// How many partitions are wanted on top.
+/// Validates the requested count and returns the number of partitions to add.
 fn additional(topic: &TopicImage, wanted: &NewPartitions) -> Result<usize, ApiError> {
     let current = topic.partitions.len();
     let invalid = |message| Err(ApiError::new(ErrorCode::InvalidPartitions, message));

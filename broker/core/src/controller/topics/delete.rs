@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 impl Controller {
     pub(in super::super) fn delete_topics(&mut self, topics: Vec<TopicRef>) -> ControllerResult {
-        // A topic that is named twice, be it once by name and once by id, is not deleted at all.
+        // A topic that appears twice, even once by name and once by id, is not deleted.
         let mut times: BTreeMap<TopicId, usize> = BTreeMap::new();
         for id in topics.iter().filter_map(|topic| find(&self.image, topic).ok()) {
             *times.entry(id).or_default() += 1;

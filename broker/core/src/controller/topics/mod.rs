@@ -1,4 +1,4 @@
-//! Topics: created, grown and deleted (Kafka's `ReplicationControlManager`).
+//! Topic creation, expansion and deletion (Kafka's `ReplicationControlManager`).
 
 mod create;
 mod create_partitions;
@@ -19,15 +19,14 @@ use ottla_types::{BrokerId, TopicId};
 /// A topic to create.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct CreateTopic {
-    /// Its name.
     pub name: String,
-    /// How many partitions, or -1 for the default.
+    /// The partition count, or -1 for the default.
     pub partitions: i32,
-    /// How many replicas of each, or -1 for the default.
+    /// The replica count, or -1 for the default.
     pub replication_factor: i16,
-    /// Which broker holds what; then the two numbers are -1. Empty to let the controller decide.
+    /// Empty for automatic placement. Otherwise both counts must be -1.
     pub assignments: Vec<Assignment>,
-    /// Its settings; a value of `None` is Kafka's null, which sets nothing.
+    /// The topic's overrides. `None` is a null on the wire, and is rejected.
     pub configs: Vec<(String, Option<String>)>,
 }
 
@@ -44,34 +43,29 @@ impl CreateTopic {
     }
 }
 
-/// The replicas that somebody wants a partition to have.
+/// A manual replica assignment for one partition.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Assignment {
-    /// The partition.
     pub partition: i32,
-    /// Its replicas, the preferred leader first.
+    /// The replicas, preferred leader first.
     pub brokers: Vec<BrokerId>,
 }
 
-/// A topic as it was created, or would be.
+/// The result of creating or validating a topic.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct CreatedTopic {
-    /// Its id; zero if it was only validated.
+    /// Zero if the request was only validated.
     pub topic_id: TopicId,
-    /// How many partitions it has.
     pub partitions: i32,
-    /// How many replicas of each.
     pub replication_factor: i16,
 }
 
-/// What became of a topic that was to be deleted: its id and name.
+/// A topic from the request, with its id and name if it was deleted.
 pub type DeleteTopicResult = (TopicRef, Result<(TopicId, String), ApiError>);
 
 /// A topic by name or by id.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
 pub enum TopicRef {
-    /// By name.
     Name(String),
-    /// By id.
     Id(TopicId),
 }

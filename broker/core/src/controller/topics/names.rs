@@ -1,11 +1,11 @@
-//! Which names a topic can have (`org.apache.kafka.common.internals.Topic`).
+//! Topic name validation, as in `org.apache.kafka.common.internals.Topic`.
 
 use super::ApiError;
 use crate::metadata::Image;
 use ottla_types::{ErrorCode, limits};
 use std::collections::BTreeSet;
 
-/// The topic of the metadata log, which is not a topic.
+/// The name reserved for the metadata log.
 const CLUSTER_METADATA: &str = "__cluster_metadata";
 
 /// True if a topic can have this name.
@@ -14,7 +14,7 @@ pub fn is_valid(name: &str) -> bool {
     check(name).is_ok()
 }
 
-/// Each name once, and those that were there more than once: such a topic is refused, in one row.
+/// Returns the first topic of each name, and the names that occur more than once.
 pub fn once_each<T>(topics: Vec<T>, name: impl Fn(&T) -> &String) -> (Vec<T>, BTreeSet<String>) {
     let mut seen = BTreeSet::new();
     let mut repeated = BTreeSet::new();
@@ -29,7 +29,7 @@ pub fn once_each<T>(topics: Vec<T>, name: impl Fn(&T) -> &String) -> (Vec<T>, BT
     (once, repeated)
 }
 
-/// Checks the name itself.
+/// Checks the length and characters of a name, and that it is not reserved.
 pub fn check(name: &str) -> Result<(), ApiError> {
     let invalid = |why: String| Err(ApiError::new(ErrorCode::InvalidTopicException, why));
     if name == CLUSTER_METADATA {
@@ -56,7 +56,8 @@ pub fn check(name: &str) -> Result<(), ApiError> {
     Ok(())
 }
 
-/// Refuses a name that differs from an existing one in '.' and '_' only: their metrics would have one name.
+/// Rejects a name that differs from an existing one only in '.' and '_', because their metric names would
+/// collide.
 pub fn check_collision(image: &Image, name: &str) -> Result<(), ApiError> {
     if !name.contains(['.', '_']) {
         return Ok(());
@@ -66,7 +67,7 @@ pub fn check_collision(image: &Image, name: &str) -> Result<(), ApiError> {
             && other.bytes().zip(name.bytes()).all(|(a, b)| fold(a) == fold(b))
             && other != name
     };
-    // Names with the same beginning up to the first '.' or '_' are next to each other.
+    // Colliding names share the prefix before the first '.' or '_', so a range scan finds them.
     let prefix = name.split(['.', '_']).next().unwrap_or_default();
     let from: std::sync::Arc<str> = prefix.into();
     let mut near = image.topic_ids().range(from..).map(|(other, _)| other);

@@ -1,4 +1,4 @@
-//! Replicas of new partitions: where they go, and the records that make them.
+//! Places and validates the replicas of new partitions.
 
 use super::super::draft::Draft;
 use super::{ApiError, Assignment};
@@ -8,7 +8,7 @@ use crate::placement::{self, Availability, PlacementError};
 use ottla_types::{BrokerId, DirectoryId, ErrorCode};
 use std::collections::BTreeMap;
 
-/// The brokers as placement sees them, for a topic that exists already or is new.
+/// Builds the input for placement. `topic` is `None` for a new topic.
 pub fn brokers(image: &Image, topic: Option<&TopicImage>) -> Vec<placement::Broker> {
     let mut topic_replicas: BTreeMap<BrokerId, u32> = BTreeMap::new();
     let mut topic_leaders: BTreeMap<BrokerId, u32> = BTreeMap::new();
@@ -30,7 +30,7 @@ pub fn brokers(image: &Image, topic: Option<&TopicImage>) -> Vec<placement::Brok
                 (false, false) => Availability::Inactive,
             },
             replicas: u32::try_from(image.replica_count(broker.id)).unwrap_or(u32::MAX),
-            // Over all topics the preferred leaders follow the replicas: nobody counts them again each time.
+            // Counting would scan every partition, and leader counts roughly follow replica counts.
             leaders: 0,
             topic_replicas: of(&topic_replicas, broker.id),
             topic_leaders: of(&topic_leaders, broker.id),
@@ -80,7 +80,7 @@ pub fn check_capacity(image: &Image, sets: &[Vec<BrokerId>], max_replicas: usize
     Ok(())
 }
 
-/// Checks one replica set that somebody wants; `replication_factor` is that of the partitions before.
+/// Validates a manual assignment. `replication_factor` is that of the topic's other partitions.
 pub fn check_assignment(
     image: &Image,
     assignment: &Assignment,
@@ -113,7 +113,7 @@ pub fn check_assignment(
     Ok(())
 }
 
-/// A new partition; its ISR are the replicas that are there.
+/// Builds a partition whose initial ISR is its active replicas.
 pub fn new_partition(image: &Image, index: i32, replicas: &[BrokerId]) -> Result<Partition, ApiError> {
     let isr: Vec<BrokerId> = replicas.iter().copied().filter(|broker| image.is_active(*broker)).collect();
     let Some(leader) = isr.first() else {
@@ -137,7 +137,7 @@ pub fn new_partition(image: &Image, index: i32, replicas: &[BrokerId]) -> Result
     })
 }
 
-/// The directory in which a broker is to make a replica: its directories take turns.
+/// Chooses the log directory of a new replica, round-robin.
 pub fn new_directory(image: &Image, broker: BrokerId, index: i32) -> DirectoryId {
     let Some(known) = image.broker(broker) else { return DirectoryId::ZERO };
     let count = known.directories.len();
