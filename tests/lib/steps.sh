@@ -22,16 +22,11 @@ step_deny() {
 # Unit and property tests of all crates. Every step selects targets of the whole workspace, because a single package
 # would resolve other features and build its dependencies again.
 step_unit() {
-  PROPTEST_RNG_SEED=$OTTLA_TEST_SEED cargo test --workspace --locked --no-fail-fast -- --skip nothing_breaks_in
+  PROPTEST_RNG_SEED=$OTTLA_TEST_SEED cargo test --workspace --locked --no-fail-fast
 }
 
-# The simulation with optimization: a fixed range of seeds, new seeds, and every planted mistake.
-step_seeds() {
-  local crate optimized=()
-  for crate in types records core storage sim; do optimized+=(--config "profile.dev.package.ottla-$crate.opt-level=1"); done
-  OTTLA_SIM_SEEDS=${OTTLA_SIM_SEEDS:-120} cargo test --workspace --locked --no-fail-fast "${optimized[@]}" \
-    --test seeds -- --include-ignored nothing_breaks_in every_planted_mistake
-}
+# The simulation with optimization: a fixed range of seeds, new seeds, and every planted bug.
+step_seeds() { cargo test --locked --profile sim -p ottla-sim -- --ignored; }
 
 # Kafka's own tool reads the segments and indexes that the storage layer writes.
 step_segments() {

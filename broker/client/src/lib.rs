@@ -12,7 +12,6 @@ mod error;
 mod options;
 mod partitioner;
 mod producer;
-mod socket;
 
 pub use admin::{
     Admin, AlterOp, ClusterDescription, CommittedOffset, ConfigEntry, ConfigResource, ConfigSynonym,
@@ -32,4 +31,3 @@ pub use ottla_protocol::cluster_admin::{
 };
 pub use partitioner::murmur2;
 pub use producer::{Acks, Delivered, Delivery, OutgoingRecord, Producer, ProducerOptions};
-pub use socket::set_silence_timeout;

@@ -5,11 +5,11 @@
 
 pub mod controller;
 pub mod diagnostics;
+pub mod fail_point;
 pub mod fetch_session;
 pub mod group;
 pub mod metadata;
 pub mod permit;
 pub mod placement;
-pub mod planted;
 pub mod quorum;
 pub mod replication;

@@ -45,6 +45,7 @@ use parking_lot::Mutex;
 use std::io::Write;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::Notify;
 use tokio::task::JoinSet;
 
 /// A fetch session that has been idle for this long may be evicted by any new one.
@@ -74,25 +75,21 @@ pub fn run(mut config: BrokerConfig) -> Result<(), StartError> {
 
 async fn serve(config: BrokerConfig, levels: Levels) -> Result<(), StartError> {
     let mut signals = StopSignals::install()?;
-    let mut broker = tokio::select! {
-        biased;
-        started = Broker::start(config, levels, Host::local()) => started?,
-        () = signals.recv() => {
-            tracing::info!("stopped during startup");
-            return Ok(());
+    let stop = Arc::new(Notify::new());
+    let notifier = stop.clone();
+    tokio::spawn(async move {
+        loop {
+            signals.recv().await;
+            notifier.notify_one();
         }
+    });
+    let starting = async {
+        let broker = Broker::start(config, levels, Host::local()).await?;
+        broker.print_banner();
+        memory::drop_startup_pages();
+        Ok(broker)
     };
-    broker.print_banner();
-    memory::drop_startup_pages();
-    let stopped = tokio::select! {
-        () = signals.recv() => Ok(()),
-        error = broker.failed() => Err(error),
-    };
-    if stopped.is_ok() {
-        broker.leave(signals.recv()).await;
-    }
-    broker.stop().await;
-    stopped
+    Broker::serve(starting, stop).await
 }
 
 /// A broker that is registered and serves clients.
@@ -176,23 +173,33 @@ impl Broker {
         Ok(Self { services, lifecycle, fetchers, background, node, server, http })
     }
 
-    /// The components behind the API, for inspection by tests.
-    pub fn services(&self) -> &Arc<Services> {
-        &self.services
-    }
-
-    /// Waits for an error after which the broker must be stopped. Cancel safe.
-    pub async fn failed(&mut self) -> StartError {
-        self.node.failure.wait().await
-    }
-
-    /// Performs a controlled shutdown, which is abandoned when `abort` resolves. Call [`Self::stop`] next.
-    pub async fn leave(&self, abort: impl Future<Output = ()>) {
-        self.lifecycle.leave(&self.services.shutdown_clearance, abort).await;
+    /// Runs the broker that `starting` yields until a fatal error or until `stop` is notified. The first
+    /// notification begins a controlled shutdown, and a second one abandons it.
+    pub async fn serve(
+        starting: impl Future<Output = Result<Self, StartError>>,
+        stop: Arc<Notify>,
+    ) -> Result<(), StartError> {
+        let mut broker = tokio::select! {
+            biased;
+            started = starting => started?,
+            () = stop.notified() => {
+                tracing::info!("stopped during startup");
+                return Ok(());
+            }
+        };
+        let result = tokio::select! {
+            () = stop.notified() => Ok(()),
+            error = broker.node.failure.wait() => Err(error),
+        };
+        if result.is_ok() {
+            broker.lifecycle.leave(&broker.services.shutdown_clearance, stop.notified()).await;
+        }
+        broker.stop().await;
+        result
     }
 
     /// Stops accepting requests, completes those in flight, and closes the logs.
-    pub async fn stop(self) {
+    async fn stop(self) {
         let Self { services, fetchers, mut background, node, server, .. } = self;
         services.diagnostics.flush();
         tracing::info!("stopping");
@@ -204,12 +211,12 @@ impl Broker {
         background.cleaner.stop();
         background.tasks.shutdown().await;
         services.metadata.stop();
-        let _ = tokio::task::spawn_blocking(move || {
+        // The publisher may still be creating logs, so it has to end before they are closed.
+        for thread in node.threads {
+            thread.join().await;
+        }
+        let _ = ottla_runtime::spawn_blocking(move || {
             background.maintenance.save_high_watermarks();
-            // The publisher may still be creating logs, so it has to end before they are closed.
-            for thread in node.threads {
-                let _ = thread.join();
-            }
             services.dirs.shutdown(4);
         })
         .await;

@@ -1,5 +1,13 @@
 //! The broker process: sockets, request handlers and the loops that run core's machines.
 
+/// Reports a `probe::Event` to the simulation. Expands to nothing in other builds.
+macro_rules! probe {
+    ($($event:tt)*) => {
+        #[cfg(feature = "simulation")]
+        $crate::probe::report($crate::probe::Event::$($event)*);
+    };
+}
+
 mod api;
 mod bootstrap;
 mod broker;
@@ -11,6 +19,8 @@ mod membership;
 mod metadata;
 pub mod network;
 pub mod observability;
+#[cfg(feature = "simulation")]
+pub mod probe;
 pub mod process;
 mod replicas;
 mod rpc;

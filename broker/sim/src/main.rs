@@ -1,190 +1,151 @@
-//! `ottla-sim`: runs seeds, prints what broke and how to see it again.
+//! Runs a cluster of real brokers on simulated sockets, disks and clocks, deterministically from a seed.
+//!
+//! Each seed runs in its own process, so that no global state of one run affects the next. See README.md.
 
-use ottla_sim::PLANTED;
-use ottla_sim::nemesis::Fault;
-use ottla_sim::scenario::{CORNERS, Scenario};
-use ottla_sim::world::{Report, View};
-use std::collections::BTreeMap;
-use std::process::ExitCode;
+mod bugs;
+mod history;
+mod invariants;
+mod network;
+mod process;
+mod records;
+mod scenario;
+mod system;
+mod workload;
+mod world;
+
+use bugs::{BUGS, MAX_SEEDS};
+use clap::Parser;
+use clap::builder::PossibleValuesParser;
+use ottla_server::config::LogFormat;
+use ottla_server::observability::logging;
+use scenario::{Profile, Scenario};
+use std::process::{Command, ExitCode};
 use std::time::Instant;
 
-const USAGE: &str = "\
-ottla-sim --seed N [--quiet]        run one seed and print what happens
-ottla-sim --seeds N [--from N]      run N seeds, stop at the first that breaks something
-          [--seconds N]             ... or after so many seconds
-          [--calm]                  without faults
-          [--brokers N]             only those with so many brokers
-          [--corner N]              only those of this corner
-ottla-sim --bug NAME [--tries N]    one mistake made on purpose: how many seeds it takes to find it
-ottla-sim --bugs [--tries N]        for each mistake made on purpose: how many seeds it takes to find it, of the number
-                                    within which it must be found; with N, of N";
+const COMMAND: &str = "cargo run --profile sim -p ottla-sim --";
 
-#[derive(Debug, Default)]
-struct Arguments {
-    from: u64,
-    count: u64,
-    seconds: Option<u64>,
-    shows: bool,
+/// Deterministic simulation of an Ottla cluster.
+#[derive(Debug, Parser)]
+struct Args {
+    /// Run one seed and print the brokers' logs.
+    #[arg(long, conflicts_with_all = ["seeds", "seconds", "from", "profile", "bugs"])]
+    seed: Option<u64>,
+    /// The log level for --seed, such as off, debug or info,ottla_sim=debug.
+    #[arg(long, default_value = "info", requires = "seed")]
+    log: String,
+    /// Run --seed without any faults.
+    #[arg(long, requires = "seed")]
     calm: bool,
-    brokers: Option<u64>,
-    corner: Option<u64>,
+    /// The number of seeds to run [default: 100, or unlimited with --seconds].
+    #[arg(long)]
+    seeds: Option<usize>,
+    /// Start no further seed after this many seconds.
+    #[arg(long)]
+    seconds: Option<u64>,
+    /// The first seed to run.
+    #[arg(long, default_value_t = 0)]
+    from: u64,
+    /// Run only the seeds of this profile.
+    #[arg(long)]
+    profile: Option<Profile>,
+    /// Plant this bug. Without --seed, search for a seed that reveals it.
+    #[arg(long, value_parser = PossibleValuesParser::new(BUGS.iter().map(|(name, _)| name)))]
     bug: Option<String>,
+    /// Plant each bug in turn and search for a seed that reveals it.
+    #[arg(long, conflicts_with = "bug")]
     bugs: bool,
-    tries: Option<u64>,
-}
-
-fn parse() -> Result<Arguments, String> {
-    let mut arguments = Arguments { count: 1, ..Arguments::default() };
-    let mut words = std::env::args().skip(1);
-    while let Some(word) = words.next() {
-        let mut number = || {
-            let value = words.next().ok_or(format!("{word} needs a number"))?;
-            value.parse::<u64>().map_err(|error| format!("{word} {value}: {error}"))
-        };
-        match word.as_str() {
-            "--seed" => {
-                arguments.from = number()?;
-                arguments.shows = true;
-            }
-            "--from" => arguments.from = number()?,
-            "--seeds" => arguments.count = number()?,
-            "--seconds" => {
-                arguments.seconds = Some(number()?);
-                arguments.count = u64::MAX;
-            }
-            "--corner" => arguments.corner = Some(number()?),
-            "--bug" => arguments.bug = Some(words.next().ok_or("--bug needs a name")?),
-            "--bugs" => arguments.bugs = true,
-            "--tries" => arguments.tries = Some(number()?),
-            "--quiet" => arguments.shows = false,
-            "--calm" => arguments.calm = true,
-            "--brokers" => arguments.brokers = Some(number()?),
-            _ => return Err(format!("what is {word}?\n{USAGE}")),
-        }
-    }
-    Ok(arguments)
-}
-
-fn print_broken(report: &Report, shown: bool) {
-    if !shown {
-        report.last_lines.iter().for_each(|line| println!("{line}"));
-    }
-    for broken in &report.broken {
-        println!("BROKEN: {broken}");
-    }
-    println!(
-        "seed {} broke something; see it again with: cargo run -p ottla-sim -- --seed {}",
-        report.seed, report.seed
-    );
-}
-
-/// Each mistake in a process of its own, as some end it.
-fn find_bugs(tries: Option<u64>) -> ExitCode {
-    let mut missed: u64 = 0;
-    for (bug, corner, within) in PLANTED {
-        let seeds = tries.unwrap_or(within);
-        let name = format!("{bug:?}");
-        let tried = std::env::current_exe().and_then(|program| {
-            std::process::Command::new(program).args(["--bug", &name, "--tries", &seeds.to_string()]).status()
-        });
-        match tried.map(|status| status.code()) {
-            Ok(Some(0)) => {}
-            Ok(None) => println!("{name}: found by {seeds} seeds of corner {corner}: a machine panics"),
-            _ => missed += 1,
-        }
-    }
-    if missed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
-}
-
-fn find_bug(name: &str, tries: Option<u64>) -> ExitCode {
-    let Some((bug, corner, within)) = PLANTED.into_iter().find(|(bug, ..)| format!("{bug:?}") == name) else {
-        eprintln!("no mistake is called {name}");
-        return ExitCode::from(2);
-    };
-    let seeds = tries.unwrap_or(within);
-    let Some(found) = ottla_sim::seeds_to_find(bug, corner, seeds) else {
-        println!("{name}: NOT FOUND by {seeds} seeds of corner {corner}");
-        return ExitCode::FAILURE;
-    };
-    println!(
-        "{name}: found by the {}. of {seeds} seeds of corner {corner}, seed {}: {}",
-        found.count, found.seed, found.what
-    );
-    ExitCode::SUCCESS
-}
-
-/// What this thread has had of a processor: how busy the machine is otherwise does not matter.
-fn cpu_seconds() -> f64 {
-    let spent = std::fs::read_to_string("/proc/thread-self/schedstat").unwrap_or_default();
-    let nanoseconds = spent.split_whitespace().next().and_then(|first| first.parse::<f64>().ok());
-    nanoseconds.map_or(0.0, |spent| spent / 1e9)
 }
 
 fn main() -> ExitCode {
-    let arguments = match parse() {
-        Ok(arguments) => arguments,
-        Err(error) => {
-            eprintln!("{error}");
-            return ExitCode::from(2);
-        }
+    let args = Args::parse();
+    let has_passed = match args.seed {
+        Some(seed) => simulate(seed, args),
+        None if args.bugs || args.bug.is_some() => find_bugs(&args),
+        None => run_seeds(&args),
     };
-    if let Some(name) = &arguments.bug {
-        return find_bug(name, arguments.tries);
+    if has_passed { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+}
+
+/// Runs one seed in this process, prints one line and exits.
+fn simulate(seed: u64, args: Args) -> ! {
+    system::virtualize(seed);
+    // Tokio would catch a panic in a task, but a failed assertion anywhere has to end the run.
+    let report = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        report(panic);
+        let message = panic.payload_as_str().unwrap_or("panic").replace('\n', " ");
+        println!("seed {seed} FAILED at {} ms: {message}", system::now_ms());
+        std::process::exit(1);
+    }));
+    if let Some(bug) = args.bug {
+        ottla_core::fail_point::ENABLED.get_or_init(|| bug);
     }
-    if arguments.bugs {
-        return find_bugs(arguments.tries);
+    let levels = logging::init(LogFormat::Text, &args.log).unwrap_or_else(|error| panic!("{error}"));
+    let mut scenario = Scenario::random(Profile::of(seed));
+    if args.calm {
+        scenario.faults.clear();
     }
-    let (began, cpu_before) = (Instant::now(), cpu_seconds());
-    let (mut runs, mut simulated_us, mut events) = (0, 0, 0);
-    let mut faults: BTreeMap<Fault, u64> = BTreeMap::new();
-    for seed in arguments.from..arguments.from.saturating_add(arguments.count) {
-        if arguments.seconds.is_some_and(|seconds| began.elapsed().as_secs() >= seconds) {
-            break;
-        }
-        if arguments.corner.is_some_and(|corner| seed % CORNERS != corner) {
-            continue;
-        }
-        let mut scenario = Scenario::of_seed(seed);
-        if arguments.calm {
-            scenario = scenario.without_faults();
-        }
-        if arguments.brokers.is_some_and(|brokers| i32::try_from(brokers) != Ok(scenario.brokers)) {
-            continue;
-        }
-        let report = ottla_sim::run(scenario, View { show: arguments.shows, ..View::default() });
-        runs += 1;
-        simulated_us += report.simulated_us;
-        events += report.events;
-        for (fault, times) in &report.faults {
-            *faults.entry(*fault).or_default() += times;
-        }
-        if arguments.count == 1 {
-            println!(
-                "seed {seed}: {} events, {} records acknowledged, {} consumed, {} commits, {} of acks=1 lost, \
-                 {} faults, trace {:016x}",
-                report.events,
-                report.acknowledged,
-                report.consumed,
-                report.commits,
-                report.lost_hopes,
-                report.faults.values().sum::<u64>(),
-                report.trace_hash
-            );
-        }
-        if !report.broken.is_empty() {
-            print_broken(&report, arguments.shows);
-            return ExitCode::FAILURE;
+    tracing::info!(?scenario);
+    let mut world = world::World::new(scenario, levels);
+    println!("seed {seed} passed: {}", world.run());
+    std::process::exit(0)
+}
+
+/// Runs one seed in a child process and returns the line that it printed, as an error if it failed.
+fn run_child(seed: u64, bug: Option<&str>) -> Result<String, String> {
+    let mut command = Command::new(std::env::current_exe().expect("the executable has a path"));
+    command.args(["--log=off", &format!("--seed={seed}")]).args(bug.map(|bug| format!("--bug={bug}")));
+    let output = command.env("RUST_BACKTRACE", "0").output().expect("the executable can be started");
+    let line = String::from_utf8_lossy(&output.stdout).trim().to_owned();
+    assert!(output.status.code().is_some(), "seed {seed} ended with {}", output.status);
+    if output.status.success() { Ok(line) } else { Err(line) }
+}
+
+fn seeds(args: &Args, profile: Option<Profile>) -> impl Iterator<Item = u64> {
+    let start = Instant::now();
+    (args.from..)
+        .filter(move |seed| profile.is_none_or(|profile| Profile::of(*seed) == profile))
+        .take(args.seeds.unwrap_or(if args.seconds.is_some() { usize::MAX } else { MAX_SEEDS }))
+        .take_while(move |_| args.seconds.is_none_or(|seconds| start.elapsed().as_secs() < seconds))
+}
+
+fn run_seeds(args: &Args) -> bool {
+    let start = Instant::now();
+    let (mut passed, mut failed, mut simulated_ms) = (0, 0, 0.0);
+    for seed in seeds(args, args.profile) {
+        match run_child(seed, None) {
+            Ok(line) => {
+                println!("{line}");
+                passed += 1;
+                simulated_ms += line
+                    .split(' ')
+                    .find_map(|field| field.strip_prefix("simulated_ms=")?.parse().ok())
+                    .unwrap_or(0.0);
+            }
+            Err(line) => {
+                println!("{line}\n  to repeat it: {COMMAND} --seed {seed}");
+                failed += 1;
+            }
         }
     }
-    let real = began.elapsed().as_secs_f64();
-    let (simulated, cpu) = (simulated_us as f64 / 1e6, cpu_seconds() - cpu_before);
-    println!(
-        "{runs} runs, {} faults, {events} events: {simulated:.0} simulated seconds in {real:.1} s, {:.0} per second of CPU",
-        faults.values().sum::<u64>(),
-        simulated / cpu.max(1e-9)
-    );
-    if arguments.count > 1 {
-        println!("faults: {faults:?}");
+    let speed = simulated_ms / 1_000.0 / start.elapsed().as_secs_f64();
+    println!("{passed} seeds passed, {failed} failed, {speed:.0} simulated seconds per second");
+    failed == 0
+}
+
+fn find_bugs(args: &Args) -> bool {
+    let mut are_all_found = true;
+    for &(bug, profile) in BUGS.iter().filter(|(bug, _)| args.bug.as_ref().is_none_or(|name| name == bug)) {
+        // A seed that also fails without the bug proves nothing about it.
+        let reveals = |seed| run_child(seed, Some(bug)).err().filter(|_| run_child(seed, None).is_ok());
+        let found = (1..)
+            .zip(seeds(args, args.profile.or(Some(profile))))
+            .find_map(|(attempt, seed)| Some((attempt, reveals(seed)?)));
+        match &found {
+            Some((attempt, line)) => println!("{bug}: found in run {attempt}: {line}"),
+            None => println!("{bug}: NOT FOUND"),
+        }
+        are_all_found &= found.is_some();
     }
-    ExitCode::SUCCESS
+    are_all_found
 }

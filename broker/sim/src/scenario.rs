@@ -1,202 +1,243 @@
-//! What a seed means: how large the cluster is, what runs on it, what may go wrong.
+//! Derives the cluster, the workload and the faults of a run from its seed.
 
-use crate::client::{Duties, ProducerConfig};
-use crate::nemesis::Fault;
-use crate::random::Random;
+use clap::ValueEnum;
+use rand::{random_bool, random_range};
+use std::ops::Range;
 
-/// Which faults may happen.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Faults {
-    /// Of these kinds; one that is named twice happens twice as often.
-    pub kinds: Vec<Fault>,
-    /// From one fault to the next, microseconds.
-    pub pause_us: (u64, u64),
+/// Faults are injected during this part of a run.
+pub const FAULT_PHASE_MS: Range<u64> = 3_000..30_000;
+/// Producers continue for longer than any timeout after the faults, which exposes stuck followers.
+pub const WORKLOAD_END_MS: u64 = 35_000;
+/// The cluster must have recovered by this time.
+pub const DEADLINE_MS: u64 = 70_000;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Fault {
+    /// The process is killed and the page cache survives.
+    Kill,
+    KillLeader,
+    KillController,
+    /// The process is killed in the middle of one of its next disk operations.
+    KillDuringWrite,
+    /// A controlled shutdown under a restart permit.
+    Restart,
+    /// The process is suspended, as by SIGSTOP.
+    Pause,
+    /// Unsynced data is lost or torn, and the peers receive no reset.
+    PowerLoss,
+    /// After the power loss the broker cannot reach a leader.
+    PowerLossAndPartition,
+    /// A leader is killed soon after the broker has restarted.
+    PowerLossAndKill,
+    /// All brokers lose power while topics have `flush.messages=1`.
+    PowerLossOfAll,
+    /// As `PowerLossOfAll`, in the millisecond of the next metadata commit.
+    PowerLossAtCommit,
+    /// All brokers lose power while topics are not flushed, and one may return much later.
+    Blackout,
+    /// The kernel writes its page cache back, so that the disks differ in a blackout.
+    Writeback,
+    /// The broker restarts with an empty disk.
+    Wipe,
+    WipeAndKill,
+    SlowDisk,
+    FullDisk,
+    FailingSyncs,
+    NoDescriptors,
+    /// Two brokers are separated in one direction or both.
+    Partition,
+    PartitionFromController,
+    PartitionFromLeader,
+    /// The next follower that a leader proposes for the ISR stops fetching before the leader has the response.
+    StallJoiningFollower,
+    /// A broker is separated from the others, but not from clients.
+    Isolate,
+    DelayMetadata,
+    DelayControllerRequests,
+    Jitter,
+    JitterAndResets,
+    /// The wall clock jumps forward or back by up to two hours.
+    StepClock,
 }
 
-impl Faults {
-    /// None at all.
-    pub const NONE: Self = Self { kinds: Vec::new(), pause_us: (1_000_000, 2_000_000) };
+/// An operation of the simulated administrator.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Operation {
+    CreateOrDeleteTopic,
+    CreateLargeTopic,
+    AddPartition,
+    Reassign,
+    ChangeReplicationFactor,
+    ElectPreferredLeaders,
+    ChangeMinInsyncReplicas,
+    ToggleFlush,
+    Drain,
+    /// Drains and removes the last broker, down to three.
+    Decommission,
+    /// Requests, forces or releases permits without stopping a broker, or unregisters a running one.
+    Misuse,
 }
 
-/// A run.
-#[derive(Debug, Clone)]
-pub struct Scenario {
-    /// The seed of everything else in the run.
-    pub seed: u64,
-    /// How many brokers.
-    pub brokers: i32,
-    /// They start within this time, microseconds.
-    pub start_us: u64,
-    /// How many partitions the lasting topic has at first.
-    pub partitions: i32,
-    /// How many replicas each has.
-    pub replication_factor: i16,
-    /// `min.insync.replicas`.
-    pub min_insync_replicas: usize,
-    /// `flush.messages=1`.
-    pub flush: bool,
-    /// Who writes.
-    pub producers: Vec<ProducerConfig>,
-    /// How many read everything.
-    pub consumers: u32,
-    /// How many members the classic group and the KIP-848 group have.
-    pub members: (u32, u32),
-    /// What the administrator does.
-    pub duties: Duties,
-    /// What goes wrong.
-    pub faults: Faults,
-    /// How long things go wrong, simulated microseconds.
-    pub safety_us: u64,
-    /// How long things may take to be well again.
-    pub liveness_us: u64,
+/// The area that a run concentrates on. Consecutive seeds take the profiles in turn.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum Profile {
+    Mixed,
+    MixedFlushed,
+    Power,
+    Network,
+    Restarts,
+    Isr,
+    Groups,
+    Scaling,
+    Disks,
+    Controller,
+    Reconfiguration,
+    Blackout,
+    Overload,
+    LargeTopics,
+    Latency,
 }
 
-/// The corners that seeds look into, in turn.
-pub const CORNERS: u64 = 12;
-/// The corner in which durability settings and replication factors of live topics change.
-const RECONFIGURATION: u64 = 10;
-/// The corner in which all brokers lose unflushed records at once.
-const BLACKOUT: u64 = 11;
+impl Profile {
+    pub fn of(seed: u64) -> Self {
+        let all = Self::value_variants();
+        all[(seed % all.len() as u64) as usize]
+    }
 
-impl Scenario {
-    /// The scenario of a seed.
-    #[must_use]
-    pub fn of_seed(seed: u64) -> Self {
-        let mut random = Random::new(seed ^ 0x5ce7_a210);
-        let corner = seed % CORNERS;
-        let flush = flush_of(corner, &mut random);
-        let brokers = if corner == 7 || random.chance_ppm(250_000) { 5 } else { 3 };
-        // Some are impatient: what is refused for a moment comes again within it.
-        let backoff_us = if corner == 5 { 1_000 } else { 50_000 };
-        let producer = |acks, idempotent, pause_us| ProducerConfig {
-            acks,
-            idempotent,
-            pause_us,
-            backoff_us,
-            in_order: false,
-        };
-        let mut producers = vec![producer(-1, true, (2_000, 60_000)), producer(-1, true, (10_000, 200_000))];
-        for acks in [-1, 1, 0] {
-            if random.chance_ppm(400_000) {
-                producers.push(producer(acks, false, (10_000, 300_000)));
+    /// The faults and the milliseconds between two of them. A fault that is listed twice is twice as likely.
+    #[rustfmt::skip]
+    fn faults(self) -> (Vec<Fault>, Range<u64>) {
+        use Fault::*;
+        let mixed = [
+            Kill, KillLeader, KillController, KillDuringWrite, Restart, Pause, PowerLoss, PowerLossOfAll, Wipe,
+            SlowDisk, FullDisk, FailingSyncs, NoDescriptors, Partition, PartitionFromController,
+            PartitionFromLeader, Isolate, DelayMetadata, DelayControllerRequests, JitterAndResets, StepClock,
+        ];
+        let (often, seldom) = (150..1_500, 300..3_000);
+        match self {
+            Self::Mixed | Self::MixedFlushed => (subset(&mixed, 0.5), seldom),
+            Self::Power => (vec![PowerLoss, PowerLossOfAll, PowerLossAtCommit, SlowDisk, FailingSyncs], seldom),
+            Self::Network => (vec![Kill, Partition, Isolate, JitterAndResets, Pause, DelayControllerRequests], often),
+            Self::Restarts => (vec![Kill, Restart, Restart, JitterAndResets], often),
+            Self::Isr => (vec![
+                Kill, KillLeader, PartitionFromController, PartitionFromLeader, DelayMetadata, FullDisk,
+                FullDisk, StallJoiningFollower, StallJoiningFollower,
+            ], often),
+            Self::Groups => (vec![Kill, KillLeader, Pause, Isolate, JitterAndResets], seldom),
+            Self::Scaling => (vec![Kill, Restart, Partition], 500..4_000),
+            Self::Disks => (vec![
+                Wipe, WipeAndKill, WipeAndKill, PowerLoss, PowerLossAndPartition, PowerLossAndKill,
+                PowerLossAndKill, FailingSyncs, KillDuringWrite, StepClock,
+            ], 1_000..5_000),
+            Self::Controller => (vec![Kill, DelayMetadata, KillController, JitterAndResets, DelayControllerRequests], seldom),
+            Self::Reconfiguration => (vec![
+                Kill, KillLeader, PartitionFromLeader, DelayMetadata, SlowDisk, DelayControllerRequests,
+                NoDescriptors,
+            ], seldom),
+            Self::Blackout => (vec![Blackout, Writeback, Writeback, Writeback, Writeback], 100..800),
+            Self::Overload => (vec![PartitionFromLeader], 2_000..6_000),
+            Self::LargeTopics => (vec![], seldom),
+            Self::Latency => (vec![Jitter], seldom),
+        }
+    }
+
+    fn operations(self) -> Vec<Operation> {
+        use Operation::*;
+        let routine = [CreateOrDeleteTopic, AddPartition, Reassign, ElectPreferredLeaders];
+        match self {
+            Self::Mixed | Self::MixedFlushed => {
+                [subset(&routine, 0.4), subset(&[Drain, Misuse], 0.2)].concat()
+            }
+            Self::Restarts => vec![Misuse],
+            Self::Isr => vec![Reassign, Reassign, ElectPreferredLeaders],
+            Self::Scaling => [subset(&routine, 0.5), subset(&[Decommission], 0.6), vec![Drain]].concat(),
+            Self::Controller => routine.into(),
+            Self::Reconfiguration => {
+                vec![ChangeMinInsyncReplicas, ChangeMinInsyncReplicas, ToggleFlush, ChangeReplicationFactor]
+            }
+            Self::LargeTopics => vec![CreateLargeTopic],
+            Self::Latency => vec![ToggleFlush, Reassign, ElectPreferredLeaders],
+            Self::Power | Self::Network | Self::Groups | Self::Disks | Self::Blackout | Self::Overload => {
+                vec![]
             }
         }
-        let has_groups = corner == 6 || random.chance_ppm(300_000);
-        let scenario = Self {
-            seed,
-            brokers,
-            start_us: if corner == 7 && random.chance_ppm(500_000) { 8_000_000 } else { 50_000 },
-            partitions: 1 + i32::try_from(random.below(4)).unwrap_or(0),
-            replication_factor: 3,
-            min_insync_replicas: 2,
-            flush,
-            producers,
-            consumers: 1,
-            members: if has_groups { (2, 2) } else { (0, 0) },
-            duties: duties_of(corner, &mut random),
-            faults: faults_of(corner, flush, &mut random),
-            safety_us: 30_000_000,
-            liveness_us: 40_000_000,
+    }
+
+    fn producers(self) -> Vec<ProducerConfig> {
+        let backoff_ms = if self == Self::Isr { 5 } else { 50 };
+        let plain = |acks| ProducerConfig {
+            acks,
+            is_idempotent: false,
+            record_bytes: 8,
+            max_pause_ms: 1_000,
+            backoff_ms,
         };
-        if corner == BLACKOUT { scenario.for_blackouts(&mut random) } else { scenario.with_order() }
-    }
-
-    /// A blackout may lose committed records, which sequences, consumer positions and groups are not built to survive.
-    fn for_blackouts(mut self, random: &mut Random) -> Self {
-        self.producers.iter_mut().for_each(|producer| producer.idempotent = false);
-        Self { consumers: 0, members: (0, 0), min_insync_replicas: random.within(1..4) as usize, ..self }
-    }
-
-    fn with_order(mut self) -> Self {
-        let in_order = !self.faults.kinds.contains(&Fault::RoughNetwork);
-        self.producers.iter_mut().for_each(|producer| producer.in_order = in_order);
-        self
-    }
-
-    /// The same without faults.
-    #[must_use]
-    pub fn without_faults(self) -> Self {
-        Self { faults: Faults::NONE, ..self }
-    }
-}
-
-fn flush_of(corner: u64, random: &mut Random) -> bool {
-    match corner {
-        0 | 1 => random.chance_ppm(400_000),
-        2 => true,
-        8 => random.chance_ppm(500_000),
-        _ => false,
-    }
-}
-
-fn duties_of(corner: u64, random: &mut Random) -> Duties {
-    let mut some = |ppm| random.chance_ppm(ppm);
-    match corner {
-        0 | 1 => Duties {
-            topics: some(400_000),
-            moves: some(400_000),
-            drains: some(200_000),
-            retires_to: None,
-            misbehaves: some(200_000),
-            reconfigures: false,
-        },
-        4 => Duties { misbehaves: true, ..Duties::default() },
-        5 => Duties { moves: true, ..Duties::default() },
-        7 => Duties {
-            topics: some(500_000),
-            moves: some(500_000),
-            drains: true,
-            retires_to: some(600_000).then_some(3),
-            ..Duties::default()
-        },
-        RECONFIGURATION => Duties { reconfigures: true, moves: some(500_000), ..Duties::default() },
-        9 => Duties { topics: true, moves: true, ..Duties::default() },
-        _ => Duties::default(),
-    }
-}
-
-/// A part of the seeds draws from all faults, the others look into one corner each.
-fn faults_of(corner: u64, flush: bool, random: &mut Random) -> Faults {
-    use Fault::*;
-    let often = (150_000, 1_500_000);
-    let (kinds, pause_us): (Vec<Fault>, _) = match corner {
-        0 | 1 => {
-            let mut some =
-                |ppm, kinds: &[Fault]| if random.chance_ppm(ppm) { kinds.to_vec() } else { Vec::new() };
-            let mut kinds = some(800_000, &[Kill, KillLeader, KillController]);
-            kinds.extend(some(700_000, if flush { &[PowerLoss, PowerLossOfAll] } else { &[PowerLoss] }));
-            kinds.extend(some(500_000, &[Pause]));
-            kinds.extend(some(700_000, &[Cut, Isolate]));
-            kinds.extend(some(300_000, &[CutFromController, CutFromLeader]));
-            kinds.extend(some(300_000, &[Deafen]));
-            kinds.extend(some(300_000, &[RoughNetwork]));
-            kinds.extend(some(300_000, &[SlowDisk]));
-            kinds.extend(some(300_000, &[BreakDisk]));
-            kinds.extend(some(300_000, &[Wipe]));
-            kinds.extend(some(500_000, &[Restart]));
-            kinds.extend(some(300_000, &[StepClock]));
-            kinds.extend(some(300_000, &[FullDisk]));
-            kinds.extend(some(300_000, &[LateAnswers]));
-            kinds.extend(some(300_000, &[NoDescriptors]));
-            (kinds, (200_000, 3_000_000))
+        if self == Self::Overload {
+            let large = |acks| ProducerConfig { record_bytes: 50_000, max_pause_ms: 3_000, ..plain(acks) };
+            return vec![large(-1), large(-1), large(1)];
         }
-        2 => (vec![PowerLoss, PowerLossOfAll, SlowDisk, BreakDisk], often),
-        3 => (vec![Kill, Cut, Isolate, RoughNetwork, Pause, LateAnswers], often),
-        4 => (vec![Kill, Restart, Restart, RoughNetwork], often),
-        5 => (vec![Kill, KillLeader, CutFromController, CutFromLeader, Deafen, FullDisk, FullDisk], often),
-        6 => (vec![Kill, KillLeader, Pause, Isolate, RoughNetwork], (300_000, 3_000_000)),
-        7 => (vec![Kill, Restart, Cut], (500_000, 4_000_000)),
-        8 => {
-            let mut kinds = vec![Wipe, WipeAndKill, WipeAndKill, PowerLoss, PowerLossAndCut, BreakDisk, Kill];
-            kinds.extend([PowerLossAndKill, PowerLossAndKill, StepClock]);
-            (kinds, (1_000_000, 5_000_000))
+        // A blackout may lose committed records, which leaves gaps in a producer's sequence.
+        let safe = ProducerConfig { is_idempotent: self != Self::Blackout, ..plain(-1) };
+        [vec![safe, ProducerConfig { max_pause_ms: 300, ..safe }], subset(&[-1, 1, 0].map(plain), 0.4)]
+            .concat()
+    }
+}
+
+fn subset<T: Copy>(items: &[T], probability: f64) -> Vec<T> {
+    items.iter().copied().filter(|_| random_bool(probability)).collect()
+}
+
+#[derive(Debug, Clone, Copy)]
+pub struct ProducerConfig {
+    pub acks: i16,
+    pub is_idempotent: bool,
+    /// The size of a record's value; at least 8.
+    pub record_bytes: usize,
+    /// The longest pause between two bursts of batches.
+    pub max_pause_ms: u64,
+    pub backoff_ms: u64,
+}
+
+#[derive(Debug, Clone)]
+pub struct Scenario {
+    pub profile: Profile,
+    pub brokers: i32,
+    /// Each broker starts at a random time before this one.
+    pub max_start_ms: u64,
+    /// The initial number of partitions of the main topic.
+    pub partitions: i32,
+    pub min_insync_replicas: usize,
+    pub max_replica_lag_ms: u64,
+    /// Whether topics have `flush.messages=1` initially.
+    pub is_flushed: bool,
+    /// Each of these producers writes to every partition.
+    pub producers: Vec<ProducerConfig>,
+    pub has_consumers: bool,
+    /// Whether a classic group and a KIP-848 group consume the main topic.
+    pub has_groups: bool,
+    pub operations: Vec<Operation>,
+    pub faults: Vec<Fault>,
+    pub fault_interval_ms: Range<u64>,
+}
+
+impl Scenario {
+    pub fn random(profile: Profile) -> Self {
+        use Profile::*;
+        let (faults, fault_interval_ms) = profile.faults();
+        Self {
+            profile,
+            brokers: if profile == Scaling || random_bool(0.25) { 5 } else { 3 },
+            max_start_ms: if profile == Scaling && random_bool(0.5) { 8_000 } else { 50 },
+            partitions: if profile == Overload { 1 } else { random_range(1..5) },
+            min_insync_replicas: if profile == Blackout { random_range(1..4) } else { 2 },
+            max_replica_lag_ms: if profile == Isr { 800 } else { 3_000 },
+            is_flushed: matches!(profile, MixedFlushed | Power) || profile == Disks && random_bool(0.5),
+            producers: profile.producers(),
+            has_consumers: profile != Blackout,
+            has_groups: profile == Groups || !matches!(profile, Blackout | Overload) && random_bool(0.3),
+            operations: profile.operations(),
+            faults,
+            fault_interval_ms,
         }
-        RECONFIGURATION => (
-            vec![Kill, KillLeader, CutFromLeader, Deafen, SlowDisk, LateAnswers, NoDescriptors],
-            (300_000, 3_000_000),
-        ),
-        BLACKOUT => (vec![Blackout, Writeback, Writeback, Writeback, Writeback], (100_000, 800_000)),
-        _ => (vec![Kill, Deafen, KillController, RoughNetwork, LateAnswers], (300_000, 2_000_000)),
-    };
-    Faults { kinds, pause_us }
+    }
 }

@@ -1,73 +1,61 @@
-//! Seeds that must hold: a fixed range, and as many new ones as there are corners. Longer runs:
-//! `cargo run --release -p ottla-sim -- --seconds 600`.
+//! Runs the simulation. These tests need optimization, so only `tests/run seeds` includes them.
 
-use ottla_sim::scenario::{CORNERS, Scenario};
-use ottla_sim::world::{Report, View};
-use ottla_sim::{PLANTED, run, seeds_to_find};
-use std::time::SystemTime;
+use std::process::Command;
 
-/// The number in an environment variable, if it is set.
-fn from_env(name: &str) -> Option<u64> {
-    std::env::var(name).ok().map(|value| value.parse().expect("a number"))
+/// Returns the standard output and the log of a successful run.
+fn simulate(arguments: &str) -> (String, String) {
+    let output =
+        Command::new(env!("CARGO_BIN_EXE_ottla-sim")).args(arguments.split(' ')).output().expect("it starts");
+    let [report, log] =
+        [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
+    assert!(output.status.success(), "ottla-sim {arguments}\n{log}{report}");
+    (report, log)
 }
 
-fn hold(seed: u64) -> Report {
-    let report = run(Scenario::of_seed(seed), View::default());
-    assert!(report.broken.is_empty(), "cargo run -p ottla-sim -- --seed {seed}\n{:?}", report.broken);
-    report
-}
-
-#[test]
-fn nothing_breaks_in_the_first_seeds() {
-    let reports: Vec<Report> = (0..from_env("OTTLA_SIM_SEEDS").unwrap_or(CORNERS)).map(hold).collect();
-    assert!(
-        reports.iter().all(|report| report.consumed > 0 || Scenario::of_seed(report.seed).consumers == 0)
-    );
-    assert!(reports.iter().any(|report| report.commits > 0));
+fn field(line: &str, name: &str) -> Option<u64> {
+    line.split(' ').find_map(|field| field.strip_prefix(name)?.strip_prefix('=')?.parse().ok())
 }
 
 #[test]
-fn nothing_breaks_in_new_seeds() {
-    let now = || SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).map_or(0, |since| since.as_secs());
-    let first = from_env("OTTLA_TEST_SEED").unwrap_or_else(now);
-    for seed in first..first + CORNERS {
-        hold(seed);
-    }
+#[ignore = "needs --profile sim"]
+fn the_first_seeds_pass() {
+    let count = std::env::var("OTTLA_SIM_SEEDS").unwrap_or_else(|_| "90".to_owned());
+    let (report, _) = simulate(&format!("--seeds {count}"));
+    assert!(report.lines().all(|line| field(line, "consumed") != Some(0) || line.contains("Blackout")));
+    assert!(report.lines().any(|line| field(line, "commits") > Some(0)));
 }
 
 #[test]
-fn the_same_seed_gives_the_same_trace() {
-    let trace = |seed| {
-        let scenario = Scenario { safety_us: 12_000_000, ..Scenario::of_seed(seed) };
-        let report = run(scenario, View { keep_all: true, ..View::default() });
-        let text: String = report.last_lines.iter().map(|line| format!("{line}\n")).collect();
-        (text, report.trace_hash)
-    };
-    for seed in [3, 6] {
-        let (first, second) = (trace(seed), trace(seed));
-        assert!(first.0.len() > 10_000, "a trace of {} bytes", first.0.len());
+#[ignore = "needs --profile sim"]
+fn new_seeds_pass() {
+    let first = std::env::var("OTTLA_TEST_SEED").unwrap_or_else(|_| rand::random::<u32>().to_string());
+    simulate(&format!("--seeds 15 --from {first}"));
+}
+
+#[test]
+#[ignore = "needs --profile sim"]
+fn the_same_seed_gives_the_same_trace_at_any_log_level() {
+    for seed in [2, 3, 6] {
+        let [first, second] = [(); 2].map(|()| simulate(&format!("--seed {seed} --log debug")));
+        assert!(first.1.len() > 10_000, "the log has only {} bytes", first.1.len());
         assert!(first == second, "seed {seed} gives two traces");
+        assert_eq!(first.0, simulate(&format!("--seed {seed} --log off")).0);
     }
-    assert_ne!(trace(3).1, trace(4).1);
+    let [first, second] = [3, 18].map(|seed| simulate(&format!("--seed {seed}")).0);
+    assert_ne!(first.split("trace=").last(), second.split("trace=").last());
 }
 
 #[test]
+#[ignore = "needs --profile sim"]
 fn without_faults_everything_is_acknowledged_read_and_kept() {
     for seed in [6, 8] {
-        let report = run(Scenario::of_seed(seed).without_faults(), View::default());
-        assert!(report.broken.is_empty(), "seed {seed}: {:?}", report.broken);
-        assert!(report.acknowledged > 1_000 && report.faults.is_empty());
-        assert_eq!(report.lost_hopes, 0, "seed {seed}: what a leader alone acknowledged is there, too");
+        let (report, _) = simulate(&format!("--seed {seed} --calm"));
+        assert!(field(&report, "acked") > Some(1_000) && field(&report, "faults") == Some(0), "{report}");
     }
 }
 
-/// `cargo run --release -p ottla-sim -- --bugs` prints how many seeds each one takes.
 #[test]
-#[ignore = "takes minutes without optimization; `tests/run seeds` runs it"]
-fn every_planted_mistake_is_found() {
-    let missed: Vec<_> = PLANTED
-        .into_iter()
-        .filter(|&(bug, corner, seeds)| seeds_to_find(bug, corner, seeds).is_none())
-        .collect();
-    assert!(missed.is_empty(), "not found (mistake, corner, seeds): {missed:?}");
+#[ignore = "needs --profile sim"]
+fn every_planted_bug_is_found() {
+    simulate("--bugs");
 }

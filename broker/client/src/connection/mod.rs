@@ -17,14 +17,14 @@ use kafka_protocol::protocol::{Decodable, Request};
 use ottla_protocol::frame;
 use ottla_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse, ProduceResponse};
 use ottla_protocol::{ApiKey, ProduceRequest, RequestBody, RequestHeader, StrBytes, api, encode_request};
+use ottla_runtime::TcpStream;
+use ottla_runtime::WriteHalf;
 use ottla_types::ErrorCode;
 use ottla_types::limits::REQUESTS_IN_FLIGHT;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncWriteExt, BufWriter};
-use tokio::net::TcpStream;
-use tokio::net::tcp::OwnedWriteHalf;
 use tokio::sync::{mpsc, oneshot};
 
 /// A connection to a broker. Clones share it; it closes when the last one is dropped.
@@ -61,9 +61,9 @@ impl Connection {
 
     /// Like [`Connection::open_raw`], for a stream that is already connected to `address`.
     pub fn from_stream(stream: TcpStream, address: String, options: &ClientOptions) -> std::io::Result<Self> {
-        let _ = stream.set_nodelay(true);
+        let _ = stream.set_options(|socket| socket.set_tcp_nodelay(true));
         if let Some(after) = options.silence_timeout {
-            crate::set_silence_timeout(&stream, after)?;
+            stream.set_user_timeout(after)?;
         }
         let (reading, writing) = stream.into_split();
         let in_flight = Arc::new(InFlight::new(address));
@@ -314,7 +314,7 @@ fn max_client_version(key: ApiKey) -> i16 {
 
 /// The writer task. Small frames that are queued together share a system call; large ones bypass the buffer.
 async fn write(
-    half: OwnedWriteHalf,
+    half: WriteHalf,
     mut queue: mpsc::Receiver<Bytes>,
     in_flight: &InFlight,
     timeout: Option<Duration>,

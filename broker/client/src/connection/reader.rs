@@ -3,10 +3,10 @@
 use super::in_flight::InFlight;
 use bytes::{BufMut, Bytes, BytesMut};
 use ottla_protocol::frame::{self, LENGTH_BYTES};
+use ottla_runtime::ReadHalf;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::AsyncReadExt;
-use tokio::net::tcp::OwnedReadHalf;
 
 /// Larger responses are read into a reusable buffer.
 const LARGE_RESPONSE_BYTES: usize = 64 << 10;
@@ -15,7 +15,7 @@ const BUFFER_IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The buffer grows in steps as bytes arrive, so that a bogus length cannot exhaust memory.
 const GROWTH_STEP_BYTES: usize = 1 << 20;
 
-pub(super) async fn read(mut half: OwnedReadHalf, in_flight: Arc<InFlight>, max_bytes: usize) {
+pub(super) async fn read(mut half: ReadHalf, in_flight: Arc<InFlight>, max_bytes: usize) {
     let mut buffer = BytesMut::new();
     let reason = loop {
         match read_frame(&mut half, &mut buffer, max_bytes).await {
@@ -34,15 +34,21 @@ pub(super) async fn read(mut half: OwnedReadHalf, in_flight: Arc<InFlight>, max_
 /// Reads the next response, or `None` at the end of the stream. `buffer` is reused once the previous large
 /// response has been dropped. Small responses get their own allocation, so that holding one does not pin it.
 async fn read_frame(
-    half: &mut OwnedReadHalf,
+    half: &mut ReadHalf,
     buffer: &mut BytesMut,
     max_bytes: usize,
 ) -> Result<Option<Bytes>, String> {
-    if buffer.capacity() > 0 && tokio::time::timeout(BUFFER_IDLE_TIMEOUT, half.readable()).await.is_err() {
-        *buffer = BytesMut::new();
-    }
     let mut prefix = [0u8; LENGTH_BYTES];
-    match half.read_exact(&mut prefix).await {
+    let mut reading = std::pin::pin!(half.read_exact(&mut prefix));
+    let read = tokio::select! {
+        biased;
+        read = &mut reading => read,
+        () = tokio::time::sleep(BUFFER_IDLE_TIMEOUT), if buffer.capacity() > 0 => {
+            *buffer = BytesMut::new();
+            reading.await
+        }
+    };
+    match read {
         Ok(_) => {}
         Err(error) if error.kind() == std::io::ErrorKind::UnexpectedEof => return Ok(None),
         Err(error) => return Err(error.to_string()),
@@ -72,18 +78,13 @@ mod tests {
     use tokio::io::AsyncWriteExt;
     use tokio::net::{TcpListener, TcpStream};
 
-    async fn pair() -> (TcpStream, OwnedReadHalf) {
+    async fn pair() -> (TcpStream, ReadHalf) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let reading = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let reading = ottla_runtime::TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         (listener.accept().await.unwrap().0, reading.into_split().0)
     }
 
-    async fn response(
-        to: &mut TcpStream,
-        half: &mut OwnedReadHalf,
-        buffer: &mut BytesMut,
-        bytes: usize,
-    ) -> Bytes {
+    async fn response(to: &mut TcpStream, half: &mut ReadHalf, buffer: &mut BytesMut, bytes: usize) -> Bytes {
         let mut frame = u32::try_from(bytes).unwrap().to_be_bytes().to_vec();
         frame.resize(LENGTH_BYTES + bytes, 7);
         let (written, read) = tokio::join!(to.write_all(&frame), read_frame(half, buffer, 1 << 24));

@@ -5,9 +5,9 @@
 
 use super::draft::Draft;
 use super::{Controller, sweep};
+use crate::fail_point;
 use crate::metadata::record::{Config, PartitionChange};
 use crate::metadata::{ConfigResource, ConfigResourceKind, Image, MIN_INSYNC_REPLICAS, TopicImage};
-use crate::planted::{self, Bug};
 use ottla_types::TopicIdPartition;
 
 impl Controller {
@@ -30,7 +30,8 @@ impl Controller {
 
     fn reconfigure_topic(&self, draft: &mut Draft, before: &Image, topic: &TopicImage) {
         let [old, new] = [before, &draft.image].map(|image| self.rules.topic_rules(image, &topic.name));
-        if old == new || planted::is(Bug::IgnoreConfigChange) {
+        fail_point!("controller-ignores-config-change", return);
+        if old == new {
             return;
         }
         for (index, partition) in (0..).zip(&topic.partitions) {

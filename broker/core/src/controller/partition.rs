@@ -9,9 +9,9 @@
 //! - A replica whose directory is offline leaves the ISR and is not elected, so an empty disk never replaces
 //!   data.
 
+use crate::fail_point;
 use crate::metadata::record::{PartitionChange, broker_list, brokers, directory_bytes};
 use crate::metadata::{Image, LOST_DIRECTORY, PartitionImage};
-use crate::planted::{self, Bug};
 use ottla_types::{BrokerId, DirectoryId};
 
 /// How a leader may be chosen.
@@ -116,10 +116,9 @@ impl<'a> PartitionUpdate<'a> {
             return;
         }
         let replicas: Vec<BrokerId> = self.replicas.iter().copied().filter(stays).collect();
-        if self.removing.len() > self.adding.len()
-            && isr.len() < replicas.len()
-            && !planted::is(Bug::ShrinkReplicasTooEarly)
-        {
+        let is_shrinking = self.removing.len() > self.adding.len();
+        fail_point!("shrink-replicas-too-early", let is_shrinking = false);
+        if is_shrinking && isr.len() < replicas.len() {
             return;
         }
         self.replicas = replicas;
@@ -161,9 +160,8 @@ impl<'a> PartitionUpdate<'a> {
     }
 
     fn can_lead(&self, broker: BrokerId) -> bool {
-        let is_in_sync = self.isr.contains(&broker)
-            || (self.isr.is_empty() && self.elr.contains(&broker))
-            || planted::is(Bug::ElectOutsideIsr);
+        let is_in_sync = self.isr.contains(&broker) || (self.isr.is_empty() && self.elr.contains(&broker));
+        fail_point!("elect-outside-isr", let is_in_sync = true);
         is_in_sync && self.is_acceptable(broker)
     }
 

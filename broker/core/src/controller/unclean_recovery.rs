@@ -9,8 +9,8 @@
 use super::Controller;
 use super::draft::Draft;
 use super::sweep::{self, RulesOfTopic};
+use crate::fail_point;
 use crate::metadata::{Image, PartitionImage};
-use crate::planted::{self, Bug};
 use ottla_types::{BrokerId, LeaderEpoch, Offset, TopicIdPartition};
 
 /// How many of a log's newest leader epochs are reported.
@@ -128,9 +128,7 @@ fn has_majority(partition: &PartitionImage, reports: &[Report<'_>]) -> bool {
 
 /// The replica whose election loses the fewest committed records; the first of several equal ones.
 pub(super) fn longest_log(partition: &PartitionImage, reports: &[Report<'_>]) -> Option<BrokerId> {
-    if planted::is(Bug::RecoverWithoutComparing) {
-        return reports.first().map(|(id, _)| *id);
-    }
+    fail_point!("recover-without-comparing", return reports.first().map(|(id, _)| *id));
     let best_among = |is_candidate: &dyn Fn(&Report<'_>) -> bool| {
         let candidates = reports.iter().filter(|report| is_candidate(report));
         candidates.reduce(|best, next| if next.1.is_ahead_of(best.1) { next } else { best })

@@ -20,8 +20,8 @@ pub use image_view::ImageView;
 pub use ottla_types::SingleReplicaPolicy;
 pub use request::{AcquirePermit, PermitReply};
 
+use crate::fail_point;
 use crate::metadata::record::PermitEndCause;
-use crate::planted::{self, Bug};
 use ottla_types::{BrokerEpoch, BrokerId, TopicIdPartition};
 
 /// The configurable rules for granting permits.
@@ -174,7 +174,8 @@ pub fn decide(view: &impl ClusterView, policy: &PermitPolicy, request: &AcquireP
     let other = permits.iter().find(|permit| {
         permit.holder != request.broker && !(policy.same_rack && in_one_rack(view, permit.holder, broker))
     });
-    if let Some(other) = other.filter(|_| !planted::is(Bug::PermitTwice)) {
+    fail_point!("permit-twice", let other = None);
+    if let Some(other) = other {
         return refuse(Blocker::OtherPermit { holder: other.holder, epoch: other.epoch });
     }
     let mut out: Vec<BrokerId> = permits.iter().map(|permit| permit.holder).collect();
@@ -229,7 +230,8 @@ fn against_partition(
     partition: &PartitionView<'_>,
     stays: &dyn Fn(BrokerId) -> bool,
 ) -> Option<Blocker> {
-    if !partition.isr.contains(&broker) || planted::is(Bug::ForgetMinInsync) {
+    fail_point!("permit-ignores-min-isr", return None);
+    if !partition.isr.contains(&broker) {
         // Stopping a replica outside the ISR does not reduce availability.
         return None;
     }

@@ -8,8 +8,8 @@
 //! - The high watermark lies between the log start offset and the log end offset.
 
 use super::partition_state::EpochEnd;
+use crate::fail_point;
 use crate::fetch_session::FetchPartition;
-use crate::planted::{self, Bug};
 use ottla_types::{ErrorCode, LeaderEpoch, Offset};
 
 /// The offsets of the follower's local log.
@@ -157,6 +157,7 @@ impl Follower {
                 && asked.fetch_offset == self.log.log_end_offset
                 && asked.current_leader_epoch == self.leader_epoch
         });
+        fail_point!("accept-stale-fetch-response", let current = self.question(0));
         if current.is_none() {
             return;
         }
@@ -289,9 +290,8 @@ impl Follower {
     }
 
     fn must_flush(&self) -> bool {
-        self.flush_first
-            && self.log.flushed_offset < self.log.log_end_offset
-            && !planted::is(Bug::FetchBeforeFlush)
+        fail_point!("fetch-before-flush", return false);
+        self.flush_first && self.log.flushed_offset < self.log.log_end_offset
     }
 
     pub(super) fn is_flushing(&self) -> bool {

@@ -1,7 +1,7 @@
 //! Leader epoch validation, and the broker state that replication depends on.
 
+use crate::fail_point;
 use crate::metadata::Image;
-use crate::planted::{self, Bug};
 use ottla_types::{BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Offset};
 
 /// The result of passing a partition's metadata to its leader.
@@ -76,7 +76,8 @@ impl InvalidEpoch {
 
 /// Validates the leader epoch of a request (KIP-320). `LeaderEpoch::NONE` skips the check.
 pub fn check_leader_epoch(current: LeaderEpoch, asked: LeaderEpoch) -> Result<(), InvalidEpoch> {
-    if asked.is_none() || asked == current || planted::is(Bug::ForgetLeaderEpoch) {
+    fail_point!("ignore-leader-epoch", return Ok(()));
+    if asked.is_none() || asked == current {
         Ok(())
     } else if asked < current {
         Err(InvalidEpoch::Fenced { asked, current })
@@ -112,7 +113,8 @@ pub fn diverging(
         return Err(ErrorCode::OffsetOutOfRange);
     }
     let diverges = leader_end.epoch < last_fetched_epoch || leader_end.end_offset < fetch_offset;
-    if diverges && !planted::is(Bug::SkipTruncation) {
+    fail_point!("skip-truncation", return Ok(None));
+    if diverges {
         return Ok(Some(leader_end));
     }
     Ok(None)

@@ -23,7 +23,7 @@ use ottla_core::quorum::{Quorum, QuorumConfig, SNAPSHOT_AFTER_BYTES};
 use ottla_storage::{LogDir, LogDirs, MetadataLog, MetadataLogError, OpenError};
 use ottla_types::{BrokerId, broker_key};
 use parking_lot::Mutex;
-use std::sync::{Arc, mpsc};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -32,7 +32,7 @@ pub struct RunningNode {
     /// The changes of the local controller that have not been logged yet.
     pub events: Arc<Mutex<ClusterEvents>>,
     pub metadata: Arc<Metadata>,
-    pub threads: Vec<std::thread::JoinHandle<()>>,
+    pub threads: Vec<ottla_runtime::Thread>,
     pub failure: Failure,
 }
 
@@ -112,13 +112,13 @@ pub async fn start(
     // Recovery may take long, and the caller must be able to abandon it for a signal.
     let loading = (config.clone(), dirs.clone(), image.clone());
     let loaded =
-        tokio::task::spawn_blocking(move || load_replicas(&loading.0, clock, &loading.1, &loading.2));
+        ottla_runtime::spawn_blocking(move || load_replicas(&loading.0, clock, &loading.1, &loading.2));
     loaded.await.map_err(std::io::Error::other)?;
     let quorum_config = quorum_config(config, me);
     let tick_ms = quorum_config.tick_ms;
     let quorum = Quorum::start(quorum_config, recovered)?;
     let (leader, watch_leader) = watch::channel(QuorumLeader::default());
-    let (events, event_receiver) = mpsc::channel();
+    let (events, event_receiver) = tokio::sync::mpsc::unbounded_channel();
     let metadata = Metadata::new(config.node_id, watch_leader, events, peers.clone());
     let (mut publisher, publications) = Publisher::new();
     if image.offset() > 0 {
@@ -153,8 +153,8 @@ pub async fn start(
         tick_ms,
     };
     let (report, failed) = tokio::sync::oneshot::channel();
-    let run_node = move || {
-        if let Err(error) = node::run(node, &event_receiver) {
+    let run_node = async move {
+        if let Err(error) = node::run(node, event_receiver).await {
             tracing::error!(%error, "the metadata node failed; the broker will exit");
             let _ = report.send(error);
         }
@@ -165,10 +165,10 @@ pub async fn start(
     let report = move |old: &Image, new: &Publication| {
         recorded.lock().record(old, &new.image, &new.delta, &config.static_settings)
     };
-    let run_publisher = move || publisher::run(&publications, &published, applier, report);
+    let run_publisher = publisher::run(publications, published, applier, report);
     let threads = vec![
-        std::thread::Builder::new().name("ottla-metadata".to_owned()).spawn(run_node)?,
-        std::thread::Builder::new().name("ottla-publisher".to_owned()).spawn(run_publisher)?,
+        ottla_runtime::spawn_thread("ottla-metadata", run_node)?,
+        ottla_runtime::spawn_thread("ottla-publisher", run_publisher)?,
     ];
     Ok(RunningNode { metadata, events, threads, failure: Failure { node: failed, log_dir } })
 }

@@ -151,7 +151,7 @@ impl Cleaner {
     /// Cleans one log after another until none is due.
     async fn work(self: Arc<Self>, settings: CleanerSettings) {
         let worker = self.clone();
-        let done = tokio::task::spawn_blocking(move || {
+        let done = ottla_runtime::spawn_blocking(move || {
             while let Some(job) = worker.next_job() {
                 job.run(&settings);
             }

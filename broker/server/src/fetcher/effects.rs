@@ -64,7 +64,7 @@ impl ReplicaFetcher {
         let replicas: Vec<_> = targets.iter().map(|target| target.replica.clone()).collect();
         let now = self.context.clock.now();
         // Success is read from the logs below.
-        let _ = tokio::task::spawn_blocking(move || flush::flush_all(&replicas, now)).await;
+        let _ = ottla_runtime::spawn_blocking(move || flush::flush_all(&replicas, now)).await;
         for target in &targets {
             let flushed = self.with_log(target, |log, _| {
                 Some(log.flushed_offset()).filter(|flushed| *flushed >= log.log_end_offset())

@@ -91,7 +91,7 @@ pub async fn probe_local(replicas: &Arc<Replicas>, probes: Vec<Probe>) -> Vec<(P
         return Vec::new();
     }
     let replicas = replicas.clone();
-    let probed = tokio::task::spawn_blocking(move || {
+    let probed = ottla_runtime::spawn_blocking(move || {
         let of_probe = |probe: Probe| (probe, progress(&replicas, &probe));
         probes.into_iter().map(of_probe).collect()
     });

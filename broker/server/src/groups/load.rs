@@ -24,7 +24,7 @@ pub async fn load(shard: Arc<Shard>, loads: Arc<Semaphore>) {
     while shard.is_current() {
         let permit = loads.acquire().await;
         let loading = shard.clone();
-        let attempt = tokio::task::spawn_blocking(move || {
+        let attempt = ottla_runtime::spawn_blocking(move || {
             let replayed = replay_from(&loading, &mut offset);
             replayed.inspect(|_| loading.loaded()).map_err(|error| (error, offset))
         });

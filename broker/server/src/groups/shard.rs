@@ -9,6 +9,7 @@ use crate::process::blocking;
 use crate::process::clock::Clock;
 use crate::replicas::{Partition, Wait};
 use ottla_core::diagnostics::GroupEvents;
+use ottla_core::fail_point;
 use ottla_core::group::classic::{JoinReply, SyncReply};
 use ottla_core::group::coordinator::Progress;
 use ottla_core::group::records::Record;
@@ -351,6 +352,7 @@ impl Shard {
 
     /// A wait for the commit of all records replayed so far.
     fn commit(&self) -> Wait {
+        fail_point!("respond-to-group-before-replication", return Wait::Nothing);
         self.replica.wait_committed(self.since_epoch)
     }
 

@@ -16,8 +16,7 @@ use node::Event;
 use ottla_core::metadata::{Image, NodeId};
 use ottla_types::BrokerId;
 use std::sync::Arc;
-use std::sync::mpsc;
-use tokio::sync::mpsc::UnboundedReceiver;
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender};
 use tokio::sync::watch;
 
 /// The quorum's leader as known to this broker.
@@ -37,7 +36,7 @@ pub struct Metadata {
     image: ArcSwap<Image>,
     controller: watch::Receiver<QuorumLeader>,
     published: watch::Sender<u64>,
-    events: mpsc::Sender<Event>,
+    events: UnboundedSender<Event>,
     me: BrokerId,
     peers: Option<Arc<Peers>>,
 }
@@ -47,7 +46,7 @@ impl Metadata {
     pub fn new(
         me: BrokerId,
         controller: watch::Receiver<QuorumLeader>,
-        events: mpsc::Sender<Event>,
+        events: UnboundedSender<Event>,
         peers: Option<Arc<Peers>>,
     ) -> Arc<Self> {
         let (published, _) = watch::channel(0);

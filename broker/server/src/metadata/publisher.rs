@@ -8,8 +8,8 @@ use ottla_core::controller::Reply;
 use ottla_core::metadata::{Image, ImageDelta};
 use ottla_types::ErrorCode;
 use std::sync::Arc;
-use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::time::{Duration, Instant};
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::oneshot;
 
 /// The interval between attempts at work that failed for lack of space or file descriptors.
@@ -53,15 +53,15 @@ pub trait Apply: Send + 'static {
 /// The node's end of the publication queue.
 #[derive(Debug)]
 pub struct Publisher {
-    publications: Sender<Publication>,
+    publications: UnboundedSender<Publication>,
     /// Offset of the image that was sent last.
     sent: u64,
 }
 
 impl Publisher {
     /// Also returns the receiver to pass to [`run`].
-    pub fn new() -> (Self, Receiver<Publication>) {
-        let (publications, receiver) = mpsc::channel();
+    pub fn new() -> (Self, UnboundedReceiver<Publication>) {
+        let (publications, receiver) = unbounded_channel();
         (Self { publications, sent: 0 }, receiver)
     }
 
@@ -79,9 +79,9 @@ impl Publisher {
 }
 
 /// Publishes until the sender is dropped. `report` gets each change of the local controller with the image before it.
-pub fn run(
-    publications: &Receiver<Publication>,
-    metadata: &Arc<Metadata>,
+pub async fn run(
+    mut publications: UnboundedReceiver<Publication>,
+    metadata: Arc<Metadata>,
     mut apply: impl Apply,
     report: impl Fn(&Image, &Publication),
 ) {
@@ -94,16 +94,14 @@ pub fn run(
             metadata.publish(Image::clone(&image));
             retried = Instant::now();
         }
-        let first =
-            match publications.recv_timeout(if apply.has_retries() { RETRY_INTERVAL } else { Duration::MAX })
-            {
-                Ok(first) => first,
-                Err(RecvTimeoutError::Timeout) => continue,
-                Err(RecvTimeoutError::Disconnected) => return,
-            };
+        let mut batch = Vec::new();
+        tokio::select! {
+            count = publications.recv_many(&mut batch, usize::MAX) => if count == 0 { return },
+            () = tokio::time::sleep(RETRY_INTERVAL), if apply.has_retries() => continue,
+        }
         let (mut image, mut delta, mut replies) =
             (Image::clone(&metadata.image()), ImageDelta::default(), Vec::new());
-        for next in std::iter::once(first).chain(publications.try_iter()) {
+        for next in batch {
             if next.is_decided_here {
                 report(&image, &next);
             }

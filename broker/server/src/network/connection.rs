@@ -4,6 +4,7 @@
 //! makes progress. Handlers share the task's waker instead of being spawned; [`NetConfig::max_in_flight`]
 //! bounds their number.
 
+use ottla_core::fail_point;
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::io;
@@ -13,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use ottla_protocol::{HeaderError, RequestHeader};
-use tokio::net::TcpStream;
+use ottla_runtime::TcpStream;
 use tokio::sync::Semaphore;
 
 use super::NetConfig;
@@ -206,10 +207,10 @@ impl Connection {
         let mut clock = None;
         while !self.draining && !self.closing && self.can_accept_request() && self.busy <= YIELD_AFTER_TIME {
             match self.reader.advance()? {
-                Advance::Frame(frame, _charged_until_handled) => {
+                Advance::Frame(frame, charge) => {
                     moved = true;
                     let now = *clock.get_or_insert_with(Instant::now);
-                    let handled = self.dispatch(frame, now, cx)?;
+                    let handled = self.dispatch(frame, charge, now, cx)?;
                     self.busy += handled - now;
                     clock = Some(handled);
                 }
@@ -274,6 +275,7 @@ impl Connection {
     fn dispatch(
         &mut self,
         frame: Bytes,
+        _charged_until_handled: Vec<Permit>,
         received: Instant,
         cx: &mut Context<'_>,
     ) -> Result<Instant, Disconnect> {
@@ -292,6 +294,7 @@ impl Connection {
         };
         let request = Request { header, body, connection: Arc::clone(&self.info), received_at: received };
         let future = Arc::clone(&self.shared.handler).handle(request);
+        fail_point!("produce-keeps-budget", let future = Box::pin(async { (_charged_until_handled, future.await).1 }));
         let mut slot = Slot::start(future, timing, cx);
         self.ready_bytes += slot.response_bytes();
         if !self.slots.is_empty() {

@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use socket2::{Domain, Protocol, SockRef, Socket, TcpKeepalive, Type};
-use tokio::net::{TcpListener, TcpStream};
+use ottla_runtime::{TcpListener, TcpStream};
+use socket2::{Domain, Protocol, Socket, TcpKeepalive, Type};
 use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 
@@ -56,7 +56,7 @@ fn describe(error: &io::Error) -> String {
 #[derive(Debug)]
 pub struct BoundListener {
     name: Arc<str>,
-    socket: std::net::TcpListener,
+    socket: TcpListener,
     address: SocketAddr,
 }
 
@@ -66,7 +66,7 @@ impl BoundListener {
         let failed = |cause| BindError { name: name.to_owned(), address: format!("{host}:{port}"), cause };
         let mut last = io::Error::new(io::ErrorKind::NotFound, "the host name has no address");
         for address in resolve(host, port).map_err(failed)? {
-            match listen(address, backlog) {
+            match TcpListener::bind_with(address, |address| listen(address, backlog)) {
                 Ok(socket) => {
                     let address = socket.local_addr().map_err(failed)?;
                     return Ok(Self { name: name.into(), socket, address });
@@ -82,8 +82,11 @@ impl BoundListener {
     }
 
     /// Releases the socket for use by the HTTP server.
-    pub(crate) fn into_socket(self) -> std::net::TcpListener {
-        self.socket
+    pub(crate) fn into_socket(self) -> io::Result<tokio::net::TcpListener> {
+        match self.socket {
+            TcpListener::Os(socket) => Ok(socket),
+            TcpListener::Simulated(..) => Err(io::ErrorKind::Unsupported.into()),
+        }
     }
 
     /// The bound address, with port 0 resolved.
@@ -137,8 +140,7 @@ impl Server {
         let shared = Arc::new(Shared { config, handler, observer, pipeline, pool, registry });
         let mut acceptors = Vec::new();
         for listener in listeners {
-            let socket = TcpListener::from_std(listener.socket)?;
-            acceptors.push(tokio::spawn(accept_loop(Arc::clone(&shared), socket, listener.name)));
+            acceptors.push(tokio::spawn(accept_loop(Arc::clone(&shared), listener.socket, listener.name)));
         }
         let sweeper = tokio::spawn(sweep_loop(Arc::clone(&shared)));
         Ok(Self { shared, acceptors, sweeper })
@@ -239,7 +241,7 @@ async fn wait_for_connection_slot(shared: &Shared) {
 
 fn admit(shared: &Arc<Shared>, stream: TcpStream, peer: SocketAddr, listener: &Arc<str>) {
     static LIMIT: LogLimit = LogLimit::new();
-    if let Err(error) = set_options(&stream, peer, &shared.config) {
+    if let Err(error) = stream.set_options(|socket| set_options(&socket, peer, &shared.config)) {
         tracing::debug!(%peer, "cannot set socket options: {error}");
         return;
     }
@@ -257,9 +259,8 @@ fn admit(shared: &Arc<Shared>, stream: TcpStream, peer: SocketAddr, listener: &A
     tokio::spawn(connection.run());
 }
 
-fn set_options(stream: &TcpStream, peer: SocketAddr, config: &NetConfig) -> io::Result<()> {
-    stream.set_nodelay(true)?;
-    let socket = SockRef::from(stream);
+fn set_options(socket: &Socket, peer: SocketAddr, config: &NetConfig) -> io::Result<()> {
+    socket.set_tcp_nodelay(true)?;
     socket.set_tcp_keepalive(&KEEPALIVE)?;
     if let Some(idle) = config.idle_timeout {
         // `TCP_USER_TIMEOUT` also runs while the peer's window is closed, so it must not be shorter than the

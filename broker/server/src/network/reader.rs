@@ -14,9 +14,7 @@ use std::mem::MaybeUninit;
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes, BytesMut};
-use socket2::SockRef;
-use tokio::io::Interest;
-use tokio::net::TcpStream;
+use ottla_runtime::TcpStream;
 
 use super::budget::Permit;
 use super::frame_pool::{FrameBuffer, FramePool, LARGEST_CLASS_BYTES, capacity_for};
@@ -138,7 +136,7 @@ impl FrameReader {
     /// Sizes the buffer by what was read and what the kernel has queued; `None` while the chunk is enough.
     pub(crate) fn plan_growth(&self, length: usize, stream: &TcpStream) -> Option<Growth> {
         let held = self.large.as_ref().map_or(0, |large| large.buffer.bytes.len());
-        let queued = rustix::io::ioctl_fionread(stream).unwrap_or(0) as usize;
+        let queued = stream.queued_bytes();
         let arrived = held + self.chunk.len().saturating_sub(4) + queued;
         let capacity = capacity_for(length.min(arrived.saturating_mul(GROWTH)));
         let mut permits = self.large.iter().flat_map(|large| &large.permits);
@@ -281,21 +279,5 @@ impl FrameReader {
 
 fn receive(stream: &TcpStream, spare: &mut [MaybeUninit<u8>], wanted: usize) -> io::Result<usize> {
     let wanted = wanted.min(spare.len());
-    assert!(wanted > 0, "a read must ask for something");
-    let mut received = None;
-    let outcome = stream.try_io(Interest::READABLE, || {
-        let bytes = loop {
-            match SockRef::from(stream).recv(&mut spare[..wanted]) {
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                other => break other?,
-            }
-        };
-        received = Some(bytes);
-        if bytes > 0 && bytes < wanted { Err(io::ErrorKind::WouldBlock.into()) } else { Ok(()) }
-    });
-    match (received, outcome) {
-        (Some(bytes), _) => Ok(bytes),
-        (None, Err(error)) => Err(error),
-        (None, Ok(())) => Err(io::ErrorKind::WouldBlock.into()),
-    }
+    stream.try_read(&mut spare[..wanted])
 }

@@ -6,15 +6,13 @@
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
 use std::num::NonZeroUsize;
-use std::os::fd::{AsRawFd, RawFd};
+
 use std::task::{Context, Poll, ready};
 use std::time::Instant;
 
 use bytes::{Buf, Bytes};
+use ottla_runtime::TcpStream;
 use ottla_storage::LogSlice;
-use socket2::SockRef;
-use tokio::io::Interest;
-use tokio::net::TcpStream;
 
 use super::observer::Observer;
 use super::request::Part;
@@ -128,7 +126,7 @@ impl ResponseWriter {
                 self.memory_bytes -= response.memory_bytes;
                 if response.cork == Cork::Set {
                     // A socket error will surface in the next write.
-                    let _ = SockRef::from(stream).set_tcp_cork(false);
+                    let _ = stream.set_options(|socket| socket.set_tcp_cork(false));
                 }
                 observer.request_done(&response.timing.done(Instant::now()));
             }
@@ -159,7 +157,7 @@ impl ResponseWriter {
             && first.cork == Cork::Wanted
         {
             first.cork = Cork::Set;
-            let _ = SockRef::from(stream).set_tcp_cork(true);
+            let _ = stream.set_options(|socket| socket.set_tcp_cork(true));
         }
         let mut slices = [IoSlice::new(&[]); MAX_SLICES];
         let mut count = 0;
@@ -201,17 +199,9 @@ impl ResponseWriter {
 
 /// Returns 0 if the socket is full. A short write clears its readiness, which saves an `EAGAIN`.
 fn send_vectored(stream: &TcpStream, slices: &[IoSlice<'_>], more: bool) -> Result<usize, WriteError> {
-    let flags = libc::MSG_NOSIGNAL | if more { libc::MSG_MORE } else { 0 };
-    let wanted: usize = slices.iter().map(|slice| slice.len()).sum();
-    let mut sent = 0;
-    let outcome = stream.try_io(Interest::WRITABLE, || {
-        sent = SockRef::from(stream).send_vectored_with_flags(slices, flags)?;
-        if sent < wanted { Err(io::ErrorKind::WouldBlock.into()) } else { Ok(()) }
-    });
-    match outcome {
-        Err(error) if !is_transient(&error) => Err(WriteError::Socket(error)),
-        _ => Ok(sent),
-    }
+    stream
+        .try_write(slices, more)
+        .or_else(|error| if is_transient(&error) { Ok(0) } else { Err(WriteError::Socket(error)) })
 }
 
 enum FileStep {
@@ -233,11 +223,7 @@ fn send_file(stream: &TcpStream, slice: &mut LogSlice) -> Result<FileStep, Write
     let Some(fd) = slice.file.raw_fd() else { return copy_file(slice) };
     let wanted = slice.bytes.min(SENDFILE_BYTES);
     let Some(length) = NonZeroUsize::new(wanted as usize) else { return Ok(FileStep::Sent(0)) };
-    let position = slice.position as usize;
-    let outcome = stream.try_io(Interest::WRITABLE, || {
-        SockRef::from(stream).sendfile(&Descriptor(fd), position, Some(length))
-    });
-    match outcome {
+    match stream.try_sendfile(fd, slice.position as usize, length) {
         // The segment was truncated after the read. The frame's length is already sent, so the connection
         // cannot be used any further.
         Ok(0) => Err(WriteError::FileTooShort { missing: slice.bytes }),
@@ -262,14 +248,6 @@ fn copy_file(slice: &mut LogSlice) -> Result<FileStep, WriteError> {
     slice.position += read as u64;
     slice.bytes -= read as u64;
     Ok(FileStep::Copied(buffer.into()))
-}
-
-struct Descriptor(RawFd);
-
-impl AsRawFd for Descriptor {
-    fn as_raw_fd(&self) -> RawFd {
-        self.0
-    }
 }
 
 fn is_transient(error: &io::Error) -> bool {

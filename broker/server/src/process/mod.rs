@@ -6,4 +6,5 @@ mod host;
 pub(crate) mod memory;
 pub mod signals;
 
+pub use clock::Clock;
 pub use host::Host;

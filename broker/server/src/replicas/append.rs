@@ -1,6 +1,7 @@
 //! Appends a producer's batch on the leader and determines when it can be acknowledged.
 
 use super::partition::{Partition, ReplicaState, Role, Wait, lock_log};
+use ottla_core::fail_point;
 use ottla_core::group::Timestamps;
 use ottla_core::replication::{AckState, AppendRefused, Leader};
 use ottla_records::BatchHeader;
@@ -59,6 +60,7 @@ impl Partition {
         let leader = match writable_leader(&mut state.role, acks) {
             Ok(leader) => leader,
             Err(code) => {
+                fail_point!("forget-refused-batches", return Err(ProduceFailed::Refused(code)));
                 log.record_rejected(&batch.batch().header, code, now.wall_ms);
                 return Err(ProduceFailed::Refused(code));
             }
@@ -66,6 +68,12 @@ impl Partition {
         let batches = std::slice::from_ref(batch.batch());
         let appended = log.append_as_leader(batches, leader.leader_epoch(), now.wall_ms)?;
         if !appended.duplicate {
+            probe!(Appended {
+                id: self.id,
+                epoch: leader.leader_epoch(),
+                base_offset: appended.base_offset,
+                batch: batch.batch()
+            });
             leader.handle_append(now.now_ms, log.log_end_offset());
         }
         let log_start_offset = log.log_start_offset();
@@ -103,7 +111,10 @@ impl Partition {
         state.followers.records_available(self.id);
         match acks {
             -1 => match leader.check_ack(leader.ack(last_offset)) {
-                AckState::Done => Wait::Nothing,
+                AckState::Done => {
+                    probe!(Acknowledged { id: self.id, leader, end_offset: last_offset + 1 });
+                    Wait::Nothing
+                }
                 AckState::Failed(error) => Wait::Failed(error),
                 AckState::Waiting => {
                     Wait::Committed(state.committed.wait_for(last_offset + 1), leader.ack(last_offset))

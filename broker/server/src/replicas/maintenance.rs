@@ -107,7 +107,7 @@ impl Maintenance {
         loop {
             tokio::time::sleep(interval).await;
             let this = self.clone();
-            if tokio::task::spawn_blocking(move || job(&this)).await.is_err() {
+            if ottla_runtime::spawn_blocking(move || job(&this)).await.is_err() {
                 tracing::error!("a background task panicked");
             }
         }
@@ -122,7 +122,7 @@ impl Maintenance {
             }
             let now = self.clock.now();
             let round: Vec<_> = round.into_values().collect();
-            let synced = tokio::task::spawn_blocking(move || flush::flush_all(&round, now));
+            let synced = ottla_runtime::spawn_blocking(move || flush::flush_all(&round, now));
             if synced.await.is_err() {
                 tracing::error!("a sync panicked");
             }

@@ -57,7 +57,7 @@ impl DirMover {
                 continue;
             }
             let (here, partition) = (self.clone(), name.clone());
-            let step = tokio::task::spawn_blocking(move || {
+            let step = ottla_runtime::spawn_blocking(move || {
                 here.dirs.copy_step(&partition, STEP_BYTES, here.clock.wall_ms())
             });
             // A panic while copying leaves the current log intact, so cancelling is safe.
@@ -85,7 +85,7 @@ impl DirMover {
             return Ok(true);
         };
         let (here, partition) = (self.clone(), name.clone());
-        let changed = tokio::task::spawn_blocking(move || {
+        let changed = ottla_runtime::spawn_blocking(move || {
             here.dirs.sync_move(&partition)?;
             replica.swap_log(&here, &partition)
         });

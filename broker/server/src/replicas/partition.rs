@@ -141,6 +141,7 @@ impl Partition {
     /// Applies the leader state machine's effects. Call after every event, before releasing the lock.
     pub fn run_effects(self: &Arc<Self>, state: &mut ReplicaState) {
         let Role::Leader(leader) = &mut state.role else { return };
+        probe!(LeaderUpdated { id: self.id, leader });
         if !leader.has_effects() {
             return;
         }
@@ -200,8 +201,13 @@ impl Partition {
     /// Rechecks an append after its wait for the high watermark. Fails if too few replicas have it or the
     /// leader changed in between.
     pub fn check_ack(&self, ack: Ack) -> Result<(), ErrorCode> {
-        match self.lock().leader()?.check_ack(ack) {
-            AckState::Done => Ok(()),
+        let state = self.lock();
+        let leader = state.leader()?;
+        match leader.check_ack(ack) {
+            AckState::Done => {
+                probe!(Acknowledged { id: self.id, leader, end_offset: ack.required_offset });
+                Ok(())
+            }
             AckState::Failed(error) => Err(error),
             AckState::Waiting => Err(ErrorCode::RequestTimedOut),
         }

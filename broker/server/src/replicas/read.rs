@@ -1,6 +1,7 @@
 //! Locates the records and offsets that a fetch returns for one partition.
 
 use super::partition::{Partition, ReplicaState, Role, lock_log};
+use ottla_core::fail_point;
 use ottla_core::replication::{
     EpochEnd, FollowerFetch, FollowerProgress, Leader, check_leader_epoch, diverging,
 };
@@ -156,6 +157,7 @@ impl ReplicaState {
                 log_start_offset: request.log_start_offset,
             };
             leader.handle_follower_fetch(now_ms, fetch).map_err(|refused| refused.code())?;
+            probe!(FollowerFetched { fetch_epoch: request.current_leader_epoch, leader });
         }
         let found = read_visible(log, request, leader.high_watermark())?;
         Ok(ReadResult { replicated: Some(replicated(leader)), ..found })
@@ -174,6 +176,7 @@ fn read_visible(log: &mut Log, request: &ReadRequest, high_watermark: Offset) ->
         Reader::Consumer => high_watermark,
         Reader::CommittedConsumer => log.last_stable_offset(high_watermark),
     };
+    fail_point!("serve-uncommitted", let end = log.log_end_offset());
     if request.fetch_offset < log.log_start_offset() || request.fetch_offset > log.log_end_offset() {
         return Err(out_of_range);
     }

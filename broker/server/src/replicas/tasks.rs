@@ -55,6 +55,7 @@ impl Partition {
     fn mark_offline(&self, state: &mut ReplicaState, reason: String) {
         tracing::error!(replica = %self, reason, "a replica's log is damaged, the replica is offline");
         state.log = Err(reason);
+        probe!(ReplicaLog { id: self.id, log: None });
         state.fail_waiters(self.id, ErrorCode::KafkaStorageError);
         self.outbox.report_location(self.id, ReplicaLocation::LOST);
     }

@@ -7,13 +7,13 @@ use super::address_book::AddressBook;
 use super::handshake;
 use super::wire::Handshake;
 use ottla_client::{ClientOptions, Connection};
+use ottla_runtime::TcpStream;
 use ottla_types::BrokerId;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
-use tokio::net::TcpStream;
 
 /// An inter-broker connection is closed once the peer's host has acknowledged nothing for this long.
 pub const SILENCE_TIMEOUT: Duration = Duration::from_secs(3);

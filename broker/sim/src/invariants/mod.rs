@@ -1,47 +1,71 @@
-//! What must hold, one file each. Some are checked at the event that could break them, some at the end of a run.
+//! The properties that every run checks. A violation panics, which ends the run.
+//!
+//! Most are checked at the event that could violate them. The state machines of `ottla-core` and
+//! `ottla-storage` additionally run their own `check()` after every event.
 
-pub mod acknowledged;
-pub mod acks_survive;
-pub mod committed_records;
-pub mod consumed;
-pub mod controller_per_term;
-pub mod enough_copies;
-pub mod groups_recover;
-pub mod in_sync_have_it;
-pub mod isr_of_replicas;
-pub mod leader_per_epoch;
-pub mod longest_log_leads;
-pub mod metadata_agrees;
-pub mod no_duplicates;
-pub mod one_permit;
-pub mod order;
-pub mod reassignment_keeps_copies;
-pub mod recovers;
-pub mod replica_logs;
+mod availability;
+pub mod clients;
+mod copies;
+pub mod groups;
+mod leadership;
+mod metadata;
+mod permits;
+pub mod recovery;
 
-use crate::observation::Observation;
-use crate::oracle::Oracle;
+use crate::history::History;
+use crate::records;
+use crate::scenario::Profile;
+use ottla_core::metadata::Image;
+use ottla_server::probe::Event;
+use ottla_types::BrokerId;
 
-/// The checkers that look at what happens inside, with what they remember.
-#[derive(Debug, Default)]
-pub struct Checkers {
-    controllers: controller_per_term::Controllers,
-    partitions: isr_of_replicas::Partitions,
-    images: metadata_agrees::Images,
+/// Records an event of `broker` and checks the properties that it affects.
+pub fn observe(history: &mut History, profile: Profile, broker: BrokerId, event: Event<'_>) {
+    let state = history.brokers.entry(broker).or_default();
+    match event {
+        Event::LeadershipChanged(leadership) => metadata::one_controller_per_term(history, leadership),
+        Event::MetadataApplied(image) => {
+            state.metadata_offset = image.offset();
+            observe_image(history, profile, image);
+        }
+        Event::ReplicaLog { id, log: Some(log) } => _ = state.logs.insert(id, log.clone()),
+        Event::ReplicaLog { id, log: None } => _ = state.logs.remove(&id),
+        Event::Appended { id, epoch, base_offset, batch } => {
+            let records = (base_offset..).zip(records::parse_batch(batch));
+            history
+                .partition(id)
+                .appended
+                .extend(records.map(|(offset, record)| ((epoch, offset), record.id)));
+        }
+        Event::LeaderUpdated { id, leader } => {
+            if let Some(joining) = leader.maximal_isr().nth(leader.isr().len()) {
+                history.isr_expansion = Some((broker, joining));
+            }
+            if leadership::observe(history, broker, id, leader) {
+                copies::electable_replicas_are_complete(history, id);
+            }
+        }
+        Event::FollowerFetched { fetch_epoch, leader } => {
+            leadership::fetch_is_of_current_epoch(fetch_epoch, leader)
+        }
+        Event::Acknowledged { id, leader, end_offset } => {
+            copies::enough_at_ack(history, id, leader, end_offset)
+        }
+    }
 }
 
-impl Checkers {
-    /// Looks at one event; what is broken goes to `broken`.
-    pub fn check(&mut self, oracle: &mut Oracle, observation: &Observation, broken: &mut Vec<String>) {
-        if let Observation::Broken(what) = observation {
-            broken.push(what.clone());
-        }
-        leader_per_epoch::check(oracle, observation, broken);
-        self.images.check(observation, broken);
-        longest_log_leads::check(oracle, observation, broken);
-        committed_records::check(oracle, observation, broken);
-        self.controllers.check(observation, broken);
-        self.partitions.check(observation, broken);
-        one_permit::check(observation, broken);
+fn observe_image(history: &mut History, profile: Profile, image: &Image) {
+    if let Some(first) = history.images.get(&image.offset()) {
+        return assert!(first == image, "brokers have different metadata at offset {}", image.offset());
+    }
+    history.images.insert(image.offset(), image.clone());
+    metadata::snapshot_reproduces(image);
+    metadata::isr_is_consistent(image);
+    if image.offset() > history.image.offset() {
+        let before = std::mem::replace(&mut history.image, image.clone());
+        metadata::changes_are_valid(&before, image);
+        permits::check(&before, image);
+        availability::check(profile, &before, image);
+        history.partitions.keys().for_each(|id| copies::electable_replicas_are_complete(history, *id));
     }
 }

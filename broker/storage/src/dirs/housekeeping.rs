@@ -4,6 +4,7 @@ use super::{Dir, FutureLogDescription, HostedLog, LogDirs};
 use crate::checkpoint::{Durability, format_offsets, replace_file};
 use crate::error::DiskError;
 use crate::log::Log;
+use crate::log::for_each_in_parallel;
 use crate::log_dir::LogDir;
 use crate::names;
 use ottla_types::{DirectoryId, Offset, TimestampMs, TopicPartition};
@@ -180,11 +181,15 @@ impl LogDirs {
     pub fn shutdown(&self, threads: usize) {
         self.checkpoint();
         let logs: Vec<_> = std::mem::take(&mut *self.hosted.write()).into_values().collect();
-        let chunk = logs.len().div_ceil(threads.max(1)).max(1);
-        let unclean: Vec<usize> = std::thread::scope(|scope| {
-            let closers: Vec<_> = logs.chunks(chunk).map(|logs| scope.spawn(|| close_all(logs))).collect();
-            closers.into_iter().flat_map(|closer| closer.join().unwrap_or_default()).collect()
+        let unclean = parking_lot::Mutex::new(Vec::new());
+        for_each_in_parallel(&logs, threads, |hosted| {
+            let mut log = hosted.log.lock();
+            if let Err(error) = log.close_in_place() {
+                tracing::warn!(partition = %log.partition(), %error, "cannot close the log");
+                unclean.lock().push(hosted.dir);
+            }
         });
+        let unclean = unclean.into_inner();
         for (index, dir) in self.dirs.iter().enumerate() {
             let clean = dir.log_dir.offline_reason().is_none() && !unclean.contains(&index);
             let path = dir.log_dir.path().join(names::CLEAN_SHUTDOWN);
@@ -193,19 +198,6 @@ impl LogDirs {
             }
         }
     }
-}
-
-/// Closes `logs` and returns the directory indexes of those that failed.
-fn close_all(logs: &[HostedLog]) -> Vec<usize> {
-    let mut failed = Vec::new();
-    for hosted in logs {
-        let mut log = hosted.log.lock();
-        if let Err(error) = log.close_in_place() {
-            tracing::warn!(partition = %log.partition(), %error, "cannot close the log");
-            failed.push(hosted.dir);
-        }
-    }
-    failed
 }
 
 impl Dir {

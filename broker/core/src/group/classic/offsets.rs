@@ -1,9 +1,9 @@
 //! Validates offset commits and deletions against a classic group's membership.
 
 use super::state::{Group, State};
+use crate::fail_point;
 use crate::group::context::HandlerContext;
 use crate::group::offsets::{Committer, ExpiryBase};
-use crate::planted::{self, Bug};
 use ottla_types::ErrorCode;
 
 impl Group {
@@ -17,8 +17,8 @@ impl Group {
             && from.group_instance_id.is_none();
         if !anonymous {
             self.validate_member(from.member_id, from.group_instance_id)?;
-            if from.generation_id_or_member_epoch != self.generation_id && !planted::is(Bug::ForgetGeneration)
-            {
+            fail_point!("ignore-generation", return Ok(()));
+            if from.generation_id_or_member_epoch != self.generation_id {
                 return Err(ErrorCode::IllegalGeneration);
             }
         } else if !from.transactional {

@@ -2,9 +2,9 @@
 
 use super::member::Member;
 use super::state::Group;
+use crate::fail_point;
 use crate::group::offsets::{CommitTopic, Committer, ExpiryBase, FetchGroup};
 use crate::group::topics::Topics;
-use crate::planted::{self, Bug};
 use ottla_types::ErrorCode;
 
 impl Group {
@@ -28,7 +28,8 @@ impl Group {
             (true, _) | (_, true) => ErrorCode::IllegalGeneration,
             (false, false) => ErrorCode::StaleMemberEpoch,
         };
-        if epoch == member.epoch || planted::is(Bug::ForgetGeneration) {
+        fail_point!("ignore-generation", return Ok(()));
+        if epoch == member.epoch {
             return Ok(());
         }
         if epoch < 0 || epoch > member.epoch || !owns_all_since(member, epoch, topics, cluster) {

@@ -2,7 +2,7 @@
 //! changes.
 
 use super::Leader;
-use crate::planted::{self, Bug};
+use crate::fail_point;
 use ottla_types::{ErrorCode, LeaderEpoch, Offset};
 
 /// The condition that a produce request with `acks=all` waits for.
@@ -69,9 +69,7 @@ impl Leader {
     #[inline]
     #[must_use]
     pub fn check_ack(&self, ack: Ack) -> AckState {
-        if planted::is(Bug::AckBeforeReplication) {
-            return AckState::Done;
-        }
+        fail_point!("ack-before-replication", return AckState::Done);
         if ack.since_epoch != self.since_epoch {
             return AckState::Failed(ErrorCode::NotLeaderOrFollower);
         }

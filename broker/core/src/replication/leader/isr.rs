@@ -5,7 +5,7 @@
 
 use super::{Effect, FollowerProgress, Leader};
 use crate::controller::LeaderAndIsr;
-use crate::planted::{self, Bug};
+use crate::fail_point;
 use ottla_types::{BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, PartitionEpoch};
 
 /// The backoff after a failed or rejected proposal.
@@ -180,8 +180,8 @@ impl Leader {
     pub(super) fn may_join(&self, now_ms: u64, follower: &FollowerProgress) -> bool {
         let has_all = follower
             .log_end_offset
-            .is_some_and(|end| end >= self.high_watermark && end >= self.epoch_start_offset)
-            || planted::is(Bug::JoinIsrTooEarly);
+            .is_some_and(|end| end >= self.high_watermark && end >= self.epoch_start_offset);
+        fail_point!("join-isr-too-early", let has_all = true);
         has_all
             && !self.isr.contains(&follower.broker)
             && follower.is_eligible()
@@ -212,14 +212,13 @@ impl Leader {
 
     #[inline]
     pub(super) fn in_maximal_isr(&self, broker: BrokerId) -> bool {
-        if planted::is(Bug::ExpandAfterTheAnswer) {
-            return self.isr.contains(&broker);
-        }
-        if planted::is(Bug::ShrinkBeforeTheAnswer)
-            && let Some(pending) = &self.pending
-        {
-            return pending.request.new_isr.iter().any(|member| member.broker == broker);
-        }
+        fail_point!("expand-isr-after-response", return self.isr.contains(&broker));
+        fail_point!(
+            "shrink-isr-before-response",
+            if let Some(pending) = &self.pending {
+                return pending.request.new_isr.iter().any(|member| member.broker == broker);
+            }
+        );
         self.isr.contains(&broker)
             || self.pending.as_ref().is_some_and(|pending| pending.joining.contains(&broker))
     }

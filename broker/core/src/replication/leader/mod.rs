@@ -20,8 +20,8 @@ pub use follower_progress::FollowerProgress;
 pub use isr::{AlterPartition, IsrMember};
 
 use super::partition_state::{Brokers, InvalidEpoch, UpdateResult, check_leader_epoch};
+use crate::fail_point;
 use crate::metadata::PartitionImage;
-use crate::planted::{self, Bug};
 use isr::Pending;
 use ottla_types::{BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Offset, PartitionEpoch};
 
@@ -285,7 +285,7 @@ impl Leader {
             follower.leader_appends(now_ms, self.log_end_offset);
         }
         self.log_end_offset = log_end_offset;
-        if !self.config.count_flushed_only || planted::is(Bug::AnswerBeforeFlush) {
+        if !self.config.count_flushed_only {
             self.advance_high_watermark(now_ms);
         }
     }
@@ -391,8 +391,8 @@ impl Leader {
     /// outside the ISR count too: under load they would otherwise never reach the high watermark and rejoin.
     #[inline]
     fn advance_high_watermark(&mut self, now_ms: u64) {
-        let flushed_only = self.config.count_flushed_only && !planted::is(Bug::AnswerBeforeFlush);
-        let own_end = if flushed_only { self.flushed_offset } else { self.log_end_offset };
+        let own_end = if self.config.count_flushed_only { self.flushed_offset } else { self.log_end_offset };
+        fail_point!("ack-before-flush", let own_end = self.log_end_offset);
         let mut committed = own_end;
         if !self.followers.is_empty() {
             if self.is_under_min_isr() {
@@ -407,11 +407,15 @@ impl Leader {
                 }
             }
         }
-        if planted::is(Bug::CountOnlyTheFastest)
-            && let Some(fastest) = self.followers.iter().filter_map(|follower| follower.log_end_offset).max()
-        {
-            committed = fastest.min(own_end);
-        }
+        fail_point!(
+            "count-only-fastest-follower",
+            committed = self
+                .followers
+                .iter()
+                .filter_map(|follower| follower.log_end_offset)
+                .max()
+                .map_or(own_end, |end| end.min(own_end))
+        );
         if committed > self.high_watermark {
             self.high_watermark = committed;
             match self.effects.last_mut() {

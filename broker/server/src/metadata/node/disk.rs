@@ -4,6 +4,7 @@
 //! nothing that depends on a write until the write has been confirmed.
 
 use super::{NodeError, Running};
+use ottla_core::fail_point;
 use ottla_core::quorum::{Persist, StoredSnapshot};
 use ottla_storage::MetadataLogError;
 
@@ -63,6 +64,7 @@ impl Running {
     fn write(&mut self, persist: &Persist) -> Result<(), MetadataLogError> {
         let now = self.node.clock.wall_ms();
         let log = &mut self.node.log;
+        fail_point!("vote-before-flush", log.sync()?);
         if let Some(snapshot) = &persist.snapshot {
             log.save_snapshot(snapshot.index, snapshot.term, &snapshot.bytes, now)?;
         }
@@ -77,6 +79,8 @@ impl Running {
         if let Some(state) = &persist.hard_state {
             log.save_hard_state(state, persist.must_sync)?;
         }
+        fail_point!("vote-before-flush", return Ok(()));
+        fail_point!("skip-metadata-sync", return Ok(()));
         if persist.must_sync && !persist.entries.is_empty() {
             log.sync()?;
         }

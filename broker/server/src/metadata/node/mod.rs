@@ -14,6 +14,7 @@ use crate::process::clock::Clock;
 use bytes::Bytes;
 use ottla_core::controller::membership;
 use ottla_core::controller::{Controller, ControllerConfig, Reply, Request};
+use ottla_core::fail_point;
 use ottla_core::metadata::{self, Image, ImageDelta, NodeId};
 use ottla_core::quorum::{
     Committed, Content, Effect, Leadership, MembershipChange, Payload, Persist, Quorum, QuorumStatus,
@@ -22,8 +23,8 @@ use ottla_core::quorum::{
 use ottla_storage::MetadataLog;
 use ottla_types::{BrokerId, ErrorCode};
 use std::collections::{BTreeSet, VecDeque};
-use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
+use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::sync::{oneshot, watch};
 
 /// An input to the node's loop.
@@ -118,7 +119,7 @@ struct Running {
 }
 
 /// Runs the node until [`Event::Stop`]. After an error the broker must exit.
-pub fn run(node: Node, events: &Receiver<Event>) -> Result<(), NodeError> {
+pub async fn run(node: Node, mut events: UnboundedReceiver<Event>) -> Result<(), NodeError> {
     let next_tick_ms = node.clock.now_ms() + node.tick_ms;
     let mut running = Running {
         node,
@@ -132,10 +133,9 @@ pub fn run(node: Node, events: &Receiver<Event>) -> Result<(), NodeError> {
     loop {
         running.settle()?;
         let wait = Duration::from_millis(running.next_wake_ms().saturating_sub(running.node.clock.now_ms()));
-        let mut next = match events.recv_timeout(wait) {
-            Ok(event) => Some(event),
-            Err(RecvTimeoutError::Timeout) => None,
-            Err(RecvTimeoutError::Disconnected) => return Ok(()),
+        let mut next = match tokio::time::timeout(wait, events.recv()).await {
+            Ok(None) => return Ok(()),
+            received => received.unwrap_or(None),
         };
         while let Some(event) = next {
             if !running.handle(event)? {
@@ -295,6 +295,7 @@ impl Running {
             return;
         };
         let awaits_publication = request.awaits_publication();
+        fail_point!("heartbeat-waits-for-replicas", let awaits_publication = true);
         let must_be_current = matches!(request, Request::DescribeSessions);
         let outcome = controller.handle(self.node.clock.now_ms(), request);
         if must_be_current && outcome.records.is_empty() {
@@ -302,6 +303,7 @@ impl Running {
         }
         match self.propose(&outcome.records) {
             Ok(index) => {
+                fail_point!("respond-before-metadata-commit", let index = 0);
                 self.pending.push_back(PendingReply { index, reply: outcome.reply, awaits_publication, to })
             }
             Err(code) => _ = to.send(Err(code)),
@@ -401,6 +403,7 @@ impl Running {
             }
             Payload::Empty => self.node.image.set_offset(entry.index),
         }
+        probe!(MetadataApplied(&self.node.image));
         Ok(())
     }
 
@@ -410,11 +413,13 @@ impl Running {
         image.set_offset(snapshot.index);
         delta.merge(ImageDelta::between(&self.node.image, &image));
         self.node.image = image;
+        probe!(MetadataApplied(&self.node.image));
         Ok(())
     }
 
     fn leadership_changed(&mut self, leadership: Leadership) {
         let epoch = leadership.term;
+        probe!(LeadershipChanged(&leadership));
         match leadership.leader.map(NodeId::broker) {
             Some(leader) => tracing::info!(
                 epoch,

@@ -136,7 +136,7 @@ async fn frames_larger_than_the_whole_budget_pass_one_after_the_other() {
         })
         .collect();
     for thread in threads {
-        tokio::task::spawn_blocking(move || thread.join().unwrap()).await.unwrap();
+        ottla_runtime::spawn_blocking(move || thread.join().unwrap()).await.unwrap();
     }
     eventually(|| fixture.server.available_request_bytes() == 1_000_000).await;
 }

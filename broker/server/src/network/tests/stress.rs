@@ -25,7 +25,7 @@ async fn connection_churn_leaks_nothing() {
         })
         .collect();
     for client in clients {
-        tokio::task::spawn_blocking(move || client.join().unwrap()).await.unwrap();
+        ottla_runtime::spawn_blocking(move || client.join().unwrap()).await.unwrap();
     }
     eventually(|| fixture.server.open_connections() == 0).await;
     eventually(|| fixture.server.available_request_bytes() == BUDGET_BYTES).await;

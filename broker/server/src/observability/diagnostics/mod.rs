@@ -82,7 +82,7 @@ impl Diagnostics {
                 let (this, now_ms) = (self.clone(), self.clock.now_ms());
                 self.detect_stall(now_ms, now_ms.saturating_sub(due_ms));
                 // The lock of a replica may be held during a write.
-                let _ = tokio::task::spawn_blocking(move || this.sample_followers(now_ms)).await;
+                let _ = ottla_runtime::spawn_blocking(move || this.sample_followers(now_ms)).await;
             }
         }
     }

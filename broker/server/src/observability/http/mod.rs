@@ -16,7 +16,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use ottla_observability::http;
-use tokio::net::TcpListener;
+
 use tokio::task::JoinHandle;
 
 use crate::network::BoundListener;
@@ -34,7 +34,7 @@ impl HttpServer {
     /// Starts serving on the current tokio runtime. Fails if the socket cannot be registered with it.
     pub fn start(listener: BoundListener, state: HttpState) -> std::io::Result<Self> {
         let address = listener.address();
-        let socket = TcpListener::from_std(listener.into_socket())?;
+        let socket = listener.into_socket()?;
         let scrapes = Arc::new(routes::Scrapes::default());
         let handler =
             move |request, peer| routes::respond(state.clone(), Arc::clone(&scrapes), peer, request);

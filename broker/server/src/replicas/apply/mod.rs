@@ -16,6 +16,7 @@ use crate::metadata::publisher::Apply;
 use crate::observability::metrics::Metrics;
 use crate::process::clock::Clock;
 use crate::replicas::topic_settings::TopicSettings;
+use ottla_core::fail_point;
 use ottla_core::metadata::{ConfigResourceKind, Image, ImageDelta, PartitionImage, TopicImage};
 use ottla_core::replication::{InitialFetchState, Leader, LogPosition, UpdateResult};
 use ottla_protocol::fetch_response::Replicated;
@@ -89,6 +90,7 @@ impl ReplicaApplier {
 
 impl Apply for ReplicaApplier {
     fn apply(&mut self, image: &Image, delta: &ImageDelta) {
+        fail_point!("act-on-old-metadata", self.is_caught_up = true);
         if self.is_caught_up {
             return self.apply_delta(image, delta);
         }
@@ -143,6 +145,7 @@ impl ReplicaApplier {
         self.retries.remove(&id);
         self.fetchers.unfollow(&id);
         let Some(replica) = self.replicas.remove(id) else { return };
+        probe!(ReplicaLog { id, log: None });
         {
             let mut state = replica.lock();
             state.role = Role::Follower {
@@ -206,6 +209,7 @@ impl ReplicaApplier {
     ) {
         let now_ms = self.clock.now_ms();
         let mut guard = replica.lock();
+        probe!(ReplicaLog { id: replica.id, log: guard.log.as_ref().ok() });
         if let Role::Leader(leader) = &mut guard.role {
             let config = topic.settings.load().replication;
             match leader.handle_metadata_change(now_ms, config, partition, image) {
@@ -243,6 +247,7 @@ impl ReplicaApplier {
         };
         let settings = topic.settings.load();
         let flush_first = settings.replication.count_flushed_only;
+        fail_point!("follower-ignores-config-change", let flush_first = false);
         let follow = InitialFetchState { leader_epoch, log, high_watermark, flush_first };
         self.fetchers
             .throttle(replica.id, settings.throttled_followers.contains(replica.id.partition, self.me));
@@ -324,6 +329,12 @@ impl ReplicaApplier {
         let now_ms = self.clock.now_ms();
         for replica in topic.partitions() {
             let mut state = replica.lock();
+            fail_point!(
+                "follower-ignores-config-change",
+                if state.leader().is_err() {
+                    continue;
+                }
+            );
             if let Ok(mut log) = state.log() {
                 log.set_config(settings.log.clone());
             }

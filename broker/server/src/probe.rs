@@ -1,0 +1,42 @@
+//! Internal events by which the simulation checks its invariants. Compiled only with the feature `simulation`.
+
+use ottla_core::metadata::Image;
+use ottla_core::quorum::Leadership;
+use ottla_core::replication::Leader;
+use ottla_records::RecordBatch;
+use ottla_storage::LogHandle;
+use ottla_types::{LeaderEpoch, Offset, TopicIdPartition};
+use std::cell::RefCell;
+
+/// An event is reported synchronously, possibly under its replica's lock.
+pub enum Event<'a> {
+    /// The metadata quorum has a new term or leader.
+    LeadershipChanged(&'a Leadership),
+    /// The metadata node has applied a committed entry or a snapshot.
+    MetadataApplied(&'a Image),
+    /// A replica uses this log from now on, or none.
+    ReplicaLog { id: TopicIdPartition, log: Option<&'a LogHandle> },
+    /// A leader has appended a batch. The log is locked.
+    Appended { id: TopicIdPartition, epoch: LeaderEpoch, base_offset: Offset, batch: &'a RecordBatch },
+    /// A leader has counted a fetch as a follower's progress. The log is locked.
+    FollowerFetched { fetch_epoch: LeaderEpoch, leader: &'a Leader },
+    /// A leader has handled an event, and its effects are about to run.
+    LeaderUpdated { id: TopicIdPartition, leader: &'a Leader },
+    /// A write with `acks=all` succeeds for the records below `end_offset`.
+    Acknowledged { id: TopicIdPartition, leader: &'a Leader, end_offset: Offset },
+}
+
+type Subscriber = Box<dyn Fn(Event<'_>)>;
+
+thread_local! {
+    static SUBSCRIBER: RefCell<Option<Subscriber>> = const { RefCell::new(None) };
+}
+
+/// Passes the events of this thread to `subscriber`.
+pub fn subscribe(subscriber: impl Fn(Event<'_>) + 'static) {
+    SUBSCRIBER.set(Some(Box::new(subscriber)));
+}
+
+pub(crate) fn report(event: Event<'_>) {
+    SUBSCRIBER.with_borrow(|subscriber| subscriber.as_ref().map(|subscriber| subscriber(event)));
+}

@@ -1,0 +1,87 @@
+//! What has happened in a run, recorded outside of the brokers so that no fault can erase it.
+
+use crate::records::{Record, RecordId};
+use ottla_core::metadata::{Image, StaticSettings};
+use ottla_storage::LogHandle;
+use ottla_types::{BrokerId, LeaderEpoch, Offset, PartitionEpoch, TopicIdPartition};
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+pub type SharedHistory = Arc<Mutex<History>>;
+
+#[derive(Debug, Default)]
+pub struct History {
+    /// The newest committed metadata image.
+    pub image: Image,
+    /// The first image that any broker had at each metadata offset.
+    pub images: BTreeMap<u64, Image>,
+    /// The leader of the metadata quorum in each term.
+    pub controllers: BTreeMap<u64, BrokerId>,
+    pub partitions: BTreeMap<TopicIdPartition, PartitionHistory>,
+    /// The state of each broker's running process.
+    pub brokers: BTreeMap<BrokerId, BrokerState>,
+    /// Brokers that the administrator has drained and wants switched off permanently.
+    pub decommissioned: Vec<BrokerId>,
+    /// The leader and the follower of the latest open proposal to expand an ISR.
+    pub isr_expansion: Option<(BrokerId, BrokerId)>,
+    pub consumed_records: u64,
+    pub offset_commits: u64,
+}
+
+#[derive(Debug, Default)]
+pub struct PartitionHistory {
+    /// Every record that a leader has appended, by leader epoch and offset.
+    pub appended: BTreeMap<(LeaderEpoch, Offset), RecordId>,
+    /// The committed records by offset, each with the epoch of the leader that committed it first.
+    pub committed: Vec<(Record, LeaderEpoch)>,
+    /// The newest partition epoch in which a leader has committed records.
+    pub commit_partition_epoch: Option<PartitionEpoch>,
+    pub leaders: BTreeMap<LeaderEpoch, BrokerId>,
+    /// The records that were acknowledged with `acks=all`.
+    pub acked: Vec<(Offset, RecordId)>,
+    /// The records that were acknowledged with `acks=1`, which a failover may lose.
+    pub weakly_acked: Vec<(Offset, RecordId)>,
+    /// After a blackout, the log end offset that the next leader must have.
+    pub must_survive: Option<Offset>,
+}
+
+#[derive(Debug, Default)]
+pub struct BrokerState {
+    pub metadata_offset: u64,
+    pub logs: BTreeMap<TopicIdPartition, LogHandle>,
+    /// For each partition that the process has led, its last epoch and the high watermark already checked.
+    pub leaderships: BTreeMap<TopicIdPartition, (LeaderEpoch, Offset)>,
+}
+
+impl History {
+    pub fn partition(&mut self, id: TopicIdPartition) -> &mut PartitionHistory {
+        self.partitions.entry(id).or_default()
+    }
+
+    /// The replica's log, if its broker is running and has opened it.
+    pub fn log(&self, broker: BrokerId, id: TopicIdPartition) -> Option<&LogHandle> {
+        self.brokers.get(&broker)?.logs.get(&id)
+    }
+
+    /// The partition as it appears in the brokers' logs: `topic-0`.
+    pub fn name(&self, id: TopicIdPartition) -> String {
+        format!("{}-{}", self.image.topic(id.topic_id).map_or("(deleted)", |topic| &topic.name), id.partition)
+    }
+}
+
+impl PartitionHistory {
+    pub fn committed_end(&self) -> Offset {
+        self.committed.len() as Offset
+    }
+
+    pub fn committed_id(&self, offset: Offset) -> Option<RecordId> {
+        self.committed.get(offset as usize).map(|(record, _)| record.id)
+    }
+}
+
+/// The effective value of a numeric topic setting.
+pub fn topic_setting(image: &Image, topic: &str, key: &str) -> usize {
+    let value = image.topic_value(topic, key, BrokerId::NONE, &StaticSettings::new());
+    value.and_then(|value| value.parse().ok()).expect("the setting has a numeric default")
+}

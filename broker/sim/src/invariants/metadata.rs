@@ -1,0 +1,62 @@
+//! The metadata is the same on all brokers, and every change to a partition is a valid one.
+
+use crate::history::History;
+use ottla_core::metadata::NodeId;
+use ottla_core::metadata::{Image, PartitionImage};
+use ottla_core::quorum::Leadership;
+
+pub fn one_controller_per_term(history: &mut History, leadership: &Leadership) {
+    let (Some(controller), term) = (leadership.leader.map(NodeId::broker), leadership.term) else { return };
+    let first = *history.controllers.entry(term).or_insert(controller);
+    assert_eq!(first, controller, "two controllers were elected in term {term}");
+}
+
+pub fn snapshot_reproduces(image: &Image) {
+    let restored = Image::from_snapshot(image.to_snapshot());
+    assert!(
+        restored.as_ref() == Ok(image),
+        "the snapshot at offset {} differs from its image",
+        image.offset()
+    );
+}
+
+pub fn isr_is_consistent(image: &Image) {
+    for partition in image.topics().values().flat_map(|topic| &topic.partitions) {
+        let PartitionImage { leader, isr, replicas, .. } = &**partition;
+        assert!(
+            isr.iter().all(|member| replicas.contains(member)),
+            "an ISR member is no replica: {partition:?}"
+        );
+        assert!(leader.is_none() || isr.contains(leader), "the leader is not in the ISR: {partition:?}");
+    }
+}
+
+/// A change of the leader or the ISR raises the partition epoch. A reassignment never leaves fewer replicas in
+/// sync than before, unless all remaining replicas are in sync.
+pub fn changes_are_valid(before: &Image, after: &Image) {
+    for (old, new) in partition_pairs(before, after) {
+        let is_same = (old.leader, old.leader_epoch, &old.isr) == (new.leader, new.leader_epoch, &new.isr);
+        assert!(
+            is_same || old.partition_epoch < new.partition_epoch,
+            "the partition epoch is reused: {new:?}"
+        );
+        if old.replicas != new.replicas && before.brokers() == after.brokers() {
+            let copies = old.isr.iter().filter(|member| !old.adding.contains(member)).count();
+            assert!(
+                new.isr.len() >= copies.min(new.replicas.len()),
+                "a reassignment drops a copy: {old:?} becomes {new:?}"
+            );
+        }
+    }
+}
+
+/// The old and the new state of each partition that both images have.
+pub fn partition_pairs<'a>(
+    before: &'a Image,
+    after: &'a Image,
+) -> impl Iterator<Item = (&'a PartitionImage, &'a PartitionImage)> {
+    let topics = after.topics().values().filter_map(|topic| Some((before.topic(topic.id)?, topic)));
+    topics
+        .flat_map(|(old, new)| old.partitions.iter().zip(&new.partitions))
+        .map(|(old, new)| (&**old, &**new))
+}

@@ -1,0 +1,50 @@
+//! After the last fault the cluster returns to full health, and every replica holds all committed records.
+
+use crate::history::History;
+use crate::records::parse;
+use ottla_core::metadata::Image;
+use ottla_types::is_internal_topic;
+
+/// Checks that every partition has a leader and a full ISR, and that the quorum has all its voters.
+///
+/// # Errors
+/// Describes the first thing that has not recovered yet.
+pub fn check_metadata(image: &Image) -> Result<(), String> {
+    let brokers = image.brokers();
+    for topic in image.topics().values() {
+        let min_replicas = if is_internal_topic(&topic.name) { brokers.len().min(3) } else { 1 };
+        for (index, partition) in topic.partitions.iter().enumerate() {
+            if partition.leader.is_none()
+                || partition.is_reassigning()
+                || partition.isr.len() < partition.replicas.len().max(min_replicas)
+            {
+                return Err(format!("{}-{index} is not fully replicated: {partition:?}", topic.name));
+            }
+        }
+    }
+    let membership = image.membership();
+    let expected_voters = if brokers.len() < 5 { 3 } else { 5 };
+    let are_registered = membership.nodes().all(|node| brokers.values().any(|broker| broker.node() == node));
+    if membership.voters.len() != expected_voters || !are_registered {
+        return Err(format!("the quorum should have {expected_voters} voters: {membership:?}"));
+    }
+    Ok(())
+}
+
+/// Reads every replica's log from its disk and compares it with the committed records.
+pub fn logs_hold_committed_records(history: &History) {
+    for (&id, partition) in &history.partitions {
+        for &broker in history.image.partition(id).iter().flat_map(|current| &current.replicas) {
+            let replica = format!("{} on broker {broker}", history.name(id));
+            let mut log = history.log(broker, id).unwrap_or_else(|| panic!("{replica} is offline")).lock();
+            let mut stored = Vec::new();
+            while (stored.len() as i64) < log.log_end_offset() {
+                let slice = log.read(stored.len() as i64, 1 << 20, true, i64::MAX).expect(&replica);
+                stored.extend(parse(slice.read().expect(&replica).into()));
+            }
+            for (offset, (committed, _)) in partition.committed.iter().enumerate() {
+                assert_eq!(stored.get(offset), Some(committed), "{replica} lacks a committed record");
+            }
+        }
+    }
+}

@@ -1,0 +1,244 @@
+//! TCP between simulated hosts: latency, flow control, partitions, resets and user timeouts.
+//!
+//! As in TCP, a connection never loses or reorders bytes. A partition holds segments back until it heals or
+//! the connection times out, so requests on an abandoned connection can arrive after their retries.
+
+mod socket;
+
+use crate::system::now_ms;
+use bytes::BytesMut;
+use ottla_protocol::ApiKey;
+use parking_lot::Mutex;
+use rand::{random_bool, random_range};
+use std::collections::{BTreeMap, VecDeque};
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::io::ErrorKind;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::task::Waker;
+
+pub use socket::{connect, listen};
+
+/// A broker id, or [`CLIENTS`].
+pub type HostId = i32;
+pub const CLIENTS: HostId = 100;
+
+/// The bytes that a sender may have in flight or unread at the receiver.
+const WINDOW_BYTES: usize = 64 << 10;
+
+pub fn address(host: HostId) -> SocketAddr {
+    ([10, 0, 0, host as u8], 9092).into()
+}
+
+/// The active network faults, each with the simulated millisecond at which it ends.
+#[derive(Debug, Default)]
+pub struct NetworkFaults {
+    /// Partitions in one direction, by sender and receiver.
+    pub partitions: BTreeMap<(HostId, HostId), u64>,
+    /// Brokers that the messages of the metadata quorum do not reach.
+    pub metadata_delays: BTreeMap<HostId, u64>,
+    /// Some segments take hundreds of milliseconds.
+    pub jitter: u64,
+    /// Some connections are reset.
+    pub resets: u64,
+    /// Controller requests and responses are delayed past their timeouts.
+    pub controller_delays: u64,
+}
+
+impl NetworkFaults {
+    fn delivery_ms(&self, to: HostId, api_key: Option<i16>) -> u64 {
+        let now = now_ms();
+        if api_key == Some(ApiKey::PeerQuorum.code())
+            && let Some(&until) = self.metadata_delays.get(&to)
+        {
+            until
+        } else if api_key == Some(ApiKey::PeerForward.code())
+            && now < self.controller_delays
+            && random_bool(0.4)
+        {
+            now + random_range(1..3_000)
+        } else if now < self.jitter && random_bool(0.05) {
+            now + random_range(1..300)
+        } else {
+            now + random_range(1..3)
+        }
+    }
+}
+
+#[derive(Debug, Hash)]
+enum Segment {
+    Syn,
+    SynAck,
+    Data(Vec<u8>),
+    Fin,
+    Reset,
+}
+
+#[derive(Debug, Default)]
+struct Endpoint {
+    host: HostId,
+    /// Segments on their way to this endpoint, with the earliest time of delivery.
+    inbound: VecDeque<(u64, Segment)>,
+    received: BytesMut,
+    /// The bytes in `inbound` and `received`; at most [`WINDOW_BYTES`].
+    unread_bytes: usize,
+    is_established: bool,
+    is_at_eof: bool,
+    is_closed: bool,
+    error: Option<ErrorKind>,
+    user_timeout_ms: Option<u64>,
+    reader: Option<Waker>,
+    writer: Option<Waker>,
+}
+
+impl Endpoint {
+    fn wake(&mut self) {
+        self.reader.take().into_iter().chain(self.writer.take()).for_each(Waker::wake);
+    }
+
+    fn fail(&mut self, error: ErrorKind) {
+        self.error.get_or_insert(error);
+        self.wake();
+    }
+}
+
+#[derive(Debug, Default)]
+struct Connection {
+    /// The connecting side, then the accepting side.
+    ends: [Endpoint; 2],
+    /// The API of the latest request, by which faults select one kind of traffic.
+    api_key: Option<i16>,
+    partitioned_ms: u64,
+}
+
+impl Connection {
+    fn send(&mut self, to: usize, segment: Segment, faults: &NetworkFaults) {
+        let end = &mut self.ends[to];
+        end.inbound.push_back((faults.delivery_ms(end.host, self.api_key), segment));
+    }
+
+    fn receive(&mut self, side: usize, segment: Segment, faults: &NetworkFaults) {
+        let end = &mut self.ends[side];
+        match segment {
+            Segment::Syn | Segment::Data(_) if end.is_closed => {
+                return self.send(1 - side, Segment::Reset, faults);
+            }
+            Segment::Syn => return self.send(1 - side, Segment::SynAck, faults),
+            Segment::SynAck => end.is_established = true,
+            Segment::Data(bytes) => end.received.extend_from_slice(&bytes),
+            Segment::Fin => end.is_at_eof = true,
+            Segment::Reset => end.fail(ErrorKind::ConnectionReset),
+        }
+        end.wake();
+    }
+
+    fn close(&mut self, side: usize, faults: &NetworkFaults) {
+        self.ends[side].is_closed = true;
+        let is_aborted = !self.ends[side].received.is_empty() || self.ends[side].error.is_some();
+        self.send(1 - side, if is_aborted { Segment::Reset } else { Segment::Fin }, faults);
+    }
+
+    fn count_partitioned_ms(&mut self) {
+        self.partitioned_ms += 1;
+        for end in self.ends.iter_mut().filter(|end| end.user_timeout_ms == Some(self.partitioned_ms)) {
+            end.fail(ErrorKind::TimedOut);
+        }
+    }
+}
+
+/// Connections that a listener has not accepted yet.
+#[derive(Debug, Default)]
+struct Backlog {
+    connections: VecDeque<u64>,
+    acceptor: Option<Waker>,
+}
+
+#[derive(Debug, Default)]
+pub struct Network {
+    pub faults: NetworkFaults,
+    connections: BTreeMap<u64, Connection>,
+    /// The ids of connections with segments in flight, so that idle connections cost nothing.
+    busy: Vec<u64>,
+    next_id: u64,
+    listeners: BTreeMap<HostId, Backlog>,
+    trace: DefaultHasher,
+}
+
+pub type SharedNetwork = Arc<Mutex<Network>>;
+
+impl Network {
+    /// Ends expired faults and delivers the segments that are due.
+    pub fn tick(&mut self) {
+        let now = now_ms();
+        if !self.faults.partitions.is_empty() {
+            self.faults.partitions.retain(|_, until| now < *until);
+            for connection in self.connections.values_mut() {
+                let (a, b) = (connection.ends[0].host, connection.ends[1].host);
+                if self.faults.partitions.contains_key(&(a, b))
+                    || self.faults.partitions.contains_key(&(b, a))
+                {
+                    connection.count_partitioned_ms();
+                } else {
+                    connection.partitioned_ms = 0;
+                }
+            }
+        }
+        self.faults.metadata_delays.retain(|_, until| now < *until);
+        let mut busy = std::mem::take(&mut self.busy);
+        busy.sort_unstable();
+        busy.dedup();
+        busy.retain(|&id| self.deliver(id, now));
+        self.busy = busy;
+    }
+
+    /// Returns whether the connection still has segments in flight.
+    fn deliver(&mut self, id: u64, now: u64) -> bool {
+        let Some(connection) = self.connections.get_mut(&id) else { return false };
+        for side in 0..2 {
+            let (from, to) = (connection.ends[1 - side].host, connection.ends[side].host);
+            while !self.faults.partitions.contains_key(&(from, to))
+                && let Some((_, segment)) = connection.ends[side].inbound.pop_front_if(|(at, _)| *at <= now)
+            {
+                (now, id, &segment).hash(&mut self.trace);
+                match (&segment, self.listeners.get_mut(&to)) {
+                    (Segment::Syn, None) => connection.ends[side].is_closed = true,
+                    (Segment::Syn, Some(backlog)) => {
+                        backlog.connections.push_back(id);
+                        backlog.acceptor.take().into_iter().for_each(Waker::wake);
+                    }
+                    _ if now < self.faults.resets && random_bool(0.005) => {
+                        connection.ends[side].fail(ErrorKind::ConnectionReset);
+                    }
+                    _ => {}
+                }
+                connection.receive(side, segment, &self.faults);
+            }
+        }
+        if connection.ends.iter().all(|end| end.is_closed) {
+            self.connections.remove(&id);
+            return false;
+        }
+        connection.ends.iter().any(|end| !end.inbound.is_empty())
+    }
+
+    /// Blocks the direction from `from` to `to` for at least `duration_ms`.
+    pub fn partition(&mut self, from: HostId, to: HostId, duration_ms: u64) {
+        let until = self.faults.partitions.entry((from, to)).or_default();
+        *until = (*until).max(now_ms() + duration_ms);
+    }
+
+    /// Replaces everything that `host` has in flight by a reset, as its kernel does not survive a power loss.
+    pub fn discard_sent_by(&mut self, host: HostId) {
+        for connection in self.connections.values_mut() {
+            if let Some(side) = connection.ends.iter().position(|end| end.host == host) {
+                let inbound = &mut connection.ends[1 - side].inbound;
+                inbound.iter_mut().for_each(|(_, segment)| *segment = Segment::Reset);
+            }
+        }
+    }
+
+    /// A hash of every delivered byte and its time, which is equal in all runs of a seed.
+    pub fn trace_hash(&self) -> u64 {
+        self.trace.finish()
+    }
+}

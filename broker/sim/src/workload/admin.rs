@@ -1,0 +1,216 @@
+//! An administrator that changes topics, replicas, settings and brokers while faults are injected.
+//!
+//! Requests may fail or time out at any point. Each decision is therefore based on the committed metadata.
+
+use super::session::{MAIN_TOPIC, client_options, sleep_ms};
+use crate::history::{SharedHistory, topic_setting};
+use crate::network::address;
+use crate::scenario::{FAULT_PHASE_MS, Operation, Scenario};
+use crate::system::now_ms;
+use ottla_client::{Admin, AlterOp, Client, ConfigResource, NewTopic, PermitRequest, ResourceKind};
+use ottla_core::metadata::{Image, MIN_INSYNC_REPLICAS};
+use ottla_types::{BrokerId, TopicPartition};
+use rand::seq::{IndexedRandom, IteratorRandom, SliceRandom};
+use rand::{random_bool, random_range, rng};
+
+/// Topics with this prefix have many partitions and no clients.
+pub const LARGE_TOPIC_PREFIX: &str = "large";
+const TEMPORARY_TOPIC_PREFIX: &str = "temporary";
+const MAX_PARTITIONS: usize = 6;
+
+pub struct Administrator {
+    scenario: Scenario,
+    history: SharedHistory,
+}
+
+impl Administrator {
+    pub fn new(scenario: Scenario, history: SharedHistory) -> Self {
+        Self { scenario, history }
+    }
+
+    pub async fn run(self) {
+        while now_ms() < FAULT_PHASE_MS.end {
+            let Some(&operation) = self.scenario.operations.choose(&mut rng()) else { return };
+            tracing::info!(?operation, "administrator");
+            self.perform(operation).await;
+            // Without an occasional long pause, the next change would repair a follower that this one left stuck.
+            sleep_ms(if random_bool(0.1) { 4_000 } else { random_range(100..700) }).await;
+        }
+    }
+
+    fn image(&self) -> Image {
+        self.history.lock().image.clone()
+    }
+
+    async fn connect(&self) -> Option<Admin> {
+        let bootstrap = address(random_range(1..=self.scenario.brokers)).to_string();
+        Client::connect(&bootstrap, client_options()).await.ok().map(Admin::new)
+    }
+
+    async fn perform(&self, operation: Operation) -> Option<()> {
+        let (admin, image) = (self.connect().await?, self.image());
+        let broker = *image.brokers().keys().choose(&mut rng())?;
+        match operation {
+            Operation::CreateOrDeleteTopic => self.create_or_delete(&admin).await,
+            Operation::CreateLargeTopic if image.topics().len() < 3 => {
+                self.create_topic(format!("{LARGE_TOPIC_PREFIX}{}", now_ms()), 80).await
+            }
+            Operation::AddPartition => {
+                let count = MAX_PARTITIONS.min(image.topic_by_name(MAIN_TOPIC)?.partitions.len() + 1);
+                admin.create_partitions(MAIN_TOPIC, count as i32, None).await.ok()?;
+            }
+            Operation::Reassign => _ = admin.reassign(&[random_reassignment(&image, 3)?]).await,
+            Operation::ChangeReplicationFactor => {
+                _ = admin.reassign(&[random_reassignment(&image, random_range(2..4))?]).await
+            }
+            Operation::ElectPreferredLeaders => _ = admin.elect_leaders(None, false).await,
+            Operation::ChangeMinInsyncReplicas => {
+                let cluster = ConfigResource { kind: ResourceKind::Broker, name: String::new() };
+                let resource = if random_bool(0.3) { cluster } else { ConfigResource::topic(MAIN_TOPIC) };
+                configure(
+                    &admin,
+                    resource,
+                    MIN_INSYNC_REPLICAS,
+                    Some(random_range(0..4)).filter(|min| *min > 0),
+                )
+                .await;
+            }
+            Operation::ToggleFlush => {
+                let value = (topic_setting(&image, MAIN_TOPIC, "flush.messages") != 1).then_some(1);
+                configure(&admin, ConfigResource::topic(MAIN_TOPIC), "flush.messages", value).await;
+            }
+            Operation::Drain => {
+                self.drain(broker).await;
+                self.uncordon(broker).await;
+            }
+            Operation::Decommission if image.brokers().len() > 3 => {
+                self.decommission(*image.brokers().keys().max()?).await
+            }
+            Operation::Misuse => misuse(&admin, broker.0).await,
+            Operation::CreateLargeTopic | Operation::Decommission => {}
+        }
+        Some(())
+    }
+
+    pub async fn create_topic(&self, name: String, partitions: i32) {
+        let Some(admin) = self.connect().await else { return };
+        let mut configs =
+            vec![(MIN_INSYNC_REPLICAS.to_owned(), self.scenario.min_insync_replicas.to_string())];
+        configs.extend(self.scenario.is_flushed.then(|| ("flush.messages".to_owned(), "1".to_owned())));
+        let topic = NewTopic {
+            name,
+            partitions: Some(partitions),
+            replication_factor: Some(3),
+            assignments: Vec::new(),
+            configs,
+        };
+        for (name, result) in admin.create_topics(&[topic], false).await.unwrap_or_default() {
+            let is_committed = self.image().topic_by_name(&name).is_some();
+            assert!(result.is_err() || is_committed, "CreateTopics succeeded before {name} was committed");
+        }
+    }
+
+    async fn create_or_delete(&self, admin: &Admin) {
+        let image = self.image();
+        let existing =
+            image.topics().values().filter(|topic| topic.name.starts_with(TEMPORARY_TOPIC_PREFIX)).nth(1);
+        match existing {
+            Some(topic) => _ = admin.delete_topics(&[topic.name.to_string()]).await,
+            None => self.create_topic(format!("{TEMPORARY_TOPIC_PREFIX}{}", now_ms()), 2).await,
+        }
+    }
+
+    /// Repeats `attempt`, each time through a random broker, until it returns true.
+    async fn until<F: Future<Output = bool>>(&self, attempt: impl Fn(Admin) -> F) {
+        loop {
+            if let Some(admin) = self.connect().await
+                && attempt(admin).await
+            {
+                return;
+            }
+            sleep_ms(300).await;
+        }
+    }
+
+    /// Cordons the broker and moves its replicas away for up to ten seconds. Returns whether it is empty.
+    async fn drain(&self, broker: BrokerId) -> bool {
+        let deadline_ms = now_ms() + 10_000;
+        self.until(|admin| async move {
+            let is_cordoned = admin.cordon(broker.0, true).await.is_ok();
+            let _ = admin.reassign(&moves_off(&self.image(), broker)).await;
+            is_cordoned && self.image().replica_count(broker) == 0 || now_ms() > deadline_ms
+        })
+        .await;
+        // Reassignments that were requested before the drain may still be on their way.
+        sleep_ms(2_000).await;
+        self.image().replica_count(broker) == 0
+    }
+
+    async fn uncordon(&self, broker: BrokerId) {
+        self.until(|admin| async move {
+            admin.cordon(broker.0, false).await.is_ok() || self.image().broker(broker).is_none()
+        })
+        .await;
+    }
+
+    async fn decommission(&self, broker: BrokerId) {
+        if !self.drain(broker).await {
+            return self.uncordon(broker).await;
+        }
+        self.history.lock().decommissioned.push(broker);
+        self.until(|admin| async move {
+            let _ = admin.force_unregister(broker.0).await;
+            self.image().broker(broker).is_none()
+        })
+        .await;
+    }
+}
+
+async fn configure(admin: &Admin, resource: ConfigResource, key: &str, value: Option<u32>) {
+    let operation = value.map_or(AlterOp::Delete, |value| AlterOp::Set(value.to_string()));
+    let _ = admin.alter_configs(&resource, &[(key.to_owned(), operation)], false).await;
+}
+
+async fn misuse(admin: &Admin, broker: i32) {
+    match random_range(0..10) {
+        0..6 => {
+            let request = PermitRequest {
+                broker,
+                broker_epoch: None,
+                duration_ms: random_range(500..15_000),
+                force: random_bool(0.5),
+                dry_run: random_bool(0.2),
+                reason: "simulation".to_owned(),
+                single_replica: None,
+            };
+            let _ = admin.ask_permit(request).await;
+        }
+        6..9 => _ = admin.release_permit(broker, random_range(0..20)).await,
+        _ => _ = admin.force_unregister(broker).await,
+    }
+}
+
+/// A partition and its new replicas. Without replicas, its current reassignment is cancelled.
+type Move = (TopicPartition, Option<Vec<i32>>);
+
+fn random_reassignment(image: &Image, replicas: usize) -> Option<Move> {
+    let topic = image.topics().values().choose(&mut rng())?;
+    let (index, partition) = (0..).zip(&topic.partitions).choose(&mut rng())?;
+    let mut brokers: Vec<i32> = image.brokers().keys().map(|broker| broker.0).collect();
+    brokers.shuffle(&mut rng());
+    let target = brokers.get(..replicas)?.to_vec();
+    let is_cancelled = partition.is_reassigning() && random_bool(0.4);
+    Some((TopicPartition::new(&*topic.name, index), (!is_cancelled).then_some(target)))
+}
+
+fn moves_off(image: &Image, broker: BrokerId) -> Vec<Move> {
+    let moves = image.partitions_of(broker).filter_map(|id| {
+        let partition = image.partition(id).filter(|partition| !partition.is_reassigning())?;
+        let spare =
+            image.brokers().keys().filter(|other| !partition.replicas.contains(other)).choose(&mut rng())?;
+        let target =
+            partition.replicas.iter().map(|replica| if *replica == broker { spare.0 } else { replica.0 });
+        Some((TopicPartition::new(&*image.topic(id.topic_id)?.name, id.partition), Some(target.collect())))
+    });
+    moves.collect()
+}

@@ -1,0 +1,72 @@
+//! The clients of a run. They use the Kafka protocol over simulated connections.
+
+mod admin;
+mod consumer;
+mod group;
+mod producer;
+mod session;
+
+use crate::history::SharedHistory;
+use crate::scenario::{DEADLINE_MS, Scenario, WORKLOAD_END_MS};
+use crate::system::now_ms;
+use admin::{Administrator, LARGE_TOPIC_PREFIX};
+use ottla_types::{TopicIdPartition, is_internal_topic};
+use session::{MAIN_TOPIC, Session, Target, sleep_ms};
+use std::collections::BTreeMap;
+use tokio::task::JoinSet;
+
+/// Runs until every record is acknowledged, consumed and committed by each group.
+pub async fn run(scenario: Scenario, history: SharedHistory) {
+    let session = Session::new(scenario.brokers, history.clone());
+    let administrator = Administrator::new(scenario.clone(), history.clone());
+    while history.lock().image.topic_by_name(MAIN_TOPIC).is_none() {
+        sleep_ms(300).await;
+        administrator.create_topic(MAIN_TOPIC.to_owned(), scenario.partitions).await;
+    }
+    let administrator = tokio::spawn(administrator.run());
+    let groups = if scenario.has_groups { group::start(&session) } else { Vec::new() };
+
+    let mut partitions: BTreeMap<TopicIdPartition, JoinSet<()>> = BTreeMap::new();
+    loop {
+        let image = history.lock().image.clone();
+        // Dropping its set aborts the clients of a deleted partition.
+        partitions.retain(|id, _| image.partition(*id).is_some());
+        let topics = image
+            .topics()
+            .values()
+            .filter(|topic| !is_internal_topic(&topic.name) && !topic.name.starts_with(LARGE_TOPIC_PREFIX));
+        for target in topics.flat_map(|topic| Target::all_of(topic)) {
+            let tasks = partitions
+                .entry(target.id)
+                .or_insert_with(|| JoinSet::from_iter([exercise(scenario.clone(), session.fork(), target)]));
+            tasks.try_join_next();
+        }
+        let unfinished = if let Some((id, _)) = partitions.iter().find(|(_, tasks)| !tasks.is_empty()) {
+            format!("the clients of {}", history.lock().name(*id))
+        } else if let Some(group) = groups.iter().find(|group| !group.is_caught_up(&mut history.lock())) {
+            format!("group {}", group.id)
+        } else if !administrator.is_finished() || now_ms() < WORKLOAD_END_MS {
+            "the administrator".to_owned()
+        } else {
+            return;
+        };
+        assert!(now_ms() < DEADLINE_MS - 1_000, "{unfinished} made no progress after the faults");
+        sleep_ms(100).await;
+    }
+}
+
+/// Produces to one partition until the end of the workload, and consumes all of it.
+async fn exercise(scenario: Scenario, mut session: Session, target: Target) {
+    let mut producers: JoinSet<()> = (0..scenario.producers.len())
+        .map(|index| producer::run(scenario.clone(), index, session.fork(), target.clone()))
+        .collect();
+    let mut position = 0;
+    while scenario.has_consumers
+        && (!producers.is_empty() || position < session.history.lock().partition(target.id).committed_end())
+    {
+        consumer::fetch(&mut session, &target, &mut position, 500).await;
+        sleep_ms(rand::random_range(1..100)).await;
+        while producers.try_join_next().is_some() {}
+    }
+    producers.join_all().await;
+}

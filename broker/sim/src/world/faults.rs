@@ -1,0 +1,234 @@
+//! Injects faults, within the limits under which docs/guarantees.md promises that no record is lost.
+
+use super::host::LOG_DIR;
+use super::{Trigger, World};
+use crate::history::History;
+use crate::network::CLIENTS;
+use crate::process::{FAST_DISK_US, Volume};
+use crate::scenario::{FAULT_PHASE_MS, Fault};
+use crate::system::now_ms;
+use ottla_storage::sim_disk::SimDisk;
+use ottla_storage::{Disk, Log, Recovery};
+use ottla_types::{BrokerId, Offset};
+use rand::seq::{IndexedRandom, IteratorRandom};
+use rand::{random_bool, random_range, rng};
+use std::path::Path;
+use std::sync::Arc;
+
+/// How much later than the others the last broker returns from a blackout; far longer than they wait for it.
+const LATE_BOOT_MS: u64 = 14_000;
+
+impl World {
+    pub(super) fn inject_random_fault(&mut self) {
+        let Some(&fault) = self.scenario.faults.choose(&mut rng()) else { return };
+        let (broker, duration_ms) = (self.random_broker(), random_range(50..4_000));
+        if self.is_survivable(fault) && self.inject(fault, broker, duration_ms).is_some() {
+            tracing::info!(?fault, %broker, duration_ms, "injected a fault");
+            self.injected_faults += 1;
+        }
+    }
+
+    /// Unsynced records may be destroyed only while the other replicas have them. After a wipe, even flushed
+    /// topics stay offline if the other replicas also stop uncleanly, because none is known to be complete.
+    fn is_survivable(&mut self, fault: Fault) -> bool {
+        use Fault::*;
+        let is_healthy = self.check_health().is_ok();
+        self.is_rebuilding &= !is_healthy;
+        let is_on_disk = self.scenario.is_flushed && !self.is_rebuilding;
+        match fault {
+            PowerLoss | PowerLossAndPartition | PowerLossAndKill | FailingSyncs => is_healthy || is_on_disk,
+            PowerLossOfAll | PowerLossAtCommit => is_on_disk,
+            Wipe | WipeAndKill | Blackout => is_healthy,
+            _ => true,
+        }
+    }
+
+    /// Returns `None` if the fault needs a leader or a controller and there is none.
+    fn inject(&mut self, fault: Fault, broker: BrokerId, ms: u64) -> Option<()> {
+        let (host, until_ms) = (self.hosts.get_mut(&broker)?, now_ms() + ms);
+        match fault {
+            Fault::Kill => self.kill(broker, ms),
+            Fault::KillLeader => self.kill(self.random_leader()?, ms),
+            Fault::KillController => self.kill(self.controller()?, ms),
+            Fault::KillDuringWrite => host.kill_during_write(),
+            Fault::Restart => host.terminate(),
+            Fault::Pause => host.paused_until_ms = until_ms + ms,
+            Fault::PowerLoss => self.cut_power(broker, ms),
+            Fault::PowerLossAndPartition => {
+                self.partition(broker, self.random_leader()?, true, ms + 3_000);
+                self.cut_power(broker, ms);
+            }
+            Fault::PowerLossAndKill => self.then_kill_leader(Self::cut_power, broker, ms / 3)?,
+            Fault::PowerLossOfAll => self.cut_all_power(ms / 2),
+            Fault::PowerLossAtCommit => self.cut_all_power_at_commit(ms / 2),
+            Fault::Blackout => self.blackout(ms, random_bool(0.5).then_some(broker)),
+            Fault::Writeback => _ = host.volume.disk.sync_volume(LOG_DIR.as_ref()),
+            Fault::Wipe => self.wipe(broker, ms),
+            Fault::WipeAndKill => self.then_kill_leader(Self::wipe, broker, ms / 3)?,
+            Fault::SlowDisk => {
+                let volume = host.volume.clone();
+                volume.set_max_latency_us(200_000);
+                self.after(ms, move |_| volume.set_max_latency_us(FAST_DISK_US));
+            }
+            Fault::FullDisk => self.impair_disk(broker, ms, set_full),
+            Fault::FailingSyncs => self.impair_disk(broker, ms, SimDisk::fail_syncs),
+            Fault::NoDescriptors => {
+                self.impair_disk(broker, ms, |disk, is_on| _ = disk.exhaust_descriptors(is_on))
+            }
+            Fault::Partition => self.partition(broker, self.random_broker(), random_bool(0.5), ms),
+            Fault::PartitionFromController => {
+                self.partition(self.controller()?, self.random_leader()?, false, ms * 3 / 2)
+            }
+            Fault::PartitionFromLeader => self.partition(self.random_leader()?, broker, false, ms * 3 / 2),
+            Fault::StallJoiningFollower => self.stall_joining_follower(),
+            Fault::Isolate => {
+                self.hosts.keys().for_each(|other| self.partition(broker, *other, true, ms * 3 / 2))
+            }
+            Fault::DelayMetadata => _ = self.network.lock().faults.metadata_delays.insert(broker.0, until_ms),
+            Fault::DelayControllerRequests => self.network.lock().faults.controller_delays = until_ms,
+            Fault::Jitter => self.network.lock().faults.jitter = until_ms,
+            Fault::JitterAndResets => {
+                let faults = &mut self.network.lock().faults;
+                (faults.jitter, faults.resets) = (until_ms, until_ms);
+            }
+            Fault::StepClock => host.clock.wall_offset_ms += random_range(-7_200_000..7_200_000),
+        }
+        Some(())
+    }
+
+    fn random_broker(&self) -> BrokerId {
+        *self.hosts.keys().choose(&mut rng()).expect("three brokers always remain")
+    }
+
+    fn random_leader(&self) -> Option<BrokerId> {
+        let history = self.history.lock();
+        let partitions = history.image.topics().values().flat_map(|topic| &topic.partitions);
+        partitions.map(|partition| partition.leader).filter(|leader| !leader.is_none()).choose(&mut rng())
+    }
+
+    fn controller(&self) -> Option<BrokerId> {
+        self.history.lock().controllers.values().last().copied()
+    }
+
+    fn partition(&self, from: BrokerId, to: BrokerId, is_symmetric: bool, ms: u64) {
+        if from != to {
+            tracing::debug!(%from, %to, is_symmetric, ms, "partition");
+            self.network.lock().partition(from.0, to.0, ms);
+            if is_symmetric {
+                self.network.lock().partition(to.0, from.0, ms);
+            }
+        }
+    }
+
+    fn impair_disk(&mut self, broker: BrokerId, ms: u64, switch: fn(&SimDisk, bool)) {
+        let Some(host) = self.hosts.get_mut(&broker) else { return };
+        host.had_disk_fault = true;
+        // The broker needs up to a second to notice a failed directory and exit.
+        host.disk_fault_until_ms = host.disk_fault_until_ms.max(now_ms() + ms + 1_000);
+        let disk = host.volume.disk.clone();
+        switch(&disk, true);
+        self.after(ms, move |_| switch(&disk, false));
+    }
+
+    fn wipe(&mut self, broker: BrokerId, down_ms: u64) {
+        self.kill(broker, down_ms);
+        self.hosts.entry(broker).and_modify(|host| host.volume = Volume::empty());
+        self.is_rebuilding = true;
+    }
+
+    fn then_kill_leader(
+        &mut self,
+        fault: fn(&mut Self, BrokerId, u64),
+        broker: BrokerId,
+        down_ms: u64,
+    ) -> Option<()> {
+        let leader = self.random_leader().filter(|leader| *leader != broker)?;
+        fault(self, broker, down_ms);
+        self.after(down_ms + random_range(10..4_000), move |world| world.kill(leader, 3_000));
+        Some(())
+    }
+
+    fn cut_power(&mut self, broker: BrokerId, down_ms: u64) {
+        self.kill(broker, down_ms);
+        self.hosts.entry(broker).and_modify(|host| host.reboot());
+        let mut network = self.network.lock();
+        network.discard_sent_by(broker.0);
+        // The peers receive their resets only after the machine has booted.
+        for peer in self.hosts.keys().map(|peer| peer.0).chain([CLIENTS]) {
+            network.partition(broker.0, peer, down_ms);
+        }
+    }
+
+    fn cut_all_power(&mut self, down_ms: u64) {
+        for broker in 1..=self.scenario.brokers {
+            self.cut_power(BrokerId(broker), down_ms + random_range(0..1_500));
+        }
+    }
+
+    fn cut_all_power_at_commit(&mut self, down_ms: u64) {
+        let offset = self.history.lock().image.offset() + random_range(1..6);
+        self.when(move |history| history.image.offset() >= offset, move |world| world.cut_all_power(down_ms));
+    }
+
+    fn stall_joining_follower(&mut self) {
+        self.history.lock().isr_expansion = None;
+        self.when(
+            |history| history.isr_expansion.is_some(),
+            |world| {
+                let Some((leader, follower)) = world.history.lock().isr_expansion.take() else { return };
+                world.partition(follower, leader, false, 2_000);
+                let faults = &mut world.network.lock().faults;
+                faults.controller_delays = now_ms() + 100;
+                faults.metadata_delays.insert(leader.0, now_ms() + 2_000);
+            },
+        );
+    }
+
+    /// Injects `fault` in the first millisecond of the fault phase in which `condition` holds.
+    fn when(
+        &mut self,
+        condition: impl Fn(&History) -> bool + 'static,
+        fault: impl FnOnce(&mut Self) + 'static,
+    ) {
+        let is_due = move |world: &Self| now_ms() < FAULT_PHASE_MS.end && condition(&world.history.lock());
+        self.triggers.push(Trigger { is_due: Box::new(is_due), action: Box::new(fault) });
+    }
+
+    /// Cuts all power and records for each partition the longest log among the brokers that return in time.
+    fn blackout(&mut self, down_ms: u64, late: Option<BrokerId>) {
+        self.cut_all_power(down_ms);
+        if let Some(late) = late {
+            self.kill(late, down_ms + LATE_BOOT_MS);
+            self.after(down_ms + LATE_BOOT_MS, |world| {
+                let is_waiting = world
+                    .history
+                    .lock()
+                    .partitions
+                    .values()
+                    .any(|partition| partition.must_survive.is_some());
+                assert!(!is_waiting, "a partition waits for the last broker after a blackout");
+            });
+        }
+        let history = &mut *self.history.lock();
+        for id in history.partitions.keys().copied().collect::<Vec<_>>() {
+            let dir = Path::new(LOG_DIR).join(history.name(id));
+            let replicas = history.image.partition(id).into_iter().flat_map(|partition| &partition.replicas);
+            let ends = replicas
+                .filter(|replica| late != Some(**replica))
+                .map(|replica| surviving_end(&self.hosts[replica].volume.disk, &dir));
+            let longest = ends.max().unwrap_or(0);
+            let partition = history.partition(id);
+            partition.must_survive = Some(longest.min(partition.committed_end()));
+        }
+    }
+}
+
+fn set_full(disk: &SimDisk, is_full: bool) {
+    disk.set_capacity(if is_full { disk.used_bytes() + random_range(0..2_000) } else { 1 << 40 });
+}
+
+/// Recovers the log on a copy of the disk.
+fn surviving_end(disk: &SimDisk, dir: &Path) -> Offset {
+    Log::open(Arc::new(disk.copy()), dir, Arc::default(), Recovery::default(), 0)
+        .map_or(0, |(log, _)| log.log_end_offset())
+}

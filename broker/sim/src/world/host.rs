@@ -1,0 +1,153 @@
+//! The machine of one broker: its disk, its clock, and the server process that it restarts after every exit.
+
+use crate::network::{SharedNetwork, address};
+use crate::process::{Process, Volume};
+use crate::scenario::Scenario;
+use crate::system::{HostClock, now_ms};
+use ottla_server::config::{BrokerConfig, Sources};
+use ottla_server::observability::logging::Levels;
+use ottla_server::process::Clock;
+use ottla_server::{Broker, StartError};
+use ottla_types::{BrokerId, Uuid};
+use rand::random_range;
+use std::sync::Arc;
+use tokio::sync::Notify;
+
+pub const LOG_DIR: &str = "/data";
+
+/// Short timeouts and small limits, so that half a minute contains many failovers, snapshots and segments.
+const SETTINGS: &[&str] = &[
+    "broker.heartbeat.interval.ms=500",
+    "broker.session.timeout.ms=3000",
+    "log.message.timestamp.after.max.ms=9223372036854775807",
+    "replica.fetch.backoff.ms=500",
+    "ottla.unclean.recovery.timeout.ms=4000",
+    "ottla.shutdown.permit.timeout.ms=10000",
+    "metadata.log.max.record.bytes.between.snapshots=4096",
+    "log.roll.ms=4000",
+    "log.index.interval.bytes=256",
+    "log.cleaner.enable=false",
+    "min.insync.replicas=2",
+    "offsets.topic.num.partitions=2",
+    "group.min.session.timeout.ms=1000",
+    "group.initial.rebalance.delay.ms=200",
+    "group.consumer.min.session.timeout.ms=1000",
+    "group.consumer.session.timeout.ms=4000",
+    "group.consumer.min.heartbeat.interval.ms=100",
+    "group.consumer.heartbeat.interval.ms=400",
+    "queued.max.request.bytes=524288",
+    "ottla.memory.bytes=134217728",
+    "ottla.http.listener=",
+];
+
+pub struct Host {
+    pub volume: Volume,
+    pub clock: HostClock,
+    pub paused_until_ms: u64,
+    /// The disk has been full or failing since the process started, so the process may exit with an error.
+    pub had_disk_fault: bool,
+    pub disk_fault_until_ms: u64,
+    /// A controlled shutdown is in progress.
+    is_stopping: bool,
+    config: BrokerConfig,
+    boot_id: Uuid,
+    process: Option<Process<Result<(), StartError>>>,
+    stop_signal: Arc<Notify>,
+    start_ms: u64,
+}
+
+impl Host {
+    pub fn new(id: BrokerId, scenario: &Scenario) -> Self {
+        // Brokers beyond the third join the running cluster, which then grows its quorum.
+        let voters = [1, 2, 3].map(|voter| format!("{voter}@{}", address(voter)));
+        let mut flags = vec![
+            format!("node.id={id}"),
+            format!("listeners=PLAINTEXT://{}", address(id.0)),
+            format!("controller.quorum.voters={}", voters.join(",")),
+            format!("log.dirs={LOG_DIR}"),
+            format!("replica.lag.time.max.ms={}", scenario.max_replica_lag_ms),
+        ];
+        flags.extend(SETTINGS.iter().map(ToString::to_string));
+        flags.extend(scenario.is_flushed.then(|| "log.flush.interval.messages=1".to_owned()));
+        Self {
+            volume: Volume::empty(),
+            clock: HostClock { drift_ppm: random_range(0..500), wall_offset_ms: random_range(0..5_000) },
+            paused_until_ms: 0,
+            had_disk_fault: false,
+            disk_fault_until_ms: 0,
+            is_stopping: false,
+            config: BrokerConfig::load(&Sources { flags, ..Sources::default() })
+                .expect("the settings are valid"),
+            boot_id: Uuid::new_v4(),
+            process: None,
+            stop_signal: Arc::default(),
+            start_ms: random_range(0..scenario.max_start_ms),
+        }
+    }
+
+    /// Whether the process is running, on a working disk, and is not about to exit.
+    pub fn is_healthy(&self) -> bool {
+        self.process.is_some()
+            && !self.is_stopping
+            && now_ms() >= self.paused_until_ms.max(self.disk_fault_until_ms)
+    }
+
+    /// Starts or steps the process. Returns whether it has exited.
+    pub fn step(&mut self, network: &SharedNetwork, levels: &Levels) -> bool {
+        if now_ms() < self.start_ms.max(self.paused_until_ms) {
+            return false;
+        }
+        self.clock.enter();
+        let process = self.process.get_or_insert_with(|| {
+            self.had_disk_fault = now_ms() < self.disk_fault_until_ms;
+            let disk = Arc::new(self.volume.disk.clone());
+            let host = ottla_server::process::Host {
+                disk,
+                boot_id: self.boot_id.to_string(),
+                clock: Clock::start(),
+            };
+            let starting = Broker::start(self.config.clone(), levels.clone(), host);
+            let main = Broker::serve(starting, self.stop_signal.clone());
+            Process::spawn(self.config.node_id.0, network.clone(), self.volume.clone(), main)
+        });
+        let exit = process.step();
+        if let Some(Err(error)) = &exit {
+            tracing::info!(%error, "the process exited");
+            assert!(
+                self.had_disk_fault || self.volume.disk.has_stopped(),
+                "broker {} failed on a healthy disk: {error}",
+                self.config.node_id
+            );
+        }
+        exit.is_some() || self.volume.disk.has_stopped()
+    }
+
+    /// Requests a controlled shutdown, as SIGTERM does.
+    pub fn terminate(&mut self) {
+        if self.process.is_some() && !std::mem::replace(&mut self.is_stopping, true) {
+            self.stop_signal.notify_one();
+        }
+    }
+
+    /// Stops the disk at one of its next operations. The process is killed in the same millisecond.
+    pub fn kill_during_write(&mut self) {
+        self.volume.disk.crash_at(random_range(0..30));
+    }
+
+    pub fn kill(&mut self, down_ms: u64) {
+        // A killed process runs no destructors, so those that run here must not reach the disk.
+        self.volume.disk.crash_at(0);
+        self.clock.enter();
+        self.process = None;
+        self.volume.disk.crash_process();
+        (self.paused_until_ms, self.is_stopping, self.stop_signal) = (0, false, Arc::default());
+        self.start_ms = self.start_ms.max(now_ms() + down_ms);
+    }
+
+    /// Discards the page cache. The process must have been killed.
+    pub fn reboot(&mut self) {
+        self.volume.disk.crash_machine();
+        ottla_core::fail_point!("trust-page-cache-after-reboot", return);
+        self.boot_id = Uuid::new_v4();
+    }
+}

@@ -1,0 +1,182 @@
+//! One run: brokers, clients and faults, advanced together one millisecond at a time.
+
+mod faults;
+mod host;
+
+use crate::history::SharedHistory;
+use crate::invariants::{self, clients, recovery};
+use crate::network::{CLIENTS, NetworkFaults, SharedNetwork};
+use crate::process::{Process, Volume};
+use crate::scenario::{DEADLINE_MS, FAULT_PHASE_MS, Profile, Scenario};
+use crate::system::{self, HostClock, now_ms};
+use crate::workload;
+use host::Host;
+use ottla_server::observability::logging::Levels;
+use ottla_types::BrokerId;
+use rand::random_range;
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+/// A fault, or the end of one, that waits for a condition.
+struct Trigger {
+    is_due: Box<dyn Fn(&World) -> bool>,
+    action: Box<dyn FnOnce(&mut World)>,
+}
+
+pub struct World {
+    scenario: Scenario,
+    levels: Levels,
+    history: SharedHistory,
+    network: SharedNetwork,
+    hosts: BTreeMap<BrokerId, Host>,
+    /// The broker that is being stepped, to which probe events are attributed.
+    current: Rc<Cell<BrokerId>>,
+    /// Absent once the workload has finished.
+    clients: Option<Process<()>>,
+    triggers: Vec<Trigger>,
+    /// A disk was wiped, and the cluster has not been fully replicated since.
+    is_rebuilding: bool,
+    injected_faults: u64,
+}
+
+impl World {
+    pub fn new(scenario: Scenario, levels: Levels) -> Self {
+        let (history, network) = (SharedHistory::default(), SharedNetwork::default());
+        let current = Rc::new(Cell::new(BrokerId::NONE));
+        let (observed, broker, profile) = (history.clone(), current.clone(), scenario.profile);
+        ottla_server::probe::subscribe(move |event| {
+            invariants::observe(&mut observed.lock(), profile, broker.get(), event)
+        });
+        let workload = workload::run(scenario.clone(), history.clone());
+        Self {
+            hosts: (1..=scenario.brokers).map(BrokerId).map(|id| (id, Host::new(id, &scenario))).collect(),
+            clients: Some(Process::spawn(CLIENTS, network.clone(), Volume::empty(), workload)),
+            scenario,
+            levels,
+            history,
+            network,
+            current,
+            triggers: Vec::new(),
+            is_rebuilding: false,
+            injected_faults: 0,
+        }
+    }
+
+    /// Runs the scenario to its end and returns a one-line summary.
+    pub fn run(&mut self) -> String {
+        if self.scenario.profile == Profile::LargeTopics {
+            // Creating the logs of a large topic then takes longer than a broker's session.
+            self.hosts.values().for_each(|host| host.volume.set_max_latency_us(30_000));
+        }
+        self.advance(FAULT_PHASE_MS.start);
+        while now_ms() < FAULT_PHASE_MS.end {
+            self.inject_random_fault();
+            self.advance(random_range(self.scenario.fault_interval_ms.clone()));
+        }
+        tracing::info!("no more faults are injected");
+        self.network.lock().faults = NetworkFaults::default();
+        while self.clients.is_some() {
+            self.advance(100);
+        }
+        while let Err(reason) = self.check_health() {
+            assert!(now_ms() < DEADLINE_MS, "the cluster did not recover: {reason}");
+            self.advance(100);
+        }
+        self.check_records();
+        self.summary()
+    }
+
+    fn advance(&mut self, duration_ms: u64) {
+        for _ in 0..duration_ms {
+            system::tick();
+            self.network.lock().tick();
+            (1..=self.scenario.brokers).for_each(|id| self.step_broker(BrokerId(id)));
+            HostClock::default().enter();
+            self.clients.take_if(|clients| clients.step().is_some());
+            while let Some(index) = self.triggers.iter().position(|trigger| (trigger.is_due)(self)) {
+                (self.triggers.remove(index).action)(self);
+            }
+            let decommissioned = self.history.lock().decommissioned.pop();
+            if let Some(id) = decommissioned {
+                self.kill(id, 0);
+                self.hosts.remove(&id);
+            }
+        }
+    }
+
+    fn step_broker(&mut self, id: BrokerId) {
+        let _span = tracing::info_span!("broker", id = id.0, ms = now_ms()).entered();
+        self.current.set(id);
+        if self.hosts.get_mut(&id).is_some_and(|host| host.step(&self.network, &self.levels)) {
+            self.kill(id, random_range(50..2_000));
+        }
+    }
+
+    fn kill(&mut self, id: BrokerId, down_ms: u64) {
+        let Some(host) = self.hosts.get_mut(&id) else { return };
+        tracing::info!(down_ms, "broker {id} is down");
+        self.history.lock().brokers.remove(&id);
+        host.kill(down_ms);
+        HostClock::default().enter();
+    }
+
+    fn after(&mut self, delay_ms: u64, action: impl FnOnce(&mut Self) + 'static) {
+        let due_ms = now_ms() + delay_ms;
+        self.triggers
+            .push(Trigger { is_due: Box::new(move |_| now_ms() >= due_ms), action: Box::new(action) });
+    }
+
+    /// Succeeds if all brokers are up to date and all data is fully replicated, so that any broker may be lost.
+    fn check_health(&self) -> Result<(), String> {
+        let history = self.history.lock();
+        let image = &history.image;
+        for (&id, host) in &self.hosts {
+            let is_current = history.brokers.get(&id).is_some_and(|state| {
+                state.metadata_offset == image.offset()
+                    && image.partitions_of(id).all(|partition| state.logs.contains_key(&partition))
+            });
+            if !(host.is_healthy() && image.is_active(id) && is_current) {
+                return Err(format!("broker {id} is down, fenced or behind"));
+            }
+        }
+        let faults = &self.network.lock().faults;
+        if !faults.partitions.is_empty() || !faults.metadata_delays.is_empty() {
+            return Err("the network is partitioned".to_owned());
+        }
+        recovery::check_metadata(image)
+    }
+
+    fn check_records(&self) {
+        let history = self.history.lock();
+        recovery::logs_hold_committed_records(&history);
+        assert!(
+            history.partitions.values().any(|partition| !partition.acked.is_empty()),
+            "nothing was acknowledged"
+        );
+        let had_no_failover = self.injected_faults == 0 && self.scenario.operations.is_empty();
+        for partition in history.partitions.values() {
+            clients::idempotence_holds(partition, &self.scenario.producers);
+            for &(offset, id) in
+                partition.acked.iter().chain(partition.weakly_acked.iter().filter(|_| had_no_failover))
+            {
+                clients::acked_is_committed(partition, offset, id);
+            }
+        }
+    }
+
+    fn summary(&self) -> String {
+        let history = self.history.lock();
+        format!(
+            "profile={:?} brokers={} simulated_ms={} faults={} acked={} consumed={} commits={} trace={:016x}",
+            self.scenario.profile,
+            self.scenario.brokers,
+            now_ms(),
+            self.injected_faults,
+            history.partitions.values().map(|partition| partition.acked.len()).sum::<usize>(),
+            history.consumed_records,
+            history.offset_commits,
+            self.network.lock().trace_hash(),
+        )
+    }
+}
