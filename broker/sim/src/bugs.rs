@@ -32,6 +32,7 @@ pub const BUGS: &[(&str, Profile)] = &[
     ("skip-metadata-sync", Power),
     ("respond-before-metadata-commit", Controller),
     ("heartbeat-waits-for-replicas", LargeTopics),
+    ("failover-waits-for-replicas", LargeTopics),
     ("respond-to-group-before-replication", Groups),
     ("ignore-generation", Groups),
     ("produce-keeps-budget", Overload),

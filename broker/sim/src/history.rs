@@ -38,6 +38,8 @@ pub struct PartitionHistory {
     /// The newest partition epoch in which a leader has committed records.
     pub commit_partition_epoch: Option<PartitionEpoch>,
     pub leaders: BTreeMap<LeaderEpoch, BrokerId>,
+    /// When the election of each leader epoch was committed.
+    pub elected_ms: BTreeMap<LeaderEpoch, u64>,
     /// The records that were acknowledged with `acks=all`.
     pub acked: Vec<(Offset, RecordId)>,
     /// The records that were acknowledged with `acks=1`, which a failover may lose.

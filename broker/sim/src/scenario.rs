@@ -155,7 +155,7 @@ impl Profile {
             Self::Reconfiguration => {
                 vec![ChangeMinInsyncReplicas, ChangeMinInsyncReplicas, ToggleFlush, ChangeReplicationFactor]
             }
-            Self::LargeTopics => vec![CreateLargeTopic],
+            Self::LargeTopics => vec![CreateLargeTopic, ToggleFlush],
             Self::Latency => vec![ToggleFlush, Reassign, ElectPreferredLeaders],
             Self::Power | Self::Network | Self::Groups | Self::Disks | Self::Blackout | Self::Overload => {
                 vec![]

@@ -2,15 +2,19 @@
 //!
 //! The publisher runs apart from the node, because creating a thousand logs takes longer than Raft may pause
 //! its heartbeats. Publications that queue up meanwhile are merged, so the replicas may skip images.
+//!
+//! An image is normally published once all its replicas exist. A leader change does not wait for that: it is
+//! applied between two creations and published at once. Clients then retry the partitions that are still missing.
 
 use super::Metadata;
 use ottla_core::controller::Reply;
 use ottla_core::metadata::{Image, ImageDelta};
 use ottla_types::ErrorCode;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 /// The interval between attempts at work that failed for lack of space or file descriptors.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -42,6 +46,9 @@ pub struct Publication {
 pub trait Apply: Send + 'static {
     /// Brings the broker's state in line with `image`, touching only what `delta` names.
     fn apply(&mut self, image: &Image, delta: &ImageDelta);
+
+    /// Creates one of the replicas that `apply` has queued. Returns true if more are queued.
+    fn create_next(&mut self, image: &Image) -> bool;
 
     /// True if a part of the last image failed to apply with a transient error.
     fn has_retries(&self) -> bool;
@@ -85,22 +92,17 @@ pub async fn run(
     mut apply: impl Apply,
     report: impl Fn(&Image, &Publication),
 ) {
-    let mut retried = Instant::now();
+    let (mut image, mut replies) = (Image::default(), Vec::new());
+    let (mut is_creating, mut retried) = (false, Instant::now());
     loop {
-        if apply.has_retries() && retried.elapsed() >= RETRY_INTERVAL {
-            let image = metadata.image();
-            apply.retry(&image);
-            // Group coordinators look for new leader replicas when an image is published.
-            metadata.publish(Image::clone(&image));
-            retried = Instant::now();
-        }
         let mut batch = Vec::new();
         tokio::select! {
+            biased;
             count = publications.recv_many(&mut batch, usize::MAX) => if count == 0 { return },
-            () = tokio::time::sleep(RETRY_INTERVAL), if apply.has_retries() => continue,
+            () = tokio::task::yield_now(), if is_creating => {}
+            () = tokio::time::sleep_until(retried + RETRY_INTERVAL), if apply.has_retries() => {}
         }
-        let (mut image, mut delta, mut replies) =
-            (Image::clone(&metadata.image()), ImageDelta::default(), Vec::new());
+        let mut delta = ImageDelta::default();
         for next in batch {
             if next.is_decided_here {
                 report(&image, &next);
@@ -110,10 +112,27 @@ pub async fn run(
             replies.extend(next.replies);
         }
         apply.apply(&image, &delta);
-        metadata.publish(image);
-        for pending in replies {
-            // The requester may have timed out.
-            let _ = pending.to.send(Ok(pending.reply));
+        if apply.has_retries() && retried.elapsed() >= RETRY_INTERVAL {
+            apply.retry(&image);
+            retried = Instant::now();
+        }
+        is_creating = apply.create_next(&image);
+        // Even an unchanged image is published after a retry, so that group coordinators find new leader replicas.
+        if !is_creating || is_failover(&metadata.image(), &image, &delta) {
+            metadata.publish(image.clone());
+        }
+        if !is_creating {
+            for pending in replies.drain(..) {
+                // The requester may have timed out.
+                let _ = pending.to.send(Ok(pending.reply));
+            }
         }
     }
+}
+
+/// Whether `delta` changes a broker, or the leader epoch of a partition that readers already see.
+fn is_failover(published: &Image, image: &Image, delta: &ImageDelta) -> bool {
+    let mut changed =
+        delta.partitions.iter().filter_map(|id| published.partition(*id).zip(image.partition(*id)));
+    !delta.brokers.is_empty() || changed.any(|(old, new)| old.leader_epoch != new.leader_epoch)
 }

@@ -1,8 +1,29 @@
-//! Load and latency alone remove no broker from the cluster and no replica from an ISR.
+//! Load and latency alone remove no broker from the cluster and no replica from an ISR, and delay no election.
 
 use super::metadata::partition_pairs;
+use crate::history::History;
 use crate::scenario::Profile;
+use crate::system::now_ms;
 use ottla_core::metadata::Image;
+use ottla_types::LeaderEpoch;
+
+/// Much shorter than the creation of a large topic's logs.
+const MAX_TAKEOVER_MS: u64 = 2_000;
+
+/// The leader of an existing partition begins its epoch without waiting for the creation of other replicas.
+pub fn elections_take_effect(history: &mut History) {
+    for (id, past) in &mut history.partitions {
+        let Some(epoch) = history.image.partition(*id).map(|partition| partition.leader_epoch) else {
+            continue;
+        };
+        let waited_ms = now_ms() - *past.elected_ms.entry(epoch).or_insert(now_ms());
+        let has_begun = epoch == LeaderEpoch(0) || past.leaders.contains_key(&epoch);
+        assert!(
+            has_begun || waited_ms <= MAX_TAKEOVER_MS,
+            "leader epoch {epoch} has not begun after {waited_ms} ms"
+        );
+    }
+}
 
 pub fn check(profile: Profile, before: &Image, after: &Image) {
     if matches!(profile, Profile::LargeTopics | Profile::Latency) {

@@ -3,7 +3,7 @@
 //! Most are checked at the event that could violate them. The state machines of `ottla-core` and
 //! `ottla-storage` additionally run their own `check()` after every event.
 
-mod availability;
+pub mod availability;
 pub mod clients;
 mod copies;
 pub mod groups;

@@ -4,7 +4,7 @@ mod faults;
 mod host;
 
 use crate::history::SharedHistory;
-use crate::invariants::{self, clients, recovery};
+use crate::invariants::{self, availability, clients, recovery};
 use crate::network::{CLIENTS, NetworkFaults, SharedNetwork};
 use crate::process::{Process, Volume};
 use crate::scenario::{DEADLINE_MS, FAULT_PHASE_MS, Profile, Scenario};
@@ -96,6 +96,9 @@ impl World {
             self.clients.take_if(|clients| clients.step().is_some());
             while let Some(index) = self.triggers.iter().position(|trigger| (trigger.is_due)(self)) {
                 (self.triggers.remove(index).action)(self);
+            }
+            if self.scenario.profile == Profile::LargeTopics && now_ms().is_multiple_of(100) {
+                availability::elections_take_effect(&mut self.history.lock());
             }
             let decommissioned = self.history.lock().decommissioned.pop();
             if let Some(id) = decommissioned {

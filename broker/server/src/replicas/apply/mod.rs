@@ -46,6 +46,8 @@ pub struct ReplicaApplier {
     is_caught_up: bool,
     /// Replicas whose log creation failed with a transient error.
     retries: BTreeSet<TopicIdPartition>,
+    /// Newly assigned replicas whose logs have not been created yet.
+    to_create: BTreeSet<TopicIdPartition>,
 }
 
 /// The broker components that a [`ReplicaApplier`] updates.
@@ -81,6 +83,7 @@ impl ReplicaApplier {
             high_watermarks,
             is_caught_up: false,
             retries: BTreeSet::new(),
+            to_create: BTreeSet::new(),
         };
         // Static quotas apply until the metadata overrides them.
         applier.apply_quotas(&Image::default());
@@ -100,7 +103,22 @@ impl Apply for ReplicaApplier {
             self.is_caught_up = true;
             self.reconcile_logs(image);
             self.apply_delta(image, &ImageDelta::everything(image));
+            // Lost logs must be reported before this image is published, because the broker then asks to be unfenced.
+            while self.create_next(image) {}
         }
+    }
+
+    fn create_next(&mut self, image: &Image) -> bool {
+        fail_point!(
+            "failover-waits-for-replicas",
+            while let Some(id) = self.to_create.pop_first() {
+                self.apply_partition(image, id)
+            }
+        );
+        if let Some(id) = self.to_create.pop_first() {
+            self.apply_partition(image, id);
+        }
+        !self.to_create.is_empty()
     }
 
     fn has_retries(&self) -> bool {
@@ -122,7 +140,11 @@ impl ReplicaApplier {
         // Resolve settings first, so that a changed partition applies its new settings and state in one step.
         let reconfigured = self.resolve_settings(image, delta);
         for &id in &delta.partitions {
-            self.apply_partition(image, id);
+            if self.replicas.get(id).is_some() {
+                self.apply_partition(image, id);
+            } else if image.partition(id).is_some_and(|partition| partition.replicas.contains(&self.me)) {
+                self.to_create.insert(id);
+            }
         }
         for topic in reconfigured {
             self.apply_settings(&topic);
