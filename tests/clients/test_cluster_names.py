@@ -42,14 +42,6 @@ def named(hosts):
     return Named
 
 
-def voters(cluster):
-    """The voters of the metadata quorum."""
-    with cluster.anyone() as wire:
-        asked = [{"TopicName": "__cluster_metadata", "Partitions": [{"PartitionIndex": 0}]}]
-        answer = wire.call("DescribeQuorum", {"Topics": asked}, 1)
-        return {item["ReplicaId"] for item in answer["Topics"][0]["Partitions"][0]["CurrentVoters"]}
-
-
 def test_a_leader_dies_while_no_name_can_be_looked_up(tmp_path):
     hosts = tmp_path / "hosts"
     hosts.write_text(NAMES)
@@ -58,7 +50,7 @@ def test_a_leader_dies_while_no_name_can_be_looked_up(tmp_path):
         servers = ",".join(item.inner for item in cluster.brokers.values())
         broker.settings["controller.quorum.bootstrap.servers"] = servers
     with cluster:
-        eventually(lambda: voters(cluster) == {1, 2, 3}, 40)
+        eventually(lambda: cluster.voters() == {1, 2, 3}, 40)
         ledger = under_load(cluster, partitions=3)
         hosts.write_text(LOCAL)
         victim = cluster.brokers[cluster.controller()]

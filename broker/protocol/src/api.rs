@@ -182,6 +182,12 @@ apis! {
 }
 
 impl ApiKey {
+    /// Whether this is one of the APIs that Ottla brokers use only among themselves.
+    #[must_use]
+    pub fn is_inter_broker(self) -> bool {
+        (Self::PeerHandshake.code()..=Self::PeerProgress.code()).contains(&self.code())
+    }
+
     /// Returns `None` for an unassigned key.
     #[must_use]
     pub fn from_code(code: i16) -> Option<Self> {

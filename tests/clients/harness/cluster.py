@@ -88,6 +88,13 @@ class Cluster:
         with self.anyone() as wire:
             return wire.call("Metadata", {"Topics": []}, 12)["ControllerId"]
 
+    def voters(self):
+        """The voters of the metadata quorum."""
+        with self.anyone() as wire:
+            asked = [{"TopicName": "__cluster_metadata", "Partitions": [{"PartitionIndex": 0}]}]
+            answer = wire.call("DescribeQuorum", {"Topics": asked}, 1)
+            return {item["ReplicaId"] for item in answer["Topics"][0]["Partitions"][0]["CurrentVoters"]}
+
     def create(self, topic, partitions=1, replication_factor=3, configs=None, **fields):
         """Creates a topic and waits for leaders and full ISRs."""
         with self.anyone() as wire:

@@ -96,6 +96,8 @@ impl BrokerConfig {
     pub fn from_settings(settings: RawSettings) -> Result<Self, ConfigError> {
         let listeners = listeners(&settings)?;
         let advertised_listeners = advertised_listeners(&settings, &listeners)?;
+        let inter_broker_listener = inter_broker_listener(&settings, &advertised_listeners)?;
+        let quorum = quorum(&settings, &advertised_listeners)?;
         let memory = memory(&settings);
         require_classic_protocol(&settings)?;
         let worker_threads = settings.get(broker_key!("ottla.worker.threads"));
@@ -103,12 +105,13 @@ impl BrokerConfig {
             node_id: node_id(&settings)?,
             rack: non_empty(settings.explicit_value("broker.rack")),
             rack_file: non_empty(settings.explicit_value("ottla.rack.file")).map(PathBuf::from),
-            inter_broker_listener: inter_broker_listener(&settings, &advertised_listeners)?,
-            quorum: quorum(&settings, &advertised_listeners)?,
+            net: net(&settings, memory, (!quorum.is_empty()).then(|| inter_broker_listener.clone()))?,
+            inter_broker_listener,
+            quorum,
             log_dirs: log_dirs(&settings)?,
             cluster_id: non_empty(settings.explicit_value("ottla.cluster.id")),
             http: http(&settings)?,
-            net: net(&settings, memory)?,
+
             memory,
             log_format: if settings.text("ottla.log.format") == "json" {
                 LogFormat::Json
@@ -309,7 +312,11 @@ fn memory(settings: &RawSettings) -> MemoryBudget {
     memory
 }
 
-fn net(settings: &RawSettings, memory: MemoryBudget) -> Result<NetConfig, ConfigError> {
+fn net(
+    settings: &RawSettings,
+    memory: MemoryBudget,
+    inter_broker_listener: Option<String>,
+) -> Result<NetConfig, ConfigError> {
     let size = |key| settings.get::<usize>(key);
     // Unset means that the kernel tunes the buffer, which beats Kafka's fixed default.
     let buffer = |key| settings.get_explicit::<usize>(key).filter(|bytes| *bytes > 0);
@@ -325,6 +332,7 @@ fn net(settings: &RawSettings, memory: MemoryBudget) -> Result<NetConfig, Config
         idle_timeout: u64::try_from(idle_ms).ok().map(Duration::from_millis),
         slow_sender_timeout: settings.get(broker_key!("ottla.network.slow.sender.ms")),
         max_connections: size(broker_key!("max.connections")).max(1),
+        inter_broker_listener,
         max_connections_per_ip: size(broker_key!("max.connections.per.ip")),
         max_connections_per_ip_overrides: per_ip_overrides(settings)?,
         send_buffer_bytes: buffer(broker_key!("socket.send.buffer.bytes")),

@@ -5,6 +5,7 @@
 //! bounds their number.
 
 use ottla_core::fail_point;
+use ottla_protocol::ApiKey;
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::io;
@@ -53,6 +54,12 @@ pub(crate) struct Shared {
     pub(crate) pipeline: Arc<Semaphore>,
     pub(crate) pool: Arc<FramePool>,
     pub(crate) registry: Arc<Registry>,
+}
+
+impl Shared {
+    pub(crate) fn is_over_connection_limit(&self) -> bool {
+        self.registry.open_connections() > self.config.max_connections
+    }
 }
 
 pub(crate) struct Connection {
@@ -105,6 +112,8 @@ enum Disconnect {
     Write(#[from] WriteError),
     #[error("closed by the request handler")]
     Handler,
+    #[error("max.connections is reached, and the remaining slots are reserved for brokers")]
+    TooMany,
     #[error("drained")]
     Drained,
 }
@@ -281,6 +290,11 @@ impl Connection {
     ) -> Result<Instant, Disconnect> {
         let request_bytes = frame.len() as u64;
         let (header, body) = RequestHeader::decode(frame)?;
+        // Brokers and clients both begin with ApiVersions.
+        let is_screened = self.info.is_provisional() && header.api_key != ApiKey::ApiVersions;
+        if is_screened {
+            self.screen(header.api_key)?;
+        }
         let timing = Timing {
             api_key: header.api_key.code(),
             api_version: header.api_version,
@@ -302,7 +316,15 @@ impl Connection {
         }
         let handled = slot.handled();
         self.slots.push_back(slot);
-        Ok(handled)
+        if is_screened && self.info.is_provisional() { Err(Disconnect::TooMany) } else { Ok(handled) }
+    }
+
+    /// Decides by its first request whether a provisional connection may stay.
+    fn screen(&self, api_key: ApiKey) -> Result<(), Disconnect> {
+        let may_stay = api_key.is_inter_broker() || !self.shared.is_over_connection_limit();
+        self.info.set_provisional(!may_stay);
+        // Only the handler can distinguish a follower's fetch from a consumer's, which has no side effects.
+        if may_stay || api_key == ApiKey::Fetch { Ok(()) } else { Err(Disconnect::TooMany) }
     }
 
     /// Moves completed responses to the writer, in request order.
@@ -396,6 +418,7 @@ impl Disconnect {
             Self::Header(_) => CloseReason::BadHeader,
             Self::Write(_) => CloseReason::File,
             Self::Handler => CloseReason::Handler,
+            Self::TooMany => CloseReason::TooMany,
             Self::Drained => CloseReason::Shutdown,
         }
     }

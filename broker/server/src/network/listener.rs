@@ -17,6 +17,7 @@ use super::log_limit::LogLimit;
 use super::observer::{CloseReason, Observer};
 use super::registry::{Registry, Signal, sweep_interval};
 use super::request::{ConnectionInfo, Handler};
+use super::reserve::Reserve;
 use super::slot::PIPELINED_BYTES;
 
 /// The number of sweeps between attempts to trim the frame pool.
@@ -214,10 +215,11 @@ async fn sweep_loop(shared: Arc<Shared>) {
 
 async fn accept_loop(shared: Arc<Shared>, socket: TcpListener, name: Arc<str>) {
     static LIMIT: LogLimit = LogLimit::new();
+    let mut reserve = Reserve::of(&name, &shared.config);
     loop {
-        wait_for_connection_slot(&shared).await;
+        wait_for_connection_slot(&shared, reserve.slots).await;
         match socket.accept().await {
-            Ok((stream, peer)) => admit(&shared, stream, peer, &name),
+            Ok((stream, peer)) => admit(&shared, stream, peer, &name, &mut reserve),
             Err(error) => {
                 if let Some(suppressed) = LIMIT.pass() {
                     tracing::error!(listener = &*name, suppressed, "cannot accept a connection: {error}");
@@ -228,18 +230,24 @@ async fn accept_loop(shared: Arc<Shared>, socket: TcpListener, name: Arc<str>) {
     }
 }
 
-/// Waits until fewer than `max.connections` are open.
-async fn wait_for_connection_slot(shared: &Shared) {
+/// Waits until fewer than `max.connections` plus `reserved` are open.
+async fn wait_for_connection_slot(shared: &Shared, reserved: usize) {
     loop {
         let ended = shared.registry.ended.notified();
-        if shared.registry.open_connections() < shared.config.max_connections {
+        if shared.registry.open_connections() < shared.config.max_connections + reserved {
             return;
         }
         ended.await;
     }
 }
 
-fn admit(shared: &Arc<Shared>, stream: TcpStream, peer: SocketAddr, listener: &Arc<str>) {
+fn admit(
+    shared: &Arc<Shared>,
+    stream: TcpStream,
+    peer: SocketAddr,
+    listener: &Arc<str>,
+    reserve: &mut Reserve,
+) {
     static LIMIT: LogLimit = LogLimit::new();
     if let Err(error) = stream.set_options(|socket| set_options(&socket, peer, &shared.config)) {
         tracing::debug!(%peer, "cannot set socket options: {error}");
@@ -253,9 +261,11 @@ fn admit(shared: &Arc<Shared>, stream: TcpStream, peer: SocketAddr, listener: &A
         shared.observer.connection_closed(listener, CloseReason::TooMany);
         return;
     };
-    let id = registration.id;
-    let info = ConnectionInfo::new(id, peer, Arc::clone(listener));
-    let connection = Connection::new(Arc::clone(shared), stream, Arc::new(info), registration);
+    let info = Arc::new(ConnectionInfo::new(registration.id, peer, Arc::clone(listener)));
+    if reserve.slots > 0 && shared.is_over_connection_limit() {
+        reserve.admit(&info, &registration.entry);
+    }
+    let connection = Connection::new(Arc::clone(shared), stream, info, registration);
     tokio::spawn(connection.run());
 }
 

@@ -21,6 +21,7 @@ mod observer;
 mod reader;
 mod registry;
 mod request;
+mod reserve;
 mod slot;
 mod writer;
 
@@ -57,6 +58,8 @@ pub struct NetConfig {
     pub slow_sender_timeout: Duration,
     /// Limit across all listeners (`max.connections`). Further connections wait in the accept queue.
     pub max_connections: usize,
+    /// The listener on which other brokers may exceed `max_connections`; `None` for a standalone broker.
+    pub inter_broker_listener: Option<String>,
     /// Limit per client address (`max.connections.per.ip`). Further connections are closed immediately.
     pub max_connections_per_ip: usize,
     /// Exceptions from `max_connections_per_ip` (`max.connections.per.ip.overrides`).
@@ -79,6 +82,7 @@ impl Default for NetConfig {
             idle_timeout: Some(Duration::from_secs(600)),
             slow_sender_timeout: Duration::from_secs(30),
             max_connections: i32::MAX as usize,
+            inter_broker_listener: None,
             max_connections_per_ip: i32::MAX as usize,
             max_connections_per_ip_overrides: BTreeMap::new(),
             send_buffer_bytes: None,

@@ -40,7 +40,7 @@ pub enum CloseReason {
     Handler,
     /// A log file was shorter than the range to send, or could not be read.
     File,
-    /// The address exceeded `max.connections.per.ip`.
+    /// The connection exceeded `max.connections.per.ip` or `max.connections`.
     TooMany,
     /// The connection was evicted to free memory.
     Memory,

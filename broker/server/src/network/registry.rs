@@ -282,7 +282,7 @@ impl Entry {
         self.deadline_ms.store(at_ms, Relaxed);
     }
 
-    fn send(&self, signal: Signal) {
+    pub(super) fn send(&self, signal: Signal) {
         match signal {
             Signal::Drain => {
                 self.signal.fetch_max(DRAIN, SeqCst);

@@ -42,6 +42,8 @@ pub struct ConnectionInfo {
     pub sampler: Mutex<Sampler>,
     is_broker: AtomicBool,
     is_paused: AtomicBool,
+    /// The connection exceeds `max.connections` and has not yet proved to be a broker's.
+    is_provisional: AtomicBool,
     retained_bytes: AtomicUsize,
 }
 
@@ -56,6 +58,7 @@ impl ConnectionInfo {
             sampler: Mutex::default(),
             is_broker: AtomicBool::new(false),
             is_paused: AtomicBool::new(false),
+            is_provisional: AtomicBool::new(false),
             retained_bytes: AtomicUsize::new(0),
         }
     }
@@ -77,6 +80,14 @@ impl ConnectionInfo {
         let output = turn.await;
         self.is_paused.store(false, Relaxed);
         output
+    }
+
+    pub(super) fn is_provisional(&self) -> bool {
+        self.is_provisional.load(Relaxed) && !self.is_broker()
+    }
+
+    pub(super) fn set_provisional(&self, is_provisional: bool) {
+        self.is_provisional.store(is_provisional, Relaxed);
     }
 
     pub(super) fn is_paused(&self) -> bool {
