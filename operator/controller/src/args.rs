@@ -1,22 +1,20 @@
-//! What the operator is told.
+//! Command-line arguments and their environment variables.
 
 use crate::fault::DIE_AT_WRITE;
 use crate::release::Hook;
 use clap::{Parser, Subcommand, ValueEnum};
 
-/// Looks after Clusters and Topics of Ottla.
+/// The Kubernetes operator for Ottla Clusters and Topics.
 #[derive(Debug, Clone, Parser)]
 #[command(name = "ottla-operator", version, max_term_width = 110, args_conflicts_with_subcommands = true)]
 pub struct Cli {
-    /// Something else than looking after them.
     #[command(subcommand)]
     pub command: Option<Command>,
-    /// How to look after them.
     #[command(flatten)]
     pub args: Args,
 }
 
-/// What else there is.
+/// The commands of the chart's hook Jobs.
 #[derive(Debug, Clone, Subcommand)]
 pub enum Command {
     /// Apply the Cluster and the Topics of a Helm release's values.
@@ -25,25 +23,24 @@ pub enum Command {
     Remove(Hook),
 }
 
-/// How to look after Clusters and Topics.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Args {
-    /// Namespaces to look after, separated by commas; empty: all.
+    /// Comma-separated namespaces to watch. If empty, all namespaces are watched.
     #[arg(long, env = "OTTLA_OPERATOR_WATCH_NAMESPACES", value_delimiter = ',', default_value = "")]
     pub watch_namespaces: Vec<String>,
-    /// Image of clusters that name none.
+    /// Broker image of new Clusters that do not set `spec.image`.
     #[arg(long, env = "OTTLA_OPERATOR_BROKER_IMAGE")]
     pub broker_image: Option<String>,
-    /// Where metrics and health are served; `none` for nowhere.
+    /// Listen address of the metrics and health endpoints, or `none` to disable them.
     #[arg(long, env = "OTTLA_OPERATOR_HTTP", default_value = ":8080")]
     pub http: String,
-    /// Form of the log on stderr.
+    /// Format of the log on stderr.
     #[arg(long, env = "OTTLA_OPERATOR_LOG_FORMAT", value_enum, default_value_t = LogFormat::Text)]
     pub log_format: LogFormat,
-    /// What is logged: error, warn, info, debug, trace, or directives.
+    /// Log level (error, warn, info, debug, trace), or tracing filter directives.
     #[arg(long, env = "OTTLA_OPERATOR_LOG_LEVEL", default_value = "info")]
     pub log_level: String,
-    /// Whether to work only while holding the Lease.
+    /// Enable leader election, so that only one replica reconciles at a time.
     #[arg(
         long,
         env = "OTTLA_OPERATOR_LEADER_ELECT",
@@ -53,16 +50,16 @@ pub struct Args {
         default_missing_value = "true"
     )]
     pub leader_elect: bool,
-    /// The Lease.
+    /// Name of the leader election Lease.
     #[arg(long, env = "OTTLA_OPERATOR_LEASE_NAME", default_value = "ottla-operator")]
     pub lease_name: String,
-    /// Where the Lease is.
+    /// Namespace of the leader election Lease.
     #[arg(long, env = "POD_NAMESPACE", default_value = "default")]
     pub lease_namespace: String,
-    /// Who holds the Lease; the host's name if not given.
+    /// Identity of this replica in the Lease and in Events. Defaults to the host name.
     #[arg(long, env = "POD_NAME")]
     pub identity: Option<String>,
-    /// Whether nodes may be read, to tell pods their zone.
+    /// Read Nodes and PersistentVolumes, to copy rack labels to pods and to detect lost nodes.
     #[arg(
         long,
         env = "OTTLA_OPERATOR_READ_NODES",
@@ -72,7 +69,7 @@ pub struct Args {
         default_missing_value = "true"
     )]
     pub read_nodes: bool,
-    /// A quiet cluster is looked at again after so many seconds.
+    /// Seconds between reconciliations of a healthy, unchanged Cluster.
     #[arg(long, env = "OTTLA_OPERATOR_RESYNC_SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..=3600))]
     pub resync_seconds: u64,
     /// For tests: the process begins anew right after its Nth write, and then after one more.
@@ -80,30 +77,29 @@ pub struct Args {
     pub die_at_write: Option<u64>,
 }
 
-/// Form of the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum LogFormat {
-    /// For people.
+    /// Human-readable lines of text.
     Text,
-    /// For programs.
+    /// One JSON object per line.
     Json,
 }
 
 impl Args {
-    /// Namespaces to look after; none: all.
+    /// The namespaces to watch. An empty list means all namespaces.
     #[must_use]
     pub fn namespaces(&self) -> Vec<String> {
         let named = self.watch_namespaces.iter().map(|name| name.trim()).filter(|name| !name.is_empty());
         named.map(str::to_owned).collect()
     }
 
-    /// Where metrics and health are served.
+    /// The HTTP listen address, or `None` if the endpoints are disabled.
     #[must_use]
     pub fn http(&self) -> Option<&str> {
         Some(self.http.as_str()).filter(|at| *at != "none" && !at.is_empty())
     }
 
-    /// Who this is.
+    /// The holder identity for the Lease. The process id distinguishes operators on the same host.
     #[must_use]
     pub fn identity(&self) -> String {
         let host = || std::fs::read_to_string("/proc/sys/kernel/hostname").ok();

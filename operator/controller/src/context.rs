@@ -1,4 +1,4 @@
-//! What every look shares.
+//! The state and the error type that all reconcilers share.
 
 use crate::brokers::Connect;
 use crate::events::Events;
@@ -16,27 +16,21 @@ use std::fmt::Debug;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// What every look shares.
+/// Clients, options and caches of one operator process.
 pub struct Context {
-    /// Kubernetes.
     pub client: kube::Client,
-    /// The brokers of clusters.
     pub connect: Arc<dyn Connect>,
-    /// Counts writes.
     pub writes: Writes,
-    /// Whether this operator is the one that works.
     pub standing: Arc<Standing>,
-    /// Metrics.
     pub metrics: Metrics,
-    /// Events.
     pub events: Events,
-    /// Image of clusters that name none.
+    /// The broker image of new Clusters that do not set `spec.image`.
     pub default_image: String,
-    /// Nodes may be read.
+    /// The operator has permission to read Nodes and PersistentVolumes.
     pub read_nodes: bool,
-    /// A quiet resource is looked at again after this time.
+    /// The requeue interval of a healthy, unchanged resource.
     pub resync: Duration,
-    /// What saves work, by cluster; losing it costs work only.
+    /// Cached state by cluster [`key`].
     pub memory: Mutex<HashMap<String, Memory>>,
 }
 
@@ -55,31 +49,31 @@ impl<K> Object for K where
 {
 }
 
-/// What saves work.
+/// Per-cluster state that saves requests and feeds metrics. Correctness never depends on it.
 #[derive(Debug, Default, Clone)]
 pub struct Memory {
-    /// Hash of the objects that were applied last, and when.
+    /// The hash of the supporting objects that were last applied, and the time of that.
     pub applied: Option<(String, Instant)>,
-    /// The generation of the spec that is not true yet, and since when.
+    /// The generation that is being rolled out, and when it was first observed.
     pub changing: Option<(i64, Instant)>,
     /// When a partition was last below `min.insync.replicas`.
     pub unsafe_at: Option<Instant>,
-    /// When the settings of all topics were last looked at.
+    /// When the configs of all topics were last checked for drift.
     pub all_configs: Option<Instant>,
     /// When the StatefulSet controller was last prompted to create missing pods.
     pub retried_at: Option<Instant>,
-    /// Topics whose spec is not true yet, and since when, by uid.
+    /// By the uid of each unready Topic: its generation, and when that was first observed.
     pub topics: HashMap<String, (i64, Instant)>,
 }
 
 impl Context {
-    /// Looks at or changes what is remembered of a cluster.
+    /// Runs `action` on a cluster's cache entry, which is created if it is missing.
     pub fn remember<T>(&self, key: &str, action: impl FnOnce(&mut Memory) -> T) -> T {
         let mut memory = self.memory.lock().unwrap_or_else(PoisonError::into_inner);
         action(memory.entry(key.to_owned()).or_default())
     }
 
-    /// The cluster is gone.
+    /// Drops the cache entry, connections and metrics of a deleted cluster.
     pub fn forget(&self, key: &str) {
         self.memory.lock().unwrap_or_else(PoisonError::into_inner).remove(key);
         self.connect.forget(key);
@@ -107,10 +101,10 @@ impl Context {
         if_there(self.write(&K::kind(&()), api.patch(name, &params, &Patch::Merge(patch))).await).map(drop)
     }
 
-    /// Carries out a write, if this operator is still the one that works.
+    /// Sends a mutating request to the API server or the brokers, provided that this replica is the leader.
     ///
     /// # Errors
-    /// If it is not, or the write fails.
+    /// If the Lease was not renewed in time, or the request fails.
     pub async fn write<T, E: Into<LookError>>(
         &self,
         what: &str,
@@ -121,16 +115,13 @@ impl Context {
     }
 }
 
-/// Why a look ended early.
+/// An error that ends a reconciliation or one of its steps.
 #[derive(Debug, thiserror::Error)]
 pub enum LookError {
-    /// Kubernetes.
     #[error("{}", short(.0))]
     Kube(#[from] kube::Error),
-    /// Brokers.
     #[error("{0}")]
     Brokers(String),
-    /// Another operator works now.
     #[error("this operator does not hold the Lease any more")]
     NotLeading,
 }
@@ -142,11 +133,11 @@ impl From<String> for LookError {
 }
 
 impl LookError {
-    /// All words for metrics.
+    /// Every value that [`Self::reason`] can return.
     pub(crate) const REASONS: [&'static str; 5] =
         ["conflict", "forbidden", "kubernetes", "brokers", "not_leading"];
 
-    /// A word for metrics.
+    /// The value of the `reason` label of the error metric.
     #[must_use]
     pub fn reason(&self) -> &'static str {
         match self {
@@ -168,20 +159,20 @@ impl LookError {
             || status.message.contains("typed patch")
     }
 
-    /// True if the object is not there (any more).
+    /// True if the API server responded with 404 Not Found.
     #[must_use]
     pub fn is_missing(&self) -> bool {
         matches!(self, Self::Kube(kube::Error::Api(status)) if status.code == 404)
     }
 
-    /// True if somebody else changed the object meanwhile; the next look sees it.
+    /// True if the object was modified concurrently (409 Conflict).
     #[must_use]
     pub fn is_conflict(&self) -> bool {
         self.reason() == "conflict"
     }
 }
 
-/// What came of a write to an object; none if it is gone, and with it the reason to write.
+/// Maps 404 Not Found to `None`, because a deleted object needs no update.
 pub(crate) fn if_there<T>(written: Result<T, LookError>) -> Result<Option<T>, LookError> {
     match written {
         Ok(written) => Ok(Some(written)),
@@ -197,7 +188,7 @@ fn short(error: &kube::Error) -> String {
     }
 }
 
-/// A cluster's name among all.
+/// The key of a cluster in caches and metrics.
 #[must_use]
 pub fn key(namespace: &str, name: &str) -> String {
     format!("{namespace}/{name}")

@@ -1,4 +1,4 @@
-//! Events: what the operator did, and what it waits for.
+//! Publishes Kubernetes Events on Clusters.
 
 use kube::Resource;
 use kube::runtime::events::{Event, EventType, Recorder, Reporter};
@@ -15,24 +15,24 @@ pub struct Events {
 }
 
 impl Events {
-    /// Told by `identity`.
+    /// Creates a publisher with `identity` as the reporting instance.
     #[must_use]
     pub fn new(client: kube::Client, identity: String) -> Self {
         let reporter = Reporter { controller: names::MANAGER.to_owned(), instance: Some(identity) };
         Self { client, reporter }
     }
 
-    /// Something that was done.
+    /// Reports an action of the operator or normal progress.
     pub async fn normal<K: Resource<DynamicType = ()>>(&self, object: &K, reason: &str, note: &str) {
         self.tell(object, EventType::Normal, reason, note).await;
     }
 
-    /// Something that a person may have to look at.
+    /// Reports a problem that may need an administrator's attention.
     pub async fn warning<K: Resource<DynamicType = ()>>(&self, object: &K, reason: &str, note: &str) {
         self.tell(object, EventType::Warning, reason, note).await;
     }
 
-    /// An event that cannot be told is no reason to stop.
+    /// Events are best effort, so a failure is only logged.
     async fn tell<K: Resource<DynamicType = ()>>(
         &self,
         object: &K,

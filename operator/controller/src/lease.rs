@@ -1,7 +1,11 @@
-//! Which operator works: the one that holds the Lease.
+//! Leader election with a Kubernetes Lease, using the default timing of client-go.
 //!
-//! A holder believes in its Lease for less time than others wait before they take it, so two never work together. One
-//! that cannot renew it in time ends; Kubernetes starts it again and it waits in line.
+//! The leader stops writing at [`RENEW_DEADLINE`], before any candidate takes over at [`LEASE_DURATION`]. A
+//! leader that misses the deadline exits, and becomes a candidate again when Kubernetes restarts it.
+//!
+//! Both periods are measured on the local monotonic clock. `kube-lease-manager` 0.13 instead compares the
+//! holder's `renewTime` with the local wall clock, so clock skew could produce two leaders, and it exposes no
+//! deadline to check before a write. `kube-leader-election` 0.44 does not support kube 5.
 
 use crate::context::LookError;
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
@@ -11,25 +15,25 @@ use kube::api::{Api, PostParams};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// Others take the Lease after this time without a renewal.
+/// A candidate takes over a Lease that it has observed unchanged for this long.
 const DURATION: Duration = Duration::from_secs(15);
-/// The holder works for this time after a renewal.
+/// The leader may write for this long after it sent its last successful renewal.
 const BELIEVED: Duration = Duration::from_secs(10);
-/// Time between two renewals, and between two tries.
+/// The interval between attempts to acquire or renew the Lease.
 const RENEWAL: Duration = Duration::from_secs(2);
 
-/// Whether this operator works.
+/// The deadline until which this replica may write.
 #[derive(Debug, Default)]
 pub struct Standing {
-    /// None: without a Lease, always.
+    /// `None` if leader election is disabled.
     until: Mutex<Option<Instant>>,
 }
 
 impl Standing {
-    /// An error unless this operator works.
+    /// Checks that this replica is still the leader.
     ///
     /// # Errors
-    /// If it does not.
+    /// If the renew deadline has passed.
     pub fn check(&self) -> Result<(), LookError> {
         let until = *self.until.lock().unwrap_or_else(PoisonError::into_inner);
         if until.is_some_and(|until| Instant::now() >= until) { Err(LookError::NotLeading) } else { Ok(()) }
@@ -40,23 +44,22 @@ impl Standing {
     }
 }
 
-/// The Lease, for one operator.
+/// One replica's participation in the leader election.
 pub struct Candidate {
     api: Api<Lease>,
     name: String,
     identity: String,
-    /// A state of the Lease that others wrote, and when it was first seen. Clocks of other machines do not count.
+    /// The last `resourceVersion` that another holder wrote, and when this replica first observed it.
     seen: Option<(String, Instant)>,
 }
 
 impl Candidate {
-    /// For `identity`.
     #[must_use]
     pub fn new(api: Api<Lease>, name: String, identity: String) -> Self {
         Self { api, name, identity, seen: None }
     }
 
-    /// Returns when the Lease is this operator's.
+    /// Waits until this replica holds the Lease.
     pub async fn acquire(&mut self, standing: &Standing) {
         loop {
             let begun = Instant::now();
@@ -72,7 +75,7 @@ impl Candidate {
         }
     }
 
-    /// Returns when the Lease is lost.
+    /// Renews the Lease periodically, and returns when it is lost.
     pub async fn keep(&mut self, standing: &Standing) {
         while standing.check().is_ok() {
             tokio::time::sleep(RENEWAL).await;
@@ -86,7 +89,7 @@ impl Candidate {
         }
     }
 
-    /// Gives the Lease back, so that another one can work at once.
+    /// Releases the Lease, so that a standby replica need not wait for it to expire.
     pub async fn release(&mut self) {
         let Ok(Some(mut lease)) = self.api.get_opt(&self.name).await else { return };
         let spec = lease.spec.get_or_insert_default();
@@ -96,7 +99,7 @@ impl Candidate {
         }
     }
 
-    /// Takes or renews the Lease; false if it is another's.
+    /// Returns false if another replica holds the Lease.
     async fn step(&mut self) -> Result<bool, kube::Error> {
         let Some(lease) = self.api.get_opt(&self.name).await? else {
             let lease = self.taken(None);
@@ -110,7 +113,7 @@ impl Candidate {
         taken(self.api.replace(&self.name, &PostParams::default(), &lease).await)
     }
 
-    /// True if nobody has renewed it for longer than it holds.
+    /// True if the Lease has not changed for [`LEASE_DURATION`].
     fn is_stale(&mut self, lease: &Lease) -> bool {
         let version = lease.metadata.resource_version.clone().unwrap_or_default();
         match &self.seen {
@@ -143,7 +146,7 @@ impl Candidate {
     }
 }
 
-/// Whoever writes first has it.
+/// A conflict means that another candidate wrote the Lease first.
 fn taken(written: Result<Lease, kube::Error>) -> Result<bool, kube::Error> {
     match written {
         Ok(_) => Ok(true),

@@ -1,8 +1,8 @@
-//! The operator: watches Clusters and Topics, asks Kubernetes and the brokers how things are, and carries out what
-//! `ottla-operator-core` decides.
+//! The operator's controllers, which watch Clusters and Topics and apply the plans of `ottla-operator-core`.
 //!
-//! A look at a resource is: observe -> validate -> plan -> apply -> status. Everything that a decision rests on is read
-//! anew, past every cache. Nothing is remembered between looks but what saves work.
+//! A reconciliation has five phases: observe, validate, plan, apply, and write the status. Decisions about
+//! brokers and volumes are based on uncached reads. All state that must survive a reconciliation is stored in
+//! the resource's status, so the operator can crash between any two writes.
 
 pub mod args;
 pub mod brokers;

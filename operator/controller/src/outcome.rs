@@ -1,4 +1,4 @@
-//! What becomes of looks: those that failed are told and repeated, clusters that are gone are seen off.
+//! Consumes the result stream of a controller: logs failures, and cleans up after deleted Clusters.
 
 use crate::context::LookError;
 use futures::{Stream, StreamExt};
@@ -10,23 +10,22 @@ use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// After a look that failed.
+/// The requeue interval after a failed reconciliation.
 const RETRY: Duration = Duration::from_secs(5);
-/// After a farewell that failed: brokers wait for it.
+/// This is short because terminating brokers wait for the cleanup.
 const AGAIN: Duration = Duration::from_secs(1);
-/// So many times it is tried; brokers then end by themselves, one after the other.
+/// If all attempts fail, the brokers still stop, but one at a time.
 const TRIES: u32 = 100;
 
-/// A look that failed.
 pub(crate) type Failed = ControllerError<LookError, watcher::Error>;
 
-/// When a look that failed is repeated; `soon`, if somebody else was faster.
+/// The error policy of both controllers. A conflict is retried after `soon`.
 pub(crate) fn retry(error: &LookError, soon: Duration) -> Action {
     if error.is_conflict() { Action::requeue(soon) } else { Action::requeue(RETRY) }
 }
 
-/// Says which looks failed, and does what is to be done with a cluster that was to be looked at and is gone, given its
-/// namespace and name. Other looks go on meanwhile. After `stop` nothing is tried again.
+/// Drives `results` to its end, and calls `cleanup` with the namespace and name of each Cluster that no
+/// longer exists. Cleanups run concurrently with reconciliations, and are not retried after `stop`.
 pub(crate) async fn follow<F>(
     looks: impl Stream<Item = Result<(ObjectRef<Cluster>, Action), Failed>>,
     stop: impl Future<Output = ()> + Clone,
@@ -35,7 +34,7 @@ pub(crate) async fn follow<F>(
     F: Future<Output = Result<(), LookError>>,
 {
     let (gone, stop, under_way) = (&gone, &stop, &UnderWay::default());
-    // There are no more of them at a time than clusters.
+    // The concurrency is bounded because at most one cleanup runs per cluster.
     let each = looks.for_each_concurrent(None, |look| async move {
         match look {
             Ok(_) => {}
@@ -52,7 +51,7 @@ pub(crate) async fn follow<F>(
     each.await;
 }
 
-/// Nothing may happen to a cluster that is gone, so that nobody would look again: it is tried until it is done.
+/// Retries here because the controller cannot requeue a deleted object, and no further event may arrive.
 async fn see_off<F>(
     key: &Key,
     under_way: &UnderWay,
@@ -75,10 +74,10 @@ async fn see_off<F>(
     }
 }
 
-/// Namespace and name.
+/// The namespace and name of a Cluster.
 type Key = (String, String);
 
-/// The clusters that are being seen off, and whether something has happened to them since the last try began.
+/// The running cleanups, each with a flag that is set if an event arrived during the current attempt.
 #[derive(Default)]
 struct UnderWay(Mutex<HashMap<Key, bool>>);
 
@@ -87,7 +86,7 @@ impl UnderWay {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// True if nobody does it yet; whoever does is told that something has happened.
+    /// Returns true if the caller should start the cleanup. Otherwise flags the running one to repeat.
     fn begin(&self, key: &Key) -> bool {
         let mut clusters = self.clusters();
         let is_new = !clusters.contains_key(key);
@@ -95,7 +94,7 @@ impl UnderWay {
         is_new
     }
 
-    /// True once for what has happened.
+    /// Returns and clears the flag of a running cleanup.
     fn has_changed(&self, key: &Key) -> bool {
         self.clusters().get_mut(key).is_some_and(std::mem::take)
     }

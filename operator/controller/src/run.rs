@@ -1,4 +1,4 @@
-//! Starts everything and stops it again.
+//! Starts and stops the HTTP server, leader election, and the Cluster and Topic controllers.
 
 use crate::args::Args;
 use crate::brokers::Kafka;
@@ -32,11 +32,11 @@ use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 
-/// Clusters looked at together.
+/// The number of clusters that one controller reconciles concurrently.
 const CLUSTERS: u16 = 4;
-/// Changes that come together are looked at together.
+/// Watch events within this period trigger a single reconciliation.
 const DEBOUNCE: Duration = Duration::from_millis(100);
-/// How long looks in progress may take when the operator stops.
+/// The time that running reconciliations get to finish at shutdown.
 const GRACE: Duration = Duration::from_secs(10);
 
 /// How long the release of the Lease may delay the exit.
@@ -45,10 +45,10 @@ const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Resolves when the process has received SIGTERM or SIGINT.
 pub type Stop = Shared<BoxFuture<'static, ()>>;
 
-/// Runs until told to stop.
+/// Runs the operator until `stop` resolves.
 ///
 /// # Errors
-/// If Kubernetes cannot be reached at the start, an address is taken, or the Lease is lost.
+/// If the Kubernetes client cannot be configured, the HTTP address is in use, or the Lease is lost.
 pub async fn run(args: Args, stop: Stop) -> anyhow::Result<()> {
     let default_image = args.broker_image.clone().context("--broker-image is missing")?;
     let client = Client::try_default().await.context("no way to Kubernetes")?;
@@ -131,7 +131,7 @@ pub fn stop_signal() -> std::io::Result<Stop> {
     .shared())
 }
 
-/// Looks after clusters and topics until told to stop, and a little longer.
+/// Runs both controllers for each namespace, until at most [`SHUTDOWN_GRACE`] after `stop`.
 async fn work(context: &Arc<Context>, namespaces: &[String], stop: &Stop) {
     let all = [None];
     let scopes: Vec<Option<&String>> =
@@ -160,7 +160,7 @@ where
     }
 }
 
-/// Changes of a spec, of labels and annotations, and the beginning of a deletion; not what the operator itself writes.
+/// A predicate on generation, annotations and finalizers, so that status updates trigger no reconciliation.
 fn of_spec<K: Resource>(object: &K) -> Option<u64> {
     predicates::generation
         .combine(predicates::annotations)
@@ -168,7 +168,7 @@ fn of_spec<K: Resource>(object: &K) -> Option<u64> {
         .hash_property(object)
 }
 
-/// The last state of a deleted object equals the one before it, so [`of_spec`] would hide the deletion.
+/// The last state of a deleted object equals the one before it, so [`spec_changes`] would hide the deletion.
 fn mark_deletion<K: Resource>(mut event: watcher::Event<K>) -> watcher::Event<K> {
     if let watcher::Event::Delete(object) = &mut event {
         object.meta_mut().generation = Some(-1);
@@ -176,7 +176,7 @@ fn mark_deletion<K: Resource>(mut event: watcher::Event<K>) -> watcher::Event<K>
     event
 }
 
-/// All Clusters, and those that are deleted or whose spec changes.
+/// Returns a store of all Clusters, and a stream of those that are deleted or whose spec changes.
 fn changed_clusters(
     context: &Context,
     namespace: Option<&str>,
@@ -216,7 +216,7 @@ fn clusters(
     looks.then(move |()| async move { cluster::farewell(&last, known.state()).await })
 }
 
-/// Parts of clusters that changed, by their labels; only their metadata are watched, and none are kept.
+/// Maps changes of broker objects to their Cluster by label. Only metadata is watched, and nothing is cached.
 fn parts<K>(
     context: &Arc<Context>,
     namespace: Option<&str>,
@@ -263,7 +263,7 @@ fn topics(context: &Arc<Context>, namespace: Option<&str>, stop: &Stop) -> impl 
         .graceful_shutdown_on(stop.clone())
         .run(topics::reconcile, |_, error, _| retry(error, DEBOUNCE), shared.clone());
     let last = shared.clone();
-    // Topics of a cluster that does not exist are to know, and to be let go.
+    // Topics of a missing Cluster still need a status update and the removal of their finalizer.
     let looks = follow(looks, stop.clone(), move |namespace, name| {
         let shared = shared.clone();
         async move { topics::look(&shared, &namespace, &name).await.map(|_| ()) }

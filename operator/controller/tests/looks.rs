@@ -1,4 +1,4 @@
-//! Looks at resources against a fake Kubernetes and fake brokers: what is asked, of whom, in which order.
+//! Checks the requests that the reconcilers send to a fake API server and fake brokers, and their order.
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
@@ -44,7 +44,7 @@ fn condition(status: &Value, kind: &str) -> (String, String) {
     (found["status"].as_str().unwrap().to_owned(), found["reason"].as_str().unwrap().to_owned())
 }
 
-/// Three brokers that run, are ready, and are as the StatefulSet says.
+/// Creates a cluster of three ready, up-to-date brokers.
 async fn running(world: &World, spec: Value) -> Arc<Cluster> {
     let cluster = resource(world, spec);
     look(world, &cluster).await;
@@ -103,7 +103,7 @@ async fn running(world: &World, spec: Value) -> Arc<Cluster> {
     cluster
 }
 
-/// The same cluster with another image, after Kubernetes was told.
+/// Creates a running cluster whose StatefulSet has a newer image than its pods.
 async fn changed(world: &World) -> Arc<Cluster> {
     let cluster = running(world, json!({})).await;
     let mut object = world.kubernetes.get(CLUSTER).unwrap();
@@ -212,7 +212,7 @@ async fn a_setting_that_changes_while_running_is_noted_before_it_is_made() {
     assert_eq!(status["dynamicConfigKeys"], json!(["log.retention.ms", "min.insync.replicas"]));
 }
 
-/// Takes the cluster away as its deletion does: the StatefulSet with it, its pods told to stop.
+/// Simulates a cascading deletion, up to the point where the first pod is terminating.
 fn delete_cluster(world: &World) {
     world.kubernetes.remove(CLUSTER);
     world.kubernetes.remove(SET);
@@ -288,7 +288,7 @@ async fn a_cluster_that_hibernates_lets_all_brokers_stop_before_it_takes_their_p
     assert_eq!(log[told + 1], format!("PATCH {SET}"), "{log:#?}");
 }
 
-/// Topics and the store that holds them.
+/// Stores the Topics in both the fake API server and the reflector.
 fn topic_context(world: &World, topics: &[Value]) -> TopicContext {
     let (store, mut writer) = reflector::store();
     writer.apply_watcher_event(&Event::Init);
@@ -360,7 +360,7 @@ async fn an_operator_that_goes_with_its_namespace_lets_the_topics_go() {
     assert_eq!(world.log.take(), ["PATCH /apis/ottla.dev/v1/namespaces/shop/topics/orders"]);
 }
 
-/// A ConfigMap that owns the cluster and these topics, and what names it.
+/// Creates a release ConfigMap that owns the Cluster and these Topics, and returns the hook's arguments.
 fn owned(world: &World, topics: &[&str]) -> Hook {
     world
         .kubernetes
@@ -403,14 +403,14 @@ async fn a_release_takes_its_cluster_and_then_its_topics_and_nothing_else() {
         format!("DELETE {CLUSTER}"),
         on("DELETE", "a"),
         on("DELETE", "b"),
-        // No operator did it.
+        // The hook removes the finalizers because no operator is running.
         on("PATCH", "a"),
         on("PATCH", "b"),
     ];
     assert_eq!(asked, wanted);
     assert!(world.kubernetes.get(&format!("{TOPICS}/a")).is_none());
     assert!(world.kubernetes.get(&format!("{TOPICS}/by-hand")).is_some());
-    // Once more: what is gone is no mistake, nor is it if nothing was ever made.
+    // The hook is idempotent, and also succeeds if the release never had resources.
     release::uninstall(world.kubernetes.client(), &values).await.unwrap();
     let never = Hook { configmap: "never".to_owned(), ..values };
     release::uninstall(world.kubernetes.client(), &never).await.unwrap();

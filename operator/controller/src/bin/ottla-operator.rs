@@ -1,4 +1,4 @@
-//! `ottla-operator`: looks after Clusters and Topics until it is told to stop.
+//! `ottla-operator`: reconciles Clusters and Topics until it receives SIGTERM or SIGINT.
 
 use clap::Parser;
 use ottla_operator::args::{Cli, Command, LogFormat};

@@ -1,4 +1,4 @@
-//! Brokers behind Kafka's protocol.
+//! Implements [`Brokers`] with the Kafka admin client.
 
 use super::{Alteration, Answer, AskPermit, Brokers, Connect, Growth, NewTopic, Permit, Refusals, Seen};
 use futures::FutureExt;
@@ -16,20 +16,20 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-/// Time for a connection: a node that has died answers nobody.
+/// This is short because a dead node does not refuse connections, and the next address should be tried soon.
 const CONNECT: Duration = Duration::from_secs(3);
-/// Time for an answer, and for trying again.
+/// Bounds a single request as well as its retries.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// A permit holds so long if its broker does not come back.
+/// A restart permit expires after this time if its broker does not rejoin.
 const PERMIT_MS: i64 = 300_000;
 /// Prefix of the reason of every permit that the operator requests.
 const PERMIT_PREFIX: &str = "operator: ";
-/// Topics named in one request.
+/// The maximum number of topics in one request.
 const BATCH: usize = 200;
-/// Partitions that one request may create (the brokers' own limit).
+/// The maximum number of partitions that brokers accept in one CreateTopics request.
 const PARTITIONS: i32 = 10_000;
 
-/// Connections to clusters, one each.
+/// Caches one admin client per key, and replaces it when the bootstrap addresses change.
 #[derive(Debug, Default)]
 pub struct Kafka {
     known: Mutex<HashMap<String, (Vec<String>, Admin)>>,
@@ -166,7 +166,7 @@ fn refused(reasons: &Reasons) -> Permit {
     Permit::Refused { wait, message }
 }
 
-/// The refusals among the answers.
+/// Collects the errors of a batched response by resource name.
 fn refusals<K: ToString>(answers: impl IntoIterator<Item = (K, Result<(), ApiError>)>) -> Refusals {
     answers
         .into_iter()
@@ -290,7 +290,7 @@ impl Brokers for Cluster {
                 let topics: Vec<_> = batch.into_iter().map(new_topic).collect();
                 let answers = self.admin.create_topics(&topics, false).await.map_err(text)?;
                 let unless_there = answers.into_iter().map(|(name, answer)| {
-                    // Whoever created it: the next look finds it.
+                    // An existing topic is not an error: the next reconciliation observes it.
                     let is_there = |error: &ApiError| error.code == ErrorCode::TopicAlreadyExists;
                     (
                         name,
@@ -350,7 +350,7 @@ impl Brokers for Cluster {
     }
 }
 
-/// As many as one request may create.
+/// Splits topics into batches that respect the limits of one CreateTopics request.
 fn batches(topics: Vec<NewTopic>) -> Vec<Vec<NewTopic>> {
     let mut batches: Vec<Vec<NewTopic>> = Vec::new();
     let mut room = 0;

@@ -1,4 +1,4 @@
-//! What the operator asks of brokers, and who answers.
+//! The admin operations that the operator uses, as traits so that tests can replace the brokers.
 
 mod kafka;
 
@@ -12,126 +12,107 @@ use ottla_operator_core::plan::{Move, Wait};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// What brokers say of the cluster and its topics.
+/// The state of a cluster as its brokers report it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Seen {
-    /// Brokers and partitions.
     pub view: BrokersView,
-    /// Ids of topics, by name.
+    /// Topic ids by topic name.
     pub ids: BTreeMap<String, String>,
 }
 
-/// The answer to the question whether a broker may stop.
+/// The controller's decision on a request for a restart permit.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Permit {
-    /// It may.
     Granted {
-        /// The permit.
         epoch: i64,
     },
-    /// Nobody would miss it.
     NotNeeded,
-    /// It may not.
     Refused {
-        /// Why, in a word.
         wait: Wait,
-        /// Why, in a sentence.
         message: String,
     },
 }
 
-/// Who asks for a permit, and how.
+/// A request for permission to stop one broker.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AskPermit {
-    /// The broker that is to stop.
     pub broker: i32,
-    /// The registration that was seen.
+    /// The observed broker epoch, which fences a request that predates a restart.
     pub broker_epoch: i64,
-    /// What to do about partitions that have no other replica.
+    /// The policy for partitions that have no other replica.
     pub single_replica: SingleReplica,
-    /// Why, for people.
     pub reason: String,
 }
 
-/// A topic to be created.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct NewTopic {
-    /// Its name.
     pub name: String,
-    /// Partitions.
     pub partitions: i32,
-    /// Replicas of each, if not the cluster's default.
+    /// `None` selects the cluster's `default.replication.factor`.
     pub replication_factor: Option<i32>,
-    /// Brokers of each partition, instead of the two numbers.
+    /// The replicas of each partition. If not empty, this overrides `partitions` and `replication_factor`.
     pub assignments: Vec<Vec<i32>>,
-    /// Settings.
     pub config: Settings,
 }
 
-/// A topic to be given more partitions.
+/// One topic of a CreatePartitions request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Growth {
-    /// Its name.
     pub name: String,
-    /// Partitions that it is to have.
+    /// The new total number of partitions.
     pub count: i32,
-    /// Brokers of each new one.
+    /// The replicas of each added partition, or `None` to let the controller place them.
     pub assignments: Option<Vec<Vec<i32>>>,
 }
 
-/// Settings to change.
+/// The operations of an IncrementalAlterConfigs request for one resource.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Alteration {
-    /// To set.
     pub set: Settings,
-    /// To take back.
+    /// Keys that revert to their defaults.
     pub delete: Vec<String>,
 }
 
-/// What became of each thing, by its name; what is missing came off.
+/// The error messages of a batched request by resource name. Resources that are absent succeeded.
 pub type Refusals = BTreeMap<String, String>;
 
-/// An answer, or why there is none. None is never a yes.
+/// The result of an admin request. After an error, the request may or may not have taken effect.
 pub type Answer<'a, T> = BoxFuture<'a, Result<T, String>>;
 
-/// The brokers of a cluster.
+/// An admin client for one cluster.
 pub trait Brokers: Send + Sync {
-    /// How brokers and partitions are.
+    /// Describes all brokers, partitions, reassignments and cluster-wide dynamic settings.
     fn look(&self) -> Answer<'_, Seen>;
-    /// Bytes of a broker's replicas.
+    /// Returns the total size in bytes of the replicas on a broker.
     fn bytes_on(&self, broker: i32) -> Answer<'_, i64>;
-    /// Settings that were set for these topics, by topic. Topics that do not exist are left out.
+    /// Returns the config overrides of these topics. Topics that do not exist are omitted.
     fn topic_configs(&self, names: Vec<String>) -> Answer<'_, BTreeMap<String, Settings>>;
-    /// May a broker stop?
+    /// Requests a restart permit for one broker.
     fn ask_permit(&self, ask: AskPermit) -> Answer<'_, Permit>;
-    /// The whole cluster is to stop: no broker waits for another.
+    /// Grants permits to all brokers without safety checks, for a shutdown of the whole cluster.
     fn permit_all(&self, reason: String) -> Answer<'_, ()>;
-    /// A permit is not needed after all.
+    /// Releases the unused permit with this epoch.
     fn release_permit(&self, broker: i32, epoch: i64) -> Answer<'_, ()>;
-    /// Keeps new replicas away from a broker, or not any more.
+    /// Cordons or uncordons a broker. A cordoned broker is assigned no new replicas.
     fn cordon(&self, broker: i32, cordoned: bool) -> Answer<'_, ()>;
-    /// Takes a broker out of the cluster on which nothing is.
+    /// Unregisters a broker that hosts no replicas.
     fn unregister(&self, broker: i32) -> Answer<'_, ()>;
-    /// Begins to move replicas. Refusals are by `topic-partition`.
+    /// Starts partition reassignments. Errors are keyed by `topic-partition`.
     fn reassign(&self, moves: Vec<Move>) -> Answer<'_, Refusals>;
-    /// Makes preferred replicas leaders.
+    /// Triggers a preferred leader election for these partitions.
     fn elect_preferred(&self, partitions: Vec<(String, i32)>) -> Answer<'_, ()>;
-    /// Changes the defaults of all brokers.
+    /// Alters the cluster-wide dynamic broker settings.
     fn alter_defaults(&self, change: Alteration) -> Answer<'_, ()>;
-    /// Creates topics.
     fn create_topics(&self, topics: Vec<NewTopic>) -> Answer<'_, Refusals>;
-    /// Gives topics more partitions.
     fn grow_topics(&self, topics: Vec<Growth>) -> Answer<'_, Refusals>;
-    /// Changes settings of topics.
     fn alter_topics(&self, changes: BTreeMap<String, Alteration>) -> Answer<'_, Refusals>;
-    /// Deletes topics.
     fn delete_topics(&self, names: Vec<String>) -> Answer<'_, Refusals>;
 }
 
-/// A way to the brokers of a cluster.
+/// Creates and caches admin clients.
 pub trait Connect: Send + Sync {
-    /// Connects to whoever of `addresses` (`host:port`) answers first; `key` names the cluster.
+    /// Returns the client that is cached under `key`, or bootstraps one from `addresses` (`host:port`).
     fn connect<'a>(&'a self, key: &'a str, addresses: Vec<String>) -> Answer<'a, Arc<dyn Brokers>>;
-    /// What is known of a cluster's connections is wrong.
+    /// Drops the cached client, so that the next call of `connect` bootstraps again.
     fn forget(&self, key: &str);
 }

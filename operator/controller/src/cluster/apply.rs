@@ -1,7 +1,7 @@
-//! Carries a plan out: what takes nobody away first, then the one step that does.
+//! Applies a plan: first the non-disruptive steps, then the disruption, if there is one.
 //!
-//! A failed step is reported and does not stop the others. What makes a disruption safe is the observed state and the
-//! restart permit, never another step of the same plan.
+//! A failed step is reported and does not stop the others. The safety of a disruption depends on the observed
+//! state and the restart permit, never on another step of the same plan.
 
 use super::observe::Seen;
 use super::{objects, restart, volumes, write_status};
@@ -208,7 +208,8 @@ async fn note(
     write_status(context, cluster, status).await
 }
 
-/// The keys are noted before the settings are made: what was set can always be taken back.
+/// Records the keys in the status before altering the settings, so that a crash cannot leave a setting that
+/// the operator would never remove.
 async fn settings(
     context: &Context,
     cluster: &mut Cluster,

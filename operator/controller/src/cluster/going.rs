@@ -1,7 +1,8 @@
-//! The end of a cluster: its brokers are told that all of them stop, so that none waits for another's return.
+//! Cleanup for a Cluster that is deleted, alone or with its namespace.
 //!
-//! Only Kubernetes ends a cluster. The word is given when its pods are on their way out together with what would bring
-//! them back: the cluster's StatefulSet, or the whole namespace.
+//! All brokers get a permit to stop, because each would otherwise wait for the others to rejoin. The permits
+//! are granted only when Kubernetes is terminating the pods and cannot recreate them, that is, when the
+//! StatefulSet or the whole namespace is being deleted too.
 
 use super::observe::pod_view;
 use super::volumes;
@@ -18,14 +19,14 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
-/// True if a namespace goes with everything in it; false if that cannot be told.
+/// True if the namespace is being deleted. A namespace that cannot be read counts as active.
 pub(crate) async fn namespace_is_going(context: &Context, namespace: &str) -> bool {
     let namespaces: Api<Namespace> = Api::all(context.client.clone());
     let found = namespaces.get(namespace).await;
     found.is_ok_and(|found| found.metadata.deletion_timestamp.is_some())
 }
 
-/// The namespaces of these that go.
+/// Returns those of `namespaces` that are being deleted.
 pub(crate) async fn going(context: &Context, namespaces: BTreeSet<String>) -> BTreeSet<String> {
     let mut going = BTreeSet::new();
     for namespace in namespaces {
@@ -36,10 +37,10 @@ pub(crate) async fn going(context: &Context, namespaces: BTreeSet<String>) -> BT
     going
 }
 
-/// Tells the brokers of a cluster that does not exist any more, if they are being stopped, that all are.
+/// Permits all brokers of a deleted Cluster to stop, once their pods are terminating.
 ///
 /// # Errors
-/// If Kubernetes or the brokers could not be asked.
+/// If a request to the API server or the brokers fails.
 pub async fn gone(context: &Context, namespace: &str, name: &str) -> Result<(), LookError> {
     let pods = release_pods(context, namespace, name).await?;
     let sets: Api<StatefulSet> = Api::namespaced(context.client.clone(), namespace);
@@ -55,11 +56,10 @@ pub async fn gone(context: &Context, namespace: &str, name: &str) -> Result<(), 
     Ok(())
 }
 
-/// Tells the brokers of a cluster in a namespace that goes that all of them stop. Topics are let go at once: with the pods
-/// gone the rest follows, and with it the right to do so.
+/// Permits all brokers in a terminating namespace to stop, and removes the finalizers of its Topics.
 ///
-/// # Errors
-/// If Kubernetes or the brokers could not be asked.
+/// The finalizers are removed first: after the pods have terminated, Kubernetes deletes the rest of the
+/// namespace, including the operator's RoleBinding.
 pub(super) async fn with_namespace(context: &Context, namespace: &str, name: &str) -> Result<(), LookError> {
     let pods = release_pods(context, namespace, name).await?;
     let topics: Api<Topic> = Api::namespaced(context.client.clone(), namespace);
@@ -70,7 +70,7 @@ pub(super) async fn with_namespace(context: &Context, namespace: &str, name: &st
     released
 }
 
-/// The last thing that an operator does that is stopped, perhaps with everything it looks after.
+/// Cleans up terminating namespaces before the operator exits, since it may be deleted along with them.
 pub async fn farewell(context: &Context, clusters: Vec<Arc<Cluster>>) {
     let namespaces = clusters.iter().filter_map(|cluster| cluster.namespace()).collect();
     let going = going(context, namespaces).await;
@@ -94,8 +94,8 @@ async fn release_pods(context: &Context, namespace: &str, name: &str) -> Result<
     Ok(pods)
 }
 
-/// The names of the brokers go with their Service, so they are asked at their pods' addresses. Said again with each change
-/// of a pod: a broker that has just come would wait for the others.
+/// Connects by pod IP, because the brokers' DNS names are deleted with their Service. This runs again on
+/// every pod change, so that a broker that has only just started also gets a permit.
 async fn permit_all(
     context: &Context,
     namespace: &str,

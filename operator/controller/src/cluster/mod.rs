@@ -1,4 +1,4 @@
-//! A look at a Cluster: observe, plan, apply, status.
+//! The Cluster reconciler: observe, plan, apply, and write the status.
 
 mod apply;
 mod diagnose;
@@ -26,13 +26,13 @@ use ottla_operator_core::{conditions, events};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// While something is going on a cluster is looked at this often.
+/// The requeue interval while an operation is in progress.
 const BUSY: Duration = Duration::from_secs(1);
 
-/// One look.
+/// Reconciles one Cluster and records the duration and the result in the metrics.
 ///
 /// # Errors
-/// If Kubernetes could not be asked or told; the look is repeated.
+/// If a request to the API server fails or the Lease is lost. The controller then retries.
 pub async fn reconcile(cluster: Arc<Cluster>, context: Arc<Context>) -> Result<Action, LookError> {
     let begun = Instant::now();
     let result = look(&cluster, &context).await;
@@ -86,7 +86,7 @@ async fn look(cached: &Cluster, context: &Context) -> Result<Action, LookError> 
     })
 }
 
-/// What steps have noted counts more than what was observed before them.
+/// Keeps the fields that the plan's steps have written, which are newer than the observed status.
 fn keep_notes(status: &mut ClusterStatus, noted: Option<&ClusterStatus>) {
     if let Some(noted) = noted {
         status.spreading.clone_from(&noted.spreading);
@@ -95,7 +95,8 @@ fn keep_notes(status: &mut ClusterStatus, noted: Option<&ClusterStatus>) {
     }
 }
 
-/// Writes the status if it has changed. The version that was read is a condition: somebody else's change is not lost.
+/// Writes a changed status and publishes its Events. The observed `resourceVersion` is a precondition, so a
+/// concurrent update causes a conflict instead of being overwritten.
 async fn write_status(
     context: &Context,
     cluster: &mut Cluster,

@@ -1,4 +1,4 @@
-//! How a cluster is: everything is read anew, past every cache.
+//! Reads the current state of a cluster from the API server and the brokers, bypassing all caches.
 
 use super::objects::name_conflict;
 use super::{diagnose, lost_node};
@@ -17,10 +17,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Longest time for brokers to say how they are.
+/// Bounds all broker requests of one observation together.
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// What was seen.
+/// The inputs of the planner, together with the handles that are needed to apply its plan.
 pub(super) struct Seen {
     pub set: Option<SetView>,
     pub set_uid: Option<String>,
@@ -31,7 +31,7 @@ pub(super) struct Seen {
     pub pods: BTreeMap<i32, PodView>,
     pub claims: BTreeMap<i32, ClaimView>,
     pub brokers: Result<BrokersView, String>,
-    /// The way to them, if they answered.
+    /// The admin client, if the brokers responded.
     pub way: Option<Arc<dyn Brokers>>,
 }
 
@@ -91,7 +91,7 @@ fn by_broker<K: ResourceExt>(objects: Vec<K>, name_of: impl Fn(i32) -> String) -
     numbered.filter(|(broker, object)| object.name_any() == name_of(*broker)).collect()
 }
 
-/// Asks the brokers that run.
+/// Queries the running brokers, preferring those that are ready.
 async fn ask(
     context: &Context,
     cluster: &Cluster,

@@ -1,5 +1,5 @@
-//! Restarts one broker: its permit, then an uncached read of its pod, then a deletion that holds for just that pod in
-//! just that state. No answer, an error or a time-out is never a yes.
+//! Restarts one broker: obtains its permit, reads its pod again, and deletes the pod with preconditions on
+//! uid and `resourceVersion`. An error or a timeout never counts as a permit.
 
 use super::observe::{Seen, pod_view};
 use super::volumes;
@@ -12,7 +12,7 @@ use ottla_operator_core::cluster::Cluster;
 use ottla_operator_core::names;
 use ottla_operator_core::plan::{Restart, Wait};
 
-/// Restarts the first of `choices` that is permitted. Otherwise says why the first was not.
+/// Restarts the first of `choices` that gets a permit. If none does, returns the first refusal.
 pub(super) async fn first_of(
     context: &Context,
     cluster: &Cluster,
@@ -37,7 +37,7 @@ pub(super) async fn first_of(
     Ok(reason)
 }
 
-/// The permit's epoch, if one was needed; or why there is none.
+/// Returns the epoch of the permit (`None` if no permit is needed), or the reason for its refusal.
 async fn permit(
     context: &Context,
     seen: &Seen,
@@ -85,7 +85,7 @@ async fn delete(
         Err(error @ LookError::NotLeading) => Err(error),
         Err(error) => {
             if let (Some(epoch), Some(way)) = (permit, &seen.way) {
-                // If this fails too, the permit ends by itself.
+                // If the release fails too, the permit expires.
                 let released = context.write("release", way.release_permit(choice.broker, epoch)).await;
                 tracing::info!(broker = choice.broker, epoch, ok = released.is_ok(), "permit given back");
             }
@@ -103,10 +103,10 @@ async fn delete_pod(context: &Context, mut pod: Pod, choice: &Restart) -> Result
     context.write("restart", context.api::<Pod>(&pod).delete(&choice.pod, &params)).await.map(drop)
 }
 
-/// The pod is the one that was seen, and what was true of it is true.
+/// True if the decision to restart still applies to `pod`.
 fn is_still(pod: &Pod, choice: &Restart) -> bool {
     let now = pod_view(pod, None);
     let is_same = now.uid == choice.uid && !now.is_deleting;
-    // Without a permit only what serves nobody may be taken away: nothing may have happened to it since.
+    // Without a permit, any change to the pod may mean that its broker has started serving clients.
     is_same && (choice.broker_epoch.is_some() || now.resource_version == choice.resource_version)
 }

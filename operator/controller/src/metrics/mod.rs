@@ -1,5 +1,4 @@
-//! Metrics of the operator, among them what nobody else tells: why a roll waits, what is left of a drain, how long a
-//! spec takes to become true, and when records were last at risk.
+//! The operator's Prometheus metrics, which `docs/kubernetes.md` lists.
 
 use crate::context::LookError;
 use ottla_observability::ProcessCollector;
@@ -13,22 +12,15 @@ use prometheus::{
 use std::collections::HashSet;
 use std::sync::{Mutex, PoisonError};
 
-/// Metrics of the operator.
+/// The registry and its collectors, whose help texts are in [`Metrics::new`].
 pub struct Metrics {
     registry: Registry,
-    /// Seconds of a look, by kind.
     pub reconcile_seconds: HistogramVec,
-    /// Looks that failed, by kind and reason.
     pub reconcile_errors: IntCounterVec,
-    /// 1 while this operator works.
     pub leader: IntGauge,
-    /// Clusters by state.
     pub clusters: IntGaugeVec,
-    /// Topics by state.
     pub topics: IntGaugeVec,
-    /// From a change of a spec to its being true, by kind.
     pub spec_to_applied: HistogramVec,
-    /// Restarts by the operator.
     pub restarts: IntCounterVec,
     roll_waiting: IntGaugeVec,
     roll_remaining: IntGaugeVec,
@@ -40,7 +32,7 @@ pub struct Metrics {
     ready: Mutex<Counts>,
 }
 
-/// Which clusters are ready, and how many topics of each.
+/// The keys of ready and unready clusters, and each cluster's numbers of ready and unready Topics.
 #[derive(Default)]
 struct Counts {
     ready: HashSet<String>,
@@ -53,10 +45,10 @@ const OF_CLUSTER: [&str; 2] = ["namespace", "cluster"];
 const PROBLEMS: [&str; 3] = ["down", "not_ready", "stalled"];
 
 impl Metrics {
-    /// All at zero.
+    /// Creates and registers all metrics.
     ///
     /// # Errors
-    /// If a name is used twice.
+    /// If a metric name is registered twice.
     pub fn new() -> Result<Self, prometheus::Error> {
         let registry = Registry::new();
         ProcessCollector::register(&registry)?;
@@ -158,7 +150,7 @@ impl Metrics {
             self.clusters.with_label_values(&[state]).set(0);
             self.topics.with_label_values(&[state]).set(0);
         }
-        // A first error is an increase, too.
+        // `increase()` misses the first error unless the series starts at zero.
         for reason in LookError::REASONS {
             for kind in ["Cluster", "Topic"] {
                 self.reconcile_errors.with_label_values(&[kind, reason]).inc_by(0);
@@ -167,7 +159,7 @@ impl Metrics {
         Ok(())
     }
 
-    /// How a roll is: brokers left, and what it waits for.
+    /// Records how many brokers a rolling restart has left, and why it is waiting.
     pub fn roll(&self, cluster: (&str, &str), remaining: i32, wait: Option<Wait>) {
         let (namespace, name) = cluster;
         self.roll_remaining.with_label_values(&[namespace, name]).set(remaining.into());
@@ -182,13 +174,13 @@ impl Metrics {
         }
     }
 
-    /// What is left on brokers that leave.
+    /// Records the partitions and bytes that remain on draining brokers.
     pub fn drain(&self, cluster: (&str, &str), partitions: i32, bytes: i64) {
         self.drain_partitions.with_label_values(&[cluster.0, cluster.1]).set(partitions.into());
         self.drain_bytes.with_label_values(&[cluster.0, cluster.1]).set(bytes);
     }
 
-    /// Time since records were at risk.
+    /// Records the time since a partition was last offline or below `min.insync.replicas`.
     pub fn since_unsafe(&self, cluster: (&str, &str), seconds: f64) {
         self.since_unsafe.with_label_values(&[cluster.0, cluster.1]).set(seconds);
     }
@@ -207,7 +199,6 @@ impl Metrics {
         }
     }
 
-    /// Whether a cluster is ready.
     pub fn cluster_ready(&self, key: &str, is_ready: bool) {
         let mut counts = self.counts();
         counts.ready.remove(key);
@@ -216,7 +207,6 @@ impl Metrics {
         self.show(&counts);
     }
 
-    /// How many topics of a cluster are ready, and how many not.
     pub fn topics_ready(&self, key: &str, ready: usize, not_ready: usize) {
         let mut counts = self.counts();
         let number = |number: usize| i64::try_from(number).unwrap_or(i64::MAX);
@@ -241,7 +231,7 @@ impl Metrics {
         self.topics.with_label_values(&["not_ready"]).set(counts.topics.values().map(|both| both.1).sum());
     }
 
-    /// A cluster is gone.
+    /// Removes the series of a deleted cluster.
     pub fn forget(&self, key: &str) {
         let mut counts = self.counts();
         counts.ready.remove(key);
@@ -262,7 +252,7 @@ impl Metrics {
         }
     }
 
-    /// All of them, in Prometheus' text format.
+    /// Encodes all metrics in the Prometheus text format.
     #[must_use]
     pub fn text(&self) -> String {
         let mut text = Vec::new();

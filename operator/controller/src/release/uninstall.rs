@@ -1,8 +1,9 @@
-//! `ottla-operator remove`: deletes the resources of a release during `helm uninstall`, and waits for the brokers to stop.
+//! `ottla-operator remove`: deletes the resources of a release during `helm uninstall`, and waits for the
+//! brokers to stop.
 //!
-//! Helm deletes a release's parts at once, and the operator with them. What was made from the values goes before that, while
-//! somebody is there who lets Topics go and tells brokers that all of them stop. Nothing of this may hold up a removal for
-//! ever: what the operator does not let go in time is let go here.
+//! Helm deletes all objects of a release at once, including the operator. This hook runs earlier, while the
+//! operator can still remove Topic finalizers and permit all brokers to stop. Every wait is bounded, and the
+//! hook removes any finalizer that the operator does not remove in time.
 
 use super::{Hook, belongs_to};
 use crate::context::{LookError, Object, if_there};
@@ -17,16 +18,17 @@ use ottla_operator_core::topic::Topic;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// So long it is waited for the operator to let Topics go.
+/// The time that the operator gets to remove the finalizers of Topics.
 const OPERATOR: Duration = Duration::from_secs(15);
-/// So long it is waited for brokers to end; what is left then goes in its own time.
+/// The hook succeeds after this time even if brokers are still terminating.
 const ALL: Duration = Duration::from_secs(90);
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// Deletes all of them, clusters first: Topics of a cluster that is gone take no records along.
+/// Deletes the release's Clusters and then its Topics. In this order, `deletionPolicy: Delete` deletes no
+/// records.
 ///
 /// # Errors
-/// If Kubernetes cannot be reached or refuses.
+/// If the API server is unreachable or refuses a request.
 pub async fn uninstall(client: Client, hook: &Hook) -> anyhow::Result<()> {
     if !is_started_by_helm(&client, hook).await? {
         println!("nothing is deleted: this Job was not created by helm uninstall");
@@ -92,7 +94,7 @@ async fn delete<K: Object>(api: &Api<K>, values: &ConfigMap) -> Result<Vec<Strin
     Ok(names)
 }
 
-/// Takes our finalizer off Topics whose cluster is gone, as the operator would.
+/// Removes the finalizer from Topics whose Cluster no longer exists, as the operator would.
 async fn let_go(topics: &Api<Topic>, clusters: &Api<Cluster>, held: &[Topic]) -> anyhow::Result<()> {
     for topic in held {
         if clusters.get_opt(&topic.spec.cluster_ref.name).await?.is_some() {

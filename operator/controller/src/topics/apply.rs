@@ -1,4 +1,4 @@
-//! Carries the plans of topics out: one request of each kind for all of them, then what Kubernetes is to be told.
+//! Applies topic plans in three phases: finalizers, one batched admin request of each kind, and statuses.
 
 use crate::brokers::{Alteration, Brokers, Growth, NewTopic, Refusals};
 use crate::context::{Context, LookError, if_there};
@@ -14,19 +14,19 @@ use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// Requests to Kubernetes at a time.
+/// The maximum number of concurrent requests to the API server.
 const AT_ONCE: usize = 16;
 
-/// What came of it.
+/// Determines how soon the Topics are reconciled again.
 #[derive(Debug, Default)]
 pub(super) struct Done {
-    /// Something was changed at the brokers.
+    /// At least one change was sent to the brokers.
     pub changed: bool,
-    /// Something was refused.
+    /// The brokers or the API server refused at least one change.
     pub refused: bool,
 }
 
-/// What is asked of the brokers, for all topics together.
+/// The changes of all topics, grouped by admin API.
 #[derive(Default)]
 struct Requests {
     create: Vec<NewTopic>,
@@ -42,7 +42,7 @@ pub(super) async fn apply(
     resources: &[&Topic],
     plans: &[TopicPlan],
 ) -> Result<Done, LookError> {
-    // What must be true before the brokers are asked: who is to be held is held, who creates has said so.
+    // Finalizers and `status.creating` are stored first, so that a crash cannot orphan a new topic.
     let mut refused = Refusals::new();
     let ready = first(context, resources, plans, &mut refused).await?;
     let requests = collect(resources, plans, &ready);
@@ -58,13 +58,13 @@ pub(super) async fn apply(
     Ok(Done { changed, refused: !refused.is_empty() })
 }
 
-/// Lets resources go.
+/// Removes the operator's finalizer from each of `resources`.
 pub(crate) async fn release(context: &Context, resources: &[&Topic]) -> Result<(), LookError> {
     let writes: Vec<_> = resources.iter().map(|topic| finalizers(context, topic, false)).collect();
     each(futures::stream::iter(writes)).await
 }
 
-/// Runs them, some at a time. A failure does not stop the others.
+/// Runs all writes with bounded concurrency, and then returns the first error.
 async fn each<F>(writes: futures::stream::Iter<std::vec::IntoIter<F>>) -> Result<(), LookError>
 where
     F: Future<Output = Result<(), LookError>>,
@@ -145,7 +145,7 @@ fn collect(resources: &[&Topic], plans: &[TopicPlan], ready: &BTreeSet<usize>) -
     requests
 }
 
-/// Refusals by topic, and whether anything was changed.
+/// Returns the refusals by topic name, and whether any request was sent.
 async fn ask(
     context: &Context,
     way: &Arc<dyn Brokers>,
@@ -179,7 +179,7 @@ async fn ask(
     Ok((refused, changed))
 }
 
-/// The status to write, if one is: what was just changed is told by the next look, when it has been seen.
+/// Returns the status to write, if it has changed. A new topic gets its status once it has been observed.
 fn status<'a>(
     resources: &[&'a Topic],
     plan: &TopicPlan,
@@ -211,14 +211,14 @@ async fn write_status(context: &Context, topic: &Topic, status: TopicStatus) -> 
     if_there(written).map(|_| ())
 }
 
-/// A change of the topic that is looked at: it gets our finalizer or loses it; other finalizers stay.
+/// A patch that adds or removes the operator's finalizer. A merge patch replaces the whole list, so it is
+/// conditional on the `resourceVersion`.
 pub(crate) fn finalizers_patch(topic: &Topic, held: bool) -> Patch<serde_json::Value> {
     let others = topic.finalizers().iter().map(String::as_str).filter(|name| *name != FINALIZER);
     let all: Vec<&str> = others.chain(held.then_some(FINALIZER)).collect();
     Patch::Merge(json!({"metadata": {"finalizers": all, "resourceVersion": topic.resource_version()}}))
 }
 
-/// Adds our finalizer or takes it off.
 async fn finalizers(context: &Context, topic: &Topic, held: bool) -> Result<(), LookError> {
     let patch = finalizers_patch(topic, held);
     let params = PatchParams { field_manager: Some(names::MANAGER.to_owned()), ..PatchParams::default() };

@@ -1,4 +1,4 @@
-//! A look at all Topics of a cluster together: a thousand of them are a few requests to the brokers.
+//! The Topic reconciler. All Topics of a cluster are reconciled together, so that admin requests are batched.
 
 pub(crate) mod apply;
 
@@ -19,22 +19,20 @@ use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// While something is going on topics are looked at this often.
+/// The requeue interval while a change is in progress.
 const BUSY: Duration = Duration::from_secs(1);
-/// After something was changed.
+/// The delay before a change that was just sent is observed.
 const SOON: Duration = Duration::from_millis(200);
-/// After something was refused, or while somebody else is in the way.
+/// The requeue interval while a Topic is unready or a change is refused.
 const LATER: Duration = Duration::from_secs(10);
-/// The settings of topics that are as they should be are looked at after this time, for what others changed.
+/// The interval at which the configs of up-to-date topics are checked for drift.
 const ALL_CONFIGS: Duration = Duration::from_secs(300);
-/// Longest time for brokers to say how they are.
+/// Bounds all broker requests of one observation together.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// Topics that are known, and what looks share.
+/// The shared [`Context`] and the cache of all watched Topics.
 pub struct TopicContext {
-    /// What looks share.
     pub context: Arc<Context>,
-    /// All Topics.
     pub store: Store<Topic>,
     /// Resolves when `store` holds the initial list. [`Store::wait_until_ready`] wakes only the task that polled it
     /// last, so all reconciles share one call.
@@ -50,18 +48,18 @@ impl TopicContext {
     }
 }
 
-/// One look at the topics of a cluster that exists.
+/// Reconciles the Topics of an existing Cluster.
 ///
 /// # Errors
-/// If Kubernetes could not be asked or told; the look is repeated.
+/// See [`reconcile_all`], which this calls.
 pub async fn reconcile(cluster: Arc<Cluster>, topics: Arc<TopicContext>) -> Result<Action, LookError> {
     look(&topics, &cluster.namespace().unwrap_or_default(), &cluster.name_any()).await
 }
 
-/// One look at the topics of a cluster, whether it exists or not.
+/// Reconciles all Topics that refer to `cluster`, which need not exist.
 ///
 /// # Errors
-/// If Kubernetes could not be asked or told; the look is repeated.
+/// If a request fails or the Lease is lost. The controller then retries.
 pub async fn look(topics: &TopicContext, namespace: &str, cluster: &str) -> Result<Action, LookError> {
     let begun = Instant::now();
     let result = look_at_all(topics, namespace, cluster).await;
@@ -137,7 +135,7 @@ async fn look_at_all(topics: &TopicContext, namespace: &str, name: &str) -> Resu
     }))
 }
 
-/// The last thing that an operator does that is stopped: Topics in namespaces that go are let go with them.
+/// Removes the finalizers of Topics in terminating namespaces before the operator exits.
 pub async fn farewell(topics: &TopicContext) {
     let context = &topics.context;
     let held = topics.store.state_filter(Topic::has_finalizer);
@@ -218,7 +216,7 @@ async fn ask(
     answer
 }
 
-/// How many are ready, and how long it took until they were.
+/// Records the number of ready Topics, and the time that each took to become ready.
 fn measure(context: &Context, key: &str, resources: &[&Topic], plans: &[TopicPlan]) {
     let ready = plans.iter().filter(|plan| is_ready(plan)).count();
     context.metrics.topics_ready(key, ready, plans.len() - ready);

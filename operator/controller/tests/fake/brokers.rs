@@ -1,4 +1,4 @@
-//! Brokers that answer what they are told to.
+//! Fake brokers that return scripted responses.
 
 use super::Log;
 use futures::FutureExt;
@@ -17,7 +17,7 @@ pub struct FakeBrokers {
     log: Log,
     pub seen: Mutex<Seen>,
     pub permit: Mutex<Result<Permit, String>>,
-    /// Happens while the permit is given.
+    /// Runs during a permit request, to simulate a concurrent change.
     pub meanwhile: Mutex<Option<Hook>>,
 }
 

@@ -1,5 +1,5 @@
-//! Objects by path: GET, lists, server-side apply (the body is the object), merge patches, PUT, DELETE with conditions and
-//! finalizers.
+//! A fake API server that stores objects by path. It supports get, list, patch, status updates, and deletion
+//! with preconditions and finalizers. Server-side apply is treated as a merge patch.
 
 use super::Log;
 use http::{Method, Request, Response, StatusCode};

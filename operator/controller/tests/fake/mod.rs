@@ -1,4 +1,4 @@
-//! A Kubernetes of a few lines, and brokers that answer what they are told to. Both write down what they were asked.
+//! A fake API server and fake brokers, which record their mutating requests in one log.
 
 pub mod brokers;
 pub mod kubernetes;
@@ -13,7 +13,7 @@ use ottla_operator::metrics::Metrics;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-/// What was asked, of whom, in order.
+/// The requests to both fakes, in order of arrival.
 #[derive(Debug, Clone, Default)]
 pub struct Log(Arc<Mutex<Vec<String>>>);
 
