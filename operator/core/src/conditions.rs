@@ -1,12 +1,12 @@
-//! Conditions: what is true of a resource, since when, and why.
+//! Reads and updates lists of Kubernetes status conditions.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
 
-/// Longest message, in characters; Kubernetes refuses 32768 bytes and more.
+/// Messages are truncated to this length, well below the Kubernetes limit of 32768 bytes.
 const MESSAGE_CHARS: usize = 1000;
 
-/// Sets a condition. Its time changes only with its truth; a later [`stamp`] fills it in.
+/// Adds or replaces a condition. If its status changes, [`stamp`] must then set its `lastTransitionTime`.
 pub fn set(
     conditions: &mut Vec<Condition>,
     kind: &str,
@@ -32,14 +32,14 @@ pub fn set(
     }
 }
 
-/// Gives the conditions that have changed their time.
+/// Sets `lastTransitionTime` on the conditions whose status has changed.
 pub fn stamp(conditions: &mut [Condition], now: Timestamp) {
     for condition in conditions.iter_mut().filter(|condition| condition.last_transition_time == unset()) {
         condition.last_transition_time = Time(now);
     }
 }
 
-/// True if the condition is there and true.
+/// True if the condition is present and has the status `True`.
 #[must_use]
 pub fn is_true(conditions: &[Condition], kind: &str) -> bool {
     find(conditions, kind).is_some_and(|condition| condition.status == "True")

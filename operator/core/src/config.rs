@@ -1,43 +1,41 @@
-//! The brokers' settings: what the operator sets, what the user sets, and which of it can change while brokers run.
+//! Merges `spec.config` with the operator's settings, and splits the result into static and dynamic settings.
 
 use crate::cluster::ClusterSpec;
 use crate::names;
 use ottla_types::settings::{UpdateMode, broker};
 use std::collections::BTreeMap;
 
-/// Settings by key.
+/// Kafka configuration values by key.
 pub type Settings = BTreeMap<String, String>;
 
-/// More brokers than any cluster has: a cluster that was founded once is never founded again.
+/// This exceeds any cluster size, so brokers with empty volumes can never bootstrap a second quorum.
 const NEVER_FOUND: i32 = 1000;
-/// Seconds of the grace period that are left for the stop itself, after the permit came or did not.
+/// The part of the termination grace period that is reserved for the shutdown, after the wait for a permit.
 const STOP_SECONDS: i64 = 40;
 
-/// What a cluster's settings come to.
+/// The effective broker configuration of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Config {
-    /// The file: read at start only.
+    /// The contents of `server.properties`, which brokers read only at startup.
     pub file: Settings,
-    /// What of the file makes a restart necessary when it changes.
+    /// The static settings that are part of the restart hash.
     pub restart: Settings,
-    /// Defaults of all brokers that are set while they run.
+    /// The cluster-wide dynamic settings, which are applied through the admin API.
     pub dynamic: Settings,
 }
 
-/// Which cluster, and how it stands.
+/// The inputs of the configuration that are not part of the spec.
 #[derive(Debug, Clone, Copy)]
 pub struct Place<'a> {
-    /// Its name.
     pub cluster: &'a str,
-    /// Its namespace.
     pub namespace: &'a str,
-    /// There are records that a new cluster would not have.
+    /// The metadata quorum has already been bootstrapped.
     pub is_founded: bool,
-    /// Brokers that there are, those that are on their way out among them.
+    /// The current number of brokers, including those that are being drained.
     pub brokers: i32,
 }
 
-/// The settings of a cluster.
+/// Computes the effective configuration. `spec.config` overrides the operator's defaults.
 #[must_use]
 pub fn of(spec: &ClusterSpec, place: Place<'_>) -> Config {
     let mut config = Config::default();
@@ -55,13 +53,13 @@ pub fn of(spec: &ClusterSpec, place: Place<'_>) -> Config {
     config
 }
 
-/// True if a change of the setting counts at once.
+/// True if the setting can be updated cluster-wide without a restart.
 #[must_use]
 pub fn is_dynamic(key: &str) -> bool {
     broker::lookup(key).is_some_and(|setting| setting.update == UpdateMode::ClusterWide)
 }
 
-/// What counts unless the user says otherwise: as many copies as make sense for so many brokers.
+/// The default replication settings for a cluster of `replicas` brokers.
 fn defaults(replicas: i32) -> Settings {
     let copies = replicas.clamp(1, 3);
     let in_sync = if copies == 3 { 2 } else { 1 };
@@ -97,7 +95,7 @@ fn addresses(spec: &ClusterSpec, place: Place<'_>) -> Settings {
     .into()
 }
 
-/// Settings as a properties file.
+/// Renders settings in the Java properties format.
 #[must_use]
 pub fn properties(settings: &Settings) -> String {
     settings.iter().map(|(key, value)| format!("{}={}\n", escape(key, true), escape(value, false))).collect()

@@ -1,8 +1,7 @@
-//! What the operator knows and decides, without a client: the resources, whether they are valid, the objects that a
-//! cluster is made of, and the next steps.
+//! The operator's custom resources, their validation, the Kubernetes objects of a cluster, and the planners.
 //!
-//! Everything is a function of its arguments. [`plan::next`] is given all that was observed and says what to do now;
-//! at most one step of it takes a broker away. Nothing is remembered but what the resources' status says.
+//! This crate performs no I/O. [`plan::next`] maps the observed state to the next steps, of which at most one
+//! is disruptive. The only state that persists between calls is the status of the resources.
 
 pub mod cluster;
 pub mod conditions;

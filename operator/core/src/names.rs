@@ -1,34 +1,33 @@
-//! Names, labels and ports of what a cluster is made of. A cluster `prod` has these objects, all in its namespace and
-//! owned by it:
+//! Names, labels and ports of a cluster's objects. A Cluster `prod` has these objects in its namespace:
 //!
-//! | object | name | what for |
+//! | object | name | purpose |
 //! |---|---|---|
 //! | StatefulSet | `prod` | brokers: pods `prod-0`, `prod-1`, ...; the ordinal is the broker's id |
 //! | Service, headless | `prod-brokers` | a stable name for each broker: `prod-0.prod-brokers.<namespace>.svc` |
-//! | Service | `prod-bootstrap` | where clients connect first |
+//! | Service | `prod-bootstrap` | the bootstrap address of clients |
 //! | PersistentVolumeClaim | `data-prod-0` ... | a broker's records |
 //! | ConfigMap | `prod-config` | `server.properties` |
-//! | PodDisruptionBudget | `prod` | at most one broker away |
-//! | ServiceAccount | `prod-broker` | without any right |
-//! | NetworkPolicy | `prod` | lets in clients, brokers and scrapes |
+//! | PodDisruptionBudget | `prod` | at most one unavailable broker |
+//! | ServiceAccount | `prod-broker` | an identity without permissions |
+//! | NetworkPolicy | `prod` | ingress to the Kafka and HTTP ports only |
 
 use std::collections::BTreeMap;
 
-/// Port of Kafka's protocol: clients and brokers.
+/// The Kafka protocol port, for both clients and other brokers.
 pub const KAFKA_PORT: i32 = 9092;
 /// Name of [`KAFKA_PORT`] in pods and services.
 pub const KAFKA_PORT_NAME: &str = "kafka";
-/// Port of metrics and health.
+/// The port of the metrics and health endpoints.
 pub const HTTP_PORT: i32 = 9644;
 /// Name of [`HTTP_PORT`] in pods and services.
 pub const HTTP_PORT_NAME: &str = "http";
-/// The operator's name as the writer of fields, the reporter of Events and in `app.kubernetes.io/managed-by`.
+/// The operator's name as field manager, as Event reporter, and in `app.kubernetes.io/managed-by`.
 pub const MANAGER: &str = "ottla-operator";
-/// Label of everything that belongs to a cluster: the cluster's name.
+/// The label on all objects of a cluster, whose value is the cluster's name.
 pub const CLUSTER_LABEL: &str = "ottla.dev/cluster";
-/// Annotation of pods: what of the resource they were made from, as a hash.
+/// The pod annotation that holds [`crate::objects::restart_hash`].
 pub const RESTART_HASH: &str = "ottla.dev/restart-hash";
-/// What `kubectl rollout restart` writes into the StatefulSet's template.
+/// The annotation that `kubectl rollout restart` sets on the pod template.
 pub const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
 /// Finalizer that keeps a stopped pod from being recreated until the operator has decided about its volume.
 pub const VOLUME_FINALIZER: &str = "ottla.dev/volume-replacement";
@@ -44,69 +43,63 @@ pub const POD_VOLUME: &str = "pod";
 pub const CONTAINER: &str = "broker";
 /// Name of the brokers' volume.
 pub const DATA_VOLUME: &str = "data";
-/// Where the brokers' volume is mounted.
+/// Mount path of the data volume.
 pub const DATA_PATH: &str = "/var/lib/ottla";
-/// Where the settings are mounted.
+/// Mount path of the ConfigMap.
 pub const CONFIG_PATH: &str = "/etc/ottla";
-/// File in [`CONFIG_PATH`].
+/// Name of the configuration file in [`CONFIG_PATH`].
 pub const CONFIG_FILE: &str = "server.properties";
-/// Where files about the pod itself are mounted.
+/// Mount path of the downward API volume.
 pub const POD_PATH: &str = "/etc/ottla-pod";
-/// The StatefulSet, and the PodDisruptionBudget and NetworkPolicy.
+/// The name that the StatefulSet, the PodDisruptionBudget and the NetworkPolicy share.
 #[must_use]
 pub fn stateful_set(cluster: &str) -> String {
     cluster.to_owned()
 }
 
-/// The headless Service.
 #[must_use]
 pub fn headless(cluster: &str) -> String {
     format!("{cluster}-brokers")
 }
 
-/// The Service where clients connect first.
 #[must_use]
 pub fn bootstrap(cluster: &str) -> String {
     format!("{cluster}-bootstrap")
 }
 
-/// Where clients in Kubernetes connect first.
+/// The `bootstrap.servers` of clients inside the Kubernetes cluster.
 #[must_use]
 pub fn bootstrap_address(cluster: &str, namespace: &str) -> String {
     format!("{}.{namespace}.svc:{KAFKA_PORT}", bootstrap(cluster))
 }
 
-/// Where a broker is reached, whether it is ready or not.
+/// The address of one broker, which resolves even while its pod is not ready.
 #[must_use]
 pub fn broker_address(cluster: &str, namespace: &str, broker: i32) -> String {
     format!("{}.{}.{namespace}.svc:{KAFKA_PORT}", pod(cluster, broker), headless(cluster))
 }
 
-/// The ConfigMap.
 #[must_use]
 pub fn config_map(cluster: &str) -> String {
     format!("{cluster}-config")
 }
 
-/// The ServiceAccount.
 #[must_use]
 pub fn service_account(cluster: &str) -> String {
     format!("{cluster}-broker")
 }
 
-/// A broker's pod.
 #[must_use]
 pub fn pod(cluster: &str, broker: i32) -> String {
     format!("{cluster}-{broker}")
 }
 
-/// A broker's claim.
 #[must_use]
 pub fn claim(cluster: &str, broker: i32) -> String {
     format!("{DATA_VOLUME}-{cluster}-{broker}")
 }
 
-/// The broker whose pod or claim has this name.
+/// Parses the broker id from the name of a pod or a claim.
 #[must_use]
 pub fn broker_of(name: &str) -> Option<i32> {
     let (_, ordinal) = name.rsplit_once('-')?;
@@ -131,7 +124,7 @@ pub fn labels(cluster: &str) -> BTreeMap<String, String> {
     labels
 }
 
-/// Labels as a selector's text.
+/// Formats [`selector`] as a label selector string.
 #[must_use]
 pub fn selector_text(cluster: &str) -> String {
     let each: Vec<String> = selector(cluster).iter().map(|(key, value)| format!("{key}={value}")).collect();

@@ -1,43 +1,39 @@
-//! What was seen of a cluster, in Kubernetes and at its brokers. Everything a plan may depend on is here.
+//! The observed state of a cluster, in Kubernetes and at its brokers. A plan depends on nothing else.
 
 use crate::cluster::Cluster;
 use crate::config::Settings;
 use crate::objects::ClaimTemplate;
 use std::collections::BTreeMap;
 
-/// What was seen of a cluster.
+/// The input of [`crate::plan::next`] for one reconciliation.
 #[derive(Debug, Clone)]
 pub struct Observed<'a> {
-    /// The resource.
     pub cluster: &'a Cluster,
-    /// Image of clusters that name none.
+    /// The broker image of new Clusters that do not set `spec.image`.
     pub default_image: &'a str,
-    /// Its StatefulSet.
     pub set: Option<SetView>,
-    /// Its pods, by broker.
+    /// The pods by broker id.
     pub pods: BTreeMap<i32, PodView>,
-    /// Its claims, by broker.
+    /// The data claims by broker id.
     pub claims: BTreeMap<i32, ClaimView>,
-    /// What the brokers say, or why they say nothing.
+    /// The state that the brokers report, or the error if they are unreachable.
     pub brokers: Result<BrokersView, String>,
 }
 
-/// A StatefulSet.
+/// The observed state of the StatefulSet.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct SetView {
-    /// Pods that it is to have.
+    /// The desired number of pods, `spec.replicas`.
     pub replicas: i32,
-    /// Image of its template.
     pub image: String,
-    /// Hash of its template.
+    /// The restart hash of the pod template.
     pub hash: String,
     /// When `kubectl rollout restart` was last called.
     pub restarted_at: Option<String>,
-    /// Kubernetes makes new pods as the template is now.
+    /// The StatefulSet controller has observed the current generation.
     pub is_settled: bool,
-    /// The volumes that it creates; `None` with ephemeral storage.
+    /// The volume claim template, or `None` with ephemeral storage.
     pub claim: Option<ClaimTemplate>,
-    /// It is on its way out.
     pub is_deleting: bool,
 }
 
@@ -48,137 +44,125 @@ impl SetView {
     }
 }
 
-/// A broker's pod.
+/// The observed state of a broker pod.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct PodView {
-    /// Name.
     pub name: String,
-    /// Its uid: another pod of the same name has another.
+    /// Distinguishes this pod from a replacement with the same name.
     pub uid: String,
-    /// The state of it that was seen.
+    /// Detects changes between the observation and a restart.
     pub resource_version: String,
-    /// What it was made from.
+    /// The restart hash of the template from which the pod was created.
     pub hash: Option<String>,
-    /// The `kubectl rollout restart` that it was made after.
+    /// The value of the annotation [`crate::names::RESTARTED_AT`].
     pub restarted_at: Option<String>,
-    /// Image of its broker.
+    /// The image of the broker container.
     pub image: String,
-    /// Kubernetes takes it for ready.
     pub is_ready: bool,
-    /// Its container runs.
+    /// The broker container is running.
     pub is_running: bool,
-    /// It is being stopped.
     pub is_deleting: bool,
-    /// Why it does not run, if it does not.
+    /// The reason why the pod cannot be scheduled or started.
     pub problem: Option<String>,
-    /// Its node, once it has one.
+    /// The node name, once the pod is scheduled.
     pub node: Option<String>,
-    /// It has the finalizer [`crate::names::VOLUME_FINALIZER`].
+    /// The pod has the finalizer [`crate::names::VOLUME_FINALIZER`].
     pub has_volume_finalizer: bool,
-    /// The rack that its label names.
+    /// The value of the label `spec.rack.topologyKey`.
     pub rack: Option<String>,
 }
 
-/// A broker's claim.
+/// The observed state of a broker's PersistentVolumeClaim.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ClaimView {
-    /// Name.
     pub name: String,
-    /// Its uid.
     pub uid: String,
-    /// The state of it that was seen.
+    /// A precondition for deleting the claim.
     pub resource_version: String,
-    /// Size that it asks for.
+    /// The requested size, as a Kubernetes quantity.
     pub size: Option<String>,
     /// Size of the bound volume, which lags behind `size` during an expansion.
     pub capacity: Option<String>,
     /// Name of its storage class, if it has one.
     pub class: Option<String>,
-    /// It was created before the current StatefulSet, and thus from an earlier claim template.
+    /// The claim is older than the current StatefulSet, and thus stems from an earlier claim template.
     pub predates_set: bool,
-    /// It names a volume or a data source, so it may hold records.
+    /// The claim names a volume or a data source, so it may hold records.
     pub is_bound: bool,
     /// Seconds for which its volume has been local to a node that is deleted or not ready.
     pub node_lost_seconds: Option<i64>,
-    /// It goes when the cluster goes.
+    /// The claim is garbage-collected when the Cluster is deleted.
     pub is_owned: bool,
-    /// It is on its way out.
     pub is_deleting: bool,
 }
 
-/// What the brokers say.
+/// The cluster metadata that the brokers report.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct BrokersView {
-    /// The cluster's id.
     pub cluster_id: String,
-    /// The broker in control of the metadata.
+    /// The id of the active controller, or -1.
     pub controller: i32,
-    /// The registered brokers.
+    /// The registered brokers by id.
     pub brokers: BTreeMap<i32, BrokerView>,
     /// All partitions, by topic and index.
     pub partitions: Vec<PartitionView>,
-    /// Partitions with fewer replicas in sync than they must have.
+    /// The number of partitions below `min.insync.replicas`.
     pub under_min_isr: i32,
-    /// Settings that were set as the default of all brokers.
+    /// The cluster-wide dynamic broker settings.
     pub dynamic: Settings,
 }
 
-/// A registered broker.
+/// The state of a registered broker.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct BrokerView {
-    /// Its registration.
+    /// The broker epoch of the current registration.
     pub epoch: i64,
-    /// Id of its disk.
+    /// The id of the metadata log directory.
     pub directory_id: String,
-    /// Version of its software.
     pub version: String,
-    /// Its rack.
     pub rack: Option<String>,
-    /// Neither taken for dead nor stopping.
+    /// The broker is neither fenced nor in controlled shutdown.
     pub is_active: bool,
-    /// In sync with every replica that it holds.
+    /// All replicas on the broker are in sync.
     pub is_caught_up: bool,
-    /// It gets no new replicas.
+    /// The broker is excluded from the placement of new replicas.
     pub is_cordoned: bool,
-    /// It votes in the metadata quorum.
+    /// The broker is a voter of the metadata quorum.
     pub is_voter: bool,
-    /// Replicas that it holds.
+    /// The number of replicas that the broker hosts.
     pub replicas: i32,
-    /// Partitions that it leads.
+    /// The number of partitions that the broker leads.
     pub leaders: i32,
-    /// The permit that it holds.
+    /// The epoch of the broker's restart permit, if it holds one.
     pub permit: Option<i64>,
-    /// What the operator requested that permit for, if the broker has not restarted since.
+    /// The scope of that permit, if the operator requested it and the broker has not restarted since.
     pub unused_permit: Option<PermitScope>,
-    /// Bytes of its replicas, if they were asked for.
+    /// The total size of the replicas, which is queried only for drains and volume replacements.
     pub bytes: Option<i64>,
 }
 
-/// Which brokers a restart permit was requested for.
+/// The brokers for which a restart permit was requested.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PermitScope {
-    /// One broker, which the others can spare.
+    /// One broker, after the controller's availability checks.
     Broker,
     /// Every broker, because the whole cluster stops.
     Cluster,
 }
 
-/// A partition.
+/// The assignment and replication state of a partition.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct PartitionView {
-    /// Its topic.
     pub topic: String,
-    /// Its index.
     pub partition: i32,
-    /// Its leader, or -1.
+    /// The id of the leader, or -1 if the partition is offline.
     pub leader: i32,
-    /// The replicas that it has when nothing moves any more, preferred leader first.
+    /// The target replicas, preferred leader first. This excludes `removing`.
     pub replicas: Vec<i32>,
-    /// Those that go.
+    /// The replicas that an ongoing reassignment removes.
     pub removing: Vec<i32>,
-    /// Those in sync.
     pub isr: Vec<i32>,
-    /// Its replicas move.
+    /// A reassignment is in progress.
     pub is_moving: bool,
 }
 
@@ -192,7 +176,7 @@ impl Observed<'_> {
 }
 
 impl PartitionView {
-    /// True if a broker holds a replica of it, or is to hold one, or has not got rid of one.
+    /// True if the broker hosts a replica, including one that is being added or removed.
     #[must_use]
     pub fn is_on(&self, broker: i32) -> bool {
         self.replicas.contains(&broker) || self.removing.contains(&broker) || self.isr.contains(&broker)
@@ -210,14 +194,14 @@ impl BrokersView {
         Some((largest.replicas.len(), &largest.topic))
     }
 
-    /// True if nothing of the cluster is on a broker: no replica, no vote. Only then may its disk go.
+    /// True if the broker hosts no replica and is not a voter, so that it can be removed with its volume.
     #[must_use]
     pub fn is_empty(&self, broker: i32) -> bool {
         let holds = self.brokers.get(&broker).is_some_and(|view| view.replicas > 0 || view.is_voter);
         !holds && !self.partitions.iter().any(|partition| partition.is_on(broker))
     }
 
-    /// Partitions whose replicas move.
+    /// The number of reassignments in progress.
     #[must_use]
     pub fn moving(&self) -> usize {
         self.partitions.iter().filter(|partition| partition.is_moving).count()

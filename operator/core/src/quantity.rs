@@ -1,6 +1,10 @@
-//! Kubernetes' quantities of bytes.
+//! Parses and compares Kubernetes resource quantities.
+//!
+//! A size that differs from the spec can cause a volume replacement, so equality must hold across units.
+//! `kube_quantity` 0.9 is not used because it compares binary with decimal units through an `f32` factor. An
+//! `f64` represents every byte count up to 8 PiB exactly.
 
-/// Bytes that a quantity (`10Gi`, `1500M`, `1e9`) means; `None` if it is none.
+/// Parses a quantity such as `10Gi`, `1500M` or `1e9` into bytes. Returns `None` if it is malformed.
 #[must_use]
 pub fn bytes(text: &str) -> Option<f64> {
     let end = text.find(|c: char| !c.is_ascii_digit() && !matches!(c, '.' | '+' | '-')).unwrap_or(text.len());
@@ -31,7 +35,7 @@ fn exponential(number: f64, exponent: &str) -> Option<f64> {
     Some(number * 10f64.powi(exponent))
 }
 
-/// True if `size` is larger than `than`. What is no quantity is not larger than anything.
+/// True if both quantities are valid and `size` is larger than `than`.
 #[must_use]
 pub fn is_larger(size: &str, than: &str) -> bool {
     bytes(size).zip(bytes(than)).is_some_and(|(size, than)| size > than)

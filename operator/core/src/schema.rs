@@ -1,4 +1,4 @@
-//! The resources as Kubernetes is told of them.
+//! Generates the CustomResourceDefinitions from the Rust types.
 
 use crate::cluster::Cluster;
 use crate::topic::Topic;
@@ -7,7 +7,7 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
 };
 use kube::CustomResourceExt;
 
-/// All definitions with the names of their files.
+/// Returns each CRD with its file name in `crds/`.
 #[must_use]
 pub fn definitions() -> [(&'static str, CustomResourceDefinition); 2] {
     let mut all = [("clusters.ottla.dev.yaml", Cluster::crd()), ("topics.ottla.dev.yaml", Topic::crd())];

@@ -1,4 +1,4 @@
-//! `Cluster`: brokers that belong together.
+//! The `Cluster` custom resource. Doc comments on its types become the descriptions in the CRD.
 #![allow(clippy::duplicated_attributes, reason = "each printer column has a type")]
 
 mod pods;
@@ -19,14 +19,14 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Most brokers of a cluster.
+/// The maximum number of brokers in a cluster.
 pub const MAX_REPLICAS: i32 = 100;
-/// Longest name of a cluster; names of pods and services are made of it.
+/// The maximum length of a cluster name, which is a prefix of pod and Service names.
 pub const MAX_NAME_CHARS: usize = 40;
 /// The syntax of domains and of most object names (RFC 1123).
 const DNS_SUBDOMAIN: &str = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$";
 
-/// What a cluster is to be.
+/// Desired state of the cluster.
 #[derive(CustomResource, KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[kube(
     group = "ottla.dev",
@@ -75,29 +75,30 @@ const DNS_SUBDOMAIN: &str = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9
 )]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterSpec {
-    /// Number of brokers. More: they join, and partitions are spread over them. Fewer: those with the highest ids are
-    /// emptied first, and go only when nothing is left on them; putting the number back cancels that at any time.
+    /// Number of brokers. On scale-up, partitions are rebalanced onto the new brokers. On scale-down, the
+    /// brokers with the highest ids are drained before they are removed. Restoring the previous number
+    /// cancels a scale-down at any time.
     #[serde(default = "default_replicas")]
     #[schemars(range(min = 1, max = 100))]
     pub replicas: i32,
 
-    /// Image of the brokers. A change restarts them one after the other. If unset, a new cluster uses the
-    /// operator's default broker image, and keeps it.
+    /// Container image of the brokers. A change causes a rolling restart. If not set, the cluster keeps the
+    /// image that was the operator's default when the cluster was created.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 500))]
     pub image: Option<String>,
 
-    /// Where records are kept.
+    /// Data volume of each broker.
     #[serde(default)]
     pub storage: Storage,
 
-    /// What a broker may use of processors and memory. The memory limit is also the broker's own budget.
+    /// CPU and memory of each broker container. The broker sizes its buffers from the memory limit.
     #[serde(default = "default_resources")]
     pub resources: ResourceRequirements,
 
-    /// Settings of the brokers, by Kafka's keys. What Kafka changes while running is changed while running, anything
-    /// else by a restart of one broker after the other. Addresses, ids and directories are the operator's. Values are
-    /// strings: quote numbers and booleans.
+    /// Broker configuration, with Kafka's keys. Settings that Kafka can update dynamically are applied
+    /// without a restart; any other change causes a rolling restart. Listeners, ids and directories are set
+    /// by the operator. Values are strings: quote numbers and booleans.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 500))]
     #[x_kube(
@@ -111,15 +112,15 @@ pub struct ClusterSpec {
     )]
     pub config: BTreeMap<String, String>,
 
-    /// How brokers learn where they are, so that replicas are spread over racks or zones.
+    /// Enables rack awareness, which spreads the replicas of each partition across racks or zones.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rack: Option<Rack>,
 
-    /// How brokers are restarted and partitions are moved.
+    /// Controls rolling restarts and partition reassignments.
     #[serde(default)]
     pub rollout: Rollout,
 
-    /// What else the brokers' pods have.
+    /// Customization of the broker pods. A change causes a rolling restart.
     #[serde(default)]
     pub pod_template: PodTemplate,
 
@@ -133,15 +134,16 @@ pub struct ClusterSpec {
     #[schemars(length(max = 100), regex(pattern = DNS_SUBDOMAIN))]
     pub cluster_domain: Option<String>,
 
-    /// Who may connect.
+    /// Controls the NetworkPolicy of the broker pods.
     #[serde(default)]
     pub network_policy: NetworkPolicySpec,
 
-    /// Stops all brokers and keeps their volumes; turned off again, the cluster is back with every record.
+    /// Stops all brokers and keeps their volumes. When set back to false, the cluster resumes with all its
+    /// data.
     #[serde(default)]
     pub hibernate: bool,
 
-    /// The operator looks and reports, and changes nothing.
+    /// Pauses reconciliation. The operator still updates the status, but applies no changes.
     #[serde(default)]
     pub paused: bool,
 }
@@ -161,13 +163,14 @@ fn default_resources() -> ResourceRequirements {
     }
 }
 
-/// How brokers learn where they are.
+/// The source of each broker's `broker.rack`.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct Rack {
-    /// Label of a broker's pod that names its rack. `topology.kubernetes.io/zone` is put on pods by Kubernetes from
-    /// 1.35 on; before, the operator copies it from the node, for which it must be allowed to read nodes. A new broker
-    /// waits some seconds for it, and remembers it.
+    /// Pod label whose value is the broker's rack. Kubernetes 1.35 and later sets
+    /// `topology.kubernetes.io/zone` on pods. Otherwise the operator copies the label from the node, which
+    /// requires the chart value `operator.readNodes`. A new broker waits a few seconds for the label and then
+    /// stores its rack.
     #[serde(default = "default_topology_key")]
     #[schemars(length(min = 1, max = 317))]
     pub topology_key: String,
@@ -177,20 +180,21 @@ fn default_topology_key() -> String {
     "topology.kubernetes.io/zone".to_owned()
 }
 
-/// How brokers are restarted and partitions are moved.
+/// Controls rolling restarts and partition reassignments.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct Rollout {
     /// The operator restarts no broker while this is set; all other reconciliation continues.
     #[serde(default)]
     pub paused: bool,
-    /// What to do about partitions with a single replica, which are away while their broker restarts.
+    /// Policy for partitions with a single replica, which are offline while their broker restarts. `Allow`
+    /// restarts the broker anyway, `Refuse` blocks the restart, and `MoveAway` reassigns them first.
     #[serde(default)]
     pub single_replica: SingleReplica,
-    /// Whether partitions are spread over brokers that are new.
+    /// Whether existing partitions are rebalanced onto new brokers after a scale-up.
     #[serde(default = "yes")]
     pub spread: bool,
-    /// Most partitions that move at a time.
+    /// Maximum number of concurrent partition reassignments during scaling.
     #[serde(default = "default_max_moves")]
     #[schemars(range(min = 1, max = 1000))]
     pub max_moves: i32,
@@ -215,14 +219,14 @@ const fn default_max_moves() -> i32 {
     20
 }
 
-/// What to do about partitions with a single replica when their broker is to restart.
+/// Policy for restarting a broker that hosts the only replica of a partition.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum SingleReplica {
-    /// Restart: they are away for some seconds.
+    /// The broker restarts, and these partitions are offline for a few seconds.
     #[default]
     Allow,
-    /// Wait until they have more replicas or are gone.
+    /// The restart waits until these partitions have more replicas or are deleted.
     Refuse,
-    /// Move them to other brokers first.
+    /// These partitions are first reassigned to other brokers.
     MoveAway,
 }

@@ -1,4 +1,7 @@
-//! What users add to the brokers' pods.
+//! The fields of a Cluster that customize its broker pods.
+//!
+//! The serialized [`PodTemplate`] is part of the restart hash. A new field must be skipped while it has its
+//! default value, or an operator upgrade would restart every broker.
 
 use k8s_openapi::api::core::v1::{
     Affinity, Container, EnvVar, LocalObjectReference, PodSecurityContext, SecurityContext, Toleration,
@@ -8,11 +11,11 @@ use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// What else the brokers' pods have. A change restarts the brokers one after the other.
+/// Customization of the broker pods. A change causes a rolling restart.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct PodTemplate {
-    /// Further labels.
+    /// Additional pod labels. The prefixes `ottla.dev/` and `app.kubernetes.io/` are reserved.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[x_kube(
         validation = Rule::new(
@@ -22,29 +25,31 @@ pub struct PodTemplate {
     )]
     #[schemars(extend("maxProperties" = 100))]
     pub labels: BTreeMap<String, String>,
-    /// Further annotations.
+    /// Additional annotations of the broker pods.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 100))]
     pub annotations: BTreeMap<String, String>,
-    /// Labels that nodes must have.
+    /// Labels that a node must have to run a broker.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub node_selector: BTreeMap<String, String>,
-    /// Where pods may and may not run. Without it brokers of one cluster avoid each other's nodes.
+    /// Node affinity, pod affinity and pod anti-affinity of the broker pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub affinity: Option<Affinity>,
-    /// Taints of nodes that do not matter.
+    /// Tolerations that allow brokers to run on tainted nodes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tolerations: Vec<Toleration>,
-    /// How pods are spread. Without it they are spread over zones as evenly as nodes allow.
+    /// Topology spread constraints. If not set, pods are spread across zones and nodes on a best-effort
+    /// basis.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub topology_spread_constraints: Option<Vec<TopologySpreadConstraint>>,
     /// Priority class of the pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub priority_class_name: Option<String>,
-    /// Secrets to pull the image with.
+    /// Secrets with credentials for pulling the images.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub image_pull_secrets: Vec<LocalObjectReference>,
-    /// Seconds that a broker has to stop: to wait for the permit of the others, hand over what it leads, and flush.
+    /// Seconds that a terminating broker has to obtain a restart permit, transfer leadership and flush its
+    /// logs.
     #[serde(default = "default_grace")]
     #[schemars(range(min = 30, max = 3600))]
     pub termination_grace_period_seconds: i64,
@@ -102,11 +107,11 @@ impl Default for PodTemplate {
     }
 }
 
-/// Who may connect to the brokers.
+/// Controls the NetworkPolicy of the broker pods.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct NetworkPolicySpec {
-    /// Whether there is a NetworkPolicy, which lets in clients, brokers and scrapes and nothing else.
+    /// Whether to create a NetworkPolicy that allows ingress only to the Kafka port and the metrics port.
     #[serde(default = "enabled")]
     pub enabled: bool,
 }

@@ -1,4 +1,4 @@
-//! What users can add to the Services of a cluster.
+//! The fields of a Cluster that customize its Services.
 
 use kube::KubeSchema;
 use schemars::JsonSchema;
@@ -39,7 +39,6 @@ pub struct ServiceTemplate {
 
 /// The values of `Service.spec.ipFamilyPolicy`.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
-#[allow(missing_docs, reason = "Kubernetes defines them")]
 pub enum IpFamilyPolicy {
     SingleStack,
     PreferDualStack,
@@ -48,7 +47,6 @@ pub enum IpFamilyPolicy {
 
 /// The values of `Service.spec.ipFamilies`.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
-#[allow(missing_docs, reason = "Kubernetes defines them")]
 pub enum IpFamily {
     IPv4,
     IPv6,

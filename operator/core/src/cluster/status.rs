@@ -1,62 +1,62 @@
-//! What became of a cluster.
+//! The status subresource of a Cluster.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
 
-/// What became of a cluster, as the operator last saw it.
+/// Most recently observed state of the cluster.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterStatus {
-    /// The generation of the resource that this is about.
+    /// The `metadata.generation` that this status reflects.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
-    /// Pods of brokers that there are.
+    /// Number of existing broker pods.
     #[serde(default)]
     pub replicas: i32,
     /// Selector of the brokers' pods, for `kubectl scale` and autoscalers.
     #[serde(default)]
     pub selector: String,
-    /// Brokers that are ready, of how many: `3/3`.
+    /// Ready and desired brokers, such as `3/3`.
     #[serde(default)]
     pub ready_brokers: String,
-    /// Image of the brokers.
+    /// Container image that the brokers run or are being updated to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image: Option<String>,
-    /// Image of the brokers whenever the spec names none: the operator's idea when the cluster was new.
+    /// Image that applies while `spec.image` is not set: the operator's default when the cluster was created.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub default_image: Option<String>,
-    /// Version that the image's tag names.
+    /// Tag of the broker image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
-    /// The cluster's id, once it is founded.
+    /// Kafka cluster id, which is set once the metadata quorum has formed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_id: Option<String>,
-    /// Where clients connect.
+    /// Address for the `bootstrap.servers` setting of clients.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bootstrap: Option<String>,
-    /// The broker that is in control of the metadata.
+    /// Broker id of the active controller.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub controller: Option<i32>,
-    /// Brokers that vote in the metadata quorum.
+    /// Broker ids of the voters in the metadata quorum.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub voters: Vec<i32>,
-    /// Each broker.
+    /// State of each broker, ordered by id.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub brokers: Vec<BrokerStatus>,
-    /// Partitions of all topics.
+    /// Partition counts across all topics.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub partitions: Option<PartitionCounts>,
-    /// What the operator does now, and what that waits for.
+    /// The operation in progress, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub step: Option<StepStatus>,
-    /// Brokers that partitions are being spread over since they are new.
+    /// Ids of new brokers onto which partitions are being rebalanced.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub spreading: Vec<i32>,
-    /// Brokers that are on their way out.
+    /// Ids of brokers that are being drained and removed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub leaving: Vec<i32>,
-    /// Keys of the settings that the operator has set while the brokers run, so that it can take them back.
+    /// Dynamic settings that the operator manages. Each is reset when it is removed from `spec.config`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dynamic_config_keys: Vec<String>,
     /// Ready, Healthy, Progressing and ConfigurationApplied. Stalled and Quiesced are present only while they are true.
@@ -65,84 +65,84 @@ pub struct ClusterStatus {
     pub conditions: Vec<Condition>,
 }
 
-/// A broker.
+/// Observed state of one broker.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct BrokerStatus {
-    /// Its id, which is the ordinal of its pod.
+    /// Broker id, which equals the ordinal of the pod.
     pub id: i32,
-    /// Its pod.
+    /// Name of the broker's pod.
     pub pod: String,
-    /// Id of the directory that its metadata are in: another one is another disk.
+    /// Id of the metadata log directory. A new volume has a new id.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub directory_id: Option<String>,
-    /// Version that its image's tag names.
+    /// Software version that the broker reports, or else the tag of its image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
-    /// Its pod is ready.
+    /// Whether the pod is ready.
     #[serde(default)]
     pub ready: bool,
-    /// It is in sync with every replica that it holds.
+    /// Whether all replicas on the broker are in sync.
     #[serde(default)]
     pub in_sync: bool,
-    /// Partitions that it leads.
+    /// Number of partitions that the broker leads.
     #[serde(default)]
     pub leaders: i32,
-    /// Replicas that it holds.
+    /// Number of replicas that the broker hosts.
     #[serde(default)]
     pub replicas: i32,
-    /// It gets no new replicas.
+    /// Whether the broker is excluded from the placement of new replicas.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub cordoned: bool,
-    /// Why it has to restart, if it has to.
+    /// Reason for a pending restart, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restart_reason: Option<String>,
-    /// What is wrong with its pod, if anything is.
+    /// Reason why the pod cannot be scheduled or started, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
 }
 
-/// Partitions of all topics.
+/// Partition counts across all topics.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct PartitionCounts {
-    /// All.
+    /// Total number of partitions.
     pub total: i32,
-    /// Those with replicas that are not in sync.
+    /// Number of partitions with a replica that is out of sync.
     pub under_replicated: i32,
-    /// Those with fewer replicas in sync than `min.insync.replicas`.
+    /// Number of partitions with fewer in-sync replicas than `min.insync.replicas`.
     pub under_min_isr: i32,
-    /// Those without a leader.
+    /// Number of partitions without a leader.
     pub offline: i32,
-    /// Those with a single replica, which are away whenever their broker is.
+    /// Number of partitions with a single replica, which are offline whenever their broker is down.
     pub single_replica: i32,
 }
 
-/// What the operator does now.
+/// Progress of the current operation.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct StepStatus {
     /// Create, Roll, ScaleUp, ScaleDown, Spread, Hibernate, Wake, StorageResize or VolumeReplacement.
     pub kind: String,
-    /// The broker that it is about.
+    /// Id of the broker that the operation currently affects.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub broker: Option<i32>,
-    /// What it waits for, in a word; the same word as in the metric.
+    /// Machine-readable reason why the operation is waiting, as in the metric `ottla_operator_roll_waiting`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waiting_for: Option<String>,
-    /// What it waits for, in a sentence.
+    /// Human-readable description of the operation's current state.
     #[serde(default)]
     pub message: String,
-    /// Since when it is at this.
+    /// Time at which the operation started.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<Time>,
-    /// Brokers or partitions left.
+    /// Number of brokers, volumes or partitions that remain.
     #[serde(default)]
     pub remaining: i32,
-    /// How many that were in the beginning.
+    /// Highest value of `remaining` during this operation.
     #[serde(default)]
     pub total: i32,
-    /// Bytes left to move.
+    /// Bytes that remain on the brokers that are being drained.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub remaining_bytes: Option<i64>,
     /// Estimated time of completion at the current rate.

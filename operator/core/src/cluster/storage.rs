@@ -1,10 +1,10 @@
-//! Where a broker's records are.
+//! The fields of a Cluster that configure its data volumes.
 
 use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Where records are kept.
+/// Data volume of each broker.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[x_kube(
     validation = Rule::new("self.ephemeral == oldSelf.ephemeral").message("ephemeral cannot be changed")
@@ -33,10 +33,11 @@ pub struct Storage {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub lost_node_timeout_seconds: Option<i64>,
-    /// Records live as long as their pod. For tests: a cluster that loses all pods at once loses every record.
+    /// Stores data in an `emptyDir` volume, for tests. All records are lost if all pods are deleted at once.
+    /// This field is immutable.
     #[serde(default)]
     pub ephemeral: bool,
-    /// What becomes of volumes that are not needed any more.
+    /// Retention policy for PersistentVolumeClaims that are no longer used.
     #[serde(default)]
     pub retention: Retention,
 }
@@ -58,14 +59,14 @@ fn default_size() -> String {
     "10Gi".to_owned()
 }
 
-/// What becomes of volumes that are not needed any more.
+/// Retention policy for PersistentVolumeClaims that are no longer used.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct Retention {
-    /// When the Cluster is deleted.
+    /// Whether the claims are retained or deleted when the Cluster is deleted.
     #[serde(default)]
     pub when_deleted: Keep,
-    /// When its broker has left the cluster, empty.
+    /// Whether a claim is retained or deleted after a scale-down has drained and removed its broker.
     #[serde(default)]
     pub when_scaled: Keep,
 }
@@ -80,12 +81,12 @@ pub enum UpdateStrategy {
     Replace,
 }
 
-/// Keep or delete.
+/// Whether an unused claim is retained or deleted.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Keep {
-    /// The volume stays until somebody deletes it.
+    /// The claim remains until an administrator deletes it.
     #[default]
     Retain,
-    /// The volume and what is on it go.
+    /// The claim is deleted together with its data.
     Delete,
 }

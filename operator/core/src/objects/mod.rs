@@ -1,8 +1,8 @@
-//! The objects that a cluster is made of.
+//! Builds the Kubernetes objects of a cluster.
 //!
-//! They are applied as they are built here, so what is not named is not the operator's: another writer's fields stay.
-//! The hash in a pod's annotations is made of the resource, not of the object: an operator that builds pods in
-//! another way restarts nobody.
+//! They are sent with server-side apply, so fields that are not set here are left to other field managers.
+//! The restart hash is computed from the Cluster rather than from the pod template, so an operator upgrade
+//! that builds pods differently restarts no broker.
 
 mod network;
 mod ownership;
@@ -23,7 +23,7 @@ use k8s_openapi::api::core::v1::{ConfigMap, ServiceAccount};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use kube::{Resource, ResourceExt};
 
-/// The cluster as the owner of an object.
+/// The controller owner reference to a Cluster.
 #[must_use]
 pub fn owner(cluster: &Cluster) -> OwnerReference {
     OwnerReference {
@@ -46,7 +46,7 @@ fn meta(cluster: &Cluster, name: String) -> ObjectMeta {
     }
 }
 
-/// The brokers' settings.
+/// The ConfigMap that holds `server.properties`.
 #[must_use]
 pub fn config_map(cluster: &Cluster, config: &Config) -> ConfigMap {
     let name = names::config_map(&cluster.name_any());
@@ -58,7 +58,7 @@ pub fn config_map(cluster: &Cluster, config: &Config) -> ConfigMap {
     }
 }
 
-/// The brokers' account, which may do nothing.
+/// The brokers' ServiceAccount, which has no permissions and no mounted token.
 #[must_use]
 pub fn service_account(cluster: &Cluster) -> ServiceAccount {
     ServiceAccount {

@@ -60,7 +60,8 @@ pub fn services(cluster: &Cluster) -> [Service; 2] {
     [headless, bootstrap]
 }
 
-/// At most one broker away: evictions wait, because a broker is ready only while every replica on it is in sync.
+/// Allows one unavailable broker. A broker is ready only while all its replicas are in sync, so an eviction
+/// waits until the previous broker has caught up.
 #[must_use]
 pub fn disruption_budget(cluster: &Cluster) -> PodDisruptionBudget {
     let name = cluster.name_any();
@@ -69,7 +70,7 @@ pub fn disruption_budget(cluster: &Cluster) -> PodDisruptionBudget {
         spec: Some(PodDisruptionBudgetSpec {
             max_unavailable: Some(IntOrString::Int(1)),
             selector: Some(selector(&name)),
-            // A broker that is broken anyway must not hold up a drain.
+            // An unready broker can be evicted as long as all others are ready.
             unhealthy_pod_eviction_policy: Some("IfHealthyBudget".to_owned()),
             ..PodDisruptionBudgetSpec::default()
         }),
@@ -77,7 +78,7 @@ pub fn disruption_budget(cluster: &Cluster) -> PodDisruptionBudget {
     }
 }
 
-/// Lets in Kafka's protocol and scrapes, and nothing else.
+/// Allows ingress only to the Kafka port and the HTTP port, from any source.
 #[must_use]
 pub fn network_policy(cluster: &Cluster) -> NetworkPolicy {
     let name = cluster.name_any();

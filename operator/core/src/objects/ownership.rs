@@ -1,4 +1,4 @@
-//! Which objects belong to a Cluster. A matching name alone never makes an object the operator's.
+//! Decides whether an object belongs to a Cluster. A matching name alone is never sufficient.
 
 use crate::cluster::Cluster;
 use crate::names;

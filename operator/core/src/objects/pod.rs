@@ -1,4 +1,4 @@
-//! A broker's pod.
+//! Builds the broker pod template and its restart hash.
 
 use crate::cluster::{Cluster, ClusterSpec, PodTemplate, Rack};
 use crate::config::{Config, Settings};
@@ -20,7 +20,7 @@ const USER: i64 = 65532;
 /// The file of the downward API volume that names the rack.
 const RACK: &str = "rack";
 
-/// What a running broker does not take over. Written field by field, so that the text stays the same.
+/// The inputs of the restart hash. Renaming or reordering a field restarts every broker on operator upgrade.
 #[derive(serde::Serialize)]
 struct Inputs<'a> {
     config: &'a Settings,
@@ -32,7 +32,7 @@ struct Inputs<'a> {
     cluster_domain: Option<&'a str>,
 }
 
-/// A hash of everything in the resource that a running broker does not take over.
+/// Hashes the parts of the spec that take effect only after a broker restart.
 #[must_use]
 pub fn restart_hash(spec: &ClusterSpec, image: &str, config: &Config) -> String {
     let inputs = Inputs {
@@ -90,7 +90,7 @@ fn some<T>(value: T, is_empty: impl Fn(&T) -> bool) -> Option<T> {
     Some(value).filter(|value| !is_empty(value))
 }
 
-/// Over zones and over nodes, as evenly as can be.
+/// Spreads pods across zones and nodes on a best-effort basis.
 fn spread(cluster: &str) -> Vec<TopologySpreadConstraint> {
     ["topology.kubernetes.io/zone", "kubernetes.io/hostname"]
         .map(|key| TopologySpreadConstraint {
@@ -165,7 +165,7 @@ fn restricted(mut context: SecurityContext) -> SecurityContext {
     context
 }
 
-/// The broker's id from its ordinal, its address from its name, its rack from its label.
+/// Derives the broker's id, advertised address and rack from the pod's metadata.
 fn environment(cluster: &Cluster) -> Vec<EnvVar> {
     let field = |name: &str, path: &str| EnvVar {
         name: name.to_owned(),
@@ -189,7 +189,8 @@ fn environment(cluster: &Cluster) -> Vec<EnvVar> {
         },
     ];
     if let Some(rack) = &cluster.spec.rack {
-        // As a variable if the pod has the label when it is made, else as a file that follows the label.
+        // The variable is fixed when the container starts. The file also reflects a label that is added
+        // later.
         environment.push(field("OTTLA_BROKER_RACK", &rack_field(rack)));
         environment.push(EnvVar {
             name: "OTTLA_RACK_FILE".to_owned(),

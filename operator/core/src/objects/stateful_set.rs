@@ -1,4 +1,4 @@
-//! The StatefulSet.
+//! Builds the StatefulSet. The update strategy is `OnDelete`, because the operator restarts brokers itself.
 
 use super::{meta, pod};
 use crate::cluster::{Cluster, Storage};
@@ -13,16 +13,14 @@ use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
 use kube::ResourceExt;
 
-/// What of a StatefulSet the resource does not say by itself.
+/// The parameters of the StatefulSet that the planner decides.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SetShape {
-    /// Pods.
     pub replicas: i32,
-    /// Their image.
     pub image: String,
-    /// Their hash, see [`super::restart_hash`].
+    /// The [`super::restart_hash`] of the pod template.
     pub hash: String,
-    /// The volume that a broker without one gets.
+    /// The template for the claims of new brokers.
     pub claim: ClaimTemplate,
 }
 
@@ -43,7 +41,6 @@ impl ClaimTemplate {
     }
 }
 
-/// The StatefulSet of a cluster.
 #[must_use]
 pub fn stateful_set(cluster: &Cluster, shape: &SetShape) -> StatefulSet {
     let name = cluster.name_any();
@@ -61,7 +58,8 @@ pub fn stateful_set(cluster: &Cluster, shape: &SetShape) -> StatefulSet {
             selector: LabelSelector { match_labels: Some(names::selector(&name)), match_expressions: None },
             template: pod::template(cluster, &shape.image, &shape.hash),
             volume_claim_templates: claims(cluster, &shape.claim),
-            // Volumes are the operator's own business: whoever scales or deletes the StatefulSet loses none.
+            // The operator deletes claims itself, so scaling or deleting the StatefulSet by hand loses no
+            // data.
             persistent_volume_claim_retention_policy: Some(StatefulSetPersistentVolumeClaimRetentionPolicy {
                 when_deleted: keep(),
                 when_scaled: keep(),

@@ -1,7 +1,8 @@
-//! The next steps of a cluster: a pure function of everything that was observed, without memory.
+//! Plans the next steps for a cluster, as a pure function of its observed state.
 //!
-//! Steps that take nobody away come first and may be many; at most one takes a broker away, and only if none is away
-//! already. Killing whoever carries the steps out between any two of them is safe, because the next look begins anew.
+//! A plan holds any number of non-disruptive steps, followed by at most one disruption. A serving broker is
+//! restarted only with a permit from the cluster. The operator may crash between any two steps, because the
+//! next plan starts from a fresh observation.
 
 mod claims;
 #[cfg(test)]
@@ -24,67 +25,57 @@ use crate::observed::{ClaimView, Observed, PermitScope};
 use crate::validate::{self, Invalid};
 use kube::ResourceExt;
 
-/// What to do now.
+/// The actions of one reconciliation, and the progress to report.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Plan {
-    /// What speaks against the resource; then nothing is done.
+    /// Validation errors. If there are any, the spec is not applied.
     pub invalid: Vec<Invalid>,
     /// Why volumes cannot match `spec.storage` until an administrator intervenes.
     pub storage_blocked: Option<String>,
-    /// The objects to apply; none while nothing may be changed.
+    /// The StatefulSet to apply, or `None` if the Cluster is paused, invalid or being deleted.
     pub shape: Option<SetShape>,
     /// The StatefulSet is deleted without its pods and created again, because its claim template is immutable.
     pub recreates_set: bool,
-    /// The brokers' settings.
     pub config: Config,
-    /// Steps that take nobody away, in this order.
+    /// The non-disruptive steps, in order of execution.
     pub steps: Vec<Step>,
-    /// The one step that takes a broker away.
     pub disruption: Option<Disruption>,
-    /// What is going on.
+    /// The operation to report in the status.
     pub work: Option<Work>,
-    /// Why brokers have to restart, by broker.
+    /// The ids of brokers that need a restart, each with the reason.
     pub restarts: Vec<(i32, String)>,
-    /// The number of brokers that the cluster is on its way to.
+    /// The desired number of brokers.
     pub replicas: i32,
 }
 
-/// A step that takes nobody away.
+/// An action that stops no serving broker.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Step {
     /// Makes the StatefulSet controller retry the creation of a missing pod or claim.
     RetryPodCreation,
     /// Removes [`crate::names::VOLUME_FINALIZER`] from a pod.
     RemoveFinalizer {
-        /// Name of the pod.
         pod: String,
     },
     /// Deletes the pod of a lost node without waiting for its kubelet.
     ForceDeletePod {
-        /// Name of the pod.
         pod: String,
         /// Precondition of the deletion.
         uid: String,
     },
-    /// Returns a restart permit for a stop that did not happen.
+    /// Releases the restart permit with this epoch, for a stop that did not happen.
     ReleasePermit {
-        /// The holder of the permit.
         broker: i32,
-        /// The epoch of the permit.
         epoch: i64,
     },
-    /// Lets a claim go with the cluster, or not.
+    /// Adds or removes the owner reference through which a claim is deleted with its Cluster.
     OwnClaim {
-        /// The claim's name.
         name: String,
-        /// Whether it is to go with the cluster.
         owned: bool,
     },
     /// Changes the size that a claim requests.
     ResizeClaim {
-        /// The claim's name.
         name: String,
-        /// How large.
         size: String,
     },
     /// Deletes a claim that holds no record that is needed.
@@ -94,72 +85,63 @@ pub enum Step {
         /// Why it is deleted, for the Event.
         reason: &'static str,
     },
-    /// Sets and takes back defaults of all brokers.
+    /// Sets and deletes cluster-wide dynamic settings.
     AlterSettings {
-        /// To set.
         set: Settings,
-        /// To take back.
         delete: Vec<String>,
-        /// The keys that are the operator's from now on.
+        /// The new value of `status.dynamicConfigKeys`.
         keys: Vec<String>,
     },
-    /// Keeps new replicas away from a broker, or not any more.
+    /// Cordons or uncordons a broker. A cordoned broker is assigned no new replicas.
     Cordon {
-        /// The broker.
         broker: i32,
-        /// Whether it gets none.
         cordoned: bool,
     },
-    /// Lets all brokers stop at once.
+    /// Permits all brokers to stop at once, for hibernation.
     PermitAll,
-    /// Notes which brokers are leaving.
+    /// Stores the ids of draining brokers in `status.leaving`.
     NoteLeaving(Vec<i32>),
-    /// Notes over which new brokers partitions are spread.
+    /// Stores the ids of new brokers in `status.spreading`.
     NoteSpreading(Vec<i32>),
-    /// Moves replicas.
+    /// Starts these partition reassignments.
     Move(Vec<Move>),
-    /// Makes preferred replicas leaders again.
+    /// Triggers a preferred leader election for these partitions.
     ElectPreferred(Vec<(String, i32)>),
-    /// Takes a broker out of the cluster whose pod is gone and that holds nothing.
+    /// Unregisters a drained broker that no longer has a pod.
     Unregister {
-        /// The broker.
         broker: i32,
     },
-    /// Tells a pod which rack its node is in.
+    /// Copies the rack label from a node to its pod.
     LabelRack {
-        /// The pod.
         pod: String,
-        /// Its node.
         node: String,
     },
 }
 
-/// The step that takes a broker away.
+/// An action that stops brokers. A plan has at most one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Disruption {
-    /// Restarts one of these: the first that is permitted.
+    /// Restarts the first of these candidates that gets a permit.
     Restart(Vec<Restart>),
-    /// Takes the last broker out of the StatefulSet; nothing is on it. The plan's shape says so.
+    /// Removes the drained broker with the highest id. [`Plan::shape`] has one replica fewer.
     Remove {
-        /// The broker.
         broker: i32,
     },
-    /// Stops all brokers. The plan's shape says so.
+    /// Stops all brokers. [`Plan::shape`] has zero replicas.
     Hibernate,
 }
 
-/// Deletes a pod, which comes back as the StatefulSet is now.
+/// The deletion of a pod, which the StatefulSet then recreates from its current template.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Restart {
-    /// The broker.
     pub broker: i32,
-    /// Its pod.
     pub pod: String,
-    /// Which pod of that name.
+    /// The uid of the observed pod, so that a replacement is never deleted.
     pub uid: String,
-    /// The state of it that was seen.
+    /// A restart without a permit requires that the pod still has this version.
     pub resource_version: String,
-    /// The registration that must get a permit; none if nothing runs in the pod or no broker is registered for it.
+    /// The epoch for the permit request. `None` if the broker is not running or not registered, and needs no
+    /// permit.
     pub broker_epoch: Option<i64>,
     /// The cause of the restart, for the permit and the Event.
     pub reason: String,
@@ -169,24 +151,20 @@ pub struct Restart {
     pub replaces_volume: bool,
 }
 
-/// What is going on.
+/// An operation in progress, as reported in `status.step`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Work {
-    /// What kind of work.
     pub kind: WorkKind,
-    /// The broker that it is about.
+    /// The broker that the operation currently affects.
     pub broker: Option<i32>,
-    /// What it waits for.
     pub wait: Option<Wait>,
-    /// In a sentence.
     pub message: String,
-    /// Brokers or partitions left.
+    /// The number of brokers, volumes or partitions that remain.
     pub remaining: i32,
 }
 
-/// Kinds of work.
+/// The values of `status.step.kind`, which are also reasons of the condition `Progressing`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-#[allow(missing_docs, reason = "the words are the meaning")]
 pub enum WorkKind {
     Create,
     Roll,
@@ -199,39 +177,38 @@ pub enum WorkKind {
     VolumeReplacement,
 }
 
-/// What work waits for; a label of metrics and a word in status.
+/// The reason why an operation is waiting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Wait {
-    /// Somebody paused it.
+    /// The field `spec.rollout.paused` is set.
     Paused,
-    /// The brokers give no answer.
+    /// Admin requests to the brokers fail.
     BrokersUnreachable,
-    /// A pod is being stopped.
+    /// A pod is still terminating.
     PodStopping,
-    /// A pod is not there yet.
+    /// A pod has not been created or started yet.
     PodMissing,
-    /// A broker is not ready again, or not in sync.
+    /// A restarted broker is not yet ready and in sync.
     BrokerNotBack,
-    /// A broker does not lead again what it should.
+    /// Leadership has not yet returned to the preferred replicas.
     LeadersNotBack,
-    /// Another broker has the permit to be away.
+    /// Another broker holds a restart permit.
     OtherPermit,
-    /// The metadata quorum cannot spare the broker.
+    /// Stopping the broker would endanger the majority of the metadata quorum.
     Quorum,
-    /// A partition cannot spare the broker.
+    /// Stopping the broker would leave a partition with too few in-sync replicas.
     NotEnoughInSync,
-    /// A partition has no other replica, and the policy says to wait.
+    /// The broker hosts the only replica of a partition, and the policy forbids taking it offline.
     SingleReplica,
-    /// A topic has more replicas than there would be brokers.
+    /// A topic's replication factor exceeds the desired number of brokers.
     ReplicationFactor,
-    /// Replicas are moving.
+    /// Partition reassignments are in progress.
     Moving,
-    /// The permit or the pod could not be had; it is tried again.
+    /// The permit request or the pod deletion was refused, and will be retried.
     Refused,
 }
 
 impl Wait {
-    /// All of them.
     pub const ALL: [Self; 13] = [
         Self::Paused,
         Self::BrokersUnreachable,
@@ -248,7 +225,7 @@ impl Wait {
         Self::Refused,
     ];
 
-    /// The word.
+    /// The reason as it appears in `status.step.waitingFor` and in metric labels.
     #[must_use]
     pub const fn word(self) -> &'static str {
         match self {
@@ -270,7 +247,7 @@ impl Wait {
 }
 
 impl WorkKind {
-    /// The word.
+    /// The kind as it appears in the status and in Events.
     #[must_use]
     pub const fn word(self) -> &'static str {
         match self {
@@ -287,7 +264,7 @@ impl WorkKind {
     }
 }
 
-/// The next steps.
+/// Plans one reconciliation. The planners run in order of their priority for `status.step`.
 #[must_use]
 pub fn next(observed: &Observed<'_>) -> Plan {
     let cluster = observed.cluster;
@@ -341,7 +318,8 @@ fn release_unused_permits(observed: &Observed<'_>, plan: &mut Plan) {
     }
 }
 
-/// The image: the one that is named, or the operator's idea when the cluster was new, or the one that the cluster has.
+/// Prefers `spec.image`, then `status.defaultImage`, then the running image, so that an operator with a new
+/// default image does not upgrade existing clusters.
 fn image(observed: &Observed<'_>) -> String {
     let named = observed.cluster.spec.image.clone();
     let noted = observed.cluster.status.as_ref().and_then(|status| status.default_image.clone());
@@ -368,7 +346,7 @@ impl Plan {
         self.work.is_none() && self.disruption.is_none() && self.steps.is_empty() && !self.recreates_set
     }
 
-    /// Notes work, unless more important work was noted before.
+    /// Reports an operation, unless a planner of higher priority has already reported one.
     fn work(&mut self, work: Work) {
         self.work.get_or_insert(work);
     }

@@ -1,5 +1,5 @@
-//! A cluster in a few lines, for plans to be carried out on: pods come back, replicas catch up and move, and brokers
-//! grant permits by the rule that the real ones have. Each change checks the invariants.
+//! A model of Kubernetes and the brokers on which tests apply plans. Pods are recreated, replicas catch up,
+//! and permits follow the controller's rule. Every transition asserts the safety invariants.
 
 use super::{Disruption, Plan, Step};
 use crate::cluster::{BrokerStatus, Cluster, ClusterSpec, ClusterStatus, Keep};
@@ -20,9 +20,9 @@ pub(super) struct Model {
     registered: BTreeMap<i32, Broker>,
     pub partitions: Vec<PartitionView>,
     dynamic: crate::config::Settings,
-    /// Image that no broker starts with.
+    /// Pods with this image never start.
     pub broken_image: Option<String>,
-    /// Brokers that give no answer at all.
+    /// All admin requests fail while this is set.
     pub is_silent: bool,
     /// The storage class refuses to expand volumes.
     pub refuses_expansion: bool,
@@ -31,7 +31,7 @@ pub(super) struct Model {
 
 struct Pod {
     view: PodView,
-    /// Turns until it runs, and until it is ready.
+    /// The number of ticks until the pod runs. It is ready one tick later.
     starts_in: u8,
 }
 
@@ -73,7 +73,7 @@ impl Model {
         self.cluster.status.get_or_insert_default()
     }
 
-    /// Partitions over all brokers there are, one after the other.
+    /// Adds `count` partitions with a round-robin assignment.
     pub fn with_partitions(&mut self, count: i32, copies: i32) {
         let brokers = self.cluster.spec.replicas;
         for partition in 0..count {
@@ -148,7 +148,7 @@ impl Model {
         }
     }
 
-    /// Carries a plan out, but for what comes after the first `writes` writes. False if that was not all.
+    /// Applies a plan, but crashes after `writes` writes. Returns false if it crashed.
     pub fn apply(&mut self, plan: &Plan, writes: usize) -> bool {
         let mut left = writes;
         let mut may = || {
@@ -325,7 +325,7 @@ impl Model {
         }
     }
 
-    /// The brokers' rule.
+    /// Grants a permit if no other broker holds one and every partition keeps its minimum ISR.
     fn grant(&mut self, id: i32) -> bool {
         if self.registered.iter().any(|(other, broker)| *other != id && broker.permit.is_some()) {
             return false;
@@ -341,7 +341,7 @@ impl Model {
     }
 
     fn stop(&mut self, id: i32, is_permitted: bool) {
-        // Nobody misses a broker without replicas, for instance one that has left and is still registered.
+        // A broker without replicas, such as a drained one, does not count as unavailable.
         let holds = |other: &i32| self.partitions.iter().any(|at| at.is_on(*other));
         let others = self.registered.keys().filter(|other| **other != id && holds(other));
         let away = others.filter(|other| !self.is_up(**other)).count();
@@ -351,7 +351,7 @@ impl Model {
             assert_eq!(away, 0, "two brokers would be away");
         }
         self.pods.remove(&id);
-        // Who did not run was of no use to anybody.
+        // Deleting a pod that was not running changes no ISR.
         if was_up {
             self.leave_isr(id);
         }
@@ -370,7 +370,7 @@ impl Model {
         }
     }
 
-    /// A broker dies while all others are there, and comes back by itself.
+    /// Crashes a broker, provided that all brokers are ready.
     pub fn crash(&mut self, id: i32) {
         let all = self.set.as_ref().map_or(0, |set| set.replicas) as usize;
         let is_whole = self.pods.len() == all && self.pods.values().all(|pod| pod.view.is_ready);
@@ -379,7 +379,7 @@ impl Model {
         }
     }
 
-    /// Time passes: Kubernetes makes pods, brokers start, catch up, and finish moves.
+    /// Advances time: pods are created, brokers start and catch up, and reassignments complete.
     pub fn turn(&mut self) {
         self.claims.retain(|id, claim| !claim.is_deleting || self.pods.contains_key(id));
         let Some(set) = self.set.clone() else { return };
@@ -472,7 +472,7 @@ impl Model {
         }
     }
 
-    /// Looks and acts until nothing is left to do; how many turns that took.
+    /// Reconciles until the cluster has converged, and returns the number of ticks.
     pub fn settle(&mut self) -> usize {
         for turn in 0..400 {
             let plan = super::next(&self.observe());

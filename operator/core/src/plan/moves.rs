@@ -1,4 +1,4 @@
-//! Where replicas go: away from brokers that leave, over to brokers that are new. Placement is the brokers' own.
+//! Plans the reassignments that drain brokers and fill new ones, with the controller's placement algorithm.
 
 use super::size::Size;
 use super::{Plan, Step, Wait, Work, WorkKind};
@@ -6,14 +6,12 @@ use crate::observed::{BrokersView, Observed};
 use ottla_core::placement::{self, Availability, Broker};
 use ottla_types::BrokerId;
 
-/// A partition that gets other replicas.
+/// The reassignment of one partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Move {
-    /// Its topic.
     pub topic: String,
-    /// Its index.
     pub partition: i32,
-    /// Its replicas, preferred leader first.
+    /// The target replicas, preferred leader first.
     pub replicas: Vec<i32>,
 }
 
@@ -22,7 +20,7 @@ pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
     if size.is_hibernating {
         return;
     }
-    // Leaving brokers are emptied only when it is settled that they leave: the size's plan says if not.
+    // A scale-down that a replication factor blocks must not start draining.
     let is_refused = plan.work.as_ref().is_some_and(|work| work.wait == Some(Wait::ReplicationFactor));
     if !size.leaving.is_empty() && !is_refused {
         drain(observed, view, size, plan);
@@ -79,7 +77,7 @@ fn spread(observed: &Observed<'_>, view: &BrokersView, plan: &mut Plan) {
     let moves = placement::rebalance(&fleet(view, &[]), &sets(view), seed(observed));
     if noted.is_empty() {
         if !moves.is_empty() {
-            // Noted first: when the first partitions have moved nobody is new any more.
+            // The ids are stored first, because a broker no longer counts as new once it hosts a replica.
             plan.steps.push(Step::NoteSpreading(new));
         }
         return;
@@ -95,7 +93,7 @@ fn spread(observed: &Observed<'_>, view: &BrokersView, plan: &mut Plan) {
     plan.work(Work::new(WorkKind::Spread, None, wait, message, remaining));
 }
 
-/// As many moves as may run at a time.
+/// Adds as many reassignments to the plan as `spec.rollout.maxMoves` allows.
 fn push(observed: &Observed<'_>, view: &BrokersView, moves: Vec<placement::Move>, plan: &mut Plan) {
     let most = usize::try_from(observed.cluster.spec.rollout.max_moves).unwrap_or(1);
     let room = most.saturating_sub(view.moving());
@@ -126,7 +124,7 @@ fn shrink(sets: &[Vec<BrokerId>], leaving: &[BrokerId], brokers: usize) -> Vec<p
         .collect()
 }
 
-/// The brokers as placement sees them.
+/// Converts the brokers to the input of replica placement. Those in `leaving` accept no replicas.
 pub(crate) fn fleet(view: &BrokersView, leaving: &[i32]) -> Vec<Broker> {
     let each = view.brokers.iter().map(|(&id, broker)| {
         let availability = if broker.is_cordoned || leaving.contains(&id) {
@@ -153,7 +151,7 @@ fn sets(view: &BrokersView) -> Vec<Vec<BrokerId>> {
     view.partitions.iter().map(|at| at.replicas.iter().copied().map(BrokerId).collect()).collect()
 }
 
-/// The same for every look at one cluster, so that half of a plan is not undone by the next.
+/// The seed is stable for a cluster, so that a reconciliation does not undo the moves of the previous one.
 fn seed(observed: &Observed<'_>) -> u64 {
     let uid = observed.cluster.metadata.uid.as_deref().unwrap_or_default();
     uid.bytes().fold(0, |seed, byte| ottla_types::random::mix(seed ^ u64::from(byte)))

@@ -1,14 +1,14 @@
-//! Restarts: one broker at a time, and only while all others are there.
+//! Plans rolling restarts: one broker at a time, and only after the previous one has caught up.
 //!
-//! Whether a broker may go is for the brokers to say; here it is decided whom to ask for. A broker in whose pod nothing
-//! runs disturbs nobody, so it is made anew at once: a mistake in the settings is repaired by the next settings.
+//! This module orders the candidates, and the cluster's controller grants the permits. An outdated pod whose
+//! broker is not running is recreated immediately, so correcting the spec repairs a failed rollout.
 
 use super::size::Size;
 use super::{Disruption, Plan, Restart, Step, Wait, Work, WorkKind};
 use crate::observed::{BrokersView, Observed, PermitScope, PodView};
 use std::collections::BTreeMap;
 
-/// Brokers that have to restart, and why.
+/// The ids of brokers with outdated pods, each with the reason.
 pub(super) fn restarts(observed: &Observed<'_>, hash: &str) -> Vec<(i32, String)> {
     let asked = observed.set.as_ref().and_then(|set| set.restarted_at.clone());
     let reason = |pod: &PodView| {
@@ -70,13 +70,13 @@ pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
     }
 }
 
-/// A pod that goes now comes back as it is wanted.
+/// True if a pod that is deleted now would be recreated from the desired template.
 fn is_settled(observed: &Observed<'_>, plan: &Plan) -> bool {
     let wanted = plan.shape.as_ref().map(|shape| shape.hash.as_str());
     observed.set.as_ref().is_some_and(|set| set.is_active() && Some(set.hash.as_str()) == wanted)
 }
 
-/// A broker that is due and in whose pod nothing runs.
+/// Finds an outdated pod whose broker is not running, and which therefore needs no permit.
 fn dead(observed: &Observed<'_>, due: &BTreeMap<i32, String>) -> Option<Restart> {
     due.iter().find_map(|(&broker, reason)| {
         let pod = observed.pods.get(&broker)?;
@@ -84,7 +84,7 @@ fn dead(observed: &Observed<'_>, due: &BTreeMap<i32, String>) -> Option<Restart>
     })
 }
 
-/// What has to come to pass before the next broker may go.
+/// Returns the first condition that blocks the next restart, with the broker that causes it.
 fn obstacle(
     observed: &Observed<'_>,
     due: &BTreeMap<i32, String>,
@@ -128,8 +128,8 @@ fn obstacle(
     None
 }
 
-/// Whom to ask for, in order: who has a permit already, who is not ready anyway, the others; the controller last, so
-/// that it moves once.
+/// Orders the restart candidates: permit holders, then unready brokers, then the rest. The active controller
+/// is last, so that it fails over only once.
 pub(super) fn choices(
     observed: &Observed<'_>,
     view: &BrokersView,
@@ -146,7 +146,7 @@ pub(super) fn choices(
     let each = ordered.into_iter().filter_map(|(broker, reason)| {
         let pod = observed.pods.get(broker)?;
         let epoch = view.brokers.get(broker).map(|view| view.epoch);
-        // A broker that runs, is ready and is unknown to the others is something else: leave it alone.
+        // A ready but unregistered broker may be serving clients, and cannot get a permit, so it is skipped.
         (epoch.is_some() || !pod.is_ready).then(|| restart(observed, *broker, pod, epoch, reason))
     });
     each.collect()
@@ -171,7 +171,7 @@ fn restart(
     }
 }
 
-/// Partitions whose preferred leader is there and in sync, and that somebody else leads.
+/// The partitions whose preferred replica is active and in sync, but is not the leader.
 fn without_their_leader(observed: &Observed<'_>, view: &BrokersView) -> Vec<(String, i32)> {
     let is_off =
         observed.cluster.spec.config.get("auto.leader.rebalance.enable").is_some_and(|is| is == "false");

@@ -1,4 +1,4 @@
-//! Settings that change while the brokers run.
+//! Plans updates of the cluster-wide dynamic settings.
 
 use super::{Plan, Step};
 use crate::config::Settings;
@@ -12,7 +12,7 @@ pub(super) fn plan(observed: &Observed<'_>, plan: &mut Plan) {
     let differs = |(key, value): &(&String, &String)| view.dynamic.get(*key) != Some(*value);
     let set: Settings =
         wanted.iter().filter(differs).map(|(key, value)| (key.clone(), value.clone())).collect();
-    // Only what the operator has set is taken back.
+    // Settings that an administrator applied directly are never deleted.
     let delete: Vec<String> = noted
         .iter()
         .filter(|key| !wanted.contains_key(*key) && view.dynamic.contains_key(*key))

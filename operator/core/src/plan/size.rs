@@ -1,30 +1,30 @@
-//! How many brokers there are to be: up, down, none for a while.
+//! Plans scaling and hibernation.
 //!
-//! The StatefulSet only ever loses its last broker, one at a time, and only after the brokers have said that nothing
-//! of the cluster is on it. Putting the number back at any point turns everything round.
+//! A scale-down removes one broker at a time, highest id first, and only after the cluster reports that the
+//! broker hosts no replica and is not a voter. Restoring `spec.replicas` cancels it at any point.
 
 use super::{Disruption, Plan, Step, Wait, Work, WorkKind};
 use crate::observed::{BrokerView, Observed};
 
-/// What was decided.
+/// The size of the cluster in this reconciliation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Size {
-    /// Pods that the StatefulSet is to have now.
+    /// The replica count to apply to the StatefulSet.
     pub replicas: i32,
-    /// Brokers that there are.
+    /// The number of brokers before this reconciliation.
     pub current: i32,
-    /// Brokers on their way out.
+    /// The ids of the brokers to drain and remove.
     pub leaving: Vec<i32>,
-    /// There is not to be any pod.
     pub is_hibernating: bool,
 }
 
 pub(super) fn decide(observed: &Observed<'_>) -> Size {
     let spec = &observed.cluster.spec;
     let set = observed.set.as_ref().map_or(0, |set| set.replicas);
-    // Without pods, what the status remembers: nobody is left behind by a sleep or a StatefulSet that was deleted.
+    // After hibernation or a deleted StatefulSet, the status supplies the size, so no undrained broker is
+    // dropped.
     let current = if set > 0 { set } else { known(observed) };
-    // Registered brokers without a pod leave too: their place in the quorum would never be free.
+    // Registered brokers without a pod are removed too, or they would keep their seats in the quorum.
     let registered = observed.brokers.as_ref().ok().and_then(|view| view.brokers.keys().next_back().copied());
     let highest = current.max(registered.map_or(0, |id| id + 1));
     let leaving: Vec<i32> = (spec.replicas..highest).collect();
@@ -40,20 +40,20 @@ pub(super) fn decide(observed: &Observed<'_>) -> Size {
     Size { replicas, current, leaving, is_hibernating: spec.hibernate }
 }
 
-/// One more than the highest id of a broker that has been seen.
+/// One more than the highest broker id among the pods and in the status.
 fn known(observed: &Observed<'_>) -> i32 {
     let noted = observed.cluster.status.iter().flat_map(|status| &status.brokers).map(|broker| broker.id);
     let pods = observed.pods.keys().copied();
     noted.chain(pods).max().map_or(0, |highest| highest + 1)
 }
 
-/// The proof that nothing is left on the last broker, and nobody else on the way down or up.
+/// True if the last broker is cordoned and drained, and no other removal or restart is in progress.
 fn may_lose_last(observed: &Observed<'_>, current: i32) -> bool {
     let (Ok(brokers), last) = (&observed.brokers, current - 1) else { return false };
     let is_in_the_way =
         |(id, broker): (&i32, &BrokerView)| broker.is_voter || !broker.is_active && brokers.is_empty(*id);
     if brokers.brokers.range(current..).any(is_in_the_way) {
-        // Those without a pod are unregistered first: who is away must not outvote who is left.
+        // Brokers without a pod are unregistered first, so that the running voters keep their majority.
         return false;
     }
     let is_open = brokers.brokers.get(&last).is_some_and(|broker| !broker.is_cordoned);
@@ -61,7 +61,7 @@ fn may_lose_last(observed: &Observed<'_>, current: i32) -> bool {
     !is_open && !someone_stops && brokers.is_empty(last) && too_many_replicas(observed).is_none()
 }
 
-/// A topic that has more replicas than there would be brokers.
+/// Returns the largest replication factor and its topic, if it exceeds the desired number of brokers.
 fn too_many_replicas(observed: &Observed<'_>) -> Option<(usize, String)> {
     let wanted = usize::try_from(observed.cluster.spec.replicas).unwrap_or(0);
     let (largest, topic) = observed.brokers.as_ref().ok()?.largest_replication_factor()?;
@@ -133,7 +133,7 @@ fn hibernate(observed: &Observed<'_>, plan: &mut Plan) {
     }
 }
 
-/// Brokers on their way out get nothing new.
+/// Cordons the brokers that a scale-down removes.
 fn leave(observed: &Observed<'_>, leaving: &[i32], plan: &mut Plan) {
     let noted = observed.cluster.status.as_ref().map(|status| status.leaving.as_slice()).unwrap_or_default();
     let registered = observed.brokers.as_ref().map(|view| &view.brokers).ok();
@@ -141,7 +141,7 @@ fn leave(observed: &Observed<'_>, leaving: &[i32], plan: &mut Plan) {
     all.sort_unstable();
     all.dedup();
     if all != noted {
-        // Noted first: whoever is cordoned by the operator is opened by the operator.
+        // The ids are stored first, so that the operator later uncordons only the brokers that it cordoned.
         plan.steps.push(Step::NoteLeaving(all));
     }
     for &broker in leaving {
@@ -151,7 +151,7 @@ fn leave(observed: &Observed<'_>, leaving: &[i32], plan: &mut Plan) {
     }
 }
 
-/// Brokers that were on their way out and are not any more are opened again.
+/// Uncordons the brokers whose removal was cancelled, and then drops them from `status.leaving`.
 fn stay(observed: &Observed<'_>, leaving: &[i32], plan: &mut Plan) {
     let (Some(status), Ok(view)) = (&observed.cluster.status, &observed.brokers) else { return };
     let returning = status.leaving.iter().filter(|broker| !leaving.contains(broker));
@@ -167,7 +167,7 @@ fn stay(observed: &Observed<'_>, leaving: &[i32], plan: &mut Plan) {
     }
 }
 
-/// Brokers that are still to come.
+/// Reports the progress of a creation, a scale-up, or the end of hibernation.
 fn arrive(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
     let set = observed.set.as_ref().map_or(0, |set| set.replicas);
     let is_new = observed.cluster.status.as_ref().is_none_or(|status| status.cluster_id.is_none());
@@ -178,7 +178,7 @@ fn arrive(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
         0 if observed.set.is_none() && !observed.pods.is_empty() => return,
         0 => WorkKind::Wake,
         set if set < size.replicas => WorkKind::ScaleUp,
-        // Fewer pods than a moment ago are somebody's restart and not ours to tell.
+        // At an unchanged size, a missing pod is a restart rather than a scaling operation.
         _ => return,
     };
     if missing > 0 {

@@ -11,7 +11,7 @@ fn spec(json: serde_json::Value) -> ClusterSpec {
     serde_json::from_value(json).unwrap()
 }
 
-/// A cluster that has settled, with partitions on it.
+/// Creates a converged cluster with twelve partitions.
 fn settled(json: serde_json::Value) -> Model {
     let mut model = Model::new(spec(json));
     model.settle();
@@ -174,7 +174,7 @@ fn a_cluster_wakes_with_the_brokers_that_it_went_to_sleep_with() {
     model.settle();
     assert!(model.pods().is_empty());
     assert_eq!(model.claims(), [0, 1, 2, 3]);
-    // Fewer are wanted when it wakes: those that leave must still be emptied.
+    // A scale-down during hibernation must still drain the removed broker.
     model.cluster.spec.hibernate = false;
     model.cluster.spec.replicas = 3;
     let plan = next(&model.observe());
@@ -191,7 +191,7 @@ fn brokers_that_do_not_wake_are_unregistered_before_another_one_goes() {
         model.apply(&plan, usize::MAX);
         model.turn();
     };
-    // Broker 3 is empty when two more come that get nothing, and all stop.
+    // Broker 3 is drained, two empty brokers join, and then the cluster hibernates.
     model.cluster.spec.replicas = 3;
     look(&mut model);
     model.is_silent = true;
@@ -200,7 +200,7 @@ fn brokers_that_do_not_wake_are_unregistered_before_another_one_goes() {
     model.cluster.spec.hibernate = true;
     look(&mut model);
     assert_eq!((model.pods(), model.registered()), (vec![], vec![0, 1, 2, 3, 4, 5]));
-    // As if nobody had seen the two.
+    // The status never recorded the two new brokers.
     model.status().brokers.truncate(4);
     model.is_silent = false;
     model.cluster.spec.hibernate = false;
@@ -251,7 +251,7 @@ fn nothing_happens_to_a_paused_an_invalid_or_a_deleted_cluster() {
     assert!(is_still(&model));
 }
 
-/// What a person, chance or a killed operator does.
+/// A spec change, a fault, a reconciliation, or the passing of time.
 #[derive(Debug, Clone)]
 enum Event {
     Scale(i32),
@@ -261,7 +261,7 @@ enum Event {
     Hibernate(bool),
     Crash(i32),
     Silent(bool),
-    /// The operator dies after so many writes.
+    /// The operator crashes after this number of writes.
     Look {
         writes: usize,
     },
@@ -286,8 +286,7 @@ fn event() -> impl Strategy<Value = Event> {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 200, ..ProptestConfig::default() })]
 
-    /// Whatever happens in whatever order, no invariant breaks (the model asserts them), and when it stops happening
-    /// the cluster becomes what it should be.
+    /// The model asserts safety after every event, and the cluster must converge once the events stop.
     #[test]
     fn no_order_of_events_breaks_an_invariant_and_the_plan_ends(events in prop::collection::vec(event(), 1..80)) {
         let mut model = settled(json!({"replicas": 4, "storage": {"retention": {"whenScaled": "Delete"}}}));

@@ -1,4 +1,4 @@
-//! What is said of a cluster: a pure function of what was seen, planned, and came of it.
+//! Computes the status of a Cluster from the observed state, the plan, and the outcome of applying it.
 
 mod conditions;
 
@@ -10,14 +10,14 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 
-/// What came of a plan.
+/// The failures that occurred while a plan was applied.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Outcome {
-    /// Why the step that takes a broker away was not taken, in place of what the plan says.
+    /// The reason why the disruption was postponed, which overrides the plan's progress message.
     pub wait: Option<(Wait, String)>,
-    /// What went wrong, in words.
+    /// Transient errors, which are reported in the condition `Healthy`.
     pub errors: Vec<String>,
-    /// What will not succeed until an administrator intervenes.
+    /// Failures that persist until an administrator intervenes.
     pub refusals: Vec<Refusal>,
     /// The bootstrap Service is missing or belongs to another application, so clients cannot connect.
     pub lacks_bootstrap: bool,
@@ -69,7 +69,7 @@ impl RefusalReason {
     }
 }
 
-/// The status of a cluster.
+/// Computes the new status. Fields that persist across reconciliations are copied from the previous one.
 #[must_use]
 pub fn of(observed: &Observed<'_>, plan: &Plan, outcome: &Outcome, now: Timestamp) -> ClusterStatus {
     let cluster = observed.cluster;
@@ -117,7 +117,7 @@ fn count(number: usize) -> i32 {
     i32::try_from(number).unwrap_or(i32::MAX)
 }
 
-/// The tag of an image's name.
+/// Extracts the tag from an image reference.
 fn tag(image: &str) -> Option<String> {
     let name = image.rsplit('/').next()?.split('@').next()?;
     name.split_once(':').map(|(_, tag)| tag.to_owned())
@@ -130,7 +130,7 @@ fn voters(view: &BrokersView) -> Vec<i32> {
 fn brokers(observed: &Observed<'_>, plan: &Plan, before: &[BrokerStatus]) -> Vec<BrokerStatus> {
     let mut all: Vec<_> = observed.pods.iter().map(|(&id, pod)| broker(observed, plan, id, pod)).collect();
     if observed.pods.is_empty() || observed.cluster.spec.hibernate {
-        // Asleep, or on the way: who was there is who comes back.
+        // Stopped brokers stay in the status, which determines the size after hibernation.
         let gone = before.iter().filter(|broker| !observed.pods.contains_key(&broker.id));
         all.extend(gone.map(|broker| BrokerStatus {
             ready: false,

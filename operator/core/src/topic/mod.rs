@@ -1,4 +1,4 @@
-//! `Topic`: a topic of a cluster.
+//! The `Topic` custom resource. Doc comments on its types become the descriptions in the CRD.
 #![allow(clippy::duplicated_attributes, reason = "each printer column has a type")]
 
 mod status;
@@ -12,10 +12,10 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// On a Topic with `deletionPolicy: Delete`: the topic goes before the resource does.
+/// The finalizer that keeps a Topic with `deletionPolicy: Delete` until its Kafka topic is deleted.
 pub const FINALIZER: &str = "ottla.dev/topic";
 
-/// What a topic is to be.
+/// Desired state of the topic.
 #[derive(CustomResource, KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[kube(
     group = "ottla.dev",
@@ -57,13 +57,13 @@ pub const FINALIZER: &str = "ottla.dev/topic";
 )]
 #[serde(rename_all = "camelCase")]
 pub struct TopicSpec {
-    /// The Cluster, in the same namespace. It cannot be changed.
+    /// The Cluster that hosts the topic, in the same namespace. This field is immutable.
     #[x_kube(
         validation = Rule::new("self == oldSelf").message("clusterRef cannot be changed: a topic stays where it is")
     )]
     pub cluster_ref: ClusterRef,
 
-    /// The topic's name, if it is not the resource's. It cannot be changed.
+    /// Name of the Kafka topic. Defaults to `metadata.name`. This field is immutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 249), regex(pattern = r"^[a-zA-Z0-9._-]+$"))]
     #[x_kube(
@@ -73,35 +73,38 @@ pub struct TopicSpec {
     )]
     pub topic_name: Option<String>,
 
-    /// Number of partitions. It can only grow.
+    /// Number of partitions, which can be increased but not decreased.
     #[serde(default = "default_partitions")]
     #[schemars(range(min = 1, max = 10_000))]
     pub partitions: i32,
 
-    /// Replicas of each partition; a change moves replicas. Without it the cluster's default counts when the topic is
-    /// created, and it is left alone afterwards.
+    /// Number of replicas of each partition. A change starts a reassignment. If not set, the topic is created
+    /// with the cluster's default, and the operator does not manage its replication factor.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 15))]
     pub replication_factor: Option<i32>,
 
-    /// Settings, by Kafka's keys. Values are strings: quote numbers and booleans.
+    /// Topic configuration, with Kafka's keys. Values are strings: quote numbers and booleans.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 100))]
     pub config: BTreeMap<String, String>,
 
-    /// What becomes of settings that this resource does not name.
+    /// Policy for config overrides that are not in `config`. `Additive` keeps them, unless this resource set
+    /// them earlier. `Exact` deletes them.
     #[serde(default)]
     pub config_policy: ConfigPolicy,
 
-    /// Where replicas may be.
+    /// Restricts the brokers to which replicas are assigned.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub placement: Option<Placement>,
 
-    /// What becomes of the topic when this resource is deleted. A topic that another Topic names is always kept.
+    /// Whether the Kafka topic and its records are retained or deleted when this resource is deleted. A topic
+    /// that another Topic refers to is always retained.
     #[serde(default)]
     pub deletion_policy: DeletionPolicy,
 
-    /// What to do if the topic is there already when this resource is created.
+    /// Policy for a Kafka topic that already exists. `Adopt` manages it and applies this spec. `Refuse`
+    /// leaves it unchanged and reports the reason `Exists`.
     #[serde(default)]
     pub adoption_policy: AdoptionPolicy,
 }
@@ -114,58 +117,58 @@ const fn default_partitions() -> i32 {
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterRef {
-    /// Its name.
+    /// Name of the Cluster resource.
     #[schemars(length(min = 1, max = 40))]
     pub name: String,
 }
 
-/// What becomes of settings that the resource does not name.
+/// Policy for config overrides that are not in the spec.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ConfigPolicy {
-    /// They stay, but for those that the resource named before.
+    /// Overrides are kept, unless this resource set them earlier.
     #[default]
     Additive,
-    /// They are taken away: the topic has the settings named here and no others.
+    /// Overrides are deleted, so that the topic has exactly the config of the spec.
     Exact,
 }
 
-/// Where replicas may be.
+/// Restricts the brokers to which replicas are assigned.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct Placement {
-    /// Only on brokers in these racks. Counts for new partitions and new replicas.
+    /// Racks whose brokers may host new partitions and new replicas. Existing replicas are not moved.
     #[schemars(length(min = 1, max = 50))]
     pub racks: Vec<String>,
 }
 
-/// What becomes of the topic when the resource is deleted.
+/// Policy for the Kafka topic when its resource is deleted.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum DeletionPolicy {
-    /// The topic stays, with every record.
+    /// The topic and its records are retained.
     #[default]
     Retain,
-    /// The topic is deleted, with every record.
+    /// The topic and its records are deleted.
     Delete,
 }
 
-/// What to do if the topic is there already.
+/// Policy for a Kafka topic that already exists.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum AdoptionPolicy {
-    /// Take it over as it is, and change what differs.
+    /// The operator manages the topic and applies the spec to it.
     #[default]
     Adopt,
-    /// Leave it alone and say so.
+    /// The operator leaves the topic unchanged and reports the conflict.
     Refuse,
 }
 
 impl Topic {
-    /// The topic's name in the cluster.
+    /// The name of the Kafka topic: `spec.topicName`, or else `metadata.name`.
     #[must_use]
     pub fn topic_name(&self) -> &str {
         self.spec.topic_name.as_deref().or(self.metadata.name.as_deref()).unwrap_or_default()
     }
 
-    /// Whether it carries our [`FINALIZER`].
+    /// True if the resource has the operator's [`FINALIZER`].
     #[must_use]
     pub fn has_finalizer(&self) -> bool {
         self.metadata.finalizers.iter().flatten().any(|name| name == FINALIZER)

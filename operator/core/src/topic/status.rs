@@ -1,49 +1,50 @@
-//! What became of a topic.
+//! The status subresource of a Topic.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
 
-/// What became of a topic, as the operator last saw it.
+/// Most recently observed state of the topic.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct TopicStatus {
-    /// The generation of the resource that this is about.
+    /// The `metadata.generation` that this status reflects.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
-    /// The name of the topic in Kafka's protocol.
+    /// Name of the Kafka topic.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub topic_name: Option<String>,
-    /// Id that the cluster gave the topic. A topic of the same name and another id is another topic.
+    /// Kafka topic id, by which the operator detects that the topic was deleted and recreated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub topic_id: Option<String>,
-    /// The topic is about to be created by this resource; what appears under its name is its own.
+    /// True while the operator creates the topic, so that `adoptionPolicy: Refuse` does not reject the
+    /// result.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub creating: bool,
-    /// Its partitions.
+    /// Summary of the topic's partitions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub partitions: Option<TopicPartitions>,
-    /// Keys of the settings that this resource has set, so that it can take them back.
+    /// Config overrides that this resource manages. Each is deleted when it is removed from `spec.config`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub config_keys: Vec<String>,
-    /// Ready and Progressing.
+    /// The conditions Ready and Progressing.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
 }
 
-/// A topic's partitions in summary.
+/// Summary of a topic's partitions.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct TopicPartitions {
-    /// How many there are.
+    /// Total number of partitions.
     pub count: i32,
-    /// Replicas of each; of the partition that has fewest.
+    /// Lowest number of replicas of any partition.
     pub replication_factor: i32,
-    /// Those with replicas that are not in sync.
+    /// Number of partitions with a replica that is out of sync.
     pub under_replicated: i32,
-    /// Those without a leader.
+    /// Number of partitions without a leader.
     pub offline: i32,
-    /// Those whose replicas are moving.
+    /// Number of partitions that are being reassigned.
     pub moving: i32,
 }

@@ -1,7 +1,7 @@
-//! What is to happen to the topics of a cluster: a pure function of the resources and what the brokers say.
+//! Plans the changes to a cluster's topics, as a pure function of the Topics and the cluster metadata.
 //!
-//! All Topics of a cluster are looked at together, so that a thousand of them are a few requests. A resource's status is
-//! its only memory: the id of its topic, and the settings that it has set.
+//! All Topics of a cluster are planned together, so that admin requests can be batched. The only persistent
+//! state is each resource's status, which holds the topic id and the managed config keys.
 
 mod one;
 mod status;
@@ -17,89 +17,77 @@ use crate::topic::{Topic, TopicStatus};
 use kube::ResourceExt;
 use std::collections::BTreeMap;
 
-/// What was seen of the topics of a cluster.
+/// The input of [`plan`] for one cluster.
 #[derive(Debug)]
 pub struct Observed<'a> {
     /// The resources, in any order.
     pub resources: &'a [&'a Topic],
-    /// The cluster that they name.
     pub cluster: ClusterState<'a>,
 }
 
-/// The cluster that topics name.
+/// The state of the Cluster that the Topics refer to.
 #[derive(Debug, Clone, Copy)]
 pub enum ClusterState<'a> {
-    /// There is no such Cluster.
+    /// The Cluster does not exist.
     Missing,
-    /// It is on its way out, and takes its topics along.
+    /// The Cluster or its namespace is being deleted.
     Going,
-    /// Its brokers give no answer; why.
+    /// Admin requests fail with this error.
     Unreachable(&'a str),
-    /// It must not be changed now; why.
+    /// The Cluster is paused or hibernating, as the message explains.
     Paused(&'a str),
-    /// Its brokers answer.
+    /// The brokers reported this metadata.
     Up {
-        /// What they say.
         brokers: &'a BrokersView,
         /// Ids of all topics, by name.
         ids: &'a BTreeMap<String, String>,
-        /// Settings that were set for topics; for those that were asked for.
+        /// The config overrides of the topics that [`configs_needed`] returned.
         configs: &'a BTreeMap<String, Settings>,
     },
 }
 
-/// What is to happen to one topic.
+/// The actions and the resulting status of one Topic.
 #[derive(Debug, Clone, PartialEq)]
 pub struct TopicPlan {
-    /// Its place among the resources.
+    /// The index in [`ObservedTopics::resources`].
     pub resource: usize,
-    /// In this order.
+    /// The actions in order of execution.
     pub actions: Vec<Action>,
-    /// What its status is to be if the actions come off.
+    /// The status to write if all actions succeed.
     pub status: TopicStatus,
 }
 
-/// Something that happens to a topic.
+/// A change to a Topic resource or its Kafka topic.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Action {
-    /// The resource is to be held until its topic is gone.
     AddFinalizer,
-    /// The resource may go.
     RemoveFinalizer,
-    /// Notes in the status that the topic is about to be created.
+    /// Sets `status.creating` before the topic is created.
     NoteCreating,
-    /// Creates the topic.
     Create {
-        /// Partitions.
         partitions: i32,
-        /// Replicas of each, if the cluster's default does not count.
+        /// `None` selects the cluster's `default.replication.factor`.
         replication_factor: Option<i32>,
-        /// Brokers of each partition, if the resource says where they may be.
+        /// The replicas of each partition. This is empty unless `spec.placement` is set.
         assignments: Vec<Vec<i32>>,
-        /// Settings.
         config: Settings,
     },
-    /// Gives the topic more partitions.
     Grow {
-        /// How many it is to have.
+        /// The new total number of partitions.
         count: i32,
-        /// Brokers of each new one, if the resource says where they may be.
+        /// The replicas of each added partition, if `spec.placement` is set.
         assignments: Option<Vec<Vec<i32>>>,
     },
-    /// Changes settings.
     Alter {
-        /// To set.
         set: Settings,
-        /// To take back.
         delete: Vec<String>,
     },
-    /// Gives partitions other replicas.
+    /// Reassigns partitions to change the replication factor.
     Move(Vec<Move>),
-    /// Deletes the topic.
     Delete,
 }
 
-/// What is to happen to each topic, in the order of the resources.
+/// Returns one plan per resource, in the order of the resources.
 #[must_use]
 pub fn plan(observed: &Observed<'_>) -> Vec<TopicPlan> {
     let owners = owners(observed.resources);
@@ -118,7 +106,7 @@ pub fn plan(observed: &Observed<'_>) -> Vec<TopicPlan> {
     each.collect()
 }
 
-/// Names of topics whose settings have to be known.
+/// The topics whose configs must be described. Up-to-date Topics are included only if `check_drift` is set.
 #[must_use]
 pub fn configs_needed<'a>(resources: &[&'a Topic], every: bool) -> Vec<&'a str> {
     let needs = |topic: &&&Topic| {
@@ -162,7 +150,7 @@ fn by_topic<'a>(observed: &Observed<'a>) -> BTreeMap<&'a str, Vec<&'a PartitionV
     topics
 }
 
-/// The brokers on which a topic's replicas may be.
+/// The brokers that `spec.placement` allows to host the topic's replicas.
 fn allowed(brokers: &BrokersView, topic: &Topic) -> Vec<ottla_core::placement::Broker> {
     let mut fleet = fleet(brokers, &[]);
     if let Some(placement) = &topic.spec.placement {

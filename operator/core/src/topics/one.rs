@@ -1,4 +1,4 @@
-//! What is to happen to one topic.
+//! Plans the creation, update or deletion of a single topic.
 
 use super::status::{self, Reason};
 use super::{Action, ClusterState, allowed};
@@ -12,10 +12,10 @@ use ottla_core::placement;
 use ottla_types::BrokerId;
 use std::collections::BTreeMap;
 
-/// A resource and what was seen of its topic.
+/// A Topic resource and the observed partitions of its Kafka topic.
 pub(super) struct View<'a> {
     pub topic: &'a Topic,
-    /// The resource that has the topic, if that is another one.
+    /// Another resource that manages the same Kafka topic and takes precedence.
     pub other_owner: Option<&'a Topic>,
     pub partitions: &'a [&'a PartitionView],
 }
@@ -93,7 +93,7 @@ fn must_not_adopt(view: &View<'_>) -> bool {
     view.topic.spec.adoption_policy == AdoptionPolicy::Refuse && !is_creating
 }
 
-/// The finalizer is there exactly where the topic is to go with the resource.
+/// A Topic has the finalizer if and only if its `deletionPolicy` is `Delete`.
 fn hold(view: &View<'_>) -> Vec<Action> {
     match (view.topic.spec.deletion_policy, view.topic.has_finalizer()) {
         (DeletionPolicy::Delete, false) => vec![Action::AddFinalizer],
@@ -106,7 +106,7 @@ fn release(view: &View<'_>) -> Vec<Action> {
     if view.topic.has_finalizer() { vec![Action::RemoveFinalizer] } else { vec![] }
 }
 
-/// Nothing of the resource is left but its finalizer. Only the very topic that was its own is deleted.
+/// Finalizes a deleted resource. The Kafka topic is deleted only if its id matches `status.topicId`.
 fn delete(view: &View<'_>, cluster: ClusterState<'_>) -> Outcome {
     if !view.topic.has_finalizer() {
         return view.say(vec![], Reason::Deleting, "");
@@ -170,7 +170,7 @@ fn seed(topic: &Topic) -> u64 {
     topic.topic_name().bytes().fold(0, |seed, byte| ottla_types::random::mix(seed ^ u64::from(byte)))
 }
 
-/// The topic is there: whatever differs is changed, all of it at once.
+/// Plans all changes to an existing topic: partitions, config and replication factor.
 fn change(
     view: &View<'_>,
     brokers: &BrokersView,
@@ -203,14 +203,14 @@ fn change(
     if config.is_some() || spec.config.is_empty() && status.config_keys.is_empty() {
         status.config_keys = spec.config.keys().cloned().collect();
     } else {
-        // Not looked at this time: remember both what was set and what is to be.
+        // The config was not described, so the old keys are kept until they can be deleted.
         let both = status.config_keys.iter().chain(spec.config.keys()).cloned();
         status.config_keys = both.collect::<std::collections::BTreeSet<_>>().into_iter().collect();
     }
     (actions, status)
 }
 
-/// How a topic is that is there.
+/// The reason and message of the condition `Ready` for an existing topic.
 fn how(view: &View<'_>, actions: &[Action]) -> (Reason, String) {
     let is_changing = |action: &Action| !matches!(action, Action::AddFinalizer | Action::RemoveFinalizer);
     let moving = view.partitions.iter().filter(|at| at.is_moving).count();
@@ -248,7 +248,7 @@ fn alter(view: &View<'_>, now: &Settings) -> Option<Action> {
     (!set.is_empty() || !delete.is_empty()).then_some(Action::Alter { set, delete })
 }
 
-/// Moves after which every partition has as many replicas as it should.
+/// Returns the reassignments that give every partition the desired replication factor.
 fn replicate(view: &View<'_>, brokers: &BrokersView) -> Result<Vec<Move>, String> {
     let Some(wanted) = view.topic.spec.replication_factor.and_then(|factor| usize::try_from(factor).ok())
     else {

@@ -1,13 +1,12 @@
-//! What is said of a topic.
+//! Computes the status and the conditions of a Topic.
 
 use super::one::View;
 use crate::conditions;
 use crate::observed::PartitionView;
 use crate::topic::{Topic, TopicPartitions, TopicStatus};
 
-/// Why a topic is or is not as it should be; the reason of its conditions.
+/// The reasons of a Topic's conditions, which `docs/guide.md` explains.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[allow(missing_docs, reason = "each stands beside its message")]
 pub enum Reason {
     Ready,
     Creating,
@@ -29,7 +28,7 @@ pub enum Reason {
 }
 
 impl Reason {
-    /// The word in the condition.
+    /// The reason as it appears in conditions.
     #[must_use]
     pub const fn word(self) -> &'static str {
         match self {
@@ -53,13 +52,13 @@ impl Reason {
         }
     }
 
-    /// True if it is being worked on, so that it changes by itself.
+    /// True if the state resolves without an administrator's intervention.
     const fn is_progress(self) -> bool {
         matches!(self, Self::Creating | Self::Changing | Self::Moving | Self::Deleting)
     }
 }
 
-/// A status with this outcome.
+/// Updates `status` with the observed partitions and the given reason.
 pub(super) fn with(view: &View<'_>, mut status: TopicStatus, reason: Reason, message: &str) -> TopicStatus {
     let generation = view.topic.metadata.generation;
     status.observed_generation = generation;
@@ -79,7 +78,7 @@ fn set(status: &mut TopicStatus, generation: Option<i64>, reason: Reason, messag
     conditions::set(&mut status.conditions, "Progressing", reason.is_progress(), progress, told, generation);
 }
 
-/// The status of a topic for which something was tried and refused.
+/// The status of a Topic after a change was refused.
 #[must_use]
 pub fn failed(topic: &Topic, message: &str) -> TopicStatus {
     let mut status = topic.status.clone().unwrap_or_default();
@@ -88,7 +87,7 @@ pub fn failed(topic: &Topic, message: &str) -> TopicStatus {
     status
 }
 
-/// True if the last look found the topic as the resource now says.
+/// True if the Topic was ready at its current generation when it was last reconciled.
 #[must_use]
 pub fn is_up_to_date(topic: &Topic) -> bool {
     topic.status.as_ref().is_some_and(|status| {

@@ -21,7 +21,7 @@ fn known(mut topic: Topic, id: &str, keys: &[&str]) -> Topic {
     topic
 }
 
-/// What the brokers say.
+/// The metadata of a cluster with three brokers in three racks.
 struct World {
     view: BrokersView,
     ids: BTreeMap<String, String>,

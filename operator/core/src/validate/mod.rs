@@ -1,4 +1,4 @@
-//! What speaks against a resource that the definition lets through. All reasons at once.
+//! Validation that the CRD schema cannot express. All errors of a resource are reported together.
 
 mod pod_template;
 
@@ -6,28 +6,27 @@ use crate::cluster::Cluster;
 use ottla_types::settings::{InvalidSetting, broker, topic};
 use std::collections::BTreeMap;
 
-/// A reason against a resource.
+/// A validation error in one field.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{field}: {reason}")]
 pub struct Invalid {
-    /// The field, as `spec.config[num.partitions]`.
+    /// The field path, such as `spec.config[num.partitions]`.
     pub field: String,
-    /// What is wrong, for people.
     pub reason: String,
 }
 
-/// What speaks against a cluster.
+/// Validates the config and the pod template of a Cluster.
 #[must_use]
 pub fn cluster(cluster: &Cluster) -> Vec<Invalid> {
     let mut invalid = settings(&cluster.spec.config, |key, value| {
-        // The broker's own settings are its own to check.
+        // The broker validates `ottla.*` settings itself at startup.
         if key.starts_with("ottla.") { Ok(()) } else { broker::validate(key, value) }
     });
     invalid.extend(pod_template::check(cluster));
     invalid
 }
 
-/// What speaks against a topic's settings.
+/// Validates a topic config with the same rules as the brokers.
 #[must_use]
 pub fn topic_config(config: &BTreeMap<String, String>) -> Vec<Invalid> {
     settings(config, topic::validate)
