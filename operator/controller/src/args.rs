@@ -113,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_namespace_is_all_of_them() {
+    fn all_namespaces_are_watched_by_default() {
         let args = Cli::parse_from(["x", "--broker-image", "i"]).args;
         assert!(args.namespaces().is_empty() && args.leader_elect && !args.read_nodes);
         let line =

@@ -1,9 +1,9 @@
 //! The state and the error type that all reconcilers share.
 
-use crate::brokers::Connect;
+use crate::brokers::Connector;
 use crate::events::Events;
 use crate::fault::Writes;
-use crate::lease::Standing;
+use crate::lease::Leadership;
 use crate::metrics::Metrics;
 use k8s_openapi::NamespaceResourceScope;
 use kube::Resource;
@@ -19,9 +19,9 @@ use std::time::{Duration, Instant};
 /// Clients, options and caches of one operator process.
 pub struct Context {
     pub client: kube::Client,
-    pub connect: Arc<dyn Connect>,
+    pub connector: Arc<dyn Connector>,
     pub writes: Writes,
-    pub standing: Arc<Standing>,
+    pub leadership: Arc<Leadership>,
     pub metrics: Metrics,
     pub events: Events,
     /// The broker image of new Clusters that do not set `spec.image`.
@@ -31,7 +31,7 @@ pub struct Context {
     /// The requeue interval of a healthy, unchanged resource.
     pub resync: Duration,
     /// Cached state by cluster [`key`].
-    pub memory: Mutex<HashMap<String, Memory>>,
+    pub cache: Mutex<HashMap<String, ClusterCache>>,
 }
 
 /// A kind of namespaced object that the operator can read and write.
@@ -51,7 +51,7 @@ impl<K> Object for K where
 
 /// Per-cluster state that saves requests and feeds metrics. Correctness never depends on it.
 #[derive(Debug, Default, Clone)]
-pub struct Memory {
+pub struct ClusterCache {
     /// The hash of the supporting objects that were last applied, and the time of that.
     pub applied: Option<(String, Instant)>,
     /// The generation that is being rolled out, and when it was first observed.
@@ -59,7 +59,7 @@ pub struct Memory {
     /// When a partition was last below `min.insync.replicas`.
     pub unsafe_at: Option<Instant>,
     /// When the configs of all topics were last checked for drift.
-    pub all_configs: Option<Instant>,
+    pub drift_checked_at: Option<Instant>,
     /// When the StatefulSet controller was last prompted to create missing pods.
     pub retried_at: Option<Instant>,
     /// By the uid of each unready Topic: its generation, and when that was first observed.
@@ -68,17 +68,17 @@ pub struct Memory {
 
 impl Context {
     /// Runs `action` on a cluster's cache entry, which is created if it is missing.
-    pub fn remember<T>(&self, key: &str, action: impl FnOnce(&mut Memory) -> T) -> T {
-        let mut memory = self.memory.lock().unwrap_or_else(PoisonError::into_inner);
-        action(memory.entry(key.to_owned()).or_default())
+    pub fn with_cache<T>(&self, key: &str, action: impl FnOnce(&mut ClusterCache) -> T) -> T {
+        let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
+        action(cache.entry(key.to_owned()).or_default())
     }
 
     /// Drops the cache entry, connections and metrics of a deleted cluster.
     pub fn forget(&self, key: &str) {
-        self.memory.lock().unwrap_or_else(PoisonError::into_inner).remove(key);
-        self.connect.forget(key);
-        self.connect.forget(&format!("{key}/topics"));
-        self.connect.forget(&format!("{key}/gone"));
+        self.cache.lock().unwrap_or_else(PoisonError::into_inner).remove(key);
+        self.connector.forget(key);
+        self.connector.forget(&format!("{key}/topics"));
+        self.connector.forget(&format!("{key}/gone"));
         self.metrics.forget(key);
     }
 
@@ -96,43 +96,44 @@ impl Context {
         api: &Api<K>,
         name: &str,
         patch: serde_json::Value,
-    ) -> Result<(), LookError> {
+    ) -> Result<(), ReconcileError> {
         let params = PatchParams { field_manager: Some(names::MANAGER.to_owned()), ..PatchParams::default() };
-        if_there(self.write(&K::kind(&()), api.patch(name, &params, &Patch::Merge(patch))).await).map(drop)
+        ignore_not_found(self.write(&K::kind(&()), api.patch(name, &params, &Patch::Merge(patch))).await)
+            .map(drop)
     }
 
     /// Sends a mutating request to the API server or the brokers, provided that this replica is the leader.
     ///
     /// # Errors
     /// If the Lease was not renewed in time, or the request fails.
-    pub async fn write<T, E: Into<LookError>>(
+    pub async fn write<T, E: Into<ReconcileError>>(
         &self,
         what: &str,
         write: impl Future<Output = Result<T, E>>,
-    ) -> Result<T, LookError> {
-        self.standing.check()?;
+    ) -> Result<T, ReconcileError> {
+        self.leadership.check()?;
         self.writes.count(what, write).await.map_err(Into::into)
     }
 }
 
 /// An error that ends a reconciliation or one of its steps.
 #[derive(Debug, thiserror::Error)]
-pub enum LookError {
-    #[error("{}", short(.0))]
+pub enum ReconcileError {
+    #[error("{}", kube_message(.0))]
     Kube(#[from] kube::Error),
     #[error("{0}")]
     Brokers(String),
     #[error("this operator does not hold the Lease any more")]
-    NotLeading,
+    NotLeader,
 }
 
-impl From<String> for LookError {
+impl From<String> for ReconcileError {
     fn from(error: String) -> Self {
         Self::Brokers(error)
     }
 }
 
-impl LookError {
+impl ReconcileError {
     /// Every value that [`Self::reason`] can return.
     pub(crate) const REASONS: [&'static str; 5] =
         ["conflict", "forbidden", "kubernetes", "brokers", "not_leading"];
@@ -145,7 +146,7 @@ impl LookError {
             Self::Kube(kube::Error::Api(status)) if status.code == 403 => "forbidden",
             Self::Kube(_) => "kubernetes",
             Self::Brokers(_) => "brokers",
-            Self::NotLeading => "not_leading",
+            Self::NotLeader => "not_leading",
         }
     }
 
@@ -161,7 +162,7 @@ impl LookError {
 
     /// True if the API server responded with 404 Not Found.
     #[must_use]
-    pub fn is_missing(&self) -> bool {
+    pub fn is_not_found(&self) -> bool {
         matches!(self, Self::Kube(kube::Error::Api(status)) if status.code == 404)
     }
 
@@ -173,15 +174,15 @@ impl LookError {
 }
 
 /// Maps 404 Not Found to `None`, because a deleted object needs no update.
-pub(crate) fn if_there<T>(written: Result<T, LookError>) -> Result<Option<T>, LookError> {
+pub(crate) fn ignore_not_found<T>(written: Result<T, ReconcileError>) -> Result<Option<T>, ReconcileError> {
     match written {
         Ok(written) => Ok(Some(written)),
-        Err(error) if error.is_missing() => Ok(None),
+        Err(error) if error.is_not_found() => Ok(None),
         Err(error) => Err(error),
     }
 }
 
-fn short(error: &kube::Error) -> String {
+fn kube_message(error: &kube::Error) -> String {
     match error {
         kube::Error::Api(status) => status.message.clone(),
         other => format!("Kubernetes: {other}"),

@@ -24,16 +24,16 @@ impl Events {
 
     /// Reports an action of the operator or normal progress.
     pub async fn normal<K: Resource<DynamicType = ()>>(&self, object: &K, reason: &str, note: &str) {
-        self.tell(object, EventType::Normal, reason, note).await;
+        self.publish(object, EventType::Normal, reason, note).await;
     }
 
     /// Reports a problem that may need an administrator's attention.
     pub async fn warning<K: Resource<DynamicType = ()>>(&self, object: &K, reason: &str, note: &str) {
-        self.tell(object, EventType::Warning, reason, note).await;
+        self.publish(object, EventType::Warning, reason, note).await;
     }
 
     /// Events are best effort, so a failure is only logged.
-    async fn tell<K: Resource<DynamicType = ()>>(
+    async fn publish<K: Resource<DynamicType = ()>>(
         &self,
         object: &K,
         type_: EventType,

@@ -28,14 +28,14 @@ impl Writes {
 
     /// Carries out a write. Its answer is never seen if it is the last.
     pub async fn count<T>(&self, what: &str, write: impl Future<Output = T>) -> T {
-        let answer = write.await;
+        let response = write.await;
         let number = self.done.fetch_add(1, Ordering::Relaxed) + 1;
         tracing::debug!(number, what, "write");
         if self.die_at == Some(number) {
             tracing::error!(number, what, "dying after this write, as told");
             die(number % LIVES + 1);
         }
-        answer
+        response
     }
 
     /// Writes so far.

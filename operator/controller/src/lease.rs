@@ -7,7 +7,7 @@
 //! holder's `renewTime` with the local wall clock, so clock skew could produce two leaders, and it exposes no
 //! deadline to check before a write. `kube-leader-election` 0.44 does not support kube 5.
 
-use crate::context::LookError;
+use crate::context::ReconcileError;
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta};
 use k8s_openapi::jiff::Timestamp;
@@ -16,30 +16,34 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 /// A candidate takes over a Lease that it has observed unchanged for this long.
-const DURATION: Duration = Duration::from_secs(15);
+const LEASE_DURATION: Duration = Duration::from_secs(15);
 /// The leader may write for this long after it sent its last successful renewal.
-const BELIEVED: Duration = Duration::from_secs(10);
+const RENEW_DEADLINE: Duration = Duration::from_secs(10);
 /// The interval between attempts to acquire or renew the Lease.
-const RENEWAL: Duration = Duration::from_secs(2);
+const RETRY_PERIOD: Duration = Duration::from_secs(2);
 
 /// The deadline until which this replica may write.
 #[derive(Debug, Default)]
-pub struct Standing {
+pub struct Leadership {
     /// `None` if leader election is disabled.
     until: Mutex<Option<Instant>>,
 }
 
-impl Standing {
+impl Leadership {
     /// Checks that this replica is still the leader.
     ///
     /// # Errors
     /// If the renew deadline has passed.
-    pub fn check(&self) -> Result<(), LookError> {
+    pub fn check(&self) -> Result<(), ReconcileError> {
         let until = *self.until.lock().unwrap_or_else(PoisonError::into_inner);
-        if until.is_some_and(|until| Instant::now() >= until) { Err(LookError::NotLeading) } else { Ok(()) }
+        if until.is_some_and(|until| Instant::now() >= until) {
+            Err(ReconcileError::NotLeader)
+        } else {
+            Ok(())
+        }
     }
 
-    fn believe(&self, until: Instant) {
+    fn extend(&self, until: Instant) {
         *self.until.lock().unwrap_or_else(PoisonError::into_inner) = Some(until);
     }
 }
@@ -50,38 +54,38 @@ pub struct Candidate {
     name: String,
     identity: String,
     /// The last `resourceVersion` that another holder wrote, and when this replica first observed it.
-    seen: Option<(String, Instant)>,
+    observed: Option<(String, Instant)>,
 }
 
 impl Candidate {
     #[must_use]
     pub fn new(api: Api<Lease>, name: String, identity: String) -> Self {
-        Self { api, name, identity, seen: None }
+        Self { api, name, identity, observed: None }
     }
 
     /// Waits until this replica holds the Lease.
-    pub async fn acquire(&mut self, standing: &Standing) {
+    pub async fn acquire(&mut self, leadership: &Leadership) {
         loop {
-            let begun = Instant::now();
-            match self.step().await {
+            let started = Instant::now();
+            match self.try_acquire_or_renew().await {
                 Ok(true) => {
-                    standing.believe(begun + BELIEVED);
+                    leadership.extend(started + RENEW_DEADLINE);
                     return;
                 }
                 Ok(false) => {}
                 Err(error) => tracing::warn!(%error, "the Lease could not be taken, trying again"),
             }
-            tokio::time::sleep(RENEWAL).await;
+            tokio::time::sleep(RETRY_PERIOD).await;
         }
     }
 
     /// Renews the Lease periodically, and returns when it is lost.
-    pub async fn keep(&mut self, standing: &Standing) {
-        while standing.check().is_ok() {
-            tokio::time::sleep(RENEWAL).await;
-            let begun = Instant::now();
-            match tokio::time::timeout(BELIEVED, self.step()).await {
-                Ok(Ok(true)) => standing.believe(begun + BELIEVED),
+    pub async fn renew_until_lost(&mut self, leadership: &Leadership) {
+        while leadership.check().is_ok() {
+            tokio::time::sleep(RETRY_PERIOD).await;
+            let started = Instant::now();
+            match tokio::time::timeout(RENEW_DEADLINE, self.try_acquire_or_renew()).await {
+                Ok(Ok(true)) => leadership.extend(started + RENEW_DEADLINE),
                 Ok(Ok(false)) => return,
                 Ok(Err(error)) => tracing::warn!(%error, "the Lease could not be renewed"),
                 Err(_) => return,
@@ -100,32 +104,32 @@ impl Candidate {
     }
 
     /// Returns false if another replica holds the Lease.
-    async fn step(&mut self) -> Result<bool, kube::Error> {
+    async fn try_acquire_or_renew(&mut self) -> Result<bool, kube::Error> {
         let Some(lease) = self.api.get_opt(&self.name).await? else {
-            let lease = self.taken(None);
-            return taken(self.api.create(&PostParams::default(), &lease).await);
+            let lease = self.renewed(None);
+            return is_acquired(self.api.create(&PostParams::default(), &lease).await);
         };
         let holder = lease.spec.as_ref().and_then(|spec| spec.holder_identity.clone()).unwrap_or_default();
-        if !holder.is_empty() && holder != self.identity && !self.is_stale(&lease) {
+        if !holder.is_empty() && holder != self.identity && !self.is_expired(&lease) {
             return Ok(false);
         }
-        let lease = self.taken(Some(lease));
-        taken(self.api.replace(&self.name, &PostParams::default(), &lease).await)
+        let lease = self.renewed(Some(lease));
+        is_acquired(self.api.replace(&self.name, &PostParams::default(), &lease).await)
     }
 
     /// True if the Lease has not changed for [`LEASE_DURATION`].
-    fn is_stale(&mut self, lease: &Lease) -> bool {
+    fn is_expired(&mut self, lease: &Lease) -> bool {
         let version = lease.metadata.resource_version.clone().unwrap_or_default();
-        match &self.seen {
-            Some((seen, since)) if *seen == version => since.elapsed() >= DURATION,
+        match &self.observed {
+            Some((observed, since)) if *observed == version => since.elapsed() >= LEASE_DURATION,
             _ => {
-                self.seen = Some((version, Instant::now()));
+                self.observed = Some((version, Instant::now()));
                 false
             }
         }
     }
 
-    fn taken(&self, before: Option<Lease>) -> Lease {
+    fn renewed(&self, before: Option<Lease>) -> Lease {
         let now = MicroTime(Timestamp::now());
         let metadata = before.as_ref().map_or_else(
             || ObjectMeta { name: Some(self.name.clone()), ..ObjectMeta::default() },
@@ -138,7 +142,7 @@ impl Candidate {
         }
         let spec = LeaseSpec {
             holder_identity: Some(self.identity.clone()),
-            lease_duration_seconds: Some(DURATION.as_secs() as i32),
+            lease_duration_seconds: Some(LEASE_DURATION.as_secs() as i32),
             renew_time: Some(now),
             ..spec
         };
@@ -147,7 +151,7 @@ impl Candidate {
 }
 
 /// A conflict means that another candidate wrote the Lease first.
-fn taken(written: Result<Lease, kube::Error>) -> Result<bool, kube::Error> {
+fn is_acquired(written: Result<Lease, kube::Error>) -> Result<bool, kube::Error> {
     match written {
         Ok(_) => Ok(true),
         Err(kube::Error::Api(status)) if status.code == 409 => Ok(false),

@@ -13,7 +13,7 @@ pub mod fault;
 pub mod http;
 pub mod lease;
 pub mod metrics;
-mod outcome;
 pub mod release;
+mod results;
 pub mod run;
 pub mod topics;

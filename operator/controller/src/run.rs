@@ -1,15 +1,15 @@
 //! Starts and stops the HTTP server, leader election, and the Cluster and Topic controllers.
 
 use crate::args::Args;
-use crate::brokers::Kafka;
+use crate::brokers::KafkaConnector;
 use crate::cluster;
 use crate::context::{Context, key};
 use crate::events::Events;
 use crate::fault::Writes;
 use crate::http;
-use crate::lease::{Candidate, Standing};
+use crate::lease::{Candidate, Leadership};
 use crate::metrics::Metrics;
-use crate::outcome::{follow, retry};
+use crate::results::{drive, retry};
 use crate::topics::{self, TopicContext};
 use anyhow::Context as _;
 use futures::future::{BoxFuture, Shared};
@@ -33,11 +33,11 @@ use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 
 /// The number of clusters that one controller reconciles concurrently.
-const CLUSTERS: u16 = 4;
+const CONCURRENCY: u16 = 4;
 /// Watch events within this period trigger a single reconciliation.
 const DEBOUNCE: Duration = Duration::from_millis(100);
 /// The time that running reconciliations get to finish at shutdown.
-const GRACE: Duration = Duration::from_secs(10);
+const SHUTDOWN_GRACE: Duration = Duration::from_secs(10);
 
 /// How long the release of the Lease may delay the exit.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -53,17 +53,17 @@ pub async fn run(args: Args, stop: Stop) -> anyhow::Result<()> {
     let default_image = args.broker_image.clone().context("--broker-image is missing")?;
     let client = Client::try_default().await.context("no way to Kubernetes")?;
     let identity = args.identity();
-    let standing = Arc::new(Standing::default());
+    let leadership = Arc::new(Leadership::default());
     let context = Arc::new(Context {
-        connect: Arc::new(Kafka::default()),
+        connector: Arc::new(KafkaConnector::default()),
         writes: Writes::new(args.die_at_write),
-        standing: standing.clone(),
+        leadership: leadership.clone(),
         metrics: Metrics::new()?,
         events: Events::new(client.clone(), identity.clone()),
         default_image,
         read_nodes: args.read_nodes,
         resync: Duration::from_secs(args.resync_seconds),
-        memory: std::sync::Mutex::default(),
+        cache: std::sync::Mutex::default(),
         client: client.clone(),
     });
     if let Some(address) = args.http() {
@@ -77,22 +77,22 @@ pub async fn run(args: Args, stop: Stop) -> anyhow::Result<()> {
     if let Some(candidate) = &mut candidate {
         tracing::info!(identity, "waiting for the Lease");
         tokio::select! {
-            () = candidate.acquire(&standing) => {}
+            () = candidate.acquire(&leadership) => {}
             () = stop.clone() => return Ok(()),
         }
     }
     context.metrics.leader.set(1);
     tracing::info!(identity, namespaces = ?args.namespaces(), "working");
     let namespaces = args.namespaces();
-    let work = work(&context, &namespaces, &stop);
+    let run_controllers = run_controllers(&context, &namespaces, &stop);
     let lost = async {
         match &mut candidate {
-            Some(candidate) => candidate.keep(&standing).await,
+            Some(candidate) => candidate.renew_until_lost(&leadership).await,
             None => std::future::pending().await,
         }
     };
     let ended = tokio::select! {
-        () = work => Ok(()),
+        () = run_controllers => Ok(()),
         () = lost => Err(anyhow::anyhow!("the Lease is lost: another operator may work now")),
     };
     context.metrics.leader.set(0);
@@ -132,7 +132,7 @@ pub fn stop_signal() -> std::io::Result<Stop> {
 }
 
 /// Runs both controllers for each namespace, until at most [`SHUTDOWN_GRACE`] after `stop`.
-async fn work(context: &Arc<Context>, namespaces: &[String], stop: &Stop) {
+async fn run_controllers(context: &Arc<Context>, namespaces: &[String], stop: &Stop) {
     let all = [None];
     let scopes: Vec<Option<&String>> =
         if namespaces.is_empty() { all.to_vec() } else { namespaces.iter().map(Some).collect() };
@@ -140,13 +140,13 @@ async fn work(context: &Arc<Context>, namespaces: &[String], stop: &Stop) {
         let namespace = namespace.map(String::as_str);
         futures::future::join(clusters(context, namespace, stop), topics(context, namespace, stop))
     });
-    let late = async {
+    let deadline = async {
         stop.clone().await;
-        tokio::time::sleep(GRACE).await;
+        tokio::time::sleep(SHUTDOWN_GRACE).await;
     };
     tokio::select! {
         _ = futures::future::join_all(each) => {}
-        () = late => tracing::warn!("looks in progress did not end in time"),
+        () = deadline => tracing::warn!("looks in progress did not end in time"),
     }
 }
 
@@ -161,7 +161,7 @@ where
 }
 
 /// A predicate on generation, annotations and finalizers, so that status updates trigger no reconciliation.
-fn of_spec<K: Resource>(object: &K) -> Option<u64> {
+fn spec_changes<K: Resource>(object: &K) -> Option<u64> {
     predicates::generation
         .combine(predicates::annotations)
         .combine(predicates::finalizers)
@@ -188,7 +188,7 @@ fn changed_clusters(
         .reflect(writer)
         .map_ok(mark_deletion)
         .touched_objects()
-        .predicate_filter(of_spec, PredicateConfig::default());
+        .predicate_filter(spec_changes, PredicateConfig::default());
     (reader, stream)
 }
 
@@ -199,25 +199,25 @@ fn clusters(
 ) -> impl Future<Output = ()> + use<> {
     let (reader, stream) = changed_clusters(context, namespace);
     let known = reader.clone();
-    let looks = Controller::for_stream(stream, reader)
-        .with_config(ControllerConfig::default().debounce(DEBOUNCE).concurrency(CLUSTERS))
-        .reconcile_on(parts::<Pod>(context, namespace))
-        .reconcile_on(parts::<StatefulSet>(context, namespace))
+    let results = Controller::for_stream(stream, reader)
+        .with_config(ControllerConfig::default().debounce(DEBOUNCE).concurrency(CONCURRENCY))
+        .reconcile_on(watch_children::<Pod>(context, namespace))
+        .reconcile_on(watch_children::<StatefulSet>(context, namespace))
         .graceful_shutdown_on(stop.clone())
         .run(cluster::reconcile, |_, error, _| retry(error, DEBOUNCE), context.clone());
     let (context, last) = (context.clone(), context.clone());
-    let looks = follow(looks, stop.clone(), move |namespace, name| {
+    let results = drive(results, stop.clone(), move |namespace, name| {
         let context = context.clone();
         async move {
             context.forget(&key(&namespace, &name));
-            cluster::gone(&context, &namespace, &name).await
+            cluster::cleanup_deleted(&context, &namespace, &name).await
         }
     });
-    looks.then(move |()| async move { cluster::farewell(&last, known.state()).await })
+    results.then(move |()| async move { cluster::shutdown_cleanup(&last, known.state()).await })
 }
 
 /// Maps changes of broker objects to their Cluster by label. Only metadata is watched, and nothing is cached.
-fn parts<K>(
+fn watch_children<K>(
     context: &Arc<Context>,
     namespace: Option<&str>,
 ) -> impl Stream<Item = ObjectRef<Cluster>> + Send + use<K>
@@ -235,10 +235,10 @@ where
         .default_backoff()
         .touched_objects();
     stream.filter_map(|touched| async move {
-        let part: PartialObjectMeta<K> =
+        let child: PartialObjectMeta<K> =
             touched.inspect_err(|error| tracing::debug!(%error, "watch")).ok()?;
-        let cluster = part.labels().get(names::CLUSTER_LABEL)?;
-        Some(ObjectRef::new(cluster).within(&part.namespace()?))
+        let cluster = child.labels().get(names::CLUSTER_LABEL)?;
+        Some(ObjectRef::new(cluster).within(&child.namespace()?))
     })
 }
 
@@ -250,23 +250,23 @@ fn topics(context: &Arc<Context>, namespace: Option<&str>, stop: &Stop) -> impl 
         .reflect(writer)
         .map_ok(mark_deletion)
         .touched_objects()
-        .predicate_filter(of_spec, PredicateConfig::default())
+        .predicate_filter(spec_changes, PredicateConfig::default())
         .filter_map(|touched| async move {
             let topic = touched.inspect_err(|error| tracing::debug!(%error, "watch")).ok()?;
             Some(ObjectRef::new(&topic.spec.cluster_ref.name).within(&topic.namespace()?))
         });
     let (reader, stream) = changed_clusters(context, namespace);
     let shared = Arc::new(TopicContext::new(context.clone(), store));
-    let looks = Controller::for_stream(stream, reader)
-        .with_config(ControllerConfig::default().debounce(DEBOUNCE).concurrency(CLUSTERS))
+    let results = Controller::for_stream(stream, reader)
+        .with_config(ControllerConfig::default().debounce(DEBOUNCE).concurrency(CONCURRENCY))
         .reconcile_on(changed)
         .graceful_shutdown_on(stop.clone())
         .run(topics::reconcile, |_, error, _| retry(error, DEBOUNCE), shared.clone());
     let last = shared.clone();
     // Topics of a missing Cluster still need a status update and the removal of their finalizer.
-    let looks = follow(looks, stop.clone(), move |namespace, name| {
+    let results = drive(results, stop.clone(), move |namespace, name| {
         let shared = shared.clone();
-        async move { topics::look(&shared, &namespace, &name).await.map(|_| ()) }
+        async move { topics::reconcile_all(&shared, &namespace, &name).await.map(|_| ()) }
     });
-    looks.then(move |()| async move { topics::farewell(&last).await })
+    results.then(move |()| async move { topics::shutdown_cleanup(&last).await })
 }

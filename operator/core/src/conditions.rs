@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_time_changes_with_the_truth_only() {
+    fn the_transition_time_changes_only_with_the_status() {
         let mut conditions = Vec::new();
         let at = |seconds| Timestamp::from_second(seconds).unwrap();
         set(&mut conditions, "Ready", false, "Creating", "", Some(1));

@@ -6,27 +6,27 @@ use ottla_types::settings::{UpdateMode, broker};
 use std::collections::BTreeMap;
 
 /// Kafka configuration values by key.
-pub type Settings = BTreeMap<String, String>;
+pub type Properties = BTreeMap<String, String>;
 
 /// This exceeds any cluster size, so brokers with empty volumes can never bootstrap a second quorum.
-const NEVER_FOUND: i32 = 1000;
+const UNREACHABLE_FOUNDING_BROKERS: i32 = 1000;
 /// The part of the termination grace period that is reserved for the shutdown, after the wait for a permit.
 const STOP_SECONDS: i64 = 40;
 
 /// The effective broker configuration of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Config {
+pub struct ClusterConfig {
     /// The contents of `server.properties`, which brokers read only at startup.
-    pub file: Settings,
+    pub file: Properties,
     /// The static settings that are part of the restart hash.
-    pub restart: Settings,
+    pub restart: Properties,
     /// The cluster-wide dynamic settings, which are applied through the admin API.
-    pub dynamic: Settings,
+    pub dynamic: Properties,
 }
 
 /// The inputs of the configuration that are not part of the spec.
 #[derive(Debug, Clone, Copy)]
-pub struct Place<'a> {
+pub struct ConfigInputs<'a> {
     pub cluster: &'a str,
     pub namespace: &'a str,
     /// The metadata quorum has already been bootstrapped.
@@ -37,9 +37,9 @@ pub struct Place<'a> {
 
 /// Computes the effective configuration. `spec.config` overrides the operator's defaults.
 #[must_use]
-pub fn of(spec: &ClusterSpec, place: Place<'_>) -> Config {
-    let mut config = Config::default();
-    for (key, value) in defaults(place.brokers.max(spec.replicas)).into_iter().chain(spec.config.clone()) {
+pub fn resolve(spec: &ClusterSpec, inputs: ConfigInputs<'_>) -> ClusterConfig {
+    let mut config = ClusterConfig::default();
+    for (key, value) in defaults(inputs.brokers.max(spec.replicas)).into_iter().chain(spec.config.clone()) {
         if is_dynamic(&key) {
             config.dynamic.insert(key, value);
         } else {
@@ -49,7 +49,7 @@ pub fn of(spec: &ClusterSpec, place: Place<'_>) -> Config {
     config.file = config.restart.clone();
     // Brokers warn about settings without effect. These stay in `restart`, because a new hash would restart every broker.
     config.file.retain(|key, _| !key.starts_with("transaction.") || spec.config.contains_key(key));
-    config.file.extend(addresses(spec, place));
+    config.file.extend(managed_settings(spec, inputs));
     config
 }
 
@@ -60,25 +60,26 @@ pub fn is_dynamic(key: &str) -> bool {
 }
 
 /// The default replication settings for a cluster of `replicas` brokers.
-fn defaults(replicas: i32) -> Settings {
-    let copies = replicas.clamp(1, 3);
-    let in_sync = if copies == 3 { 2 } else { 1 };
+fn defaults(replicas: i32) -> Properties {
+    let factor = replicas.clamp(1, 3);
+    let in_sync = if factor == 3 { 2 } else { 1 };
     [
-        ("default.replication.factor", copies),
+        ("default.replication.factor", factor),
         ("min.insync.replicas", in_sync),
-        ("offsets.topic.replication.factor", copies),
+        ("offsets.topic.replication.factor", factor),
         ("transaction.state.log.min.isr", in_sync),
-        ("transaction.state.log.replication.factor", copies),
+        ("transaction.state.log.replication.factor", factor),
     ]
     .map(|(key, value)| (key.to_owned(), value.to_string()))
     .into()
 }
 
-fn addresses(spec: &ClusterSpec, place: Place<'_>) -> Settings {
-    let Place { cluster, namespace, is_founded, .. } = place;
+fn managed_settings(spec: &ClusterSpec, inputs: ConfigInputs<'_>) -> Properties {
+    let ConfigInputs { cluster, namespace, is_founded, .. } = inputs;
     let kafka = names::KAFKA_PORT;
-    let founders = if is_founded && !spec.storage.ephemeral { NEVER_FOUND } else { spec.replicas };
-    let patience = (spec.pod_template.termination_grace_period_seconds - STOP_SECONDS).max(5) * 1000;
+    let founders =
+        if is_founded && !spec.storage.ephemeral { UNREACHABLE_FOUNDING_BROKERS } else { spec.replicas };
+    let permit_timeout_ms = (spec.pod_template.termination_grace_period_seconds - STOP_SECONDS).max(5) * 1000;
     [
         // An empty host means every IPv4 and IPv6 address.
         ("listeners", format!("PLAINTEXT://:{kafka}")),
@@ -89,7 +90,7 @@ fn addresses(spec: &ClusterSpec, place: Place<'_>) -> Settings {
         ),
         ("ottla.founding.brokers", founders.to_string()),
         ("ottla.http.listener", format!(":{}", names::HTTP_PORT)),
-        ("ottla.shutdown.permit.timeout.ms", patience.to_string()),
+        ("ottla.shutdown.permit.timeout.ms", permit_timeout_ms.to_string()),
     ]
     .map(|(key, value)| (key.to_owned(), value))
     .into()
@@ -97,7 +98,7 @@ fn addresses(spec: &ClusterSpec, place: Place<'_>) -> Settings {
 
 /// Renders settings in the Java properties format.
 #[must_use]
-pub fn properties(settings: &Settings) -> String {
+pub fn properties(settings: &Properties) -> String {
     settings.iter().map(|(key, value)| format!("{}={}\n", escape(key, true), escape(value, false))).collect()
 }
 
@@ -122,8 +123,8 @@ fn escape(text: &str, is_key: bool) -> String {
 mod tests {
     use super::*;
 
-    fn place(is_founded: bool) -> Place<'static> {
-        Place { cluster: "prod", namespace: "shop", is_founded, brokers: 0 }
+    fn inputs(is_founded: bool) -> ConfigInputs<'static> {
+        ConfigInputs { cluster: "prod", namespace: "shop", is_founded, brokers: 0 }
     }
 
     fn spec(json: serde_json::Value) -> ClusterSpec {
@@ -131,11 +132,11 @@ mod tests {
     }
 
     #[test]
-    fn what_kafka_changes_while_running_is_not_in_the_file() {
+    fn dynamic_settings_are_not_in_the_file() {
         let spec = spec(serde_json::json!({
             "config": {"log.retention.ms": "1000", "num.partitions": "6", "ottla.log.format": "json"}
         }));
-        let config = of(&spec, place(false));
+        let config = resolve(&spec, inputs(false));
         assert_eq!(config.dynamic["log.retention.ms"], "1000");
         assert_eq!(config.dynamic["min.insync.replicas"], "2");
         assert_eq!(config.file["num.partitions"], "6");
@@ -145,18 +146,18 @@ mod tests {
     }
 
     #[test]
-    fn the_user_goes_before_the_defaults() {
+    fn the_spec_overrides_the_defaults() {
         let spec = spec(serde_json::json!({"replicas": 1, "config": {"default.replication.factor": "2"}}));
-        let config = of(&spec, place(false));
+        let config = resolve(&spec, inputs(false));
         assert_eq!(config.file["default.replication.factor"], "2");
         assert_eq!(config.file["offsets.topic.replication.factor"], "1");
         assert_eq!(config.dynamic["min.insync.replicas"], "1");
     }
 
     #[test]
-    fn a_founded_cluster_is_not_founded_again_and_that_restarts_nobody() {
+    fn bootstrapping_is_disabled_after_the_first_time_without_a_restart() {
         let spec = spec(serde_json::json!({}));
-        let (new, founded) = (of(&spec, place(false)), of(&spec, place(true)));
+        let (new, founded) = (resolve(&spec, inputs(false)), resolve(&spec, inputs(true)));
         assert_eq!(new.file["ottla.founding.brokers"], "3");
         assert_eq!(founded.file["ottla.founding.brokers"], "1000");
         assert_eq!(new.restart, founded.restart);

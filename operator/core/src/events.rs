@@ -4,11 +4,16 @@
 
 use crate::cluster::{ClusterStatus, StepStatus};
 use crate::conditions::{find, is_true};
-use crate::plan::Wait;
+use crate::plan::WaitReason;
 
 /// Waits that are not part of every rolling restart.
-const NOTABLE_WAITS: [Wait; 5] =
-    [Wait::Paused, Wait::Quorum, Wait::NotEnoughInSync, Wait::SingleReplica, Wait::ReplicationFactor];
+const NOTABLE_WAITS: [WaitReason; 5] = [
+    WaitReason::Paused,
+    WaitReason::Quorum,
+    WaitReason::NotEnoughInSync,
+    WaitReason::SingleReplica,
+    WaitReason::ReplicationFactor,
+];
 
 /// An Event on a Cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -69,7 +74,7 @@ pub fn between(before: &ClusterStatus, after: &ClusterStatus) -> Vec<Event> {
 
 fn progress(before: &ClusterStatus, after: &ClusterStatus) -> Option<Event> {
     let wait = |step: &StepStatus| {
-        NOTABLE_WAITS.into_iter().find(|wait| step.waiting_for.as_deref() == Some(wait.word()))
+        NOTABLE_WAITS.into_iter().find(|wait| step.waiting_for.as_deref() == Some(wait.as_str()))
     };
     match (&before.step, &after.step) {
         (known, Some(step)) if wait(step).is_some() && known.as_ref().and_then(wait) != wait(step) => {

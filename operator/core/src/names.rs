@@ -136,7 +136,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pods_name_leads_back_to_its_broker() {
+    fn the_broker_id_is_parsed_from_pod_and_claim_names() {
         assert_eq!(broker_of(&pod("my-cluster-2", 12)), Some(12));
         assert_eq!(broker_of(&claim("prod", 0)), Some(0));
         assert_eq!(broker_of("prod"), None);

@@ -1,7 +1,7 @@
 //! The observed state of a cluster, in Kubernetes and at its brokers. A plan depends on nothing else.
 
 use crate::cluster::Cluster;
-use crate::config::Settings;
+use crate::config::Properties;
 use crate::objects::ClaimTemplate;
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ pub struct Observed<'a> {
     pub cluster: &'a Cluster,
     /// The broker image of new Clusters that do not set `spec.image`.
     pub default_image: &'a str,
-    pub set: Option<SetView>,
+    pub set: Option<StatefulSetView>,
     /// The pods by broker id.
     pub pods: BTreeMap<i32, PodView>,
     /// The data claims by broker id.
@@ -22,7 +22,7 @@ pub struct Observed<'a> {
 
 /// The observed state of the StatefulSet.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct SetView {
+pub struct StatefulSetView {
     /// The desired number of pods, `spec.replicas`.
     pub replicas: i32,
     pub image: String,
@@ -34,13 +34,13 @@ pub struct SetView {
     pub is_settled: bool,
     /// The volume claim template, or `None` with ephemeral storage.
     pub claim: Option<ClaimTemplate>,
-    pub is_deleting: bool,
+    pub is_terminating: bool,
 }
 
-impl SetView {
+impl StatefulSetView {
     /// True if the StatefulSet controller would replace a deleted pod from the current template.
     pub(crate) fn is_active(&self) -> bool {
-        self.is_settled && !self.is_deleting
+        self.is_settled && !self.is_terminating
     }
 }
 
@@ -61,7 +61,7 @@ pub struct PodView {
     pub is_ready: bool,
     /// The broker container is running.
     pub is_running: bool,
-    pub is_deleting: bool,
+    pub is_terminating: bool,
     /// The reason why the pod cannot be scheduled or started.
     pub problem: Option<String>,
     /// The node name, once the pod is scheduled.
@@ -93,7 +93,7 @@ pub struct ClaimView {
     pub node_lost_seconds: Option<i64>,
     /// The claim is garbage-collected when the Cluster is deleted.
     pub is_owned: bool,
-    pub is_deleting: bool,
+    pub is_terminating: bool,
 }
 
 /// The cluster metadata that the brokers report.
@@ -109,7 +109,7 @@ pub struct BrokersView {
     /// The number of partitions below `min.insync.replicas`.
     pub under_min_isr: i32,
     /// The cluster-wide dynamic broker settings.
-    pub dynamic: Settings,
+    pub dynamic: Properties,
 }
 
 /// The state of a registered broker.

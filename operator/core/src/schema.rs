@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_checked_in_is_what_the_types_say() {
+    fn the_checked_in_crds_are_up_to_date() {
         for (file, definition) in definitions() {
             let path = format!("{}/../../crds/{file}", env!("CARGO_MANIFEST_DIR"));
             let text = std::fs::read_to_string(&path).unwrap_or_default();
@@ -54,7 +54,7 @@ mod tests {
     }
 
     #[test]
-    fn every_field_of_ours_is_documented() {
+    fn every_top_level_field_has_a_description() {
         for (file, definition) in definitions() {
             let schema =
                 definition.spec.versions[0].schema.clone().and_then(|schema| schema.open_api_v3_schema);

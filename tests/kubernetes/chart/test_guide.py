@@ -16,8 +16,8 @@ def words(path, after=""):
     return set(re.findall(r'"([A-Z][a-z]+(?:[A-Z][a-z]+)*)"', text[text.index(after):].partition("#[cfg(test)]")[0]))
 
 
-@pytest.mark.parametrize("path,after", [("status/conditions.rs", "fn update("), ("status/mod.rs", "fn word("),
-                                        ("plan/mod.rs", "fn word("), ("topics/status.rs", "fn word(")])
+@pytest.mark.parametrize("path,after", [("status/conditions.rs", "fn update("), ("status/mod.rs", "fn as_str("),
+                                        ("plan/mod.rs", "fn as_str("), ("topics/status.rs", "fn as_str(")])
 def test_every_reason_is_in_the_guide(path, after):
     found = words(path, after)
     assert len(found) > 5, "this test reads the sources rightly"

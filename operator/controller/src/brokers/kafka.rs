@@ -1,6 +1,9 @@
 //! Implements [`Brokers`] with the Kafka admin client.
 
-use super::{Alteration, Answer, AskPermit, Brokers, Connect, Growth, NewTopic, Permit, Refusals, Seen};
+use super::{
+    AdminFuture, AskPermit, Brokers, ClusterMetadata, ConfigChange, Connector, NewPartitions, NewTopic,
+    Permit, Refusals,
+};
 use futures::FutureExt;
 use ottla_client::{
     Admin, AlterOp, ApiError, BrokerStatus, Client, ClientError, ClientOptions, ConfigResource,
@@ -8,64 +11,64 @@ use ottla_client::{
     TopicDescription,
 };
 use ottla_operator_core::cluster::SingleReplica;
-use ottla_operator_core::config::Settings;
+use ottla_operator_core::config::Properties;
 use ottla_operator_core::observed::{BrokerView, BrokersView, PartitionView, PermitScope};
-use ottla_operator_core::plan::{Move, Wait};
+use ottla_operator_core::plan::{Move, WaitReason};
 use ottla_types::{ErrorCode, TopicPartition};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 /// This is short because a dead node does not refuse connections, and the next address should be tried soon.
-const CONNECT: Duration = Duration::from_secs(3);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Bounds a single request as well as its retries.
-const PATIENCE: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// A restart permit expires after this time if its broker does not rejoin.
-const PERMIT_MS: i64 = 300_000;
+const PERMIT_DURATION_MS: i64 = 300_000;
 /// Prefix of the reason of every permit that the operator requests.
 const PERMIT_PREFIX: &str = "operator: ";
 /// The maximum number of topics in one request.
-const BATCH: usize = 200;
+const MAX_BATCH_TOPICS: usize = 200;
 /// The maximum number of partitions that brokers accept in one CreateTopics request.
-const PARTITIONS: i32 = 10_000;
+const MAX_BATCH_PARTITIONS: i32 = 10_000;
 
 /// Caches one admin client per key, and replaces it when the bootstrap addresses change.
 #[derive(Debug, Default)]
-pub struct Kafka {
-    known: Mutex<HashMap<String, (Vec<String>, Admin)>>,
+pub struct KafkaConnector {
+    clients: Mutex<HashMap<String, (Vec<String>, Admin)>>,
 }
 
-impl Kafka {
-    fn known(&self) -> std::sync::MutexGuard<'_, HashMap<String, (Vec<String>, Admin)>> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+impl KafkaConnector {
+    fn clients(&self) -> std::sync::MutexGuard<'_, HashMap<String, (Vec<String>, Admin)>> {
+        self.clients.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Connect for Kafka {
-    fn connect<'a>(&'a self, key: &'a str, addresses: Vec<String>) -> Answer<'a, Arc<dyn Brokers>> {
+impl Connector for KafkaConnector {
+    fn connect<'a>(&'a self, key: &'a str, addresses: Vec<String>) -> AdminFuture<'a, Arc<dyn Brokers>> {
         async move {
-            let known =
-                self.known().get(key).filter(|(at, _)| *at == addresses).map(|(_, admin)| admin.clone());
-            if let Some(admin) = known {
-                return Ok(Arc::new(Cluster { admin }) as Arc<dyn Brokers>);
+            let clients =
+                self.clients().get(key).filter(|(at, _)| *at == addresses).map(|(_, admin)| admin.clone());
+            if let Some(admin) = clients {
+                return Ok(Arc::new(KafkaBrokers { admin }) as Arc<dyn Brokers>);
             }
             let options = ClientOptions {
                 client_id: "ottla-operator".to_owned(),
-                connect_timeout: CONNECT,
-                request_timeout: PATIENCE,
-                retry_timeout: PATIENCE,
+                connect_timeout: CONNECT_TIMEOUT,
+                request_timeout: REQUEST_TIMEOUT,
+                retry_timeout: REQUEST_TIMEOUT,
                 ..ClientOptions::default()
             };
             let client = Client::connect(&addresses.join(","), options).await.map_err(text)?;
             let admin = Admin::new(client);
-            self.known().insert(key.to_owned(), (addresses, admin.clone()));
-            Ok(Arc::new(Cluster { admin }) as Arc<dyn Brokers>)
+            self.clients().insert(key.to_owned(), (addresses, admin.clone()));
+            Ok(Arc::new(KafkaBrokers { admin }) as Arc<dyn Brokers>)
         }
         .boxed()
     }
 
     fn forget(&self, key: &str) {
-        self.known().remove(key);
+        self.clients().remove(key);
     }
 }
 
@@ -73,19 +76,19 @@ fn text(error: ClientError) -> String {
     error.to_string()
 }
 
-struct Cluster {
+struct KafkaBrokers {
     admin: Admin,
 }
 
-impl Cluster {
-    async fn defaults(&self) -> Result<Settings, ClientError> {
+impl KafkaBrokers {
+    async fn defaults(&self) -> Result<Properties, ClientError> {
         let resource = ConfigResource { kind: ResourceKind::Broker, name: String::new() };
         let entries = self.admin.describe_configs(&resource, None, false).await?;
         let set = entries.into_iter().filter(|entry| entry.source == "DYNAMIC_DEFAULT_BROKER_CONFIG");
         Ok(set.filter_map(|entry| Some((entry.key, entry.value?))).collect())
     }
 
-    async fn see(&self) -> Result<Seen, ClientError> {
+    async fn fetch_metadata(&self) -> Result<ClusterMetadata, ClientError> {
         let status = self.admin.cluster_status().await?;
         let topics = self.admin.list_topics().await?;
         let moving = self.admin.reassignments().await?;
@@ -99,7 +102,7 @@ impl Cluster {
             under_min_isr: count(status.partitions.under_min_isr),
             dynamic,
         };
-        Ok(Seen { view, ids })
+        Ok(ClusterMetadata { view, ids })
     }
 }
 
@@ -152,11 +155,11 @@ fn partitions(topics: &[TopicDescription], moving: &[Reassignment]) -> Vec<Parti
 
 fn refused(reasons: &Reasons) -> Permit {
     let wait = match reasons.named.first().map(|reason| reason.kind) {
-        Some(ReasonKind::OtherPermit) => Wait::OtherPermit,
-        Some(ReasonKind::Quorum) => Wait::Quorum,
-        Some(ReasonKind::NotEnoughInSync) => Wait::NotEnoughInSync,
-        Some(ReasonKind::NoSpareReplica | ReasonKind::MoveAwayFirst) => Wait::SingleReplica,
-        _ => Wait::Refused,
+        Some(ReasonKind::OtherPermit) => WaitReason::OtherPermit,
+        Some(ReasonKind::Quorum) => WaitReason::Quorum,
+        Some(ReasonKind::NotEnoughInSync) => WaitReason::NotEnoughInSync,
+        Some(ReasonKind::NoSpareReplica | ReasonKind::MoveAwayFirst) => WaitReason::SingleReplica,
+        _ => WaitReason::Refused,
     };
     let first = reasons.named.first().map(|reason| reason.message.clone()).unwrap_or_default();
     let message = match reasons.total {
@@ -167,24 +170,24 @@ fn refused(reasons: &Reasons) -> Permit {
 }
 
 /// Collects the errors of a batched response by resource name.
-fn refusals<K: ToString>(answers: impl IntoIterator<Item = (K, Result<(), ApiError>)>) -> Refusals {
-    answers
+fn refusals<K: ToString>(responses: impl IntoIterator<Item = (K, Result<(), ApiError>)>) -> Refusals {
+    responses
         .into_iter()
-        .filter_map(|(name, answer)| Some((name.to_string(), answer.err()?.to_string())))
+        .filter_map(|(name, response)| Some((name.to_string(), response.err()?.to_string())))
         .collect()
 }
 
-fn ops(change: Alteration) -> Vec<(String, AlterOp)> {
+fn ops(change: ConfigChange) -> Vec<(String, AlterOp)> {
     let set = change.set.into_iter().map(|(key, value)| (key, AlterOp::Set(value)));
     set.chain(change.delete.into_iter().map(|key| (key, AlterOp::Delete))).collect()
 }
 
-impl Brokers for Cluster {
-    fn look(&self) -> Answer<'_, Seen> {
-        async move { self.see().await.map_err(text) }.boxed()
+impl Brokers for KafkaBrokers {
+    fn describe(&self) -> AdminFuture<'_, ClusterMetadata> {
+        async move { self.fetch_metadata().await.map_err(text) }.boxed()
     }
 
-    fn bytes_on(&self, broker: i32) -> Answer<'_, i64> {
+    fn replica_bytes(&self, broker: i32) -> AdminFuture<'_, i64> {
         async move {
             let dirs = self.admin.describe_log_dirs(broker, None).await.map_err(text)?;
             Ok(dirs.iter().flat_map(|dir| &dir.replicas).map(|replica| replica.bytes.max(0)).sum())
@@ -192,14 +195,14 @@ impl Brokers for Cluster {
         .boxed()
     }
 
-    fn topic_configs(&self, names: Vec<String>) -> Answer<'_, BTreeMap<String, Settings>> {
+    fn topic_configs(&self, names: Vec<String>) -> AdminFuture<'_, BTreeMap<String, Properties>> {
         async move {
             let mut found = BTreeMap::new();
-            for batch in names.chunks(BATCH) {
+            for batch in names.chunks(MAX_BATCH_TOPICS) {
                 let resources: Vec<_> = batch.iter().map(ConfigResource::topic).collect();
-                let answers = self.admin.describe_configs_of(&resources).await.map_err(text)?;
-                for (resource, answer) in answers {
-                    let Ok(entries) = answer else { continue };
+                let responses = self.admin.describe_configs_of(&resources).await.map_err(text)?;
+                for (resource, response) in responses {
+                    let Ok(entries) = response else { continue };
                     let set = entries.into_iter().filter(|entry| entry.source == "DYNAMIC_TOPIC_CONFIG");
                     let set = set.filter_map(|entry| Some((entry.key, entry.value?))).collect();
                     found.insert(resource.name, set);
@@ -210,7 +213,7 @@ impl Brokers for Cluster {
         .boxed()
     }
 
-    fn ask_permit(&self, ask: AskPermit) -> Answer<'_, Permit> {
+    fn ask_permit(&self, ask: AskPermit) -> AdminFuture<'_, Permit> {
         async move {
             let single_replica = match ask.single_replica {
                 SingleReplica::Allow => ottla_client::SingleReplicaPolicy::Allow,
@@ -220,7 +223,7 @@ impl Brokers for Cluster {
             let ask = ottla_client::PermitRequest {
                 broker: ask.broker,
                 broker_epoch: Some(ask.broker_epoch),
-                duration_ms: PERMIT_MS,
+                duration_ms: PERMIT_DURATION_MS,
                 force: false,
                 dry_run: false,
                 reason: format!("{PERMIT_PREFIX}{}", ask.reason),
@@ -235,38 +238,42 @@ impl Brokers for Cluster {
         .boxed()
     }
 
-    fn permit_all(&self, reason: String) -> Answer<'_, ()> {
-        async move { self.admin.permit_all(PERMIT_MS, &format!("{PERMIT_PREFIX}{reason}")).await.map_err(text) }
-            .boxed()
+    fn permit_all(&self, reason: String) -> AdminFuture<'_, ()> {
+        async move {
+            self.admin.permit_all(PERMIT_DURATION_MS, &format!("{PERMIT_PREFIX}{reason}")).await.map_err(text)
+        }
+        .boxed()
     }
 
-    fn release_permit(&self, broker: i32, epoch: i64) -> Answer<'_, ()> {
+    fn release_permit(&self, broker: i32, epoch: i64) -> AdminFuture<'_, ()> {
         async move { self.admin.release_permit(broker, epoch).await.map_err(text) }.boxed()
     }
 
-    fn cordon(&self, broker: i32, cordoned: bool) -> Answer<'_, ()> {
+    fn cordon(&self, broker: i32, cordoned: bool) -> AdminFuture<'_, ()> {
         async move { self.admin.cordon(broker, cordoned).await.map_err(text) }.boxed()
     }
 
-    fn unregister(&self, broker: i32) -> Answer<'_, ()> {
+    fn unregister(&self, broker: i32) -> AdminFuture<'_, ()> {
         async move { self.admin.unregister(broker).await.map_err(text) }.boxed()
     }
 
-    fn reassign(&self, moves: Vec<Move>) -> Answer<'_, Refusals> {
+    fn reassign(&self, moves: Vec<Move>) -> AdminFuture<'_, Refusals> {
         async move {
             let moves: Vec<_> = moves
                 .into_iter()
                 .map(|to| (TopicPartition::new(to.topic.as_str(), to.partition), Some(to.replicas)))
                 .collect();
-            let answers = self.admin.reassign(&moves).await.map_err(text)?;
+            let responses = self.admin.reassign(&moves).await.map_err(text)?;
             Ok(refusals(
-                answers.into_iter().map(|(at, answer)| (format!("{}-{}", at.topic, at.partition), answer)),
+                responses
+                    .into_iter()
+                    .map(|(at, response)| (format!("{}-{}", at.topic, at.partition), response)),
             ))
         }
         .boxed()
     }
 
-    fn elect_preferred(&self, partitions: Vec<(String, i32)>) -> Answer<'_, ()> {
+    fn elect_preferred(&self, partitions: Vec<(String, i32)>) -> AdminFuture<'_, ()> {
         async move {
             let partitions: Vec<_> =
                 partitions.iter().map(|(topic, at)| TopicPartition::new(topic.as_str(), *at)).collect();
@@ -275,7 +282,7 @@ impl Brokers for Cluster {
         .boxed()
     }
 
-    fn alter_defaults(&self, change: Alteration) -> Answer<'_, ()> {
+    fn alter_defaults(&self, change: ConfigChange) -> AdminFuture<'_, ()> {
         async move {
             let resource = ConfigResource { kind: ResourceKind::Broker, name: String::new() };
             self.admin.alter_configs(&resource, &ops(change), false).await.map_err(text)
@@ -283,37 +290,37 @@ impl Brokers for Cluster {
         .boxed()
     }
 
-    fn create_topics(&self, topics: Vec<NewTopic>) -> Answer<'_, Refusals> {
+    fn create_topics(&self, topics: Vec<NewTopic>) -> AdminFuture<'_, Refusals> {
         async move {
             let mut refused = Refusals::new();
             for batch in batches(topics) {
                 let topics: Vec<_> = batch.into_iter().map(new_topic).collect();
-                let answers = self.admin.create_topics(&topics, false).await.map_err(text)?;
-                let unless_there = answers.into_iter().map(|(name, answer)| {
+                let responses = self.admin.create_topics(&topics, false).await.map_err(text)?;
+                let results = responses.into_iter().map(|(name, response)| {
                     // An existing topic is not an error: the next reconciliation observes it.
-                    let is_there = |error: &ApiError| error.code == ErrorCode::TopicAlreadyExists;
+                    let exists = |error: &ApiError| error.code == ErrorCode::TopicAlreadyExists;
                     (
                         name,
-                        answer
+                        response
                             .map(|_| ())
-                            .or_else(|error| if is_there(&error) { Ok(()) } else { Err(error) }),
+                            .or_else(|error| if exists(&error) { Ok(()) } else { Err(error) }),
                     )
                 });
-                refused.extend(refusals(unless_there));
+                refused.extend(refusals(results));
             }
             Ok(refused)
         }
         .boxed()
     }
 
-    fn grow_topics(&self, topics: Vec<Growth>) -> Answer<'_, Refusals> {
+    fn create_partitions(&self, topics: Vec<NewPartitions>) -> AdminFuture<'_, Refusals> {
         async move {
             let topics: Vec<_> = topics
                 .into_iter()
                 .map(|to| PartitionGrowth { topic: to.name, count: to.count, assignments: to.assignments })
                 .collect();
             let mut refused = Refusals::new();
-            for batch in topics.chunks(BATCH) {
+            for batch in topics.chunks(MAX_BATCH_TOPICS) {
                 refused.extend(refusals(self.admin.create_partitions_of(batch).await.map_err(text)?));
             }
             Ok(refused)
@@ -321,27 +328,28 @@ impl Brokers for Cluster {
         .boxed()
     }
 
-    fn alter_topics(&self, changes: BTreeMap<String, Alteration>) -> Answer<'_, Refusals> {
+    fn alter_topics(&self, changes: BTreeMap<String, ConfigChange>) -> AdminFuture<'_, Refusals> {
         async move {
             let changes: Vec<_> = changes
                 .into_iter()
                 .map(|(name, change)| (ConfigResource::topic(name), ops(change)))
                 .collect();
             let mut refused = Refusals::new();
-            for batch in changes.chunks(BATCH) {
-                let answers = self.admin.alter_configs_of(batch).await.map_err(text)?;
-                refused
-                    .extend(refusals(answers.into_iter().map(|(resource, answer)| (resource.name, answer))));
+            for batch in changes.chunks(MAX_BATCH_TOPICS) {
+                let responses = self.admin.alter_configs_of(batch).await.map_err(text)?;
+                refused.extend(refusals(
+                    responses.into_iter().map(|(resource, response)| (resource.name, response)),
+                ));
             }
             Ok(refused)
         }
         .boxed()
     }
 
-    fn delete_topics(&self, names: Vec<String>) -> Answer<'_, Refusals> {
+    fn delete_topics(&self, names: Vec<String>) -> AdminFuture<'_, Refusals> {
         async move {
             let mut refused = Refusals::new();
-            for batch in names.chunks(BATCH) {
+            for batch in names.chunks(MAX_BATCH_TOPICS) {
                 refused.extend(refusals(self.admin.delete_topics(batch).await.map_err(text)?));
             }
             Ok(refused)
@@ -356,10 +364,10 @@ fn batches(topics: Vec<NewTopic>) -> Vec<Vec<NewTopic>> {
     let mut room = 0;
     for topic in topics {
         let partitions = topic.partitions.max(1);
-        match batches.last_mut().filter(|batch| batch.len() < BATCH && partitions <= room) {
+        match batches.last_mut().filter(|batch| batch.len() < MAX_BATCH_TOPICS && partitions <= room) {
             Some(batch) => batch.push(topic),
             None => {
-                room = PARTITIONS;
+                room = MAX_BATCH_PARTITIONS;
                 batches.push(vec![topic]);
             }
         }
@@ -385,7 +393,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_request_creates_no_more_partitions_than_brokers_take() {
+    fn batches_respect_the_limits_of_create_topics() {
         let topic = |partitions| NewTopic { partitions, ..NewTopic::default() };
         let sizes = |topics| batches(topics).iter().map(Vec::len).collect::<Vec<_>>();
         assert_eq!(sizes(vec![topic(6000), topic(4000), topic(1)]), [2, 1]);
@@ -395,7 +403,7 @@ mod tests {
     }
 
     #[test]
-    fn replicas_that_go_are_not_replicas_any_more() {
+    fn target_replicas_exclude_removing_replicas() {
         let topic = TopicDescription {
             name: "t".into(),
             id: ottla_types::TopicId::ZERO,
@@ -415,8 +423,8 @@ mod tests {
             adding: vec![3],
             removing: vec![1],
         };
-        let seen = partitions(&[topic], &[moving]);
-        assert_eq!((seen[0].replicas.clone(), seen[0].is_moving), (vec![2, 3], true));
-        assert!(seen[0].is_on(1));
+        let metadata = partitions(&[topic], &[moving]);
+        assert_eq!((metadata[0].replicas.clone(), metadata[0].is_moving), (vec![2, 3], true));
+        assert!(metadata[0].is_on(1));
     }
 }

@@ -2,19 +2,19 @@
 
 mod kafka;
 
-pub use kafka::Kafka;
+pub use kafka::KafkaConnector;
 
 use futures::future::BoxFuture;
 use ottla_operator_core::cluster::SingleReplica;
-use ottla_operator_core::config::Settings;
+use ottla_operator_core::config::Properties;
 use ottla_operator_core::observed::BrokersView;
-use ottla_operator_core::plan::{Move, Wait};
+use ottla_operator_core::plan::{Move, WaitReason};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The state of a cluster as its brokers report it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Seen {
+pub struct ClusterMetadata {
     pub view: BrokersView,
     /// Topic ids by topic name.
     pub ids: BTreeMap<String, String>,
@@ -23,14 +23,9 @@ pub struct Seen {
 /// The controller's decision on a request for a restart permit.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Permit {
-    Granted {
-        epoch: i64,
-    },
+    Granted { epoch: i64 },
     NotNeeded,
-    Refused {
-        wait: Wait,
-        message: String,
-    },
+    Refused { wait: WaitReason, message: String },
 }
 
 /// A request for permission to stop one broker.
@@ -52,12 +47,12 @@ pub struct NewTopic {
     pub replication_factor: Option<i32>,
     /// The replicas of each partition. If not empty, this overrides `partitions` and `replication_factor`.
     pub assignments: Vec<Vec<i32>>,
-    pub config: Settings,
+    pub config: Properties,
 }
 
 /// One topic of a CreatePartitions request.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Growth {
+pub struct NewPartitions {
     pub name: String,
     /// The new total number of partitions.
     pub count: i32,
@@ -67,8 +62,8 @@ pub struct Growth {
 
 /// The operations of an IncrementalAlterConfigs request for one resource.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Alteration {
-    pub set: Settings,
+pub struct ConfigChange {
+    pub set: Properties,
     /// Keys that revert to their defaults.
     pub delete: Vec<String>,
 }
@@ -77,42 +72,42 @@ pub struct Alteration {
 pub type Refusals = BTreeMap<String, String>;
 
 /// The result of an admin request. After an error, the request may or may not have taken effect.
-pub type Answer<'a, T> = BoxFuture<'a, Result<T, String>>;
+pub type AdminFuture<'a, T> = BoxFuture<'a, Result<T, String>>;
 
 /// An admin client for one cluster.
 pub trait Brokers: Send + Sync {
     /// Describes all brokers, partitions, reassignments and cluster-wide dynamic settings.
-    fn look(&self) -> Answer<'_, Seen>;
+    fn describe(&self) -> AdminFuture<'_, ClusterMetadata>;
     /// Returns the total size in bytes of the replicas on a broker.
-    fn bytes_on(&self, broker: i32) -> Answer<'_, i64>;
+    fn replica_bytes(&self, broker: i32) -> AdminFuture<'_, i64>;
     /// Returns the config overrides of these topics. Topics that do not exist are omitted.
-    fn topic_configs(&self, names: Vec<String>) -> Answer<'_, BTreeMap<String, Settings>>;
+    fn topic_configs(&self, names: Vec<String>) -> AdminFuture<'_, BTreeMap<String, Properties>>;
     /// Requests a restart permit for one broker.
-    fn ask_permit(&self, ask: AskPermit) -> Answer<'_, Permit>;
+    fn ask_permit(&self, ask: AskPermit) -> AdminFuture<'_, Permit>;
     /// Grants permits to all brokers without safety checks, for a shutdown of the whole cluster.
-    fn permit_all(&self, reason: String) -> Answer<'_, ()>;
+    fn permit_all(&self, reason: String) -> AdminFuture<'_, ()>;
     /// Releases the unused permit with this epoch.
-    fn release_permit(&self, broker: i32, epoch: i64) -> Answer<'_, ()>;
+    fn release_permit(&self, broker: i32, epoch: i64) -> AdminFuture<'_, ()>;
     /// Cordons or uncordons a broker. A cordoned broker is assigned no new replicas.
-    fn cordon(&self, broker: i32, cordoned: bool) -> Answer<'_, ()>;
+    fn cordon(&self, broker: i32, cordoned: bool) -> AdminFuture<'_, ()>;
     /// Unregisters a broker that hosts no replicas.
-    fn unregister(&self, broker: i32) -> Answer<'_, ()>;
+    fn unregister(&self, broker: i32) -> AdminFuture<'_, ()>;
     /// Starts partition reassignments. Errors are keyed by `topic-partition`.
-    fn reassign(&self, moves: Vec<Move>) -> Answer<'_, Refusals>;
+    fn reassign(&self, moves: Vec<Move>) -> AdminFuture<'_, Refusals>;
     /// Triggers a preferred leader election for these partitions.
-    fn elect_preferred(&self, partitions: Vec<(String, i32)>) -> Answer<'_, ()>;
+    fn elect_preferred(&self, partitions: Vec<(String, i32)>) -> AdminFuture<'_, ()>;
     /// Alters the cluster-wide dynamic broker settings.
-    fn alter_defaults(&self, change: Alteration) -> Answer<'_, ()>;
-    fn create_topics(&self, topics: Vec<NewTopic>) -> Answer<'_, Refusals>;
-    fn grow_topics(&self, topics: Vec<Growth>) -> Answer<'_, Refusals>;
-    fn alter_topics(&self, changes: BTreeMap<String, Alteration>) -> Answer<'_, Refusals>;
-    fn delete_topics(&self, names: Vec<String>) -> Answer<'_, Refusals>;
+    fn alter_defaults(&self, change: ConfigChange) -> AdminFuture<'_, ()>;
+    fn create_topics(&self, topics: Vec<NewTopic>) -> AdminFuture<'_, Refusals>;
+    fn create_partitions(&self, topics: Vec<NewPartitions>) -> AdminFuture<'_, Refusals>;
+    fn alter_topics(&self, changes: BTreeMap<String, ConfigChange>) -> AdminFuture<'_, Refusals>;
+    fn delete_topics(&self, names: Vec<String>) -> AdminFuture<'_, Refusals>;
 }
 
 /// Creates and caches admin clients.
-pub trait Connect: Send + Sync {
+pub trait Connector: Send + Sync {
     /// Returns the client that is cached under `key`, or bootstraps one from `addresses` (`host:port`).
-    fn connect<'a>(&'a self, key: &'a str, addresses: Vec<String>) -> Answer<'a, Arc<dyn Brokers>>;
+    fn connect<'a>(&'a self, key: &'a str, addresses: Vec<String>) -> AdminFuture<'a, Arc<dyn Brokers>>;
     /// Drops the cached client, so that the next call of `connect` bootstraps again.
     fn forget(&self, key: &str);
 }

@@ -1,7 +1,7 @@
 //! Finds out why a broker does not run, from the status of its pod and from Events.
 
-use super::observe::Seen;
-use crate::context::{Context, LookError};
+use super::observe::Observation;
+use crate::context::{Context, ReconcileError};
 use k8s_openapi::api::core::v1::{ContainerStatus, Event, Pod};
 use kube::ResourceExt;
 use kube::api::ListParams;
@@ -51,20 +51,20 @@ fn container_problem(container: &ContainerStatus) -> Option<String> {
 pub(super) async fn read_events(
     context: &Context,
     cluster: &Cluster,
-    seen: &mut Seen,
-) -> Result<(), LookError> {
-    let (Some(set), Some(set_uid)) = (&seen.set, &seen.set_uid) else { return Ok(()) };
+    observation: &mut Observation,
+) -> Result<(), ReconcileError> {
+    let (Some(set), Some(set_uid)) = (&observation.set, &observation.set_uid) else { return Ok(()) };
     let storage = &cluster.spec.storage;
     let missing: Vec<String> = (0..set.replicas)
-        .filter(|id| !seen.pods.contains_key(id))
+        .filter(|id| !observation.pods.contains_key(id))
         .map(|id| names::pod(&cluster.name_any(), id))
         .collect();
     if !missing.is_empty() {
         let events = events_of(context, cluster, set_uid).await?;
         let failure = missing.iter().find_map(|pod| creation_failure(&events, pod));
-        seen.refusals.extend(failure.map(|message| RefusalReason::FailedCreate.with(message)));
+        observation.refusals.extend(failure.map(|message| RefusalReason::FailedCreate.with(message)));
     }
-    let pending = seen.claims.range(..set.replicas).map(|(_, claim)| claim).find(|claim| {
+    let pending = observation.claims.range(..set.replicas).map(|(_, claim)| claim).find(|claim| {
         claim.capacity.as_ref().is_none_or(|capacity| {
             is_larger(&storage.size, capacity) && claim.size.as_ref() != Some(capacity)
         })
@@ -76,12 +76,14 @@ pub(super) async fn read_events(
             &["ProvisioningFailed", "FailedBinding"]
         };
         let failure = latest(&events_of(context, cluster, &claim.uid).await?, reasons);
-        seen.refusals.extend(
+        observation.refusals.extend(
             failure.map(|message| RefusalReason::StorageBlocked.with(format!("{}: {message}", claim.name))),
         );
     }
-    if let Some(pod) =
-        seen.pods.values_mut().find(|pod| !pod.is_running && !pod.is_deleting && pod.problem.is_none())
+    if let Some(pod) = observation
+        .pods
+        .values_mut()
+        .find(|pod| !pod.is_running && !pod.is_terminating && pod.problem.is_none())
     {
         let reasons = ["FailedMount", "FailedAttachVolume", "FailedCreatePodSandBox"];
         pod.problem = latest(&events_of(context, cluster, &pod.uid).await?, &reasons);
@@ -90,7 +92,7 @@ pub(super) async fn read_events(
 }
 
 /// The Events of an object, newest first. Within one second, a success counts as newer than a warning.
-async fn events_of(context: &Context, cluster: &Cluster, uid: &str) -> Result<Vec<Event>, LookError> {
+async fn events_of(context: &Context, cluster: &Cluster, uid: &str) -> Result<Vec<Event>, ReconcileError> {
     let params = ListParams::default().fields(&format!("involvedObject.uid={uid}"));
     let mut events = context.api::<Event>(cluster).list(&params).await?.items;
     events.sort_by(|a, b| b.last_timestamp.cmp(&a.last_timestamp).then(a.type_.cmp(&b.type_)));

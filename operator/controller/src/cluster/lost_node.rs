@@ -1,7 +1,7 @@
 //! Detects local volumes whose node is deleted or not ready.
 
-use super::observe::Seen;
-use crate::context::{Context, LookError};
+use super::observe::Observation;
+use crate::context::{Context, ReconcileError};
 use k8s_openapi::api::core::v1::{Node, PersistentVolume, PersistentVolumeClaim, Pod};
 use k8s_openapi::jiff::Timestamp;
 use kube::api::{Api, ListParams};
@@ -15,17 +15,17 @@ pub(super) async fn detect(
     cluster: &Cluster,
     pods: &BTreeMap<i32, Pod>,
     claims: &BTreeMap<i32, PersistentVolumeClaim>,
-    seen: &mut Seen,
-) -> Result<(), LookError> {
+    observation: &mut Observation,
+) -> Result<(), ReconcileError> {
     if cluster.spec.storage.lost_node_timeout_seconds.is_none() {
         return Ok(());
     }
     if !context.read_nodes {
         let message = "spec.storage.lostNodeTimeoutSeconds requires the chart value operator.readNodes=true";
-        seen.refusals.push(RefusalReason::StorageBlocked.with(message));
+        observation.refusals.push(RefusalReason::StorageBlocked.with(message));
         return Ok(());
     }
-    for (broker, view) in &mut seen.claims {
+    for (broker, view) in &mut observation.claims {
         let volume = claims.get(broker).and_then(|claim| claim.spec.as_ref()?.volume_name.as_ref());
         let (Some(volume), Some(since)) = (volume, pods.get(broker).and_then(unready_since)) else {
             continue;

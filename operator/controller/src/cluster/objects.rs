@@ -1,8 +1,8 @@
 //! Applies the objects of a cluster with server-side apply, and never one that belongs to another application.
 
 use super::apply::record;
-use super::observe::Seen;
-use crate::context::{Context, LookError, Object, if_there, key};
+use super::observe::Observation;
+use crate::context::{Context, Object, ReconcileError, ignore_not_found, key};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use k8s_openapi::api::networking::v1::NetworkPolicy;
@@ -10,9 +10,9 @@ use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use kube::api::{DeleteParams, Patch, PatchParams, PostParams, Preconditions};
 use ottla_operator_core::cluster::Cluster;
-use ottla_operator_core::objects::{ClaimTemplate, SetShape};
+use ottla_operator_core::objects::{ClaimTemplate, StatefulSetShape};
 use ottla_operator_core::plan::Plan;
-use ottla_operator_core::status::{Outcome, Refusal, RefusalReason};
+use ottla_operator_core::status::{PlanOutcome, Refusal, RefusalReason};
 use ottla_operator_core::{conditions, fnv, names, objects};
 use serde_json::json;
 use std::time::{Duration, Instant};
@@ -37,12 +37,12 @@ pub(super) fn name_conflict(kind: &str, name: &str) -> Refusal {
 }
 
 /// Applies everything but the StatefulSet. Returns true if a pod that starts now finds what it needs.
-pub(super) async fn surroundings(
+pub(super) async fn apply_supporting(
     context: &Context,
     cluster: &Cluster,
     plan: &Plan,
-    outcome: &mut Outcome,
-) -> Result<bool, LookError> {
+    outcome: &mut PlanOutcome,
+) -> Result<bool, ReconcileError> {
     let key = key(&cluster.namespace().unwrap_or_default(), &cluster.name_any());
     let config = objects::config_map(cluster, &plan.config);
     let hash =
@@ -51,32 +51,33 @@ pub(super) async fn surroundings(
     let is_ready =
         cluster.status.as_ref().is_some_and(|status| conditions::is_true(&status.conditions, "Ready"));
     let max_age = if is_ready { context.resync } else { RETRY_POD_CREATION };
-    let applied = context.remember(&key, |memory| memory.applied.clone());
+    let applied = context.with_cache(&key, |cache| cache.applied.clone());
     if applied.is_some_and(|(known, at)| known == hash && at.elapsed() < max_age) {
         return Ok(true);
     }
     let [headless, bootstrap] = objects::services(cluster);
-    let account = one(context, cluster, objects::service_account(cluster), outcome).await?;
-    let config = one(context, cluster, config, outcome).await?;
-    let headless = one(context, cluster, headless, outcome).await?;
-    outcome.lacks_bootstrap = one(context, cluster, bootstrap, outcome).await? == Applied::Unavailable;
-    one(context, cluster, objects::disruption_budget(cluster), outcome).await?;
+    let account = apply_if_managed(context, cluster, objects::service_account(cluster), outcome).await?;
+    let config = apply_if_managed(context, cluster, config, outcome).await?;
+    let headless = apply_if_managed(context, cluster, headless, outcome).await?;
+    outcome.lacks_bootstrap =
+        apply_if_managed(context, cluster, bootstrap, outcome).await? == Applied::Unavailable;
+    apply_if_managed(context, cluster, objects::disruption_budget(cluster), outcome).await?;
     if cluster.spec.network_policy.enabled {
-        one(context, cluster, objects::network_policy(cluster), outcome).await?;
+        apply_if_managed(context, cluster, objects::network_policy(cluster), outcome).await?;
     } else {
         record(outcome, remove_policy(context, cluster).await)?;
     }
     let is_complete = outcome.errors.is_empty() && outcome.refusals.is_empty();
-    context.remember(&key, |memory| memory.applied = is_complete.then(|| (hash, Instant::now())));
+    context.with_cache(&key, |cache| cache.applied = is_complete.then(|| (hash, Instant::now())));
     Ok(config == Applied::Current && account != Applied::Unavailable && headless != Applied::Unavailable)
 }
 
-async fn one<K: Object>(
+async fn apply_if_managed<K: Object>(
     context: &Context,
     cluster: &Cluster,
     object: K,
-    outcome: &mut Outcome,
-) -> Result<Applied, LookError> {
+    outcome: &mut PlanOutcome,
+) -> Result<Applied, ReconcileError> {
     let name = object.name_any();
     let existing = context.api::<K>(cluster).get_opt(&name).await;
     let Some(existing) = record(outcome, existing.map_err(Into::into))? else {
@@ -95,7 +96,11 @@ async fn one<K: Object>(
 }
 
 /// With `uid`, the request fails if another object has taken the name since it was read.
-async fn apply<K: Object>(context: &Context, mut object: K, uid: Option<String>) -> Result<(), LookError> {
+async fn apply<K: Object>(
+    context: &Context,
+    mut object: K,
+    uid: Option<String>,
+) -> Result<(), ReconcileError> {
     let params = PatchParams { force: uid.is_some(), ..PatchParams::apply(names::MANAGER) };
     object.meta_mut().uid = uid;
     let api = context.api::<K>(&object);
@@ -105,7 +110,7 @@ async fn apply<K: Object>(context: &Context, mut object: K, uid: Option<String>)
         .map(drop)
 }
 
-async fn remove_policy(context: &Context, cluster: &Cluster) -> Result<(), LookError> {
+async fn remove_policy(context: &Context, cluster: &Cluster) -> Result<(), ReconcileError> {
     let api = context.api::<NetworkPolicy>(cluster);
     let name = names::stateful_set(&cluster.name_any());
     if let Some(policy) =
@@ -113,7 +118,7 @@ async fn remove_policy(context: &Context, cluster: &Cluster) -> Result<(), LookE
     {
         let params = DeleteParams::default()
             .preconditions(Preconditions { uid: policy.uid(), resource_version: None });
-        if_there(context.write("NetworkPolicy", api.delete(&name, &params)).await)?;
+        ignore_not_found(context.write("NetworkPolicy", api.delete(&name, &params)).await)?;
     }
     Ok(())
 }
@@ -123,14 +128,14 @@ async fn remove_policy(context: &Context, cluster: &Cluster) -> Result<(), LookE
 pub(super) async fn occupied_ordinal(
     context: &Context,
     cluster: &Cluster,
-    seen: &Seen,
+    observation: &Observation,
     replicas: i32,
-) -> Result<Option<Refusal>, LookError> {
+) -> Result<Option<Refusal>, ReconcileError> {
     let name = cluster.name_any();
-    let first = seen.set.as_ref().map_or(0, |set| set.replicas);
-    for broker in (first..replicas).filter(|broker| !seen.pods.contains_key(broker)) {
+    let first = observation.set.as_ref().map_or(0, |set| set.replicas);
+    for broker in (first..replicas).filter(|broker| !observation.pods.contains_key(broker)) {
         let (claim, pod) = (names::claim(&name, broker), names::pod(&name, broker));
-        let needs_claim = !cluster.spec.storage.ephemeral && !seen.claims.contains_key(&broker);
+        let needs_claim = !cluster.spec.storage.ephemeral && !observation.claims.contains_key(&broker);
         if needs_claim && context.api::<PersistentVolumeClaim>(cluster).get_opt(&claim).await?.is_some() {
             let mut refusal = name_conflict("PersistentVolumeClaim", &claim);
             refusal.message += &format!(", or label it {} to use it", names::selector_text(&name));
@@ -146,23 +151,24 @@ pub(super) async fn occupied_ordinal(
 pub(super) async fn stateful_set(
     context: &Context,
     cluster: &Cluster,
-    seen: &Seen,
-    shape: &SetShape,
-) -> Result<(), LookError> {
-    apply(context, objects::stateful_set(cluster, shape), seen.set_uid.clone()).await
+    observation: &Observation,
+    shape: &StatefulSetShape,
+) -> Result<(), ReconcileError> {
+    apply(context, objects::stateful_set(cluster, shape), observation.set_uid.clone()).await
 }
 
 /// Changes only the number of replicas, which works even while Kubernetes refuses the new pod template.
 pub(super) async fn scale(
     context: &Context,
     cluster: &Cluster,
-    seen: &Seen,
+    observation: &Observation,
     replicas: i32,
     dry_run: bool,
-) -> Result<(), LookError> {
+) -> Result<(), ReconcileError> {
     let params =
         PatchParams { dry_run, field_manager: Some(names::MANAGER.to_owned()), ..PatchParams::default() };
-    let patch = Patch::Merge(json!({"metadata": {"uid": seen.set_uid}, "spec": {"replicas": replicas}}));
+    let patch =
+        Patch::Merge(json!({"metadata": {"uid": observation.set_uid}, "spec": {"replicas": replicas}}));
     let (api, name) = (context.api::<StatefulSet>(cluster), names::stateful_set(&cluster.name_any()));
     context.write("StatefulSet", api.patch(&name, &params, &patch)).await.map(drop)
 }
@@ -171,17 +177,17 @@ pub(super) async fn scale(
 pub(super) async fn orphan_set(
     context: &Context,
     cluster: &Cluster,
-    seen: &Seen,
-    shape: &SetShape,
-) -> Result<(), LookError> {
+    observation: &Observation,
+    shape: &StatefulSetShape,
+) -> Result<(), ReconcileError> {
     let api = context.api::<StatefulSet>(cluster);
     // Admission runs before the name is checked, so a conflict proves that the new StatefulSet would be accepted.
     let claim = ClaimTemplate::of(&cluster.spec.storage);
-    let successor = objects::stateful_set(cluster, &SetShape { claim, ..shape.clone() });
+    let successor = objects::stateful_set(cluster, &StatefulSetShape { claim, ..shape.clone() });
     match api
         .create(&PostParams { dry_run: true, field_manager: None }, &successor)
         .await
-        .map_err(LookError::from)
+        .map_err(ReconcileError::from)
     {
         // A quota on the number of StatefulSets has room again once this one is deleted.
         Err(error) if !error.is_conflict() && !error.to_string().contains("exceeded quota") => {
@@ -190,16 +196,16 @@ pub(super) async fn orphan_set(
         _ => {}
     }
     let params = DeleteParams::orphan()
-        .preconditions(Preconditions { uid: seen.set_uid.clone(), resource_version: None });
+        .preconditions(Preconditions { uid: observation.set_uid.clone(), resource_version: None });
     context.write("StatefulSet", api.delete(&successor.name_any(), &params)).await.map(drop)
 }
 
-pub(super) async fn retry_pod_creation(context: &Context, cluster: &Cluster) -> Result<(), LookError> {
+pub(super) async fn retry_pod_creation(context: &Context, cluster: &Cluster) -> Result<(), ReconcileError> {
     let name = cluster.name_any();
-    let is_due = context.remember(&key(&cluster.namespace().unwrap_or_default(), &name), |memory| {
-        let is_due = memory.retried_at.is_none_or(|at| at.elapsed() > RETRY_POD_CREATION);
+    let is_due = context.with_cache(&key(&cluster.namespace().unwrap_or_default(), &name), |cache| {
+        let is_due = cache.retried_at.is_none_or(|at| at.elapsed() > RETRY_POD_CREATION);
         if is_due {
-            memory.retried_at = Some(Instant::now());
+            cache.retried_at = Some(Instant::now());
         }
         is_due
     });

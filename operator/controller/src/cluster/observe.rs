@@ -3,7 +3,7 @@
 use super::objects::name_conflict;
 use super::{diagnose, lost_node};
 use crate::brokers::Brokers;
-use crate::context::{Context, LookError, key};
+use crate::context::{Context, ReconcileError, key};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{ContainerStatus, PersistentVolumeClaim, Pod, PodSpec};
 use kube::ResourceExt;
@@ -11,18 +11,18 @@ use kube::api::ListParams;
 use ottla_operator_core::cluster::{Cluster, UpdateStrategy};
 use ottla_operator_core::names;
 use ottla_operator_core::objects::{self, ClaimTemplate};
-use ottla_operator_core::observed::{BrokersView, ClaimView, PodView, SetView};
+use ottla_operator_core::observed::{BrokersView, ClaimView, PodView, StatefulSetView};
 use ottla_operator_core::status::{Refusal, RefusalReason};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 /// Bounds all broker requests of one observation together.
-const PATIENCE: Duration = Duration::from_secs(20);
+const OBSERVE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The inputs of the planner, together with the handles that are needed to apply its plan.
-pub(super) struct Seen {
-    pub set: Option<SetView>,
+pub(super) struct Observation {
+    pub set: Option<StatefulSetView>,
     pub set_uid: Option<String>,
     /// Another application's StatefulSet has the cluster's name. Its pods and claims are then not observed.
     pub has_foreign_set: bool,
@@ -32,10 +32,10 @@ pub(super) struct Seen {
     pub claims: BTreeMap<i32, ClaimView>,
     pub brokers: Result<BrokersView, String>,
     /// The admin client, if the brokers responded.
-    pub way: Option<Arc<dyn Brokers>>,
+    pub admin: Option<Arc<dyn Brokers>>,
 }
 
-pub(super) async fn see(context: &Context, cluster: &Cluster) -> Result<Seen, LookError> {
+pub(super) async fn observe(context: &Context, cluster: &Cluster) -> Result<Observation, ReconcileError> {
     let name = cluster.name_any();
     let (sets, pods, claims) = (
         context.api::<StatefulSet>(cluster),
@@ -55,8 +55,8 @@ pub(super) async fn see(context: &Context, cluster: &Cluster) -> Result<Seen, Lo
     let claims = by_broker(claims.items, |broker| names::claim(&name, broker));
     let topology = cluster.spec.rack.as_ref().map(|rack| rack.topology_key.as_str());
     let pod_views = pods.iter().map(|(broker, pod)| (*broker, pod_view(pod, topology))).collect();
-    let (brokers, way) = ask(context, cluster, &pod_views).await;
-    let mut seen = Seen {
+    let (brokers, admin) = query_brokers(context, cluster, &pod_views).await;
+    let mut observation = Observation {
         set_uid: set.as_ref().and_then(ResourceExt::uid),
         set: set.as_ref().map(set_view),
         has_foreign_set: foreign.is_some(),
@@ -67,21 +67,21 @@ pub(super) async fn see(context: &Context, cluster: &Cluster) -> Result<Seen, Lo
             .map(|(broker, claim)| (*broker, claim_view(claim, cluster, set.as_ref())))
             .collect(),
         brokers,
-        way,
+        admin,
     };
     // These only add detail, so missing permissions for them must not stop the reconciliation.
     for result in [
-        diagnose::read_events(context, cluster, &mut seen).await,
-        lost_node::detect(context, cluster, &pods, &claims, &mut seen).await,
+        diagnose::read_events(context, cluster, &mut observation).await,
+        lost_node::detect(context, cluster, &pods, &claims, &mut observation).await,
     ] {
         match result {
             Err(error) if error.is_refusal() => {
-                seen.refusals.push(RefusalReason::RequestRefused.with(error.to_string()))
+                observation.refusals.push(RefusalReason::RequestRefused.with(error.to_string()))
             }
             other => other?,
         }
     }
-    Ok(seen)
+    Ok(observation)
 }
 
 /// Keeps the objects with exactly the name of a broker's. A backup or a debugging copy may have the same labels.
@@ -92,7 +92,7 @@ fn by_broker<K: ResourceExt>(objects: Vec<K>, name_of: impl Fn(i32) -> String) -
 }
 
 /// Queries the running brokers, preferring those that are ready.
-async fn ask(
+async fn query_brokers(
     context: &Context,
     cluster: &Cluster,
     pods: &BTreeMap<i32, PodView>,
@@ -108,32 +108,32 @@ async fn ask(
     // Sizes show the progress of a drain, and whether a broker's replicas fit on a smaller volume.
     let may_replace = cluster.spec.storage.update_strategy == UpdateStrategy::Replace;
     let first_measured = if may_replace { 0 } else { cluster.spec.replicas };
-    let asked = async {
-        let way = context.connect.connect(&key, addresses).await?;
-        let mut view = way.look().await?.view;
+    let query = async {
+        let admin = context.connector.connect(&key, addresses).await?;
+        let mut view = admin.describe().await?.view;
         for (&id, broker) in view
             .brokers
             .range_mut(first_measured..)
             .filter(|(id, broker)| broker.is_active && pods.get(id).is_some_and(|pod| pod.is_ready))
         {
-            broker.bytes = way.bytes_on(id).await.ok();
+            broker.bytes = admin.replica_bytes(id).await.ok();
         }
-        Ok::<_, String>((view, way))
+        Ok::<_, String>((view, admin))
     };
-    match tokio::time::timeout(PATIENCE, asked).await {
-        Ok(Ok((view, way))) => (Ok(view), Some(way)),
+    match tokio::time::timeout(OBSERVE_TIMEOUT, query).await {
+        Ok(Ok((view, admin))) => (Ok(view), Some(admin)),
         Ok(Err(error)) => {
-            context.connect.forget(&key);
+            context.connector.forget(&key);
             (Err(error), None)
         }
         Err(_) => {
-            context.connect.forget(&key);
-            (Err(format!("the brokers gave no answer within {PATIENCE:?}")), None)
+            context.connector.forget(&key);
+            (Err(format!("the brokers gave no answer within {OBSERVE_TIMEOUT:?}")), None)
         }
     }
 }
 
-fn set_view(set: &StatefulSet) -> SetView {
+fn set_view(set: &StatefulSet) -> StatefulSetView {
     let spec = set.spec.as_ref();
     let template = spec.map(|spec| &spec.template);
     let pod = template.and_then(|template| template.spec.as_ref());
@@ -143,15 +143,15 @@ fn set_view(set: &StatefulSet) -> SetView {
     };
     let image = pod.and_then(broker_image);
     let claim = spec.and_then(|spec| spec.volume_claim_templates.as_ref()?.first());
-    let seen = set.status.as_ref().and_then(|status| status.observed_generation);
-    SetView {
+    let generation = set.status.as_ref().and_then(|status| status.observed_generation);
+    StatefulSetView {
         replicas: spec.and_then(|spec| spec.replicas).unwrap_or(1),
         image: image.unwrap_or_default(),
         hash: annotation(names::RESTART_HASH).unwrap_or_default(),
         restarted_at: annotation(names::RESTARTED_AT),
-        is_settled: seen.is_some() && seen == set.metadata.generation,
+        is_settled: generation.is_some() && generation == set.metadata.generation,
         claim: claim.and_then(|claim| Some(ClaimTemplate { size: size(claim)?, class: class(claim) })),
-        is_deleting: set.metadata.deletion_timestamp.is_some(),
+        is_terminating: set.metadata.deletion_timestamp.is_some(),
     }
 }
 
@@ -179,7 +179,7 @@ fn claim_view(claim: &PersistentVolumeClaim, cluster: &Cluster, set: Option<&Sta
         }),
         node_lost_seconds: None,
         is_owned: objects::is_owned(&claim.metadata, cluster),
-        is_deleting: claim.metadata.deletion_timestamp.is_some(),
+        is_terminating: claim.metadata.deletion_timestamp.is_some(),
     }
 }
 
@@ -193,7 +193,7 @@ pub(super) fn pod_view(pod: &Pod, topology: Option<&str>) -> PodView {
     let running = broker.and_then(|container| container.state.as_ref()?.running.as_ref());
     let annotations = pod.metadata.annotations.as_ref();
     let annotation = |key: &str| annotations.and_then(|annotations| annotations.get(key).cloned());
-    let is_deleting = pod.metadata.deletion_timestamp.is_some();
+    let is_terminating = pod.metadata.deletion_timestamp.is_some();
     PodView {
         name: pod.name_any(),
         uid: pod.uid().unwrap_or_default(),
@@ -201,9 +201,9 @@ pub(super) fn pod_view(pod: &Pod, topology: Option<&str>) -> PodView {
         hash: annotation(names::RESTART_HASH),
         restarted_at: annotation(names::RESTARTED_AT),
         image: pod.spec.as_ref().and_then(broker_image).unwrap_or_default(),
-        is_ready: is("Ready") && !is_deleting,
+        is_ready: is("Ready") && !is_terminating,
         is_running: running.is_some(),
-        is_deleting,
+        is_terminating,
         problem: diagnose::pod_problem(pod),
         has_volume_finalizer: pod.finalizers().iter().any(|name| name == names::VOLUME_FINALIZER),
         node: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()),

@@ -1,24 +1,24 @@
 //! Restarts one broker: obtains its permit, reads its pod again, and deletes the pod with preconditions on
 //! uid and `resourceVersion`. An error or a timeout never counts as a permit.
 
-use super::observe::{Seen, pod_view};
+use super::observe::{Observation, pod_view};
 use super::volumes;
 use crate::brokers::{AskPermit, Permit};
-use crate::context::{Context, LookError};
+use crate::context::{Context, ReconcileError};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kube::api::{Api, DeleteParams, Preconditions};
 use ottla_operator_core::cluster::Cluster;
 use ottla_operator_core::names;
-use ottla_operator_core::plan::{Restart, Wait};
+use ottla_operator_core::plan::{Restart, WaitReason};
 
 /// Restarts the first of `choices` that gets a permit. If none does, returns the first refusal.
-pub(super) async fn first_of(
+pub(super) async fn first_permitted(
     context: &Context,
     cluster: &Cluster,
-    seen: &Seen,
+    observation: &Observation,
     choices: &[Restart],
-) -> Result<Option<(Wait, String)>, LookError> {
+) -> Result<Option<(WaitReason, String)>, ReconcileError> {
     let mut reason = None;
     for choice in choices {
         // A broker with a permit is not ready, so none is requested for a deletion that admission refuses.
@@ -27,8 +27,8 @@ pub(super) async fn first_of(
             volumes::check_deletable(context, cluster, &names::claim(&cluster.name_any(), choice.broker))
                 .await?;
         }
-        match permit(context, seen, choice).await? {
-            Ok(epoch) => return delete(context, cluster, seen, choice, epoch).await,
+        match permit(context, observation, choice).await? {
+            Ok(epoch) => return delete(context, cluster, observation, choice, epoch).await,
             Err(refused) => {
                 reason.get_or_insert(refused);
             }
@@ -40,12 +40,12 @@ pub(super) async fn first_of(
 /// Returns the epoch of the permit (`None` if no permit is needed), or the reason for its refusal.
 async fn permit(
     context: &Context,
-    seen: &Seen,
+    observation: &Observation,
     choice: &Restart,
-) -> Result<Result<Option<i64>, (Wait, String)>, LookError> {
+) -> Result<Result<Option<i64>, (WaitReason, String)>, ReconcileError> {
     let Some(broker_epoch) = choice.broker_epoch else { return Ok(Ok(None)) };
-    let Some(way) = &seen.way else {
-        return Ok(Err((Wait::BrokersUnreachable, "the brokers gave no answer".to_owned())));
+    let Some(admin) = &observation.admin else {
+        return Ok(Err((WaitReason::BrokersUnreachable, "the brokers gave no answer".to_owned())));
     };
     let ask = AskPermit {
         broker: choice.broker,
@@ -53,27 +53,27 @@ async fn permit(
         single_replica: choice.single_replica,
         reason: choice.reason.clone(),
     };
-    Ok(match context.write("permit", way.ask_permit(ask)).await {
+    Ok(match context.write("permit", admin.ask_permit(ask)).await {
         Ok(Permit::Granted { epoch }) => Ok(Some(epoch)),
         Ok(Permit::NotNeeded) => Ok(None),
         Ok(Permit::Refused { wait, message }) => Err((wait, format!("broker {}: {message}", choice.broker))),
-        Err(error @ LookError::NotLeading) => return Err(error),
-        Err(error) => Err((Wait::BrokersUnreachable, error.to_string())),
+        Err(error @ ReconcileError::NotLeader) => return Err(error),
+        Err(error) => Err((WaitReason::BrokersUnreachable, error.to_string())),
     })
 }
 
 async fn delete(
     context: &Context,
     cluster: &Cluster,
-    seen: &Seen,
+    observation: &Observation,
     choice: &Restart,
     permit: Option<i64>,
-) -> Result<Option<(Wait, String)>, LookError> {
+) -> Result<Option<(WaitReason, String)>, ReconcileError> {
     let namespace = cluster.namespace().unwrap_or_default();
     let pods: Api<Pod> = Api::namespaced(context.client.clone(), &namespace);
     let deleted = match pods.get_opt(&choice.pod).await? {
-        Some(pod) if is_still(&pod, choice) => delete_pod(context, pod, choice).await,
-        _ => Err(LookError::Brokers(format!("{} is not the pod any more that was seen", choice.pod))),
+        Some(pod) if is_unchanged(&pod, choice) => delete_pod(context, pod, choice).await,
+        _ => Err(ReconcileError::Brokers(format!("{} is not the pod any more that was seen", choice.pod))),
     };
     match deleted {
         Ok(()) => {
@@ -82,31 +82,31 @@ async fn delete(
             context.events.normal(cluster, "BrokerRestart", &note).await;
             Ok(None)
         }
-        Err(error @ LookError::NotLeading) => Err(error),
+        Err(error @ ReconcileError::NotLeader) => Err(error),
         Err(error) => {
-            if let (Some(epoch), Some(way)) = (permit, &seen.way) {
+            if let (Some(epoch), Some(admin)) = (permit, &observation.admin) {
                 // If the release fails too, the permit expires.
-                let released = context.write("release", way.release_permit(choice.broker, epoch)).await;
+                let released = context.write("release", admin.release_permit(choice.broker, epoch)).await;
                 tracing::info!(broker = choice.broker, epoch, ok = released.is_ok(), "permit given back");
             }
-            Ok(Some((Wait::Refused, error.to_string())))
+            Ok(Some((WaitReason::Refused, error.to_string())))
         }
     }
 }
 
-async fn delete_pod(context: &Context, mut pod: Pod, choice: &Restart) -> Result<(), LookError> {
+async fn delete_pod(context: &Context, mut pod: Pod, choice: &Restart) -> Result<(), ReconcileError> {
     if choice.replaces_volume {
         pod = volumes::add_finalizer(context, &pod).await?;
     }
-    let only = Preconditions { uid: pod.uid(), resource_version: pod.resource_version() };
-    let params = DeleteParams::default().preconditions(only);
+    let preconditions = Preconditions { uid: pod.uid(), resource_version: pod.resource_version() };
+    let params = DeleteParams::default().preconditions(preconditions);
     context.write("restart", context.api::<Pod>(&pod).delete(&choice.pod, &params)).await.map(drop)
 }
 
 /// True if the decision to restart still applies to `pod`.
-fn is_still(pod: &Pod, choice: &Restart) -> bool {
+fn is_unchanged(pod: &Pod, choice: &Restart) -> bool {
     let now = pod_view(pod, None);
-    let is_same = now.uid == choice.uid && !now.is_deleting;
+    let is_same = now.uid == choice.uid && !now.is_terminating;
     // Without a permit, any change to the pod may mean that its broker has started serving clients.
     is_same && (choice.broker_epoch.is_some() || now.resource_version == choice.resource_version)
 }

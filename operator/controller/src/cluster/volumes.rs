@@ -1,6 +1,6 @@
 //! Requests that change claims, and the pods that hold them.
 
-use crate::context::{Context, LookError, if_there};
+use crate::context::{Context, ReconcileError, ignore_not_found};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::ResourceExt;
@@ -16,7 +16,7 @@ pub(super) async fn set_owner(
     cluster: &Cluster,
     name: &str,
     owned: bool,
-) -> Result<(), LookError> {
+) -> Result<(), ReconcileError> {
     let api = context.api::<PersistentVolumeClaim>(cluster);
     let Some(claim) = api.get_opt(name).await? else { return Ok(()) };
     let ours = OwnerReference { controller: None, block_owner_deletion: None, ..owner(cluster) };
@@ -31,7 +31,7 @@ pub(super) async fn resize(
     cluster: &Cluster,
     name: &str,
     size: &str,
-) -> Result<(), LookError> {
+) -> Result<(), ReconcileError> {
     let patch = json!({"spec": {"resources": {"requests": {"storage": size}}}});
     context.merge(&context.api::<PersistentVolumeClaim>(cluster), name, patch).await?;
     context.events.normal(cluster, "VolumeExpanding", &format!("{name} is being expanded to {size}")).await;
@@ -43,14 +43,14 @@ pub(super) async fn delete(
     cluster: &Cluster,
     claim: &ClaimView,
     reason: &str,
-) -> Result<(), LookError> {
-    let only = Preconditions {
+) -> Result<(), ReconcileError> {
+    let preconditions = Preconditions {
         uid: Some(claim.uid.clone()),
         resource_version: Some(claim.resource_version.clone()),
     };
     let (api, params) =
-        (context.api::<PersistentVolumeClaim>(cluster), DeleteParams::default().preconditions(only));
-    if if_there(context.write("claim", api.delete(&claim.name, &params)).await)?.is_some() {
+        (context.api::<PersistentVolumeClaim>(cluster), DeleteParams::default().preconditions(preconditions));
+    if ignore_not_found(context.write("claim", api.delete(&claim.name, &params)).await)?.is_some() {
         context.events.normal(cluster, "VolumeDeleted", &format!("deleted {}: {reason}", claim.name)).await;
     }
     Ok(())
@@ -61,7 +61,7 @@ pub(super) async fn check_deletable(
     context: &Context,
     cluster: &Cluster,
     name: &str,
-) -> Result<(), LookError> {
+) -> Result<(), ReconcileError> {
     context.api::<PersistentVolumeClaim>(cluster).delete(name, &DeleteParams::default().dry_run()).await?;
     Ok(())
 }
@@ -71,14 +71,14 @@ pub(super) async fn force_delete_pod(
     cluster: &Cluster,
     pod: &str,
     uid: &str,
-) -> Result<(), LookError> {
-    let only = Preconditions { uid: Some(uid.to_owned()), resource_version: None };
-    let params = DeleteParams::default().preconditions(only).grace_period(0);
-    if_there(context.write("Pod", context.api::<Pod>(cluster).delete(pod, &params)).await).map(drop)
+) -> Result<(), ReconcileError> {
+    let preconditions = Preconditions { uid: Some(uid.to_owned()), resource_version: None };
+    let params = DeleteParams::default().preconditions(preconditions).grace_period(0);
+    ignore_not_found(context.write("Pod", context.api::<Pod>(cluster).delete(pod, &params)).await).map(drop)
 }
 
 /// Returns the pod with the finalizer.
-pub(super) async fn add_finalizer(context: &Context, pod: &Pod) -> Result<Pod, LookError> {
+pub(super) async fn add_finalizer(context: &Context, pod: &Pod) -> Result<Pod, ReconcileError> {
     let patch = Patch::Strategic(json!({"metadata": {"uid": pod.uid(), "finalizers": [VOLUME_FINALIZER]}}));
     context
         .write("Pod", context.api::<Pod>(pod).patch(&pod.name_any(), &PatchParams::default(), &patch))
@@ -89,8 +89,8 @@ pub(super) async fn remove_finalizer(
     context: &Context,
     pods: &Api<Pod>,
     name: &str,
-) -> Result<(), LookError> {
+) -> Result<(), ReconcileError> {
     let patch =
         Patch::Strategic(json!({"metadata": {"$deleteFromPrimitiveList/finalizers": [VOLUME_FINALIZER]}}));
-    if_there(context.write("Pod", pods.patch(name, &PatchParams::default(), &patch)).await).map(drop)
+    ignore_not_found(context.write("Pod", pods.patch(name, &PatchParams::default(), &patch)).await).map(drop)
 }

@@ -1,10 +1,10 @@
 //! The operator's Prometheus metrics, which `docs/kubernetes.md` lists.
 
-use crate::context::LookError;
+use crate::context::ReconcileError;
 use ottla_observability::ProcessCollector;
 use ottla_operator_core::cluster::ClusterStatus;
 use ottla_operator_core::conditions;
-use ottla_operator_core::plan::Wait;
+use ottla_operator_core::plan::WaitReason;
 use prometheus::{
     Encoder, GaugeVec, HistogramOpts, HistogramVec, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry,
     TextEncoder,
@@ -40,7 +40,7 @@ struct Counts {
     topics: std::collections::HashMap<String, (i64, i64)>,
 }
 
-const OF_CLUSTER: [&str; 2] = ["namespace", "cluster"];
+const CLUSTER_LABELS: [&str; 2] = ["namespace", "cluster"];
 /// The values of the label `problem`.
 const PROBLEMS: [&str; 3] = ["down", "not_ready", "stalled"];
 
@@ -52,8 +52,8 @@ impl Metrics {
     pub fn new() -> Result<Self, prometheus::Error> {
         let registry = Registry::new();
         ProcessCollector::register(&registry)?;
-        let looks = vec![0.005, 0.025, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0];
-        let changes = vec![0.5, 1.0, 2.0, 5.0, 10.0, 20.0, 30.0, 60.0, 120.0, 300.0, 600.0, 3600.0];
+        let reconcile_buckets = vec![0.005, 0.025, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0];
+        let rollout_buckets = vec![0.5, 1.0, 2.0, 5.0, 10.0, 20.0, 30.0, 60.0, 120.0, 300.0, 600.0, 3600.0];
         let histogram = |name: &str, help: &str, buckets: Vec<f64>| {
             HistogramVec::new(HistogramOpts::new(name, help).buckets(buckets), &["kind"])
         };
@@ -62,7 +62,7 @@ impl Metrics {
             reconcile_seconds: histogram(
                 "ottla_operator_reconcile_seconds",
                 "Time of one look at a resource, from reading to status.",
-                looks,
+                reconcile_buckets,
             )?,
             reconcile_errors: IntCounterVec::new(
                 Opts::new("ottla_operator_reconcile_errors_total", "Looks that failed."),
@@ -74,11 +74,11 @@ impl Metrics {
             spec_to_applied: histogram(
                 "ottla_operator_spec_to_applied_seconds",
                 "Time from a change of a spec to its being true.",
-                changes,
+                rollout_buckets,
             )?,
             restarts: IntCounterVec::new(
                 Opts::new("ottla_operator_restarts_total", "Brokers restarted by the operator."),
-                &OF_CLUSTER,
+                &CLUSTER_LABELS,
             )?,
             roll_waiting: gauge(
                 "ottla_operator_roll_waiting",
@@ -88,24 +88,24 @@ impl Metrics {
             roll_remaining: gauge(
                 "ottla_operator_roll_remaining_brokers",
                 "Brokers that are still to restart.",
-                &OF_CLUSTER,
+                &CLUSTER_LABELS,
             )?,
             drain_partitions: gauge(
                 "ottla_operator_drain_remaining_partitions",
                 "Partitions left on brokers that leave.",
-                &OF_CLUSTER,
+                &CLUSTER_LABELS,
             )?,
             drain_bytes: gauge(
                 "ottla_operator_drain_remaining_bytes",
                 "Bytes left on brokers that leave.",
-                &OF_CLUSTER,
+                &CLUSTER_LABELS,
             )?,
             since_unsafe: GaugeVec::new(
                 Opts::new(
                     "ottla_operator_seconds_since_isr_unsafe",
                     "Time since a partition was last below min.insync.replicas; since the operator began if never.",
                 ),
-                &OF_CLUSTER,
+                &CLUSTER_LABELS,
             )?,
             cluster_problem: gauge(
                 "ottla_operator_cluster_problem",
@@ -115,7 +115,7 @@ impl Metrics {
             topics_not_ready: gauge(
                 "ottla_operator_topics_not_ready",
                 "Topics of the cluster that are not ready.",
-                &OF_CLUSTER,
+                &CLUSTER_LABELS,
             )?,
             ready: Mutex::default(),
             registry,
@@ -151,7 +151,7 @@ impl Metrics {
             self.topics.with_label_values(&[state]).set(0);
         }
         // `increase()` misses the first error unless the series starts at zero.
-        for reason in LookError::REASONS {
+        for reason in ReconcileError::REASONS {
             for kind in ["Cluster", "Topic"] {
                 self.reconcile_errors.with_label_values(&[kind, reason]).inc_by(0);
             }
@@ -160,12 +160,12 @@ impl Metrics {
     }
 
     /// Records how many brokers a rolling restart has left, and why it is waiting.
-    pub fn roll(&self, cluster: (&str, &str), remaining: i32, wait: Option<Wait>) {
+    pub fn roll(&self, cluster: (&str, &str), remaining: i32, wait: Option<WaitReason>) {
         let (namespace, name) = cluster;
         self.roll_remaining.with_label_values(&[namespace, name]).set(remaining.into());
         self.restarts.with_label_values(&[namespace, name]).inc_by(0);
-        for reason in Wait::ALL {
-            let labels = [namespace, name, reason.word()];
+        for reason in WaitReason::ALL {
+            let labels = [namespace, name, reason.as_str()];
             if wait == Some(reason) {
                 self.roll_waiting.with_label_values(&labels).set(1);
             } else {
@@ -204,7 +204,7 @@ impl Metrics {
         counts.ready.remove(key);
         counts.not_ready.remove(key);
         if is_ready { &mut counts.ready } else { &mut counts.not_ready }.insert(key.to_owned());
-        self.show(&counts);
+        self.update_totals(&counts);
     }
 
     pub fn topics_ready(&self, key: &str, ready: usize, not_ready: usize) {
@@ -216,14 +216,14 @@ impl Metrics {
             0 => _ = self.topics_not_ready.remove_label_values(&labels),
             _ => self.topics_not_ready.with_label_values(&labels).set(number(not_ready)),
         }
-        self.show(&counts);
+        self.update_totals(&counts);
     }
 
     fn counts(&self) -> std::sync::MutexGuard<'_, Counts> {
         self.ready.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn show(&self, counts: &Counts) {
+    fn update_totals(&self, counts: &Counts) {
         let number = |number: usize| i64::try_from(number).unwrap_or(i64::MAX);
         self.clusters.with_label_values(&["ready"]).set(number(counts.ready.len()));
         self.clusters.with_label_values(&["not_ready"]).set(number(counts.not_ready.len()));
@@ -237,7 +237,7 @@ impl Metrics {
         counts.ready.remove(key);
         counts.not_ready.remove(key);
         counts.topics.remove(key);
-        self.show(&counts);
+        self.update_totals(&counts);
         let Some((namespace, name)) = key.split_once('/') else { return };
         self.roll((namespace, name), 0, None);
         for problem in PROBLEMS {
@@ -268,10 +268,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_reason_that_counts_is_shown() {
+    fn only_the_current_wait_reason_is_exported() {
         let metrics = Metrics::new().unwrap();
-        metrics.roll(("a", "b"), 2, Some(Wait::Quorum));
-        metrics.roll(("a", "b"), 2, Some(Wait::BrokerNotBack));
+        metrics.roll(("a", "b"), 2, Some(WaitReason::Quorum));
+        metrics.roll(("a", "b"), 2, Some(WaitReason::BrokerNotBack));
         let text = metrics.text();
         assert!(
             text.contains(

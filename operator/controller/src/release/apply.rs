@@ -1,7 +1,7 @@
 //! `ottla-operator apply`: applies the resources of the values, after a dry run of all of them.
 
 use super::{Hook, RELEASE_LABEL, belongs_to, release_name};
-use crate::context::{LookError, if_there};
+use crate::context::{ReconcileError, ignore_not_found};
 use anyhow::{anyhow, bail};
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::ConfigMap;
@@ -38,7 +38,7 @@ pub async fn apply(client: Client, hook: &Hook) -> anyhow::Result<()> {
     for _ in 1..ATTEMPTS {
         match attempt(&client, hook).await {
             Err(error)
-                if error.downcast_ref().is_some_and(|error: &LookError| {
+                if error.downcast_ref().is_some_and(|error: &ReconcileError| {
                     !error.is_refusal() || error.reason() == "forbidden"
                 }) =>
             {
@@ -54,7 +54,7 @@ async fn attempt(client: &Client, hook: &Hook) -> anyhow::Result<()> {
     let values: ConfigMap = Api::namespaced(client.clone(), &hook.namespace)
         .get(&hook.configmap)
         .await
-        .map_err(LookError::from)?;
+        .map_err(ReconcileError::from)?;
     let mut changes = Vec::new();
     for (key, document) in values.data.iter().flatten() {
         let resource = serde_json::from_str(document).map_err(|error| anyhow!("{key}: {error}"))?;
@@ -95,7 +95,7 @@ impl Change {
         else {
             bail!("{name} is neither a Cluster nor a Topic");
         };
-        if let Some(existing) = api.get_opt(&name).await.map_err(LookError::from)? {
+        if let Some(existing) = api.get_opt(&name).await.map_err(ReconcileError::from)? {
             if !belongs_to(&existing, values) {
                 bail!(
                     "{kind} {name} exists and is not part of this release; to adopt it, label it {RELEASE_LABEL}={release}"
@@ -107,10 +107,10 @@ impl Change {
         Ok(Self { api, kind, resource, is_removal })
     }
 
-    async fn send(&self, dry_run: bool) -> Result<(), LookError> {
+    async fn send(&self, dry_run: bool) -> Result<(), ReconcileError> {
         let name = self.resource.name_any();
         if self.is_removal {
-            if_there(
+            ignore_not_found(
                 self.api
                     .delete(&name, &DeleteParams { dry_run, ..DeleteParams::default() })
                     .await
@@ -152,7 +152,7 @@ fn retain_omitted(spec: &mut Value, existing: &Value) {
 }
 
 /// Replaces the owner reference of earlier charts with the label, on resources that are no longer in the values.
-async fn disown(client: &Client, values: &ConfigMap) -> Result<(), LookError> {
+async fn disown(client: &Client, values: &ConfigMap) -> Result<(), ReconcileError> {
     for (_, api) in apis(client, values) {
         for resource in api.list(&ListParams::default()).await? {
             let (ours, others): (Vec<_>, Vec<_>) = resource
@@ -170,7 +170,7 @@ async fn disown(client: &Client, values: &ConfigMap) -> Result<(), LookError> {
 }
 
 /// Jobs are named after their values. Without Helm's hooks, a finished Job would keep earlier values from being restored.
-async fn delete_earlier_jobs(client: &Client, hook: &Hook, values: &ConfigMap) -> Result<(), LookError> {
+async fn delete_earlier_jobs(client: &Client, hook: &Hook, values: &ConfigMap) -> Result<(), ReconcileError> {
     let Some(job) = &hook.job else { return Ok(()) };
     let earlier = ListParams::default()
         .labels(&format!("{RELEASE_LABEL}={},ottla.dev/hook=apply", release_name(values)))

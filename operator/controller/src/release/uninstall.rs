@@ -6,7 +6,7 @@
 //! hook removes any finalizer that the operator does not remove in time.
 
 use super::{Hook, belongs_to};
-use crate::context::{LookError, Object, if_there};
+use crate::context::{Object, ReconcileError, ignore_not_found};
 use crate::topics::apply::finalizers_patch;
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{ConfigMap, Pod};
@@ -19,10 +19,10 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// The time that the operator gets to remove the finalizers of Topics.
-const OPERATOR: Duration = Duration::from_secs(15);
+const FINALIZER_TIMEOUT: Duration = Duration::from_secs(15);
 /// The hook succeeds after this time even if brokers are still terminating.
-const ALL: Duration = Duration::from_secs(90);
-const PAUSE: Duration = Duration::from_millis(500);
+const UNINSTALL_TIMEOUT: Duration = Duration::from_secs(90);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Deletes the release's Clusters and then its Topics. In this order, `deletionPolicy: Delete` deletes no
 /// records.
@@ -44,7 +44,7 @@ pub async fn uninstall(client: Client, hook: &Hook) -> anyhow::Result<()> {
     let pods: Api<Pod> = Api::namespaced(client, &hook.namespace);
     let names = delete(&clusters, &values).await?;
     delete(&topics, &values).await?;
-    let begun = Instant::now();
+    let started = Instant::now();
     loop {
         // Topics that were applied by hand stay, but must lose their finalizer while there is an operator.
         let mut held = topics.list(&ListParams::default()).await?.items;
@@ -52,24 +52,24 @@ pub async fn uninstall(client: Client, hook: &Hook) -> anyhow::Result<()> {
             topic.has_finalizer()
                 && (belongs_to(topic, &values) || names.contains(&topic.spec.cluster_ref.name))
         });
-        if begun.elapsed() > OPERATOR {
-            let_go(&topics, &clusters, &held).await?;
+        if started.elapsed() > FINALIZER_TIMEOUT {
+            remove_finalizers(&topics, &clusters, &held).await?;
         }
         let mut running = 0;
         for name in &names {
             running +=
                 pods.list(&ListParams::default().labels(&names::selector_text(name))).await?.items.len();
         }
-        if held.is_empty() && running == 0 || begun.elapsed() > ALL {
-            println!("{} topics and {running} brokers left after {:.1?}", held.len(), begun.elapsed());
+        if held.is_empty() && running == 0 || started.elapsed() > UNINSTALL_TIMEOUT {
+            println!("{} topics and {running} brokers left after {:.1?}", held.len(), started.elapsed());
             return Ok(());
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
 /// Helm creates a `pre-delete` hook only when it uninstalls. Tools that apply rendered manifests create it every time.
-async fn is_started_by_helm(client: &Client, hook: &Hook) -> Result<bool, LookError> {
+async fn is_started_by_helm(client: &Client, hook: &Hook) -> Result<bool, ReconcileError> {
     let Some(name) = &hook.job else { return Ok(false) };
     let job = Api::<Job>::namespaced(client.clone(), &hook.namespace).get(name).await?;
     let is_helm = |manager: &str| {
@@ -80,13 +80,15 @@ async fn is_started_by_helm(client: &Client, hook: &Hook) -> Result<bool, LookEr
 }
 
 /// Deletes the release's resources of one kind and returns their names.
-async fn delete<K: Object>(api: &Api<K>, values: &ConfigMap) -> Result<Vec<String>, LookError> {
+async fn delete<K: Object>(api: &Api<K>, values: &ConfigMap) -> Result<Vec<String>, ReconcileError> {
     let mut names = Vec::new();
     for resource in
         api.list(&ListParams::default()).await?.iter().filter(|resource| belongs_to(*resource, values))
     {
         let name = resource.name_any();
-        if if_there(api.delete(&name, &DeleteParams::default()).await.map_err(LookError::from))?.is_some() {
+        if ignore_not_found(api.delete(&name, &DeleteParams::default()).await.map_err(ReconcileError::from))?
+            .is_some()
+        {
             println!("{name} deleted");
         }
         names.push(name);
@@ -95,16 +97,20 @@ async fn delete<K: Object>(api: &Api<K>, values: &ConfigMap) -> Result<Vec<Strin
 }
 
 /// Removes the finalizer from Topics whose Cluster no longer exists, as the operator would.
-async fn let_go(topics: &Api<Topic>, clusters: &Api<Cluster>, held: &[Topic]) -> anyhow::Result<()> {
+async fn remove_finalizers(
+    topics: &Api<Topic>,
+    clusters: &Api<Cluster>,
+    held: &[Topic],
+) -> anyhow::Result<()> {
     for topic in held {
         if clusters.get_opt(&topic.spec.cluster_ref.name).await?.is_some() {
             continue;
         }
         let name = topic.name_any();
         let patch = finalizers_patch(topic, false);
-        match topics.patch(&name, &PatchParams::default(), &patch).await.map_err(LookError::from) {
+        match topics.patch(&name, &PatchParams::default(), &patch).await.map_err(ReconcileError::from) {
             Ok(_) => println!("{name} let go: its cluster is gone, and no operator did it"),
-            Err(error) if error.is_missing() || error.is_conflict() => {}
+            Err(error) if error.is_not_found() || error.is_conflict() => {}
             Err(error) => return Err(error.into()),
         }
     }

@@ -1,7 +1,7 @@
 //! Applies topic plans in three phases: finalizers, one batched admin request of each kind, and statuses.
 
-use crate::brokers::{Alteration, Brokers, Growth, NewTopic, Refusals};
-use crate::context::{Context, LookError, if_there};
+use crate::brokers::{Brokers, ConfigChange, NewPartitions, NewTopic, Refusals};
+use crate::context::{Context, ReconcileError, ignore_not_found};
 use futures::StreamExt;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
@@ -15,11 +15,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// The maximum number of concurrent requests to the API server.
-const AT_ONCE: usize = 16;
+const MAX_CONCURRENT_WRITES: usize = 16;
 
 /// Determines how soon the Topics are reconciled again.
 #[derive(Debug, Default)]
-pub(super) struct Done {
+pub(super) struct ApplySummary {
     /// At least one change was sent to the brokers.
     pub changed: bool,
     /// The brokers or the API server refused at least one change.
@@ -30,61 +30,62 @@ pub(super) struct Done {
 #[derive(Default)]
 struct Requests {
     create: Vec<NewTopic>,
-    grow: Vec<Growth>,
-    alter: BTreeMap<String, Alteration>,
+    grow: Vec<NewPartitions>,
+    alter: BTreeMap<String, ConfigChange>,
     moves: Vec<Move>,
     delete: Vec<String>,
 }
 
 pub(super) async fn apply(
     context: &Context,
-    way: Option<&Arc<dyn Brokers>>,
+    admin: Option<&Arc<dyn Brokers>>,
     resources: &[&Topic],
     plans: &[TopicPlan],
-) -> Result<Done, LookError> {
+) -> Result<ApplySummary, ReconcileError> {
     // Finalizers and `status.creating` are stored first, so that a crash cannot orphan a new topic.
     let mut refused = Refusals::new();
-    let ready = first(context, resources, plans, &mut refused).await?;
+    let ready = prepare_all(context, resources, plans, &mut refused).await?;
     let requests = collect(resources, plans, &ready);
     let mut changed = false;
-    if let Some(way) = way {
+    if let Some(admin) = admin {
         let by_brokers;
-        (by_brokers, changed) = ask(context, way, requests).await?;
+        (by_brokers, changed) = send(context, admin, requests).await?;
         refused.extend(by_brokers);
     }
     let statuses = plans.iter().filter_map(|plan| status(resources, plan, &refused));
     let writes = statuses.map(|(topic, status)| write_status(context, topic, status));
-    each(futures::stream::iter(writes.collect::<Vec<_>>())).await?;
-    Ok(Done { changed, refused: !refused.is_empty() })
+    run_all(futures::stream::iter(writes.collect::<Vec<_>>())).await?;
+    Ok(ApplySummary { changed, refused: !refused.is_empty() })
 }
 
 /// Removes the operator's finalizer from each of `resources`.
-pub(crate) async fn release(context: &Context, resources: &[&Topic]) -> Result<(), LookError> {
-    let writes: Vec<_> = resources.iter().map(|topic| finalizers(context, topic, false)).collect();
-    each(futures::stream::iter(writes)).await
+pub(crate) async fn remove_finalizers(context: &Context, resources: &[&Topic]) -> Result<(), ReconcileError> {
+    let writes: Vec<_> = resources.iter().map(|topic| set_finalizer(context, topic, false)).collect();
+    run_all(futures::stream::iter(writes)).await
 }
 
 /// Runs all writes with bounded concurrency, and then returns the first error.
-async fn each<F>(writes: futures::stream::Iter<std::vec::IntoIter<F>>) -> Result<(), LookError>
+async fn run_all<F>(writes: futures::stream::Iter<std::vec::IntoIter<F>>) -> Result<(), ReconcileError>
 where
-    F: Future<Output = Result<(), LookError>>,
+    F: Future<Output = Result<(), ReconcileError>>,
 {
-    let results: Vec<_> = writes.buffer_unordered(AT_ONCE).collect().await;
+    let results: Vec<_> = writes.buffer_unordered(MAX_CONCURRENT_WRITES).collect().await;
     results.into_iter().collect()
 }
 
 /// Updates finalizers and announces creations. Returns the resources for which that succeeded.
-async fn first(
+async fn prepare_all(
     context: &Context,
     resources: &[&Topic],
     plans: &[TopicPlan],
     refused: &mut Refusals,
-) -> Result<BTreeSet<usize>, LookError> {
+) -> Result<BTreeSet<usize>, ReconcileError> {
     let pairs = plans.iter().filter_map(|plan| Some((plan, *resources.get(plan.resource)?)));
     let writes: Vec<_> = pairs
         .map(|(plan, topic)| async move { (plan.resource, topic, prepare(context, topic, plan).await) })
         .collect();
-    let results: Vec<_> = futures::stream::iter(writes).buffer_unordered(AT_ONCE).collect().await;
+    let results: Vec<_> =
+        futures::stream::iter(writes).buffer_unordered(MAX_CONCURRENT_WRITES).collect().await;
     let mut ready = BTreeSet::new();
     for (resource, topic, result) in results {
         match result {
@@ -98,12 +99,12 @@ async fn first(
     Ok(ready)
 }
 
-async fn prepare(context: &Context, topic: &Topic, plan: &TopicPlan) -> Result<(), LookError> {
+async fn prepare(context: &Context, topic: &Topic, plan: &TopicPlan) -> Result<(), ReconcileError> {
     for action in &plan.actions {
         match action {
-            Action::AddFinalizer => finalizers(context, topic, true).await?,
-            Action::RemoveFinalizer => finalizers(context, topic, false).await?,
-            Action::NoteCreating => {
+            Action::AddFinalizer => set_finalizer(context, topic, true).await?,
+            Action::RemoveFinalizer => set_finalizer(context, topic, false).await?,
+            Action::RecordCreating => {
                 let status = TopicStatus { creating: true, ..topic.status.clone().unwrap_or_default() };
                 write_status(context, topic, status).await?;
             }
@@ -120,7 +121,7 @@ fn collect(resources: &[&Topic], plans: &[TopicPlan], ready: &BTreeSet<usize>) -
         let name = topic.topic_name().to_owned();
         for action in plan.actions.iter().cloned() {
             match action {
-                Action::AddFinalizer | Action::RemoveFinalizer | Action::NoteCreating => {}
+                Action::AddFinalizer | Action::RemoveFinalizer | Action::RecordCreating => {}
                 Action::Create { partitions, replication_factor, assignments, config } => {
                     let name = name.clone();
                     requests.create.push(NewTopic {
@@ -131,11 +132,11 @@ fn collect(resources: &[&Topic], plans: &[TopicPlan], ready: &BTreeSet<usize>) -
                         config,
                     });
                 }
-                Action::Grow { count, assignments } => {
-                    requests.grow.push(Growth { name: name.clone(), count, assignments });
+                Action::CreatePartitions { count, assignments } => {
+                    requests.grow.push(NewPartitions { name: name.clone(), count, assignments });
                 }
-                Action::Alter { set, delete } => {
-                    requests.alter.insert(name.clone(), Alteration { set, delete });
+                Action::AlterConfig { set, delete } => {
+                    requests.alter.insert(name.clone(), ConfigChange { set, delete });
                 }
                 Action::Move(moves) => requests.moves.extend(moves),
                 Action::Delete => requests.delete.push(name.clone()),
@@ -146,35 +147,36 @@ fn collect(resources: &[&Topic], plans: &[TopicPlan], ready: &BTreeSet<usize>) -
 }
 
 /// Returns the refusals by topic name, and whether any request was sent.
-async fn ask(
+async fn send(
     context: &Context,
-    way: &Arc<dyn Brokers>,
+    admin: &Arc<dyn Brokers>,
     requests: Requests,
-) -> Result<(Refusals, bool), LookError> {
+) -> Result<(Refusals, bool), ReconcileError> {
     let mut refused = Refusals::new();
     let mut changed = false;
     if !requests.create.is_empty() {
         changed = true;
-        refused.extend(context.write("create topics", way.create_topics(requests.create)).await?);
+        refused.extend(context.write("create topics", admin.create_topics(requests.create)).await?);
     }
     if !requests.grow.is_empty() {
         changed = true;
-        refused.extend(context.write("create partitions", way.grow_topics(requests.grow)).await?);
+        refused.extend(context.write("create partitions", admin.create_partitions(requests.grow)).await?);
     }
     if !requests.alter.is_empty() {
         changed = true;
-        refused.extend(context.write("alter topics", way.alter_topics(requests.alter)).await?);
+        refused.extend(context.write("alter topics", admin.alter_topics(requests.alter)).await?);
     }
     if !requests.moves.is_empty() {
         changed = true;
-        let answer = context.write("move", way.reassign(requests.moves)).await?;
-        let by_topic =
-            answer.into_iter().filter_map(|(at, why)| Some((at.rsplit_once('-')?.0.to_owned(), why)));
+        let response = context.write("move", admin.reassign(requests.moves)).await?;
+        let by_topic = response
+            .into_iter()
+            .filter_map(|(at, message)| Some((at.rsplit_once('-')?.0.to_owned(), message)));
         refused.extend(by_topic);
     }
     if !requests.delete.is_empty() {
         changed = true;
-        refused.extend(context.write("delete topics", way.delete_topics(requests.delete)).await?);
+        refused.extend(context.write("delete topics", admin.delete_topics(requests.delete)).await?);
     }
     Ok((refused, changed))
 }
@@ -190,10 +192,16 @@ fn status<'a>(
     let is_outdated =
         plan.actions.iter().any(|action| matches!(action, Action::AddFinalizer | Action::RemoveFinalizer));
     let is_changing = plan.actions.iter().any(|action| {
-        matches!(action, Action::Create { .. } | Action::Grow { .. } | Action::Alter { .. } | Action::Move(_))
+        matches!(
+            action,
+            Action::Create { .. }
+                | Action::CreatePartitions { .. }
+                | Action::AlterConfig { .. }
+                | Action::Move(_)
+        )
     });
     let mut status = match refused.get(topic.topic_name()) {
-        Some(why) if !plan.actions.is_empty() => failed(topic, why),
+        Some(message) if !plan.actions.is_empty() => failed(topic, message),
         _ if is_outdated || is_changing && plan.status.topic_id.is_none() => return None,
         _ => plan.status.clone(),
     };
@@ -201,28 +209,28 @@ fn status<'a>(
     (topic.status.as_ref() != Some(&status)).then_some((topic, status))
 }
 
-async fn write_status(context: &Context, topic: &Topic, status: TopicStatus) -> Result<(), LookError> {
+async fn write_status(context: &Context, topic: &Topic, status: TopicStatus) -> Result<(), ReconcileError> {
     let mut changed = topic.clone();
     changed.status = Some(status);
     let api = context.api::<Topic>(topic);
     let name = topic.name_any();
     let written =
         context.write("topic status", api.replace_status(&name, &PostParams::default(), &changed)).await;
-    if_there(written).map(|_| ())
+    ignore_not_found(written).map(|_| ())
 }
 
 /// A patch that adds or removes the operator's finalizer. A merge patch replaces the whole list, so it is
 /// conditional on the `resourceVersion`.
-pub(crate) fn finalizers_patch(topic: &Topic, held: bool) -> Patch<serde_json::Value> {
+pub(crate) fn finalizers_patch(topic: &Topic, present: bool) -> Patch<serde_json::Value> {
     let others = topic.finalizers().iter().map(String::as_str).filter(|name| *name != FINALIZER);
-    let all: Vec<&str> = others.chain(held.then_some(FINALIZER)).collect();
+    let all: Vec<&str> = others.chain(present.then_some(FINALIZER)).collect();
     Patch::Merge(json!({"metadata": {"finalizers": all, "resourceVersion": topic.resource_version()}}))
 }
 
-async fn finalizers(context: &Context, topic: &Topic, held: bool) -> Result<(), LookError> {
-    let patch = finalizers_patch(topic, held);
+async fn set_finalizer(context: &Context, topic: &Topic, present: bool) -> Result<(), ReconcileError> {
+    let patch = finalizers_patch(topic, present);
     let params = PatchParams { field_manager: Some(names::MANAGER.to_owned()), ..PatchParams::default() };
     let api = context.api::<Topic>(topic);
     let written = context.write("finalizer", api.patch(&topic.name_any(), &params, &patch)).await;
-    if_there(written).map(|_| ())
+    ignore_not_found(written).map(|_| ())
 }

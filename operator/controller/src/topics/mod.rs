@@ -2,8 +2,8 @@
 
 pub(crate) mod apply;
 
-use crate::brokers::{Brokers, Seen};
-use crate::context::{Context, LookError, key};
+use crate::brokers::{Brokers, ClusterMetadata};
+use crate::context::{Context, ReconcileError, key};
 use futures::future::{BoxFuture, FutureExt, Shared};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
@@ -11,24 +11,24 @@ use kube::api::{Api, ListParams};
 use kube::runtime::controller::Action;
 use kube::runtime::reflector::Store;
 use ottla_operator_core::cluster::Cluster;
-use ottla_operator_core::config::Settings;
+use ottla_operator_core::config::Properties;
 use ottla_operator_core::topic::Topic;
-use ottla_operator_core::topics::{self, ClusterState, Observed, TopicPlan};
+use ottla_operator_core::topics::{self, ClusterState, ObservedTopics, TopicPlan};
 use ottla_operator_core::{conditions, names};
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// The requeue interval while a change is in progress.
-const BUSY: Duration = Duration::from_secs(1);
+const BUSY_REQUEUE: Duration = Duration::from_secs(1);
 /// The delay before a change that was just sent is observed.
-const SOON: Duration = Duration::from_millis(200);
+const CHANGED_REQUEUE: Duration = Duration::from_millis(200);
 /// The requeue interval while a Topic is unready or a change is refused.
-const LATER: Duration = Duration::from_secs(10);
+const BLOCKED_REQUEUE: Duration = Duration::from_secs(10);
 /// The interval at which the configs of up-to-date topics are checked for drift.
-const ALL_CONFIGS: Duration = Duration::from_secs(300);
+const DRIFT_CHECK_INTERVAL: Duration = Duration::from_secs(300);
 /// Bounds all broker requests of one observation together.
-const PATIENCE: Duration = Duration::from_secs(30);
+const OBSERVE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The shared [`Context`] and the cache of all watched Topics.
 pub struct TopicContext {
@@ -52,19 +52,23 @@ impl TopicContext {
 ///
 /// # Errors
 /// See [`reconcile_all`], which this calls.
-pub async fn reconcile(cluster: Arc<Cluster>, topics: Arc<TopicContext>) -> Result<Action, LookError> {
-    look(&topics, &cluster.namespace().unwrap_or_default(), &cluster.name_any()).await
+pub async fn reconcile(cluster: Arc<Cluster>, topics: Arc<TopicContext>) -> Result<Action, ReconcileError> {
+    reconcile_all(&topics, &cluster.namespace().unwrap_or_default(), &cluster.name_any()).await
 }
 
 /// Reconciles all Topics that refer to `cluster`, which need not exist.
 ///
 /// # Errors
 /// If a request fails or the Lease is lost. The controller then retries.
-pub async fn look(topics: &TopicContext, namespace: &str, cluster: &str) -> Result<Action, LookError> {
-    let begun = Instant::now();
-    let result = look_at_all(topics, namespace, cluster).await;
+pub async fn reconcile_all(
+    topics: &TopicContext,
+    namespace: &str,
+    cluster: &str,
+) -> Result<Action, ReconcileError> {
+    let started = Instant::now();
+    let result = reconcile_inner(topics, namespace, cluster).await;
     let metrics = &topics.context.metrics;
-    metrics.reconcile_seconds.with_label_values(&["Topic"]).observe(begun.elapsed().as_secs_f64());
+    metrics.reconcile_seconds.with_label_values(&["Topic"]).observe(started.elapsed().as_secs_f64());
     if let Err(error) = &result
         && !error.is_conflict()
     {
@@ -73,7 +77,11 @@ pub async fn look(topics: &TopicContext, namespace: &str, cluster: &str) -> Resu
     result
 }
 
-async fn look_at_all(topics: &TopicContext, namespace: &str, name: &str) -> Result<Action, LookError> {
+async fn reconcile_inner(
+    topics: &TopicContext,
+    namespace: &str,
+    name: &str,
+) -> Result<Action, ReconcileError> {
     let context = &topics.context;
     // The store is empty until the initial list is complete.
     topics.synced.clone().await?;
@@ -85,72 +93,77 @@ async fn look_at_all(topics: &TopicContext, namespace: &str, name: &str) -> Resu
         context.metrics.topics_ready(&key, 0, 0);
         return Ok(Action::await_change());
     }
-    let each: Vec<&Topic> = resources.iter().map(AsRef::as_ref).collect();
+    let refs: Vec<&Topic> = resources.iter().map(AsRef::as_ref).collect();
     let api: Api<Cluster> = Api::namespaced(context.client.clone(), namespace);
     let cluster = api.get_opt(name).await?;
-    let every =
-        context.remember(&key, |memory| memory.all_configs.is_none_or(|at| at.elapsed() > ALL_CONFIGS));
-    let asked = match &cluster {
-        Some(cluster) if is_awake(cluster) => ask(context, &key, cluster, &each, every).await,
+    let check_drift = context.with_cache(&key, |cache| {
+        cache.drift_checked_at.is_none_or(|at| at.elapsed() > DRIFT_CHECK_INTERVAL)
+    });
+    let observation = match &cluster {
+        Some(cluster) if is_active(cluster) => {
+            query_brokers(context, &key, cluster, &refs, check_drift).await
+        }
         _ => Err(String::new()),
     };
-    let is_going = match &cluster {
+    let is_terminating = match &cluster {
         Some(cluster) if cluster.metadata.deletion_timestamp.is_none() => {
-            crate::cluster::namespace_is_going(context, namespace).await
+            crate::cluster::is_namespace_terminating(context, namespace).await
         }
         cluster => cluster.is_some(),
     };
-    let state = match (&cluster, &asked) {
+    let state = match (&cluster, &observation) {
         (None, _) => ClusterState::Missing,
-        (Some(_), _) if is_going => ClusterState::Going,
+        (Some(_), _) if is_terminating => ClusterState::Terminating,
         (Some(cluster), _) if cluster.spec.hibernate => ClusterState::Paused("the cluster hibernates"),
         (Some(cluster), _) if cluster.spec.paused => ClusterState::Paused("the cluster is paused"),
-        (Some(_), Err(why)) => ClusterState::Unreachable(why),
-        (Some(_), Ok(asked)) => {
-            ClusterState::Up { brokers: &asked.seen.view, ids: &asked.seen.ids, configs: &asked.configs }
-        }
+        (Some(_), Err(message)) => ClusterState::Unreachable(message),
+        (Some(_), Ok(observation)) => ClusterState::Up {
+            brokers: &observation.metadata.view,
+            ids: &observation.metadata.ids,
+            configs: &observation.configs,
+        },
     };
-    let plans = topics::plan(&Observed { resources: &each, cluster: state });
+    let plans = topics::plan(&ObservedTopics { resources: &refs, cluster: state });
     // A successor may have appeared while the brokers were queried.
     let deletes = plans.iter().any(|plan| plan.actions.contains(&topics::Action::Delete));
-    if deletes && has_new_claimant(context, &each).await? {
-        return Ok(Action::requeue(SOON));
+    if deletes && has_new_claimant(context, &refs).await? {
+        return Ok(Action::requeue(CHANGED_REQUEUE));
     }
-    let way = asked.as_ref().ok().map(|asked| &asked.way);
-    let done = apply::apply(context, way, &each, &plans).await?;
-    if every && asked.is_ok() {
-        context.remember(&key, |memory| memory.all_configs = Some(Instant::now()));
+    let admin = observation.as_ref().ok().map(|observation| &observation.admin);
+    let summary = apply::apply(context, admin, &refs, &plans).await?;
+    if check_drift && observation.is_ok() {
+        context.with_cache(&key, |cache| cache.drift_checked_at = Some(Instant::now()));
     }
     match state {
         // Topics of a hibernating or paused cluster must not raise an alert.
         ClusterState::Paused(_) => context.metrics.topics_ready(&key, 0, 0),
-        _ => measure(context, &key, &each, &plans),
+        _ => record_metrics(context, &key, &refs, &plans),
     }
     Ok(Action::requeue(match () {
-        () if done.changed => SOON,
-        () if matches!(state, ClusterState::Unreachable(_)) => BUSY * 3,
-        () if plans.iter().any(is_under_way) => BUSY,
-        () if done.refused || plans.iter().any(|plan| !is_ready(plan)) => LATER,
+        () if summary.changed => CHANGED_REQUEUE,
+        () if matches!(state, ClusterState::Unreachable(_)) => BUSY_REQUEUE * 3,
+        () if plans.iter().any(is_progressing) => BUSY_REQUEUE,
+        () if summary.refused || plans.iter().any(|plan| !is_ready(plan)) => BLOCKED_REQUEUE,
         () => context.resync,
     }))
 }
 
 /// Removes the finalizers of Topics in terminating namespaces before the operator exits.
-pub async fn farewell(topics: &TopicContext) {
+pub async fn shutdown_cleanup(topics: &TopicContext) {
     let context = &topics.context;
     let held = topics.store.state_filter(Topic::has_finalizer);
     let namespaces = held.iter().filter_map(|topic| topic.namespace()).collect();
-    let going = crate::cluster::going(context, namespaces).await;
-    let is_going =
-        |topic: &&Arc<Topic>| topic.namespace().is_some_and(|namespace| going.contains(&namespace));
-    let held: Vec<&Topic> = held.iter().filter(is_going).map(AsRef::as_ref).collect();
-    if let Err(error) = apply::release(context, &held).await {
+    let terminating = crate::cluster::terminating_namespaces(context, namespaces).await;
+    let is_terminating =
+        |topic: &&Arc<Topic>| topic.namespace().is_some_and(|namespace| terminating.contains(&namespace));
+    let held: Vec<&Topic> = held.iter().filter(is_terminating).map(AsRef::as_ref).collect();
+    if let Err(error) = apply::remove_finalizers(context, &held).await {
         tracing::warn!(%error, "Topics are still held in a namespace that goes");
     }
 }
 
 /// True if the API server has a Topic that is not in `known` and names the topic of one that is being deleted.
-async fn has_new_claimant(context: &Context, known: &[&Topic]) -> Result<bool, LookError> {
+async fn has_new_claimant(context: &Context, known: &[&Topic]) -> Result<bool, ReconcileError> {
     let Some(first) = known.first() else { return Ok(false) };
     let uids: HashSet<_> = known.iter().map(|topic| &topic.metadata.uid).collect();
     let deleting = known.iter().filter(|topic| topic.metadata.deletion_timestamp.is_some());
@@ -163,7 +176,7 @@ async fn has_new_claimant(context: &Context, known: &[&Topic]) -> Result<bool, L
     }))
 }
 
-fn is_awake(cluster: &Cluster) -> bool {
+fn is_active(cluster: &Cluster) -> bool {
     cluster.metadata.deletion_timestamp.is_none() && !cluster.spec.hibernate && !cluster.spec.paused
 }
 
@@ -171,23 +184,23 @@ fn is_ready(plan: &TopicPlan) -> bool {
     conditions::is_true(&plan.status.conditions, "Ready")
 }
 
-fn is_under_way(plan: &TopicPlan) -> bool {
+fn is_progressing(plan: &TopicPlan) -> bool {
     conditions::is_true(&plan.status.conditions, "Progressing")
 }
 
-struct Asked {
-    seen: Seen,
-    configs: BTreeMap<String, Settings>,
-    way: Arc<dyn Brokers>,
+struct Observation {
+    metadata: ClusterMetadata,
+    configs: BTreeMap<String, Properties>,
+    admin: Arc<dyn Brokers>,
 }
 
-async fn ask(
+async fn query_brokers(
     context: &Context,
     key: &str,
     cluster: &Cluster,
     resources: &[&Topic],
-    every: bool,
-) -> Result<Asked, String> {
+    check_drift: bool,
+) -> Result<Observation, String> {
     let (name, namespace) = (cluster.name_any(), cluster.namespace().unwrap_or_default());
     let brokers = cluster.status.iter().flat_map(|status| &status.brokers);
     let mut known: Vec<_> = brokers.map(|broker| (!broker.ready, broker.id)).collect();
@@ -199,50 +212,51 @@ async fn ask(
     }
     addresses.truncate(10);
     let key = format!("{key}/topics");
-    let asked = async {
-        let way = context.connect.connect(&key, addresses).await?;
-        let seen = way.look().await?;
-        let needed = topics::configs_needed(resources, every);
-        let there =
-            needed.into_iter().filter(|name| seen.ids.contains_key(*name)).map(str::to_owned).collect();
-        let configs = way.topic_configs(there).await?;
-        Ok(Asked { seen, configs, way })
+    let observation = async {
+        let admin = context.connector.connect(&key, addresses).await?;
+        let metadata = admin.describe().await?;
+        let needed = topics::configs_needed(resources, check_drift);
+        let existing =
+            needed.into_iter().filter(|name| metadata.ids.contains_key(*name)).map(str::to_owned).collect();
+        let configs = admin.topic_configs(existing).await?;
+        Ok(Observation { metadata, configs, admin })
     };
-    let answer = tokio::time::timeout(PATIENCE, asked).await;
-    let answer = answer.unwrap_or_else(|_| Err(format!("the brokers gave no answer within {PATIENCE:?}")));
-    if answer.is_err() {
-        context.connect.forget(&key);
+    let response = tokio::time::timeout(OBSERVE_TIMEOUT, observation).await;
+    let response =
+        response.unwrap_or_else(|_| Err(format!("the brokers gave no answer within {OBSERVE_TIMEOUT:?}")));
+    if response.is_err() {
+        context.connector.forget(&key);
     }
-    answer
+    response
 }
 
 /// Records the number of ready Topics, and the time that each took to become ready.
-fn measure(context: &Context, key: &str, resources: &[&Topic], plans: &[TopicPlan]) {
+fn record_metrics(context: &Context, key: &str, resources: &[&Topic], plans: &[TopicPlan]) {
     let ready = plans.iter().filter(|plan| is_ready(plan)).count();
     context.metrics.topics_ready(key, ready, plans.len() - ready);
     let now = Timestamp::now();
-    let took = context.remember(key, |memory| {
-        let mut took = Vec::new();
+    let elapsed = context.with_cache(key, |cache| {
+        let mut elapsed = Vec::new();
         let mut present = HashSet::new();
         for (topic, plan) in resources.iter().zip(plans) {
             let (uid, generation) = (topic.uid().unwrap_or_default(), topic.metadata.generation.unwrap_or(0));
-            let known = memory.topics.get(&uid).filter(|(known, _)| *known == generation).copied();
+            let known = cache.topics.get(&uid).filter(|(known, _)| *known == generation).copied();
             if is_ready(plan) {
-                memory.topics.remove(&uid);
+                cache.topics.remove(&uid);
                 let is_new = generation == 1 && !topics::is_up_to_date(topic);
                 let created = topic.metadata.creation_timestamp.as_ref().filter(|_| is_new);
                 let age = created.and_then(|at| now.duration_since(at.0).try_into().ok());
-                took.extend(age.or_else(|| known.map(|(_, since)| since.elapsed())));
+                elapsed.extend(age.or_else(|| known.map(|(_, since)| since.elapsed())));
             } else {
-                memory.topics.insert(uid.clone(), known.unwrap_or((generation, Instant::now())));
+                cache.topics.insert(uid.clone(), known.unwrap_or((generation, Instant::now())));
                 present.insert(uid);
             }
         }
-        memory.topics.retain(|uid, _| present.contains(uid));
-        took
+        cache.topics.retain(|uid, _| present.contains(uid));
+        elapsed
     });
-    let took: Vec<Duration> = took;
-    for time in took {
+    let elapsed: Vec<Duration> = elapsed;
+    for time in elapsed {
         context.metrics.spec_to_applied.with_label_values(&["Topic"]).observe(time.as_secs_f64());
     }
 }

@@ -3,9 +3,10 @@
 use super::Log;
 use futures::FutureExt;
 use ottla_operator::brokers::{
-    Alteration, Answer, AskPermit, Brokers, Connect, Growth, NewTopic, Permit, Refusals, Seen,
+    AdminFuture, AskPermit, Brokers, ClusterMetadata, ConfigChange, Connector, NewPartitions, NewTopic,
+    Permit, Refusals,
 };
-use ottla_operator_core::config::Settings;
+use ottla_operator_core::config::Properties;
 use ottla_operator_core::observed::PartitionView;
 use ottla_operator_core::plan::Move;
 use std::collections::BTreeMap;
@@ -15,113 +16,117 @@ type Hook = Box<dyn Fn() + Send + Sync>;
 
 pub struct FakeBrokers {
     log: Log,
-    pub seen: Mutex<Seen>,
+    pub metadata: Mutex<ClusterMetadata>,
     pub permit: Mutex<Result<Permit, String>>,
     /// Runs during a permit request, to simulate a concurrent change.
-    pub meanwhile: Mutex<Option<Hook>>,
+    pub on_permit_request: Mutex<Option<Hook>>,
 }
 
 impl FakeBrokers {
     pub fn new(log: Log) -> Self {
         Self {
             log,
-            seen: Mutex::default(),
+            metadata: Mutex::default(),
             permit: Mutex::new(Ok(Permit::Granted { epoch: 7 })),
-            meanwhile: Mutex::default(),
+            on_permit_request: Mutex::default(),
         }
     }
 
-    fn done<T: Send + 'static>(&self, what: String, answer: T) -> Answer<'_, T> {
-        self.log.note(what);
-        async move { Ok(answer) }.boxed()
+    fn done<T: Send + 'static>(&self, what: String, response: T) -> AdminFuture<'_, T> {
+        self.log.record(what);
+        async move { Ok(response) }.boxed()
     }
 }
 
-impl Connect for FakeBrokers {
-    fn connect<'a>(&'a self, _: &'a str, _: Vec<String>) -> Answer<'a, Arc<dyn Brokers>> {
+impl Connector for FakeBrokers {
+    fn connect<'a>(&'a self, _: &'a str, _: Vec<String>) -> AdminFuture<'a, Arc<dyn Brokers>> {
         let this = Self {
             log: self.log.clone(),
-            seen: Mutex::new(self.seen.lock().unwrap().clone()),
+            metadata: Mutex::new(self.metadata.lock().unwrap().clone()),
             permit: Mutex::new(self.permit.lock().unwrap().clone()),
-            meanwhile: Mutex::new(self.meanwhile.lock().unwrap().take()),
+            on_permit_request: Mutex::new(self.on_permit_request.lock().unwrap().take()),
         };
-        async move { Ok(Arc::new(Shared { this, seen: self.seen.lock().unwrap().clone() }) as Arc<dyn Brokers>) }.boxed()
+        async move {
+            Ok(Arc::new(FakeAdmin { this, metadata: self.metadata.lock().unwrap().clone() })
+                as Arc<dyn Brokers>)
+        }
+        .boxed()
     }
 
     fn forget(&self, _: &str) {}
 }
 
-struct Shared {
+struct FakeAdmin {
     this: FakeBrokers,
-    seen: Seen,
+    metadata: ClusterMetadata,
 }
 
-impl Brokers for Shared {
-    fn look(&self) -> Answer<'_, Seen> {
-        let seen = self.seen.clone();
-        async move { if seen.view.cluster_id.is_empty() { Err("no answer".to_owned()) } else { Ok(seen) } }
+impl Brokers for FakeAdmin {
+    fn describe(&self) -> AdminFuture<'_, ClusterMetadata> {
+        let metadata = self.metadata.clone();
+        async move { if metadata.view.cluster_id.is_empty() { Err("no answer".to_owned()) } else { Ok(metadata) } }
             .boxed()
     }
 
-    fn bytes_on(&self, _: i32) -> Answer<'_, i64> {
+    fn replica_bytes(&self, _: i32) -> AdminFuture<'_, i64> {
         async { Ok(0) }.boxed()
     }
 
-    fn topic_configs(&self, names: Vec<String>) -> Answer<'_, BTreeMap<String, Settings>> {
-        let found = names.into_iter().map(|name| (name, Settings::new())).collect();
+    fn topic_configs(&self, names: Vec<String>) -> AdminFuture<'_, BTreeMap<String, Properties>> {
+        let found = names.into_iter().map(|name| (name, Properties::new())).collect();
         async move { Ok(found) }.boxed()
     }
 
-    fn ask_permit(&self, ask: AskPermit) -> Answer<'_, Permit> {
-        self.this.log.note(format!("permit {} of {}", ask.broker, ask.broker_epoch));
-        if let Some(hook) = &*self.this.meanwhile.lock().unwrap() {
+    fn ask_permit(&self, ask: AskPermit) -> AdminFuture<'_, Permit> {
+        self.this.log.record(format!("permit {} of {}", ask.broker, ask.broker_epoch));
+        if let Some(hook) = &*self.this.on_permit_request.lock().unwrap() {
             hook();
         }
-        let answer = self.this.permit.lock().unwrap().clone();
-        async move { answer }.boxed()
+        let response = self.this.permit.lock().unwrap().clone();
+        async move { response }.boxed()
     }
 
-    fn permit_all(&self, reason: String) -> Answer<'_, ()> {
+    fn permit_all(&self, reason: String) -> AdminFuture<'_, ()> {
         self.this.done(format!("permit all: {reason}"), ())
     }
 
-    fn release_permit(&self, broker: i32, epoch: i64) -> Answer<'_, ()> {
+    fn release_permit(&self, broker: i32, epoch: i64) -> AdminFuture<'_, ()> {
         self.this.done(format!("release {broker} {epoch}"), ())
     }
 
-    fn cordon(&self, broker: i32, cordoned: bool) -> Answer<'_, ()> {
+    fn cordon(&self, broker: i32, cordoned: bool) -> AdminFuture<'_, ()> {
         self.this.done(format!("cordon {broker} {cordoned}"), ())
     }
 
-    fn unregister(&self, broker: i32) -> Answer<'_, ()> {
+    fn unregister(&self, broker: i32) -> AdminFuture<'_, ()> {
         self.this.done(format!("unregister {broker}"), ())
     }
 
-    fn reassign(&self, moves: Vec<Move>) -> Answer<'_, Refusals> {
+    fn reassign(&self, moves: Vec<Move>) -> AdminFuture<'_, Refusals> {
         self.this.done(format!("move {}", moves.len()), Refusals::new())
     }
 
-    fn elect_preferred(&self, partitions: Vec<(String, i32)>) -> Answer<'_, ()> {
+    fn elect_preferred(&self, partitions: Vec<(String, i32)>) -> AdminFuture<'_, ()> {
         self.this.done(format!("elect {}", partitions.len()), ())
     }
 
-    fn alter_defaults(&self, change: Alteration) -> Answer<'_, ()> {
+    fn alter_defaults(&self, change: ConfigChange) -> AdminFuture<'_, ()> {
         self.this.done(format!("defaults {:?}", change.set.keys().collect::<Vec<_>>()), ())
     }
 
-    fn create_topics(&self, topics: Vec<NewTopic>) -> Answer<'_, Refusals> {
+    fn create_topics(&self, topics: Vec<NewTopic>) -> AdminFuture<'_, Refusals> {
         self.this.done(format!("create {}", topics.len()), Refusals::new())
     }
 
-    fn grow_topics(&self, topics: Vec<Growth>) -> Answer<'_, Refusals> {
+    fn create_partitions(&self, topics: Vec<NewPartitions>) -> AdminFuture<'_, Refusals> {
         self.this.done(format!("grow {}", topics.len()), Refusals::new())
     }
 
-    fn alter_topics(&self, changes: BTreeMap<String, Alteration>) -> Answer<'_, Refusals> {
+    fn alter_topics(&self, changes: BTreeMap<String, ConfigChange>) -> AdminFuture<'_, Refusals> {
         self.this.done(format!("alter {}", changes.len()), Refusals::new())
     }
 
-    fn delete_topics(&self, names: Vec<String>) -> Answer<'_, Refusals> {
+    fn delete_topics(&self, names: Vec<String>) -> AdminFuture<'_, Refusals> {
         self.this.done(format!("delete {}", names.len()), Refusals::new())
     }
 }

@@ -24,7 +24,7 @@ impl FakeKubernetes {
         let this = self.clone();
         let service = tower::service_fn(move |request: Request<Body>| {
             let this = this.clone();
-            async move { Ok::<_, std::convert::Infallible>(this.answer(request).await) }
+            async move { Ok::<_, std::convert::Infallible>(this.response(request).await) }
         });
         kube::Client::new(service, "shop")
     }
@@ -43,13 +43,13 @@ impl FakeKubernetes {
         self.objects.lock().unwrap().remove(path);
     }
 
-    async fn answer(&self, request: Request<Body>) -> Response<Body> {
+    async fn response(&self, request: Request<Body>) -> Response<Body> {
         let (parts, body) = request.into_parts();
         let path = parts.uri.path().to_owned();
         let body = body.collect().await.unwrap().to_bytes();
         let body: Value = serde_json::from_slice(&body).unwrap_or(Value::Null);
         let query = parts.uri.query().unwrap_or_default();
-        let (status, answer) = match parts.method {
+        let (status, response) = match parts.method {
             Method::GET => self.read(&path),
             _ if query.contains("dryRun") || !body["dryRun"].is_null() => self.read(&path),
             Method::POST => (StatusCode::CREATED, body),
@@ -60,7 +60,7 @@ impl FakeKubernetes {
             Method::DELETE => self.delete(&path, &body),
             _ => (StatusCode::METHOD_NOT_ALLOWED, Value::Null),
         };
-        let body = Body::from(serde_json::to_vec(&answer).unwrap());
+        let body = Body::from(serde_json::to_vec(&response).unwrap());
         Response::builder().status(status).header("content-type", "application/json").body(body).unwrap()
     }
 
@@ -85,22 +85,22 @@ impl FakeKubernetes {
     }
 
     fn patch(&self, path: &str, body: Value, is_apply: bool) -> (StatusCode, Value) {
-        self.log.note(format!("PATCH {path}"));
+        self.log.record(format!("PATCH {path}"));
         let mut objects = self.objects.lock().unwrap();
         let object = objects.entry(path.to_owned()).or_insert(json!({"metadata": {"uid": path}}));
         merge(object, &body);
         if is_apply {
             object["metadata"]["generation"] = json!(1);
         }
-        let answer = object.clone();
-        if answer["metadata"]["deletionTimestamp"].is_string() && !is_held(&answer) {
+        let response = object.clone();
+        if response["metadata"]["deletionTimestamp"].is_string() && !has_finalizers(&response) {
             objects.remove(path);
         }
-        (StatusCode::OK, answer)
+        (StatusCode::OK, response)
     }
 
     fn replace(&self, path: &str, body: Value) -> (StatusCode, Value) {
-        self.log.note(format!("PUT {path}"));
+        self.log.record(format!("PUT {path}"));
         let mut objects = self.objects.lock().unwrap();
         let Some(object) = objects.get_mut(path.trim_end_matches("/status")) else { return missing(path) };
         if object["metadata"]["resourceVersion"] != body["metadata"]["resourceVersion"] {
@@ -116,7 +116,7 @@ impl FakeKubernetes {
         let mut objects = self.objects.lock().unwrap();
         let Some(object) = objects.get_mut(path) else { return missing(path) };
         let wanted = &body["preconditions"];
-        self.log.note(format!("DELETE {path} uid={} version={}", wanted["uid"], wanted["resourceVersion"]));
+        self.log.record(format!("DELETE {path} uid={} version={}", wanted["uid"], wanted["resourceVersion"]));
         for key in ["uid", "resourceVersion"] {
             if !wanted[key].is_null() && wanted[key] != object["metadata"][key] {
                 return conflict(path);
@@ -124,14 +124,14 @@ impl FakeKubernetes {
         }
         object["metadata"]["deletionTimestamp"] = json!("2026-01-01T00:00:00Z");
         let object = object.clone();
-        if !is_held(&object) {
+        if !has_finalizers(&object) {
             objects.remove(path);
         }
         (StatusCode::OK, object)
     }
 }
 
-fn is_held(object: &Value) -> bool {
+fn has_finalizers(object: &Value) -> bool {
     object["metadata"]["finalizers"].as_array().is_some_and(|held| !held.is_empty())
 }
 

@@ -8,7 +8,7 @@ use kubernetes::FakeKubernetes;
 use ottla_operator::context::Context;
 use ottla_operator::events::Events;
 use ottla_operator::fault::Writes;
-use ottla_operator::lease::Standing;
+use ottla_operator::lease::Leadership;
 use ottla_operator::metrics::Metrics;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -18,7 +18,7 @@ use std::time::Duration;
 pub struct Log(Arc<Mutex<Vec<String>>>);
 
 impl Log {
-    pub fn note(&self, what: impl Into<String>) {
+    pub fn record(&self, what: impl Into<String>) {
         self.0.lock().unwrap().push(what.into());
     }
 
@@ -27,29 +27,29 @@ impl Log {
     }
 }
 
-pub struct World {
+pub struct Fixture {
     pub context: Arc<Context>,
     pub kubernetes: FakeKubernetes,
     pub brokers: Arc<FakeBrokers>,
     pub log: Log,
 }
 
-pub fn world() -> World {
+pub fn fixture() -> Fixture {
     let log = Log::default();
     let kubernetes = FakeKubernetes::new(log.clone());
     let brokers = Arc::new(FakeBrokers::new(log.clone()));
     let client = kubernetes.client();
     let context = Context {
-        connect: brokers.clone(),
+        connector: brokers.clone(),
         writes: Writes::default(),
-        standing: Arc::new(Standing::default()),
+        leadership: Arc::new(Leadership::default()),
         metrics: Metrics::new().unwrap(),
         events: Events::new(client.clone(), "me".to_owned()),
         default_image: "ottla:1".to_owned(),
         read_nodes: false,
         resync: Duration::from_secs(60),
-        memory: Mutex::default(),
+        cache: Mutex::default(),
         client,
     };
-    World { context: Arc::new(context), kubernetes, brokers, log }
+    Fixture { context: Arc::new(context), kubernetes, brokers, log }
 }

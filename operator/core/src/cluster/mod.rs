@@ -11,7 +11,7 @@ mod tests;
 pub use pods::{NetworkPolicySpec, PodTemplate};
 pub use services::{IpFamily, IpFamilyPolicy, ServiceTemplate, Services};
 pub use status::{BrokerStatus, ClusterStatus, PartitionCounts, StepStatus};
-pub use storage::{Keep, Retention, Storage, UpdateStrategy};
+pub use storage::{Retention, RetentionPolicy, Storage, UpdateStrategy};
 
 use k8s_openapi::api::core::v1::ResourceRequirements;
 use kube::{CustomResource, KubeSchema};

@@ -65,10 +65,10 @@ fn default_size() -> String {
 pub struct Retention {
     /// Whether the claims are retained or deleted when the Cluster is deleted.
     #[serde(default)]
-    pub when_deleted: Keep,
+    pub when_deleted: RetentionPolicy,
     /// Whether a claim is retained or deleted after a scale-down has drained and removed its broker.
     #[serde(default)]
-    pub when_scaled: Keep,
+    pub when_scaled: RetentionPolicy,
 }
 
 /// How a change of size or storage class reaches existing volumes.
@@ -83,7 +83,7 @@ pub enum UpdateStrategy {
 
 /// Whether an unused claim is retained or deleted.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Keep {
+pub enum RetentionPolicy {
     /// The claim remains until an administrator deletes it.
     #[default]
     Retain,

@@ -11,7 +11,7 @@ fn refusal(cluster: &Cluster) -> String {
 }
 
 #[test]
-fn nothing_has_to_be_said() {
+fn an_empty_spec_is_valid_and_gets_defaults() {
     let cluster = cluster("demo", json!({}));
     assert_eq!(cluster.spec.replicas, 3);
     assert_eq!(cluster.spec.storage.size, "10Gi");
@@ -25,7 +25,7 @@ fn a_name_that_is_too_long_for_pods_is_refused() {
 }
 
 #[test]
-fn what_is_the_operators_cannot_be_set() {
+fn settings_managed_by_the_operator_are_refused() {
     for key in ["node.id", "listeners", "controller.quorum.voters", "log.dirs", "ottla.founding.brokers"] {
         let error = refusal(&cluster("demo", json!({"config": {key: "1"}})));
         assert!(error.contains("set by the operator"), "{key}: {error}");
@@ -63,7 +63,7 @@ fn size_and_class_can_be_reverted_but_ephemeral_cannot_change() {
 }
 
 #[test]
-fn what_would_be_lost_cannot_hibernate() {
+fn an_ephemeral_cluster_cannot_hibernate() {
     let spec = json!({"hibernate": true, "storage": {"ephemeral": true}});
     assert!(refusal(&cluster("demo", spec)).contains("lose every record"));
     validate_cel(&cluster("demo", json!({"hibernate": true}))).unwrap();

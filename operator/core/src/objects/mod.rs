@@ -14,10 +14,10 @@ mod tests;
 pub use network::{disruption_budget, network_policy, services};
 pub use ownership::{is_managed, is_owned};
 pub use pod::restart_hash;
-pub use stateful_set::{ClaimTemplate, SetShape, stateful_set};
+pub use stateful_set::{ClaimTemplate, StatefulSetShape, stateful_set};
 
 use crate::cluster::Cluster;
-use crate::config::{self, Config};
+use crate::config::{self, ClusterConfig};
 use crate::names;
 use k8s_openapi::api::core::v1::{ConfigMap, ServiceAccount};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
@@ -48,7 +48,7 @@ fn meta(cluster: &Cluster, name: String) -> ObjectMeta {
 
 /// The ConfigMap that holds `server.properties`.
 #[must_use]
-pub fn config_map(cluster: &Cluster, config: &Config) -> ConfigMap {
+pub fn config_map(cluster: &Cluster, config: &ClusterConfig) -> ConfigMap {
     let name = names::config_map(&cluster.name_any());
     let file = config::properties(&config.file);
     ConfigMap {

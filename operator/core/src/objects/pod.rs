@@ -1,7 +1,7 @@
 //! Builds the broker pod template and its restart hash.
 
 use crate::cluster::{Cluster, ClusterSpec, PodTemplate, Rack};
-use crate::config::{Config, Settings};
+use crate::config::{ClusterConfig, Properties};
 use crate::fnv;
 use crate::names;
 use k8s_openapi::api::core::v1::{
@@ -22,8 +22,8 @@ const RACK: &str = "rack";
 
 /// The inputs of the restart hash. Renaming or reordering a field restarts every broker on operator upgrade.
 #[derive(serde::Serialize)]
-struct Inputs<'a> {
-    config: &'a Settings,
+struct RestartInputs<'a> {
+    config: &'a Properties,
     image: &'a str,
     pod: &'a PodTemplate,
     rack: &'a Option<Rack>,
@@ -34,8 +34,8 @@ struct Inputs<'a> {
 
 /// Hashes the parts of the spec that take effect only after a broker restart.
 #[must_use]
-pub fn restart_hash(spec: &ClusterSpec, image: &str, config: &Config) -> String {
-    let inputs = Inputs {
+pub fn restart_hash(spec: &ClusterSpec, image: &str, config: &ClusterConfig) -> String {
+    let inputs = RestartInputs {
         config: &config.restart,
         image,
         pod: &spec.pod_template,
@@ -70,23 +70,23 @@ pub(super) fn template(cluster: &Cluster, image: &str, hash: &str) -> PodTemplat
             termination_grace_period_seconds: Some(extra.termination_grace_period_seconds),
             security_context: Some(pod_security(extra)),
             affinity: extra.affinity.clone(),
-            node_selector: some(extra.node_selector.clone(), std::collections::BTreeMap::is_empty),
-            tolerations: some(extra.tolerations.clone(), Vec::is_empty),
+            node_selector: non_empty(extra.node_selector.clone(), std::collections::BTreeMap::is_empty),
+            tolerations: non_empty(extra.tolerations.clone(), Vec::is_empty),
             priority_class_name: extra.priority_class_name.clone(),
-            image_pull_secrets: some(extra.image_pull_secrets.clone(), Vec::is_empty),
+            image_pull_secrets: non_empty(extra.image_pull_secrets.clone(), Vec::is_empty),
             topology_spread_constraints: Some(spreads.unwrap_or_else(|| spread(&name))),
             containers: [container(cluster, image)]
                 .into_iter()
                 .chain(extra.sidecars.iter().map(additional))
                 .collect(),
-            init_containers: some(extra.init_containers.iter().map(additional).collect(), Vec::is_empty),
+            init_containers: non_empty(extra.init_containers.iter().map(additional).collect(), Vec::is_empty),
             volumes: Some(volumes(cluster)),
             ..PodSpec::default()
         }),
     }
 }
 
-fn some<T>(value: T, is_empty: impl Fn(&T) -> bool) -> Option<T> {
+fn non_empty<T>(value: T, is_empty: impl Fn(&T) -> bool) -> Option<T> {
     Some(value).filter(|value| !is_empty(value))
 }
 

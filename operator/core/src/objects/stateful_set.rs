@@ -15,7 +15,7 @@ use kube::ResourceExt;
 
 /// The parameters of the StatefulSet that the planner decides.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SetShape {
+pub struct StatefulSetShape {
     pub replicas: i32,
     pub image: String,
     /// The [`super::restart_hash`] of the pod template.
@@ -42,7 +42,7 @@ impl ClaimTemplate {
 }
 
 #[must_use]
-pub fn stateful_set(cluster: &Cluster, shape: &SetShape) -> StatefulSet {
+pub fn stateful_set(cluster: &Cluster, shape: &StatefulSetShape) -> StatefulSet {
     let name = cluster.name_any();
     let keep = || Some("Retain".to_owned());
     StatefulSet {

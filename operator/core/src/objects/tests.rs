@@ -9,8 +9,8 @@ fn cluster(spec: serde_json::Value) -> Cluster {
     cluster
 }
 
-fn shape() -> SetShape {
-    SetShape {
+fn shape() -> StatefulSetShape {
+    StatefulSetShape {
         replicas: 3,
         image: "ottla:1".into(),
         hash: "h".into(),
@@ -20,24 +20,24 @@ fn shape() -> SetShape {
 
 fn hash(spec: serde_json::Value) -> String {
     let cluster = cluster(spec);
-    let place = config::Place { cluster: "prod", namespace: "shop", is_founded: true, brokers: 3 };
-    let config = config::of(&cluster.spec, place);
+    let inputs = config::ConfigInputs { cluster: "prod", namespace: "shop", is_founded: true, brokers: 3 };
+    let config = config::resolve(&cluster.spec, inputs);
     restart_hash(&cluster.spec, "ottla:1", &config)
 }
 
 #[test]
-fn only_what_a_running_broker_cannot_take_over_changes_the_hash() {
+fn only_changes_that_need_a_restart_change_the_hash() {
     let before = hash(json!({}));
-    for quiet in [
+    for dynamic in [
         json!({"config": {"log.retention.ms": "1"}}),
         json!({"replicas": 5}),
         json!({"services": {"bootstrap": {"annotations": {"a": "b"}}}}),
         json!({"storage": {"size": "20Gi"}}),
         json!({"rollout": {"maxMoves": 3}}),
     ] {
-        assert_eq!(hash(quiet.clone()), before, "{quiet}");
+        assert_eq!(hash(dynamic.clone()), before, "{dynamic}");
     }
-    for loud in [
+    for restarting in [
         json!({"config": {"num.partitions": "7"}}),
         json!({"podTemplate": {"labels": {"a": "b"}}}),
         json!({"resources": {"limits": {"memory": "1Gi"}}}),
@@ -45,7 +45,7 @@ fn only_what_a_running_broker_cannot_take_over_changes_the_hash() {
         json!({"clusterDomain": "corp.example"}),
         json!({"podTemplate": {"securityContext": {}}}),
     ] {
-        assert_ne!(hash(loud.clone()), before, "{loud}");
+        assert_ne!(hash(restarting.clone()), before, "{restarting}");
     }
 }
 
@@ -72,7 +72,7 @@ fn pods_keep_to_the_restricted_profile() {
 }
 
 #[test]
-fn volumes_never_go_with_the_stateful_set() {
+fn the_stateful_set_always_retains_its_claims() {
     let spec = json!({"storage": {"retention": {"whenDeleted": "Delete", "whenScaled": "Delete"}}});
     let policy = stateful_set(&cluster(spec), &shape()).spec.unwrap();
     let policy = policy.persistent_volume_claim_retention_policy.unwrap();
@@ -83,7 +83,7 @@ fn volumes_never_go_with_the_stateful_set() {
 }
 
 #[test]
-fn everything_belongs_to_the_cluster() {
+fn the_cluster_owns_all_its_objects() {
     let cluster = cluster(json!({}));
     let [headless, bootstrap] = services(&cluster);
     let metas = [
@@ -92,7 +92,7 @@ fn everything_belongs_to_the_cluster() {
         disruption_budget(&cluster).metadata,
         network_policy(&cluster).metadata,
         service_account(&cluster).metadata,
-        config_map(&cluster, &Config::default()).metadata,
+        config_map(&cluster, &ClusterConfig::default()).metadata,
         stateful_set(&cluster, &shape()).metadata,
     ];
     for meta in metas {

@@ -2,8 +2,8 @@
 //!
 //! The spec is always compared with the claims as they are, so a change that Kubernetes refused can be reverted.
 
-use super::{Plan, Step, Work, WorkKind};
-use crate::cluster::{Keep, Storage, UpdateStrategy};
+use super::{Operation, OperationKind, Plan, Step};
+use crate::cluster::{RetentionPolicy, Storage, UpdateStrategy};
 use crate::objects::ClaimTemplate;
 use crate::observed::{ClaimView, Observed};
 use crate::quantity::{is_equal, is_larger};
@@ -34,7 +34,7 @@ pub(super) fn outdated<'a>(observed: &'a Observed<'_>) -> impl Iterator<Item = (
 
 fn in_use<'a>(observed: &'a Observed<'_>) -> impl Iterator<Item = (i32, &'a ClaimView)> {
     let claims = observed.claims.range(..observed.cluster.spec.replicas);
-    claims.filter(|(_, claim)| !claim.is_deleting).map(|(broker, claim)| (*broker, claim))
+    claims.filter(|(_, claim)| !claim.is_terminating).map(|(broker, claim)| (*broker, claim))
 }
 
 fn has_class(claim: &ClaimView, storage: &Storage) -> bool {
@@ -50,9 +50,9 @@ pub(super) fn plan(observed: &Observed<'_>, plan: &mut Plan) {
     if spec.storage.ephemeral {
         return;
     }
-    let owned = spec.storage.retention.when_deleted == Keep::Delete;
-    for claim in observed.claims.values().filter(|claim| !claim.is_deleting && claim.is_owned != owned) {
-        plan.steps.push(Step::OwnClaim { name: claim.name.clone(), owned });
+    let owned = spec.storage.retention.when_deleted == RetentionPolicy::Delete;
+    for claim in observed.claims.values().filter(|claim| !claim.is_terminating && claim.is_owned != owned) {
+        plan.steps.push(Step::SetClaimOwner { name: claim.name.clone(), owned });
     }
     if spec.hibernate {
         return;
@@ -83,7 +83,7 @@ fn expand(observed: &Observed<'_>, plan: &mut Plan) {
     let small = in_use(observed).filter(|(_, claim)| is_too_small(claim, storage)).count();
     if small > 0 {
         let message = format!("{small} volumes are waiting to be expanded to {}", storage.size);
-        plan.work(Work::new(WorkKind::StorageResize, None, None, message, small));
+        plan.report(Operation::new(OperationKind::StorageResize, None, None, message, small));
     }
 }
 
@@ -95,7 +95,7 @@ fn update_template(observed: &Observed<'_>, plan: &mut Plan) {
         || !outdated(observed).any(|(_, claim)| claim.is_bound);
     // The new StatefulSet takes its size from the spec and the pods, and must not drop a broker that is being drained.
     let keeps_size = set.replicas <= spec.replicas
-        || observed.pods.get(&(set.replicas - 1)).is_some_and(|pod| !pod.is_deleting);
+        || observed.pods.get(&(set.replicas - 1)).is_some_and(|pod| !pod.is_terminating);
     plan.recreates_set =
         is_accepted && keeps_size && plan.disruption.is_none() && !is_template_current(observed);
 }
@@ -117,12 +117,12 @@ fn delete_unbound(observed: &Observed<'_>, plan: &mut Plan) {
 fn delete_scaled_down(observed: &Observed<'_>, plan: &mut Plan) {
     let spec = &observed.cluster.spec;
     let (Ok(brokers), Some(set)) = (&observed.brokers, &observed.set) else { return };
-    if spec.storage.retention.when_scaled != Keep::Delete || set.replicas == 0 {
+    if spec.storage.retention.when_scaled != RetentionPolicy::Delete || set.replicas == 0 {
         return;
     }
     for (&broker, claim) in observed.claims.range(spec.replicas.max(set.replicas)..) {
         let is_known = brokers.brokers.contains_key(&broker) || observed.pods.contains_key(&broker);
-        if !is_known && !claim.is_deleting && brokers.is_empty(broker) {
+        if !is_known && !claim.is_terminating && brokers.is_empty(broker) {
             plan.steps.push(Step::DeleteClaim {
                 claim: claim.clone(),
                 reason: "its broker was drained and removed",

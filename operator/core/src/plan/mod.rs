@@ -5,8 +5,6 @@
 //! next plan starts from a fresh observation.
 
 mod claims;
-#[cfg(test)]
-mod model;
 mod moves;
 mod replace;
 mod roll;
@@ -16,32 +14,32 @@ mod size;
 mod tests;
 
 pub use moves::Move;
-pub(crate) use moves::fleet;
+pub(crate) use moves::placement_brokers;
 
 use crate::cluster::SingleReplica;
-use crate::config::{self, Config, Place, Settings};
-use crate::objects::{self, SetShape};
+use crate::config::{self, ClusterConfig, ConfigInputs, Properties};
+use crate::objects::{self, StatefulSetShape};
 use crate::observed::{ClaimView, Observed, PermitScope};
-use crate::validate::{self, Invalid};
+use crate::validate::{self, FieldError};
 use kube::ResourceExt;
 
 /// The actions of one reconciliation, and the progress to report.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Plan {
     /// Validation errors. If there are any, the spec is not applied.
-    pub invalid: Vec<Invalid>,
+    pub invalid: Vec<FieldError>,
     /// Why volumes cannot match `spec.storage` until an administrator intervenes.
     pub storage_blocked: Option<String>,
     /// The StatefulSet to apply, or `None` if the Cluster is paused, invalid or being deleted.
-    pub shape: Option<SetShape>,
+    pub shape: Option<StatefulSetShape>,
     /// The StatefulSet is deleted without its pods and created again, because its claim template is immutable.
     pub recreates_set: bool,
-    pub config: Config,
+    pub config: ClusterConfig,
     /// The non-disruptive steps, in order of execution.
     pub steps: Vec<Step>,
     pub disruption: Option<Disruption>,
     /// The operation to report in the status.
-    pub work: Option<Work>,
+    pub operation: Option<Operation>,
     /// The ids of brokers that need a restart, each with the reason.
     pub restarts: Vec<(i32, String)>,
     /// The desired number of brokers.
@@ -54,9 +52,7 @@ pub enum Step {
     /// Makes the StatefulSet controller retry the creation of a missing pod or claim.
     RetryPodCreation,
     /// Removes [`crate::names::VOLUME_FINALIZER`] from a pod.
-    RemoveFinalizer {
-        pod: String,
-    },
+    RemoveFinalizer { pod: String },
     /// Deletes the pod of a lost node without waiting for its kubelet.
     ForceDeletePod {
         pod: String,
@@ -64,20 +60,11 @@ pub enum Step {
         uid: String,
     },
     /// Releases the restart permit with this epoch, for a stop that did not happen.
-    ReleasePermit {
-        broker: i32,
-        epoch: i64,
-    },
+    ReleasePermit { broker: i32, epoch: i64 },
     /// Adds or removes the owner reference through which a claim is deleted with its Cluster.
-    OwnClaim {
-        name: String,
-        owned: bool,
-    },
+    SetClaimOwner { name: String, owned: bool },
     /// Changes the size that a claim requests.
-    ResizeClaim {
-        name: String,
-        size: String,
-    },
+    ResizeClaim { name: String, size: String },
     /// Deletes a claim that holds no record that is needed.
     DeleteClaim {
         /// The deletion applies only if the claim is still in this state.
@@ -87,35 +74,27 @@ pub enum Step {
     },
     /// Sets and deletes cluster-wide dynamic settings.
     AlterSettings {
-        set: Settings,
+        set: Properties,
         delete: Vec<String>,
         /// The new value of `status.dynamicConfigKeys`.
         keys: Vec<String>,
     },
     /// Cordons or uncordons a broker. A cordoned broker is assigned no new replicas.
-    Cordon {
-        broker: i32,
-        cordoned: bool,
-    },
+    Cordon { broker: i32, cordoned: bool },
     /// Permits all brokers to stop at once, for hibernation.
     PermitAll,
     /// Stores the ids of draining brokers in `status.leaving`.
-    NoteLeaving(Vec<i32>),
+    RecordLeaving(Vec<i32>),
     /// Stores the ids of new brokers in `status.spreading`.
-    NoteSpreading(Vec<i32>),
+    RecordSpreading(Vec<i32>),
     /// Starts these partition reassignments.
     Move(Vec<Move>),
     /// Triggers a preferred leader election for these partitions.
     ElectPreferred(Vec<(String, i32)>),
     /// Unregisters a drained broker that no longer has a pod.
-    Unregister {
-        broker: i32,
-    },
+    Unregister { broker: i32 },
     /// Copies the rack label from a node to its pod.
-    LabelRack {
-        pod: String,
-        node: String,
-    },
+    LabelRack { pod: String, node: String },
 }
 
 /// An action that stops brokers. A plan has at most one.
@@ -124,9 +103,7 @@ pub enum Disruption {
     /// Restarts the first of these candidates that gets a permit.
     Restart(Vec<Restart>),
     /// Removes the drained broker with the highest id. [`Plan::shape`] has one replica fewer.
-    Remove {
-        broker: i32,
-    },
+    Remove { broker: i32 },
     /// Stops all brokers. [`Plan::shape`] has zero replicas.
     Hibernate,
 }
@@ -153,11 +130,11 @@ pub struct Restart {
 
 /// An operation in progress, as reported in `status.step`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Work {
-    pub kind: WorkKind,
+pub struct Operation {
+    pub kind: OperationKind,
     /// The broker that the operation currently affects.
     pub broker: Option<i32>,
-    pub wait: Option<Wait>,
+    pub wait: Option<WaitReason>,
     pub message: String,
     /// The number of brokers, volumes or partitions that remain.
     pub remaining: i32,
@@ -165,7 +142,7 @@ pub struct Work {
 
 /// The values of `status.step.kind`, which are also reasons of the condition `Progressing`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum WorkKind {
+pub enum OperationKind {
     Create,
     Roll,
     ScaleUp,
@@ -179,7 +156,7 @@ pub enum WorkKind {
 
 /// The reason why an operation is waiting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum Wait {
+pub enum WaitReason {
     /// The field `spec.rollout.paused` is set.
     Paused,
     /// Admin requests to the brokers fail.
@@ -208,7 +185,7 @@ pub enum Wait {
     Refused,
 }
 
-impl Wait {
+impl WaitReason {
     pub const ALL: [Self; 13] = [
         Self::Paused,
         Self::BrokersUnreachable,
@@ -227,7 +204,7 @@ impl Wait {
 
     /// The reason as it appears in `status.step.waitingFor` and in metric labels.
     #[must_use]
-    pub const fn word(self) -> &'static str {
+    pub const fn as_str(self) -> &'static str {
         match self {
             Self::Paused => "Paused",
             Self::BrokersUnreachable => "BrokersUnreachable",
@@ -246,10 +223,10 @@ impl Wait {
     }
 }
 
-impl WorkKind {
+impl OperationKind {
     /// The kind as it appears in the status and in Events.
     #[must_use]
-    pub const fn word(self) -> &'static str {
+    pub const fn as_str(self) -> &'static str {
         match self {
             Self::Create => "Create",
             Self::Roll => "Roll",
@@ -275,15 +252,19 @@ pub fn next(observed: &Observed<'_>) -> Plan {
     let namespace = cluster.namespace().unwrap_or_default();
     let size = size::decide(observed);
     let name = cluster.name_any();
-    let place = Place { cluster: &name, namespace: &namespace, is_founded, brokers: size.current };
-    plan.config = config::of(&cluster.spec, place);
+    let inputs = ConfigInputs { cluster: &name, namespace: &namespace, is_founded, brokers: size.current };
+    plan.config = config::resolve(&cluster.spec, inputs);
     let image = image(observed);
     let hash = objects::restart_hash(&cluster.spec, &image, &plan.config);
     plan.restarts = roll::restarts(observed, &hash);
-    let is_going = cluster.metadata.deletion_timestamp.is_some();
-    if !cluster.spec.paused && !is_going && plan.invalid.is_empty() {
-        plan.shape =
-            Some(SetShape { replicas: size.replicas, image, hash, claim: claims::template(observed) });
+    let is_terminating = cluster.metadata.deletion_timestamp.is_some();
+    if !cluster.spec.paused && !is_terminating && plan.invalid.is_empty() {
+        plan.shape = Some(StatefulSetShape {
+            replicas: size.replicas,
+            image,
+            hash,
+            claim: claims::template(observed),
+        });
         settings::plan(observed, &mut plan);
         size::plan(observed, &size, &mut plan);
         moves::plan(observed, &size, &mut plan);
@@ -294,7 +275,7 @@ pub fn next(observed: &Observed<'_>) -> Plan {
     }
     // Finalizers and permits keep brokers out of service, so even a paused operator returns its own.
     replace::remove_finalizers(observed, &mut plan);
-    if !is_going {
+    if !is_terminating {
         release_unused_permits(observed, &mut plan);
     }
     plan
@@ -312,7 +293,7 @@ fn release_unused_permits(observed: &Observed<'_>, plan: &mut Plan) {
             }
             _ => false,
         };
-        if !is_needed && view.is_active && observed.pods.get(&broker).is_some_and(|pod| !pod.is_deleting) {
+        if !is_needed && view.is_active && observed.pods.get(&broker).is_some_and(|pod| !pod.is_terminating) {
             plan.steps.push(Step::ReleasePermit { broker, epoch });
         }
     }
@@ -322,16 +303,16 @@ fn release_unused_permits(observed: &Observed<'_>, plan: &mut Plan) {
 /// default image does not upgrade existing clusters.
 fn image(observed: &Observed<'_>) -> String {
     let named = observed.cluster.spec.image.clone();
-    let noted = observed.cluster.status.as_ref().and_then(|status| status.default_image.clone());
+    let recorded = observed.cluster.status.as_ref().and_then(|status| status.default_image.clone());
     let current = observed.set.as_ref().map(|set| set.image.clone()).filter(|image| !image.is_empty());
-    named.or(noted).or(current).unwrap_or_else(|| observed.default_image.to_owned())
+    named.or(recorded).or(current).unwrap_or_else(|| observed.default_image.to_owned())
 }
 
-impl Work {
+impl Operation {
     fn new(
-        kind: WorkKind,
+        kind: OperationKind,
         broker: Option<i32>,
-        wait: Option<Wait>,
+        wait: Option<WaitReason>,
         message: String,
         remaining: usize,
     ) -> Self {
@@ -343,11 +324,11 @@ impl Plan {
     /// True if there is nothing to do and nothing to wait for.
     #[must_use]
     pub fn is_idle(&self) -> bool {
-        self.work.is_none() && self.disruption.is_none() && self.steps.is_empty() && !self.recreates_set
+        self.operation.is_none() && self.disruption.is_none() && self.steps.is_empty() && !self.recreates_set
     }
 
     /// Reports an operation, unless a planner of higher priority has already reported one.
-    fn work(&mut self, work: Work) {
-        self.work.get_or_insert(work);
+    fn report(&mut self, operation: Operation) {
+        self.operation.get_or_insert(operation);
     }
 }

@@ -1,7 +1,7 @@
 //! Plans the reassignments that drain brokers and fill new ones, with the controller's placement algorithm.
 
 use super::size::Size;
-use super::{Plan, Step, Wait, Work, WorkKind};
+use super::{Operation, OperationKind, Plan, Step, WaitReason};
 use crate::observed::{BrokersView, Observed};
 use ottla_core::placement::{self, Availability, Broker};
 use ottla_types::BrokerId;
@@ -21,7 +21,10 @@ pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
         return;
     }
     // A scale-down that a replication factor blocks must not start draining.
-    let is_refused = plan.work.as_ref().is_some_and(|work| work.wait == Some(Wait::ReplicationFactor));
+    let is_refused = plan
+        .operation
+        .as_ref()
+        .is_some_and(|operation| operation.wait == Some(WaitReason::ReplicationFactor));
     if !size.leaving.is_empty() && !is_refused {
         drain(observed, view, size, plan);
     } else if size.leaving.is_empty() {
@@ -30,16 +33,20 @@ pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
 }
 
 fn drain(observed: &Observed<'_>, view: &BrokersView, size: &Size, plan: &mut Plan) {
-    let left =
-        view.partitions.iter().filter(|at| size.leaving.iter().any(|&broker| at.is_on(broker))).count();
+    let left = view
+        .partitions
+        .iter()
+        .filter(|partition| size.leaving.iter().any(|&broker| partition.is_on(broker)))
+        .count();
     let mut message = format!("{left} partitions are left on brokers {:?}", size.leaving);
-    let mut wait = Wait::Moving;
+    let mut wait = WaitReason::Moving;
     if left > 0 {
         let leaving: Vec<BrokerId> = size.leaving.iter().copied().map(BrokerId).collect();
-        let (fleet, sets) = (fleet(view, &size.leaving), sets(view));
-        let shrunk = shrink(&sets, &leaving, usize::try_from(observed.cluster.spec.replicas).unwrap_or(1));
+        let (candidates, assignments) = (placement_brokers(view, &size.leaving), assignments(view));
+        let shrunk =
+            shrink(&assignments, &leaving, usize::try_from(observed.cluster.spec.replicas).unwrap_or(1));
         let moves = if shrunk.is_empty() {
-            placement::drain(&fleet, &sets, &leaving, seed(observed))
+            placement::drain(&candidates, &assignments, &leaving, seed(observed))
         } else {
             Ok(shrunk)
         };
@@ -47,22 +54,22 @@ fn drain(observed: &Observed<'_>, view: &BrokersView, size: &Size, plan: &mut Pl
             Ok(moves) => push(observed, view, moves, plan),
             Err(error) => {
                 message = format!("{message}; {error}");
-                wait = Wait::ReplicationFactor;
+                wait = WaitReason::ReplicationFactor;
             }
         }
     } else {
         message = format!("brokers {:?} are empty and leave", size.leaving);
-        wait = Wait::PodStopping;
+        wait = WaitReason::PodStopping;
     }
-    plan.work(Work::new(WorkKind::ScaleDown, None, Some(wait), message, left));
+    plan.report(Operation::new(OperationKind::ScaleDown, None, Some(wait), message, left));
 }
 
 fn spread(observed: &Observed<'_>, view: &BrokersView, plan: &mut Plan) {
-    let noted =
+    let recorded =
         observed.cluster.status.as_ref().map(|status| status.spreading.as_slice()).unwrap_or_default();
     if !observed.cluster.spec.rollout.spread || view.partitions.is_empty() {
-        if !noted.is_empty() {
-            plan.steps.push(Step::NoteSpreading(Vec::new()));
+        if !recorded.is_empty() {
+            plan.steps.push(Step::RecordSpreading(Vec::new()));
         }
         return;
     }
@@ -71,36 +78,37 @@ fn spread(observed: &Observed<'_>, view: &BrokersView, plan: &mut Plan) {
         broker.is_active && !broker.is_cordoned && broker.replicas == 0
     };
     let new: Vec<i32> = view.brokers.keys().copied().filter(|&id| is_new(id)).collect();
-    if noted.is_empty() && new.is_empty() {
+    if recorded.is_empty() && new.is_empty() {
         return;
     }
-    let moves = placement::rebalance(&fleet(view, &[]), &sets(view), seed(observed));
-    if noted.is_empty() {
+    let moves = placement::rebalance(&placement_brokers(view, &[]), &assignments(view), seed(observed));
+    if recorded.is_empty() {
         if !moves.is_empty() {
             // The ids are stored first, because a broker no longer counts as new once it hosts a replica.
-            plan.steps.push(Step::NoteSpreading(new));
+            plan.steps.push(Step::RecordSpreading(new));
         }
         return;
     }
     if moves.is_empty() && view.moving() == 0 {
-        plan.steps.push(Step::NoteSpreading(Vec::new()));
+        plan.steps.push(Step::RecordSpreading(Vec::new()));
         return;
     }
     let remaining = moves.len().max(view.moving());
-    let message = format!("{remaining} partitions are still to be spread over new brokers {noted:?}");
-    let wait = Some(Wait::Moving);
+    let message = format!("{remaining} partitions are still to be spread over new brokers {recorded:?}");
+    let wait = Some(WaitReason::Moving);
     push(observed, view, moves, plan);
-    plan.work(Work::new(WorkKind::Spread, None, wait, message, remaining));
+    plan.report(Operation::new(OperationKind::Spread, None, wait, message, remaining));
 }
 
 /// Adds as many reassignments to the plan as `spec.rollout.maxMoves` allows.
 fn push(observed: &Observed<'_>, view: &BrokersView, moves: Vec<placement::Move>, plan: &mut Plan) {
-    let most = usize::try_from(observed.cluster.spec.rollout.max_moves).unwrap_or(1);
-    let room = most.saturating_sub(view.moving());
+    let max_moves = usize::try_from(observed.cluster.spec.rollout.max_moves).unwrap_or(1);
+    let room = max_moves.saturating_sub(view.moving());
     let moves: Vec<Move> = moves
         .into_iter()
         .filter_map(|planned| {
-            let partition = view.partitions.get(planned.partition).filter(|at| !at.is_moving)?;
+            let partition =
+                view.partitions.get(planned.partition).filter(|partition| !partition.is_moving)?;
             let replicas = planned.replicas.iter().map(|id| id.0).collect();
             Some(Move { topic: partition.topic.clone(), partition: partition.partition, replicas })
         })
@@ -113,8 +121,8 @@ fn push(observed: &Observed<'_>, view: &BrokersView, moves: Vec<placement::Move>
 
 /// Removes leaving replicas from partitions that have more replicas than `brokers`. These belong to internal topics,
 /// because any other such partition blocks the scale-down.
-fn shrink(sets: &[Vec<BrokerId>], leaving: &[BrokerId], brokers: usize) -> Vec<placement::Move> {
-    let oversized = sets.iter().cloned().enumerate().filter(|(_, replicas)| replicas.len() > brokers);
+fn shrink(assignments: &[Vec<BrokerId>], leaving: &[BrokerId], brokers: usize) -> Vec<placement::Move> {
+    let oversized = assignments.iter().cloned().enumerate().filter(|(_, replicas)| replicas.len() > brokers);
     oversized
         .map(|(partition, mut replicas)| {
             replicas.sort_by_key(|id| leaving.contains(id));
@@ -125,7 +133,7 @@ fn shrink(sets: &[Vec<BrokerId>], leaving: &[BrokerId], brokers: usize) -> Vec<p
 }
 
 /// Converts the brokers to the input of replica placement. Those in `leaving` accept no replicas.
-pub(crate) fn fleet(view: &BrokersView, leaving: &[i32]) -> Vec<Broker> {
+pub(crate) fn placement_brokers(view: &BrokersView, leaving: &[i32]) -> Vec<Broker> {
     let each = view.brokers.iter().map(|(&id, broker)| {
         let availability = if broker.is_cordoned || leaving.contains(&id) {
             Availability::Cordoned
@@ -134,9 +142,10 @@ pub(crate) fn fleet(view: &BrokersView, leaving: &[i32]) -> Vec<Broker> {
         } else {
             Availability::Inactive
         };
-        let on = |at: &&crate::observed::PartitionView| at.replicas.contains(&id);
+        let on = |partition: &&crate::observed::PartitionView| partition.replicas.contains(&id);
         let replicas = view.partitions.iter().filter(on).count();
-        let leaders = view.partitions.iter().filter(|at| at.replicas.first() == Some(&id)).count();
+        let leaders =
+            view.partitions.iter().filter(|partition| partition.replicas.first() == Some(&id)).count();
         Broker {
             availability,
             replicas: u32::try_from(replicas).unwrap_or(u32::MAX),
@@ -147,8 +156,11 @@ pub(crate) fn fleet(view: &BrokersView, leaving: &[i32]) -> Vec<Broker> {
     each.collect()
 }
 
-fn sets(view: &BrokersView) -> Vec<Vec<BrokerId>> {
-    view.partitions.iter().map(|at| at.replicas.iter().copied().map(BrokerId).collect()).collect()
+fn assignments(view: &BrokersView) -> Vec<Vec<BrokerId>> {
+    view.partitions
+        .iter()
+        .map(|partition| partition.replicas.iter().copied().map(BrokerId).collect())
+        .collect()
 }
 
 /// The seed is stable for a cluster, so that a reconciliation does not undo the moves of the previous one.

@@ -5,7 +5,7 @@
 //! the StatefulSet from starting it again; in any doubt the finalizer is removed and the broker keeps its volume.
 
 use super::size::Size;
-use super::{Disruption, Plan, Restart, Step, Wait, Work, WorkKind, claims, roll};
+use super::{Disruption, Operation, OperationKind, Plan, Restart, Step, WaitReason, claims, roll};
 use crate::cluster::{SingleReplica, UpdateStrategy};
 use crate::observed::{BrokersView, ClaimView, Observed};
 use crate::quantity;
@@ -36,38 +36,38 @@ pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
     let stopping = observed.pods.iter().find(|(id, pod)| pod.has_volume_finalizer && due.contains_key(id));
     let outcome = match stopping {
         Some((&broker, _)) => delete_stopped(observed, broker, plan),
-        None if plan.work.is_some() || plan.disruption.is_some() => return,
+        None if plan.operation.is_some() || plan.disruption.is_some() => return,
         None => stop_next(observed, size, &due, plan),
     };
     let (broker, wait, message) = match outcome {
         Ok(broker) => (Some(broker), None, format!("broker {broker} stops: {REASON}")),
         Err((wait, message)) => (None, Some(wait), message),
     };
-    plan.work(Work::new(WorkKind::VolumeReplacement, broker, wait, message, due.len()));
+    plan.report(Operation::new(OperationKind::VolumeReplacement, broker, wait, message, due.len()));
 }
 
-type Obstacle = (Wait, String);
+type Blocker = (WaitReason, String);
 
 fn stop_next(
     observed: &Observed<'_>,
     size: &Size,
     due: &BTreeMap<i32, String>,
     plan: &mut Plan,
-) -> Result<i32, Obstacle> {
+) -> Result<i32, Blocker> {
     let view = check_cluster(observed)?;
-    if let Some(message) = impossibility(observed, view, due) {
+    if let Some(message) = infeasible_reason(observed, view, due) {
         plan.storage_blocked = Some(message.clone());
-        return Err((Wait::Refused, message));
+        return Err((WaitReason::Refused, message));
     }
     // The operator may have stopped right after a permit. That one is released, since it may allow single replicas.
     let has_permit = |id: &i32| view.brokers.get(id).is_some_and(|broker| broker.permit.is_some());
     if let Some(broker) = (0..size.replicas).find(|id| !observed.is_available(*id) || has_permit(id)) {
-        return Err((Wait::BrokerNotBack, format!("broker {broker} is not ready and in sync")));
+        return Err((WaitReason::BrokerNotBack, format!("broker {broker} is not ready and in sync")));
     }
     // A broker with a new volume is a new member of the quorum, and must have regained its vote.
     let voters = view.brokers.values().filter(|broker| broker.is_voter).count();
     if voters < 3 || voters % 2 == 0 {
-        return Err((Wait::Quorum, format!("the metadata quorum has only {voters} voters")));
+        return Err((WaitReason::Quorum, format!("the metadata quorum has only {voters} voters")));
     }
     let single_replica = match observed.cluster.spec.rollout.single_replica {
         SingleReplica::Refuse => SingleReplica::Refuse,
@@ -75,8 +75,8 @@ fn stop_next(
     };
     // Asking for several brokers would move single replicas back and forth between them.
     let next = roll::choices(observed, view, due, size).into_iter().next();
-    let next =
-        next.ok_or_else(|| (Wait::PodMissing, "no broker with an outdated volume has a pod".to_owned()))?;
+    let next = next
+        .ok_or_else(|| (WaitReason::PodMissing, "no broker with an outdated volume has a pod".to_owned()))?;
     let broker = next.broker;
     plan.disruption =
         Some(Disruption::Restart(vec![Restart { single_replica, replaces_volume: true, ..next }]));
@@ -84,20 +84,24 @@ fn stop_next(
 }
 
 /// The conditions that must hold both before a broker stops and before its claim is deleted.
-fn check_cluster<'a>(observed: &'a Observed<'_>) -> Result<&'a BrokersView, Obstacle> {
-    let view = observed.brokers.as_ref().map_err(|error| (Wait::BrokersUnreachable, error.clone()))?;
+fn check_cluster<'a>(observed: &'a Observed<'_>) -> Result<&'a BrokersView, Blocker> {
+    let view = observed.brokers.as_ref().map_err(|error| (WaitReason::BrokersUnreachable, error.clone()))?;
     if observed.cluster.spec.rollout.paused {
-        Err((Wait::Paused, "spec.rollout.paused is set".to_owned()))
+        Err((WaitReason::Paused, "spec.rollout.paused is set".to_owned()))
     } else if !claims::is_template_current(observed) {
-        Err((Wait::PodMissing, "the StatefulSet does not have the new claim template yet".to_owned()))
+        Err((WaitReason::PodMissing, "the StatefulSet does not have the new claim template yet".to_owned()))
     } else if view.moving() > 0 {
-        Err((Wait::Moving, format!("{} partitions are being reassigned", view.moving())))
+        Err((WaitReason::Moving, format!("{} partitions are being reassigned", view.moving())))
     } else {
         Ok(view)
     }
 }
 
-fn impossibility(observed: &Observed<'_>, view: &BrokersView, due: &BTreeMap<i32, String>) -> Option<String> {
+fn infeasible_reason(
+    observed: &Observed<'_>,
+    view: &BrokersView,
+    due: &BTreeMap<i32, String>,
+) -> Option<String> {
     let spec = &observed.cluster.spec;
     if spec.replicas < 3 {
         return Some("replacing a volume needs at least 3 brokers; raise spec.replicas".to_owned());
@@ -116,15 +120,15 @@ fn impossibility(observed: &Observed<'_>, view: &BrokersView, due: &BTreeMap<i32
     })
 }
 
-fn delete_stopped(observed: &Observed<'_>, broker: i32, plan: &mut Plan) -> Result<i32, Obstacle> {
+fn delete_stopped(observed: &Observed<'_>, broker: i32, plan: &mut Plan) -> Result<i32, Blocker> {
     let view = check_cluster(observed)?;
-    let has_stopped = observed.pods.get(&broker).is_some_and(|pod| pod.is_deleting && !pod.is_running);
+    let has_stopped = observed.pods.get(&broker).is_some_and(|pod| pod.is_terminating && !pod.is_running);
     if let Some(claim) = observed.claims.get(&broker).filter(|_| has_stopped) {
-        check_redundant(view, broker).map_err(|message| (Wait::NotEnoughInSync, message))?;
+        check_redundant(view, broker).map_err(|message| (WaitReason::NotEnoughInSync, message))?;
         if let Some((other, _)) =
             view.brokers.iter().find(|(id, other)| **id != broker && !other.is_caught_up)
         {
-            return Err((Wait::BrokerNotBack, format!("broker {other} is not in sync")));
+            return Err((WaitReason::BrokerNotBack, format!("broker {other} is not in sync")));
         }
         plan.steps.push(Step::DeleteClaim { claim: claim.clone(), reason: REASON });
     }
@@ -134,7 +138,7 @@ fn delete_stopped(observed: &Observed<'_>, broker: i32, plan: &mut Plan) -> Resu
 /// Checks that every acknowledged record on a broker's volume is also on a running broker. The metadata is, too: the
 /// controller answers only with a majority of the quorum.
 fn check_redundant(view: &BrokersView, broker: i32) -> Result<(), String> {
-    let mut held = view.partitions.iter().filter(|at| at.is_on(broker));
+    let mut held = view.partitions.iter().filter(|partition| partition.is_on(broker));
     // The partitions may come from a broker with stale metadata, while the counts come from the controller.
     let is_confirmed = view.brokers.get(&broker).is_none_or(|status| {
         !status.is_active
@@ -145,10 +149,11 @@ fn check_redundant(view: &BrokersView, broker: i32) -> Result<(), String> {
         return Err(format!("the controller has not confirmed that broker {broker} is fenced"));
     }
     let is_active = |id| view.brokers.get(&id).is_some_and(|leader| leader.is_active);
-    match held.find(|at| !is_active(at.leader) || at.isr.contains(&broker)) {
-        Some(at) => {
-            Err(format!("broker {broker} may hold the last in-sync replica of {}-{}", at.topic, at.partition))
-        }
+    match held.find(|partition| !is_active(partition.leader) || partition.isr.contains(&broker)) {
+        Some(partition) => Err(format!(
+            "broker {broker} may hold the last in-sync replica of {}-{}",
+            partition.topic, partition.partition
+        )),
         None => Ok(()),
     }
 }
@@ -165,7 +170,7 @@ fn recover_lost_node(observed: &Observed<'_>, broker: i32, claim: &ClaimView, pl
                 message = format!("{} is kept although its node is lost: {reason}", claim.name);
                 plan.storage_blocked = Some(message.clone());
             }
-            (Ok(()), _) if !claim.is_deleting => {
+            (Ok(()), _) if !claim.is_terminating => {
                 plan.steps.push(Step::DeleteClaim {
                     claim: claim.clone(),
                     reason: "the node of its volume is lost",
@@ -177,20 +182,26 @@ fn recover_lost_node(observed: &Observed<'_>, broker: i32, claim: &ClaimView, pl
             (Ok(()), None) => {}
         }
     }
-    plan.work(Work::new(WorkKind::VolumeReplacement, Some(broker), Some(Wait::PodMissing), message, 1));
+    plan.report(Operation::new(
+        OperationKind::VolumeReplacement,
+        Some(broker),
+        Some(WaitReason::PodMissing),
+        message,
+        1,
+    ));
 }
 
 /// Keeps a finalizer only while its broker is shutting down or its claim is about to be deleted.
 pub(super) fn remove_finalizers(observed: &Observed<'_>, plan: &mut Plan) {
     for (broker, pod) in observed.pods.iter().filter(|(_, pod)| pod.has_volume_finalizer) {
-        let own = observed.claims.get(broker).filter(|claim| !claim.is_deleting);
+        let own = observed.claims.get(broker).filter(|claim| !claim.is_terminating);
         // The finalizer outlives the request by one reconciliation: a request that times out may still be applied.
         let is_deciding = pod.is_running
             || plan
                 .steps
                 .iter()
                 .any(|step| matches!(step, Step::DeleteClaim { claim, .. } if Some(claim) == own));
-        if !(pod.is_deleting && own.is_some() && is_deciding) {
+        if !(pod.is_terminating && own.is_some() && is_deciding) {
             plan.steps.push(Step::RemoveFinalizer { pod: pod.name.clone() });
         }
     }

@@ -4,17 +4,17 @@
 //! broker is not running is recreated immediately, so correcting the spec repairs a failed rollout.
 
 use super::size::Size;
-use super::{Disruption, Plan, Restart, Step, Wait, Work, WorkKind};
+use super::{Disruption, Operation, OperationKind, Plan, Restart, Step, WaitReason};
 use crate::observed::{BrokersView, Observed, PermitScope, PodView};
 use std::collections::BTreeMap;
 
 /// The ids of brokers with outdated pods, each with the reason.
 pub(super) fn restarts(observed: &Observed<'_>, hash: &str) -> Vec<(i32, String)> {
-    let asked = observed.set.as_ref().and_then(|set| set.restarted_at.clone());
+    let requested_at = observed.set.as_ref().and_then(|set| set.restarted_at.clone());
     let reason = |pod: &PodView| {
         if pod.hash.as_deref() != Some(hash) {
             Some("its settings, image or pod template have changed".to_owned())
-        } else if asked.is_some() && pod.restarted_at != asked {
+        } else if requested_at.is_some() && pod.restarted_at != requested_at {
             Some("kubectl rollout restart".to_owned())
         } else {
             None
@@ -29,7 +29,7 @@ pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
     }
     let due: BTreeMap<i32, String> = plan.restarts.iter().cloned().collect();
     let leaders =
-        observed.brokers.as_ref().map(|view| without_their_leader(observed, view)).unwrap_or_default();
+        observed.brokers.as_ref().map(|view| non_preferred_leaders(observed, view)).unwrap_or_default();
     if !leaders.is_empty() {
         plan.steps.push(Step::ElectPreferred(leaders.clone()));
     }
@@ -37,31 +37,32 @@ pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
         return;
     }
     let remaining = due.len();
-    let work = |broker, wait, message| Work::new(WorkKind::Roll, broker, wait, message, remaining);
+    let operation =
+        |broker, wait, message| Operation::new(OperationKind::Roll, broker, wait, message, remaining);
     if observed.cluster.spec.rollout.paused {
         let message = format!("{remaining} brokers are to restart, and restarts are paused");
-        plan.work(work(None, Some(Wait::Paused), message));
+        plan.report(operation(None, Some(WaitReason::Paused), message));
         return;
     }
     if !is_settled(observed, plan) {
         let message = "Kubernetes has not taken over the new pod template yet".to_owned();
-        plan.work(work(None, Some(Wait::PodMissing), message));
+        plan.report(operation(None, Some(WaitReason::PodMissing), message));
         return;
     }
-    if let Some(dead) = dead(observed, &due) {
-        let message = format!("broker {} is not running, so its pod is recreated", dead.broker);
-        plan.work(work(Some(dead.broker), None, message));
-        plan.disruption = Some(Disruption::Restart(vec![dead]));
+    if let Some(not_running) = not_running(observed, &due) {
+        let message = format!("broker {} is not running, so its pod is recreated", not_running.broker);
+        plan.report(operation(Some(not_running.broker), None, message));
+        plan.disruption = Some(Disruption::Restart(vec![not_running]));
         return;
     }
-    if let Some((broker, wait, message)) = obstacle(observed, &due, size, &leaders) {
-        plan.work(work(broker, Some(wait), message));
+    if let Some((broker, wait, message)) = blocker(observed, &due, size, &leaders) {
+        plan.report(operation(broker, Some(wait), message));
         return;
     }
     let Ok(view) = &observed.brokers else { return };
     let choices = choices(observed, view, &due, size);
     if let Some(first) = choices.first() {
-        plan.work(work(
+        plan.report(operation(
             Some(first.broker),
             None,
             format!("broker {} restarts: {}", first.broker, first.reason),
@@ -77,39 +78,39 @@ fn is_settled(observed: &Observed<'_>, plan: &Plan) -> bool {
 }
 
 /// Finds an outdated pod whose broker is not running, and which therefore needs no permit.
-fn dead(observed: &Observed<'_>, due: &BTreeMap<i32, String>) -> Option<Restart> {
+fn not_running(observed: &Observed<'_>, due: &BTreeMap<i32, String>) -> Option<Restart> {
     due.iter().find_map(|(&broker, reason)| {
         let pod = observed.pods.get(&broker)?;
-        (!pod.is_running && !pod.is_deleting).then(|| restart(observed, broker, pod, None, reason))
+        (!pod.is_running && !pod.is_terminating).then(|| restart(observed, broker, pod, None, reason))
     })
 }
 
 /// Returns the first condition that blocks the next restart, with the broker that causes it.
-fn obstacle(
+fn blocker(
     observed: &Observed<'_>,
     due: &BTreeMap<i32, String>,
     size: &Size,
     leaders: &[(String, i32)],
-) -> Option<(Option<i32>, Wait, String)> {
-    if let Some((&broker, pod)) = observed.pods.iter().find(|(_, pod)| pod.is_deleting) {
-        return Some((Some(broker), Wait::PodStopping, format!("{} is being stopped", pod.name)));
+) -> Option<(Option<i32>, WaitReason, String)> {
+    if let Some((&broker, pod)) = observed.pods.iter().find(|(_, pod)| pod.is_terminating) {
+        return Some((Some(broker), WaitReason::PodStopping, format!("{} is being stopped", pod.name)));
     }
     if let Some(broker) = (0..size.replicas).find(|id| !observed.pods.contains_key(id)) {
-        return Some((Some(broker), Wait::PodMissing, format!("broker {broker} has no pod")));
+        return Some((Some(broker), WaitReason::PodMissing, format!("broker {broker} has no pod")));
     }
     let view = match &observed.brokers {
         Ok(view) => view,
-        Err(error) => return Some((None, Wait::BrokersUnreachable, error.clone())),
+        Err(error) => return Some((None, WaitReason::BrokersUnreachable, error.clone())),
     };
     let done = observed.pods.iter().filter(|(broker, _)| !due.contains_key(broker));
     for (&broker, pod) in done {
         if !pod.is_ready {
             let problem = pod.problem.as_deref().unwrap_or("it is not ready");
-            return Some((Some(broker), Wait::BrokerNotBack, format!("broker {broker}: {problem}")));
+            return Some((Some(broker), WaitReason::BrokerNotBack, format!("broker {broker}: {problem}")));
         }
         if !view.brokers.get(&broker).is_some_and(|view| view.is_active && view.is_caught_up) {
             let message = format!("broker {broker} is not in sync with every replica on it");
-            return Some((Some(broker), Wait::BrokerNotBack, message));
+            return Some((Some(broker), WaitReason::BrokerNotBack, message));
         }
     }
     // A permit for the whole cluster was granted without any check, so no restart may rest on it.
@@ -119,11 +120,11 @@ fn obstacle(
     });
     if let Some((&broker, _)) = held {
         let message = format!("broker {broker} has the permit to be away");
-        return Some((Some(broker), Wait::OtherPermit, message));
+        return Some((Some(broker), WaitReason::OtherPermit, message));
     }
     if let Some((topic, partition)) = leaders.first() {
         let message = format!("{topic}-{partition} is not led by its preferred leader again");
-        return Some((None, Wait::LeadersNotBack, message));
+        return Some((None, WaitReason::LeadersNotBack, message));
     }
     None
 }
@@ -172,19 +173,22 @@ fn restart(
 }
 
 /// The partitions whose preferred replica is active and in sync, but is not the leader.
-fn without_their_leader(observed: &Observed<'_>, view: &BrokersView) -> Vec<(String, i32)> {
-    let is_off =
+fn non_preferred_leaders(observed: &Observed<'_>, view: &BrokersView) -> Vec<(String, i32)> {
+    let is_disabled =
         observed.cluster.spec.config.get("auto.leader.rebalance.enable").is_some_and(|is| is == "false");
-    let someone_goes = observed.pods.values().any(|pod| pod.is_deleting)
+    let is_restarting = observed.pods.values().any(|pod| pod.is_terminating)
         || view.brokers.values().any(|broker| broker.permit.is_some());
-    if is_off || someone_goes {
+    if is_disabled || is_restarting {
         return Vec::new();
     }
-    let elsewhere = view.partitions.iter().filter(|at| {
-        let Some(preferred) = at.replicas.first() else { return false };
+    let elsewhere = view.partitions.iter().filter(|partition| {
+        let Some(preferred) = partition.replicas.first() else { return false };
         let can_lead =
             view.brokers.get(preferred).is_some_and(|broker| broker.is_active && broker.is_caught_up);
-        can_lead && at.leader != *preferred && at.isr.contains(preferred) && !at.is_moving
+        can_lead
+            && partition.leader != *preferred
+            && partition.isr.contains(preferred)
+            && !partition.is_moving
     });
-    elsewhere.map(|at| (at.topic.clone(), at.partition)).collect()
+    elsewhere.map(|partition| (partition.topic.clone(), partition.partition)).collect()
 }

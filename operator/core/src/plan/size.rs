@@ -3,7 +3,7 @@
 //! A scale-down removes one broker at a time, highest id first, and only after the cluster reports that the
 //! broker hosts no replica and is not a voter. Restoring `spec.replicas` cancels it at any point.
 
-use super::{Disruption, Plan, Step, Wait, Work, WorkKind};
+use super::{Disruption, Operation, OperationKind, Plan, Step, WaitReason};
 use crate::observed::{BrokerView, Observed};
 
 /// The size of the cluster in this reconciliation.
@@ -23,7 +23,7 @@ pub(super) fn decide(observed: &Observed<'_>) -> Size {
     let set = observed.set.as_ref().map_or(0, |set| set.replicas);
     // After hibernation or a deleted StatefulSet, the status supplies the size, so no undrained broker is
     // dropped.
-    let current = if set > 0 { set } else { known(observed) };
+    let current = if set > 0 { set } else { last_known_size(observed) };
     // Registered brokers without a pod are removed too, or they would keep their seats in the quorum.
     let registered = observed.brokers.as_ref().ok().and_then(|view| view.brokers.keys().next_back().copied());
     let highest = current.max(registered.map_or(0, |id| id + 1));
@@ -32,7 +32,7 @@ pub(super) fn decide(observed: &Observed<'_>) -> Size {
         0
     } else if set == 0 || current <= spec.replicas {
         spec.replicas.max(current)
-    } else if may_lose_last(observed, current) {
+    } else if can_remove_last(observed, current) {
         current - 1
     } else {
         current
@@ -41,24 +41,24 @@ pub(super) fn decide(observed: &Observed<'_>) -> Size {
 }
 
 /// One more than the highest broker id among the pods and in the status.
-fn known(observed: &Observed<'_>) -> i32 {
-    let noted = observed.cluster.status.iter().flat_map(|status| &status.brokers).map(|broker| broker.id);
+fn last_known_size(observed: &Observed<'_>) -> i32 {
+    let recorded = observed.cluster.status.iter().flat_map(|status| &status.brokers).map(|broker| broker.id);
     let pods = observed.pods.keys().copied();
-    noted.chain(pods).max().map_or(0, |highest| highest + 1)
+    recorded.chain(pods).max().map_or(0, |highest| highest + 1)
 }
 
 /// True if the last broker is cordoned and drained, and no other removal or restart is in progress.
-fn may_lose_last(observed: &Observed<'_>, current: i32) -> bool {
+fn can_remove_last(observed: &Observed<'_>, current: i32) -> bool {
     let (Ok(brokers), last) = (&observed.brokers, current - 1) else { return false };
-    let is_in_the_way =
+    let blocks_removal =
         |(id, broker): (&i32, &BrokerView)| broker.is_voter || !broker.is_active && brokers.is_empty(*id);
-    if brokers.brokers.range(current..).any(is_in_the_way) {
+    if brokers.brokers.range(current..).any(blocks_removal) {
         // Brokers without a pod are unregistered first, so that the running voters keep their majority.
         return false;
     }
-    let is_open = brokers.brokers.get(&last).is_some_and(|broker| !broker.is_cordoned);
-    let someone_stops = observed.pods.values().any(|pod| pod.is_deleting);
-    !is_open && !someone_stops && brokers.is_empty(last) && too_many_replicas(observed).is_none()
+    let is_uncordoned = brokers.brokers.get(&last).is_some_and(|broker| !broker.is_cordoned);
+    let any_terminating = observed.pods.values().any(|pod| pod.is_terminating);
+    !is_uncordoned && !any_terminating && brokers.is_empty(last) && too_many_replicas(observed).is_none()
 }
 
 /// Returns the largest replication factor and its topic, if it exceeds the desired number of brokers.
@@ -79,17 +79,17 @@ pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
             let message = format!(
                 "topic {topic} has {largest} replicas, which {wanted} brokers cannot hold: give it fewer first"
             );
-            plan.work(Work::new(
-                WorkKind::ScaleDown,
+            plan.report(Operation::new(
+                OperationKind::ScaleDown,
                 None,
-                Some(Wait::ReplicationFactor),
+                Some(WaitReason::ReplicationFactor),
                 message,
                 size.leaving.len(),
             ));
-            stay(observed, &[], plan);
+            uncordon_remaining(observed, &[], plan);
         } else {
-            leave(observed, &size.leaving, plan);
-            stay(observed, &size.leaving, plan);
+            cordon_leaving(observed, &size.leaving, plan);
+            uncordon_remaining(observed, &size.leaving, plan);
         }
         if size.replicas < size.current && observed.set.as_ref().is_some_and(|set| set.replicas > 0) {
             plan.disruption = Some(Disruption::Remove { broker: size.current - 1 });
@@ -103,10 +103,10 @@ pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
         }
     } else if !size.leaving.is_empty() {
         let message = "the brokers must say that nothing is left on those that leave".to_owned();
-        let wait = Some(Wait::BrokersUnreachable);
-        plan.work(Work::new(WorkKind::ScaleDown, None, wait, message, size.leaving.len()));
+        let wait = Some(WaitReason::BrokersUnreachable);
+        plan.report(Operation::new(OperationKind::ScaleDown, None, wait, message, size.leaving.len()));
     }
-    arrive(observed, size, plan);
+    report_starting(observed, size, plan);
     label_racks(observed, plan);
 }
 
@@ -114,19 +114,19 @@ fn hibernate(observed: &Observed<'_>, plan: &mut Plan) {
     if observed.set.as_ref().is_some_and(|set| set.replicas > 0) {
         plan.disruption = Some(Disruption::Hibernate);
     }
-    let waits = |id: &i32| {
+    let needs_permit = |id: &i32| {
         let broker = observed.brokers.as_ref().ok().and_then(|view| view.brokers.get(id));
         broker.is_some_and(|broker| broker.is_active && broker.permit.is_none())
     };
-    if observed.pods.keys().any(waits) {
+    if observed.pods.keys().any(needs_permit) {
         plan.steps.push(Step::PermitAll);
     }
     if !observed.pods.is_empty() {
         let message = "all brokers stop; their volumes stay".to_owned();
-        plan.work(Work::new(
-            WorkKind::Hibernate,
+        plan.report(Operation::new(
+            OperationKind::Hibernate,
             None,
-            Some(Wait::PodStopping),
+            Some(WaitReason::PodStopping),
             message,
             observed.pods.len(),
         ));
@@ -134,15 +134,16 @@ fn hibernate(observed: &Observed<'_>, plan: &mut Plan) {
 }
 
 /// Cordons the brokers that a scale-down removes.
-fn leave(observed: &Observed<'_>, leaving: &[i32], plan: &mut Plan) {
-    let noted = observed.cluster.status.as_ref().map(|status| status.leaving.as_slice()).unwrap_or_default();
+fn cordon_leaving(observed: &Observed<'_>, leaving: &[i32], plan: &mut Plan) {
+    let recorded =
+        observed.cluster.status.as_ref().map(|status| status.leaving.as_slice()).unwrap_or_default();
     let registered = observed.brokers.as_ref().map(|view| &view.brokers).ok();
-    let mut all: Vec<i32> = noted.iter().chain(leaving).copied().collect();
+    let mut all: Vec<i32> = recorded.iter().chain(leaving).copied().collect();
     all.sort_unstable();
     all.dedup();
-    if all != noted {
+    if all != recorded {
         // The ids are stored first, so that the operator later uncordons only the brokers that it cordoned.
-        plan.steps.push(Step::NoteLeaving(all));
+        plan.steps.push(Step::RecordLeaving(all));
     }
     for &broker in leaving {
         if registered.and_then(|brokers| brokers.get(&broker)).is_some_and(|view| !view.is_cordoned) {
@@ -152,7 +153,7 @@ fn leave(observed: &Observed<'_>, leaving: &[i32], plan: &mut Plan) {
 }
 
 /// Uncordons the brokers whose removal was cancelled, and then drops them from `status.leaving`.
-fn stay(observed: &Observed<'_>, leaving: &[i32], plan: &mut Plan) {
+fn uncordon_remaining(observed: &Observed<'_>, leaving: &[i32], plan: &mut Plan) {
     let (Some(status), Ok(view)) = (&observed.cluster.status, &observed.brokers) else { return };
     let returning = status.leaving.iter().filter(|broker| !leaving.contains(broker));
     let mut is_done = true;
@@ -163,21 +164,21 @@ fn stay(observed: &Observed<'_>, leaving: &[i32], plan: &mut Plan) {
         }
     }
     if is_done && status.leaving.iter().any(|broker| !leaving.contains(broker)) {
-        plan.steps.push(Step::NoteLeaving(leaving.to_vec()));
+        plan.steps.push(Step::RecordLeaving(leaving.to_vec()));
     }
 }
 
 /// Reports the progress of a creation, a scale-up, or the end of hibernation.
-fn arrive(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
+fn report_starting(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
     let set = observed.set.as_ref().map_or(0, |set| set.replicas);
     let is_new = observed.cluster.status.as_ref().is_none_or(|status| status.cluster_id.is_none());
     let missing =
         (0..size.replicas).filter(|id| !observed.pods.get(id).is_some_and(|pod| pod.is_ready)).count();
     let kind = match set {
-        _ if is_new => WorkKind::Create,
+        _ if is_new => OperationKind::Create,
         0 if observed.set.is_none() && !observed.pods.is_empty() => return,
-        0 => WorkKind::Wake,
-        set if set < size.replicas => WorkKind::ScaleUp,
+        0 => OperationKind::Wake,
+        set if set < size.replicas => OperationKind::ScaleUp,
         // At an unchanged size, a missing pod is a restart rather than a scaling operation.
         _ => return,
     };
@@ -185,7 +186,7 @@ fn arrive(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
         let problem = observed.pods.values().find_map(|pod| pod.problem.clone());
         let message =
             problem.unwrap_or_else(|| format!("{missing} of {} brokers are not ready yet", size.replicas));
-        plan.work(Work::new(kind, None, Some(Wait::PodMissing), message, missing));
+        plan.report(Operation::new(kind, None, Some(WaitReason::PodMissing), message, missing));
     }
 }
 
@@ -202,7 +203,7 @@ fn label_racks(observed: &Observed<'_>, plan: &mut Plan) {
 
 /// Keeps work in progress until its last broker is available.
 pub(super) fn await_brokers(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
-    use WorkKind::{Create, Roll, ScaleUp, VolumeReplacement, Wake};
+    use OperationKind::{Create, Roll, ScaleUp, VolumeReplacement, Wake};
     let is_created = |id: i32| {
         observed.pods.contains_key(&id)
             && (observed.cluster.spec.storage.ephemeral || observed.claims.contains_key(&id))
@@ -215,12 +216,16 @@ pub(super) fn await_brokers(observed: &Observed<'_>, size: &Size, plan: &mut Pla
     let previous = observed.cluster.status.as_ref().and_then(|status| status.step.as_ref());
     let continued = [Create, Wake, ScaleUp, Roll, VolumeReplacement]
         .into_iter()
-        .find(|kind| previous.is_some_and(|step| step.kind == kind.word()));
+        .find(|kind| previous.is_some_and(|step| step.kind == kind.as_str()));
     let has_unregistered =
         observed.brokers.as_ref().is_ok_and(|view| pending.iter().any(|id| !view.brokers.contains_key(id)));
     let Some(kind) = continued.or(has_unregistered.then_some(ScaleUp)) else { return };
-    let wait = if matches!(kind, Roll | VolumeReplacement) { Wait::BrokerNotBack } else { Wait::PodMissing };
+    let wait = if matches!(kind, Roll | VolumeReplacement) {
+        WaitReason::BrokerNotBack
+    } else {
+        WaitReason::PodMissing
+    };
     let problem = observed.pods.get(&broker).and_then(|pod| pod.problem.as_deref());
     let message = format!("broker {broker}: {}", problem.unwrap_or("not ready yet"));
-    plan.work(Work::new(kind, Some(broker), Some(wait), message, pending.len()));
+    plan.report(Operation::new(kind, Some(broker), Some(wait), message, pending.len()));
 }

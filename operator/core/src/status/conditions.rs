@@ -1,19 +1,24 @@
 //! The conditions of a Cluster. `docs/guide.md` lists every reason.
 
-use super::{Outcome, Refusal, RefusalReason};
+use super::{PlanOutcome, Refusal, RefusalReason};
 use crate::cluster::ClusterStatus;
 use crate::conditions;
 use crate::observed::{BrokersView, Observed};
-use crate::plan::{Plan, WorkKind};
+use crate::plan::{OperationKind, Plan};
 
 /// Whether a condition is true, its reason, and its message.
 type Verdict = (bool, &'static str, String);
 
 /// Derives the conditions from the other fields of `status`, which still has the previous conditions.
-pub(super) fn update(status: &mut ClusterStatus, observed: &Observed<'_>, plan: &Plan, outcome: &Outcome) {
+pub(super) fn update(
+    status: &mut ClusterStatus,
+    observed: &Observed<'_>,
+    plan: &Plan,
+    outcome: &PlanOutcome,
+) {
     let stall = stall(plan, outcome);
     let unless_stalled = |verdict: Verdict| match &stall {
-        Some(stall) => (false, stall.reason.word(), stall.message.clone()),
+        Some(stall) => (false, stall.reason.as_str(), stall.message.clone()),
         None => verdict,
     };
     let mut ready = ready(status, observed);
@@ -27,7 +32,7 @@ pub(super) fn update(status: &mut ClusterStatus, observed: &Observed<'_>, plan: 
         ("Healthy", Some(healthy(status, observed, outcome, stall.as_ref()))),
         ("Progressing", Some(progressing(status, plan, stall.as_ref()))),
         ("ConfigurationApplied", Some(unless_stalled(applied(plan)))),
-        ("Stalled", stall.as_ref().map(|stall| (true, stall.reason.word(), stall.message.clone()))),
+        ("Stalled", stall.as_ref().map(|stall| (true, stall.reason.as_str(), stall.message.clone()))),
         ("Quiesced", quiesced(observed)),
     ] {
         match verdict {
@@ -47,7 +52,7 @@ pub(super) fn update(status: &mut ClusterStatus, observed: &Observed<'_>, plan: 
 }
 
 /// All refusals in one message, under the reason of the first.
-fn stall(plan: &Plan, outcome: &Outcome) -> Option<Refusal> {
+fn stall(plan: &Plan, outcome: &PlanOutcome) -> Option<Refusal> {
     let invalid = plan.invalid.iter().map(|invalid| RefusalReason::InvalidSpec.with(invalid.to_string()));
     let storage = plan.storage_blocked.iter().map(|message| RefusalReason::StorageBlocked.with(message));
     let all = invalid.chain(outcome.refusals.iter().cloned()).chain(storage);
@@ -85,7 +90,7 @@ fn ready(status: &ClusterStatus, observed: &Observed<'_>) -> Verdict {
 
 fn has_enough_brokers(status: &ClusterStatus, observed: &Observed<'_>, view: &BrokersView) -> bool {
     let was_ready = conditions::is_true(&status.conditions, "Ready");
-    let is_growing = status.step.as_ref().is_some_and(|step| step.kind == WorkKind::ScaleUp.word());
+    let is_growing = status.step.as_ref().is_some_and(|step| step.kind == OperationKind::ScaleUp.as_str());
     let is_missing = |id: &i32| {
         let broker = view.brokers.get(id);
         let is_joining =
@@ -95,7 +100,7 @@ fn has_enough_brokers(status: &ClusterStatus, observed: &Observed<'_>, view: &Br
         !(is_joining || is_back || observed.pods.get(id).is_some_and(|pod| pod.is_ready))
     };
     let is_restarting = view.brokers.values().any(|broker| broker.permit.is_some())
-        || observed.pods.values().any(|pod| pod.is_deleting);
+        || observed.pods.values().any(|pod| pod.is_terminating);
     (0..observed.cluster.spec.replicas).filter(is_missing).count() <= usize::from(was_ready && is_restarting)
 }
 
@@ -103,7 +108,7 @@ fn has_enough_brokers(status: &ClusterStatus, observed: &Observed<'_>, view: &Br
 fn healthy(
     status: &ClusterStatus,
     observed: &Observed<'_>,
-    outcome: &Outcome,
+    outcome: &PlanOutcome,
     stall: Option<&Refusal>,
 ) -> Verdict {
     let spec = &observed.cluster.spec;
@@ -134,8 +139,8 @@ fn healthy(
 
 /// False only when nothing is left to do, so that `kubectl wait` cannot mistake a refusal for completion.
 fn progressing(status: &ClusterStatus, plan: &Plan, stall: Option<&Refusal>) -> Verdict {
-    match (plan.work.as_ref().zip(status.step.as_ref()), stall) {
-        (Some((work, step)), _) => (true, work.kind.word(), step.message.clone()),
+    match (plan.operation.as_ref().zip(status.step.as_ref()), stall) {
+        (Some((operation, step)), _) => (true, operation.kind.as_str(), step.message.clone()),
         (None, Some(stall)) => (true, "Stalled", stall.message.clone()),
         (None, None) if plan.is_idle() => (false, "Done", String::new()),
         (None, None) => (true, "Changing", String::new()),
@@ -144,11 +149,13 @@ fn progressing(status: &ClusterStatus, plan: &Plan, stall: Option<&Refusal>) -> 
 
 fn applied(plan: &Plan) -> Verdict {
     let brokers: Vec<String> = plan.restarts.iter().map(|(broker, _)| broker.to_string()).collect();
-    match &plan.work {
+    match &plan.operation {
         _ if !brokers.is_empty() => {
             (false, "RestartPending", format!("brokers {} are still to restart", brokers.join(", ")))
         }
-        Some(work) if work.kind != WorkKind::Spread => (false, work.kind.word(), work.message.clone()),
+        Some(operation) if operation.kind != OperationKind::Spread => {
+            (false, operation.kind.as_str(), operation.message.clone())
+        }
         _ => (true, "Applied", String::new()),
     }
 }

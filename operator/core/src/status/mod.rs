@@ -5,16 +5,16 @@ mod conditions;
 use crate::cluster::{BrokerStatus, ClusterStatus, PartitionCounts, StepStatus};
 use crate::names;
 use crate::observed::{BrokersView, Observed, PodView};
-use crate::plan::{Plan, Wait, Work};
+use crate::plan::{Operation, Plan, WaitReason};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 
 /// The failures that occurred while a plan was applied.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Outcome {
+pub struct PlanOutcome {
     /// The reason why the disruption was postponed, which overrides the plan's progress message.
-    pub wait: Option<(Wait, String)>,
+    pub wait: Option<(WaitReason, String)>,
     /// Transient errors, which are reported in the condition `Healthy`.
     pub errors: Vec<String>,
     /// Failures that persist until an administrator intervenes.
@@ -52,7 +52,7 @@ pub enum RefusalReason {
 impl RefusalReason {
     /// The reason as it appears in conditions and Events.
     #[must_use]
-    pub const fn word(self) -> &'static str {
+    pub const fn as_str(self) -> &'static str {
         match self {
             Self::InvalidSpec => "InvalidSpec",
             Self::SettingsRefused => "SettingsRefused",
@@ -71,14 +71,14 @@ impl RefusalReason {
 
 /// Computes the new status. Fields that persist across reconciliations are copied from the previous one.
 #[must_use]
-pub fn of(observed: &Observed<'_>, plan: &Plan, outcome: &Outcome, now: Timestamp) -> ClusterStatus {
+pub fn compute(observed: &Observed<'_>, plan: &Plan, outcome: &PlanOutcome, now: Timestamp) -> ClusterStatus {
     let cluster = observed.cluster;
     let before = cluster.status.clone().unwrap_or_default();
     let (name, namespace) = (cluster.name_any(), cluster.namespace().unwrap_or_default());
     let view = observed.brokers.as_ref().ok();
     let image = plan.shape.as_ref().map(|shape| shape.image.clone()).or_else(|| before.image.clone());
     let ready = observed.pods.values().filter(|pod| pod.is_ready).count();
-    let work = plan.work.as_ref().map(|work| with_outcome(work, outcome));
+    let operation = plan.operation.as_ref().map(|operation| with_outcome(operation, outcome));
     let mut status = ClusterStatus {
         observed_generation: cluster.metadata.generation,
         replicas: count(observed.pods.len()),
@@ -93,7 +93,7 @@ pub fn of(observed: &Observed<'_>, plan: &Plan, outcome: &Outcome, now: Timestam
         voters: view.map_or(before.voters, voters),
         brokers: brokers(observed, plan, &before.brokers),
         partitions: view.map(partitions),
-        step: work.as_ref().map(|work| step(work, observed, before.step.as_ref(), now)),
+        step: operation.as_ref().map(|operation| step(operation, observed, before.step.as_ref(), now)),
         spreading: before.spreading,
         leaving: before.leaving,
         dynamic_config_keys: before.dynamic_config_keys,
@@ -104,13 +104,13 @@ pub fn of(observed: &Observed<'_>, plan: &Plan, outcome: &Outcome, now: Timestam
     status
 }
 
-fn with_outcome(work: &Work, outcome: &Outcome) -> Work {
-    let mut work = work.clone();
+fn with_outcome(operation: &Operation, outcome: &PlanOutcome) -> Operation {
+    let mut operation = operation.clone();
     if let Some((wait, message)) = &outcome.wait {
-        work.wait = Some(*wait);
-        work.message.clone_from(message);
+        operation.wait = Some(*wait);
+        operation.message.clone_from(message);
     }
-    work
+    operation
 }
 
 fn count(number: usize) -> i32 {
@@ -131,8 +131,8 @@ fn brokers(observed: &Observed<'_>, plan: &Plan, before: &[BrokerStatus]) -> Vec
     let mut all: Vec<_> = observed.pods.iter().map(|(&id, pod)| broker(observed, plan, id, pod)).collect();
     if observed.pods.is_empty() || observed.cluster.spec.hibernate {
         // Stopped brokers stay in the status, which determines the size after hibernation.
-        let gone = before.iter().filter(|broker| !observed.pods.contains_key(&broker.id));
-        all.extend(gone.map(|broker| BrokerStatus {
+        let stopped = before.iter().filter(|broker| !observed.pods.contains_key(&broker.id));
+        all.extend(stopped.map(|broker| BrokerStatus {
             ready: false,
             in_sync: false,
             leaders: 0,
@@ -168,40 +168,47 @@ fn broker(observed: &Observed<'_>, plan: &Plan, id: i32, pod: &PodView) -> Broke
 
 fn partitions(view: &BrokersView) -> PartitionCounts {
     let number = |is: &dyn Fn(&crate::observed::PartitionView) -> bool| {
-        count(view.partitions.iter().filter(|at| is(at)).count())
+        count(view.partitions.iter().filter(|partition| is(partition)).count())
     };
     PartitionCounts {
         total: count(view.partitions.len()),
-        under_replicated: number(&|at| !at.is_moving && at.isr.len() < at.replicas.len()),
+        under_replicated: number(&|partition| {
+            !partition.is_moving && partition.isr.len() < partition.replicas.len()
+        }),
         under_min_isr: view.under_min_isr,
-        offline: number(&|at| at.leader < 0),
-        single_replica: number(&|at| at.replicas.len() == 1),
+        offline: number(&|partition| partition.leader < 0),
+        single_replica: number(&|partition| partition.replicas.len() == 1),
     }
 }
 
-fn step(work: &Work, observed: &Observed<'_>, before: Option<&StepStatus>, now: Timestamp) -> StepStatus {
-    let kind = work.kind.word();
+fn step(
+    operation: &Operation,
+    observed: &Observed<'_>,
+    before: Option<&StepStatus>,
+    now: Timestamp,
+) -> StepStatus {
+    let kind = operation.kind.as_str();
     let same = before.filter(|before| before.kind == kind);
     let since = same.and_then(|before| before.since.clone()).unwrap_or(Time(now));
-    let total = same.map_or(work.remaining, |before| before.total.max(work.remaining));
+    let total = same.map_or(operation.remaining, |before| before.total.max(operation.remaining));
     let leaving =
         observed.brokers.iter().flat_map(|view| view.brokers.range(observed.cluster.spec.replicas..));
     let bytes: Vec<i64> = leaving.filter_map(|(_, broker)| broker.bytes).collect();
-    let done = total - work.remaining;
-    let estimated_end = (done > 0 && work.remaining > 0)
+    let done = total - operation.remaining;
+    let estimated_end = (done > 0 && operation.remaining > 0)
         .then(|| {
             let elapsed = now.duration_since(since.0).as_secs();
-            let left = elapsed.saturating_mul(i64::from(work.remaining)) / i64::from(done);
+            let left = elapsed.saturating_mul(i64::from(operation.remaining)) / i64::from(done);
             now.checked_add(SignedDuration::from_secs(left)).ok().map(Time)
         })
         .flatten();
     StepStatus {
         kind: kind.to_owned(),
-        broker: work.broker,
-        waiting_for: work.wait.map(|wait| wait.word().to_owned()),
-        message: work.message.clone(),
+        broker: operation.broker,
+        waiting_for: operation.wait.map(|wait| wait.as_str().to_owned()),
+        message: operation.message.clone(),
         since: Some(since),
-        remaining: work.remaining,
+        remaining: operation.remaining,
         total,
         remaining_bytes: (!bytes.is_empty()).then(|| bytes.iter().sum()),
         estimated_end,
@@ -213,7 +220,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_images_tag_is_told_from_a_registrys_port_and_a_digest() {
+    fn the_image_tag_excludes_registry_port_and_digest() {
         assert_eq!(tag("ottla:1.2").as_deref(), Some("1.2"));
         assert_eq!(tag("host:5000/a/ottla:1.2@sha256:00").as_deref(), Some("1.2"));
         assert_eq!(tag("host:5000/ottla"), None);

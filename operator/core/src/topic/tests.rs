@@ -13,7 +13,7 @@ fn refused(new: &Topic, old: &Topic) -> String {
 }
 
 #[test]
-fn a_cluster_is_enough() {
+fn only_cluster_ref_is_required() {
     let topic = topic(json!({}));
     validate_cel(&topic).unwrap();
     assert_eq!((topic.topic_name(), topic.spec.partitions), ("orders", 1));
@@ -45,7 +45,7 @@ fn a_topic_stays_in_its_cluster() {
 }
 
 #[test]
-fn names_of_the_brokers_and_of_directories_are_refused() {
+fn reserved_topic_names_are_refused() {
     for name in [".", "..", "__consumer_offsets"] {
         assert!(validate_cel(&topic(json!({"topicName": name}))).is_err(), "{name}");
     }

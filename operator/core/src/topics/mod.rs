@@ -3,23 +3,23 @@
 //! All Topics of a cluster are planned together, so that admin requests can be batched. The only persistent
 //! state is each resource's status, which holds the topic id and the managed config keys.
 
-mod one;
+mod plan_topic;
 mod status;
 #[cfg(test)]
 mod tests;
 
 pub use status::{Reason, failed, is_up_to_date};
 
-use crate::config::Settings;
+use crate::config::Properties;
 use crate::observed::{BrokersView, PartitionView};
-use crate::plan::{Move, fleet};
+use crate::plan::{Move, placement_brokers};
 use crate::topic::{Topic, TopicStatus};
 use kube::ResourceExt;
 use std::collections::BTreeMap;
 
 /// The input of [`plan`] for one cluster.
 #[derive(Debug)]
-pub struct Observed<'a> {
+pub struct ObservedTopics<'a> {
     /// The resources, in any order.
     pub resources: &'a [&'a Topic],
     pub cluster: ClusterState<'a>,
@@ -31,7 +31,7 @@ pub enum ClusterState<'a> {
     /// The Cluster does not exist.
     Missing,
     /// The Cluster or its namespace is being deleted.
-    Going,
+    Terminating,
     /// Admin requests fail with this error.
     Unreachable(&'a str),
     /// The Cluster is paused or hibernating, as the message explains.
@@ -42,7 +42,7 @@ pub enum ClusterState<'a> {
         /// Ids of all topics, by name.
         ids: &'a BTreeMap<String, String>,
         /// The config overrides of the topics that [`configs_needed`] returned.
-        configs: &'a BTreeMap<String, Settings>,
+        configs: &'a BTreeMap<String, Properties>,
     },
 }
 
@@ -63,23 +63,23 @@ pub enum Action {
     AddFinalizer,
     RemoveFinalizer,
     /// Sets `status.creating` before the topic is created.
-    NoteCreating,
+    RecordCreating,
     Create {
         partitions: i32,
         /// `None` selects the cluster's `default.replication.factor`.
         replication_factor: Option<i32>,
         /// The replicas of each partition. This is empty unless `spec.placement` is set.
         assignments: Vec<Vec<i32>>,
-        config: Settings,
+        config: Properties,
     },
-    Grow {
+    CreatePartitions {
         /// The new total number of partitions.
         count: i32,
         /// The replicas of each added partition, if `spec.placement` is set.
         assignments: Option<Vec<Vec<i32>>>,
     },
-    Alter {
-        set: Settings,
+    AlterConfig {
+        set: Properties,
         delete: Vec<String>,
     },
     /// Reassigns partitions to change the replication factor.
@@ -89,18 +89,18 @@ pub enum Action {
 
 /// Returns one plan per resource, in the order of the resources.
 #[must_use]
-pub fn plan(observed: &Observed<'_>) -> Vec<TopicPlan> {
+pub fn plan(observed: &ObservedTopics<'_>) -> Vec<TopicPlan> {
     let owners = owners(observed.resources);
     let partitions = by_topic(observed);
     let each = observed.resources.iter().enumerate().map(|(resource, topic)| {
         let name = topic.topic_name();
         let owner = owners.get(name).copied().filter(|owner| *owner != resource);
-        let view = one::View {
+        let view = plan_topic::TopicView {
             topic,
             other_owner: owner.and_then(|owner| observed.resources.get(owner).copied()),
             partitions: partitions.get(name).map(Vec::as_slice).unwrap_or_default(),
         };
-        let (actions, status) = one::plan(&view, observed.cluster);
+        let (actions, status) = plan_topic::plan(&view, observed.cluster);
         TopicPlan { resource, actions, status }
     });
     each.collect()
@@ -108,12 +108,12 @@ pub fn plan(observed: &Observed<'_>) -> Vec<TopicPlan> {
 
 /// The topics whose configs must be described. Up-to-date Topics are included only if `check_drift` is set.
 #[must_use]
-pub fn configs_needed<'a>(resources: &[&'a Topic], every: bool) -> Vec<&'a str> {
+pub fn configs_needed<'a>(resources: &[&'a Topic], check_drift: bool) -> Vec<&'a str> {
     let needs = |topic: &&&Topic| {
         let names_settings = topic.spec.config_policy == crate::topic::ConfigPolicy::Exact
             || !topic.spec.config.is_empty()
             || topic.status.as_ref().is_some_and(|status| !status.config_keys.is_empty());
-        names_settings && (every || !is_up_to_date(topic))
+        names_settings && (check_drift || !is_up_to_date(topic))
     };
     let mut names: Vec<&str> = resources.iter().filter(needs).map(|topic| topic.topic_name()).collect();
     names.sort_unstable();
@@ -140,7 +140,7 @@ fn owners<'a>(resources: &[&'a Topic]) -> BTreeMap<&'a str, usize> {
     owners
 }
 
-fn by_topic<'a>(observed: &Observed<'a>) -> BTreeMap<&'a str, Vec<&'a PartitionView>> {
+fn by_topic<'a>(observed: &ObservedTopics<'a>) -> BTreeMap<&'a str, Vec<&'a PartitionView>> {
     let mut topics: BTreeMap<&str, Vec<&PartitionView>> = BTreeMap::new();
     if let ClusterState::Up { brokers, .. } = observed.cluster {
         for partition in &brokers.partitions {
@@ -152,9 +152,9 @@ fn by_topic<'a>(observed: &Observed<'a>) -> BTreeMap<&'a str, Vec<&'a PartitionV
 
 /// The brokers that `spec.placement` allows to host the topic's replicas.
 fn allowed(brokers: &BrokersView, topic: &Topic) -> Vec<ottla_core::placement::Broker> {
-    let mut fleet = fleet(brokers, &[]);
+    let mut candidates = placement_brokers(brokers, &[]);
     if let Some(placement) = &topic.spec.placement {
-        fleet.retain(|broker| broker.rack.as_ref().is_some_and(|rack| placement.racks.contains(rack)));
+        candidates.retain(|broker| broker.rack.as_ref().is_some_and(|rack| placement.racks.contains(rack)));
     }
-    fleet
+    candidates
 }

@@ -1,6 +1,6 @@
 //! Computes the status and the conditions of a Topic.
 
-use super::one::View;
+use super::plan_topic::TopicView;
 use crate::conditions;
 use crate::observed::PartitionView;
 use crate::topic::{Topic, TopicPartitions, TopicStatus};
@@ -30,7 +30,7 @@ pub enum Reason {
 impl Reason {
     /// The reason as it appears in conditions.
     #[must_use]
-    pub const fn word(self) -> &'static str {
+    pub const fn as_str(self) -> &'static str {
         match self {
             Self::Ready => "Ready",
             Self::Creating => "Creating",
@@ -59,7 +59,12 @@ impl Reason {
 }
 
 /// Updates `status` with the observed partitions and the given reason.
-pub(super) fn with(view: &View<'_>, mut status: TopicStatus, reason: Reason, message: &str) -> TopicStatus {
+pub(super) fn with(
+    view: &TopicView<'_>,
+    mut status: TopicStatus,
+    reason: Reason,
+    message: &str,
+) -> TopicStatus {
     let generation = view.topic.metadata.generation;
     status.observed_generation = generation;
     status.topic_name = Some(view.topic.topic_name().to_owned());
@@ -72,10 +77,17 @@ pub(super) fn with(view: &View<'_>, mut status: TopicStatus, reason: Reason, mes
 
 fn set(status: &mut TopicStatus, generation: Option<i64>, reason: Reason, message: &str) {
     let is_ready = reason == Reason::Ready;
-    conditions::set(&mut status.conditions, "Ready", is_ready, reason.word(), message, generation);
-    let progress = if reason.is_progress() { reason.word() } else { "Done" };
-    let told = if reason.is_progress() { message } else { "" };
-    conditions::set(&mut status.conditions, "Progressing", reason.is_progress(), progress, told, generation);
+    conditions::set(&mut status.conditions, "Ready", is_ready, reason.as_str(), message, generation);
+    let progress = if reason.is_progress() { reason.as_str() } else { "Done" };
+    let message = if reason.is_progress() { message } else { "" };
+    conditions::set(
+        &mut status.conditions,
+        "Progressing",
+        reason.is_progress(),
+        progress,
+        message,
+        generation,
+    );
 }
 
 /// The status of a Topic after a change was refused.
@@ -98,14 +110,16 @@ pub fn is_up_to_date(topic: &Topic) -> bool {
 
 fn summary(partitions: &[&PartitionView]) -> TopicPartitions {
     let count = |is: &dyn Fn(&PartitionView) -> bool| {
-        i32::try_from(partitions.iter().filter(|at| is(at)).count()).unwrap_or(i32::MAX)
+        i32::try_from(partitions.iter().filter(|partition| is(partition)).count()).unwrap_or(i32::MAX)
     };
-    let fewest = partitions.iter().map(|at| at.replicas.len()).min().unwrap_or(0);
+    let fewest = partitions.iter().map(|partition| partition.replicas.len()).min().unwrap_or(0);
     TopicPartitions {
         count: count(&|_| true),
         replication_factor: i32::try_from(fewest).unwrap_or(i32::MAX),
-        under_replicated: count(&|at| !at.is_moving && at.isr.len() < at.replicas.len()),
-        offline: count(&|at| at.leader < 0),
-        moving: count(&|at| at.is_moving),
+        under_replicated: count(&|partition| {
+            !partition.is_moving && partition.isr.len() < partition.replicas.len()
+        }),
+        offline: count(&|partition| partition.leader < 0),
+        moving: count(&|partition| partition.is_moving),
     }
 }

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 /// A validation error in one field.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{field}: {reason}")]
-pub struct Invalid {
+pub struct FieldError {
     /// The field path, such as `spec.config[num.partitions]`.
     pub field: String,
     pub reason: String,
@@ -17,7 +17,7 @@ pub struct Invalid {
 
 /// Validates the config and the pod template of a Cluster.
 #[must_use]
-pub fn cluster(cluster: &Cluster) -> Vec<Invalid> {
+pub fn cluster(cluster: &Cluster) -> Vec<FieldError> {
     let mut invalid = settings(&cluster.spec.config, |key, value| {
         // The broker validates `ottla.*` settings itself at startup.
         if key.starts_with("ottla.") { Ok(()) } else { broker::validate(key, value) }
@@ -28,21 +28,21 @@ pub fn cluster(cluster: &Cluster) -> Vec<Invalid> {
 
 /// Validates a topic config with the same rules as the brokers.
 #[must_use]
-pub fn topic_config(config: &BTreeMap<String, String>) -> Vec<Invalid> {
+pub fn topic_config(config: &BTreeMap<String, String>) -> Vec<FieldError> {
     settings(config, topic::validate)
 }
 
 fn settings(
     config: &BTreeMap<String, String>,
     check: impl Fn(&str, &str) -> Result<(), InvalidSetting>,
-) -> Vec<Invalid> {
+) -> Vec<FieldError> {
     let invalid = |(key, value): (&String, &String)| {
         let error = check(key, value).err()?;
         let reason = match error {
             InvalidSetting::UnknownKey { .. } => "there is no such setting".to_owned(),
             InvalidSetting::InvalidValue { value, reason, .. } => format!("{value:?} {reason}"),
         };
-        Some(Invalid { field: format!("spec.config[{key}]"), reason })
+        Some(FieldError { field: format!("spec.config[{key}]"), reason })
     };
     config.iter().filter_map(invalid).collect()
 }
@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_reasons_are_told_at_once() {
+    fn all_errors_are_reported_together() {
         let spec = serde_json::json!({
             "config": {"num.partitions": "many", "no.such.key": "1", "log.retention.ms": "5", "ottla.x": "y"}
         });

@@ -1,6 +1,6 @@
 //! Additions to a pod must leave the broker's identity, settings, ports and data to the broker.
 
-use super::Invalid;
+use super::FieldError;
 use crate::cluster::Cluster;
 use crate::names;
 use k8s_openapi::api::core::v1::{Container, EnvVar, Volume, VolumeMount};
@@ -9,7 +9,7 @@ use std::path::{Component, Path};
 
 const OWN_VOLUMES: [&str; 3] = [names::DATA_VOLUME, names::CONFIG_VOLUME, names::POD_VOLUME];
 
-pub(super) fn check(cluster: &Cluster) -> Vec<Invalid> {
+pub(super) fn check(cluster: &Cluster) -> Vec<FieldError> {
     let template = &cluster.spec.pod_template;
     [
         each("env", &template.env, variable),
@@ -23,9 +23,9 @@ pub(super) fn check(cluster: &Cluster) -> Vec<Invalid> {
     .concat()
 }
 
-fn each<T>(field: &str, items: &[T], check: impl Fn(&T) -> Option<String>) -> Vec<Invalid> {
+fn each<T>(field: &str, items: &[T], check: impl Fn(&T) -> Option<String>) -> Vec<FieldError> {
     let invalid = |(index, item)| {
-        Some(Invalid { field: format!("spec.podTemplate.{field}[{index}]"), reason: check(item)? })
+        Some(FieldError { field: format!("spec.podTemplate.{field}[{index}]"), reason: check(item)? })
     };
     items.iter().enumerate().filter_map(invalid).collect()
 }

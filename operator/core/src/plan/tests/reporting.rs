@@ -3,16 +3,16 @@
 use super::*;
 use crate::conditions::{find, is_true};
 use crate::events::{self, Event};
-use crate::status::{self, Outcome, RefusalReason};
+use crate::status::{self, PlanOutcome, RefusalReason};
 use k8s_openapi::jiff::Timestamp;
 
-fn reconcile(model: &mut Model, outcome: &Outcome) -> Vec<Event> {
+fn reconcile(model: &mut Model, outcome: &PlanOutcome) -> Vec<Event> {
     let plan = next(&model.observe());
-    let after = status::of(&model.observe(), &plan, outcome, Timestamp::MAX);
+    let after = status::compute(&model.observe(), &plan, outcome, Timestamp::MAX);
     let events = events::between(model.status(), &after);
     *model.status() = after;
     model.apply(&plan, usize::MAX);
-    model.turn();
+    model.tick();
     events
 }
 
@@ -24,11 +24,11 @@ fn healthy_operations_keep_the_cluster_ready_and_end_only_with_the_last_broker()
         json!({"storage": {"class": "fast", "updateStrategy": "Replace"}}),
     ] {
         let mut model = settled(json!({}));
-        reconcile(&mut model, &Outcome::default());
+        reconcile(&mut model, &PlanOutcome::default());
         model.cluster.spec = spec(changed.clone());
         let mut is_done = false;
         for _ in 0..40 {
-            let events = reconcile(&mut model, &Outcome::default());
+            let events = reconcile(&mut model, &PlanOutcome::default());
             assert!(events.iter().all(|event| !event.is_warning && !is_done), "{changed}: {events:?}");
             let conditions = &model.status().conditions;
             assert!(is_true(conditions, "Ready"), "{changed}: {conditions:?}");
@@ -42,15 +42,15 @@ fn healthy_operations_keep_the_cluster_ready_and_end_only_with_the_last_broker()
 #[test]
 fn a_refusal_causes_one_event_and_a_condition_that_ends_with_it() {
     let mut model = settled(json!({}));
-    reconcile(&mut model, &Outcome::default());
-    let refused = Outcome {
+    reconcile(&mut model, &PlanOutcome::default());
+    let refused = PlanOutcome {
         refusals: vec![RefusalReason::RequestRefused.with("exceeded quota")],
-        ..Outcome::default()
+        ..PlanOutcome::default()
     };
     let notes: Vec<_> =
         (0..5).flat_map(|_| reconcile(&mut model, &refused)).map(|event| event.note).collect();
     assert_eq!(notes, ["exceeded quota"]);
     assert!(["Ready", "Stalled", "Progressing"].iter().all(|kind| is_true(&model.status().conditions, kind)));
-    reconcile(&mut model, &Outcome::default());
+    reconcile(&mut model, &PlanOutcome::default());
     assert!(find(&model.status().conditions, "Stalled").is_none());
 }

@@ -70,7 +70,7 @@ fn a_stopped_broker_keeps_its_volume_if_anything_changed_after_the_permit() {
     let changes: [fn(&mut Model); 5] = [
         |model| model.partitions.push(single_replica(1)),
         |model| model.partitions[0].isr = vec![0],
-        |model| model.is_silent = true,
+        |model| model.is_unreachable = true,
         |model| model.cluster.spec.paused = true,
         |model| model.cluster.spec.storage.class = None,
     ];

@@ -6,8 +6,8 @@
 
 use super::observe::pod_view;
 use super::volumes;
-use crate::context::{Context, LookError, key};
-use crate::topics::apply::release;
+use crate::context::{Context, ReconcileError, key};
+use crate::topics::apply::remove_finalizers;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Namespace, Pod};
 use kube::ResourceExt;
@@ -20,28 +20,31 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 /// True if the namespace is being deleted. A namespace that cannot be read counts as active.
-pub(crate) async fn namespace_is_going(context: &Context, namespace: &str) -> bool {
+pub(crate) async fn is_namespace_terminating(context: &Context, namespace: &str) -> bool {
     let namespaces: Api<Namespace> = Api::all(context.client.clone());
     let found = namespaces.get(namespace).await;
     found.is_ok_and(|found| found.metadata.deletion_timestamp.is_some())
 }
 
 /// Returns those of `namespaces` that are being deleted.
-pub(crate) async fn going(context: &Context, namespaces: BTreeSet<String>) -> BTreeSet<String> {
-    let mut going = BTreeSet::new();
+pub(crate) async fn terminating_namespaces(
+    context: &Context,
+    namespaces: BTreeSet<String>,
+) -> BTreeSet<String> {
+    let mut terminating = BTreeSet::new();
     for namespace in namespaces {
-        if namespace_is_going(context, &namespace).await {
-            going.insert(namespace);
+        if is_namespace_terminating(context, &namespace).await {
+            terminating.insert(namespace);
         }
     }
-    going
+    terminating
 }
 
 /// Permits all brokers of a deleted Cluster to stop, once their pods are terminating.
 ///
 /// # Errors
 /// If a request to the API server or the brokers fails.
-pub async fn gone(context: &Context, namespace: &str, name: &str) -> Result<(), LookError> {
+pub async fn cleanup_deleted(context: &Context, namespace: &str, name: &str) -> Result<(), ReconcileError> {
     let pods = release_pods(context, namespace, name).await?;
     let sets: Api<StatefulSet> = Api::namespaced(context.client.clone(), namespace);
     let set = sets.get_opt(&names::stateful_set(name)).await?;
@@ -60,31 +63,35 @@ pub async fn gone(context: &Context, namespace: &str, name: &str) -> Result<(), 
 ///
 /// The finalizers are removed first: after the pods have terminated, Kubernetes deletes the rest of the
 /// namespace, including the operator's RoleBinding.
-pub(super) async fn with_namespace(context: &Context, namespace: &str, name: &str) -> Result<(), LookError> {
+pub(super) async fn cleanup_namespace(
+    context: &Context,
+    namespace: &str,
+    name: &str,
+) -> Result<(), ReconcileError> {
     let pods = release_pods(context, namespace, name).await?;
     let topics: Api<Topic> = Api::namespaced(context.client.clone(), namespace);
-    let held = topics.list(&ListParams::default()).await?.items;
-    let held: Vec<&Topic> = held.iter().filter(|topic| topic.has_finalizer()).collect();
-    let released = release(context, &held).await;
+    let finalized = topics.list(&ListParams::default()).await?.items;
+    let finalized: Vec<&Topic> = finalized.iter().filter(|topic| topic.has_finalizer()).collect();
+    let released = remove_finalizers(context, &finalized).await;
     permit_all(context, namespace, name, &pods, "the namespace is deleted").await?;
     released
 }
 
 /// Cleans up terminating namespaces before the operator exits, since it may be deleted along with them.
-pub async fn farewell(context: &Context, clusters: Vec<Arc<Cluster>>) {
+pub async fn shutdown_cleanup(context: &Context, clusters: Vec<Arc<Cluster>>) {
     let namespaces = clusters.iter().filter_map(|cluster| cluster.namespace()).collect();
-    let going = going(context, namespaces).await;
+    let terminating = terminating_namespaces(context, namespaces).await;
     for cluster in clusters {
-        let namespace = cluster.namespace().filter(|namespace| going.contains(namespace));
+        let namespace = cluster.namespace().filter(|namespace| terminating.contains(namespace));
         let Some(namespace) = namespace else { continue };
-        if let Err(error) = with_namespace(context, &namespace, &cluster.name_any()).await {
+        if let Err(error) = cleanup_namespace(context, &namespace, &cluster.name_any()).await {
             tracing::warn!(%error, namespace, cluster = cluster.name_any(), "its brokers wait for one another");
         }
     }
 }
 
 /// Lists the pods of a deleted cluster, and removes the finalizer of an unfinished volume replacement.
-async fn release_pods(context: &Context, namespace: &str, name: &str) -> Result<Vec<Pod>, LookError> {
+async fn release_pods(context: &Context, namespace: &str, name: &str) -> Result<Vec<Pod>, ReconcileError> {
     let api: Api<Pod> = Api::namespaced(context.client.clone(), namespace);
     let selector = format!("{},app.kubernetes.io/managed-by={}", names::selector_text(name), names::MANAGER);
     let pods = api.list(&ListParams::default().labels(&selector)).await?.items;
@@ -102,19 +109,19 @@ async fn permit_all(
     name: &str,
     pods: &[Pod],
     reason: &str,
-) -> Result<(), LookError> {
+) -> Result<(), ReconcileError> {
     let running = pods.iter().filter(|pod| pod_view(pod, None).is_running);
     let addresses: Vec<String> = running.filter_map(address).collect();
     if addresses.is_empty() {
         return Ok(());
     }
     let key = format!("{}/gone", key(namespace, name));
-    let way = context.connect.connect(&key, addresses).await?;
-    let told = context.write("permit all", way.permit_all(reason.to_owned())).await;
-    if told.is_err() {
-        context.connect.forget(&key);
+    let admin = context.connector.connect(&key, addresses).await?;
+    let result = context.write("permit all", admin.permit_all(reason.to_owned())).await;
+    if result.is_err() {
+        context.connector.forget(&key);
     }
-    told?;
+    result?;
     tracing::info!(namespace, cluster = name, reason, "all brokers may stop at once");
     Ok(())
 }

@@ -2,10 +2,10 @@
 //! and permits follow the controller's rule. Every transition asserts the safety invariants.
 
 use super::{Disruption, Plan, Step};
-use crate::cluster::{BrokerStatus, Cluster, ClusterSpec, ClusterStatus, Keep};
-use crate::objects::SetShape;
+use crate::cluster::{BrokerStatus, Cluster, ClusterSpec, ClusterStatus, RetentionPolicy};
+use crate::objects::StatefulSetShape;
 use crate::observed::{
-    BrokerView, BrokersView, ClaimView, Observed, PartitionView, PermitScope, PodView, SetView,
+    BrokerView, BrokersView, ClaimView, Observed, PartitionView, PermitScope, PodView, StatefulSetView,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,16 +14,16 @@ const MIN_INSYNC: usize = 2;
 
 pub(super) struct Model {
     pub cluster: Cluster,
-    set: Option<SetView>,
+    set: Option<StatefulSetView>,
     pods: BTreeMap<i32, Pod>,
     claims: BTreeMap<i32, ClaimView>,
     registered: BTreeMap<i32, Broker>,
     pub partitions: Vec<PartitionView>,
-    dynamic: crate::config::Settings,
+    dynamic: crate::config::Properties,
     /// Pods with this image never start.
     pub broken_image: Option<String>,
     /// All admin requests fail while this is set.
-    pub is_silent: bool,
+    pub is_unreachable: bool,
     /// The storage class refuses to expand volumes.
     pub refuses_expansion: bool,
     uids: u64,
@@ -63,7 +63,7 @@ impl Model {
             partitions: Vec::new(),
             dynamic: BTreeMap::new(),
             broken_image: None,
-            is_silent: false,
+            is_unreachable: false,
             refuses_expansion: false,
             uids: 0,
         }
@@ -74,10 +74,10 @@ impl Model {
     }
 
     /// Adds `count` partitions with a round-robin assignment.
-    pub fn with_partitions(&mut self, count: i32, copies: i32) {
+    pub fn with_partitions(&mut self, count: i32, factor: i32) {
         let brokers = self.cluster.spec.replicas;
         for partition in 0..count {
-            let replicas: Vec<i32> = (0..copies).map(|copy| (partition + copy) % brokers).collect();
+            let replicas: Vec<i32> = (0..factor).map(|copy| (partition + copy) % brokers).collect();
             let isr = replicas.clone();
             let leader = replicas[0];
             let topic = format!("t{partition}");
@@ -93,14 +93,14 @@ impl Model {
     }
 
     fn is_up(&self, id: i32) -> bool {
-        self.pods.get(&id).is_some_and(|pod| pod.view.is_running && !pod.view.is_deleting)
+        self.pods.get(&id).is_some_and(|pod| pod.view.is_running && !pod.view.is_terminating)
     }
 
     pub fn observe(&self) -> Observed<'_> {
         let has_quorum = !self.registered.is_empty()
             && self.registered.keys().filter(|id| self.is_up(**id)).count() * 2 > self.registered.len();
         let brokers =
-            if has_quorum && !self.is_silent { Ok(self.view()) } else { Err("no answer".to_owned()) };
+            if has_quorum && !self.is_unreachable { Ok(self.view()) } else { Err("no answer".to_owned()) };
         Observed {
             cluster: &self.cluster,
             default_image: "ottla:1",
@@ -117,13 +117,13 @@ impl Model {
             self.registered.iter().filter(|(_, broker)| !broker.is_cordoned).map(|(id, _)| *id).collect();
         let observer = open.last().filter(|_| open.len().is_multiple_of(2));
         let brokers = self.registered.iter().map(|(&id, broker)| {
-            let on = |at: &&PartitionView| at.is_on(id);
+            let on = |partition: &&PartitionView| partition.is_on(id);
             let replicas = self.partitions.iter().filter(on).count() as i32;
             let in_sync = self
                 .partitions
                 .iter()
-                .filter(|at| at.replicas.contains(&id))
-                .all(|at| at.isr.contains(&id) || at.is_moving);
+                .filter(|partition| partition.replicas.contains(&id))
+                .all(|partition| partition.isr.contains(&id) || partition.is_moving);
             let view = BrokerView {
                 epoch: broker.epoch,
                 is_active: self.is_up(id),
@@ -185,7 +185,7 @@ impl Model {
                 if choice.replaces_volume {
                     let view = PodView {
                         has_volume_finalizer: true,
-                        is_deleting: true,
+                        is_terminating: true,
                         is_running: false,
                         is_ready: false,
                         ..view
@@ -198,7 +198,7 @@ impl Model {
         true
     }
 
-    fn shape(&mut self, shape: &SetShape, plan: &Plan) {
+    fn shape(&mut self, shape: &StatefulSetShape, plan: &Plan) {
         assert!(
             self.set.iter().all(|set| set.claim.as_ref() == Some(&shape.claim)),
             "the claim template is immutable"
@@ -210,19 +210,19 @@ impl Model {
                 "a StatefulSet shrinks only in a step that says so"
             );
         }
-        self.set = Some(SetView {
+        self.set = Some(StatefulSetView {
             replicas: shape.replicas,
             image: shape.image.clone(),
             hash: shape.hash.clone(),
             is_settled: true,
             claim: Some(shape.claim.clone()),
-            ..SetView::default()
+            ..StatefulSetView::default()
         });
-        let gone: Vec<i32> = self.pods.range(shape.replicas..).map(|(id, _)| *id).collect();
-        for id in gone {
+        let removed: Vec<i32> = self.pods.range(shape.replicas..).map(|(id, _)| *id).collect();
+        for id in removed {
             if !self.cluster.spec.hibernate {
                 assert!(
-                    !self.partitions.iter().any(|at| at.is_on(id)),
+                    !self.partitions.iter().any(|partition| partition.is_on(id)),
                     "broker {id} went with replicas on it"
                 );
             }
@@ -232,8 +232,8 @@ impl Model {
 
     fn step(&mut self, step: &Step) {
         match step {
-            Step::NoteLeaving(ids) => self.status().leaving.clone_from(ids),
-            Step::NoteSpreading(ids) => self.status().spreading.clone_from(ids),
+            Step::RecordLeaving(ids) => self.status().leaving.clone_from(ids),
+            Step::RecordSpreading(ids) => self.status().spreading.clone_from(ids),
             Step::AlterSettings { set, delete, keys } => {
                 self.dynamic.extend(set.clone());
                 self.dynamic.retain(|key, _| !delete.contains(key));
@@ -245,26 +245,31 @@ impl Model {
             Step::Move(moves) => {
                 for to in moves {
                     assert_eq!(to.replicas.iter().collect::<BTreeSet<_>>().len(), to.replicas.len());
-                    let Some(at) = self.partitions.iter_mut().find(|at| at.topic == to.topic) else {
+                    let Some(partition) =
+                        self.partitions.iter_mut().find(|partition| partition.topic == to.topic)
+                    else {
                         continue;
                     };
-                    at.removing =
-                        at.replicas.iter().copied().filter(|id| !to.replicas.contains(id)).collect();
-                    at.replicas.clone_from(&to.replicas);
-                    at.is_moving = true;
+                    partition.removing =
+                        partition.replicas.iter().copied().filter(|id| !to.replicas.contains(id)).collect();
+                    partition.replicas.clone_from(&to.replicas);
+                    partition.is_moving = true;
                 }
             }
             Step::ElectPreferred(partitions) => {
-                for at in &mut self.partitions {
-                    if partitions.contains(&(at.topic.clone(), at.partition))
-                        && at.isr.contains(&at.replicas[0])
+                for partition in &mut self.partitions {
+                    if partitions.contains(&(partition.topic.clone(), partition.partition))
+                        && partition.isr.contains(&partition.replicas[0])
                     {
-                        at.leader = at.replicas[0];
+                        partition.leader = partition.replicas[0];
                     }
                 }
             }
             Step::Unregister { broker } => {
-                assert!(!self.partitions.iter().any(|at| at.is_on(*broker)), "unregistered with replicas");
+                assert!(
+                    !self.partitions.iter().any(|partition| partition.is_on(*broker)),
+                    "unregistered with replicas"
+                );
                 self.registered.remove(broker);
             }
             Step::DeleteClaim { claim, .. } => {
@@ -274,7 +279,7 @@ impl Model {
                 self.pods.retain(|_, other| other.view.name != *pod)
             }
             Step::ReleasePermit { broker, .. } => self.registered.get_mut(broker).unwrap().set_permit(None),
-            Step::OwnClaim { name, owned } => {
+            Step::SetClaimOwner { name, owned } => {
                 self.claims
                     .values_mut()
                     .filter(|claim| claim.name == *name)
@@ -296,32 +301,35 @@ impl Model {
     fn delete_claim(&mut self, id: i32) {
         assert!(!self.is_up(id), "a volume was deleted under a running broker");
         if !self.pods.contains_key(&id) && self.claims[&id].node_lost_seconds.is_none() {
-            assert_eq!(self.cluster.spec.storage.retention.when_scaled, Keep::Delete);
-            assert!(!self.partitions.iter().any(|at| at.is_on(id)), "a removed broker still had replicas");
-        }
-        for at in self.partitions.iter().filter(|at| at.is_on(id)) {
+            assert_eq!(self.cluster.spec.storage.retention.when_scaled, RetentionPolicy::Delete);
             assert!(
-                at.isr.iter().any(|other| self.is_up(*other)),
-                "{} lost its last in-sync replica",
-                at.topic
+                !self.partitions.iter().any(|partition| partition.is_on(id)),
+                "a removed broker still had replicas"
             );
         }
-        self.claims.get_mut(&id).unwrap().is_deleting = true;
+        for partition in self.partitions.iter().filter(|partition| partition.is_on(id)) {
+            assert!(
+                partition.isr.iter().any(|other| self.is_up(*other)),
+                "{} lost its last in-sync replica",
+                partition.topic
+            );
+        }
+        self.claims.get_mut(&id).unwrap().is_terminating = true;
     }
 
     /// The node of a broker has been lost for `seconds`, together with its volume.
     pub fn lose_node(&mut self, id: i32, seconds: i64) {
         self.claims.get_mut(&id).unwrap().node_lost_seconds = Some(seconds);
         let pod = &mut self.pods.get_mut(&id).unwrap().view;
-        (pod.is_ready, pod.is_deleting) = (false, true);
+        (pod.is_ready, pod.is_terminating) = (false, true);
         self.leave_isr(id);
     }
 
     /// Reconciles and lets time pass, `turns` times.
-    pub fn run(&mut self, turns: usize) {
-        for _ in 0..turns {
+    pub fn run(&mut self, ticks: usize) {
+        for _ in 0..ticks {
             self.apply(&super::next(&self.observe()), usize::MAX);
-            self.turn();
+            self.tick();
         }
     }
 
@@ -330,10 +338,12 @@ impl Model {
         if self.registered.iter().any(|(other, broker)| *other != id && broker.permit.is_some()) {
             return false;
         }
-        let spared = self.partitions.iter().filter(|at| at.isr.contains(&id)).all(|at| {
-            at.replicas.len() <= MIN_INSYNC
-                || at.isr.iter().filter(|other| **other != id && self.is_up(**other)).count() >= MIN_INSYNC
-        });
+        let spared =
+            self.partitions.iter().filter(|partition| partition.isr.contains(&id)).all(|partition| {
+                partition.replicas.len() <= MIN_INSYNC
+                    || partition.isr.iter().filter(|other| **other != id && self.is_up(**other)).count()
+                        >= MIN_INSYNC
+            });
         if spared {
             self.registered.entry(id).or_default().set_permit(Some(PermitScope::Broker));
         }
@@ -342,13 +352,13 @@ impl Model {
 
     fn stop(&mut self, id: i32, is_permitted: bool) {
         // A broker without replicas, such as a drained one, does not count as unavailable.
-        let holds = |other: &i32| self.partitions.iter().any(|at| at.is_on(*other));
+        let holds = |other: &i32| self.partitions.iter().any(|partition| partition.is_on(*other));
         let others = self.registered.keys().filter(|other| **other != id && holds(other));
-        let away = others.filter(|other| !self.is_up(**other)).count();
+        let unavailable = others.filter(|other| !self.is_up(**other)).count();
         let was_up = self.is_up(id);
         if was_up {
             assert!(is_permitted, "broker {id} ran and was stopped without a permit");
-            assert_eq!(away, 0, "two brokers would be away");
+            assert_eq!(unavailable, 0, "two brokers would be away");
         }
         self.pods.remove(&id);
         // Deleting a pod that was not running changes no ISR.
@@ -358,30 +368,34 @@ impl Model {
     }
 
     fn leave_isr(&mut self, id: i32) {
-        for at in &mut self.partitions {
-            if at.isr.len() > 1 {
-                at.isr.retain(|member| *member != id);
+        for partition in &mut self.partitions {
+            if partition.isr.len() > 1 {
+                partition.isr.retain(|member| *member != id);
             }
-            if at.leader == id {
-                at.leader = at.isr.iter().copied().find(|member| *member != id).unwrap_or(-1);
+            if partition.leader == id {
+                partition.leader = partition.isr.iter().copied().find(|member| *member != id).unwrap_or(-1);
             }
-            let can_keep = at.replicas.len() > MIN_INSYNC && !at.is_moving;
-            assert!(!can_keep || at.isr.len() >= MIN_INSYNC, "{} fell below min.insync.replicas", at.topic);
+            let can_keep = partition.replicas.len() > MIN_INSYNC && !partition.is_moving;
+            assert!(
+                !can_keep || partition.isr.len() >= MIN_INSYNC,
+                "{} fell below min.insync.replicas",
+                partition.topic
+            );
         }
     }
 
     /// Crashes a broker, provided that all brokers are ready.
     pub fn crash(&mut self, id: i32) {
         let all = self.set.as_ref().map_or(0, |set| set.replicas) as usize;
-        let is_whole = self.pods.len() == all && self.pods.values().all(|pod| pod.view.is_ready);
-        if is_whole && self.pods.remove(&id).is_some() {
+        let is_complete = self.pods.len() == all && self.pods.values().all(|pod| pod.view.is_ready);
+        if is_complete && self.pods.remove(&id).is_some() {
             self.leave_isr(id);
         }
     }
 
     /// Advances time: pods are created, brokers start and catch up, and reassignments complete.
-    pub fn turn(&mut self) {
-        self.claims.retain(|id, claim| !claim.is_deleting || self.pods.contains_key(id));
+    pub fn tick(&mut self) {
+        self.claims.retain(|id, claim| !claim.is_terminating || self.pods.contains_key(id));
         let Some(set) = self.set.clone() else { return };
         for id in 0..set.replicas {
             if !self.pods.contains_key(&id) {
@@ -410,24 +424,24 @@ impl Model {
             self.start(id);
         }
         self.catch_up();
-        self.note_brokers();
+        self.record_brokers();
         if !self.registered.is_empty() {
             self.status().cluster_id = Some("c".to_owned());
         }
     }
 
-    fn note_brokers(&mut self) {
+    fn record_brokers(&mut self) {
         let mut seen: BTreeSet<i32> = self.pods.keys().copied().collect();
         if seen.is_empty() || self.cluster.spec.hibernate {
             seen.extend(self.status().brokers.iter().map(|broker| broker.id));
         }
-        let noted = seen.into_iter().map(|id| BrokerStatus { id, ..Default::default() });
-        self.status().brokers = noted.collect();
+        let recorded = seen.into_iter().map(|id| BrokerStatus { id, ..Default::default() });
+        self.status().brokers = recorded.collect();
     }
 
     fn start(&mut self, id: i32) {
         let broken = self.broken_image.clone();
-        let Some(pod) = self.pods.get_mut(&id).filter(|pod| !pod.view.is_deleting) else { return };
+        let Some(pod) = self.pods.get_mut(&id).filter(|pod| !pod.view.is_terminating) else { return };
         if broken.is_some_and(|image| image == pod.view.image) {
             pod.view.problem = Some("CrashLoopBackOff".to_owned());
             return;
@@ -447,19 +461,22 @@ impl Model {
 
     fn catch_up(&mut self) {
         let up: BTreeSet<i32> = self.pods.keys().copied().filter(|id| self.is_up(*id)).collect();
-        for at in &mut self.partitions {
-            for id in at.replicas.iter().filter(|id| up.contains(id)) {
-                if !at.isr.contains(id) {
-                    at.isr.push(*id);
+        for partition in &mut self.partitions {
+            for id in partition.replicas.iter().filter(|id| up.contains(id)) {
+                if !partition.isr.contains(id) {
+                    partition.isr.push(*id);
                 }
             }
-            if at.is_moving && at.replicas.iter().all(|id| at.isr.contains(id)) {
-                at.isr.retain(|id| at.replicas.contains(id));
-                at.removing.clear();
-                at.is_moving = false;
+            if partition.is_moving && partition.replicas.iter().all(|id| partition.isr.contains(id)) {
+                partition.isr.retain(|id| partition.replicas.contains(id));
+                partition.removing.clear();
+                partition.is_moving = false;
             }
-            if at.leader < 0 || !up.contains(&at.leader) || !at.isr.contains(&at.leader) {
-                at.leader = at.isr.iter().copied().find(|id| up.contains(id)).unwrap_or(-1);
+            if partition.leader < 0
+                || !up.contains(&partition.leader)
+                || !partition.isr.contains(&partition.leader)
+            {
+                partition.leader = partition.isr.iter().copied().find(|id| up.contains(id)).unwrap_or(-1);
             }
         }
         let ready: Vec<i32> =
@@ -474,16 +491,16 @@ impl Model {
 
     /// Reconciles until the cluster has converged, and returns the number of ticks.
     pub fn settle(&mut self) -> usize {
-        for turn in 0..400 {
+        for tick in 0..400 {
             let plan = super::next(&self.observe());
-            let idle = plan.is_idle() && !self.claims.values().any(|claim| claim.is_deleting);
-            let is_still = self.partitions.iter().all(|at| !at.is_moving);
-            let is_whole = self.set.as_ref().is_some_and(|set| set.replicas as usize == self.pods.len());
-            if idle && is_still && is_whole && self.pods.values().all(|pod| pod.view.is_ready) {
-                return turn;
+            let idle = plan.is_idle() && !self.claims.values().any(|claim| claim.is_terminating);
+            let is_quiescent = self.partitions.iter().all(|partition| !partition.is_moving);
+            let is_complete = self.set.as_ref().is_some_and(|set| set.replicas as usize == self.pods.len());
+            if idle && is_quiescent && is_complete && self.pods.values().all(|pod| pod.view.is_ready) {
+                return tick;
             }
             self.apply(&plan, usize::MAX);
-            self.turn();
+            self.tick();
         }
         panic!("the plan does not end: {:?}", super::next(&self.observe()));
     }

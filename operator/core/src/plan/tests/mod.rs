@@ -1,9 +1,10 @@
+mod model;
 mod reporting;
 mod storage;
 
-use super::model::Model;
 use super::*;
 use crate::cluster::{ClusterSpec, UpdateStrategy};
+use model::Model;
 use proptest::prelude::*;
 use serde_json::json;
 
@@ -20,8 +21,8 @@ fn settled(json: serde_json::Value) -> Model {
     model
 }
 
-fn wait_of(model: &Model) -> Option<Wait> {
-    next(&model.observe()).work.and_then(|work| work.wait)
+fn wait_of(model: &Model) -> Option<WaitReason> {
+    next(&model.observe()).operation.and_then(|operation| operation.wait)
 }
 
 #[test]
@@ -30,11 +31,11 @@ fn a_new_cluster_gets_its_brokers_and_then_nothing_is_left_to_do() {
     model.settle();
     assert_eq!(model.pods(), [0, 1, 2]);
     let plan = next(&model.observe());
-    assert!(plan.steps.is_empty() && plan.disruption.is_none() && plan.work.is_none());
+    assert!(plan.steps.is_empty() && plan.disruption.is_none() && plan.operation.is_none());
 }
 
 #[test]
-fn another_image_restarts_every_broker_one_after_the_other() {
+fn a_new_image_causes_a_rolling_restart() {
     let mut model = settled(json!({}));
     model.cluster.spec.image = Some("ottla:2".to_owned());
     model.settle();
@@ -44,14 +45,14 @@ fn another_image_restarts_every_broker_one_after_the_other() {
 }
 
 #[test]
-fn an_operator_that_would_name_another_image_restarts_nobody() {
+fn a_new_default_image_restarts_no_broker() {
     let model = settled(json!({}));
     let observed = Observed { default_image: "ottla:99", ..model.observe() };
     assert!(next(&observed).restarts.is_empty());
 }
 
 #[test]
-fn a_setting_that_kafka_changes_while_running_restarts_nobody() {
+fn a_dynamic_setting_restarts_no_broker() {
     let mut model = settled(json!({}));
     model.cluster.spec.config.insert("log.retention.ms".to_owned(), "1000".to_owned());
     let plan = next(&model.observe());
@@ -68,54 +69,54 @@ fn a_setting_that_kafka_changes_while_running_restarts_nobody() {
 }
 
 #[test]
-fn a_broker_that_does_not_come_back_stops_the_roll_until_it_is_repaired() {
+fn a_broker_that_fails_to_start_halts_the_roll_until_the_spec_is_fixed() {
     let mut model = settled(json!({}));
     model.broken_image = Some("broken".to_owned());
     model.cluster.spec.image = Some("broken".to_owned());
     for _ in 0..50 {
         let plan = next(&model.observe());
         model.apply(&plan, usize::MAX);
-        model.turn();
+        model.tick();
     }
     let broken = model.pods().into_iter().filter(|id| model.pod(*id).image == "broken").count();
-    assert_eq!((broken, wait_of(&model)), (1, Some(Wait::BrokerNotBack)));
+    assert_eq!((broken, wait_of(&model)), (1, Some(WaitReason::BrokerNotBack)));
     model.cluster.spec.image = Some("ottla:3".to_owned());
     model.settle();
     assert!(model.pods().into_iter().all(|id| model.pod(id).image == "ottla:3"));
 }
 
 #[test]
-fn paused_restarts_wait_and_say_so() {
+fn a_paused_rollout_reports_its_wait_reason() {
     let mut model = settled(json!({"rollout": {"paused": true}}));
     model.cluster.spec.image = Some("ottla:2".to_owned());
     let plan = next(&model.observe());
     model.apply(&plan, usize::MAX);
-    assert_eq!((plan.disruption, wait_of(&model)), (None, Some(Wait::Paused)));
+    assert_eq!((plan.disruption, wait_of(&model)), (None, Some(WaitReason::Paused)));
 }
 
 #[test]
-fn brokers_that_say_nothing_are_never_taken_for_yes() {
+fn unreachable_brokers_are_not_restarted() {
     let mut model = settled(json!({}));
-    model.is_silent = true;
+    model.is_unreachable = true;
     model.cluster.spec.image = Some("ottla:2".to_owned());
     let plan = next(&model.observe());
     model.apply(&plan, usize::MAX);
     let plan = next(&model.observe());
-    assert_eq!((plan.disruption, wait_of(&model)), (None, Some(Wait::BrokersUnreachable)));
+    assert_eq!((plan.disruption, wait_of(&model)), (None, Some(WaitReason::BrokersUnreachable)));
 }
 
 #[test]
-fn more_brokers_get_their_share_of_the_partitions() {
+fn scale_up_rebalances_partitions() {
     let mut model = settled(json!({}));
     model.cluster.spec.replicas = 5;
     model.settle();
-    let on = |id: i32| model.partitions.iter().filter(|at| at.replicas.contains(&id)).count();
+    let on = |id: i32| model.partitions.iter().filter(|partition| partition.replicas.contains(&id)).count();
     assert!((0..5).all(|id| (6..=9).contains(&on(id))), "{:?}", (0..5).map(on).collect::<Vec<_>>());
     assert!(model.cluster.status.as_ref().unwrap().spreading.is_empty());
 }
 
 #[test]
-fn fewer_brokers_are_emptied_before_they_go() {
+fn scale_down_drains_brokers_before_removing_them() {
     let mut model = settled(json!({"replicas": 5, "storage": {"retention": {"whenScaled": "Delete"}}}));
     model.cluster.spec.replicas = 3;
     model.settle();
@@ -123,11 +124,11 @@ fn fewer_brokers_are_emptied_before_they_go() {
         (model.pods(), model.claims(), model.registered()),
         (vec![0, 1, 2], vec![0, 1, 2], vec![0, 1, 2])
     );
-    assert!(model.partitions.iter().all(|at| at.replicas.iter().all(|id| *id < 3)));
+    assert!(model.partitions.iter().all(|partition| partition.replicas.iter().all(|id| *id < 3)));
 }
 
 #[test]
-fn volumes_of_brokers_that_left_stay_unless_the_policy_says_otherwise() {
+fn scale_down_retains_claims_by_default() {
     let mut model = settled(json!({"replicas": 4}));
     model.cluster.spec.replicas = 3;
     model.settle();
@@ -135,13 +136,13 @@ fn volumes_of_brokers_that_left_stay_unless_the_policy_says_otherwise() {
 }
 
 #[test]
-fn putting_the_number_back_calls_leaving_off() {
+fn restoring_replicas_cancels_a_scale_down() {
     let mut model = settled(json!({"replicas": 5}));
     model.cluster.spec.replicas = 3;
     for _ in 0..3 {
         let plan = next(&model.observe());
         model.apply(&plan, usize::MAX);
-        model.turn();
+        model.tick();
     }
     assert!(!model.cluster.status.as_ref().unwrap().leaving.is_empty());
     model.cluster.spec.replicas = 5;
@@ -161,13 +162,13 @@ fn fewer_brokers_than_replicas_is_refused_with_a_reason() {
         let plan = next(&model.observe());
         assert!(plan.disruption.is_none() && plan.restarts.is_empty());
         model.apply(&plan, usize::MAX);
-        model.turn();
+        model.tick();
     }
-    assert_eq!((model.pods().len(), wait_of(&model)), (3, Some(Wait::ReplicationFactor)));
+    assert_eq!((model.pods().len(), wait_of(&model)), (3, Some(WaitReason::ReplicationFactor)));
 }
 
 #[test]
-fn a_cluster_wakes_with_the_brokers_that_it_went_to_sleep_with() {
+fn a_cluster_resumes_from_hibernation_at_its_previous_size() {
     let mut model = settled(json!({"replicas": 4}));
     model.cluster.spec.hibernate = true;
     assert_eq!(next(&model.observe()).steps, [Step::PermitAll]);
@@ -184,25 +185,25 @@ fn a_cluster_wakes_with_the_brokers_that_it_went_to_sleep_with() {
 }
 
 #[test]
-fn brokers_that_do_not_wake_are_unregistered_before_another_one_goes() {
+fn brokers_without_pods_are_unregistered_before_the_next_removal() {
     let mut model = settled(json!({"replicas": 4}));
-    let look = |model: &mut Model| {
+    let reconcile = |model: &mut Model| {
         let plan = next(&model.observe());
         model.apply(&plan, usize::MAX);
-        model.turn();
+        model.tick();
     };
     // Broker 3 is drained, two empty brokers join, and then the cluster hibernates.
     model.cluster.spec.replicas = 3;
-    look(&mut model);
-    model.is_silent = true;
+    reconcile(&mut model);
+    model.is_unreachable = true;
     model.cluster.spec.replicas = 6;
-    (0..4).for_each(|_| look(&mut model));
+    (0..4).for_each(|_| reconcile(&mut model));
     model.cluster.spec.hibernate = true;
-    look(&mut model);
+    reconcile(&mut model);
     assert_eq!((model.pods(), model.registered()), (vec![], vec![0, 1, 2, 3, 4, 5]));
     // The status never recorded the two new brokers.
     model.status().brokers.truncate(4);
-    model.is_silent = false;
+    model.is_unreachable = false;
     model.cluster.spec.hibernate = false;
     model.cluster.spec.replicas = 3;
     model.settle();
@@ -220,13 +221,13 @@ fn volumes_grow_and_new_brokers_get_the_new_size() {
 }
 
 #[test]
-fn claims_go_with_the_cluster_only_if_the_policy_says_so() {
+fn claim_ownership_follows_the_retention_policy() {
     let mut model = settled(json!({}));
     assert!(model.observe().claims.values().all(|claim| !claim.is_owned));
-    model.cluster.spec.storage.retention.when_deleted = crate::cluster::Keep::Delete;
+    model.cluster.spec.storage.retention.when_deleted = crate::cluster::RetentionPolicy::Delete;
     model.settle();
     assert!(model.observe().claims.values().all(|claim| claim.is_owned));
-    model.cluster.spec.storage.retention.when_deleted = crate::cluster::Keep::Retain;
+    model.cluster.spec.storage.retention.when_deleted = crate::cluster::RetentionPolicy::Retain;
     model.settle();
     assert!(model.observe().claims.values().all(|claim| !claim.is_owned));
 }
@@ -235,20 +236,20 @@ fn claims_go_with_the_cluster_only_if_the_policy_says_so() {
 fn nothing_happens_to_a_paused_an_invalid_or_a_deleted_cluster() {
     let mut model = settled(json!({}));
     model.cluster.spec.image = Some("ottla:2".to_owned());
-    let is_still = |model: &Model| {
+    let is_quiescent = |model: &Model| {
         let plan = next(&model.observe());
         plan.shape.is_none() && plan.steps.is_empty() && plan.disruption.is_none()
     };
     model.cluster.spec.paused = true;
-    assert!(is_still(&model));
+    assert!(is_quiescent(&model));
     model.cluster.spec.paused = false;
     model.cluster.spec.config.insert("no.such.setting".to_owned(), "1".to_owned());
-    assert!(is_still(&model) && !next(&model.observe()).invalid.is_empty());
+    assert!(is_quiescent(&model) && !next(&model.observe()).invalid.is_empty());
     model.cluster.spec.config.clear();
-    assert!(!is_still(&model));
+    assert!(!is_quiescent(&model));
     model.cluster.metadata.deletion_timestamp =
         Some(k8s_openapi::apimachinery::pkg::apis::meta::v1::Time(k8s_openapi::jiff::Timestamp::UNIX_EPOCH));
-    assert!(is_still(&model));
+    assert!(is_quiescent(&model));
 }
 
 /// A spec change, a fault, a reconciliation, or the passing of time.
@@ -260,12 +261,12 @@ enum Event {
     Storage(u8, UpdateStrategy),
     Hibernate(bool),
     Crash(i32),
-    Silent(bool),
+    Unreachable(bool),
     /// The operator crashes after this number of writes.
-    Look {
+    Reconcile {
         writes: usize,
     },
-    Turn,
+    Tick,
 }
 
 fn event() -> impl Strategy<Value = Event> {
@@ -277,9 +278,9 @@ fn event() -> impl Strategy<Value = Event> {
         1 => (9u8..12).prop_map(|size| Event::Storage(size, UpdateStrategy::Replace)),
         1 => any::<bool>().prop_map(Event::Hibernate),
         1 => (0..6).prop_map(Event::Crash),
-        1 => any::<bool>().prop_map(Event::Silent),
-        6 => prop_oneof![Just(usize::MAX), 0usize..4].prop_map(|writes| Event::Look { writes }),
-        6 => Just(Event::Turn),
+        1 => any::<bool>().prop_map(Event::Unreachable),
+        6 => prop_oneof![Just(usize::MAX), 0usize..4].prop_map(|writes| Event::Reconcile { writes }),
+        6 => Just(Event::Tick),
     ]
 }
 
@@ -303,15 +304,15 @@ proptest! {
                 }
                 Event::Hibernate(is) => model.cluster.spec.hibernate = is,
                 Event::Crash(id) => model.crash(id),
-                Event::Silent(is) => model.is_silent = is,
-                Event::Look { writes } => {
+                Event::Unreachable(is) => model.is_unreachable = is,
+                Event::Reconcile { writes } => {
                     let plan = next(&model.observe());
                     model.apply(&plan, writes);
                 }
-                Event::Turn => model.turn(),
+                Event::Tick => model.tick(),
             }
         }
-        model.is_silent = false;
+        model.is_unreachable = false;
         model.cluster.spec.hibernate = false;
         model.settle();
         let wanted: Vec<i32> = (0..model.cluster.spec.replicas).collect();
@@ -319,7 +320,7 @@ proptest! {
         prop_assert_eq!(model.registered(), wanted.clone());
         prop_assert_eq!(model.claims(), wanted);
         prop_assert!(model.observe().brokers.unwrap().brokers.values().all(|broker| broker.permit.is_none()));
-        prop_assert!(model.partitions.iter().all(|at| at.leader >= 0 && at.isr.len() == 3));
+        prop_assert!(model.partitions.iter().all(|partition| partition.leader >= 0 && partition.isr.len() == 3));
     }
 }
 

@@ -4,18 +4,18 @@
 
 mod fake;
 
-use fake::{World, world};
+use fake::{Fixture, fixture};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, TryStreamExt};
 use kube::runtime::reflector;
 use kube::runtime::watcher::Event;
-use ottla_operator::brokers::{Permit, Seen};
+use ottla_operator::brokers::{ClusterMetadata, Permit};
 use ottla_operator::cluster;
 use ottla_operator::release::{self, Hook};
 use ottla_operator::topics::{self, TopicContext};
 use ottla_operator_core::cluster::Cluster;
 use ottla_operator_core::observed::{BrokerView, BrokersView};
-use ottla_operator_core::plan::Wait;
+use ottla_operator_core::plan::WaitReason;
 use ottla_operator_core::topic::Topic;
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -25,18 +25,18 @@ const SET: &str = "/apis/apps/v1/namespaces/shop/statefulsets/prod";
 const PODS: &str = "/api/v1/namespaces/shop/pods";
 const TOPICS: &str = "/apis/ottla.dev/v1/namespaces/shop/topics";
 
-fn resource(world: &World, spec: Value) -> Arc<Cluster> {
+fn resource(fixture: &Fixture, spec: Value) -> Arc<Cluster> {
     let object = json!({
         "apiVersion": "ottla.dev/v1", "kind": "Cluster", "spec": spec,
         "metadata": {"name": "prod", "namespace": "shop", "uid": "u", "generation": 1}
     });
-    world.kubernetes.put(CLUSTER, object.clone());
+    fixture.kubernetes.put(CLUSTER, object.clone());
     Arc::new(serde_json::from_value(object).unwrap())
 }
 
-async fn look(world: &World, cluster: &Arc<Cluster>) -> Value {
-    cluster::reconcile(cluster.clone(), world.context.clone()).await.unwrap();
-    world.kubernetes.get(CLUSTER).unwrap()["status"].clone()
+async fn reconcile(fixture: &Fixture, cluster: &Arc<Cluster>) -> Value {
+    cluster::reconcile(cluster.clone(), fixture.context.clone()).await.unwrap();
+    fixture.kubernetes.get(CLUSTER).unwrap()["status"].clone()
 }
 
 fn condition(status: &Value, kind: &str) -> (String, String) {
@@ -45,13 +45,13 @@ fn condition(status: &Value, kind: &str) -> (String, String) {
 }
 
 /// Creates a cluster of three ready, up-to-date brokers.
-async fn running(world: &World, spec: Value) -> Arc<Cluster> {
-    let cluster = resource(world, spec);
-    look(world, &cluster).await;
-    let mut set = world.kubernetes.get(SET).unwrap();
+async fn running(fixture: &Fixture, spec: Value) -> Arc<Cluster> {
+    let cluster = resource(fixture, spec);
+    reconcile(fixture, &cluster).await;
+    let mut set = fixture.kubernetes.get(SET).unwrap();
     set["status"] = json!({"observedGeneration": 1, "replicas": 3});
     set["metadata"]["generation"] = json!(1);
-    world.kubernetes.put(SET, set.clone());
+    fixture.kubernetes.put(SET, set.clone());
     for id in 0..3 {
         let annotations = &set["spec"]["template"]["metadata"]["annotations"];
         let pod = json!({
@@ -65,12 +65,12 @@ async fn running(world: &World, spec: Value) -> Arc<Cluster> {
                     "state": {"running": {}}}]
             }
         });
-        world.kubernetes.put(&format!("{PODS}/prod-{id}"), pod);
+        fixture.kubernetes.put(&format!("{PODS}/prod-{id}"), pod);
         let claim = json!({
             "metadata": {"name": format!("data-prod-{id}")},
             "spec": {"volumeName": "v", "resources": {"requests": {"storage": "10Gi"}}}
         });
-        world
+        fixture
             .kubernetes
             .put(&format!("/api/v1/namespaces/shop/persistentvolumeclaims/data-prod-{id}"), claim);
     }
@@ -86,7 +86,7 @@ async fn running(world: &World, spec: Value) -> Arc<Cluster> {
         (id, view)
     };
     let dynamic = [("min.insync.replicas".to_owned(), "2".to_owned())].into();
-    *world.brokers.seen.lock().unwrap() = Seen {
+    *fixture.brokers.metadata.lock().unwrap() = ClusterMetadata {
         view: BrokersView {
             cluster_id: "c".to_owned(),
             brokers: (0..3).map(broker).collect(),
@@ -97,21 +97,21 @@ async fn running(world: &World, spec: Value) -> Arc<Cluster> {
         ids: [("t".to_owned(), "T".to_owned())].into(),
     };
     for _ in 0..2 {
-        look(world, &cluster).await;
+        reconcile(fixture, &cluster).await;
     }
-    world.log.take();
+    fixture.log.take();
     cluster
 }
 
 /// Creates a running cluster whose StatefulSet has a newer image than its pods.
-async fn changed(world: &World) -> Arc<Cluster> {
-    let cluster = running(world, json!({})).await;
-    let mut object = world.kubernetes.get(CLUSTER).unwrap();
+async fn changed(fixture: &Fixture) -> Arc<Cluster> {
+    let cluster = running(fixture, json!({})).await;
+    let mut object = fixture.kubernetes.get(CLUSTER).unwrap();
     object["spec"]["image"] = json!("ottla:2");
-    world.kubernetes.put(CLUSTER, object);
-    look(world, &cluster).await;
+    fixture.kubernetes.put(CLUSTER, object);
+    reconcile(fixture, &cluster).await;
     assert!(
-        !world.log.take().iter().any(|line| line.starts_with("permit")),
+        !fixture.log.take().iter().any(|line| line.starts_with("permit")),
         "not before Kubernetes has the template"
     );
     cluster
@@ -119,10 +119,10 @@ async fn changed(world: &World) -> Arc<Cluster> {
 
 #[tokio::test]
 async fn a_new_cluster_gets_its_objects_the_stateful_set_last() {
-    let world = world();
-    let cluster = resource(&world, json!({}));
-    let status = look(&world, &cluster).await;
-    let log = world.log.take();
+    let fixture = fixture();
+    let cluster = resource(&fixture, json!({}));
+    let status = reconcile(&fixture, &cluster).await;
+    let log = fixture.log.take();
     let kinds: Vec<&str> = log.iter().map(|line| line.rsplit('/').nth(1).unwrap()).collect();
     assert_eq!(
         kinds,
@@ -142,56 +142,57 @@ async fn a_new_cluster_gets_its_objects_the_stateful_set_last() {
 }
 
 #[tokio::test]
-async fn a_quiet_cluster_is_ready_and_nothing_is_written() {
-    let world = world();
-    let cluster = running(&world, json!({})).await;
-    let status = look(&world, &cluster).await;
+async fn a_converged_cluster_is_ready_and_its_status_is_not_rewritten() {
+    let fixture = fixture();
+    let cluster = running(&fixture, json!({})).await;
+    let status = reconcile(&fixture, &cluster).await;
     assert_eq!(condition(&status, "Ready").0, "True");
     assert_eq!(condition(&status, "Progressing").0, "False");
-    assert_eq!(world.log.take(), [format!("PATCH {SET}")]);
+    assert_eq!(fixture.log.take(), [format!("PATCH {SET}")]);
 }
 
 #[tokio::test]
-async fn a_restart_has_its_permit_first_and_names_the_very_pod() {
-    let world = world();
-    let cluster = changed(&world).await;
-    look(&world, &cluster).await;
-    let log = world.log.take();
-    let asked = log.iter().position(|line| line == "permit 1 of 41").unwrap();
+async fn a_restart_gets_a_permit_and_then_deletes_the_pod_with_preconditions() {
+    let fixture = fixture();
+    let cluster = changed(&fixture).await;
+    reconcile(&fixture, &cluster).await;
+    let log = fixture.log.take();
+    let requested = log.iter().position(|line| line == "permit 1 of 41").unwrap();
     let deleted = format!("DELETE {PODS}/prod-1 uid=\"pod-1\" version=\"5\"");
-    assert_eq!(log.iter().position(|line| *line == deleted), Some(asked + 1), "{log:#?}");
+    assert_eq!(log.iter().position(|line| *line == deleted), Some(requested + 1), "{log:#?}");
     assert_eq!(log.iter().filter(|line| line.starts_with("DELETE")).count(), 1);
 }
 
 #[tokio::test]
-async fn a_refusal_an_error_and_silence_are_no_permit() {
-    let refused = Permit::Refused { wait: Wait::NotEnoughInSync, message: "t-0 would have 1".to_owned() };
-    for (answer, reason) in
+async fn no_pod_is_deleted_if_the_permit_request_is_refused_or_fails() {
+    let refused =
+        Permit::Refused { wait: WaitReason::NotEnoughInSync, message: "t-0 would have 1".to_owned() };
+    for (response, reason) in
         [(Ok(refused), "NotEnoughInSync"), (Err("timed out".to_owned()), "BrokersUnreachable")]
     {
-        let world = world();
-        let cluster = changed(&world).await;
-        *world.brokers.permit.lock().unwrap() = answer;
-        let status = look(&world, &cluster).await;
-        assert!(!world.log.take().iter().any(|line| line.starts_with("DELETE")));
+        let fixture = fixture();
+        let cluster = changed(&fixture).await;
+        *fixture.brokers.permit.lock().unwrap() = response;
+        let status = reconcile(&fixture, &cluster).await;
+        assert!(!fixture.log.take().iter().any(|line| line.starts_with("DELETE")));
         assert_eq!(status["step"]["waitingFor"], reason);
-        let text = world.context.metrics.text();
+        let text = fixture.context.metrics.text();
         assert!(text.contains(&format!("reason=\"{reason}\"}} 1")), "{text}");
     }
 }
 
 #[tokio::test]
-async fn a_pod_that_was_replaced_meanwhile_stays_and_the_permit_is_given_back() {
-    let world = world();
-    let cluster = changed(&world).await;
-    let kubernetes = world.kubernetes.clone();
-    *world.brokers.meanwhile.lock().unwrap() = Some(Box::new(move || {
+async fn a_concurrently_replaced_pod_is_kept_and_the_permit_is_released() {
+    let fixture = fixture();
+    let cluster = changed(&fixture).await;
+    let kubernetes = fixture.kubernetes.clone();
+    *fixture.brokers.on_permit_request.lock().unwrap() = Some(Box::new(move || {
         let mut pod = kubernetes.get(&format!("{PODS}/prod-1")).unwrap();
         pod["metadata"]["uid"] = json!("another");
         kubernetes.put(&format!("{PODS}/prod-1"), pod);
     }));
-    look(&world, &cluster).await;
-    let log = world.log.take();
+    reconcile(&fixture, &cluster).await;
+    let log = fixture.log.take();
     assert!(
         log.contains(&"release 1 7".to_owned()) && !log.iter().any(|line| line.starts_with("DELETE")),
         "{log:#?}"
@@ -199,107 +200,107 @@ async fn a_pod_that_was_replaced_meanwhile_stays_and_the_permit_is_given_back() 
 }
 
 #[tokio::test]
-async fn a_setting_that_changes_while_running_is_noted_before_it_is_made() {
-    let world = world();
-    let cluster = running(&world, json!({})).await;
-    let mut object = world.kubernetes.get(CLUSTER).unwrap();
+async fn a_dynamic_setting_is_recorded_before_it_is_applied() {
+    let fixture = fixture();
+    let cluster = running(&fixture, json!({})).await;
+    let mut object = fixture.kubernetes.get(CLUSTER).unwrap();
     object["spec"]["config"] = json!({"log.retention.ms": "5000"});
-    world.kubernetes.put(CLUSTER, object);
-    let status = look(&world, &cluster).await;
-    let log = world.log.take();
-    let made = log.iter().position(|line| line == "defaults [\"log.retention.ms\"]").unwrap();
-    assert!(log[..made].contains(&format!("PUT {CLUSTER}/status")), "{log:#?}");
+    fixture.kubernetes.put(CLUSTER, object);
+    let status = reconcile(&fixture, &cluster).await;
+    let log = fixture.log.take();
+    let applied = log.iter().position(|line| line == "defaults [\"log.retention.ms\"]").unwrap();
+    assert!(log[..applied].contains(&format!("PUT {CLUSTER}/status")), "{log:#?}");
     assert_eq!(status["dynamicConfigKeys"], json!(["log.retention.ms", "min.insync.replicas"]));
 }
 
 /// Simulates a cascading deletion, up to the point where the first pod is terminating.
-fn delete_cluster(world: &World) {
-    world.kubernetes.remove(CLUSTER);
-    world.kubernetes.remove(SET);
-    stop_pod(world, 0);
+fn delete_cluster(fixture: &Fixture) {
+    fixture.kubernetes.remove(CLUSTER);
+    fixture.kubernetes.remove(SET);
+    stop_pod(fixture, 0);
 }
 
-fn stop_pod(world: &World, id: i32) {
+fn stop_pod(fixture: &Fixture, id: i32) {
     let path = format!("{PODS}/prod-{id}");
-    let mut pod = world.kubernetes.get(&path).unwrap();
+    let mut pod = fixture.kubernetes.get(&path).unwrap();
     pod["metadata"]["ownerReferences"] =
         json!([{"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "prod", "uid": "s"}]);
     pod["metadata"]["deletionTimestamp"] = json!("2026-01-01T00:00:00Z");
-    world.kubernetes.put(&path, pod);
+    fixture.kubernetes.put(&path, pod);
 }
 
 #[tokio::test]
 async fn brokers_of_a_deleted_cluster_need_not_wait_for_one_another() {
-    let world = world();
-    let cluster = running(&world, json!({})).await;
-    delete_cluster(&world);
-    cluster::reconcile(cluster, world.context.clone()).await.unwrap();
-    assert_eq!(world.log.take(), ["permit all: the cluster is deleted"]);
+    let fixture = fixture();
+    let cluster = running(&fixture, json!({})).await;
+    delete_cluster(&fixture);
+    cluster::reconcile(cluster, fixture.context.clone()).await.unwrap();
+    assert_eq!(fixture.log.take(), ["permit all: the cluster is deleted"]);
 }
 
 #[tokio::test]
-async fn a_pod_that_stops_is_no_reason_for_the_others_to_unless_the_namespace_goes() {
-    let world = world();
-    let cluster = running(&world, json!({})).await;
-    stop_pod(&world, 0);
-    cluster::reconcile(cluster.clone(), world.context.clone()).await.unwrap();
-    assert!(!world.log.take().iter().any(|line| line.starts_with("permit all")));
-    let going = json!({"metadata": {"name": "shop", "deletionTimestamp": "2026-01-01T00:00:00Z"}});
-    world.kubernetes.put("/api/v1/namespaces/shop", going);
-    cluster::reconcile(cluster.clone(), world.context.clone()).await.unwrap();
-    assert_eq!(world.log.take(), ["permit all: the namespace is deleted"], "and nothing else is done");
-    cluster::farewell(&world.context, vec![cluster]).await;
-    assert_eq!(world.log.take(), ["permit all: the namespace is deleted"]);
+async fn a_terminating_pod_permits_a_full_shutdown_only_in_a_terminating_namespace() {
+    let fixture = fixture();
+    let cluster = running(&fixture, json!({})).await;
+    stop_pod(&fixture, 0);
+    cluster::reconcile(cluster.clone(), fixture.context.clone()).await.unwrap();
+    assert!(!fixture.log.take().iter().any(|line| line.starts_with("permit all")));
+    let terminating = json!({"metadata": {"name": "shop", "deletionTimestamp": "2026-01-01T00:00:00Z"}});
+    fixture.kubernetes.put("/api/v1/namespaces/shop", terminating);
+    cluster::reconcile(cluster.clone(), fixture.context.clone()).await.unwrap();
+    assert_eq!(fixture.log.take(), ["permit all: the namespace is deleted"], "and nothing else is done");
+    cluster::shutdown_cleanup(&fixture.context, vec![cluster]).await;
+    assert_eq!(fixture.log.take(), ["permit all: the namespace is deleted"]);
 }
 
 #[tokio::test]
-async fn topics_of_a_namespace_that_goes_are_let_go_while_there_is_a_right_to_and_not_held_again() {
-    let world = world();
-    let cluster = running(&world, json!({})).await;
+async fn topic_finalizers_in_a_terminating_namespace_are_removed_first_and_not_restored() {
+    let fixture = fixture();
+    let cluster = running(&fixture, json!({})).await;
     let mut held = topic("orders");
     held["metadata"]["finalizers"] = json!(["ottla.dev/topic"]);
     held["spec"]["deletionPolicy"] = json!("Delete");
-    topic_context(&world, std::slice::from_ref(&held));
-    stop_pod(&world, 0);
-    let going = json!({"metadata": {"name": "shop", "deletionTimestamp": "2026-01-01T00:00:00Z"}});
-    world.kubernetes.put("/api/v1/namespaces/shop", going);
-    cluster::reconcile(cluster, world.context.clone()).await.unwrap();
+    topic_context(&fixture, std::slice::from_ref(&held));
+    stop_pod(&fixture, 0);
+    let terminating = json!({"metadata": {"name": "shop", "deletionTimestamp": "2026-01-01T00:00:00Z"}});
+    fixture.kubernetes.put("/api/v1/namespaces/shop", terminating);
+    cluster::reconcile(cluster, fixture.context.clone()).await.unwrap();
     let orders = format!("{TOPICS}/orders");
     assert_eq!(
-        world.log.take(),
+        fixture.log.take(),
         [format!("PATCH {orders}"), "permit all: the namespace is deleted".to_owned()]
     );
     held["metadata"]["finalizers"] = json!([]);
-    let shared = topic_context(&world, &[held]);
-    topics::look(&shared, "shop", "prod").await.unwrap();
-    assert_eq!(world.log.take(), [format!("PUT {orders}/status")]);
+    let shared = topic_context(&fixture, &[held]);
+    topics::reconcile_all(&shared, "shop", "prod").await.unwrap();
+    assert_eq!(fixture.log.take(), [format!("PUT {orders}/status")]);
 }
 
 #[tokio::test]
-async fn a_cluster_that_hibernates_lets_all_brokers_stop_before_it_takes_their_pods() {
-    let world = world();
-    let cluster = running(&world, json!({})).await;
-    let mut object = world.kubernetes.get(CLUSTER).unwrap();
+async fn hibernation_grants_all_permits_before_scaling_to_zero() {
+    let fixture = fixture();
+    let cluster = running(&fixture, json!({})).await;
+    let mut object = fixture.kubernetes.get(CLUSTER).unwrap();
     object["spec"]["hibernate"] = json!(true);
-    world.kubernetes.put(CLUSTER, object);
-    look(&world, &cluster).await;
-    let log = world.log.take();
-    let told = log.iter().position(|line| line == "permit all: hibernation").unwrap();
-    assert_eq!(log[told + 1], format!("PATCH {SET}"), "{log:#?}");
+    fixture.kubernetes.put(CLUSTER, object);
+    reconcile(&fixture, &cluster).await;
+    let log = fixture.log.take();
+    let permitted = log.iter().position(|line| line == "permit all: hibernation").unwrap();
+    assert_eq!(log[permitted + 1], format!("PATCH {SET}"), "{log:#?}");
 }
 
 /// Stores the Topics in both the fake API server and the reflector.
-fn topic_context(world: &World, topics: &[Value]) -> TopicContext {
+fn topic_context(fixture: &Fixture, topics: &[Value]) -> TopicContext {
     let (store, mut writer) = reflector::store();
     writer.apply_watcher_event(&Event::Init);
     for topic in topics {
         let name = topic["metadata"]["name"].as_str().unwrap();
-        world.kubernetes.put(&format!("/apis/ottla.dev/v1/namespaces/shop/topics/{name}"), topic.clone());
+        fixture.kubernetes.put(&format!("/apis/ottla.dev/v1/namespaces/shop/topics/{name}"), topic.clone());
         writer
             .apply_watcher_event(&Event::InitApply(serde_json::from_value::<Topic>(topic.clone()).unwrap()));
     }
     writer.apply_watcher_event(&Event::InitDone);
-    TopicContext::new(world.context.clone(), store)
+    TopicContext::new(fixture.context.clone(), store)
 }
 
 fn topic(name: &str) -> Value {
@@ -311,93 +312,94 @@ fn topic(name: &str) -> Value {
 }
 
 #[tokio::test]
-async fn a_thousand_topics_are_one_request_to_create_and_then_ready() {
-    let world = world();
-    running(&world, json!({})).await;
+async fn a_thousand_topics_are_created_in_one_call_and_become_ready() {
+    let fixture = fixture();
+    running(&fixture, json!({})).await;
     let each: Vec<Value> = (0..1000).map(|number| topic(&format!("t{number}"))).collect();
-    let shared = topic_context(&world, &each);
-    topics::look(&shared, "shop", "prod").await.unwrap();
-    assert_eq!(world.log.take(), ["create 1000"]);
+    let shared = topic_context(&fixture, &each);
+    topics::reconcile_all(&shared, "shop", "prod").await.unwrap();
+    assert_eq!(fixture.log.take(), ["create 1000"]);
     {
-        let mut seen = world.brokers.seen.lock().unwrap();
+        let mut metadata = fixture.brokers.metadata.lock().unwrap();
         for number in 0..1000 {
             let name = format!("t{number}");
-            seen.view.partitions.push(fake::brokers::partition(&name));
-            seen.ids.insert(name.clone(), name);
+            metadata.view.partitions.push(fake::brokers::partition(&name));
+            metadata.ids.insert(name.clone(), name);
         }
     }
-    topics::look(&shared, "shop", "prod").await.unwrap();
-    assert_eq!(world.log.take().len(), 1000, "one status each");
+    topics::reconcile_all(&shared, "shop", "prod").await.unwrap();
+    assert_eq!(fixture.log.take().len(), 1000, "one status each");
     let status =
-        world.kubernetes.get("/apis/ottla.dev/v1/namespaces/shop/topics/t999").unwrap()["status"].clone();
+        fixture.kubernetes.get("/apis/ottla.dev/v1/namespaces/shop/topics/t999").unwrap()["status"].clone();
     assert_eq!((condition(&status, "Ready").0.as_str(), status["topicId"].as_str()), ("True", Some("t999")));
 }
 
 #[tokio::test]
-async fn a_topic_without_a_cluster_is_let_go() {
-    let world = world();
-    let mut going = topic("orders");
-    going["metadata"]["finalizers"] = json!(["ottla.dev/topic"]);
-    going["metadata"]["deletionTimestamp"] = json!("2026-01-01T00:00:00Z");
-    going["spec"]["deletionPolicy"] = json!("Delete");
-    let shared = topic_context(&world, &[going]);
-    topics::look(&shared, "shop", "prod").await.unwrap();
-    assert_eq!(world.log.take(), ["PATCH /apis/ottla.dev/v1/namespaces/shop/topics/orders"]);
-    assert!(world.kubernetes.get("/apis/ottla.dev/v1/namespaces/shop/topics/orders").is_none());
+async fn a_topic_without_a_cluster_loses_its_finalizer() {
+    let fixture = fixture();
+    let mut terminating = topic("orders");
+    terminating["metadata"]["finalizers"] = json!(["ottla.dev/topic"]);
+    terminating["metadata"]["deletionTimestamp"] = json!("2026-01-01T00:00:00Z");
+    terminating["spec"]["deletionPolicy"] = json!("Delete");
+    let shared = topic_context(&fixture, &[terminating]);
+    topics::reconcile_all(&shared, "shop", "prod").await.unwrap();
+    assert_eq!(fixture.log.take(), ["PATCH /apis/ottla.dev/v1/namespaces/shop/topics/orders"]);
+    assert!(fixture.kubernetes.get("/apis/ottla.dev/v1/namespaces/shop/topics/orders").is_none());
 }
 
 #[tokio::test]
-async fn an_operator_that_goes_with_its_namespace_lets_the_topics_go() {
-    let world = world();
+async fn shutdown_removes_topic_finalizers_in_terminating_namespaces() {
+    let fixture = fixture();
     let mut held = topic("orders");
     held["metadata"]["finalizers"] = json!(["ottla.dev/topic"]);
-    let shared = topic_context(&world, &[held]);
-    topics::farewell(&shared).await;
-    assert!(world.log.take().is_empty(), "the namespace stays");
-    let going = json!({"metadata": {"name": "shop", "deletionTimestamp": "2026-01-01T00:00:00Z"}});
-    world.kubernetes.put("/api/v1/namespaces/shop", going);
-    topics::farewell(&shared).await;
-    assert_eq!(world.log.take(), ["PATCH /apis/ottla.dev/v1/namespaces/shop/topics/orders"]);
+    let shared = topic_context(&fixture, &[held]);
+    topics::shutdown_cleanup(&shared).await;
+    assert!(fixture.log.take().is_empty(), "the namespace stays");
+    let terminating = json!({"metadata": {"name": "shop", "deletionTimestamp": "2026-01-01T00:00:00Z"}});
+    fixture.kubernetes.put("/api/v1/namespaces/shop", terminating);
+    topics::shutdown_cleanup(&shared).await;
+    assert_eq!(fixture.log.take(), ["PATCH /apis/ottla.dev/v1/namespaces/shop/topics/orders"]);
 }
 
 /// Creates a release ConfigMap that owns the Cluster and these Topics, and returns the hook's arguments.
-fn owned(world: &World, topics: &[&str]) -> Hook {
-    world
+fn owned(fixture: &Fixture, topics: &[&str]) -> Hook {
+    fixture
         .kubernetes
         .put("/api/v1/namespaces/shop/configmaps/made", json!({"metadata": {"name": "made", "uid": "m"}}));
     let owner = json!([{"apiVersion": "v1", "kind": "ConfigMap", "name": "made", "uid": "m"}]);
-    let mut cluster = world.kubernetes.get(CLUSTER).unwrap();
+    let mut cluster = fixture.kubernetes.get(CLUSTER).unwrap();
     cluster["metadata"]["ownerReferences"] = owner.clone();
-    world.kubernetes.put(CLUSTER, cluster);
+    fixture.kubernetes.put(CLUSTER, cluster);
     for name in topics {
         let mut topic = topic(name);
         topic["metadata"]["ownerReferences"] = owner.clone();
         topic["metadata"]["finalizers"] = json!(["ottla.dev/topic"]);
-        world.kubernetes.put(&format!("{TOPICS}/{name}"), topic);
+        fixture.kubernetes.put(&format!("{TOPICS}/{name}"), topic);
     }
-    world.kubernetes.put(&format!("{TOPICS}/by-hand"), topic("by-hand"));
+    fixture.kubernetes.put(&format!("{TOPICS}/by-hand"), topic("by-hand"));
     Hook { namespace: "shop".to_owned(), configmap: "made".to_owned(), job: Some("removal".to_owned()) }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_release_takes_its_cluster_and_then_its_topics_and_nothing_else() {
-    let world = world();
-    resource(&world, json!({}));
-    let values = owned(&world, &["a", "b"]);
+async fn uninstall_deletes_only_the_releases_cluster_and_then_its_topics() {
+    let fixture = fixture();
+    resource(&fixture, json!({}));
+    let values = owned(&fixture, &["a", "b"]);
     let created_by = |manager: &str| {
         let job = json!({"metadata": {"managedFields": [{"manager": manager}]}});
-        world.kubernetes.put("/apis/batch/v1/namespaces/shop/jobs/removal", job);
+        fixture.kubernetes.put("/apis/batch/v1/namespaces/shop/jobs/removal", job);
     };
     for manager in ["kubectl-client-side-apply", "argocd-controller", "kustomize-controller", "helm-pipeline"]
     {
         created_by(manager);
-        release::uninstall(world.kubernetes.client(), &values).await.unwrap();
-        assert!(world.log.take().is_empty(), "{manager}");
+        release::uninstall(fixture.kubernetes.client(), &values).await.unwrap();
+        assert!(fixture.log.take().is_empty(), "{manager}");
     }
     created_by("helm");
-    release::uninstall(world.kubernetes.client(), &values).await.unwrap();
-    let log = world.log.take();
-    let asked: Vec<String> = log.iter().map(|line| line.split(" uid").next().unwrap().to_owned()).collect();
+    release::uninstall(fixture.kubernetes.client(), &values).await.unwrap();
+    let log = fixture.log.take();
+    let requested: Vec<String> =
+        log.iter().map(|line| line.split(" uid").next().unwrap().to_owned()).collect();
     let on = |verb: &str, name: &str| format!("{verb} {TOPICS}/{name}");
     let wanted = [
         format!("DELETE {CLUSTER}"),
@@ -407,14 +409,14 @@ async fn a_release_takes_its_cluster_and_then_its_topics_and_nothing_else() {
         on("PATCH", "a"),
         on("PATCH", "b"),
     ];
-    assert_eq!(asked, wanted);
-    assert!(world.kubernetes.get(&format!("{TOPICS}/a")).is_none());
-    assert!(world.kubernetes.get(&format!("{TOPICS}/by-hand")).is_some());
+    assert_eq!(requested, wanted);
+    assert!(fixture.kubernetes.get(&format!("{TOPICS}/a")).is_none());
+    assert!(fixture.kubernetes.get(&format!("{TOPICS}/by-hand")).is_some());
     // The hook is idempotent, and also succeeds if the release never had resources.
-    release::uninstall(world.kubernetes.client(), &values).await.unwrap();
+    release::uninstall(fixture.kubernetes.client(), &values).await.unwrap();
     let never = Hook { configmap: "never".to_owned(), ..values };
-    release::uninstall(world.kubernetes.client(), &never).await.unwrap();
-    assert!(world.log.take().is_empty());
+    release::uninstall(fixture.kubernetes.client(), &never).await.unwrap();
+    assert!(fixture.log.take().is_empty());
 }
 
 #[tokio::test]
@@ -428,10 +430,10 @@ async fn an_object_of_another_application_is_named_and_never_written() {
         ("/apis/policy/v1/namespaces/shop/poddisruptionbudgets/prod", true),
         ("/apis/networking.k8s.io/v1/namespaces/shop/networkpolicies/prod", true),
     ] {
-        let world = world();
-        world.kubernetes.put(path, json!({"metadata": {"uid": "foreign"}}));
-        let status = look(&world, &resource(&world, json!({}))).await;
-        let log = world.log.take();
+        let fixture = fixture();
+        fixture.kubernetes.put(path, json!({"metadata": {"uid": "foreign"}}));
+        let status = reconcile(&fixture, &resource(&fixture, json!({}))).await;
+        let log = fixture.log.take();
         assert!(!log.iter().any(|line| line.contains(path)), "{log:#?}");
         assert_eq!(log.contains(&format!("PATCH {SET}")), starts_brokers, "{path}");
         assert_eq!(condition(&status, "Stalled").1, "NameConflict", "{path}");
@@ -440,26 +442,27 @@ async fn an_object_of_another_application_is_named_and_never_written() {
 
 #[tokio::test]
 async fn a_topic_is_not_deleted_while_the_cache_lacks_its_successor() {
-    let world = world();
-    running(&world, json!({})).await;
+    let fixture = fixture();
+    running(&fixture, json!({})).await;
     let (mut old, mut new) = (topic("t"), topic("successor"));
     old["metadata"]["finalizers"] = json!(["ottla.dev/topic"]);
     old["metadata"]["deletionTimestamp"] = json!("2026-01-01T00:00:00Z");
     old["spec"]["deletionPolicy"] = json!("Delete");
     old["status"] = json!({"topicId": "T"});
     new["spec"]["topicName"] = json!("t");
-    world.kubernetes.put(&format!("{TOPICS}/successor"), new);
-    topics::look(&topic_context(&world, &[old]), "shop", "prod").await.unwrap();
-    assert!(world.log.take().is_empty());
+    fixture.kubernetes.put(&format!("{TOPICS}/successor"), new);
+    topics::reconcile_all(&topic_context(&fixture, &[old]), "shop", "prod").await.unwrap();
+    assert!(fixture.log.take().is_empty());
 }
 
 #[tokio::test]
 async fn every_cluster_resumes_when_the_initial_list_of_topics_is_complete() {
     let (store, mut writer) = reflector::store();
-    let context = TopicContext::new(world().context.clone(), store);
+    let context = TopicContext::new(fixture().context.clone(), store);
     // Each future has its own waker, as each task of the controller has.
-    let reconciles =
-        FuturesUnordered::from_iter(["a", "b", "c"].map(|name| topics::look(&context, "shop", name)));
+    let reconciles = FuturesUnordered::from_iter(
+        ["a", "b", "c"].map(|name| topics::reconcile_all(&context, "shop", name)),
+    );
     let mut all = reconciles.try_collect::<Vec<_>>();
     assert!((&mut all).now_or_never().is_none());
     writer.apply_watcher_event(&Event::InitDone);

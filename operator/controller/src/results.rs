@@ -1,6 +1,6 @@
 //! Consumes the result stream of a controller: logs failures, and cleans up after deleted Clusters.
 
-use crate::context::LookError;
+use crate::context::ReconcileError;
 use futures::{Stream, StreamExt};
 use kube::runtime::controller::{Action, Error as ControllerError};
 use kube::runtime::reflector::ObjectRef;
@@ -11,64 +11,64 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 /// The requeue interval after a failed reconciliation.
-const RETRY: Duration = Duration::from_secs(5);
+const ERROR_REQUEUE: Duration = Duration::from_secs(5);
 /// This is short because terminating brokers wait for the cleanup.
-const AGAIN: Duration = Duration::from_secs(1);
+const CLEANUP_RETRY_DELAY: Duration = Duration::from_secs(1);
 /// If all attempts fail, the brokers still stop, but one at a time.
-const TRIES: u32 = 100;
+const CLEANUP_ATTEMPTS: u32 = 100;
 
-pub(crate) type Failed = ControllerError<LookError, watcher::Error>;
+pub(crate) type Failure = ControllerError<ReconcileError, watcher::Error>;
 
 /// The error policy of both controllers. A conflict is retried after `soon`.
-pub(crate) fn retry(error: &LookError, soon: Duration) -> Action {
-    if error.is_conflict() { Action::requeue(soon) } else { Action::requeue(RETRY) }
+pub(crate) fn retry(error: &ReconcileError, soon: Duration) -> Action {
+    if error.is_conflict() { Action::requeue(soon) } else { Action::requeue(ERROR_REQUEUE) }
 }
 
 /// Drives `results` to its end, and calls `cleanup` with the namespace and name of each Cluster that no
 /// longer exists. Cleanups run concurrently with reconciliations, and are not retried after `stop`.
-pub(crate) async fn follow<F>(
-    looks: impl Stream<Item = Result<(ObjectRef<Cluster>, Action), Failed>>,
+pub(crate) async fn drive<F>(
+    results: impl Stream<Item = Result<(ObjectRef<Cluster>, Action), Failure>>,
     stop: impl Future<Output = ()> + Clone,
-    gone: impl Fn(String, String) -> F,
+    cleanup: impl Fn(String, String) -> F,
 ) where
-    F: Future<Output = Result<(), LookError>>,
+    F: Future<Output = Result<(), ReconcileError>>,
 {
-    let (gone, stop, under_way) = (&gone, &stop, &UnderWay::default());
+    let (cleanup, stop, running) = (&cleanup, &stop, &RunningCleanups::default());
     // The concurrency is bounded because at most one cleanup runs per cluster.
-    let each = looks.for_each_concurrent(None, |look| async move {
-        match look {
+    let each = results.for_each_concurrent(None, |result| async move {
+        match result {
             Ok(_) => {}
             Err(ControllerError::ObjectNotFound(cluster)) => {
                 let key = (cluster.namespace.clone().unwrap_or_default(), cluster.name.clone());
-                if under_way.begin(&key) {
-                    see_off(&key, under_way, stop, gone).await;
-                    under_way.end(&key);
+                if running.begin(&key) {
+                    retry_cleanup(&key, running, stop, cleanup).await;
+                    running.end(&key);
                 }
             }
-            Err(error) => tell(&error),
+            Err(error) => log_failure(&error),
         }
     });
     each.await;
 }
 
 /// Retries here because the controller cannot requeue a deleted object, and no further event may arrive.
-async fn see_off<F>(
+async fn retry_cleanup<F>(
     key: &Key,
-    under_way: &UnderWay,
+    running: &RunningCleanups,
     stop: &(impl Future<Output = ()> + Clone),
-    gone: &impl Fn(String, String) -> F,
+    cleanup: &impl Fn(String, String) -> F,
 ) where
-    F: Future<Output = Result<(), LookError>>,
+    F: Future<Output = Result<(), ReconcileError>>,
 {
     let (namespace, cluster) = key;
-    for _ in 0..TRIES {
-        match gone(namespace.clone(), cluster.clone()).await {
-            Ok(()) if under_way.has_changed(key) => continue,
-            Ok(()) | Err(LookError::NotLeading) => return,
+    for _ in 0..CLEANUP_ATTEMPTS {
+        match cleanup(namespace.clone(), cluster.clone()).await {
+            Ok(()) if running.has_changed(key) => continue,
+            Ok(()) | Err(ReconcileError::NotLeader) => return,
             Err(error) => tracing::warn!(%error, namespace, cluster, "a cluster that is gone"),
         }
         tokio::select! {
-            () = tokio::time::sleep(AGAIN) => {}
+            () = tokio::time::sleep(CLEANUP_RETRY_DELAY) => {}
             () = stop.clone() => return,
         }
     }
@@ -79,9 +79,9 @@ type Key = (String, String);
 
 /// The running cleanups, each with a flag that is set if an event arrived during the current attempt.
 #[derive(Default)]
-struct UnderWay(Mutex<HashMap<Key, bool>>);
+struct RunningCleanups(Mutex<HashMap<Key, bool>>);
 
-impl UnderWay {
+impl RunningCleanups {
     fn clusters(&self) -> MutexGuard<'_, HashMap<Key, bool>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -104,7 +104,7 @@ impl UnderWay {
     }
 }
 
-fn tell(error: &Failed) {
+fn log_failure(error: &Failure) {
     match error {
         ControllerError::ReconcilerFailed(cause, _) if cause.is_conflict() => {
             tracing::debug!(%error, "changed by somebody else meanwhile, looking again");
@@ -121,27 +121,27 @@ mod tests {
     use std::sync::atomic::{AtomicU32, Ordering};
     use tokio::sync::Notify;
 
-    fn gone(name: &str) -> Result<(ObjectRef<Cluster>, Action), Failed> {
+    fn deleted(name: &str) -> Result<(ObjectRef<Cluster>, Action), Failure> {
         Err(ControllerError::ObjectNotFound(Box::new(ObjectRef::<Cluster>::new(name).within("shop").erase())))
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_farewell_that_fails_is_repeated_until_it_is_done() {
+    async fn a_failed_cleanup_is_retried_until_it_succeeds() {
         let tries = AtomicU32::new(0);
-        let looks = futures::stream::iter([gone("prod")]);
+        let results = futures::stream::iter([deleted("prod")]);
         let once = |namespace: String, name: String| {
             assert_eq!((namespace.as_str(), name.as_str()), ("shop", "prod"));
             let number = tries.fetch_add(1, Ordering::Relaxed);
-            async move { if number < 2 { Err(LookError::Brokers("no answer".to_owned())) } else { Ok(()) } }
+            async move { if number < 2 { Err(ReconcileError::Brokers("no answer".to_owned())) } else { Ok(()) } }
         };
-        follow(looks, pending(), once).await;
+        drive(results, pending(), once).await;
         assert_eq!(tries.load(Ordering::Relaxed), 3);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_farewell_that_takes_long_holds_up_nobody() {
+    async fn a_slow_cleanup_does_not_block_others() {
         let other = Notify::new();
-        let looks = futures::stream::iter([gone("slow"), gone("other")]);
+        let results = futures::stream::iter([deleted("slow"), deleted("other")]);
         let each = |_: String, name: String| {
             let other = &other;
             async move {
@@ -153,31 +153,32 @@ mod tests {
                 Ok(())
             }
         };
-        assert!(follow(looks, pending(), each).now_or_never().is_some());
+        assert!(drive(results, pending(), each).now_or_never().is_some());
     }
 
     #[tokio::test(start_paused = true)]
-    async fn what_happens_meanwhile_is_one_more_farewell_and_not_one_beside_it() {
-        let (at_once, tries) = (AtomicU32::new(0), AtomicU32::new(0));
+    async fn events_during_a_cleanup_cause_one_more_run_afterwards() {
+        let (concurrent, tries) = (AtomicU32::new(0), AtomicU32::new(0));
         let each = |_, _| async {
-            assert_eq!(at_once.fetch_add(1, Ordering::Relaxed), 0);
+            assert_eq!(concurrent.fetch_add(1, Ordering::Relaxed), 0);
             tries.fetch_add(1, Ordering::Relaxed);
-            tokio::time::sleep(AGAIN).await;
-            at_once.fetch_sub(1, Ordering::Relaxed);
+            tokio::time::sleep(CLEANUP_RETRY_DELAY).await;
+            concurrent.fetch_sub(1, Ordering::Relaxed);
             Ok(())
         };
-        follow(futures::stream::iter([gone("prod"), gone("prod"), gone("prod")]), pending(), each).await;
+        drive(futures::stream::iter([deleted("prod"), deleted("prod"), deleted("prod")]), pending(), each)
+            .await;
         assert_eq!(tries.load(Ordering::Relaxed), 2);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn who_does_not_hold_the_lease_any_more_leaves_it_to_another() {
+    async fn a_cleanup_is_not_retried_after_the_lease_is_lost() {
         let tries = AtomicU32::new(0);
         let never = |_, _| {
             tries.fetch_add(1, Ordering::Relaxed);
-            async { Err(LookError::NotLeading) }
+            async { Err(ReconcileError::NotLeader) }
         };
-        follow(futures::stream::iter([gone("prod")]), pending(), never).await;
+        drive(futures::stream::iter([deleted("prod")]), pending(), never).await;
         assert_eq!(tries.load(Ordering::Relaxed), 1);
     }
 }

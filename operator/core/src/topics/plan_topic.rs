@@ -2,7 +2,7 @@
 
 use super::status::{self, Reason};
 use super::{Action, ClusterState, allowed};
-use crate::config::Settings;
+use crate::config::Properties;
 use crate::observed::{BrokersView, PartitionView};
 use crate::plan::Move;
 use crate::topic::{AdoptionPolicy, ConfigPolicy, DeletionPolicy, Topic, TopicStatus};
@@ -13,27 +13,27 @@ use ottla_types::BrokerId;
 use std::collections::BTreeMap;
 
 /// A Topic resource and the observed partitions of its Kafka topic.
-pub(super) struct View<'a> {
+pub(super) struct TopicView<'a> {
     pub topic: &'a Topic,
     /// Another resource that manages the same Kafka topic and takes precedence.
     pub other_owner: Option<&'a Topic>,
     pub partitions: &'a [&'a PartitionView],
 }
 
-type Outcome = (Vec<Action>, TopicStatus);
+type Decision = (Vec<Action>, TopicStatus);
 
-impl View<'_> {
-    fn say(&self, actions: Vec<Action>, reason: Reason, message: impl AsRef<str>) -> Outcome {
+impl TopicView<'_> {
+    fn decide(&self, actions: Vec<Action>, reason: Reason, message: impl AsRef<str>) -> Decision {
         let before = self.topic.status.clone().unwrap_or_default();
         (actions, status::with(self, before, reason, message.as_ref()))
     }
 
-    fn noted_id(&self) -> Option<&str> {
+    fn recorded_id(&self) -> Option<&str> {
         self.topic.status.as_ref().and_then(|status| status.topic_id.as_deref())
     }
 }
 
-pub(super) fn plan(view: &View<'_>, cluster: ClusterState<'_>) -> Outcome {
+pub(super) fn plan(view: &TopicView<'_>, cluster: ClusterState<'_>) -> Decision {
     if view.topic.metadata.deletion_timestamp.is_some() {
         return delete(view, cluster);
     }
@@ -42,59 +42,59 @@ pub(super) fn plan(view: &View<'_>, cluster: ClusterState<'_>) -> Outcome {
         ClusterState::Up { brokers, ids, configs } => (brokers, ids, configs),
         ClusterState::Missing => {
             let message = format!("there is no Cluster {cluster_name} in this namespace");
-            return view.say(release(view), Reason::ClusterMissing, message);
+            return view.decide(remove_finalizer(view), Reason::ClusterMissing, message);
         }
-        ClusterState::Going => {
-            return view.say(
-                release(view),
+        ClusterState::Terminating => {
+            return view.decide(
+                remove_finalizer(view),
                 Reason::ClusterMissing,
                 format!("Cluster {cluster_name} is being deleted"),
             );
         }
-        ClusterState::Unreachable(why) => return view.say(vec![], Reason::ClusterUnreachable, why),
-        ClusterState::Paused(why) => return view.say(vec![], Reason::Paused, why),
+        ClusterState::Unreachable(cause) => return view.decide(vec![], Reason::ClusterUnreachable, cause),
+        ClusterState::Paused(cause) => return view.decide(vec![], Reason::Paused, cause),
     };
     if let Some(owner) = view.other_owner {
         let (owner, topic) = (owner.name_any(), view.topic.topic_name());
         let message =
             format!("Topic {owner} manages {topic:?}; delete it to hand the topic and its records over");
-        return view.say(vec![], Reason::Conflict, message);
+        return view.decide(vec![], Reason::Conflict, message);
     }
     let invalid = validate::topic_config(&view.topic.spec.config);
     if !invalid.is_empty() {
         let reasons: Vec<String> = invalid.iter().map(ToString::to_string).collect();
-        return view.say(vec![], Reason::InvalidConfig, reasons.join("; "));
+        return view.decide(vec![], Reason::InvalidConfig, reasons.join("; "));
     }
-    let held = hold(view);
-    match (ids.get(view.topic.topic_name()), view.noted_id()) {
-        (None, None) => create(view, brokers, held),
+    let actions = sync_finalizer(view);
+    match (ids.get(view.topic.topic_name()), view.recorded_id()) {
+        (None, None) => create(view, brokers, actions),
         (None, Some(_)) => {
             let message = "the topic was deleted, and not by this resource; nothing is created in its place, \
                 since its records are gone: delete this resource and apply it again for a new topic";
-            view.say(vec![], Reason::Missing, message)
+            view.decide(vec![], Reason::Missing, message)
         }
-        (Some(id), Some(noted)) if id != noted => {
+        (Some(id), Some(recorded)) if id != recorded => {
             let message = format!(
-                "another topic of this name (id {id}) has taken the place of the one of this resource (id {noted}): \
+                "another topic of this name (id {id}) has taken the place of the one of this resource (id {recorded}): \
                  delete this resource and apply it again to take that one over"
             );
-            view.say(vec![], Reason::Replaced, message)
+            view.decide(vec![], Reason::Replaced, message)
         }
         (Some(_), None) if must_not_adopt(view) => {
             let message = "the topic exists already, and adoptionPolicy is Refuse";
-            view.say(vec![], Reason::Exists, message)
+            view.decide(vec![], Reason::Exists, message)
         }
-        (Some(id), _) => change(view, brokers, configs.get(view.topic.topic_name()), held, id),
+        (Some(id), _) => update(view, brokers, configs.get(view.topic.topic_name()), actions, id),
     }
 }
 
-fn must_not_adopt(view: &View<'_>) -> bool {
+fn must_not_adopt(view: &TopicView<'_>) -> bool {
     let is_creating = view.topic.status.as_ref().is_some_and(|status| status.creating);
     view.topic.spec.adoption_policy == AdoptionPolicy::Refuse && !is_creating
 }
 
 /// A Topic has the finalizer if and only if its `deletionPolicy` is `Delete`.
-fn hold(view: &View<'_>) -> Vec<Action> {
+fn sync_finalizer(view: &TopicView<'_>) -> Vec<Action> {
     match (view.topic.spec.deletion_policy, view.topic.has_finalizer()) {
         (DeletionPolicy::Delete, false) => vec![Action::AddFinalizer],
         (DeletionPolicy::Retain, true) => vec![Action::RemoveFinalizer],
@@ -102,45 +102,49 @@ fn hold(view: &View<'_>) -> Vec<Action> {
     }
 }
 
-fn release(view: &View<'_>) -> Vec<Action> {
+fn remove_finalizer(view: &TopicView<'_>) -> Vec<Action> {
     if view.topic.has_finalizer() { vec![Action::RemoveFinalizer] } else { vec![] }
 }
 
 /// Finalizes a deleted resource. The Kafka topic is deleted only if its id matches `status.topicId`.
-fn delete(view: &View<'_>, cluster: ClusterState<'_>) -> Outcome {
+fn delete(view: &TopicView<'_>, cluster: ClusterState<'_>) -> Decision {
     if !view.topic.has_finalizer() {
-        return view.say(vec![], Reason::Deleting, "");
+        return view.decide(vec![], Reason::Deleting, "");
     }
     if view.other_owner.is_some_and(|owner| owner.metadata.deletion_timestamp.is_none()) {
-        return view.say(release(view), Reason::Deleting, "another Topic takes the topic over");
+        return view.decide(remove_finalizer(view), Reason::Deleting, "another Topic takes the topic over");
     }
-    let (ids, noted) = match (cluster, view.noted_id()) {
-        (ClusterState::Up { ids, .. }, Some(noted)) => (ids, noted),
-        (ClusterState::Unreachable(why) | ClusterState::Paused(why), Some(_)) => {
-            return view.say(vec![], Reason::Deleting, format!("the topic cannot be deleted yet: {why}"));
+    let (ids, recorded) = match (cluster, view.recorded_id()) {
+        (ClusterState::Up { ids, .. }, Some(recorded)) => (ids, recorded),
+        (ClusterState::Unreachable(cause) | ClusterState::Paused(cause), Some(_)) => {
+            return view.decide(
+                vec![],
+                Reason::Deleting,
+                format!("the topic cannot be deleted yet: {cause}"),
+            );
         }
-        _ => return view.say(release(view), Reason::Deleting, ""),
+        _ => return view.decide(remove_finalizer(view), Reason::Deleting, ""),
     };
-    let is_there = ids.get(view.topic.topic_name()).is_some_and(|id| id == noted);
-    if is_there && view.topic.spec.deletion_policy == DeletionPolicy::Delete {
-        return view.say(vec![Action::Delete], Reason::Deleting, "the topic is being deleted");
+    let exists = ids.get(view.topic.topic_name()).is_some_and(|id| id == recorded);
+    if exists && view.topic.spec.deletion_policy == DeletionPolicy::Delete {
+        return view.decide(vec![Action::Delete], Reason::Deleting, "the topic is being deleted");
     }
-    view.say(release(view), Reason::Deleting, "")
+    view.decide(remove_finalizer(view), Reason::Deleting, "")
 }
 
-fn create(view: &View<'_>, brokers: &BrokersView, mut actions: Vec<Action>) -> Outcome {
+fn create(view: &TopicView<'_>, brokers: &BrokersView, mut actions: Vec<Action>) -> Decision {
     let spec = &view.topic.spec;
     let mut assignments = Vec::new();
     if spec.placement.is_some() {
-        let copies = usize::try_from(spec.replication_factor.unwrap_or(1)).unwrap_or(1);
-        match place(view, brokers, spec.partitions, copies) {
+        let factor = usize::try_from(spec.replication_factor.unwrap_or(1)).unwrap_or(1);
+        match place(view, brokers, spec.partitions, factor) {
             Ok(placed) => assignments = placed,
-            Err(message) => return view.say(vec![], Reason::NoPlacement, message),
+            Err(message) => return view.decide(vec![], Reason::NoPlacement, message),
         }
     }
-    let is_noted = view.topic.status.as_ref().is_some_and(|status| status.creating);
-    if spec.adoption_policy == AdoptionPolicy::Refuse && !is_noted {
-        actions.push(Action::NoteCreating);
+    let is_recorded = view.topic.status.as_ref().is_some_and(|status| status.creating);
+    if spec.adoption_policy == AdoptionPolicy::Refuse && !is_recorded {
+        actions.push(Action::RecordCreating);
     }
     actions.push(Action::Create {
         partitions: spec.partitions,
@@ -148,20 +152,20 @@ fn create(view: &View<'_>, brokers: &BrokersView, mut actions: Vec<Action>) -> O
         assignments,
         config: spec.config.clone(),
     });
-    let (actions, mut status) = view.say(actions, Reason::Creating, "the topic is being created");
+    let (actions, mut status) = view.decide(actions, Reason::Creating, "the topic is being created");
     status.config_keys = spec.config.keys().cloned().collect();
     (actions, status)
 }
 
 fn place(
-    view: &View<'_>,
+    view: &TopicView<'_>,
     brokers: &BrokersView,
     partitions: i32,
-    copies: usize,
+    factor: usize,
 ) -> Result<Vec<Vec<i32>>, String> {
     let partitions = usize::try_from(partitions).unwrap_or(0);
-    let fleet = allowed(brokers, view.topic);
-    let placed = placement::place(&fleet, partitions, copies, seed(view.topic));
+    let candidates = allowed(brokers, view.topic);
+    let placed = placement::place(&candidates, partitions, factor, seed(view.topic));
     let placed = placed.map_err(|error| format!("in the racks that placement names: {error}"))?;
     Ok(placed.into_iter().map(|set| set.into_iter().map(|id| id.0).collect()).collect())
 }
@@ -171,13 +175,13 @@ fn seed(topic: &Topic) -> u64 {
 }
 
 /// Plans all changes to an existing topic: partitions, config and replication factor.
-fn change(
-    view: &View<'_>,
+fn update(
+    view: &TopicView<'_>,
     brokers: &BrokersView,
-    config: Option<&Settings>,
+    config: Option<&Properties>,
     mut actions: Vec<Action>,
     id: &str,
-) -> Outcome {
+) -> Decision {
     let spec = &view.topic.spec;
     let mut problem = None;
     let count = i32::try_from(view.partitions.len()).unwrap_or(i32::MAX);
@@ -190,14 +194,14 @@ fn change(
         let message = format!("the topic has {count} partitions, which cannot become {}", spec.partitions);
         problem = Some((Reason::PartitionsCannotShrink, message));
     }
-    actions.extend(config.and_then(|now| alter(view, now)));
+    actions.extend(config.and_then(|current| alter(view, current)));
     match replicate(view, brokers) {
         Ok(moves) if moves.is_empty() => {}
         Ok(moves) => actions.push(Action::Move(moves)),
         Err(message) => problem = problem.or(Some((Reason::NoPlacement, message))),
     }
-    let (reason, message) = problem.unwrap_or_else(|| how(view, &actions));
-    let (actions, mut status) = view.say(actions, reason, message);
+    let (reason, message) = problem.unwrap_or_else(|| current_state(view, &actions));
+    let (actions, mut status) = view.decide(actions, reason, message);
     status.topic_id = Some(id.to_owned());
     status.creating = false;
     if config.is_some() || spec.config.is_empty() && status.config_keys.is_empty() {
@@ -211,10 +215,10 @@ fn change(
 }
 
 /// The reason and message of the condition `Ready` for an existing topic.
-fn how(view: &View<'_>, actions: &[Action]) -> (Reason, String) {
+fn current_state(view: &TopicView<'_>, actions: &[Action]) -> (Reason, String) {
     let is_changing = |action: &Action| !matches!(action, Action::AddFinalizer | Action::RemoveFinalizer);
-    let moving = view.partitions.iter().filter(|at| at.is_moving).count();
-    let offline = view.partitions.iter().filter(|at| at.leader < 0).count();
+    let moving = view.partitions.iter().filter(|partition| partition.is_moving).count();
+    let offline = view.partitions.iter().filter(|partition| partition.leader < 0).count();
     if actions.iter().any(is_changing) {
         (Reason::Changing, "the topic is being changed".to_owned())
     } else if moving > 0 {
@@ -226,49 +230,52 @@ fn how(view: &View<'_>, actions: &[Action]) -> (Reason, String) {
     }
 }
 
-fn grow(view: &View<'_>, brokers: &BrokersView, count: i32) -> Result<Action, String> {
+fn grow(view: &TopicView<'_>, brokers: &BrokersView, count: i32) -> Result<Action, String> {
     let spec = &view.topic.spec;
     let mut assignments = None;
     if spec.placement.is_some() {
-        let copies = view.partitions.iter().map(|at| at.replicas.len()).max().unwrap_or(1);
-        assignments = Some(place(view, brokers, spec.partitions - count, copies)?);
+        let factor = view.partitions.iter().map(|partition| partition.replicas.len()).max().unwrap_or(1);
+        assignments = Some(place(view, brokers, spec.partitions - count, factor)?);
     }
-    Ok(Action::Grow { count: spec.partitions, assignments })
+    Ok(Action::CreatePartitions { count: spec.partitions, assignments })
 }
 
-fn alter(view: &View<'_>, now: &Settings) -> Option<Action> {
+fn alter(view: &TopicView<'_>, current: &Properties) -> Option<Action> {
     let spec = &view.topic.spec;
-    let differs = |(key, value): &(&String, &String)| now.get(*key) != Some(*value);
-    let set: Settings =
+    let differs = |(key, value): &(&String, &String)| current.get(*key) != Some(*value);
+    let set: Properties =
         spec.config.iter().filter(differs).map(|(key, value)| (key.clone(), value.clone())).collect();
-    let noted = view.topic.status.as_ref().map(|status| status.config_keys.as_slice()).unwrap_or_default();
-    let is_ours = |key: &String| spec.config_policy == ConfigPolicy::Exact || noted.contains(key);
+    let recorded = view.topic.status.as_ref().map(|status| status.config_keys.as_slice()).unwrap_or_default();
+    let is_ours = |key: &String| spec.config_policy == ConfigPolicy::Exact || recorded.contains(key);
     let delete: Vec<String> =
-        now.keys().filter(|key| !spec.config.contains_key(*key) && is_ours(key)).cloned().collect();
-    (!set.is_empty() || !delete.is_empty()).then_some(Action::Alter { set, delete })
+        current.keys().filter(|key| !spec.config.contains_key(*key) && is_ours(key)).cloned().collect();
+    (!set.is_empty() || !delete.is_empty()).then_some(Action::AlterConfig { set, delete })
 }
 
 /// Returns the reassignments that give every partition the desired replication factor.
-fn replicate(view: &View<'_>, brokers: &BrokersView) -> Result<Vec<Move>, String> {
+fn replicate(view: &TopicView<'_>, brokers: &BrokersView) -> Result<Vec<Move>, String> {
     let Some(wanted) = view.topic.spec.replication_factor.and_then(|factor| usize::try_from(factor).ok())
     else {
         return Ok(vec![]);
     };
-    let due: Vec<&&PartitionView> =
-        view.partitions.iter().filter(|at| at.replicas.len() != wanted && !at.is_moving).collect();
+    let due: Vec<&&PartitionView> = view
+        .partitions
+        .iter()
+        .filter(|partition| partition.replicas.len() != wanted && !partition.is_moving)
+        .collect();
     if due.is_empty() {
         return Ok(vec![]);
     }
     let sets: Vec<Vec<BrokerId>> =
-        due.iter().map(|at| at.replicas.iter().copied().map(BrokerId).collect()).collect();
-    let fleet = allowed(brokers, view.topic);
-    let moves = placement::change_replication_factor(&fleet, &sets, wanted, seed(view.topic))
+        due.iter().map(|partition| partition.replicas.iter().copied().map(BrokerId).collect()).collect();
+    let candidates = allowed(brokers, view.topic);
+    let moves = placement::change_replication_factor(&candidates, &sets, wanted, seed(view.topic))
         .map_err(|error| error.to_string())?;
     let places: BTreeMap<usize, &&PartitionView> = due.into_iter().enumerate().collect();
     let each = moves.into_iter().filter_map(|planned| {
-        let at = places.get(&planned.partition)?;
+        let partition = places.get(&planned.partition)?;
         let replicas = planned.replicas.iter().map(|id| id.0).collect();
-        Some(Move { topic: at.topic.clone(), partition: at.partition, replicas })
+        Some(Move { topic: partition.topic.clone(), partition: partition.partition, replicas })
     });
     Ok(each.collect())
 }
