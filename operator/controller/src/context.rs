@@ -123,7 +123,7 @@ pub enum ReconcileError {
     Kube(#[from] kube::Error),
     #[error("{0}")]
     Brokers(String),
-    #[error("this operator does not hold the Lease any more")]
+    #[error("this replica no longer holds the leader election Lease")]
     NotLeader,
 }
 

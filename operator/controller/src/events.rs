@@ -55,7 +55,7 @@ impl Events {
         // A shared recorder would merge Events with the same reason into one series and keep only the first note.
         let recorder = Recorder::new(self.client.clone(), self.reporter.clone());
         if let Err(error) = recorder.publish(&event, &object.object_ref(&())).await {
-            tracing::debug!(%error, reason, "an event could not be told");
+            tracing::debug!(%error, reason, "failed to publish Event");
         }
     }
 }

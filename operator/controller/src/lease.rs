@@ -73,7 +73,7 @@ impl Candidate {
                     return;
                 }
                 Ok(false) => {}
-                Err(error) => tracing::warn!(%error, "the Lease could not be taken, trying again"),
+                Err(error) => tracing::warn!(%error, "failed to acquire the Lease, retrying"),
             }
             tokio::time::sleep(RETRY_PERIOD).await;
         }
@@ -87,7 +87,7 @@ impl Candidate {
             match tokio::time::timeout(RENEW_DEADLINE, self.try_acquire_or_renew()).await {
                 Ok(Ok(true)) => leadership.extend(started + RENEW_DEADLINE),
                 Ok(Ok(false)) => return,
-                Ok(Err(error)) => tracing::warn!(%error, "the Lease could not be renewed"),
+                Ok(Err(error)) => tracing::warn!(%error, "failed to renew the Lease"),
                 Err(_) => return,
             }
         }

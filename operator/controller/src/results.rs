@@ -65,7 +65,9 @@ async fn retry_cleanup<F>(
         match cleanup(namespace.clone(), cluster.clone()).await {
             Ok(()) if running.has_changed(key) => continue,
             Ok(()) | Err(ReconcileError::NotLeader) => return,
-            Err(error) => tracing::warn!(%error, namespace, cluster, "a cluster that is gone"),
+            Err(error) => {
+                tracing::warn!(%error, namespace, cluster, "cleanup of deleted Cluster failed, retrying")
+            }
         }
         tokio::select! {
             () = tokio::time::sleep(CLEANUP_RETRY_DELAY) => {}
@@ -107,9 +109,9 @@ impl RunningCleanups {
 fn log_failure(error: &Failure) {
     match error {
         ControllerError::ReconcilerFailed(cause, _) if cause.is_conflict() => {
-            tracing::debug!(%error, "changed by somebody else meanwhile, looking again");
+            tracing::debug!(%error, "object was modified concurrently, retrying");
         }
-        _ => tracing::warn!(%error, "a look failed, trying again"),
+        _ => tracing::warn!(%error, "reconcile failed, retrying"),
     }
 }
 

@@ -50,8 +50,10 @@ pub type Stop = Shared<BoxFuture<'static, ()>>;
 /// # Errors
 /// If the Kubernetes client cannot be configured, the HTTP address is in use, or the Lease is lost.
 pub async fn run(args: Args, stop: Stop) -> anyhow::Result<()> {
-    let default_image = args.broker_image.clone().context("--broker-image is missing")?;
-    let client = Client::try_default().await.context("no way to Kubernetes")?;
+    let default_image =
+        args.broker_image.clone().context("set --broker-image or OTTLA_OPERATOR_BROKER_IMAGE")?;
+    let client =
+        Client::try_default().await.context("cannot load a kubeconfig or the in-cluster configuration")?;
     let identity = args.identity();
     let leadership = Arc::new(Leadership::default());
     let context = Arc::new(Context {
@@ -75,14 +77,14 @@ pub async fn run(args: Args, stop: Stop) -> anyhow::Result<()> {
         Candidate::new(leases, args.lease_name.clone(), identity.clone())
     });
     if let Some(candidate) = &mut candidate {
-        tracing::info!(identity, "waiting for the Lease");
+        tracing::info!(identity, "acquiring the leader election Lease");
         tokio::select! {
             () = candidate.acquire(&leadership) => {}
             () = stop.clone() => return Ok(()),
         }
     }
     context.metrics.leader.set(1);
-    tracing::info!(identity, namespaces = ?args.namespaces(), "working");
+    tracing::info!(identity, namespaces = ?args.namespaces(), "starting controllers");
     let namespaces = args.namespaces();
     let run_controllers = run_controllers(&context, &namespaces, &stop);
     let lost = async {
@@ -93,7 +95,7 @@ pub async fn run(args: Args, stop: Stop) -> anyhow::Result<()> {
     };
     let ended = tokio::select! {
         () = run_controllers => Ok(()),
-        () = lost => Err(anyhow::anyhow!("the Lease is lost: another operator may work now")),
+        () = lost => Err(anyhow::anyhow!("leader election lost: the Lease was not renewed in time")),
     };
     context.metrics.leader.set(0);
     if let Some(candidate) = candidate.as_mut().filter(|_| ended.is_ok()) {
@@ -146,7 +148,7 @@ async fn run_controllers(context: &Arc<Context>, namespaces: &[String], stop: &S
     };
     tokio::select! {
         _ = futures::future::join_all(each) => {}
-        () = deadline => tracing::warn!("looks in progress did not end in time"),
+        () = deadline => tracing::warn!("shutdown timed out, cancelling running reconciliations"),
     }
 }
 
@@ -236,7 +238,7 @@ where
         .touched_objects();
     stream.filter_map(|touched| async move {
         let child: PartialObjectMeta<K> =
-            touched.inspect_err(|error| tracing::debug!(%error, "watch")).ok()?;
+            touched.inspect_err(|error| tracing::debug!(%error, "watch failed")).ok()?;
         let cluster = child.labels().get(names::CLUSTER_LABEL)?;
         Some(ObjectRef::new(cluster).within(&child.namespace()?))
     })
@@ -252,7 +254,7 @@ fn topics(context: &Arc<Context>, namespace: Option<&str>, stop: &Stop) -> impl 
         .touched_objects()
         .predicate_filter(spec_changes, PredicateConfig::default())
         .filter_map(|touched| async move {
-            let topic = touched.inspect_err(|error| tracing::debug!(%error, "watch")).ok()?;
+            let topic = touched.inspect_err(|error| tracing::debug!(%error, "watch failed")).ok()?;
             Some(ObjectRef::new(&topic.spec.cluster_ref.name).within(&topic.namespace()?))
         });
     let (reader, stream) = changed_clusters(context, namespace);

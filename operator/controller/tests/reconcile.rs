@@ -235,7 +235,7 @@ async fn brokers_of_a_deleted_cluster_need_not_wait_for_one_another() {
     let cluster = running(&fixture, json!({})).await;
     delete_cluster(&fixture);
     cluster::reconcile(cluster, fixture.context.clone()).await.unwrap();
-    assert_eq!(fixture.log.take(), ["permit all: the cluster is deleted"]);
+    assert_eq!(fixture.log.take(), ["permit all: the cluster is being deleted"]);
 }
 
 #[tokio::test]
@@ -248,9 +248,13 @@ async fn a_terminating_pod_permits_a_full_shutdown_only_in_a_terminating_namespa
     let terminating = json!({"metadata": {"name": "shop", "deletionTimestamp": "2026-01-01T00:00:00Z"}});
     fixture.kubernetes.put("/api/v1/namespaces/shop", terminating);
     cluster::reconcile(cluster.clone(), fixture.context.clone()).await.unwrap();
-    assert_eq!(fixture.log.take(), ["permit all: the namespace is deleted"], "and nothing else is done");
+    assert_eq!(
+        fixture.log.take(),
+        ["permit all: the namespace is being deleted"],
+        "and nothing else is done"
+    );
     cluster::shutdown_cleanup(&fixture.context, vec![cluster]).await;
-    assert_eq!(fixture.log.take(), ["permit all: the namespace is deleted"]);
+    assert_eq!(fixture.log.take(), ["permit all: the namespace is being deleted"]);
 }
 
 #[tokio::test]
@@ -268,7 +272,7 @@ async fn topic_finalizers_in_a_terminating_namespace_are_removed_first_and_not_r
     let orders = format!("{TOPICS}/orders");
     assert_eq!(
         fixture.log.take(),
-        [format!("PATCH {orders}"), "permit all: the namespace is deleted".to_owned()]
+        [format!("PATCH {orders}"), "permit all: the namespace is being deleted".to_owned()]
     );
     held["metadata"]["finalizers"] = json!([]);
     let shared = topic_context(&fixture, &[held]);

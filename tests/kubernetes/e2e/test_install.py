@@ -46,7 +46,7 @@ def test_columns_explain_and_scale_are_there(cluster):
     header, row = cluster.namespace.run("get", "cluster", cluster.name).splitlines()
     assert header.split()[:4] == ["NAME", "READY", "BROKERS", "VERSION"], header
     assert row.split()[1:3] == ["True", "3/3"], row
-    assert "emptied first" in cluster.namespace.run("explain", "cluster.spec.replicas").replace("\n", " ").replace("    ", "")
+    assert "drained before they are removed" in " ".join(cluster.namespace.run("explain", "cluster.spec.replicas").split())
     scale = json.loads(cluster.namespace.run("get", "--raw",
                        f"/apis/ottla.dev/v1/namespaces/{cluster.namespace.name}/clusters/{cluster.name}/scale"))
     assert scale["spec"]["replicas"] == 3 == scale["status"]["replicas"]

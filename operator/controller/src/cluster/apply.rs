@@ -152,7 +152,7 @@ async fn apply_step(
     admin: Option<&Arc<dyn Brokers>>,
     step: &Step,
 ) -> Result<(), ReconcileError> {
-    let admin = || admin.ok_or_else(|| ReconcileError::Brokers("the brokers gave no answer".to_owned()));
+    let admin = || admin.ok_or_else(|| ReconcileError::Brokers("the brokers are unreachable".to_owned()));
     match step {
         Step::RetryPodCreation => objects::retry_pod_creation(context, cluster).await,
         Step::RemoveFinalizer { pod } => volumes::remove_finalizer(context, &context.api(cluster), pod).await,
@@ -176,11 +176,9 @@ async fn apply_step(
         }
         Step::Cordon { broker, cordoned } => {
             context.write("cordon", admin()?.cordon(*broker, *cordoned)).await?;
-            let (reason, what) = if *cordoned { ("Cordoned", "no") } else { ("Uncordoned", "again") };
-            context
-                .events
-                .normal(cluster, reason, &format!("broker {broker} gets {what} new replicas"))
-                .await;
+            let reason = if *cordoned { "Cordoned" } else { "Uncordoned" };
+            let note = format!("{} broker {broker}", reason.to_lowercase());
+            context.events.normal(cluster, reason, &note).await;
             Ok(())
         }
         Step::PermitAll => context.write("permit all", admin()?.permit_all("hibernation".to_owned())).await,
@@ -193,10 +191,7 @@ async fn apply_step(
         }
         Step::Unregister { broker } => {
             context.write("unregister", admin()?.unregister(*broker)).await?;
-            context
-                .events
-                .normal(cluster, "Unregistered", &format!("broker {broker} has left the cluster"))
-                .await;
+            context.events.normal(cluster, "Unregistered", &format!("unregistered broker {broker}")).await;
             Ok(())
         }
     }
@@ -236,7 +231,7 @@ async fn alter_settings(
     update_status(context, cluster, |status| status.dynamic_config_keys = both).await?;
     if change != ConfigChange::default() {
         let keys: Vec<&String> = change.set.keys().chain(&change.delete).collect();
-        let note = format!("settings {keys:?} change without a restart");
+        let note = format!("updated dynamic settings {keys:?}");
         context.write("settings", admin.alter_defaults(change)).await?;
         context.events.normal(cluster, "SettingsChanged", &note).await;
     }

@@ -76,7 +76,7 @@ async fn reconcile_inner(cached: &Cluster, context: &Context) -> Result<Action, 
     let resource = cluster.clone();
     let observed = observation.observed(&resource, &context.default_image);
     let plan = plan::next(&observed);
-    tracing::debug!(cluster = key, operation = ?plan.operation, steps = plan.steps.len(), disruption = ?plan.disruption, "look");
+    tracing::debug!(cluster = key, operation = ?plan.operation, steps = plan.steps.len(), disruption = ?plan.disruption, "planned");
     let outcome = apply::apply(context, &mut cluster, &observation, &plan).await?;
     let mut status = status::compute(&observed, &plan, &outcome, Timestamp::now());
     keep_recorded_fields(&mut status, cluster.status.as_ref());

@@ -101,7 +101,7 @@ async fn query_brokers(
     let mut running: Vec<(&i32, &PodView)> = pods.iter().filter(|(_, pod)| pod.is_running).collect();
     running.sort_by_key(|(id, pod)| (!pod.is_ready, **id));
     if running.is_empty() {
-        return (Err("no broker runs".to_owned()), None);
+        return (Err("no broker is running".to_owned()), None);
     }
     let addresses = running.iter().map(|(id, _)| names::broker_address(&name, &namespace, **id)).collect();
     let key = key(&namespace, &name);
@@ -128,7 +128,7 @@ async fn query_brokers(
         }
         Err(_) => {
             context.connector.forget(&key);
-            (Err(format!("the brokers gave no answer within {OBSERVE_TIMEOUT:?}")), None)
+            (Err(format!("the brokers did not respond within {OBSERVE_TIMEOUT:?}")), None)
         }
     }
 }

@@ -45,7 +45,7 @@ async fn permit(
 ) -> Result<Result<Option<i64>, (WaitReason, String)>, ReconcileError> {
     let Some(broker_epoch) = choice.broker_epoch else { return Ok(Ok(None)) };
     let Some(admin) = &observation.admin else {
-        return Ok(Err((WaitReason::BrokersUnreachable, "the brokers gave no answer".to_owned())));
+        return Ok(Err((WaitReason::BrokersUnreachable, "the brokers are unreachable".to_owned())));
     };
     let ask = AskPermit {
         broker: choice.broker,
@@ -73,11 +73,14 @@ async fn delete(
     let pods: Api<Pod> = Api::namespaced(context.client.clone(), &namespace);
     let deleted = match pods.get_opt(&choice.pod).await? {
         Some(pod) if is_unchanged(&pod, choice) => delete_pod(context, pod, choice).await,
-        _ => Err(ReconcileError::Brokers(format!("{} is not the pod any more that was seen", choice.pod))),
+        _ => Err(ReconcileError::Brokers(format!(
+            "pod {} changed after it was observed; retrying",
+            choice.pod
+        ))),
     };
     match deleted {
         Ok(()) => {
-            let note = format!("broker {} restarts: {}", choice.broker, choice.reason);
+            let note = format!("restarting broker {}: {}", choice.broker, choice.reason);
             context.metrics.restarts.with_label_values(&[&namespace, &cluster.name_any()]).inc();
             context.events.normal(cluster, "BrokerRestart", &note).await;
             Ok(None)
@@ -87,7 +90,12 @@ async fn delete(
             if let (Some(epoch), Some(admin)) = (permit, &observation.admin) {
                 // If the release fails too, the permit expires.
                 let released = context.write("release", admin.release_permit(choice.broker, epoch)).await;
-                tracing::info!(broker = choice.broker, epoch, ok = released.is_ok(), "permit given back");
+                tracing::info!(
+                    broker = choice.broker,
+                    epoch,
+                    ok = released.is_ok(),
+                    "released unused restart permit"
+                );
             }
             Ok(Some((WaitReason::Refused, error.to_string())))
         }

@@ -54,7 +54,7 @@ pub async fn cleanup_deleted(context: &Context, namespace: &str, name: &str) -> 
     // Orphaned pods keep running, and one that is deleted by hand must not take the others out of service.
     if pods.iter().any(|pod| pod.metadata.deletion_timestamp.is_some() && !pod.owner_references().is_empty())
     {
-        permit_all(context, namespace, name, &pods, "the cluster is deleted").await?;
+        permit_all(context, namespace, name, &pods, "the cluster is being deleted").await?;
     }
     Ok(())
 }
@@ -73,7 +73,7 @@ pub(super) async fn cleanup_namespace(
     let finalized = topics.list(&ListParams::default()).await?.items;
     let finalized: Vec<&Topic> = finalized.iter().filter(|topic| topic.has_finalizer()).collect();
     let released = remove_finalizers(context, &finalized).await;
-    permit_all(context, namespace, name, &pods, "the namespace is deleted").await?;
+    permit_all(context, namespace, name, &pods, "the namespace is being deleted").await?;
     released
 }
 
@@ -85,7 +85,7 @@ pub async fn shutdown_cleanup(context: &Context, clusters: Vec<Arc<Cluster>>) {
         let namespace = cluster.namespace().filter(|namespace| terminating.contains(namespace));
         let Some(namespace) = namespace else { continue };
         if let Err(error) = cleanup_namespace(context, &namespace, &cluster.name_any()).await {
-            tracing::warn!(%error, namespace, cluster = cluster.name_any(), "its brokers wait for one another");
+            tracing::warn!(%error, namespace, cluster = cluster.name_any(), "namespace cleanup failed; brokers may be slow to terminate");
         }
     }
 }
@@ -122,7 +122,7 @@ async fn permit_all(
         context.connector.forget(&key);
     }
     result?;
-    tracing::info!(namespace, cluster = name, reason, "all brokers may stop at once");
+    tracing::info!(namespace, cluster = name, reason, "permitted a full cluster shutdown");
     Ok(())
 }
 

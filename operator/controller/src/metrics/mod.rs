@@ -61,19 +61,19 @@ impl Metrics {
         let metrics = Self {
             reconcile_seconds: histogram(
                 "ottla_operator_reconcile_seconds",
-                "Time of one look at a resource, from reading to status.",
+                "Duration of one reconciliation.",
                 reconcile_buckets,
             )?,
             reconcile_errors: IntCounterVec::new(
-                Opts::new("ottla_operator_reconcile_errors_total", "Looks that failed."),
+                Opts::new("ottla_operator_reconcile_errors_total", "Failed reconciliations."),
                 &["kind", "reason"],
             )?,
-            leader: IntGauge::new("ottla_operator_leader", "1 while this replica of the operator works.")?,
-            clusters: gauge("ottla_operator_clusters", "Clusters.", &["state"])?,
-            topics: gauge("ottla_operator_topics", "Topics.", &["state"])?,
+            leader: IntGauge::new("ottla_operator_leader", "1 while this replica is the leader.")?,
+            clusters: gauge("ottla_operator_clusters", "Number of Clusters by readiness.", &["state"])?,
+            topics: gauge("ottla_operator_topics", "Number of Topics by readiness.", &["state"])?,
             spec_to_applied: histogram(
                 "ottla_operator_spec_to_applied_seconds",
-                "Time from a change of a spec to its being true.",
+                "Time from a spec change until it is fully applied.",
                 rollout_buckets,
             )?,
             restarts: IntCounterVec::new(
@@ -82,28 +82,28 @@ impl Metrics {
             )?,
             roll_waiting: gauge(
                 "ottla_operator_roll_waiting",
-                "1 while restarts wait, and why.",
+                "1 while a rolling restart waits for this reason.",
                 &["namespace", "cluster", "reason"],
             )?,
             roll_remaining: gauge(
                 "ottla_operator_roll_remaining_brokers",
-                "Brokers that are still to restart.",
+                "Brokers that still need a restart.",
                 &CLUSTER_LABELS,
             )?,
             drain_partitions: gauge(
                 "ottla_operator_drain_remaining_partitions",
-                "Partitions left on brokers that leave.",
+                "Partitions remaining on draining brokers.",
                 &CLUSTER_LABELS,
             )?,
             drain_bytes: gauge(
                 "ottla_operator_drain_remaining_bytes",
-                "Bytes left on brokers that leave.",
+                "Bytes remaining on draining brokers.",
                 &CLUSTER_LABELS,
             )?,
             since_unsafe: GaugeVec::new(
                 Opts::new(
                     "ottla_operator_seconds_since_isr_unsafe",
-                    "Time since a partition was last below min.insync.replicas; since the operator began if never.",
+                    "Time since a partition was last below min.insync.replicas, or since the operator started.",
                 ),
                 &CLUSTER_LABELS,
             )?,

@@ -109,7 +109,7 @@ async fn remove_finalizers(
         let name = topic.name_any();
         let patch = finalizers_patch(topic, false);
         match topics.patch(&name, &PatchParams::default(), &patch).await.map_err(ReconcileError::from) {
-            Ok(_) => println!("{name} let go: its cluster is gone, and no operator did it"),
+            Ok(_) => println!("removed the finalizer of Topic {name}: timed out waiting for the operator"),
             Err(error) if error.is_not_found() || error.is_conflict() => {}
             Err(error) => return Err(error.into()),
         }

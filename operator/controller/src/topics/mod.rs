@@ -114,7 +114,7 @@ async fn reconcile_inner(
     let state = match (&cluster, &observation) {
         (None, _) => ClusterState::Missing,
         (Some(_), _) if is_terminating => ClusterState::Terminating,
-        (Some(cluster), _) if cluster.spec.hibernate => ClusterState::Paused("the cluster hibernates"),
+        (Some(cluster), _) if cluster.spec.hibernate => ClusterState::Paused("the cluster is hibernating"),
         (Some(cluster), _) if cluster.spec.paused => ClusterState::Paused("the cluster is paused"),
         (Some(_), Err(message)) => ClusterState::Unreachable(message),
         (Some(_), Ok(observation)) => ClusterState::Up {
@@ -158,7 +158,7 @@ pub async fn shutdown_cleanup(topics: &TopicContext) {
         |topic: &&Arc<Topic>| topic.namespace().is_some_and(|namespace| terminating.contains(&namespace));
     let held: Vec<&Topic> = held.iter().filter(is_terminating).map(AsRef::as_ref).collect();
     if let Err(error) = apply::remove_finalizers(context, &held).await {
-        tracing::warn!(%error, "Topics are still held in a namespace that goes");
+        tracing::warn!(%error, "failed to remove Topic finalizers in a terminating namespace");
     }
 }
 
@@ -223,7 +223,7 @@ async fn query_brokers(
     };
     let response = tokio::time::timeout(OBSERVE_TIMEOUT, observation).await;
     let response =
-        response.unwrap_or_else(|_| Err(format!("the brokers gave no answer within {OBSERVE_TIMEOUT:?}")));
+        response.unwrap_or_else(|_| Err(format!("the brokers did not respond within {OBSERVE_TIMEOUT:?}")));
     if response.is_err() {
         context.connector.forget(&key);
     }

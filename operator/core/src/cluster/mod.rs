@@ -38,11 +38,11 @@ const DNS_SUBDOMAIN: &str = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9
     namespaced,
     derive = "PartialEq",
     status = "ClusterStatus",
-    doc = "A cluster of Ottla brokers, which Kafka's clients take for Kafka.",
+    doc = "A cluster of Kafka-compatible Ottla brokers.",
     validation = Rule::new("size(self.metadata.name) <= 40")
-        .message("the name can have at most 40 characters: names of pods and services are made of it"),
+        .message("the name must have at most 40 characters, because it prefixes pod and Service names"),
     validation = Rule::new("self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')")
-        .message("the name must start with a letter and contain only a-z, 0-9 and '-': names of Services are made of it"),
+        .message("the name must start with a letter and contain only a-z, 0-9 and '-', because it prefixes Service names"),
     scale(
         spec_replicas_path = ".spec.replicas",
         status_replicas_path = ".status.replicas",

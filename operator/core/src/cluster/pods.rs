@@ -21,7 +21,7 @@ pub struct PodTemplate {
         validation = Rule::new(
             "!self.exists(key, key.startsWith('ottla.dev/') || key.startsWith('app.kubernetes.io/'))"
         )
-        .message("labels of ottla.dev/ and app.kubernetes.io/ are set by the operator")
+        .message("labels with the prefix ottla.dev/ or app.kubernetes.io/ are set by the operator")
     )]
     #[schemars(extend("maxProperties" = 100))]
     pub labels: BTreeMap<String, String>,

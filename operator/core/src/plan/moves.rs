@@ -38,7 +38,7 @@ fn drain(observed: &Observed<'_>, view: &BrokersView, size: &Size, plan: &mut Pl
         .iter()
         .filter(|partition| size.leaving.iter().any(|&broker| partition.is_on(broker)))
         .count();
-    let mut message = format!("{left} partitions are left on brokers {:?}", size.leaving);
+    let mut message = format!("{left} partitions remain on draining brokers {:?}", size.leaving);
     let mut wait = WaitReason::Moving;
     if left > 0 {
         let leaving: Vec<BrokerId> = size.leaving.iter().copied().map(BrokerId).collect();
@@ -58,7 +58,7 @@ fn drain(observed: &Observed<'_>, view: &BrokersView, size: &Size, plan: &mut Pl
             }
         }
     } else {
-        message = format!("brokers {:?} are empty and leave", size.leaving);
+        message = format!("brokers {:?} are drained and are being removed", size.leaving);
         wait = WaitReason::PodStopping;
     }
     plan.report(Operation::new(OperationKind::ScaleDown, None, Some(wait), message, left));
@@ -94,7 +94,7 @@ fn spread(observed: &Observed<'_>, view: &BrokersView, plan: &mut Plan) {
         return;
     }
     let remaining = moves.len().max(view.moving());
-    let message = format!("{remaining} partitions are still to be spread over new brokers {recorded:?}");
+    let message = format!("rebalancing {remaining} partitions onto new brokers {recorded:?}");
     let wait = Some(WaitReason::Moving);
     push(observed, view, moves, plan);
     plan.report(Operation::new(OperationKind::Spread, None, wait, message, remaining));

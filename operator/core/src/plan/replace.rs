@@ -40,7 +40,7 @@ pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
         None => stop_next(observed, size, &due, plan),
     };
     let (broker, wait, message) = match outcome {
-        Ok(broker) => (Some(broker), None, format!("broker {broker} stops: {REASON}")),
+        Ok(broker) => (Some(broker), None, format!("stopping broker {broker}: {REASON}")),
         Err((wait, message)) => (None, Some(wait), message),
     };
     plan.report(Operation::new(OperationKind::VolumeReplacement, broker, wait, message, due.len()));

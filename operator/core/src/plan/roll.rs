@@ -13,7 +13,7 @@ pub(super) fn restarts(observed: &Observed<'_>, hash: &str) -> Vec<(i32, String)
     let requested_at = observed.set.as_ref().and_then(|set| set.restarted_at.clone());
     let reason = |pod: &PodView| {
         if pod.hash.as_deref() != Some(hash) {
-            Some("its settings, image or pod template have changed".to_owned())
+            Some("the config, image or pod template has changed".to_owned())
         } else if requested_at.is_some() && pod.restarted_at != requested_at {
             Some("kubectl rollout restart".to_owned())
         } else {
@@ -40,12 +40,12 @@ pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
     let operation =
         |broker, wait, message| Operation::new(OperationKind::Roll, broker, wait, message, remaining);
     if observed.cluster.spec.rollout.paused {
-        let message = format!("{remaining} brokers are to restart, and restarts are paused");
+        let message = format!("{remaining} brokers need a restart; unset spec.rollout.paused to continue");
         plan.report(operation(None, Some(WaitReason::Paused), message));
         return;
     }
     if !is_settled(observed, plan) {
-        let message = "Kubernetes has not taken over the new pod template yet".to_owned();
+        let message = "waiting for the StatefulSet controller to observe the new pod template".to_owned();
         plan.report(operation(None, Some(WaitReason::PodMissing), message));
         return;
     }
@@ -65,7 +65,7 @@ pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
         plan.report(operation(
             Some(first.broker),
             None,
-            format!("broker {} restarts: {}", first.broker, first.reason),
+            format!("restarting broker {}: {}", first.broker, first.reason),
         ));
         plan.disruption = Some(Disruption::Restart(choices));
     }
@@ -93,7 +93,7 @@ fn blocker(
     leaders: &[(String, i32)],
 ) -> Option<(Option<i32>, WaitReason, String)> {
     if let Some((&broker, pod)) = observed.pods.iter().find(|(_, pod)| pod.is_terminating) {
-        return Some((Some(broker), WaitReason::PodStopping, format!("{} is being stopped", pod.name)));
+        return Some((Some(broker), WaitReason::PodStopping, format!("pod {} is terminating", pod.name)));
     }
     if let Some(broker) = (0..size.replicas).find(|id| !observed.pods.contains_key(id)) {
         return Some((Some(broker), WaitReason::PodMissing, format!("broker {broker} has no pod")));
@@ -105,11 +105,11 @@ fn blocker(
     let done = observed.pods.iter().filter(|(broker, _)| !due.contains_key(broker));
     for (&broker, pod) in done {
         if !pod.is_ready {
-            let problem = pod.problem.as_deref().unwrap_or("it is not ready");
+            let problem = pod.problem.as_deref().unwrap_or("pod is not ready");
             return Some((Some(broker), WaitReason::BrokerNotBack, format!("broker {broker}: {problem}")));
         }
         if !view.brokers.get(&broker).is_some_and(|view| view.is_active && view.is_caught_up) {
-            let message = format!("broker {broker} is not in sync with every replica on it");
+            let message = format!("broker {broker} has replicas that are not in sync yet");
             return Some((Some(broker), WaitReason::BrokerNotBack, message));
         }
     }
@@ -119,11 +119,11 @@ fn blocker(
             || view.is_active && view.unused_permit == Some(PermitScope::Cluster)
     });
     if let Some((&broker, _)) = held {
-        let message = format!("broker {broker} has the permit to be away");
+        let message = format!("broker {broker} holds a restart permit");
         return Some((Some(broker), WaitReason::OtherPermit, message));
     }
     if let Some((topic, partition)) = leaders.first() {
-        let message = format!("{topic}-{partition} is not led by its preferred leader again");
+        let message = format!("waiting for the preferred leader election of {topic}-{partition}");
         return Some((None, WaitReason::LeadersNotBack, message));
     }
     None

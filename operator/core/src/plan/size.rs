@@ -77,7 +77,7 @@ pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
         if let Some((largest, topic)) = too_many_replicas(observed).filter(|_| !size.leaving.is_empty()) {
             let wanted = observed.cluster.spec.replicas;
             let message = format!(
-                "topic {topic} has {largest} replicas, which {wanted} brokers cannot hold: give it fewer first"
+                "cannot scale to {wanted} brokers: topic {topic} has {largest} replicas; lower its replication factor"
             );
             plan.report(Operation::new(
                 OperationKind::ScaleDown,
@@ -102,7 +102,7 @@ pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
             }
         }
     } else if !size.leaving.is_empty() {
-        let message = "the brokers must say that nothing is left on those that leave".to_owned();
+        let message = "cannot verify the drain because the brokers are unreachable".to_owned();
         let wait = Some(WaitReason::BrokersUnreachable);
         plan.report(Operation::new(OperationKind::ScaleDown, None, wait, message, size.leaving.len()));
     }
@@ -122,7 +122,7 @@ fn hibernate(observed: &Observed<'_>, plan: &mut Plan) {
         plan.steps.push(Step::PermitAll);
     }
     if !observed.pods.is_empty() {
-        let message = "all brokers stop; their volumes stay".to_owned();
+        let message = "stopping all brokers and keeping their volumes".to_owned();
         plan.report(Operation::new(
             OperationKind::Hibernate,
             None,

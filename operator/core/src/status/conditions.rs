@@ -151,7 +151,7 @@ fn applied(plan: &Plan) -> Verdict {
     let brokers: Vec<String> = plan.restarts.iter().map(|(broker, _)| broker.to_string()).collect();
     match &plan.operation {
         _ if !brokers.is_empty() => {
-            (false, "RestartPending", format!("brokers {} are still to restart", brokers.join(", ")))
+            (false, "RestartPending", format!("brokers {} still need a restart", brokers.join(", ")))
         }
         Some(operation) if operation.kind != OperationKind::Spread => {
             (false, operation.kind.as_str(), operation.message.clone())

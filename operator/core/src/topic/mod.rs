@@ -53,13 +53,13 @@ pub const FINALIZER: &str = "ottla.dev/topic";
     )
     .message("topicName cannot be changed: a topic cannot be renamed"),
     validation = Rule::new("self.partitions >= oldSelf.partitions")
-        .message("partitions can only grow: Kafka cannot take partitions away")
+        .message("partitions can only grow: Kafka does not support removing partitions")
 )]
 #[serde(rename_all = "camelCase")]
 pub struct TopicSpec {
     /// The Cluster that hosts the topic, in the same namespace. This field is immutable.
     #[x_kube(
-        validation = Rule::new("self == oldSelf").message("clusterRef cannot be changed: a topic stays where it is")
+        validation = Rule::new("self == oldSelf").message("clusterRef cannot be changed: create a new Topic for the other cluster")
     )]
     pub cluster_ref: ClusterRef,
 
@@ -67,9 +67,9 @@ pub struct TopicSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 249), regex(pattern = r"^[a-zA-Z0-9._-]+$"))]
     #[x_kube(
-        validation = Rule::new("self != '.' && self != '..'").message("\".\" and \"..\" are no names of topics"),
+        validation = Rule::new("self != '.' && self != '..'").message("\".\" and \"..\" are not valid topic names"),
         validation = Rule::new("!self.startsWith('__')")
-            .message("names that begin with __ belong to the brokers")
+            .message("names that begin with __ are reserved for internal topics")
     )]
     pub topic_name: Option<String>,
 

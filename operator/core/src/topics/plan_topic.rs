@@ -41,7 +41,8 @@ pub(super) fn plan(view: &TopicView<'_>, cluster: ClusterState<'_>) -> Decision 
     let (brokers, ids, configs) = match cluster {
         ClusterState::Up { brokers, ids, configs } => (brokers, ids, configs),
         ClusterState::Missing => {
-            let message = format!("there is no Cluster {cluster_name} in this namespace");
+            let message =
+                format!("Cluster {cluster_name} not found in this namespace; check spec.clusterRef");
             return view.decide(remove_finalizer(view), Reason::ClusterMissing, message);
         }
         ClusterState::Terminating => {
@@ -69,19 +70,19 @@ pub(super) fn plan(view: &TopicView<'_>, cluster: ClusterState<'_>) -> Decision 
     match (ids.get(view.topic.topic_name()), view.recorded_id()) {
         (None, None) => create(view, brokers, actions),
         (None, Some(_)) => {
-            let message = "the topic was deleted, and not by this resource; nothing is created in its place, \
-                since its records are gone: delete this resource and apply it again for a new topic";
+            let message = "the topic was deleted outside the operator and is not recreated automatically; \
+                delete and reapply this resource to create an empty topic";
             view.decide(vec![], Reason::Missing, message)
         }
         (Some(id), Some(recorded)) if id != recorded => {
             let message = format!(
-                "another topic of this name (id {id}) has taken the place of the one of this resource (id {recorded}): \
-                 delete this resource and apply it again to take that one over"
+                "the topic was recreated outside the operator (topic id {id}, expected {recorded}); \
+                 delete and reapply this resource to adopt it"
             );
             view.decide(vec![], Reason::Replaced, message)
         }
         (Some(_), None) if must_not_adopt(view) => {
-            let message = "the topic exists already, and adoptionPolicy is Refuse";
+            let message = "the topic already exists; set spec.adoptionPolicy to Adopt to manage it";
             view.decide(vec![], Reason::Exists, message)
         }
         (Some(id), _) => update(view, brokers, configs.get(view.topic.topic_name()), actions, id),
@@ -112,7 +113,11 @@ fn delete(view: &TopicView<'_>, cluster: ClusterState<'_>) -> Decision {
         return view.decide(vec![], Reason::Deleting, "");
     }
     if view.other_owner.is_some_and(|owner| owner.metadata.deletion_timestamp.is_none()) {
-        return view.decide(remove_finalizer(view), Reason::Deleting, "another Topic takes the topic over");
+        return view.decide(
+            remove_finalizer(view),
+            Reason::Deleting,
+            "the topic is retained for another Topic",
+        );
     }
     let (ids, recorded) = match (cluster, view.recorded_id()) {
         (ClusterState::Up { ids, .. }, Some(recorded)) => (ids, recorded),
@@ -166,7 +171,7 @@ fn place(
     let partitions = usize::try_from(partitions).unwrap_or(0);
     let candidates = allowed(brokers, view.topic);
     let placed = placement::place(&candidates, partitions, factor, seed(view.topic));
-    let placed = placed.map_err(|error| format!("in the racks that placement names: {error}"))?;
+    let placed = placed.map_err(|error| format!("cannot place replicas in spec.placement.racks: {error}"))?;
     Ok(placed.into_iter().map(|set| set.into_iter().map(|id| id.0).collect()).collect())
 }
 
@@ -191,7 +196,8 @@ fn update(
             Err(message) => problem = Some((Reason::NoPlacement, message)),
         }
     } else if count > spec.partitions {
-        let message = format!("the topic has {count} partitions, which cannot become {}", spec.partitions);
+        let message =
+            format!("cannot reduce {count} partitions to {}; raise spec.partitions", spec.partitions);
         problem = Some((Reason::PartitionsCannotShrink, message));
     }
     actions.extend(config.and_then(|current| alter(view, current)));
@@ -220,9 +226,9 @@ fn current_state(view: &TopicView<'_>, actions: &[Action]) -> (Reason, String) {
     let moving = view.partitions.iter().filter(|partition| partition.is_moving).count();
     let offline = view.partitions.iter().filter(|partition| partition.leader < 0).count();
     if actions.iter().any(is_changing) {
-        (Reason::Changing, "the topic is being changed".to_owned())
+        (Reason::Changing, "the topic is being updated".to_owned())
     } else if moving > 0 {
-        (Reason::Moving, format!("{moving} partitions are moving"))
+        (Reason::Moving, format!("{moving} partitions are being reassigned"))
     } else if offline > 0 {
         (Reason::Offline, format!("{offline} partitions have no leader"))
     } else {

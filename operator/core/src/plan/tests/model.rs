@@ -207,7 +207,7 @@ impl Model {
         if shape.replicas < before {
             assert!(
                 matches!(plan.disruption, Some(Disruption::Remove { .. } | Disruption::Hibernate)),
-                "a StatefulSet shrinks only in a step that says so"
+                "the StatefulSet shrank without a planned disruption"
             );
         }
         self.set = Some(StatefulSetView {
@@ -223,7 +223,7 @@ impl Model {
             if !self.cluster.spec.hibernate {
                 assert!(
                     !self.partitions.iter().any(|partition| partition.is_on(id)),
-                    "broker {id} went with replicas on it"
+                    "broker {id} was removed before it was drained"
                 );
             }
             self.pods.remove(&id);
@@ -358,7 +358,7 @@ impl Model {
         let was_up = self.is_up(id);
         if was_up {
             assert!(is_permitted, "broker {id} ran and was stopped without a permit");
-            assert_eq!(unavailable, 0, "two brokers would be away");
+            assert_eq!(unavailable, 0, "two brokers would be unavailable");
         }
         self.pods.remove(&id);
         // Deleting a pod that was not running changes no ISR.
@@ -502,7 +502,7 @@ impl Model {
             self.apply(&plan, usize::MAX);
             self.tick();
         }
-        panic!("the plan does not end: {:?}", super::next(&self.observe()));
+        panic!("the cluster does not converge: {:?}", super::next(&self.observe()));
     }
 
     pub fn pods(&self) -> Vec<i32> {
