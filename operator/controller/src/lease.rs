@@ -69,6 +69,7 @@ impl Candidate {
             let started = Instant::now();
             match self.try_acquire_or_renew().await {
                 Ok(true) => {
+                    // The deadline counts from before the request, so a slow response cannot extend it.
                     leadership.extend(started + RENEW_DEADLINE);
                     return;
                 }

@@ -170,7 +170,7 @@ fn refused(reasons: &Reasons) -> Permit {
 }
 
 /// Collects the errors of a batched response by resource name.
-fn refusals<K: ToString>(responses: impl IntoIterator<Item = (K, Result<(), ApiError>)>) -> Refusals {
+fn refusals<K: ToString, T>(responses: impl IntoIterator<Item = (K, Result<T, ApiError>)>) -> Refusals {
     responses
         .into_iter()
         .filter_map(|(name, response)| Some((name.to_string(), response.err()?.to_string())))
@@ -296,17 +296,9 @@ impl Brokers for KafkaBrokers {
             for batch in batches(topics) {
                 let topics: Vec<_> = batch.into_iter().map(new_topic).collect();
                 let responses = self.admin.create_topics(&topics, false).await.map_err(text)?;
-                let results = responses.into_iter().map(|(name, response)| {
-                    // An existing topic is not an error: the next reconciliation observes it.
-                    let exists = |error: &ApiError| error.code == ErrorCode::TopicAlreadyExists;
-                    (
-                        name,
-                        response
-                            .map(|_| ())
-                            .or_else(|error| if exists(&error) { Ok(()) } else { Err(error) }),
-                    )
-                });
-                refused.extend(refusals(results));
+                // An existing topic is not an error: the next reconciliation observes it.
+let results = responses.into_iter().filter(|(_, result)| !matches!(result, Err(error) if error.code == ErrorCode::TopicAlreadyExists));
+refused.extend(refusals(results));
             }
             Ok(refused)
         }

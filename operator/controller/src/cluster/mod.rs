@@ -36,16 +36,7 @@ const BUSY_REQUEUE: Duration = Duration::from_secs(1);
 pub async fn reconcile(cluster: Arc<Cluster>, context: Arc<Context>) -> Result<Action, ReconcileError> {
     let started = Instant::now();
     let result = reconcile_inner(&cluster, &context).await;
-    context
-        .metrics
-        .reconcile_seconds
-        .with_label_values(&["Cluster"])
-        .observe(started.elapsed().as_secs_f64());
-    if let Err(error) = &result
-        && !error.is_conflict()
-    {
-        context.metrics.reconcile_errors.with_label_values(&["Cluster", error.reason()]).inc();
-    }
+    context.metrics.reconciled("Cluster", started.elapsed(), result.as_ref().err());
     result
 }
 
@@ -83,11 +74,10 @@ async fn reconcile_inner(cached: &Cluster, context: &Context) -> Result<Action, 
     record_metrics(context, &key, &observed, &plan, &status);
     let is_unhealthy = !conditions::is_true(&status.conditions, "Healthy");
     write_status(context, &mut cluster, status).await?;
-    Ok(match (is_unhealthy, !plan.is_idle()) {
-        (_, true) => Action::requeue(BUSY_REQUEUE),
-        (true, false) => Action::requeue(BUSY_REQUEUE * 5),
-        (false, false) => Action::requeue(context.resync),
-    })
+    if !plan.is_idle() {
+        return Ok(Action::requeue(BUSY_REQUEUE));
+    }
+    Ok(Action::requeue(if is_unhealthy { BUSY_REQUEUE * 5 } else { context.resync }))
 }
 
 /// Keeps the fields that the plan's steps have written, which are newer than the observed status.
@@ -118,9 +108,10 @@ async fn write_status(
     let Some(written) = ignore_not_found(written)? else { return Ok(()) };
     *cluster = written;
     for event in events {
-        match event.is_warning {
-            true => context.events.warning(cluster, &event.reason, &event.note).await,
-            false => context.events.normal(cluster, &event.reason, &event.note).await,
+        if event.is_warning {
+            context.events.warning(cluster, &event.reason, &event.note).await;
+        } else {
+            context.events.normal(cluster, &event.reason, &event.note).await;
         }
     }
     Ok(())

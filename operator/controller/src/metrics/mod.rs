@@ -11,12 +11,13 @@ use prometheus::{
 };
 use std::collections::HashSet;
 use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
 
 /// The registry and its collectors, whose help texts are in [`Metrics::new`].
 pub struct Metrics {
     registry: Registry,
-    pub reconcile_seconds: HistogramVec,
-    pub reconcile_errors: IntCounterVec,
+    reconcile_seconds: HistogramVec,
+    reconcile_errors: IntCounterVec,
     pub leader: IntGauge,
     pub clusters: IntGaugeVec,
     pub topics: IntGaugeVec,
@@ -157,6 +158,14 @@ impl Metrics {
             }
         }
         Ok(())
+    }
+
+    /// Records one reconciliation. A conflict is routine and does not count as an error.
+    pub fn reconciled(&self, kind: &str, duration: Duration, error: Option<&ReconcileError>) {
+        self.reconcile_seconds.with_label_values(&[kind]).observe(duration.as_secs_f64());
+        if let Some(error) = error.filter(|error| !error.is_conflict()) {
+            self.reconcile_errors.with_label_values(&[kind, error.reason()]).inc();
+        }
     }
 
     /// Records how many brokers a rolling restart has left, and why it is waiting.

@@ -54,22 +54,22 @@ pub(super) async fn apply(
     }
     let statuses = plans.iter().filter_map(|plan| status(resources, plan, &refused));
     let writes = statuses.map(|(topic, status)| write_status(context, topic, status));
-    run_all(futures::stream::iter(writes.collect::<Vec<_>>())).await?;
+    run_all(writes.collect()).await?;
     Ok(ApplySummary { changed, refused: !refused.is_empty() })
 }
 
 /// Removes the operator's finalizer from each of `resources`.
 pub(crate) async fn remove_finalizers(context: &Context, resources: &[&Topic]) -> Result<(), ReconcileError> {
     let writes: Vec<_> = resources.iter().map(|topic| set_finalizer(context, topic, false)).collect();
-    run_all(futures::stream::iter(writes)).await
+    run_all(writes).await
 }
 
 /// Runs all writes with bounded concurrency, and then returns the first error.
-async fn run_all<F>(writes: futures::stream::Iter<std::vec::IntoIter<F>>) -> Result<(), ReconcileError>
-where
-    F: Future<Output = Result<(), ReconcileError>>,
-{
-    let results: Vec<_> = writes.buffer_unordered(MAX_CONCURRENT_WRITES).collect().await;
+async fn run_all(
+    writes: Vec<impl Future<Output = Result<(), ReconcileError>>>,
+) -> Result<(), ReconcileError> {
+    let results: Vec<_> =
+        futures::stream::iter(writes).buffer_unordered(MAX_CONCURRENT_WRITES).collect().await;
     results.into_iter().collect()
 }
 

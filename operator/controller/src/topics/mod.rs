@@ -67,13 +67,7 @@ pub async fn reconcile_all(
 ) -> Result<Action, ReconcileError> {
     let started = Instant::now();
     let result = reconcile_inner(topics, namespace, cluster).await;
-    let metrics = &topics.context.metrics;
-    metrics.reconcile_seconds.with_label_values(&["Topic"]).observe(started.elapsed().as_secs_f64());
-    if let Err(error) = &result
-        && !error.is_conflict()
-    {
-        metrics.reconcile_errors.with_label_values(&["Topic", error.reason()]).inc();
-    }
+    topics.context.metrics.reconciled("Topic", started.elapsed(), result.as_ref().err());
     result
 }
 
@@ -139,13 +133,18 @@ async fn reconcile_inner(
         ClusterState::Paused(_) => context.metrics.topics_ready(&key, 0, 0),
         _ => record_metrics(context, &key, &refs, &plans),
     }
-    Ok(Action::requeue(match () {
-        () if summary.changed => CHANGED_REQUEUE,
-        () if matches!(state, ClusterState::Unreachable(_)) => BUSY_REQUEUE * 3,
-        () if plans.iter().any(is_progressing) => BUSY_REQUEUE,
-        () if summary.refused || plans.iter().any(|plan| !is_ready(plan)) => BLOCKED_REQUEUE,
-        () => context.resync,
-    }))
+    let delay = if summary.changed {
+        CHANGED_REQUEUE
+    } else if matches!(state, ClusterState::Unreachable(_)) {
+        BUSY_REQUEUE * 3
+    } else if plans.iter().any(is_progressing) {
+        BUSY_REQUEUE
+    } else if summary.refused || !plans.iter().all(is_ready) {
+        BLOCKED_REQUEUE
+    } else {
+        context.resync
+    };
+    Ok(Action::requeue(delay))
 }
 
 /// Removes the finalizers of Topics in terminating namespaces before the operator exits.
@@ -236,7 +235,7 @@ fn record_metrics(context: &Context, key: &str, resources: &[&Topic], plans: &[T
     context.metrics.topics_ready(key, ready, plans.len() - ready);
     let now = Timestamp::now();
     let elapsed = context.with_cache(key, |cache| {
-        let mut elapsed = Vec::new();
+        let mut elapsed: Vec<Duration> = Vec::new();
         let mut present = HashSet::new();
         for (topic, plan) in resources.iter().zip(plans) {
             let (uid, generation) = (topic.uid().unwrap_or_default(), topic.metadata.generation.unwrap_or(0));
@@ -255,7 +254,6 @@ fn record_metrics(context: &Context, key: &str, resources: &[&Topic], plans: &[T
         cache.topics.retain(|uid, _| present.contains(uid));
         elapsed
     });
-    let elapsed: Vec<Duration> = elapsed;
     for time in elapsed {
         context.metrics.spec_to_applied.with_label_values(&["Topic"]).observe(time.as_secs_f64());
     }
