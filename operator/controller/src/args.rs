@@ -1,6 +1,5 @@
 //! Command-line arguments and their environment variables.
 
-use crate::fault::DIE_AT_WRITE;
 use crate::release::Hook;
 use clap::{Parser, Subcommand, ValueEnum};
 
@@ -72,9 +71,6 @@ pub struct Args {
     /// Seconds between reconciliations of a healthy, unchanged Cluster.
     #[arg(long, env = "OTTLA_OPERATOR_RESYNC_SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..=3600))]
     pub resync_seconds: u64,
-    /// For tests: the process begins anew right after its Nth write, and then after one more.
-    #[arg(long, env = DIE_AT_WRITE, hide = true)]
-    pub die_at_write: Option<u64>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]

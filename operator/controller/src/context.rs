@@ -2,7 +2,6 @@
 
 use crate::brokers::Connector;
 use crate::events::Events;
-use crate::fault::Writes;
 use crate::lease::Leadership;
 use crate::metrics::Metrics;
 use k8s_openapi::NamespaceResourceScope;
@@ -20,7 +19,6 @@ use std::time::{Duration, Instant};
 pub struct Context {
     pub client: kube::Client,
     pub connector: Arc<dyn Connector>,
-    pub writes: Writes,
     pub leadership: Arc<Leadership>,
     pub metrics: Metrics,
     pub events: Events,
@@ -112,7 +110,11 @@ impl Context {
         write: impl Future<Output = Result<T, E>>,
     ) -> Result<T, ReconcileError> {
         self.leadership.check()?;
-        self.writes.count(what, write).await.map_err(Into::into)
+        let result = write.await;
+        tracing::debug!(what, "sent write request");
+        #[cfg(feature = "fault-injection")]
+        crate::fault::after_write(what);
+        result.map_err(Into::into)
     }
 }
 

@@ -1,57 +1,40 @@
-//! Writes, counted, so that tests can kill the operator between any two of them.
+//! A fail point with which the end-to-end tests crash the operator between any two writes.
+//!
+//! This module exists only with the feature `fault-injection`, which the released binary does not have.
 
 use std::os::unix::process::CommandExt;
 use std::process::Command;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// How it is told where to die.
-pub const DIE_AT_WRITE: &str = "OTTLA_OPERATOR_DIE_AT_WRITE";
+/// The environment variable with the number of the write after which to crash, counted from 1.
+const VARIABLE: &str = "OTTLA_OPERATOR_DIE_AT_WRITE";
+/// Each process crashes one write later than its predecessor, and the cycle restarts after this number.
+const CYCLE: u64 = 24;
 
-/// Counts writes and ends the process at one of them.
-#[derive(Debug, Default)]
-pub struct Writes {
-    die_at: Option<u64>,
-    done: AtomicU64,
-}
+static CRASH_AT: OnceLock<u64> = OnceLock::new();
+static WRITES: AtomicU64 = AtomicU64::new(0);
 
-/// After so many lives the next one dies at its first write again.
-const LIVES: u64 = 24;
-/// The exit code of a process that was killed (128 + SIGKILL).
-const KILLED: i32 = 137;
-
-impl Writes {
-    /// Ends the process right after the write of that number, counted from 1.
-    #[must_use]
-    pub fn new(die_at: Option<u64>) -> Self {
-        Self { die_at, done: AtomicU64::new(0) }
-    }
-
-    /// Carries out a write. Its answer is never seen if it is the last.
-    pub async fn count<T>(&self, what: &str, write: impl Future<Output = T>) -> T {
-        let response = write.await;
-        let number = self.done.fetch_add(1, Ordering::Relaxed) + 1;
-        tracing::debug!(number, what, "write");
-        if self.die_at == Some(number) {
-            tracing::error!(number, what, "dying after this write, as told");
-            die(number % LIVES + 1);
-        }
-        response
-    }
-
-    /// Writes so far.
-    #[must_use]
-    pub fn done(&self) -> u64 {
-        self.done.load(Ordering::Relaxed)
+/// Enables the fail point if [`VARIABLE`] is set.
+pub(crate) fn init() {
+    if let Some(number) = std::env::var(VARIABLE).ok().and_then(|text| text.parse().ok()) {
+        CRASH_AT.get_or_init(|| number);
+        tracing::warn!(number, "fault injection is enabled");
     }
 }
 
-/// Nothing of this process is left but its number: the program begins anew in its place, at once, where Kubernetes would
-/// wait longer after each death. The next life is one write longer, so that sooner or later each write is the last of one.
-fn die(next: u64) -> ! {
-    if let Ok(program) = std::env::current_exe() {
-        let arguments = std::env::args_os().skip(1);
-        let error = Command::new(program).args(arguments).env(DIE_AT_WRITE, next.to_string()).exec();
-        tracing::error!(%error, "cannot begin anew");
+/// Counts a completed write. At the configured one, the process crashes before the caller sees the response.
+pub(crate) fn after_write(what: &str) {
+    let number = WRITES.fetch_add(1, Ordering::Relaxed) + 1;
+    if CRASH_AT.get() != Some(&number) {
+        return;
     }
-    std::process::exit(KILLED)
+    tracing::error!(number, what, "injected crash after write");
+    // Like a crash, `exec` discards all state, but it avoids the kubelet's restart back-off.
+    let error = Command::new(std::env::current_exe().unwrap_or_default())
+        .args(std::env::args_os().skip(1))
+        .env(VARIABLE, (number % CYCLE + 1).to_string())
+        .exec();
+    tracing::error!(%error, "cannot restart after the injected crash");
+    std::process::exit(1)
 }

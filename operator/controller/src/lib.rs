@@ -9,7 +9,8 @@ pub mod brokers;
 pub mod cluster;
 pub mod context;
 pub mod events;
-pub mod fault;
+#[cfg(feature = "fault-injection")]
+mod fault;
 pub mod http;
 pub mod lease;
 pub mod metrics;

@@ -5,7 +5,6 @@ use crate::brokers::KafkaConnector;
 use crate::cluster;
 use crate::context::{Context, key};
 use crate::events::Events;
-use crate::fault::Writes;
 use crate::http;
 use crate::lease::{Candidate, Leadership};
 use crate::metrics::Metrics;
@@ -50,6 +49,8 @@ pub type Stop = Shared<BoxFuture<'static, ()>>;
 /// # Errors
 /// If the Kubernetes client cannot be configured, the HTTP address is in use, or the Lease is lost.
 pub async fn run(args: Args, stop: Stop) -> anyhow::Result<()> {
+    #[cfg(feature = "fault-injection")]
+    crate::fault::init();
     let default_image =
         args.broker_image.clone().context("set --broker-image or OTTLA_OPERATOR_BROKER_IMAGE")?;
     let client =
@@ -58,7 +59,6 @@ pub async fn run(args: Args, stop: Stop) -> anyhow::Result<()> {
     let leadership = Arc::new(Leadership::default());
     let context = Arc::new(Context {
         connector: Arc::new(KafkaConnector::default()),
-        writes: Writes::new(args.die_at_write),
         leadership: leadership.clone(),
         metrics: Metrics::new()?,
         events: Events::new(client.clone(), identity.clone()),

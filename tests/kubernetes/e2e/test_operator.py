@@ -30,7 +30,7 @@ def dying(release):
 def deaths(release):
     """What the operator wrote last in each of its lives, in order."""
     lines = release.namespace.run("logs", f"deployment/{release.deployment}", "--tail=-1").splitlines()
-    said = [json.loads(line) for line in lines if "dying after this write" in line]
+    said = [json.loads(line) for line in lines if "injected crash after write" in line]
     return [line["what"] for line in said]
 
 

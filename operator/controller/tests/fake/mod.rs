@@ -7,7 +7,6 @@ use brokers::FakeBrokers;
 use kubernetes::FakeKubernetes;
 use ottla_operator::context::Context;
 use ottla_operator::events::Events;
-use ottla_operator::fault::Writes;
 use ottla_operator::lease::Leadership;
 use ottla_operator::metrics::Metrics;
 use std::sync::{Arc, Mutex};
@@ -41,7 +40,6 @@ pub fn fixture() -> Fixture {
     let client = kubernetes.client();
     let context = Context {
         connector: brokers.clone(),
-        writes: Writes::default(),
         leadership: Arc::new(Leadership::default()),
         metrics: Metrics::new().unwrap(),
         events: Events::new(client.clone(), "me".to_owned()),
