@@ -7,7 +7,6 @@ pub mod cluster;
 pub mod conditions;
 pub mod config;
 pub mod events;
-pub mod fnv;
 pub mod names;
 pub mod objects;
 pub mod observed;

@@ -24,7 +24,7 @@ fn main() -> anyhow::Result<()> {
 }
 
 fn write(folder: &Path, file: &str, content: &impl serde::Serialize) -> anyhow::Result<()> {
-    let (path, text) = (folder.join(file), format!("{HEAD}{}", serde_saphyr::to_string(content)?));
+    let (path, text) = (folder.join(file), format!("{HEAD}{}", serde_yaml::to_string(content)?));
     std::fs::create_dir_all(folder)
         .and_then(|()| std::fs::write(&path, text))
         .with_context(|| path.display().to_string())

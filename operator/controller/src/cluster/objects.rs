@@ -13,7 +13,7 @@ use ottla_operator_core::cluster::Cluster;
 use ottla_operator_core::objects::{ClaimTemplate, StatefulSetShape};
 use ottla_operator_core::plan::Plan;
 use ottla_operator_core::status::{PlanOutcome, Refusal, RefusalReason};
-use ottla_operator_core::{conditions, fnv, names, objects};
+use ottla_operator_core::{conditions, names, objects};
 use serde_json::json;
 use std::time::{Duration, Instant};
 
@@ -45,8 +45,9 @@ pub(super) async fn apply_supporting(
 ) -> Result<bool, ReconcileError> {
     let key = key(&cluster.namespace().unwrap_or_default(), &cluster.name_any());
     let config = objects::config_map(cluster, &plan.config);
-    let hash =
-        fnv::hash(json!([config, cluster.spec.services, cluster.spec.network_policy]).to_string().as_bytes());
+    let hash = objects::stable_hash(
+        json!([config, cluster.spec.services, cluster.spec.network_policy]).to_string().as_bytes(),
+    );
     // A cluster may be unready because one of these objects was deleted.
     let is_ready =
         cluster.status.as_ref().is_some_and(|status| conditions::is_true(&status.conditions, "Ready"));

@@ -3,6 +3,7 @@
 use super::{Hook, RELEASE_LABEL, belongs_to, release_name};
 use crate::context::{ReconcileError, ignore_not_found};
 use anyhow::{anyhow, bail};
+use backon::{ConstantBuilder, Retryable};
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::api::{Api, DeleteParams, DynamicObject, ListParams, Patch, PatchParams};
@@ -17,8 +18,8 @@ use std::time::Duration;
 const MANAGER: &str = "ottla-values";
 /// Prefix of the ConfigMap keys whose resources are to be deleted.
 const REMOVE_PREFIX: &str = "remove-";
-/// Attempts, one second apart: new definitions and role bindings take a moment to become effective.
-const ATTEMPTS: u32 = 10;
+/// New CRDs and RoleBindings take a moment to become effective.
+const BACKOFF: ConstantBuilder = ConstantBuilder::new().with_delay(Duration::from_secs(1)).with_max_times(9);
 /// Fields of a spec that keep their value when the values omit them, because the default could remove brokers or volumes.
 const RETAINED_FIELDS: [&[&str]; 7] = [
     &["replicas"],
@@ -35,19 +36,11 @@ const RETAINED_FIELDS: [&[&str]; 7] = [
 /// # Errors
 /// If a resource is refused or belongs to another release, or the API server cannot be reached.
 pub async fn apply(client: Client, hook: &Hook) -> anyhow::Result<()> {
-    for _ in 1..ATTEMPTS {
-        match attempt(&client, hook).await {
-            Err(error)
-                if error.downcast_ref().is_some_and(|error: &ReconcileError| {
-                    !error.is_refusal() || error.reason() == "forbidden"
-                }) =>
-            {
-                tokio::time::sleep(Duration::from_secs(1)).await;
-            }
-            result => return result,
-        }
-    }
-    attempt(&client, hook).await
+    let is_transient = |error: &ReconcileError| !error.is_refusal() || error.reason() == "forbidden";
+    (|| attempt(&client, hook))
+        .retry(BACKOFF)
+        .when(|error| error.downcast_ref().is_some_and(is_transient))
+        .await
 }
 
 async fn attempt(client: &Client, hook: &Hook) -> anyhow::Result<()> {

@@ -22,6 +22,15 @@ use crate::names;
 use k8s_openapi::api::core::v1::{ConfigMap, ServiceAccount};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use kube::{Resource, ResourceExt};
+use std::hash::Hasher;
+
+/// The 64-bit FNV-1a hash in hexadecimal. Unlike `DefaultHasher`, it is stable across Rust releases.
+#[must_use]
+pub fn stable_hash(bytes: &[u8]) -> String {
+    let mut hasher = fnv::FnvHasher::default();
+    hasher.write(bytes);
+    format!("{:016x}", hasher.finish())
+}
 
 /// The controller owner reference to a Cluster.
 #[must_use]

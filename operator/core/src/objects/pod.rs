@@ -2,7 +2,6 @@
 
 use crate::cluster::{Cluster, ClusterSpec, PodTemplate, Rack};
 use crate::config::{ClusterConfig, Properties};
-use crate::fnv;
 use crate::names;
 use k8s_openapi::api::core::v1::{
     Capabilities, ConfigMapVolumeSource, Container, ContainerPort, DownwardAPIVolumeFile,
@@ -43,7 +42,7 @@ pub fn restart_hash(spec: &ClusterSpec, image: &str, config: &ClusterConfig) -> 
         resources: &spec.resources,
         cluster_domain: spec.cluster_domain.as_deref(),
     };
-    fnv::hash(&serde_json::to_vec(&inputs).unwrap_or_default())
+    super::stable_hash(&serde_json::to_vec(&inputs).unwrap_or_default())
 }
 
 /// The template of a cluster's pods.

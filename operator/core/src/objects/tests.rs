@@ -143,3 +143,9 @@ fn objects_of_an_earlier_cluster_are_adopted_and_no_others() {
     object.labels = Some(names::selector("prod"));
     assert!(!is_managed(&object, &cluster), "brokers that were deployed without the operator");
 }
+
+#[test]
+fn the_hash_matches_the_fnv_test_vectors() {
+    assert_eq!(stable_hash(b""), "cbf29ce484222325");
+    assert_eq!(stable_hash(b"foobar"), "85944171f73967e8");
+}
