@@ -1,10 +1,10 @@
-# The image: /ottla (broker and command line) and /ottla-operator, both static, in nothing else.
+# The image: /ottla (broker and command line) and /ottla-operator, both statically linked, on an empty base.
 #
 #   docker build -t ottla .
 #   docker build -t ottla --build-arg BUILD_IMAGE=my-rust .      any image with a Rust toolchain and a C compiler
 #   docker run --rm -p 9092:9092 ottla broker --listen 0.0.0.0:9092 --set advertised.listeners=PLAINTEXT://localhost:9092
 #
-# Nothing of the build image is in the result.
+# The final image contains no files from the build image.
 ARG BUILD_IMAGE=rust:1.95-bookworm
 
 FROM ${BUILD_IMAGE} AS build

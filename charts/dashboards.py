@@ -234,7 +234,7 @@ def main():
             FOLDER.mkdir(parents=True, exist_ok=True)
             (FOLDER / name).write_text(text)
         elif (FOLDER / name).read_text() != text:
-            print(f"{name} is not what charts/dashboards.py writes")
+            print(f"{name} is out of date: run charts/dashboards.py")
             stale = True
     sys.exit(stale)
 

@@ -1,4 +1,4 @@
-# Five brokers in three zones, with settings, room, and volumes that outlive the cluster.
+# Five rack-aware brokers across three zones, with volumes that are retained when the Cluster is deleted.
 apiVersion: ottla.dev/v1
 kind: Cluster
 metadata:

@@ -1,4 +1,4 @@
-# One broker whose records live as long as its pod: for tests and laptops.
+# One broker with ephemeral storage, for tests and local development.
 apiVersion: ottla.dev/v1
 kind: Cluster
 metadata:

@@ -12,7 +12,7 @@ spec:
     retention.ms: "604800000"
     min.insync.replicas: "2"
 ---
-# A topic whose name cannot be a resource's name, and that goes when its resource goes.
+# A topic whose name is not a valid Kubernetes name, and which is deleted together with its resource.
 apiVersion: ottla.dev/v1
 kind: Topic
 metadata:

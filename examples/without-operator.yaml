@@ -1,5 +1,5 @@
-# Three brokers without the operator: what it would make, in its simplest form. Restarts, drains and evictions are as safe as with
-# it, because the brokers themselves decide who may stop; scaling, new settings and topics are by hand.
+# Three brokers without the operator: a minimal version of its objects. Restarts, drains and evictions are
+# equally safe, because the brokers grant the restart permits. Scaling, settings and topics are manual.
 #
 #   kubectl apply -f examples/without-operator.yaml
 #
@@ -11,7 +11,7 @@ metadata:
   labels: &labels {app.kubernetes.io/name: ottla, app.kubernetes.io/component: broker, ottla.dev/cluster: plain}
 spec:
   clusterIP: None
-  # Brokers find each other before they are ready.
+  # Brokers must resolve each other before they are ready.
   publishNotReadyAddresses: true
   selector: *labels
   ports: [{name: kafka, port: 9092}]
@@ -49,7 +49,7 @@ spec:
     metadata:
       labels: *labels
     spec:
-      # How long a broker may wait for the permit of the others before it is killed.
+      # This bounds the wait for a restart permit and the shutdown together.
       terminationGracePeriodSeconds: 120
       enableServiceLinks: false
       automountServiceAccountToken: false
@@ -68,10 +68,10 @@ spec:
           env:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
-            # The ordinal, once; a disk that belongs to another broker is refused.
+            # The broker id is the pod ordinal. A broker refuses a volume that has another id.
             - name: OTTLA_NODE_ID
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
-            # Kubernetes puts the zone on pods from 1.35 on; before, it is empty.
+            # Kubernetes 1.35 and later sets the zone label on pods. On older versions the rack is empty.
             - name: OTTLA_BROKER_RACK
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
             - {name: OTTLA_LISTENERS, value: "PLAINTEXT://:9092"}
@@ -82,7 +82,7 @@ spec:
             - {name: OTTLA_FOUNDING_BROKERS, value: "3"}
             - {name: OTTLA_DEFAULT_REPLICATION_FACTOR, value: "3"}
             - {name: OTTLA_MIN_INSYNC_REPLICAS, value: "2"}
-            # Less than the grace period, so that a broker that may not stop says so before it is killed.
+            # This is below the grace period, so that a broker logs a refused permit before it is killed.
             - {name: OTTLA_SHUTDOWN_PERMIT_TIMEOUT_MS, value: "90000"}
           ports:
             - {name: kafka, containerPort: 9092}

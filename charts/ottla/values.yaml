@@ -1,23 +1,23 @@
-# Values of the chart. Each is described where it stands; values.schema.json refuses what is none.
+# Default values of the Ottla chart. values.schema.json rejects unknown keys.
 
 nameOverride: ""
 fullnameOverride: ""
 
 image:
-  # The same image is the operator and, unless a Cluster names another, the brokers.
+  # Image of the operator, and of the brokers of new Clusters that do not set spec.image.
   repository: ottla
-  # Empty: the chart's appVersion.
+  # Defaults to the chart's appVersion.
   tag: ""
   pullPolicy: IfNotPresent
   # Names of Secrets in the release's namespace: [{name: regcred}]
   pullSecrets: []
 
 operator:
-  # More than one: the others stand by; a Lease says who works.
+  # With more than one replica, a Lease elects the leader and the others stand by.
   replicas: 1
-  # Namespaces to look after. Empty: the release's own.
+  # Namespaces to watch. Defaults to the release's namespace.
   watchNamespaces: []
-  # Look after all namespaces instead, with a ClusterRole.
+  # Watch all namespaces instead. This creates a ClusterRole.
   clusterWide: false
   # Let the operator read nodes and PersistentVolumes. A Cluster needs this for storage.lostNodeTimeoutSeconds, and for
   # rack before Kubernetes 1.35.
@@ -27,7 +27,7 @@ operator:
   resources:
     requests: {cpu: 20m, memory: 32Mi}
     limits: {memory: 128Mi}
-  # Further environment variables, as in a container.
+  # Additional environment variables of the operator container.
   env: []
   podAnnotations: {}
   podLabels: {}
@@ -40,18 +40,18 @@ operator:
 
 serviceAccount:
   create: true
-  # Empty: made from the release's name.
+  # Defaults to a name derived from the release name.
   name: ""
   annotations: {}
 
 rbac:
-  # false: somebody else gives the rights.
+  # Set to false to manage the operator's roles and bindings yourself.
   create: true
 
 crds:
-  # Install and upgrade the resource definitions with the chart.
+  # Install and upgrade the CRDs with the chart.
   install: true
-  # Keep them, and with them every Cluster and Topic, when the chart is uninstalled.
+  # Keep the CRDs on uninstall. Deleting them would delete every Cluster and Topic in all namespaces.
   keep: true
 
 cluster:
@@ -59,11 +59,11 @@ cluster:
   enabled: false
   # Delete the Cluster named below. Its storage.retention decides whether the volumes are kept.
   remove: false
-  # Empty: the release's name.
+  # Defaults to the release name.
   name: ""
   labels: {}
   annotations: {}
-  # As in `kubectl explain ottlacluster.spec`.
+  # The Cluster's spec; see `kubectl explain ottlacluster.spec`.
   spec: {}
 
 # Topics of that cluster, by name; as in `kubectl explain ottlatopic.spec` without clusterRef.
@@ -73,30 +73,30 @@ cluster:
 topics: {}
 
 monitoring:
-  # For the Prometheus operator (monitoring.coreos.com).
+  # The monitors and rules require the Prometheus Operator (monitoring.coreos.com).
   podMonitor:
-    # Brokers of all clusters that the operator looks after.
+    # Scrape the brokers in all watched namespaces.
     enabled: false
     labels: {}
     interval: 30s
   serviceMonitor:
-    # The operator itself.
+    # Scrape the operator's own metrics.
     enabled: false
     labels: {}
     interval: 30s
   rules:
     enabled: false
     labels: {}
-    # Alerts left out, by name.
+    # Names of alerts to omit from the PrometheusRule.
     disabled: []
   dashboards:
-    # ConfigMaps that Grafana's sidecar finds.
+    # Create ConfigMaps for Grafana's dashboard sidecar.
     enabled: false
     labels: {grafana_dashboard: "1"}
     annotations: {}
 
 networkPolicy:
-  # Let nobody but metrics scrapers connect to the operator.
+  # Allow ingress to the operator only on its metrics port.
   enabled: false
 
 tests:

@@ -1,4 +1,4 @@
-# Alerts, in Prometheus's own form. docs/alerts.md has a section for each. Brokers' series have the labels namespace,
+# Prometheus alerting rules. docs/alerts.md has a section for each. Brokers' series have the labels namespace,
 # cluster, broker and pod, as the chart's PodMonitor sets them.
 groups:
   - name: ottla-brokers
@@ -23,7 +23,7 @@ groups:
             {{ $value }} partitions of cluster {{ $labels.cluster }} have no leader
             {{- range printf "topk(3, ottla_topic_unhealthy_partitions{namespace=%q, cluster=%q, state=%q})"
             $labels.namespace $labels.cluster "offline" | query }}; topic {{ .Labels.topic }}{{ end }}
-          description: They can be neither written nor read until a broker that has their records is back.
+          description: These partitions are unavailable until a broker with an up-to-date replica rejoins.
       - alert: OttlaPartitionsUnderMinIsr
         expr: sum by (namespace, cluster) (ottla_under_min_isr_partitions) > 0
         for: 1m
@@ -34,7 +34,7 @@ groups:
             {{ $value }} partitions of cluster {{ $labels.cluster }} refuse acks=all
             {{- range printf "topk(3, ottla_topic_unhealthy_partitions{namespace=%q, cluster=%q, state=%q})"
             $labels.namespace $labels.cluster "under_min_isr" | query }}; topic {{ .Labels.topic }}{{ end }}
-          description: Fewer replicas are in sync than min.insync.replicas asks for. Reading works.
+          description: The ISR is smaller than min.insync.replicas. Consumers can still read.
       - alert: OttlaPartitionsUnderReplicated
         # During a long rolling restart some broker is always out of sync, but not the same one.
         expr: >-
@@ -49,7 +49,7 @@ groups:
             {{ $value }} partitions of cluster {{ $labels.cluster }} have replicas out of sync
             {{- range printf "topk(3, ottla_topic_unhealthy_partitions{namespace=%q, cluster=%q, state=%q})"
             $labels.namespace $labels.cluster "under_replicated" | query }}; topic {{ .Labels.topic }}{{ end }}
-          description: Nothing is lost. Until it is over, no broker can be restarted without waiting.
+          description: No data is lost, but broker restarts wait until the replicas have caught up.
       - alert: OttlaBrokersFenced
         expr: max by (namespace, cluster, id) (ottla_broker_fenced) > 0
         for: 5m
@@ -57,7 +57,7 @@ groups:
         annotations:
           runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlabrokersfenced
           summary: 'Broker {{ $labels.id }} of cluster {{ $labels.cluster }} is fenced'
-          description: It leads no partition and is in no ISR.
+          description: A fenced broker leads no partition and is in no ISR.
       - alert: OttlaFollowerSlow
         expr: >-
           max by (namespace, cluster, follower) (ottla_follower_lag_seconds) >= 1
@@ -68,7 +68,7 @@ groups:
         annotations:
           runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlafollowerslow
           summary: 'Broker {{ $labels.follower }} of cluster {{ $labels.cluster }} lags {{ $value | humanizeDuration }} behind its leaders'
-          description: While it is in the ISR, producers with acks=all wait for it.
+          description: While the broker is in the ISR, producers with acks=all wait for it.
       - alert: OttlaUncleanLeaderElection
         # The second term finds an election before the first scrape of a new pod, as after a power outage.
         expr: >-
@@ -99,7 +99,7 @@ groups:
         annotations:
           runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlanocontroller
           summary: 'Cluster {{ $labels.cluster }} has {{ $value }} active controllers'
-          description: Without one no leader is elected and nothing is created or changed. Records flow where leaders are.
+          description: Leader elections and metadata changes need a controller. Existing leaders keep serving clients.
       - alert: OttlaBrokerUnreachable
         expr: up{cluster!="", broker!=""} == 0
         for: 3m
@@ -132,7 +132,7 @@ groups:
         annotations:
           runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottladiskalmostfull
           summary: 'Broker {{ $labels.broker }} of cluster {{ $labels.cluster }} has {{ $value | humanizePercentage }} of its disk left'
-          description: On a full disk produce requests are refused; reading and deleting go on.
+          description: A broker with a full disk refuses produce requests. Expand the volume or lower the retention.
       - alert: OttlaDiskFillsUp
         expr: >-
           predict_linear(ottla_data_dir_free_bytes[6h], 86400) < 0
@@ -141,7 +141,7 @@ groups:
         labels: {severity: warning}
         annotations:
           runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottladiskfillsup
-          summary: 'The disk of broker {{ $labels.broker }} of cluster {{ $labels.cluster }} is full within a day at this rate'
+          summary: 'The disk of broker {{ $labels.broker }} of cluster {{ $labels.cluster }} will be full within a day at this rate'
       - alert: OttlaProduceSlow
         expr: >-
           histogram_quantile(0.99, sum by (namespace, cluster, le)
@@ -171,7 +171,7 @@ groups:
         annotations:
           runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlarequestmemoryexhausted
           summary: 'Broker {{ $labels.broker }} of cluster {{ $labels.cluster }} has no memory left for requests'
-          description: Clients are slowed down, nothing is lost. Give it a larger memory limit.
+          description: Clients are throttled, but no data is lost. Raise the broker's memory limit.
       - alert: OttlaFileDescriptorsLow
         expr: process_open_fds{cluster!="", broker!=""} / process_max_fds{cluster!="", broker!=""} > 0.8
         for: 5m
@@ -187,15 +187,15 @@ groups:
         labels: {severity: warning}
         annotations:
           runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlaoperatoraway
-          summary: No Ottla operator works
-          description: Brokers, failover and restarts do without it; changes of resources are not carried out.
+          summary: No Ottla operator is active
+          description: Brokers keep running and failing over, but changes to Clusters and Topics are not applied.
       - alert: OttlaOperatorErrors
         expr: sum by (namespace, kind, reason) (increase(ottla_operator_reconcile_errors_total[10m])) > 3
         for: 10m
         labels: {severity: warning}
         annotations:
           runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlaoperatorerrors
-          summary: 'The operator fails to look after {{ $labels.kind }} resources ({{ $labels.reason }})'
+          summary: 'The operator fails to reconcile {{ $labels.kind }} resources ({{ $labels.reason }})'
       - alert: OttlaClusterNotReady
         expr: max by (namespace, cluster) (ottla_operator_cluster_problem{problem="not_ready"}) > 0
         for: 10m
@@ -225,4 +225,4 @@ groups:
         labels: {severity: warning}
         annotations:
           runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlarollwaits
-          summary: 'Restarting the brokers of cluster {{ $labels.cluster }} waits: {{ $labels.reason }}'
+          summary: 'The rolling restart of cluster {{ $labels.cluster }} is blocked: {{ $labels.reason }}'

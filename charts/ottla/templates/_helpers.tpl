@@ -2,7 +2,7 @@
 {{- default .Chart.Name .Values.nameOverride | trunc 50 | trimSuffix "-" -}}
 {{- end -}}
 
-{{- /* The release's name, with the chart's unless it is in there already. */ -}}
+{{- /* The release name, followed by the chart name unless it already contains it. */ -}}
 {{- define "ottla.fullname" -}}
 {{- if .Values.fullnameOverride -}}
 {{- .Values.fullnameOverride | trunc 50 | trimSuffix "-" -}}
@@ -45,7 +45,7 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 app.kubernetes.io/component: operator
 {{- end -}}
 
-{{- /* What it looks after, as a list of namespaces; empty for all. */ -}}
+{{- /* The watched namespaces, separated by commas, or empty for all namespaces. */ -}}
 {{- define "ottla.namespaces" -}}
 {{- if .Values.operator.clusterWide -}}
 {{- else if .Values.operator.watchNamespaces -}}
@@ -66,7 +66,7 @@ capabilities: {drop: [ALL]}
 {{- mergeOverwrite $restricted (.Values.operator.podSecurityContext | default dict) | toYaml -}}
 {{- end -}}
 
-{{- /* A Job's spec: the operator's program with a verb for what the ConfigMap `name` holds. */ -}}
+{{- /* The spec of a hook Job that runs `ottla-operator VERB` on the resources in the ConfigMap `name`. */ -}}
 {{- define "ottla.resourcesJob" -}}
 {{- $values := .root.Values -}}
 backoffLimit: 0

@@ -52,7 +52,7 @@ spec:
     - port: http
       path: /metrics
       interval: {{ .interval }}
-      # The operator's series name the namespace and the cluster they speak of.
+      # Keep the namespace label of the Cluster that a series describes.
       honorLabels: true
 {{- end }}
 {{- end }}

@@ -45,7 +45,7 @@
 
 {{- if .Values.rbac.create }}
 {{- $name := include "ottla.operator" . }}
-{{- /* A name for what has no namespace: two releases must not share it. */}}
+{{- /* Cluster-scoped names include the namespace, so that two releases cannot collide. */}}
 {{- $global := printf "%s-%s" .Release.Namespace $name | trunc 63 | trimSuffix "-" }}
 {{- if .Values.operator.clusterWide }}
 apiVersion: rbac.authorization.k8s.io/v1

@@ -1,4 +1,4 @@
-{{- /* The Cluster and Topics of the values. Helm cannot make a definition and a resource of it in one release, so they are kept
+{{- /* The Cluster and Topics of the values. Helm cannot create a custom resource in the release that installs its CRD, so they are kept
    in a ConfigMap and a Job applies them. They are not objects of the release, so leaving one out of the values does not delete it. */}}
 {{- $name := printf "%s-resources" (include "ottla.fullname" .) }}
 {{- $labels := dict "app.kubernetes.io/instance" .Release.Name "app.kubernetes.io/managed-by" .Release.Service "app.kubernetes.io/part-of" "ottla" }}
@@ -98,7 +98,7 @@ metadata:
 spec: {{- include "ottla.resourcesJob" (dict "root" . "name" $name "labels" $labels "image" $image "verb" "apply") | nindent 2 }}
 {{- end }}
 ---
-{{- /* Runs while the operator is still there. It does nothing unless Helm itself created it. */}}
+{{- /* This Job runs before the operator is deleted. It does nothing unless Helm itself created it. */}}
 apiVersion: batch/v1
 kind: Job
 metadata:

@@ -107,7 +107,7 @@ INCIDENTS = [
     ("DiskFailed", 1, {series("ottla_data_dir_offline", **DISK): 1}, DISK, "The disk of broker 1 of cluster prod failed (/d)"),
     ("DiskFull", 1, {series("ottla_data_dir_full", **DISK): 1}, DISK, "The disk of broker 1 of cluster prod is full (/d)"),
     ("DiskAlmostFull", 5, {FREE: 50}, DISK, "Broker 1 of cluster prod has 5% of its disk left"),
-    ("DiskFillsUp", 62, {FREE: lambda minute: 399 - minute}, DISK, "The disk of broker 1 of cluster prod is full within a day at this rate"),
+    ("DiskFillsUp", 62, {FREE: lambda minute: 399 - minute}, DISK, "The disk of broker 1 of cluster prod will be full within a day at this rate"),
     ("ProduceSlow", 12, {produce_bucket("1"): 0}, {}, "One in a hundred produce requests to cluster prod takes over 4.96s"),
     ("ProduceFails", 7, {series("ottla_request_errors_total", api="Produce", error="MESSAGE_TOO_LARGE"): counter,
                          series("ottla_topic_failed_produce_requests_total", topic="orders"): counter},
@@ -115,13 +115,13 @@ INCIDENTS = [
     ("RequestMemoryExhausted", 5, {series("ottla_request_memory_available_bytes", broker=1): 0}, {"broker": "1"},
      "Broker 1 of cluster prod has no memory left for requests"),
     ("FileDescriptorsLow", 5, {series("process_open_fds", broker=1): 900}, {"broker": "1"}, "Broker 1 of cluster prod uses 90% of its file descriptors"),
-    ("OperatorAway", 5, {series("ottla_operator_leader"): 0}, {"namespace": None, "cluster": None}, "No Ottla operator works"),
+    ("OperatorAway", 5, {series("ottla_operator_leader"): 0}, {"namespace": None, "cluster": None}, "No Ottla operator is active"),
     ("OperatorErrors", 15, {series("ottla_operator_reconcile_errors_total", kind="Cluster", reason="forbidden"): counter},
-     {"cluster": None, "kind": "Cluster", "reason": "forbidden"}, "The operator fails to look after Cluster resources (forbidden)"),
+     {"cluster": None, "kind": "Cluster", "reason": "forbidden"}, "The operator fails to reconcile Cluster resources (forbidden)"),
     ("ClusterNotReady", 10, {series("ottla_operator_cluster_problem", problem="not_ready"): 1}, {}, "Cluster prod is not Ready"),
     ("ClusterStalled", 10, {series("ottla_operator_cluster_problem", problem="stalled"): 1}, {}, "The spec of cluster prod cannot be applied"),
     ("TopicNotReady", 15, {series("ottla_operator_topics_not_ready"): 5}, {}, "5 Topics of cluster prod are not Ready"),
-    ("RollWaits", 30, {series("ottla_operator_roll_waiting", reason="Quorum"): 1}, {"reason": "Quorum"}, "Restarting the brokers of cluster prod waits: Quorum"),
+    ("RollWaits", 30, {series("ottla_operator_roll_waiting", reason="Quorum"): 1}, {"reason": "Quorum"}, "The rolling restart of cluster prod is blocked: Quorum"),
 ]
 
 

@@ -1,4 +1,4 @@
-"""The guide tells of everything that the operator and the alerts say."""
+"""The guide documents every condition reason, and uses unambiguous resource names."""
 
 import re
 from pathlib import Path
@@ -11,7 +11,7 @@ CORE = ROOT / "operator" / "core" / "src"
 
 
 def words(path, after=""):
-    """The words that a source file says, by their spelling: "BrokerNotBack"."""
+    """The CamelCase string literals of a source file, such as "BrokerNotBack"."""
     text = (CORE / path).read_text()
     return set(re.findall(r'"([A-Z][a-z]+(?:[A-Z][a-z]+)*)"', text[text.index(after):].partition("#[cfg(test)]")[0]))
 
@@ -20,7 +20,7 @@ def words(path, after=""):
                                         ("plan/mod.rs", "fn as_str("), ("topics/status.rs", "fn as_str(")])
 def test_every_reason_is_in_the_guide(path, after):
     found = words(path, after)
-    assert len(found) > 5, "this test reads the sources rightly"
+    assert len(found) > 5, "the pattern no longer matches the source file"
     assert sorted(word for word in found if f"`{word}`" not in GUIDE) == []
 
 

@@ -1,4 +1,4 @@
-"""What the chart makes of values, without a Kubernetes."""
+"""Renders the chart with various values. No Kubernetes cluster is needed."""
 
 import itertools
 import json
@@ -26,19 +26,18 @@ def render(**values):
     assert done.returncode == 0, done.stderr
     documents = [document for document in yaml.load_all(done.stdout, yaml.CSafeLoader) if document]
     names = {(item["kind"], item["metadata"].get("namespace"), item["metadata"]["name"]) for item in documents}
-    assert len(names) == len(documents), "no name twice"
+    assert len(names) == len(documents), "object names must be unique"
     return {(item["kind"], item["metadata"]["name"]): item for item in documents}
 
 
 def refused(**values):
-    """What helm says to values that it must refuse."""
+    """Asserts that rendering fails, and returns Helm's error output."""
     done = run(values)
     assert done.returncode != 0
     return done.stderr
 
 
 def operator_of(objects):
-    """The operator's container."""
     return objects["Deployment", "ottla-operator"]["spec"]["template"]["spec"]["containers"][0]
 
 
@@ -70,7 +69,7 @@ EVERYTHING = {
 }
 
 
-def test_with_nothing_set_there_is_an_operator_for_its_own_namespace_without_rights_beyond_it():
+def test_the_default_operator_is_confined_to_its_own_namespace():
     objects = render()
     assert environment(operator_of(objects))["OTTLA_OPERATOR_WATCH_NAMESPACES"] == "shop"
     assert not [name for kind, name in objects if kind.startswith("ClusterRole")]
@@ -79,7 +78,7 @@ def test_with_nothing_set_there_is_an_operator_for_its_own_namespace_without_rig
     assert not kinds & {"PodMonitor", "ServiceMonitor", "PrometheusRule", "NetworkPolicy", "Job", "ConfigMap"}
 
 
-def test_the_image_is_the_brokers_too_unless_a_tag_is_set():
+def test_the_operator_image_is_the_default_broker_image():
     version = yaml.safe_load((CHART / "Chart.yaml").read_text())["appVersion"]
     container = operator_of(render())
     assert container["image"] == f"ottla:{version}" == environment(container)["OTTLA_OPERATOR_BROKER_IMAGE"]
@@ -113,12 +112,12 @@ def test_cluster_and_topics_are_applied_from_a_config_map_after_the_definitions(
     apply = job(objects, "-apply")
     assert apply["metadata"]["annotations"]["helm.sh/hook"] == "post-install,post-upgrade,post-rollback"
     removal = job(objects, "-removal")
-    assert removal["metadata"]["annotations"]["helm.sh/hook"] == "pre-delete", "while there is an operator that lets them go"
+    assert removal["metadata"]["annotations"]["helm.sh/hook"] == "pre-delete", "the operator must still be running"
     commands = [item["spec"]["template"]["spec"]["containers"][0]["command"] for item in (apply, removal)]
     assert [command[1] for command in commands] == ["apply", "remove"] and commands[0][2:] == commands[1][2:]
 
 
-def test_topics_may_belong_to_a_cluster_made_elsewhere():
+def test_topics_may_refer_to_a_cluster_outside_the_release():
     data = render(topics={"orders": {"clusterRef": {"name": "other"}}})["ConfigMap", "ottla-resources"]["data"]
     assert list(data) == ["topic-orders.json"]
     assert json.loads(data["topic-orders.json"])["spec"]["clusterRef"] == {"name": "other"}
@@ -134,7 +133,7 @@ def test_roles_are_in_each_watched_namespace_or_cluster_wide():
     assert not [kind for kind, _ in render(rbac={"create": False}) if "Role" in kind]
 
 
-def test_rights_are_those_that_the_operator_documents():
+def test_rbac_rules_match_the_documentation():
     documented = (ROOT / "docs" / "kubernetes.md").read_text()
     section = documented.split("### Rights")[1].split("###")[0]
     rules = render()["Role", "ottla-operator"]["rules"]
@@ -159,7 +158,7 @@ def test_every_pod_runs_under_the_restricted_profile(cluster, scope, create):
                 "allowPrivilegeEscalation": False, "readOnlyRootFilesystem": True, "capabilities": {"drop": ["ALL"]}}
 
 
-def test_monitors_select_the_pods_that_there_are():
+def test_monitor_selectors_match_the_pod_labels():
     objects = render(**EVERYTHING)
     monitor = objects["PodMonitor", "ottla-brokers"]["spec"]
     assert monitor["namespaceSelector"] == {"matchNames": ["a", "b"]}
@@ -205,7 +204,7 @@ def test_every_metric_in_alerts_and_dashboards_is_documented():
     ({"topics": {"orders": {"config": {"retention.sm": "1"}}}}, "spec.config[retention.sm]: there is no such setting"),
     ({"topics": {"orders": {"partition": 3}}}, 'unknown field "spec.partition"'),
 ])
-def test_values_that_are_none_are_refused_by_name(values, word):
+def test_invalid_values_are_refused_by_name(values, word):
     assert word in refused(**values)
 
 

@@ -18,19 +18,17 @@ SPEC = {"storage": {"size": "1Gi"}, "resources": {"requests": {"cpu": "20m", "me
 
 
 def pytest_addoption(parser):
-    """--all."""
     parser.addoption("--all", action="store_true", help="also the scenarios that take long")
 
 
 def pytest_configure(config):
-    """Registers the marks."""
     config.addinivalue_line("markers", "long: takes long; runs with --all or when it is named")
     config.addinivalue_line("markers", "operator: needs the chart and the operator")
     config.addinivalue_line("markers", "nodes: stops nodes or the API server, so it needs the Kubernetes that the script starts")
 
 
 def pytest_collection_modifyitems(config, items):
-    """Leaves out what this run cannot or shall not do."""
+    """Deselects long tests unless they are requested, and skips node faults if they are unavailable."""
     named = config.getoption("--all") or config.getoption("-k") or any("::" in arg for arg in config.args)
     long = [item for item in items if item.get_closest_marker("long") and not named]
     config.hook.pytest_deselected(items=long)
@@ -58,7 +56,7 @@ def namespace():
 
 @pytest.fixture(scope="session")
 def release(namespace):
-    """The chart with a cluster `prod` of three brokers and a topic, looked after by an operator that may do no more than it must."""
+    """The shared release: a namespace-scoped operator, a cluster `prod` of three brokers, and one topic."""
     item = Release(namespace, IMAGE)
     item.values = {
         "cluster": {"enabled": True, "name": "prod", "spec": {**SPEC, "rack": {}}},
@@ -78,7 +76,7 @@ def _shared(release):
 
 @pytest.fixture
 def cluster(_shared):
-    """The shared cluster of three brokers, whole and still when the test begins, whatever the test before left behind."""
+    """The shared cluster, restored to three settled brokers before each test."""
     _shared.change(replicas=3)
     _shared.wait_settled(3)
     return _shared
@@ -96,27 +94,27 @@ def _plain():
 
 @pytest.fixture
 def plain(_plain):
-    """Three brokers without an operator, whole when the test begins."""
+    """Three brokers without an operator, all ready when the test starts."""
     _plain.wait_settled(3)
     return _plain
 
 
 @pytest.fixture
 def load(cluster):
-    """Load on the shared cluster from beginning to end; at the end nothing may be lost and no send have failed."""
+    """Load on the shared cluster for the whole test. Teardown asserts no failed send and no lost record."""
     with Load(cluster, IMAGE) as item:
         yield item
 
 
 @pytest.fixture
 def make_load():
-    """Load with options, for a cluster."""
+    """A factory for load on any cluster."""
     return lambda target, **options: Load(target, IMAGE, **options)
 
 
 @pytest.fixture
 def topic(cluster, name):
-    """A Topic resource that is not applied yet; gone after the test."""
+    """A Topic that is not applied yet, and is deleted after the test."""
     item = Topic(cluster, name)
     yield item
     item.delete(wait=False)
@@ -124,7 +122,7 @@ def topic(cluster, name):
 
 @pytest.fixture
 def other_cluster(release, name):
-    """A cluster of one's own in the shared namespace; gone after the test."""
+    """A dedicated Cluster in the shared namespace that is not applied yet, and is deleted after the test."""
     item = Cluster(release.namespace, name)
     item.spec = SPEC
     yield item
@@ -143,13 +141,13 @@ def other_namespace(release, name):
 
 @pytest.fixture
 def name():
-    """A name nothing else uses."""
+    """A unique name for the test's resources."""
     return f"t{os.getpid()}-{next(_COUNTER)}"
 
 
 @pytest.fixture
 def nodes():
-    """Nodes to stop; all run again after the test."""
+    """Injects node faults, which are undone after the test."""
     item = Nodes()
     yield item
     item.restore()
@@ -157,7 +155,7 @@ def nodes():
 
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_makereport(item, call):
-    """What a failed test left behind is shown."""
+    """Adds resources, statuses and the operator's log to the report of a failed test."""
     report = (yield).get_result()
     if report.when == "call" and report.failed:
         for args in (["get", "clusters,topics,pods,pvc", "-A", "-o", "wide"],

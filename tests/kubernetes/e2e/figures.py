@@ -1,7 +1,7 @@
-"""Measures on a quiet machine, and prints a Markdown table and what is not reached: tests/kubernetes/run --figures
+"""Measures performance against its targets and prints a Markdown table: tests/kubernetes/run --figures
 
-From `helm install` to the first acknowledged record; a roll of three brokers under 1,000 acks=all records a second; 1,000
-Topics; the operator's memory and idle CPU; a broker's memory; the size of the image.
+Run it on an idle machine. It covers the time from `helm install` to the first acknowledged record, a rolling
+restart under load, 1,000 Topics, memory and CPU use, and the image size.
 """
 
 import os
@@ -22,7 +22,7 @@ REQUESTED = 64
 
 
 def row(what, value, limit, unit, note=""):
-    """A line of the table, printed at once too: what was measured, and the most it should be, if that is said."""
+    """Records and prints a measurement, with its upper limit if it has one."""
     wanted = "" if limit is None else f"{limit:g} {unit}".strip()
     reached = "" if limit is None else "yes" if value <= limit else "NO"
     ROWS.append((what, wanted, f"{round(value, 1):g} {unit}".strip() + note, reached))
@@ -30,18 +30,18 @@ def row(what, value, limit, unit, note=""):
 
 
 def metrics(namespace, pod, port):
-    """Series of a pod without labels."""
+    """Scrapes a pod and returns its samples by series name."""
     text = kubectl("get", "--raw", f"/api/v1/namespaces/{namespace.name}/pods/{pod}:{port}/proxy/metrics")
     lines = (line.rpartition(" ") for line in text.splitlines() if not line.startswith("#"))
     return {name: float(value) for name, _, value in lines}
 
 
 def install(release, cluster):
-    """To the first acknowledged record, sent by a client that keeps trying from the beginning."""
-    begun = time.monotonic()
+    """Measures the time to the first acknowledged record, with a client that retries continuously."""
+    started = time.monotonic()
     release.install(**{"cluster": {"enabled": True, "name": cluster.name, "spec": {}},
                        "topics": {"orders": {"partitions": 6, "replicationFactor": 3}}})
-    installed = time.monotonic() - begun
+    installed = time.monotonic() - started
 
     def acknowledged():
         try:
@@ -50,18 +50,18 @@ def install(release, cluster):
             return None
 
     eventually(acknowledged, 120, pause=0.1)
-    row("helm install to first acknowledged record", time.monotonic() - begun, 15, "s", f" (helm itself {installed:.1f} s)")
+    row("helm install to first acknowledged record", time.monotonic() - started, 15, "s", f" (helm itself {installed:.1f} s)")
     cluster.wait_settled(3)
 
 
 def roll(cluster):
-    """All three brokers, under 1,000 records a second."""
+    """Measures a rolling restart of three brokers under 1,000 records per second."""
     with Load(cluster, IMAGE, rate=1000) as load:
-        before, begun = cluster.uids(), time.monotonic()
+        before, started = cluster.uids(), time.monotonic()
         cluster.change(podTemplate={"annotations": {"ottla-test/figures": "1"}})
         eventually(lambda: all(uid != before[name] for name, uid in cluster.uids().items()), 180)
         cluster.wait_settled(3)
-        took = time.monotonic() - begun
+        took = time.monotonic() - started
         load.more()
     verdict = load.verdict
     of = f" of {verdict['acknowledged']}"
@@ -72,16 +72,16 @@ def roll(cluster):
 
 
 def topics(cluster):
-    """A thousand."""
+    """Measures the time until 1,000 new Topics are ready."""
     items = [Topic(cluster, f"many-{number}") for number in range(1000)]
     cluster.namespace.apply([item.manifest(partitions=1, replicationFactor=3, deletionPolicy="Delete") for item in items])
-    begun = time.monotonic()
+    started = time.monotonic()
     eventually(lambda: sum(map(is_ready, cluster.namespace.get("topics"))) >= 1000, 180, pause=0.5)
-    row("1,000 Topics Ready after apply", time.monotonic() - begun, 30, "s")
+    row("1,000 Topics Ready after apply", time.monotonic() - started, 30, "s")
 
 
 def memory(release, cluster):
-    """With the thousand topics there."""
+    """Measures memory and idle CPU while the 1,000 Topics exist."""
     pod = release.operator_pods()[0]["metadata"]["name"]
     first = metrics(release.namespace, pod, 8080)
     row("operator memory with 1,000 Topics", first["process_resident_memory_bytes"] / 1e6, 32, "MB")
@@ -94,23 +94,23 @@ def memory(release, cluster):
 
 
 def applied(cluster):
-    """From a spec's change to its being true."""
+    """Measures the time until a config change takes effect."""
     topic = Topic(cluster, "orders")
-    begun = time.monotonic()
-    wanted = str(3_600_000 + int(begun))
+    started = time.monotonic()
+    wanted = str(3_600_000 + int(started))
     topic.change(config={"retention.ms": wanted})
     eventually(lambda: is_ready(topic.get()) and cluster.describe("orders")["configs"].get("retention.ms") == wanted, 60, pause=0.05)
-    row("from a Topic's changed setting to its being true", time.monotonic() - begun, None, "s")
-    begun = time.monotonic()
+    row("from a Topic's config change until it takes effect", time.monotonic() - started, None, "s")
+    started = time.monotonic()
     cluster.change(config={"log.retention.ms": wanted})
     eventually(lambda: cluster.status()["observedGeneration"] == cluster.get()["metadata"]["generation"]
                and cluster.condition("ConfigurationApplied")[0] == "True"
                and wanted in cluster.ottla("config", "get", "broker/0", "log.retention.ms"), 60, pause=0.05)
-    row("from a Cluster's changed setting to its being true", time.monotonic() - begun, None, "s")
+    row("from a Cluster's config change until it takes effect", time.monotonic() - started, None, "s")
 
 
 def main():
-    """All of it, in a namespace of its own."""
+    """Runs all measurements in a dedicated namespace."""
     namespace = Namespace("ottla-figures")
     namespace.wipe()
     namespace.create()

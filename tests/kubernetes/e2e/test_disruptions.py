@@ -1,6 +1,7 @@
-"""Pods that are deleted, evicted, drained; nodes that die; disks that are lost. Under load: no send fails, no record is lost.
+"""Pod deletions, evictions, node failures and lost volumes under load, without a failed send or a lost
+record.
 
-With the operator, and on brokers alone as in examples/without-operator.yaml: what is safe must be safe while the operator is away.
+Each scenario also runs without an operator, because safety must not depend on it.
 """
 
 import json
@@ -13,15 +14,15 @@ from harness.waiting import eventually
 
 
 @pytest.fixture(params=[pytest.param("alone", marks=pytest.mark.long), pytest.param("operated", marks=pytest.mark.operator),
-                        pytest.param("while_the_operator_is_away", marks=[pytest.mark.operator, pytest.mark.long])])
+                        pytest.param("operator_stopped", marks=[pytest.mark.operator, pytest.mark.long])])
 def brokers(request):
     """A settled cluster of three brokers."""
-    return request.getfixturevalue({"alone": "plain", "operated": "cluster"}.get(request.param, "left_alone"))
+    return request.getfixturevalue({"alone": "plain", "operated": "cluster"}.get(request.param, "operator_stopped"))
 
 
 @pytest.fixture
-def left_alone(cluster, release):
-    """Brokers of a Cluster whose operator is away, and finds everything in order when it is back."""
+def operator_stopped(cluster, release):
+    """The shared cluster while its operator is scaled to zero. It must settle once the operator returns."""
     release.scale_operator(0)
     eventually(lambda: not release.operator_pods())
     yield Plain(cluster.namespace, cluster.name)
@@ -30,18 +31,18 @@ def left_alone(cluster, release):
 
 
 def node_of(brokers, broker):
-    """Where a broker runs."""
+    """The name of the node that runs a broker."""
     return brokers.pods()[f"{brokers.name}-{broker}"]["spec"]["nodeName"]
 
 
 def replaced(before, brokers):
-    """Names of pods that are other pods now."""
+    """The names of the pods that were recreated."""
     after = brokers.uids()
     return {name for name in before if after.get(name) not in (None, before[name])}
 
 
 def evict(brokers, pod):
-    """The eviction API."""
+    """Evicts a pod through the Eviction API, which honors the PodDisruptionBudget."""
     eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod, "namespace": brokers.namespace.name}}
     path = f"/api/v1/namespaces/{brokers.namespace.name}/pods/{pod}/eviction"
     brokers.namespace.run("create", "--raw", path, "-f", "-", stdin=json.dumps(eviction))
@@ -56,7 +57,7 @@ def test_two_pods_deleted_at_once_stop_one_after_the_other(brokers, make_load):
         load.more()
 
 
-def test_an_eviction_waits_while_another_broker_is_away(brokers, make_load):
+def test_an_eviction_waits_while_another_broker_is_unavailable(brokers, make_load):
     with make_load(brokers) as load:
         before = brokers.uids()
         first, second = f"{brokers.name}-0", f"{brokers.name}-2"
@@ -72,7 +73,7 @@ def test_an_eviction_waits_while_another_broker_is_away(brokers, make_load):
                 return False
 
         eventually(evicted, 60)
-        assert first in replaced(before, brokers), "the second went when the first was back, and not before"
+        assert first in replaced(before, brokers), "the second eviction must wait for the first broker"
         assert refusals and "disruption budget" in refusals[0], refusals
         eventually(lambda: replaced(before, brokers) == {first, second})
         brokers.wait_settled(3)
@@ -80,7 +81,7 @@ def test_an_eviction_waits_while_another_broker_is_away(brokers, make_load):
 
 
 @pytest.mark.nodes
-def test_a_drained_node_gives_its_broker_back(brokers, make_load, nodes):
+def test_a_broker_rejoins_after_its_node_is_drained_and_uncordoned(brokers, make_load, nodes):
     node, elsewhere = node_of(brokers, 1), node_of(brokers, 0)
     before = brokers.uids()
     with make_load(brokers, node=elsewhere) as load:
@@ -93,19 +94,19 @@ def test_a_drained_node_gives_its_broker_back(brokers, make_load, nodes):
 
 
 @pytest.mark.nodes
-def test_a_node_dies_and_comes_back(brokers, make_load, nodes):
+def test_a_node_fails_and_recovers(brokers, make_load, nodes):
     dead, alive = node_of(brokers, 1), node_of(brokers, 0)
     with make_load(brokers, node=alive) as load:
         nodes.stop(dead)
         load.more(400)
-        eventually(lambda: len(brokers.ready_pods()) == 2, 60, what="Kubernetes sees that the node is away")
+        eventually(lambda: len(brokers.ready_pods()) == 2, 60, what="the pod on the failed node is unready")
         load.more()
         nodes.start(dead)
         brokers.wait_settled(3, 180)
         load.more()
 
 
-def test_a_lost_volume_is_filled_again(brokers, make_load):
+def test_a_lost_volume_is_replicated_again(brokers, make_load):
     broker = f"{brokers.name}-2"
     claim = f"data-{broker}"
     uid = brokers.namespace.get("pvc", claim)["metadata"]["uid"]
@@ -120,8 +121,8 @@ def test_a_lost_volume_is_filled_again(brokers, make_load):
         load.more()
 
 
-def test_all_brokers_killed_at_once_come_back_with_every_record(brokers, make_load):
-    """Nobody is asked: addresses change, everything restarts, and clients go on."""
+def test_all_brokers_killed_at_once_recover_with_every_record(brokers, make_load):
+    """Forced deletion bypasses the restart permits and changes every pod IP."""
     with make_load(brokers) as load:
         before = brokers.uids()
         brokers.namespace.run("delete", "pod", *before, "--force", "--grace-period=0")

@@ -1,4 +1,4 @@
-"""From nothing to a cluster that takes records, by one `helm install`."""
+"""A single `helm install` yields a working cluster."""
 
 import json
 
@@ -38,11 +38,11 @@ def test_helm_test_sends_records_and_reads_them_back(cluster, release):
     assert "Succeeded" in output and "verdict ok" in output
 
 
-def test_notes_say_how_to_connect(cluster, release):
+def test_the_notes_contain_the_bootstrap_address(cluster, release):
     assert cluster.bootstrap in helm("get", "notes", release.name, "-n", release.namespace.name)
 
 
-def test_columns_explain_and_scale_are_there(cluster):
+def test_printer_columns_explain_and_the_scale_subresource_work(cluster):
     header, row = cluster.namespace.run("get", "cluster", cluster.name).splitlines()
     assert header.split()[:4] == ["NAME", "READY", "BROKERS", "VERSION"], header
     assert row.split()[1:3] == ["True", "3/3"], row

@@ -1,4 +1,4 @@
-"""The end of clusters, and their sleep."""
+"""Hibernation, and the deletion of clusters and namespaces."""
 
 import pytest
 
@@ -15,20 +15,20 @@ def claims(cluster):
     return sorted(item["metadata"]["name"] for item in cluster.namespace.get("pvc", selector=f"ottla.dev/cluster={cluster.name}"))
 
 
-def test_hibernated_and_woken_it_has_every_record(other_cluster, cluster):
+def test_hibernation_keeps_every_record(other_cluster, cluster):
     other = other_cluster.create(**other_cluster.spec)
     other.wait_settled(3)
     other.ottla("topic", "create", "kept", "--partitions", "3", "--replication-factor", "3")
     other.ottla("produce", "kept", "one", "two", "three")
     other.change(hibernate=True)
-    eventually(lambda: not other.pods(), 30, what="brokers that all go do not wait for one another")
+    eventually(lambda: not other.pods(), 30, what="all brokers stop without waiting for each other")
     assert len(claims(other)) == 3
     other.change(hibernate=False)
     other.wait_settled(3)
     read = other.ottla("consume", "kept", "--from-beginning", "--until-end").split()
     assert sorted(read) == ["one", "three", "two"]
     other.namespace.delete("cluster", other.name)
-    eventually(lambda: not other.pods(), 30, what="brokers that all go do not wait for one another")
+    eventually(lambda: not other.pods(), 30, what="all brokers stop without waiting for each other")
 
 
 def test_a_deleted_cluster_keeps_its_volumes_and_a_new_one_of_that_name_has_the_records(other_cluster, cluster):
@@ -44,7 +44,7 @@ def test_a_deleted_cluster_keeps_its_volumes_and_a_new_one_of_that_name_has_the_
     assert "still-here" in other.ottla("consume", "kept", "--from-beginning", "--until-end")
 
 
-def test_a_deleted_cluster_takes_its_volumes_along_if_it_is_told_to(other_cluster, cluster):
+def test_a_deleted_cluster_deletes_its_volumes_with_the_delete_policy(other_cluster, cluster):
     storage = {**other_cluster.spec["storage"], "retention": {"whenDeleted": "Delete"}}
     other = other_cluster.create(**{**other_cluster.spec, "replicas": 1, "storage": storage})
     other.wait_settled(1)
@@ -53,8 +53,8 @@ def test_a_deleted_cluster_takes_its_volumes_along_if_it_is_told_to(other_cluste
     eventually(lambda: not claims(other), 120)
 
 
-def test_a_namespace_with_everything_in_it_goes(release, cluster, name):
-    """With finalizers and no operator that looks after it any more."""
+def test_an_unwatched_namespace_can_be_deleted(release, cluster, name):
+    """No finalizer may block the deletion of a namespace that no operator watches."""
     namespace = Namespace(name)
     namespace.create()
     there = Cluster(namespace, "gone").create(replicas=1, storage={"ephemeral": True})
@@ -63,8 +63,8 @@ def test_a_namespace_with_everything_in_it_goes(release, cluster, name):
     assert not kubectl("get", "namespace", name, "--ignore-not-found")
 
 
-def test_an_operator_elsewhere_looks_after_a_namespace_until_it_goes(cluster, name, image):
-    """With a Role in that namespace and nothing else."""
+def test_a_namespace_watched_from_another_namespace_can_be_deleted(cluster, name, image):
+    """The operator's only permissions there are a Role that is deleted with the namespace."""
     home, theirs = Namespace(f"{name}-home"), Namespace(name)
     try:
         home.create()
@@ -81,8 +81,8 @@ def test_an_operator_elsewhere_looks_after_a_namespace_until_it_goes(cluster, na
         home.wipe()
 
 
-def test_a_watched_namespace_goes_with_its_cluster_and_topics(cluster, name, image):
-    """The operator goes too: on its way out it lets the Topics go, and the brokers all at once."""
+def test_the_operators_own_namespace_can_be_deleted(cluster, name, image):
+    """Before it exits, the operator removes the Topic finalizers and permits all brokers to stop."""
     namespace = Namespace(name)
     namespace.create()
     try:

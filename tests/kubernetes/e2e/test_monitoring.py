@@ -1,4 +1,4 @@
-"""Prometheus scrapes what the chart's monitors name; every alert and every dashboard query can be evaluated and finds data."""
+"""A real Prometheus scrapes the monitors' targets, and evaluates every alert and dashboard query."""
 
 import contextlib
 import json
@@ -31,7 +31,7 @@ TROUBLE = {"OttlaProduceFails", "OttlaBrokersFenced"}
 
 
 def free_port():
-    """A port nobody listens on."""
+    """Finds an unused local port."""
     with socket.socket() as item:
         item.bind(("127.0.0.1", 0))
         return item.getsockname()[1]
@@ -52,7 +52,7 @@ def forward(namespace, pod, port):
 
 
 def targets(cluster, release):
-    """What the monitors select, as static targets with the labels that the monitors' relabelings set."""
+    """The pods that the monitors select, as static targets with the labels of the monitors' relabelings."""
     pods = [(pod, 9644, {"cluster": cluster.name, "broker": pod["metadata"]["labels"]["apps.kubernetes.io/pod-index"]})
             for pod in cluster.pods().values()]
     pods += [(pod, 8080, {}) for pod in release.operator_pods()]
@@ -107,21 +107,21 @@ def expressions():
 
 
 def rules(prometheus):
-    """All alerts, as Prometheus has them."""
+    """The alerting rules and their state in Prometheus."""
     with urllib.request.urlopen(prometheus.url + "/api/v1/rules", timeout=10) as answer:
         return [rule for group in json.load(answer)["data"]["groups"] for rule in group["rules"]]
 
 
-def empty(prometheus, cluster, is_looked_at):
-    """Alerts' series and dashboards' queries without data, of those to be looked at."""
+def empty(prometheus, cluster, is_selected):
+    """The selected alert metrics and dashboard queries that return no data."""
     series = {metric for rule in rules(prometheus) for metric in re.findall(r"\b(?:ottla|process)_[a-z_]+", rule["query"])}
     filled = [expression.replace("$namespace", cluster.namespace.name).replace("$cluster", cluster.name)
               .replace("$__rate_interval", "10s").replace("$topic", ".*").replace("$group", ".*") for _, expression in expressions()]
-    return [query for query in [*sorted(series), *filled] if is_looked_at(query) and not prometheus(query)]
+    return [query for query in [*sorted(series), *filled] if is_selected(query) and not prometheus(query)]
 
 
 def refusal(cluster, topic):
-    """What a producer hears whose record is too large for the topic; from a pod that is there."""
+    """Produces an oversized record from a ready pod, and returns the error message."""
     _, _, broker = cluster.ready_pods()[0].rpartition("-")
     try:
         return cluster.ottla("produce", topic, "x" * 1000, broker=broker)
@@ -148,7 +148,7 @@ def test_alerts_are_evaluated_and_every_dashboard_query_returns_data(prometheus,
     assert len(all_rules) == Path(CHART / "files" / "rules.yaml").read_text().count("- alert:")
     assert [rule["name"] for rule in all_rules if rule["health"] != "ok"] == []
     assert [rule["name"] for rule in all_rules if rule["state"] == "firing"] == []
-    # Each alert's own series are there: it would not fire only because nobody tells.
+    # An alert whose series is missing could never fire.
     assert empty(prometheus, cluster, lambda query: not RARE.search(query)) == []
     with trouble(cluster, name):
         def seen():

@@ -1,4 +1,4 @@
-"""The operator: killed at every write, twice there, with nothing more than its rights."""
+"""Operator crashes, leader election and RBAC."""
 
 import json
 
@@ -11,15 +11,14 @@ pytestmark = pytest.mark.operator
 
 
 def set_environment(release, **variables):
-    """Sets variables of the operator; None takes one away. The Deployment rolls."""
+    """Sets environment variables of the operator, which restarts it. A value of None removes one."""
     words = [f"{name}={value}" if value is not None else f"{name}-" for name, value in variables.items()]
     release.namespace.run("set", "env", f"deployment/{release.deployment}", *words)
 
 
 @pytest.fixture
-def dying(release):
-    """An operator that dies and begins anew, with nothing left of what it knew: after one write, after two, and so on to 24,
-    and again."""
+def crashing_operator(release):
+    """Crashes the operator after its first write, then after its second, and so on in cycles of 24."""
     set_environment(release, OTTLA_OPERATOR_DIE_AT_WRITE="1")
     rolled_out(release)
     yield
@@ -27,24 +26,23 @@ def dying(release):
     rolled_out(release)
 
 
-def deaths(release):
-    """What the operator wrote last in each of its lives, in order."""
+def crashes(release):
+    """The last write before each crash, in order."""
     lines = release.namespace.run("logs", f"deployment/{release.deployment}", "--tail=-1").splitlines()
-    said = [json.loads(line) for line in lines if "injected crash after write" in line]
-    return [line["what"] for line in said]
+    entries = [json.loads(line) for line in lines if "injected crash after write" in line]
+    return [line["what"] for line in entries]
 
 
 def rolled_out(release):
-    """Waits until only operators of the present template are there."""
+    """Waits until only the operator pod of the current template remains."""
     release.namespace.run("rollout", "status", f"deployment/{release.deployment}", "--timeout=90s", timeout=100)
     eventually(lambda: len(release.operator_pods()) == 1)
 
 
 @pytest.mark.long
 @pytest.mark.timeout(900)
-def test_an_operator_that_dies_after_each_write_gets_there(release, cluster, other_cluster, make_load, dying):
-    """Each write is the last one of some life of the operator; still a cluster is founded, changed, rolled, scaled and ended, and
-    no send fails."""
+def test_an_operator_that_crashes_after_any_write_still_converges(release, cluster, other_cluster, make_load, crashing_operator):
+    """A cluster is created, reconfigured, rolled, scaled and deleted without a failed send."""
     other = other_cluster.create(**other_cluster.spec)
     topic = Topic(other, other.name).create(partitions=2, replicationFactor=1, deletionPolicy="Delete")
     other.wait_settled(3, 280)
@@ -68,14 +66,14 @@ def test_an_operator_that_dies_after_each_write_gets_there(release, cluster, oth
         load.more()
         topic.delete()
         eventually(lambda: other.describe(topic.name) is None)
-    ends = deaths(release)
-    print(f"{len(ends)} deaths:", {what: ends.count(what) for what in sorted(set(ends))})
+    ends = crashes(release)
+    print(f"{len(ends)} crashes:", {what: ends.count(what) for what in sorted(set(ends))})
     assert len(ends) > 24 and {"StatefulSet", "cluster status", "topic status"} <= set(ends), ends
     other.namespace.delete("cluster", other.name)
     eventually(lambda: not other.pods(), 120)
 
 
-def test_killed_in_the_middle_of_a_roll_the_next_one_goes_on(release, cluster, load):
+def test_a_roll_continues_after_the_operator_is_killed(release, cluster, load):
     before = cluster.uids()
     cluster.change(podTemplate={"annotations": {"ottla-test/roll": str(load.name)}})
     for _ in range(4):
@@ -87,7 +85,7 @@ def test_killed_in_the_middle_of_a_roll_the_next_one_goes_on(release, cluster, l
     load.more()
 
 
-def test_of_two_operators_one_works_and_the_other_takes_over(release, cluster, topic):
+def test_a_standby_operator_takes_over_the_lease(release, cluster, topic):
     release.scale_operator(2)
     try:
         eventually(lambda: len([pod for pod in release.operator_pods() if pod["status"].get("phase") == "Running"]) == 2)
@@ -107,7 +105,7 @@ def test_of_two_operators_one_works_and_the_other_takes_over(release, cluster, t
     eventually(lambda: len(release.operator_pods()) == 1)
 
 
-def test_it_restarts_without_touching_a_broker(release, cluster, load):
+def test_an_operator_restart_restarts_no_broker(release, cluster, load):
     before = cluster.uids()
     release.namespace.run("rollout", "restart", f"deployment/{release.deployment}")
     release.namespace.run("rollout", "status", f"deployment/{release.deployment}", "--timeout=60s", timeout=70)
@@ -116,7 +114,7 @@ def test_it_restarts_without_touching_a_broker(release, cluster, load):
     assert cluster.uids() == before
 
 
-def test_it_can_do_no_more_than_the_chart_says(release):
+def test_the_operator_has_only_the_permissions_of_its_role(release):
     account = f"system:serviceaccount:{release.namespace.name}:{release.deployment}"
 
     def may(verb, what, namespace):

@@ -1,4 +1,4 @@
-"""What platform teams add to pods and Services, and how processes stop as PID 1."""
+"""Customization of pods and Services, and signal handling as PID 1."""
 
 import pytest
 

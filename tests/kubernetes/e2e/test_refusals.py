@@ -1,4 +1,4 @@
-"""What Kubernetes refuses appears on the Cluster, blocks nothing else, and recovers when its cause is removed."""
+"""A request that Kubernetes refuses is reported on the Cluster, blocks nothing else, and is retried."""
 
 import contextlib
 
@@ -12,7 +12,6 @@ pytestmark = pytest.mark.operator
 
 
 def manifest(version, kind, name, **fields):
-    """A Kubernetes object."""
     return {"apiVersion": version, "kind": kind, "metadata": {"name": name}, **fields}
 
 

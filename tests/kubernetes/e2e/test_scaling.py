@@ -1,4 +1,4 @@
-"""More brokers, fewer brokers, and a change of mind."""
+"""Scale-up, scale-down, and the cancellation of a scale-down."""
 
 import pytest
 
@@ -19,7 +19,7 @@ def test_three_to_five_and_back_under_load(cluster, load):
     # Of three zones one has a single broker, which holds a replica of every partition; those of the others hold half each.
     assert min(held) >= max(held) // 2, f"replicas are spread over the new brokers: {held}"
     load.more()
-    # A change of mind in the middle of the drain.
+    # The target changes in the middle of the drain.
     cluster.namespace.run("scale", "cluster", cluster.name, "--replicas=3")
     eventually(lambda: cluster.status().get("leaving"), 60)
     cluster.change(replicas=4)
@@ -35,13 +35,13 @@ def test_three_to_five_and_back_under_load(cluster, load):
 def test_fewer_brokers_than_replicas_is_refused_with_a_reason(cluster, load):
     cluster.change(replicas=2)
     try:
-        def told():
+        def reported():
             item = cluster.get()["status"]
             words = " ".join(entry.get("message", "") for entry in item["conditions"]) + str(item.get("step"))
             return "replica" in words and words
-        print(eventually(told, 60))
+        print(eventually(reported, 60))
         load.more()
-        assert len(cluster.ready_pods()) == 3, "nobody left"
+        assert len(cluster.ready_pods()) == 3, "no broker may be removed"
     finally:
         cluster.change(replicas=3)
     cluster.wait_settled(3)

@@ -21,17 +21,17 @@ VALUES = {"cluster": {"enabled": True, "spec": {"resources": {"requests": {"cpu"
           "topics": {"orders": {"partitions": 3, "replicationFactor": 3, "deletionPolicy": "Delete"}}}
 
 
-# Fields that the definitions of the previous chart shall not have had yet.
+# These fields are removed from the previous chart's CRDs, to simulate a schema change.
 NEW = {"clusters.ottla.dev": "networkPolicy", "topics.ottla.dev": "configPolicy"}
 
 
 def definition(name):
-    """A definition as Kubernetes has it."""
+    """Reads a CRD from the API server."""
     return json.loads(kubectl("get", "crd", name, "-o", "json"))
 
 
 def fields(found):
-    """The fields of a definition's spec, with all that is said of them."""
+    """The schemas of the fields of a CRD's spec."""
     return found["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]["properties"]
 
 
@@ -50,7 +50,7 @@ def previous(tmp_path):
 
 @pytest.fixture
 def old(cluster, name, image, previous):
-    """A release of the previous chart with a cluster that is up, and the cluster."""
+    """Yields a release of the previous chart and its ready cluster."""
     namespace = Namespace(name)
     namespace.create()
     release = Release(namespace, image, name="mine", chart=previous)
@@ -74,22 +74,22 @@ def test_an_upgrade_from_the_previous_chart_restarts_no_broker_and_uninstalling_
             found = definition(wanted["metadata"]["name"])
             assert fields(found) == fields(wanted), "the definitions are upgraded with the chart"
         Topic(mine, "orders").change(configPolicy="Exact")
-        eventually(lambda: Topic(mine, "orders").get()["spec"].get("configPolicy") == "Exact", what="a new field is taken")
+        eventually(lambda: Topic(mine, "orders").get()["spec"].get("configPolicy") == "Exact", what="the new field is accepted")
         eventually(lambda: operators.isdisjoint(pod["metadata"]["uid"] for pod in release.operator_pods()), what="the operator is the new one")
         mine.wait_settled(3)
         Topic(mine, "orders").wait_ready()
         load.more()
         assert mine.uids() == before
-    begun = time.monotonic()
+    started = time.monotonic()
     release.uninstall()
-    took = time.monotonic() - begun
+    took = time.monotonic() - started
     print(f"uninstalled in {took:.1f} s")
-    assert not mine.pods(), "brokers that all go do not wait for one another"
-    assert not release.namespace.get("topics"), "no Topic is held"
+    assert not mine.pods(), "all brokers stop without waiting for each other"
+    assert not release.namespace.get("topics"), "no finalizer remains"
     assert len(release.namespace.get("pvc")) == 3, "the records stay"
 
 
-def test_a_release_whose_operator_is_gone_for_good_is_uninstalled(cluster, name, image):
+def test_a_release_without_a_running_operator_can_be_uninstalled(cluster, name, image):
     namespace = Namespace(name)
     namespace.create()
     try:
@@ -101,7 +101,7 @@ def test_a_release_whose_operator_is_gone_for_good_is_uninstalled(cluster, name,
         release.scale_operator(0)
         namespace.run("delete", "pods", "-l", "app.kubernetes.io/component=operator", "--force", "--grace-period=0")
         release.uninstall()
-        assert not namespace.get("topics"), "nobody holds it"
+        assert not namespace.get("topics"), "the hook removes the finalizer"
         namespace.destroy(60)
     finally:
         namespace.wipe()

@@ -21,7 +21,7 @@ spec:
       image: {{ include "ottla.image" . }}
       imagePullPolicy: {{ .Values.image.pullPolicy }}
       command: [/ottla]
-      # Sends for five seconds with acks=all to a topic made for this, reads everything back, and deletes it.
+      # Produces for five seconds with acks=all to a temporary topic, reads everything back, and deletes it.
       args:
         - soak
         - ottla-helm-test

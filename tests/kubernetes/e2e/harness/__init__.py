@@ -1,1 +1,1 @@
-"""A Kubernetes to test on: kubectl, the chart, clusters and topics, and load that keeps a ledger."""
+"""The end-to-end harness: kubectl, Helm releases, Clusters, Topics, and a verifying load generator."""

@@ -1,4 +1,4 @@
-"""Clusters and topics as the tests see them."""
+"""Test handles for Cluster and Topic resources."""
 
 import json
 
@@ -16,30 +16,26 @@ class Cluster:
         self.name = name
 
     def create(self, **spec):
-        """Makes the resource; returns at once."""
+        """Applies the resource without waiting for it."""
         self.namespace.apply({"apiVersion": "ottla.dev/v1", "kind": "Cluster",
                               "metadata": {"name": self.name, "namespace": self.namespace.name}, "spec": spec})
         return self
 
     def change(self, **spec):
-        """Changes the spec; None takes a key away."""
+        """Merge-patches the spec. A value of None removes its key."""
         self.namespace.patch("cluster", self.name, {"spec": spec})
 
     @property
     def bootstrap(self):
-        """Where clients connect first."""
         return f"{self.name}-bootstrap.{self.namespace.name}.svc:9092"
 
     def get(self):
-        """The resource."""
         return self.namespace.get("cluster", self.name)
 
     def status(self):
-        """What the operator says of it."""
         return self.get().get("status", {})
 
     def condition(self, kind):
-        """(status, reason, message)."""
         return condition(self.get(), kind)
 
     def wait_stalled(self, reason, *words):
@@ -64,7 +60,7 @@ class Cluster:
         return {pod["metadata"]["name"]: pod for pod in pods}
 
     def uids(self):
-        """Pod name to uid: another uid is another pod."""
+        """Maps each pod name to its uid, which changes when the pod is recreated."""
         return {name: pod["metadata"]["uid"] for name, pod in self.pods().items()}
 
     def ready_pods(self):
@@ -72,13 +68,13 @@ class Cluster:
         return sorted(name for name, pod in self.pods().items() if pod_is_ready(pod))
 
     def is_settled(self, brokers):
-        """That many ready brokers, and the operator has nothing left to do."""
+        """True if exactly `brokers` pods exist, all are ready, and no operation is in progress."""
         item = self.get()
         progressing = condition(item, "Progressing")[0]
         return is_ready(item) and progressing == "False" and len(self.ready_pods()) == brokers == len(self.pods())
 
     def wait_settled(self, brokers=3, timeout=120):
-        """Waits until the cluster is as its spec says."""
+        """Waits until the cluster matches its spec."""
         try:
             eventually(lambda: self.is_settled(brokers), timeout)
         except AssertionError as error:
@@ -86,11 +82,11 @@ class Cluster:
             raise AssertionError(f"cluster {self.name} is not settled: {status}") from error
 
     def ottla(self, *args, broker=0, **options):
-        """The command line, in a broker's pod."""
+        """Runs the CLI in a broker's pod and returns its output."""
         return self.namespace.run("exec", f"{self.name}-{broker}", "-c", "broker", "--", "/ottla", *args, **options)
 
     def describe(self, topic, broker=0):
-        """Partitions of a topic, as the brokers say; None if there is none."""
+        """The brokers' description of a topic, or None if it does not exist."""
         names = self.ottla("topic", "list", "--names", broker=broker).split()
         if topic not in names:
             return None
@@ -99,29 +95,28 @@ class Cluster:
 
 
 class Plain(Cluster):
-    """Brokers alone, as in examples/without-operator.yaml."""
+    """Brokers without an operator, as in examples/without-operator.yaml."""
 
     def create(self, manifests):  # pylint: disable=arguments-differ
-        """Makes everything; returns at once."""
+        """Applies the manifests without waiting for them."""
         self.namespace.apply(manifests)
         return self
 
     @property
     def bootstrap(self):
-        """Where clients connect first."""
         return f"{self.name}-bootstrap:9092"
 
     def is_settled(self, brokers):
-        """That many ready brokers: each is in sync with all it holds."""
+        """True if exactly `brokers` pods exist and all are ready, which implies that they are in sync."""
         return len(self.ready_pods()) == brokers == len(self.pods())
 
     def status(self):
-        """Nobody tells."""
+        """Without an operator there is no status."""
         return {}
 
 
 class Topic:
-    """A Topic resource."""
+    """A Topic resource that refers to `cluster`."""
 
     def __init__(self, cluster, name):
         self.cluster = cluster
@@ -129,40 +124,35 @@ class Topic:
         self.name = name
 
     def manifest(self, **spec):
-        """The resource."""
         return {"apiVersion": "ottla.dev/v1", "kind": "Topic",
                 "metadata": {"name": self.name, "namespace": self.namespace.name},
                 "spec": {"clusterRef": {"name": self.cluster.name}, **spec}}
 
     def create(self, **spec):
-        """Makes the resource; returns at once."""
+        """Applies the resource without waiting for it."""
         self.namespace.apply(self.manifest(**spec))
         return self
 
     def change(self, **spec):
-        """Changes the spec."""
         self.namespace.patch("topic", self.name, {"spec": spec})
 
     def get(self):
-        """The resource."""
         return self.namespace.get("topic", self.name)
 
     def condition(self, kind="Ready"):
-        """(status, reason, message)."""
         return condition(self.get(), kind)
 
     def wait_ready(self, timeout=60):
-        """Waits until the topic is as its spec says; returns the resource."""
+        """Waits until the topic matches its spec, and returns the resource."""
         eventually(lambda: is_ready(self.get()), timeout, what=f"topic {self.name} ready")
         return self.get()
 
     def wait_not_ready(self, timeout=60):
-        """Waits until it says that it is not; returns (reason, message)."""
-        def said():
+        """Waits for Ready=False, and returns its reason and message."""
+        def reported():
             status, reason, message = self.condition()
             return (reason, message) if status == "False" else None
-        return eventually(said, timeout, what=f"topic {self.name} not ready")
+        return eventually(reported, timeout, what=f"topic {self.name} not ready")
 
     def delete(self, wait=True):
-        """Deletes the resource."""
         self.namespace.delete("topic", self.name, wait=wait)

@@ -1,4 +1,4 @@
-"""kubectl as functions, for one namespace."""
+"""A thin wrapper around kubectl."""
 
 import contextlib
 import json
@@ -7,7 +7,7 @@ import time
 
 
 class Refused(LookupError):
-    """kubectl failed; its words are the message."""
+    """A kubectl command failed. The message is its error output."""
 
 
 def kubectl(*args, stdin=None, timeout=60):
@@ -22,24 +22,23 @@ def kubectl(*args, stdin=None, timeout=60):
 
 
 class Namespace:
-    """Objects of one namespace."""
+    """Runs kubectl commands in one namespace."""
 
     def __init__(self, name):
         self.name = name
 
     def run(self, *args, **options):
-        """kubectl in this namespace."""
         return kubectl("-n", self.name, *args, **options)
 
     def create(self):
-        """Makes the namespace with the strictest pod security."""
+        """Creates the namespace with the restricted Pod Security Standard."""
         kubectl("apply", "-f", "-", stdin={
             "apiVersion": "v1", "kind": "Namespace",
             "metadata": {"name": self.name, "labels": {"pod-security.kubernetes.io/enforce": "restricted"}}})
 
     def wipe(self):
-        """Deletes the namespace, after a while without asking anybody: brokers without an operator wait for each other, and
-        what a killed operator has held nobody lets go."""
+        """Deletes the namespace, by force after 20 seconds. Without an operator, brokers wait for each other
+        and Topics keep their finalizers."""
         try:
             self.destroy(20)
         except Refused:
@@ -52,11 +51,11 @@ class Namespace:
             self.destroy()
 
     def destroy(self, timeout=180):
-        """Deletes the namespace and waits until it is gone."""
+        """Deletes the namespace and waits for the deletion to complete."""
         kubectl("delete", "namespace", self.name, "--ignore-not-found", f"--timeout={timeout}s", timeout=timeout + 10)
 
     def get(self, kind, name=None, selector=None):
-        """An object, or a list of them."""
+        """Returns the named object, or a list if no name is given."""
         args = ["get", kind, "-o", "json"]
         args += [name] if name else []
         args += ["-l", selector] if selector else []
@@ -64,18 +63,18 @@ class Namespace:
         return answer if name else answer["items"]
 
     def find(self, kind, name):
-        """An object, or None."""
+        """Returns the object, or None if it does not exist."""
         return json.loads(self.run("get", kind, name, "--ignore-not-found", "-o", "json") or "null")
 
     def find_all(self, kind):
-        """Objects of a kind that may not be defined here."""
+        """Lists the objects of a kind whose CRD may not be installed."""
         try:
             return self.get(kind)
         except Refused:
             return []
 
     def apply(self, objects, *args):
-        """kubectl apply; a string is YAML."""
+        """Applies a dict, a list of dicts, or a YAML string."""
         return self.run("apply", "-f", "-", *args, stdin=objects, timeout=180)
 
     @contextlib.contextmanager
@@ -88,16 +87,15 @@ class Namespace:
             self.run("delete", "-f", "-", "--ignore-not-found", stdin=objects)
 
     def patch(self, kind, name, change, *args):
-        """A merge patch."""
         return self.run("patch", kind, name, "--type=merge", "-p", json.dumps(change), *args)
 
     def delete(self, kind, *names, wait=True, timeout=120):
-        """Deletes objects."""
         self.run("delete", kind, *names, "--ignore-not-found", f"--wait={str(wait).lower()}", f"--timeout={timeout}s",
                  timeout=timeout + 10)
 
     def delete_all(self, kind, selector):
-        """Deletes resources of ours in one request: `kubectl delete` deletes five a second."""
+        """Deletes a collection in one request, because `kubectl delete` is limited to five objects per
+        second."""
         self.run("delete", "--raw", f"/apis/ottla.dev/v1/namespaces/{self.name}/{kind}?labelSelector={selector}")
 
     def events(self, kind, name):
@@ -118,12 +116,12 @@ def condition(item, kind):
 
 
 def is_ready(item):
-    """True if it says so about its present generation."""
+    """True if the resource is Ready at its current generation."""
     return condition(item, "Ready")[0] == "True"
 
 
 def pod_is_ready(pod):
-    """True if the pod is ready and not on its way out."""
+    """True if the pod is ready and not terminating."""
     return condition(pod, "Ready")[0] == "True" and "deletionTimestamp" not in pod["metadata"]
 
 

@@ -1,4 +1,4 @@
-"""A client in the cluster that sends with acks=all all the time, and proves at the end that nothing was lost."""
+"""An in-cluster client that produces continuously with acks=all, and then verifies every record."""
 
 import itertools
 import json
@@ -13,7 +13,7 @@ _COUNTER = itertools.count(1)
 
 
 class Load:
-    """A pod that runs `ottla soak` on a topic made for it."""
+    """A pod that runs `ottla soak` on a dedicated topic."""
 
     def __init__(self, cluster, image, rate=200, partitions=6, replication_factor=3, node=None):
         self.cluster = cluster
@@ -48,31 +48,31 @@ class Load:
             try:
                 self.cluster.ottla("topic", "delete", self.topic, "--yes")
             except Refused:
-                pass  # The cluster may be gone by now.
+                pass  # The test may have deleted the cluster.
 
     def start(self):
-        """Returns when records flow."""
+        """Creates the pod and waits for the first acknowledgements."""
         self.namespace.apply(self.manifest)
         eventually(lambda: self.figures()["acknowledged"] > 100, 60, what="load")
         return self
 
     def lines(self, *args):
-        """Figures printed so far, oldest first."""
+        """The JSON reports in the pod's log, oldest first."""
         text = self.namespace.run("logs", self.name, *args, timeout=240)
         return [json.loads(line) for line in text.splitlines() if line.startswith('{"')]
 
     def figures(self):
-        """What it printed last."""
+        """The most recent progress report."""
         figures = [line for line in self.lines("--tail=30") if "acknowledged" in line]
         return figures[-1]
 
     def more(self, records=200, timeout=60):
-        """Waits for further acknowledgements: the cluster takes records now."""
+        """Waits for further acknowledgements, which proves that the cluster accepts writes."""
         before = self.figures()["acknowledged"]
         eventually(lambda: self.figures()["acknowledged"] >= before + records, timeout, what="more records")
 
     def end(self):
-        """Ends it; returns the last figures, with what reading back found."""
+        """Stops the pod and returns all its reports, including the verification result."""
         follow = ["kubectl", "-n", self.namespace.name, "logs", "--follow", self.name]
         with subprocess.Popen(follow, stdout=subprocess.PIPE, text=True) as logs:
             first = logs.stdout.readline()  # From here on the log is followed up to its end.
@@ -81,11 +81,11 @@ class Load:
         return [json.loads(line) for line in [first, *rest.splitlines()] if line.startswith('{"')]
 
     def finish(self):
-        """Ends it; no send has failed and no acknowledged record is missing, doubled or out of order."""
-        begun = time.monotonic()
+        """Stops the pod. Asserts that no send failed and no record was lost, duplicated or reordered."""
+        started = time.monotonic()
         lines = self.end()
         self.verdict = next((line for line in reversed(lines) if "verdict" in line), None)
-        assert self.verdict, f"no verdict after {time.monotonic() - begun:.0f} s: {lines[-3:]}"
+        assert self.verdict, f"no verdict after {time.monotonic() - started:.0f} s: {lines[-3:]}"
         print(f"load: {json.dumps(self.verdict)}")
         failures = [line for line in lines if "failed_send" in line]
         assert self.verdict["verdict"] == "ok", (self.verdict, failures[:5])

@@ -1,4 +1,4 @@
-"""Nodes, and the API server: taken away and given back. Only where the script started this Kubernetes."""
+"""Fault injection for nodes and the API server, which needs the provisioning script OTTLA_TEST_KUBE."""
 
 import os
 import signal
@@ -9,7 +9,7 @@ from .kubectl import kubectl
 
 
 class Nodes:
-    """What the script can do to its nodes."""
+    """Injects faults and tracks them, so that `restore` can undo them."""
 
     def __init__(self):
         self._script = os.environ.get("OTTLA_TEST_KUBE")
@@ -26,39 +26,36 @@ class Nodes:
         subprocess.run([self._script, *args], check=True, timeout=120, stdout=subprocess.DEVNULL)
 
     def stop(self, node):
-        """The node dies with everything on it."""
+        """Kills the node and all its pods."""
         self._stopped.add(node)
         self._run("node-stop", node.removeprefix("node"))
 
     def start(self, node):
-        """The node is back."""
         self._run("node-start", node.removeprefix("node"))
         self._stopped.discard(node)
 
     def drain(self, node, timeout=120):
-        """kubectl drain."""
+        """Evicts all pods from the node, except the load generator."""
         self._cordoned.add(node)
         return kubectl("drain", node, "--ignore-daemonsets", "--delete-emptydir-data", "--pod-selector=!ottla-test",
                        f"--timeout={timeout}s", timeout=timeout + 10)
 
     def uncordon(self, node):
-        """Pods may come again."""
         kubectl("uncordon", node)
         self._cordoned.discard(node)
 
     def freeze_api_server(self):
-        """Connections hang from here on."""
+        """Suspends the API server, so that requests hang."""
         self._frozen = int(Path(os.environ.get("KUBE_DIR", "/tmp/kube"), "apiserver.pid").read_text())
         os.kill(self._frozen, signal.SIGSTOP)
 
     def thaw_api_server(self):
-        """And go on."""
         if self._frozen:
             os.kill(self._frozen, signal.SIGCONT)
         self._frozen = None
 
     def restore(self):
-        """Everything as it was."""
+        """Undoes all injected faults."""
         self.thaw_api_server()
         for node in list(self._stopped):
             self.start(node)

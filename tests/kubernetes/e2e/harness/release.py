@@ -1,4 +1,4 @@
-"""The chart, as Helm installs it."""
+"""Installs and manages Helm releases of the chart."""
 
 import json
 import os
@@ -32,11 +32,11 @@ class Release:
         return helm(verb, self.name, str(self.chart), "-n", self.namespace.name, *flags, *args)
 
     def install(self, *args, **values):
-        """helm install with values, given as keyword arguments."""
+        """Installs the chart, with the keyword arguments as values."""
         return self._run("install", values, "--take-ownership", *args)
 
     def upgrade(self, *args, **values):
-        """helm upgrade; values not given are the chart's."""
+        """Upgrades the release. Omitted values revert to the chart's defaults."""
         return self._run("upgrade", values, *args)
 
     def template(self, **values):
@@ -44,19 +44,15 @@ class Release:
         return self._run("template", values, "--kube-version=1.30.0", "--skip-tests")
 
     def test(self):
-        """helm test."""
         return helm("test", "--logs", self.name, "-n", self.namespace.name)
 
     def uninstall(self):
-        """helm uninstall, and waits."""
         return helm("uninstall", self.name, "-n", self.namespace.name, "--wait")
 
     def operator_pods(self):
-        """The operator's pods."""
         return self.namespace.get("pods", selector=f"app.kubernetes.io/component=operator,app.kubernetes.io/instance={self.name}")
 
     def scale_operator(self, replicas):
-        """So many operators."""
         self.namespace.run("scale", f"deployment/{self.deployment}", f"--replicas={replicas}")
 
     @property

@@ -1,10 +1,10 @@
-"""Waiting for what comes true later, with a limit."""
+"""Polls a condition with a timeout."""
 
 import time
 
 
 def eventually(condition, timeout=60.0, pause=0.25, what=None):
-    """Waits until `condition()` is true and returns its value; failed asserts and missing things count as not yet."""
+    """Polls until `condition()` is true, and returns its value. Assertion and lookup errors are retried."""
     end = time.monotonic() + timeout
     while True:
         error = None
