@@ -21,9 +21,13 @@ def crashing_operator(release):
     """Crashes the operator after its first write, then after its second, and so on in cycles of 24."""
     set_environment(release, OTTLA_OPERATOR_DIE_AT_WRITE="1")
     rolled_out(release)
-    yield
-    set_environment(release, OTTLA_OPERATOR_DIE_AT_WRITE=None)
-    rolled_out(release)
+    try:
+        if "fault injection is enabled" not in release.namespace.run("logs", f"deployment/{release.deployment}", "--tail=-1"):
+            pytest.skip("the image was built without the cargo feature fault-injection")
+        yield
+    finally:
+        set_environment(release, OTTLA_OPERATOR_DIE_AT_WRITE=None)
+        rolled_out(release)
 
 
 def crashes(release):
