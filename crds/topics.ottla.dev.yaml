@@ -45,20 +45,24 @@ spec:
         description: A topic of a Cluster in the same namespace.
         properties:
           spec:
-            description: What a topic is to be.
+            description: Desired state of the topic.
             properties:
               adoptionPolicy:
                 default: Adopt
-                description: What to do if the topic is there already when this resource is created.
+                description: >-
+                  Policy for a Kafka topic that already exists. `Adopt` manages it and applies
+                  this spec. `Refuse` leaves it unchanged and reports the reason `Exists`.
                 enum:
                 - Adopt
                 - Refuse
                 type: string
               clusterRef:
-                description: The Cluster, in the same namespace. It cannot be changed.
+                description: >-
+                  The Cluster that hosts the topic, in the same namespace. This field is
+                  immutable.
                 properties:
                   name:
-                    description: Its name.
+                    description: Name of the Cluster resource.
                     maxLength: 40
                     minLength: 1
                     type: string
@@ -66,17 +70,19 @@ spec:
                 - name
                 type: object
                 x-kubernetes-validations:
-                - message: "clusterRef cannot be changed: a topic stays where it is"
+                - message: "clusterRef cannot be changed: create a new Topic for the other cluster"
                   rule: self == oldSelf
               config:
                 additionalProperties:
                   type: string
-                description: "Settings, by Kafka's keys. Values are strings: quote numbers and booleans."
+                description: "Topic configuration, with Kafka's keys. Values are strings: quote numbers and booleans."
                 maxProperties: 100
                 type: object
               configPolicy:
                 default: Additive
-                description: What becomes of settings that this resource does not name.
+                description: >-
+                  Policy for config overrides that are not in `config`. `Additive` keeps them,
+                  unless this resource set them earlier. `Exact` deletes them.
                 enum:
                 - Additive
                 - Exact
@@ -84,25 +90,27 @@ spec:
               deletionPolicy:
                 default: Retain
                 description: >-
-                  What becomes of the topic when this resource is deleted. A topic that another
-                  Topic names is always kept.
+                  Whether the Kafka topic and its records are retained or deleted when this
+                  resource is deleted. A topic that another Topic refers to is always retained.
                 enum:
                 - Retain
                 - Delete
                 type: string
               partitions:
                 default: 1
-                description: Number of partitions. It can only grow.
+                description: Number of partitions, which can be increased but not decreased.
                 format: int32
                 maximum: 10000.0
                 minimum: 1.0
                 type: integer
               placement:
-                description: Where replicas may be.
+                description: Restricts the brokers to which replicas are assigned.
                 nullable: true
                 properties:
                   racks:
-                    description: Only on brokers in these racks. Counts for new partitions and new replicas.
+                    description: >-
+                      Racks whose brokers may host new partitions and new replicas. Existing replicas
+                      are not moved.
                     items:
                       type: string
                     maxItems: 50
@@ -113,24 +121,25 @@ spec:
                 type: object
               replicationFactor:
                 description: >-
-                  Replicas of each partition; a change moves replicas. Without it the cluster's
-                  default counts when the topic is created, and it is left alone afterwards.
+                  Number of replicas of each partition. A change starts a reassignment. If not
+                  set, the topic is created with the cluster's default, and the operator does not
+                  manage its replication factor.
                 format: int32
                 maximum: 15.0
                 minimum: 1.0
                 nullable: true
                 type: integer
               topicName:
-                description: The topic's name, if it is not the resource's. It cannot be changed.
+                description: Name of the Kafka topic. Defaults to `metadata.name`. This field is immutable.
                 maxLength: 249
                 minLength: 1
                 nullable: true
                 pattern: ^[a-zA-Z0-9._-]+$
                 type: string
                 x-kubernetes-validations:
-                - message: "\".\" and \"..\" are no names of topics"
+                - message: "\".\" and \"..\" are not valid topic names"
                   rule: self != '.' && self != '..'
-                - message: names that begin with __ belong to the brokers
+                - message: names that begin with __ are reserved for internal topics
                   rule: "!self.startsWith('__')"
             required:
             - clusterRef
@@ -140,14 +149,14 @@ spec:
               rule: >-
                 has(self.topicName) == has(oldSelf.topicName) && (!has(self.topicName) ||
                 self.topicName == oldSelf.topicName)
-            - message: "partitions can only grow: Kafka cannot take partitions away"
+            - message: "partitions can only grow: Kafka does not support removing partitions"
               rule: self.partitions >= oldSelf.partitions
           status:
-            description: What became of a topic, as the operator last saw it.
+            description: Most recently observed state of the topic.
             nullable: true
             properties:
               conditions:
-                description: Ready and Progressing.
+                description: The conditions Ready and Progressing.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -198,42 +207,42 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               configKeys:
-                description: Keys of the settings that this resource has set, so that it can take them back.
+                description: >-
+                  Config overrides that this resource manages. Each is deleted when it is removed
+                  from `spec.config`.
                 items:
                   type: string
                 type: array
               creating:
-                description: >-
-                  The topic is about to be created by this resource; what appears under its name
-                  is its own.
+                description: "True while the operator creates the topic, so that `adoptionPolicy: Refuse` does not reject the result."
                 type: boolean
               observedGeneration:
-                description: The generation of the resource that this is about.
+                description: The `metadata.generation` that this status reflects.
                 format: int64
                 nullable: true
                 type: integer
               partitions:
-                description: Its partitions.
+                description: Summary of the topic's partitions.
                 nullable: true
                 properties:
                   count:
-                    description: How many there are.
+                    description: Total number of partitions.
                     format: int32
                     type: integer
                   moving:
-                    description: Those whose replicas are moving.
+                    description: Number of partitions that are being reassigned.
                     format: int32
                     type: integer
                   offline:
-                    description: Those without a leader.
+                    description: Number of partitions without a leader.
                     format: int32
                     type: integer
                   replicationFactor:
-                    description: Replicas of each; of the partition that has fewest.
+                    description: Lowest number of replicas of any partition.
                     format: int32
                     type: integer
                   underReplicated:
-                    description: Those with replicas that are not in sync.
+                    description: Number of partitions with a replica that is out of sync.
                     format: int32
                     type: integer
                 required:
@@ -245,12 +254,12 @@ spec:
                 type: object
               topicId:
                 description: >-
-                  Id that the cluster gave the topic. A topic of the same name and another id is
-                  another topic.
+                  Kafka topic id, by which the operator detects that the topic was deleted and
+                  recreated.
                 nullable: true
                 type: string
               topicName:
-                description: The name of the topic in Kafka's protocol.
+                description: Name of the Kafka topic.
                 nullable: true
                 type: string
             type: object

@@ -42,10 +42,10 @@ spec:
     name: v1
     schema:
       openAPIV3Schema:
-        description: A cluster of Ottla brokers, which Kafka's clients take for Kafka.
+        description: A cluster of Kafka-compatible Ottla brokers.
         properties:
           spec:
-            description: What a cluster is to be.
+            description: Desired state of the cluster.
             properties:
               clusterDomain:
                 description: >-
@@ -59,7 +59,7 @@ spec:
               config:
                 additionalProperties:
                   type: string
-                description: "Settings of the brokers, by Kafka's keys. What Kafka changes while running is changed while running, anything else by a restart of one broker after the other. Addresses, ids and directories are the operator's. Values are strings: quote numbers and booleans."
+                description: "Broker configuration, with Kafka's keys. Settings that Kafka can update dynamically are applied without a restart; any other change causes a rolling restart. Listeners, ids and directories are set by the operator. Values are strings: quote numbers and booleans."
                 maxProperties: 500
                 type: object
                 x-kubernetes-validations:
@@ -70,13 +70,14 @@ spec:
               hibernate:
                 default: false
                 description: >-
-                  Stops all brokers and keeps their volumes; turned off again, the cluster is
-                  back with every record.
+                  Stops all brokers and keeps their volumes. When set back to false, the cluster
+                  resumes with all its data.
                 type: boolean
               image:
                 description: >-
-                  Image of the brokers. A change restarts them one after the other. If unset, a
-                  new cluster uses the operator's default broker image, and keeps it.
+                  Container image of the brokers. A change causes a rolling restart. If not set,
+                  the cluster keeps the image that was the operator's default when the cluster was
+                  created.
                 maxLength: 500
                 minLength: 1
                 nullable: true
@@ -84,28 +85,28 @@ spec:
               networkPolicy:
                 default:
                   enabled: true
-                description: Who may connect.
+                description: Controls the NetworkPolicy of the broker pods.
                 properties:
                   enabled:
                     default: true
                     description: >-
-                      Whether there is a NetworkPolicy, which lets in clients, brokers and scrapes
-                      and nothing else.
+                      Whether to create a NetworkPolicy that allows ingress only to the Kafka port
+                      and the metrics port.
                     type: boolean
                 type: object
               paused:
                 default: false
-                description: The operator looks and reports, and changes nothing.
+                description: >-
+                  Pauses reconciliation. The operator still updates the status, but applies no
+                  changes.
                 type: boolean
               podTemplate:
                 default:
                   terminationGracePeriodSeconds: 180
-                description: What else the brokers' pods have.
+                description: Customization of the broker pods. A change causes a rolling restart.
                 properties:
                   affinity:
-                    description: >-
-                      Where pods may and may not run. Without it brokers of one cluster avoid each
-                      other's nodes.
+                    description: Node affinity, pod affinity and pod anti-affinity of the broker pods.
                     nullable: true
                     properties:
                       nodeAffinity:
@@ -495,7 +496,7 @@ spec:
                   annotations:
                     additionalProperties:
                       type: string
-                    description: Further annotations.
+                    description: Additional annotations of the broker pods.
                     maxProperties: 100
                     type: object
                   containerSecurityContext:
@@ -651,7 +652,7 @@ spec:
                       type: object
                     type: array
                   imagePullSecrets:
-                    description: Secrets to pull the image with.
+                    description: Secrets with credentials for pulling the images.
                     items:
                       properties:
                         name:
@@ -1301,16 +1302,18 @@ spec:
                   labels:
                     additionalProperties:
                       type: string
-                    description: Further labels.
+                    description: >-
+                      Additional pod labels. The prefixes `ottla.dev/` and `app.kubernetes.io/` are
+                      reserved.
                     maxProperties: 100
                     type: object
                     x-kubernetes-validations:
-                    - message: labels of ottla.dev/ and app.kubernetes.io/ are set by the operator
+                    - message: labels with the prefix ottla.dev/ or app.kubernetes.io/ are set by the operator
                       rule: "!self.exists(key, key.startsWith('ottla.dev/') || key.startsWith('app.kubernetes.io/'))"
                   nodeSelector:
                     additionalProperties:
                       type: string
-                    description: Labels that nodes must have.
+                    description: Labels that a node must have to run a broker.
                     type: object
                   priorityClassName:
                     description: Priority class of the pods.
@@ -2041,13 +2044,15 @@ spec:
                     type: array
                   terminationGracePeriodSeconds:
                     default: 180
-                    description: "Seconds that a broker has to stop: to wait for the permit of the others, hand over what it leads, and flush."
+                    description: >-
+                      Seconds that a terminating broker has to obtain a restart permit, transfer
+                      leadership and flush its logs.
                     format: int64
                     maximum: 3600.0
                     minimum: 30.0
                     type: integer
                   tolerations:
-                    description: Taints of nodes that do not matter.
+                    description: Tolerations that allow brokers to run on tainted nodes.
                     items:
                       properties:
                         effect:
@@ -2065,8 +2070,8 @@ spec:
                     type: array
                   topologySpreadConstraints:
                     description: >-
-                      How pods are spread. Without it they are spread over zones as evenly as nodes
-                      allow.
+                      Topology spread constraints. If not set, pods are spread across zones and nodes
+                      on a best-effort basis.
                     items:
                       properties:
                         labelSelector:
@@ -2976,24 +2981,27 @@ spec:
                 type: object
               rack:
                 description: >-
-                  How brokers learn where they are, so that replicas are spread over racks or
-                  zones.
+                  Enables rack awareness, which spreads the replicas of each partition across
+                  racks or zones.
                 nullable: true
                 properties:
                   topologyKey:
                     default: topology.kubernetes.io/zone
                     description: >-
-                      Label of a broker's pod that names its rack. `topology.kubernetes.io/zone` is
-                      put on pods by Kubernetes from 1.35 on; before, the operator copies it from the
-                      node, for which it must be allowed to read nodes. A new broker waits some seconds
-                      for it, and remembers it.
+                      Pod label whose value is the broker's rack. Kubernetes 1.35 and later sets
+                      `topology.kubernetes.io/zone` on pods. Otherwise the operator copies the label from
+                      the node, which requires the chart value `operator.readNodes`. A new broker waits
+                      a few seconds for the label and then stores its rack.
                     maxLength: 317
                     minLength: 1
                     type: string
                 type: object
               replicas:
                 default: 3
-                description: "Number of brokers. More: they join, and partitions are spread over them. Fewer: those with the highest ids are emptied first, and go only when nothing is left on them; putting the number back cancels that at any time."
+                description: >-
+                  Number of brokers. On scale-up, partitions are rebalanced onto the new brokers.
+                  On scale-down, the brokers with the highest ids are drained before they are
+                  removed. Restoring the previous number cancels a scale-down at any time.
                 format: int32
                 maximum: 100.0
                 minimum: 1.0
@@ -3006,8 +3014,8 @@ spec:
                     cpu: 100m
                     memory: 64Mi
                 description: >-
-                  What a broker may use of processors and memory. The memory limit is also the
-                  broker's own budget.
+                  CPU and memory of each broker container. The broker sizes its buffers from the
+                  memory limit.
                 properties:
                   claims:
                     description: |-
@@ -3043,11 +3051,11 @@ spec:
                   paused: false
                   singleReplica: Allow
                   spread: true
-                description: How brokers are restarted and partitions are moved.
+                description: Controls rolling restarts and partition reassignments.
                 properties:
                   maxMoves:
                     default: 20
-                    description: Most partitions that move at a time.
+                    description: Maximum number of concurrent partition reassignments during scaling.
                     format: int32
                     maximum: 1000.0
                     minimum: 1.0
@@ -3061,8 +3069,9 @@ spec:
                   singleReplica:
                     default: Allow
                     description: >-
-                      What to do about partitions with a single replica, which are away while their
-                      broker restarts.
+                      Policy for partitions with a single replica, which are offline while their
+                      broker restarts. `Allow` restarts the broker anyway, `Refuse` blocks the restart, and
+                      `MoveAway` reassigns them first.
                     enum:
                     - Allow
                     - Refuse
@@ -3070,7 +3079,7 @@ spec:
                     type: string
                   spread:
                     default: true
-                    description: Whether partitions are spread over brokers that are new.
+                    description: Whether existing partitions are rebalanced onto new brokers after a scale-up.
                     type: boolean
                 type: object
               services:
@@ -3143,7 +3152,7 @@ spec:
                     whenScaled: Retain
                   size: 10Gi
                   updateStrategy: InPlace
-                description: Where records are kept.
+                description: Data volume of each broker.
                 properties:
                   class:
                     description: >-
@@ -3156,7 +3165,9 @@ spec:
                     type: string
                   ephemeral:
                     default: false
-                    description: "Records live as long as their pod. For tests: a cluster that loses all pods at once loses every record."
+                    description: >-
+                      Stores data in an `emptyDir` volume, for tests. All records are lost if all
+                      pods are deleted at once. This field is immutable.
                     type: boolean
                   lostNodeTimeoutSeconds:
                     description: >-
@@ -3172,18 +3183,20 @@ spec:
                     default:
                       whenDeleted: Retain
                       whenScaled: Retain
-                    description: What becomes of volumes that are not needed any more.
+                    description: Retention policy for PersistentVolumeClaims that are no longer used.
                     properties:
                       whenDeleted:
                         default: Retain
-                        description: When the Cluster is deleted.
+                        description: Whether the claims are retained or deleted when the Cluster is deleted.
                         enum:
                         - Retain
                         - Delete
                         type: string
                       whenScaled:
                         default: Retain
-                        description: When its broker has left the cluster, empty.
+                        description: >-
+                          Whether a claim is retained or deleted after a scale-down has drained and
+                          removed its broker.
                         enum:
                         - Retain
                         - Delete
@@ -3219,60 +3232,60 @@ spec:
             - message: "a cluster with ephemeral storage cannot hibernate: it would lose every record"
               rule: "!(self.hibernate && self.storage.ephemeral)"
           status:
-            description: What became of a cluster, as the operator last saw it.
+            description: Most recently observed state of the cluster.
             nullable: true
             properties:
               bootstrap:
-                description: Where clients connect.
+                description: Address for the `bootstrap.servers` setting of clients.
                 nullable: true
                 type: string
               brokers:
-                description: Each broker.
+                description: State of each broker, ordered by id.
                 items:
-                  description: A broker.
+                  description: Observed state of one broker.
                   properties:
                     cordoned:
-                      description: It gets no new replicas.
+                      description: Whether the broker is excluded from the placement of new replicas.
                       type: boolean
                     directoryId:
-                      description: "Id of the directory that its metadata are in: another one is another disk."
+                      description: Id of the metadata log directory. A new volume has a new id.
                       nullable: true
                       type: string
                     id:
-                      description: Its id, which is the ordinal of its pod.
+                      description: Broker id, which equals the ordinal of the pod.
                       format: int32
                       type: integer
                     inSync:
                       default: false
-                      description: It is in sync with every replica that it holds.
+                      description: Whether all replicas on the broker are in sync.
                       type: boolean
                     leaders:
                       default: 0
-                      description: Partitions that it leads.
+                      description: Number of partitions that the broker leads.
                       format: int32
                       type: integer
                     pod:
-                      description: Its pod.
+                      description: Name of the broker's pod.
                       type: string
                     problem:
-                      description: What is wrong with its pod, if anything is.
+                      description: Reason why the pod cannot be scheduled or started, if any.
                       nullable: true
                       type: string
                     ready:
                       default: false
-                      description: Its pod is ready.
+                      description: Whether the pod is ready.
                       type: boolean
                     replicas:
                       default: 0
-                      description: Replicas that it holds.
+                      description: Number of replicas that the broker hosts.
                       format: int32
                       type: integer
                     restartReason:
-                      description: Why it has to restart, if it has to.
+                      description: Reason for a pending restart, if any.
                       nullable: true
                       type: string
                     version:
-                      description: Version that its image's tag names.
+                      description: Software version that the broker reports, or else the tag of its image.
                       nullable: true
                       type: string
                   required:
@@ -3281,7 +3294,7 @@ spec:
                   type: object
                 type: array
               clusterId:
-                description: The cluster's id, once it is founded.
+                description: Kafka cluster id, which is set once the metadata quorum has formed.
                 nullable: true
                 type: string
               conditions:
@@ -3338,58 +3351,60 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               controller:
-                description: The broker that is in control of the metadata.
+                description: Broker id of the active controller.
                 format: int32
                 nullable: true
                 type: integer
               defaultImage:
-                description: "Image of the brokers whenever the spec names none: the operator's idea when the cluster was new."
+                description: "Image that applies while `spec.image` is not set: the operator's default when the cluster was created."
                 nullable: true
                 type: string
               dynamicConfigKeys:
                 description: >-
-                  Keys of the settings that the operator has set while the brokers run, so that
-                  it can take them back.
+                  Dynamic settings that the operator manages. Each is reset when it is removed
+                  from `spec.config`.
                 items:
                   type: string
                 type: array
               image:
-                description: Image of the brokers.
+                description: Container image that the brokers run or are being updated to.
                 nullable: true
                 type: string
               leaving:
-                description: Brokers that are on their way out.
+                description: Ids of brokers that are being drained and removed.
                 items:
                   format: int32
                   type: integer
                 type: array
               observedGeneration:
-                description: The generation of the resource that this is about.
+                description: The `metadata.generation` that this status reflects.
                 format: int64
                 nullable: true
                 type: integer
               partitions:
-                description: Partitions of all topics.
+                description: Partition counts across all topics.
                 nullable: true
                 properties:
                   offline:
-                    description: Those without a leader.
+                    description: Number of partitions without a leader.
                     format: int32
                     type: integer
                   singleReplica:
-                    description: Those with a single replica, which are away whenever their broker is.
+                    description: >-
+                      Number of partitions with a single replica, which are offline whenever their
+                      broker is down.
                     format: int32
                     type: integer
                   total:
-                    description: All.
+                    description: Total number of partitions.
                     format: int32
                     type: integer
                   underMinIsr:
-                    description: Those with fewer replicas in sync than `min.insync.replicas`.
+                    description: Number of partitions with fewer in-sync replicas than `min.insync.replicas`.
                     format: int32
                     type: integer
                   underReplicated:
-                    description: Those with replicas that are not in sync.
+                    description: Number of partitions with a replica that is out of sync.
                     format: int32
                     type: integer
                 required:
@@ -3401,11 +3416,11 @@ spec:
                 type: object
               readyBrokers:
                 default: ""
-                description: "Brokers that are ready, of how many: `3/3`."
+                description: Ready and desired brokers, such as `3/3`.
                 type: string
               replicas:
                 default: 0
-                description: Pods of brokers that there are.
+                description: Number of existing broker pods.
                 format: int32
                 type: integer
               selector:
@@ -3413,17 +3428,17 @@ spec:
                 description: Selector of the brokers' pods, for `kubectl scale` and autoscalers.
                 type: string
               spreading:
-                description: Brokers that partitions are being spread over since they are new.
+                description: Ids of new brokers onto which partitions are being rebalanced.
                 items:
                   format: int32
                   type: integer
                 type: array
               step:
-                description: What the operator does now, and what that waits for.
+                description: The operation in progress, if any.
                 nullable: true
                 properties:
                   broker:
-                    description: The broker that it is about.
+                    description: Id of the broker that the operation currently affects.
                     format: int32
                     nullable: true
                     type: integer
@@ -3439,41 +3454,43 @@ spec:
                     type: string
                   message:
                     default: ""
-                    description: What it waits for, in a sentence.
+                    description: Human-readable description of the operation's current state.
                     type: string
                   remaining:
                     default: 0
-                    description: Brokers or partitions left.
+                    description: Number of brokers, volumes or partitions that remain.
                     format: int32
                     type: integer
                   remainingBytes:
-                    description: Bytes left to move.
+                    description: Bytes that remain on the brokers that are being drained.
                     format: int64
                     nullable: true
                     type: integer
                   since:
-                    description: Since when it is at this.
+                    description: Time at which the operation started.
                     format: date-time
                     nullable: true
                     type: string
                   total:
                     default: 0
-                    description: How many that were in the beginning.
+                    description: Highest value of `remaining` during this operation.
                     format: int32
                     type: integer
                   waitingFor:
-                    description: What it waits for, in a word; the same word as in the metric.
+                    description: >-
+                      Machine-readable reason why the operation is waiting, as in the metric
+                      `ottla_operator_roll_waiting`.
                     nullable: true
                     type: string
                 required:
                 - kind
                 type: object
               version:
-                description: Version that the image's tag names.
+                description: Tag of the broker image.
                 nullable: true
                 type: string
               voters:
-                description: Brokers that vote in the metadata quorum.
+                description: Broker ids of the voters in the metadata quorum.
                 items:
                   format: int32
                   type: integer
@@ -3484,9 +3501,13 @@ spec:
         title: Cluster
         type: object
         x-kubernetes-validations:
-        - message: "the name can have at most 40 characters: names of pods and services are made of it"
+        - message: >-
+            the name must have at most 40 characters, because it prefixes pod and Service
+            names
           rule: size(self.metadata.name) <= 40
-        - message: "the name must start with a letter and contain only a-z, 0-9 and '-': names of Services are made of it"
+        - message: >-
+            the name must start with a letter and contain only a-z, 0-9 and '-', because it
+            prefixes Service names
           rule: self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
     served: true
     storage: true
