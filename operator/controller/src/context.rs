@@ -76,7 +76,7 @@ impl Context {
         self.cache.lock().unwrap_or_else(PoisonError::into_inner).remove(key);
         self.connector.forget(key);
         self.connector.forget(&format!("{key}/topics"));
-        self.connector.forget(&format!("{key}/gone"));
+        self.connector.forget(&format!("{key}/cleanup"));
         self.metrics.forget(key);
     }
 
@@ -88,7 +88,8 @@ impl Context {
         Api::namespaced(self.client.clone(), beside.meta().namespace.as_deref().unwrap_or_default())
     }
 
-    /// Sends a JSON merge patch as the operator's field manager. An object that no longer exists is not an error.
+    /// Sends a JSON merge patch as the operator's field manager. An object that no longer exists is not an
+    /// error.
     pub(crate) async fn merge<K: Object>(
         &self,
         api: &Api<K>,
@@ -152,8 +153,8 @@ impl ReconcileError {
         }
     }
 
-    /// True if the API server refused the request, so that repeating it does not help. A failing admission webhook
-    /// causes status 500.
+    /// True if the API server refused the request, so that repeating it does not help. A failing admission
+    /// webhook causes status 500.
     #[must_use]
     pub fn is_refusal(&self) -> bool {
         let Self::Kube(kube::Error::Api(status)) = self else { return false };

@@ -52,7 +52,8 @@ impl Events {
             EventType::Normal => tracing::info!(namespace, name, reason, "{note}"),
             EventType::Warning => tracing::warn!(namespace, name, reason, "{note}"),
         }
-        // A shared recorder would merge Events with the same reason into one series and keep only the first note.
+        // A shared recorder would merge Events with the same reason into one series and keep only the first
+        // note.
         let recorder = Recorder::new(self.client.clone(), self.reporter.clone());
         if let Err(error) = recorder.publish(&event, &object.object_ref(&())).await {
             tracing::debug!(%error, reason, "failed to publish Event");

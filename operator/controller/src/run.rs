@@ -38,7 +38,7 @@ const DEBOUNCE: Duration = Duration::from_millis(100);
 /// The time that running reconciliations get to finish at shutdown.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(10);
 
-/// How long the release of the Lease may delay the exit.
+/// The longest time by which releasing the Lease may delay the exit.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Resolves when the process has received SIGTERM or SIGINT.
@@ -116,7 +116,8 @@ async fn bind(address: &str) -> std::io::Result<TcpListener> {
     }
 }
 
-/// Installs the signal handlers on the current runtime. Until then, PID 1 of a container ignores both signals.
+/// Installs the signal handlers on the current runtime. Until then, PID 1 of a container ignores both
+/// signals.
 ///
 /// # Errors
 /// If the operating system refuses a handler.

@@ -47,7 +47,8 @@ pub fn resolve(spec: &ClusterSpec, inputs: ConfigInputs<'_>) -> ClusterConfig {
         }
     }
     config.file = config.restart.clone();
-    // Brokers warn about settings without effect. These stay in `restart`, because a new hash would restart every broker.
+    // Brokers warn about settings without effect. These stay in `restart`, because a new hash would restart
+    // every broker.
     config.file.retain(|key, _| !key.starts_with("transaction.") || spec.config.contains_key(key));
     config.file.extend(managed_settings(spec, inputs));
     config

@@ -1,6 +1,7 @@
 //! The Events that a change of a Cluster's status causes.
 //!
-//! They are derived from two stored statuses, so each is published once, also across restarts of the operator.
+//! They are derived from two stored statuses, so each is published once, also across restarts of the
+//! operator.
 
 use crate::cluster::{ClusterStatus, StepStatus};
 use crate::conditions::{find, is_true};

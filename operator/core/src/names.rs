@@ -31,7 +31,8 @@ pub const RESTART_HASH: &str = "ottla.dev/restart-hash";
 pub const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
 /// Finalizer that keeps a stopped pod from being recreated until the operator has decided about its volume.
 pub const VOLUME_FINALIZER: &str = "ottla.dev/volume-replacement";
-/// Annotation of the StatefulSet. Changing it ends the back-off of Kubernetes' controller after a failed pod creation.
+/// Annotation of the StatefulSet. Changing it ends the back-off of Kubernetes' controller after a failed pod
+/// creation.
 pub const RETRIED_AT: &str = "ottla.dev/retried-at";
 /// Path of the broker's binary in the image.
 pub const BINARY: &str = "/ottla";

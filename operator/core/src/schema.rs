@@ -18,8 +18,8 @@ pub fn definitions() -> [(&'static str, CustomResourceDefinition); 2] {
     all
 }
 
-/// Joins the lines of each paragraph, and drops descriptions that are `levels` or more levels down. Those of embedded
-/// Kubernetes types would exceed the 256 KiB that `kubectl apply` can store in its annotation.
+/// Joins the lines of each paragraph, and drops descriptions that are `levels` or more levels down. Those of
+/// embedded Kubernetes types would exceed the 256 KiB that `kubectl apply` can store in its annotation.
 fn format_descriptions(schema: &mut JSONSchemaProps, levels: usize) {
     let join = |text: String| {
         text.split("\n\n").map(|lines| lines.replace('\n', " ")).collect::<Vec<_>>().join("\n\n")

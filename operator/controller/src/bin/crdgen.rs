@@ -1,4 +1,5 @@
-//! Writes the resource definitions and the chart's generated files below the current directory, or the one given.
+//! Writes the resource definitions and the chart's generated files below the current directory, or the one
+//! given.
 
 use anyhow::Context;
 use ottla_types::settings::{broker, topic};

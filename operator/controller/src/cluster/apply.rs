@@ -30,7 +30,8 @@ pub(super) async fn apply(
     }
     let can_start_pods =
         plan.shape.is_some() && objects::apply_supporting(context, cluster, plan, &mut outcome).await?;
-    // Permits take all brokers out of the bootstrap Service, so they are held only if the brokers can be stopped.
+    // Permits take all brokers out of the bootstrap Service, so they are held only if the brokers can be
+    // stopped.
     let cannot_hibernate = plan.disruption == Some(Disruption::Hibernate)
         && record(&mut outcome, objects::scale(context, cluster, observation, 0, true).await)?.is_none();
     let mut steps = plan.steps.clone();

@@ -10,7 +10,7 @@ use ottla_operator_core::names;
 use ottla_operator_core::quantity::is_larger;
 use ottla_operator_core::status::RefusalReason;
 
-/// Why a pod is not scheduled or one of its containers is not running.
+/// Explains why a pod is not scheduled or one of its containers is not running.
 pub(super) fn pod_problem(pod: &Pod) -> Option<String> {
     let status = pod.status.as_ref().filter(|_| pod.metadata.deletion_timestamp.is_none())?;
     if let Some(condition) =
@@ -47,7 +47,8 @@ fn container_problem(container: &ContainerStatus) -> Option<String> {
     Some(format!("container {name}: {reason}: {}", waiting.message.as_deref().unwrap_or_default()))
 }
 
-/// Adds the failures that Kubernetes reports only as Events. Of each kind of object, only the first suspect is examined.
+/// Adds the failures that Kubernetes reports only as Events. Of each kind of object, only the first suspect
+/// is examined.
 pub(super) async fn read_events(
     context: &Context,
     cluster: &Cluster,
@@ -106,7 +107,8 @@ fn latest(events: &[Event], reasons: &[&str]) -> Option<String> {
     })
 }
 
-/// The error of the last attempt to create `pod`, unless that attempt succeeded or only waits for an old claim.
+/// The error of the last attempt to create `pod`, unless that attempt succeeded or only waits for an old
+/// claim.
 fn creation_failure<'a>(events: &'a [Event], pod: &str) -> Option<&'a str> {
     let attempt = format!("create pod {pod} in ");
     let last = events

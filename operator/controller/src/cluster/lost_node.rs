@@ -58,7 +58,8 @@ fn not_ready_since(node: &Node) -> Option<Timestamp> {
     Some(failed.last_transition_time.as_ref()?.0)
 }
 
-/// The label selector of the one node that a volume is tied to. A zonal volume has none: it can be attached elsewhere.
+/// The label selector of the one node that a volume is tied to. A zonal volume has none: it can be attached
+/// elsewhere.
 fn node_selector(volume: &PersistentVolume) -> Option<String> {
     let [term] = &volume.spec.as_ref()?.node_affinity.as_ref()?.required.as_ref()?.node_selector_terms[..]
     else {

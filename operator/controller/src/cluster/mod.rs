@@ -117,7 +117,8 @@ async fn write_status(
     Ok(())
 }
 
-/// Reports that the operator may not read the cluster's objects. The other conditions keep their last known state.
+/// Reports that the operator may not read the cluster's objects. The other conditions keep their last known
+/// state.
 async fn report_unreadable(
     context: &Context,
     cluster: &mut Cluster,

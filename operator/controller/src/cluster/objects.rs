@@ -1,4 +1,5 @@
-//! Applies the objects of a cluster with server-side apply, and never one that belongs to another application.
+//! Applies the objects of a cluster with server-side apply, and never one that belongs to another
+//! application.
 
 use super::apply::record;
 use super::observe::Observation;
@@ -124,8 +125,8 @@ async fn remove_policy(context: &Context, cluster: &Cluster) -> Result<(), Recon
     Ok(())
 }
 
-/// Finds another application's claim or pod with the name of a broker that is about to be added. A StatefulSet mounts
-/// any claim that has the right name.
+/// Finds another application's claim or pod with the name of a broker that is about to be added. A
+/// StatefulSet mounts any claim that has the right name.
 pub(super) async fn occupied_ordinal(
     context: &Context,
     cluster: &Cluster,
@@ -182,7 +183,8 @@ pub(super) async fn orphan_set(
     shape: &StatefulSetShape,
 ) -> Result<(), ReconcileError> {
     let api = context.api::<StatefulSet>(cluster);
-    // Admission runs before the name is checked, so a conflict proves that the new StatefulSet would be accepted.
+    // Admission runs before the name is checked, so a conflict proves that the new StatefulSet would be
+    // accepted.
     let claim = ClaimTemplate::of(&cluster.spec.storage);
     let successor = objects::stateful_set(cluster, &StatefulSetShape { claim, ..shape.clone() });
     match api

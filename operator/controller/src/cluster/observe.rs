@@ -84,7 +84,8 @@ pub(super) async fn observe(context: &Context, cluster: &Cluster) -> Result<Obse
     Ok(observation)
 }
 
-/// Keeps the objects with exactly the name of a broker's. A backup or a debugging copy may have the same labels.
+/// Keeps the objects with exactly the name of a broker's. A backup or a debugging copy may have the same
+/// labels.
 fn by_broker<K: ResourceExt>(objects: Vec<K>, name_of: impl Fn(i32) -> String) -> BTreeMap<i32, K> {
     let numbered =
         objects.into_iter().filter_map(|object| Some((names::broker_of(&object.name_any())?, object)));

@@ -115,7 +115,7 @@ async fn permit_all(
     if addresses.is_empty() {
         return Ok(());
     }
-    let key = format!("{}/gone", key(namespace, name));
+    let key = format!("{}/cleanup", key(namespace, name));
     let admin = context.connector.connect(&key, addresses).await?;
     let result = context.write("permit all", admin.permit_all(reason.to_owned())).await;
     if result.is_err() {

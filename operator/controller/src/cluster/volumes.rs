@@ -56,7 +56,8 @@ pub(super) async fn delete(
     Ok(())
 }
 
-/// Checks that the claim could be deleted, so that no broker is stopped for a replacement that admission refuses.
+/// Checks that the claim could be deleted, so that no broker is stopped for a replacement that admission
+/// refuses.
 pub(super) async fn check_deletable(
     context: &Context,
     cluster: &Cluster,

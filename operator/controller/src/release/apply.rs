@@ -20,7 +20,8 @@ const MANAGER: &str = "ottla-values";
 const REMOVE_PREFIX: &str = "remove-";
 /// New CRDs and RoleBindings take a moment to become effective.
 const BACKOFF: ConstantBuilder = ConstantBuilder::new().with_delay(Duration::from_secs(1)).with_max_times(9);
-/// Fields of a spec that keep their value when the values omit them, because the default could remove brokers or volumes.
+/// Fields of a spec that keep their value when the values omit them, because the default could remove brokers
+/// or volumes.
 const RETAINED_FIELDS: [&[&str]; 7] = [
     &["replicas"],
     &["image"],
@@ -123,7 +124,8 @@ fn apis(client: &Client, values: &ConfigMap) -> [(String, Api<DynamicObject>); 2
         .map(|kind| (kind.kind.clone(), Api::namespaced_with(client.clone(), &namespace, &kind)))
 }
 
-/// Copies [`RETAINED_FIELDS`] and the retention settings, whose defaults could delete records, unless `spec` has them.
+/// Copies [`RETAINED_FIELDS`] and the retention settings, whose defaults could delete records, unless `spec`
+/// has them.
 fn retain_omitted(spec: &mut Value, existing: &Value) {
     // `log.retention.ms` would override a new `log.retention.hours`, so these count as one setting.
     let setting = |key: &str| {
@@ -144,7 +146,8 @@ fn retain_omitted(spec: &mut Value, existing: &Value) {
     }
 }
 
-/// Replaces the owner reference of earlier charts with the label, on resources that are no longer in the values.
+/// Replaces the owner reference of earlier charts with the label, on resources that are no longer in the
+/// values.
 async fn disown(client: &Client, values: &ConfigMap) -> Result<(), ReconcileError> {
     for (_, api) in apis(client, values) {
         for resource in api.list(&ListParams::default()).await? {
@@ -162,7 +165,8 @@ async fn disown(client: &Client, values: &ConfigMap) -> Result<(), ReconcileErro
     Ok(())
 }
 
-/// Jobs are named after their values. Without Helm's hooks, a finished Job would keep earlier values from being restored.
+/// Jobs are named after their values. Without Helm's hooks, a finished Job would keep earlier values from
+/// being restored.
 async fn delete_earlier_jobs(client: &Client, hook: &Hook, values: &ConfigMap) -> Result<(), ReconcileError> {
     let Some(job) = &hook.job else { return Ok(()) };
     let earlier = ListParams::default()

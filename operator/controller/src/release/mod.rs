@@ -1,7 +1,8 @@
 //! The chart's hook Jobs, which apply and delete the Cluster and the Topics of a release's values.
 //!
-//! A resource belongs to its release by a label and has no owner, so no garbage collection or pruning can reach it. It is
-//! deleted only by the value `remove` or by `helm uninstall`. See `docs/decisions/0014-chart-resources.md`.
+//! A resource belongs to its release by a label and has no owner, so no garbage collection or pruning can
+//! reach it. It is deleted only by the value `remove` or by `helm uninstall`. See
+//! `docs/decisions/0014-chart-resources.md`.
 
 mod apply;
 mod uninstall;

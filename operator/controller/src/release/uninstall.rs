@@ -68,7 +68,8 @@ pub async fn uninstall(client: Client, hook: &Hook) -> anyhow::Result<()> {
     }
 }
 
-/// Helm creates a `pre-delete` hook only when it uninstalls. Tools that apply rendered manifests create it every time.
+/// Helm creates a `pre-delete` hook only when it uninstalls. Tools that apply rendered manifests create it
+/// every time.
 async fn is_started_by_helm(client: &Client, hook: &Hook) -> Result<bool, ReconcileError> {
     let Some(name) = &hook.job else { return Ok(false) };
     let job = Api::<Job>::namespaced(client.clone(), &hook.namespace).get(name).await?;

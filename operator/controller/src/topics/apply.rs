@@ -188,7 +188,8 @@ fn status<'a>(
     refused: &Refusals,
 ) -> Option<(&'a Topic, TopicStatus)> {
     let topic = *resources.get(plan.resource)?;
-    // A changed finalizer outdates this copy of the resource, and triggers the reconciliation that writes the status.
+    // A changed finalizer outdates this copy of the resource, and triggers the reconciliation that writes the
+    // status.
     let is_outdated =
         plan.actions.iter().any(|action| matches!(action, Action::AddFinalizer | Action::RemoveFinalizer));
     let is_changing = plan.actions.iter().any(|action| {

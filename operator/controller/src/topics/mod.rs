@@ -34,8 +34,8 @@ const OBSERVE_TIMEOUT: Duration = Duration::from_secs(30);
 pub struct TopicContext {
     pub context: Arc<Context>,
     pub store: Store<Topic>,
-    /// Resolves when `store` holds the initial list. [`Store::wait_until_ready`] wakes only the task that polled it
-    /// last, so all reconciles share one call.
+    /// Resolves when `store` holds the initial list. [`Store::wait_until_ready`] wakes only the task that
+    /// polled it last, so all reconciles share one call.
     synced: Shared<BoxFuture<'static, Result<(), String>>>,
 }
 
@@ -161,7 +161,8 @@ pub async fn shutdown_cleanup(topics: &TopicContext) {
     }
 }
 
-/// True if the API server has a Topic that is not in `known` and names the topic of one that is being deleted.
+/// True if the API server has a Topic that is not in `known` and names the topic of one that is being
+/// deleted.
 async fn has_new_claimant(context: &Context, known: &[&Topic]) -> Result<bool, ReconcileError> {
     let Some(first) = known.first() else { return Ok(false) };
     let uids: HashSet<_> = known.iter().map(|topic| &topic.metadata.uid).collect();

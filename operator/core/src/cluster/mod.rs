@@ -128,8 +128,9 @@ pub struct ClusterSpec {
     #[serde(default)]
     pub services: Services,
 
-    /// DNS domain of the Kubernetes cluster, such as `cluster.local`. If set, brokers advertise fully qualified names.
-    /// Otherwise their names end in `.svc`, which pods resolve in any domain. A change causes a rolling restart.
+    /// DNS domain of the Kubernetes cluster, such as `cluster.local`. If set, brokers advertise fully
+    /// qualified names. Otherwise their names end in `.svc`, which pods resolve in any domain. A change
+    /// causes a rolling restart.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 100), regex(pattern = DNS_SUBDOMAIN))]
     pub cluster_domain: Option<String>,

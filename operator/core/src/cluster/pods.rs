@@ -53,8 +53,8 @@ pub struct PodTemplate {
     #[serde(default = "default_grace")]
     #[schemars(range(min = 30, max = 3600))]
     pub termination_grace_period_seconds: i64,
-    /// Additional environment variables of the broker container. Names that start with `OTTLA_` or `KAFKA_` are broker
-    /// settings and belong in `config`. `POD_NAME` and `POD_NAMESPACE` are already defined.
+    /// Additional environment variables of the broker container. Names that start with `OTTLA_` or `KAFKA_`
+    /// are broker settings and belong in `config`. `POD_NAME` and `POD_NAMESPACE` are already defined.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub env: Vec<EnvVar>,
     /// Additional volumes. The names `data`, `config` and `pod` are reserved.
@@ -63,16 +63,18 @@ pub struct PodTemplate {
     /// Additional mounts of the broker container. They must not overlap its binary, configuration or data.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub volume_mounts: Vec<VolumeMount>,
-    /// Containers that run beside the broker. They can mount `data` read-only and cannot use the broker's ports. A
-    /// container without a `securityContext` gets one that satisfies the restricted Pod Security Standard.
+    /// Containers that run beside the broker. They can mount `data` read-only and cannot use the broker's
+    /// ports. A container without a `securityContext` gets one that satisfies the restricted Pod Security
+    /// Standard.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub sidecars: Vec<Container>,
-    /// Containers that start before the broker, with the same rules as `sidecars`. A proxy that must outlive the broker's
-    /// shutdown belongs here, with `restartPolicy: Always`.
+    /// Containers that start before the broker, with the same rules as `sidecars`. A proxy that must outlive
+    /// the broker's shutdown belongs here, with `restartPolicy: Always`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub init_containers: Vec<Container>,
-    /// Security context of the pod. Without it, user, group and `fsGroup` are 65532. With it, only the ids that it names
-    /// are set, so `{}` leaves them to OpenShift. `runAsNonRoot` and `seccompProfile` keep their restricted defaults.
+    /// Security context of the pod. Without it, user, group and `fsGroup` are 65532. With it, only the ids
+    /// that it names are set, so `{}` leaves them to OpenShift. `runAsNonRoot` and `seccompProfile` keep
+    /// their restricted defaults.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub security_context: Option<PodSecurityContext>,
     /// Security context of the broker container. Fields that it omits keep their restricted defaults.

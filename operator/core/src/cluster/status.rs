@@ -59,7 +59,8 @@ pub struct ClusterStatus {
     /// Dynamic settings that the operator manages. Each is reset when it is removed from `spec.config`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dynamic_config_keys: Vec<String>,
-    /// Ready, Healthy, Progressing and ConfigurationApplied. Stalled and Quiesced are present only while they are true.
+    /// Ready, Healthy, Progressing and ConfigurationApplied. Stalled and Quiesced are present only while they
+    /// are true.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,

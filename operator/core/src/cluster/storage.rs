@@ -19,17 +19,19 @@ pub struct Storage {
             .message("must be a quantity above zero, such as 100Gi")
     )]
     pub size: String,
-    /// Storage class of the volumes. If not set, new volumes get the default class and existing ones keep theirs.
+    /// Storage class of the volumes. If not set, new volumes get the default class and existing ones keep
+    /// theirs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253), regex(pattern = super::DNS_SUBDOMAIN))]
     pub class: Option<String>,
-    /// How `size` and `class` reach existing volumes. `InPlace` expands them if their class allows it, and reports any
-    /// other difference. `Replace` gives one broker at a time a new volume, which is refilled from the other brokers.
+    /// How `size` and `class` reach existing volumes. `InPlace` expands them if their class allows it, and
+    /// reports any other difference. `Replace` gives one broker at a time a new volume, which is refilled
+    /// from the other brokers.
     #[serde(default)]
     pub update_strategy: UpdateStrategy,
-    /// Seconds after which a broker gets a new volume if the node of its local volume is deleted or not ready. A volume
-    /// that holds the last in-sync replica of a partition is never replaced. Disabled if not set. Requires the chart value
-    /// `operator.readNodes`.
+    /// Seconds after which a broker gets a new volume if the node of its local volume is deleted or not
+    /// ready. A volume that holds the last in-sync replica of a partition is never replaced. Disabled if not
+    /// set. Requires the chart value `operator.readNodes`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub lost_node_timeout_seconds: Option<i64>,

@@ -12,8 +12,8 @@ pub fn is_owned(object: &ObjectMeta, cluster: &Cluster) -> bool {
     object.owner_references.iter().flatten().any(|owner| Some(&owner.uid) == uid.as_ref())
 }
 
-/// True if the operator may change the object: the cluster owns it, or the operator created it for an earlier Cluster of
-/// the same name, as after `kubectl delete --cascade=orphan` or a restore from a backup.
+/// True if the operator may change the object: the cluster owns it, or the operator created it for an earlier
+/// Cluster of the same name, as after `kubectl delete --cascade=orphan` or a restore from a backup.
 #[must_use]
 pub fn is_managed(object: &ObjectMeta, cluster: &Cluster) -> bool {
     let ours = super::owner(cluster);

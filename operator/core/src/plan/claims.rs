@@ -1,6 +1,7 @@
 //! Changes to claims that need no restart: ownership, expansion, and the deletion of claims without records.
 //!
-//! The spec is always compared with the claims as they are, so a change that Kubernetes refused can be reverted.
+//! The spec is always compared with the claims as they are, so a change that Kubernetes refused can be
+//! reverted.
 
 use super::{Operation, OperationKind, Plan, Step};
 use crate::cluster::{RetentionPolicy, Storage, UpdateStrategy};
@@ -26,7 +27,8 @@ pub(super) fn is_template_current(observed: &Observed<'_>) -> bool {
 pub(super) fn outdated<'a>(observed: &'a Observed<'_>) -> impl Iterator<Item = (i32, &'a ClaimView)> {
     let storage = &observed.cluster.spec.storage;
     in_use(observed).filter(move |(_, claim)| {
-        // The request of a failed expansion cannot be lowered to the old size, so the capacity counts as well.
+        // The request of a failed expansion cannot be lowered to the old size, so the capacity counts as
+        // well.
         let has_size = claim.size.iter().chain(&claim.capacity).any(|size| is_equal(size, &storage.size));
         !has_size || !has_class(claim, storage)
     })
@@ -93,14 +95,16 @@ fn update_template(observed: &Observed<'_>, plan: &mut Plan) {
     // New brokers must not get a size that the existing volumes refuse: it may be a typo.
     let is_accepted = spec.storage.update_strategy == UpdateStrategy::Replace
         || !outdated(observed).any(|(_, claim)| claim.is_bound);
-    // The new StatefulSet takes its size from the spec and the pods, and must not drop a broker that is being drained.
+    // The new StatefulSet takes its size from the spec and the pods, and must not drop a broker that is being
+    // drained.
     let keeps_size = set.replicas <= spec.replicas
         || observed.pods.get(&(set.replicas - 1)).is_some_and(|pod| !pod.is_terminating);
     plan.recreates_set =
         is_accepted && keeps_size && plan.disruption.is_none() && !is_template_current(observed);
 }
 
-/// A claim with a mistyped size or class may never be bound, and Kubernetes does not allow it to be corrected.
+/// A claim with a mistyped size or class may never be bound, and Kubernetes does not allow it to be
+/// corrected.
 fn delete_unbound(observed: &Observed<'_>, plan: &mut Plan) {
     if !is_template_current(observed) {
         return;

@@ -28,11 +28,12 @@ use kube::ResourceExt;
 pub struct Plan {
     /// Validation errors. If there are any, the spec is not applied.
     pub invalid: Vec<FieldError>,
-    /// Why volumes cannot match `spec.storage` until an administrator intervenes.
+    /// The reason why volumes cannot match `spec.storage` until an administrator intervenes.
     pub storage_blocked: Option<String>,
     /// The StatefulSet to apply, or `None` if the Cluster is paused, invalid or being deleted.
     pub shape: Option<StatefulSetShape>,
-    /// The StatefulSet is deleted without its pods and created again, because its claim template is immutable.
+    /// The StatefulSet is deleted without its pods and created again, because its claim template is
+    /// immutable.
     pub recreates_set: bool,
     pub config: ClusterConfig,
     /// The non-disruptive steps, in order of execution.
@@ -69,7 +70,7 @@ pub enum Step {
     DeleteClaim {
         /// The deletion applies only if the claim is still in this state.
         claim: ClaimView,
-        /// Why it is deleted, for the Event.
+        /// The cause of the deletion, for the Event.
         reason: &'static str,
     },
     /// Sets and deletes cluster-wide dynamic settings.
@@ -122,7 +123,7 @@ pub struct Restart {
     pub broker_epoch: Option<i64>,
     /// The cause of the restart, for the permit and the Event.
     pub reason: String,
-    /// How the permit treats partitions that have no other replica.
+    /// The permit's policy for partitions that have no other replica.
     pub single_replica: SingleReplica,
     /// The pod gets [`crate::names::VOLUME_FINALIZER`] before it is deleted.
     pub replaces_volume: bool,
@@ -281,7 +282,8 @@ pub fn next(observed: &Observed<'_>) -> Plan {
     plan
 }
 
-/// A broker is not ready while it holds a permit, so the permit must not outlive the intention to stop the broker.
+/// A broker is not ready while it holds a permit, so the permit must not outlive the intention to stop the
+/// broker.
 fn release_unused_permits(observed: &Observed<'_>, plan: &mut Plan) {
     let remaining = observed.set.as_ref().map_or(0, |set| set.replicas);
     for (&broker, view) in observed.brokers.iter().flat_map(|view| view.brokers.range(..remaining)) {

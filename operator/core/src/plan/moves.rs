@@ -119,8 +119,8 @@ fn push(observed: &Observed<'_>, view: &BrokersView, moves: Vec<placement::Move>
     }
 }
 
-/// Removes leaving replicas from partitions that have more replicas than `brokers`. These belong to internal topics,
-/// because any other such partition blocks the scale-down.
+/// Removes leaving replicas from partitions that have more replicas than `brokers`. These belong to internal
+/// topics, because any other such partition blocks the scale-down.
 fn shrink(assignments: &[Vec<BrokerId>], leaving: &[BrokerId], brokers: usize) -> Vec<placement::Move> {
     let oversized = assignments.iter().cloned().enumerate().filter(|(_, replicas)| replicas.len() > brokers);
     oversized

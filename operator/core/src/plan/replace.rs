@@ -1,8 +1,10 @@
-//! Gives a broker a new, empty volume: for another size or class, or because the node of a local volume is lost.
+//! Gives a broker a new, empty volume: for another size or class, or because the node of a local volume is
+//! lost.
 //!
-//! Deleting a claim cannot be undone, so it is decided only when the broker is down and the controller shows that other
-//! brokers lead all its partitions. A running broker is first stopped under a restart permit. A finalizer on its pod keeps
-//! the StatefulSet from starting it again; in any doubt the finalizer is removed and the broker keeps its volume.
+//! Deleting a claim cannot be undone, so it is decided only when the broker is down and the controller shows
+//! that other brokers lead all its partitions. A running broker is first stopped under a restart permit. A
+//! finalizer on its pod keeps the StatefulSet from starting it again; in any doubt the finalizer is removed
+//! and the broker keeps its volume.
 
 use super::size::Size;
 use super::{Disruption, Operation, OperationKind, Plan, Restart, Step, WaitReason, claims, roll};
@@ -59,7 +61,8 @@ fn stop_next(
         plan.storage_blocked = Some(message.clone());
         return Err((WaitReason::Refused, message));
     }
-    // The operator may have stopped right after a permit. That one is released, since it may allow single replicas.
+    // The operator may have stopped right after a permit. That one is released, since it may allow single
+    // replicas.
     let has_permit = |id: &i32| view.brokers.get(id).is_some_and(|broker| broker.permit.is_some());
     if let Some(broker) = (0..size.replicas).find(|id| !observed.is_available(*id) || has_permit(id)) {
         return Err((WaitReason::BrokerNotBack, format!("broker {broker} is not ready and in sync")));
@@ -135,8 +138,8 @@ fn delete_stopped(observed: &Observed<'_>, broker: i32, plan: &mut Plan) -> Resu
     Ok(broker)
 }
 
-/// Checks that every acknowledged record on a broker's volume is also on a running broker. The metadata is, too: the
-/// controller answers only with a majority of the quorum.
+/// Checks that every acknowledged record on a broker's volume is also on a running broker. The metadata is,
+/// too: the controller answers only with a majority of the quorum.
 fn check_redundant(view: &BrokersView, broker: i32) -> Result<(), String> {
     let mut held = view.partitions.iter().filter(|partition| partition.is_on(broker));
     // The partitions may come from a broker with stale metadata, while the counts come from the controller.
@@ -195,7 +198,8 @@ fn recover_lost_node(observed: &Observed<'_>, broker: i32, claim: &ClaimView, pl
 pub(super) fn remove_finalizers(observed: &Observed<'_>, plan: &mut Plan) {
     for (broker, pod) in observed.pods.iter().filter(|(_, pod)| pod.has_volume_finalizer) {
         let own = observed.claims.get(broker).filter(|claim| !claim.is_terminating);
-        // The finalizer outlives the request by one reconciliation: a request that times out may still be applied.
+        // The finalizer outlives the request by one reconciliation: a request that times out may still be
+        // applied.
         let is_deciding = pod.is_running
             || plan
                 .steps

@@ -59,7 +59,8 @@ fn stall(plan: &Plan, outcome: &PlanOutcome) -> Option<Refusal> {
     all.reduce(|first, next| first.reason.with(format!("{}; {}", first.message, next.message)))
 }
 
-/// Clients are served. Neither a rolling restart nor brokers that are still joining make a ready cluster unready.
+/// Clients are served. Neither a rolling restart nor brokers that are still joining make a ready cluster
+/// unready.
 fn ready(status: &ClusterStatus, observed: &Observed<'_>) -> Verdict {
     let spec = &observed.cluster.spec;
     if spec.hibernate && observed.set.as_ref().is_none_or(|set| set.replicas == 0) {

@@ -121,9 +121,9 @@ pub fn configs_needed<'a>(resources: &[&'a Topic], check_drift: bool) -> Vec<&'a
     names
 }
 
-/// Chooses the owner among the resources that name one topic: one that is not being deleted, then the one that
-/// already manages the topic, then the oldest. Creation times have a resolution of one second, so age alone would let a
-/// new resource take a topic away.
+/// Chooses the owner among the resources that name one topic: one that is not being deleted, then the one
+/// that already manages the topic, then the oldest. Creation times have a resolution of one second, so age
+/// alone would let a new resource take a topic away.
 fn owners<'a>(resources: &[&'a Topic]) -> BTreeMap<&'a str, usize> {
     let rank = |topic: &Topic| {
         let created = topic.metadata.creation_timestamp.as_ref().map(|time| time.0);

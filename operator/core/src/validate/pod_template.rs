@@ -56,7 +56,8 @@ fn broker_mount(mount: &VolumeMount) -> Option<String> {
     Some(format!("{} overlaps {overlap}, which the broker uses", mount.mount_path))
 }
 
-/// Kubernetes may accept a StatefulSet with a dangling mount and refuse only its pods, after a broker has been stopped.
+/// Kubernetes may accept a StatefulSet with a dangling mount and refuse only its pods, after a broker has
+/// been stopped.
 fn mount(mount: &VolumeMount, cluster: &Cluster) -> Option<String> {
     match mount.name.as_str() {
         names::DATA_VOLUME if mount.read_only != Some(true) => {
