@@ -41,16 +41,18 @@ impl Member {
     }
 
     fn heartbeat(&self, harness: &mut Harness) -> bool {
-        match self.is_classic {
-            true => harness.heartbeat("g", &self.id, self.epoch) == ErrorCode::None,
-            false => harness.beat(&beats(&self.id, self.epoch)).is_ok(),
+        if self.is_classic {
+            harness.heartbeat("g", &self.id, self.epoch) == ErrorCode::None
+        } else {
+            harness.beat(&beats(&self.id, self.epoch)).is_ok()
         }
     }
 
     fn leave(&self, harness: &mut Harness) {
-        match self.is_classic {
-            true => drop(harness.leave("g", &[(&self.id, None)])),
-            false => drop(harness.beat(&beats(&self.id, -1))),
+        if self.is_classic {
+            harness.leave("g", &[(&self.id, None)]);
+        } else {
+            harness.beat(&beats(&self.id, -1)).ok();
         }
     }
 }

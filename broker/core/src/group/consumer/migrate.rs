@@ -65,9 +65,10 @@ fn convert(
         Refusal::new(ErrorCode::GroupIdNotFound, message)
     };
     let subscription = Subscription::decode(&from.metadata_of(member)).map_err(malformed)?;
-    let (assignment, user_data) = match member.assignment.is_empty() {
-        true => (Assignment::new(), false),
-        false => decode_assignment(&member.assignment).map_err(malformed)?,
+    let (assignment, user_data) = if member.assignment.is_empty() {
+        (Assignment::new(), false)
+    } else {
+        decode_assignment(&member.assignment).map_err(malformed)?
     };
     if user_data {
         let message = format!(

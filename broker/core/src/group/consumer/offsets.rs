@@ -24,9 +24,10 @@ impl Group {
         if !from.transactional && !member.is_classic() && !from.knows_member_epochs {
             return Err(ErrorCode::UnsupportedVersion);
         }
-        let stale = match (member.is_classic(), from.transactional) {
-            (true, _) | (_, true) => ErrorCode::IllegalGeneration,
-            (false, false) => ErrorCode::StaleMemberEpoch,
+        let stale = if member.is_classic() || from.transactional {
+            ErrorCode::IllegalGeneration
+        } else {
+            ErrorCode::StaleMemberEpoch
         };
         fail_point!("ignore-generation", return Ok(()));
         if epoch == member.epoch {
@@ -46,11 +47,10 @@ impl Group {
             return Ok(());
         }
         let member = self.members.get(member_id).ok_or(ErrorCode::UnknownMemberId)?;
-        match request.member_epoch == member.epoch {
-            true => Ok(()),
-            false if member.is_classic() => Err(ErrorCode::IllegalGeneration),
-            false => Err(ErrorCode::StaleMemberEpoch),
+        if request.member_epoch == member.epoch {
+            return Ok(());
         }
+        Err(if member.is_classic() { ErrorCode::IllegalGeneration } else { ErrorCode::StaleMemberEpoch })
     }
 
     /// The start of retention for offsets of unsubscribed topics (KIP-211); `None` during a rebalance.

@@ -142,7 +142,8 @@ impl ShardState<'_> {
     pub(super) fn member_expired(
         &mut self,
         ctx: &mut HandlerContext<'_>,
-        (group_id, member_id): (&Arc<str>, &Arc<str>),
+        group_id: &Arc<str>,
+        member_id: &Arc<str>,
         timer: (Key, Payload),
     ) {
         let Some(Group::Consumer(group)) = self.groups.get(group_id) else { return };

@@ -158,9 +158,11 @@ impl Shard {
         self.active = true;
         self.memory.is_estimate = true;
         self.measure_memory();
-        let interval_ms = match self.offsets.has_deleted_topics(request_ctx.topics) {
-            true => 0,
-            false => self.settings.broker.offsets_retention_check_interval_ms,
+        // Topics may have been deleted while no coordinator was active. Remove their offsets right away.
+        let interval_ms = if self.offsets.has_deleted_topics(request_ctx.topics) {
+            0
+        } else {
+            self.settings.broker.offsets_retention_check_interval_ms
         };
         self.timers.set(Key::OffsetExpiry, request_ctx.at.now_ms.saturating_add(interval_ms), Payload::None);
         let (state, mut ctx) = self.begin(request_ctx);

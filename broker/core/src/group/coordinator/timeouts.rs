@@ -65,7 +65,7 @@ impl Shard {
             | Key::ConsumerJoin(id, member)
             | Key::ConsumerSync(id, member)
             | Key::ConsumerRebalance(id, member) => {
-                state.member_expired(&mut ctx, (id, member), (key.clone(), payload));
+                state.member_expired(&mut ctx, id, member, (key.clone(), payload));
             }
             Key::ConsumerAssign(id) => state.assign(&mut ctx, id),
             Key::OffsetExpiry => {}
