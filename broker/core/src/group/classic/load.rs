@@ -102,12 +102,4 @@ impl Group {
         self.transition_to(State::Stable, at);
         self.read_subscriptions();
     }
-
-    pub(in crate::group) fn cancel_timers(&self, ctx: &mut HandlerContext<'_>) {
-        ctx.timers.cancel(&self.join_key());
-        ctx.timers.cancel(&self.sync_key());
-        for member_id in self.members.keys().chain(&self.pending_join) {
-            ctx.timers.cancel(&self.session_key(member_id));
-        }
-    }
 }

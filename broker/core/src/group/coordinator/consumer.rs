@@ -72,8 +72,8 @@ impl ShardState<'_> {
         ctx.records = draft.records;
         match self.groups.get_mut(request.group_id) {
             Some(Group::Classic(group)) if upgraded => {
+                // The classic timers keep running in case the append fails. A consumer group ignores them.
                 group.fail_all_deferred(ctx, ErrorCode::RebalanceInProgress);
-                group.cancel_timers(ctx);
             }
             Some(Group::Consumer(group)) if current => {
                 group.topics_checked(ctx.topics.version(), ctx.at.wall_ms);

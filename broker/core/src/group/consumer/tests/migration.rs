@@ -206,3 +206,14 @@ fn an_empty_group_changes_its_protocol_freely() {
     harness.reload();
     assert_eq!(classic_group(&harness.shard, "g").members().len(), 1);
 }
+
+#[test]
+fn classic_sessions_still_expire_after_a_failed_upgrade() {
+    let mut harness = harness();
+    one_classic(&mut harness);
+    harness.append_error = Some(ErrorCode::NotEnoughReplicas);
+    harness.beat(&joins("new", &["topic"])).unwrap_err();
+    harness.append_error = None;
+    harness.advance(10_000);
+    assert_eq!(classic_group(&harness.shard, "g").state(), classic::State::Empty);
+}
