@@ -202,6 +202,8 @@ impl Group {
         if self.members.is_empty() {
             self.protocol_type = Some(Arc::from(protocol_type));
         }
+        // A malformed record may list a member twice. The last entry wins.
+        self.detach(&member.id);
         self.count_votes(&member.protocols, true);
         if self.leader.is_none() {
             self.leader = Some(Arc::clone(&member.id));
@@ -214,14 +216,19 @@ impl Group {
         self.members.insert(Arc::clone(&member.id), member);
     }
 
+    /// Takes a member out of `members` and out of the counters and indexes derived from it.
+    fn detach(&mut self, member_id: &str) -> Option<Member> {
+        let member = self.members.remove(member_id)?;
+        self.count_votes(&member.protocols, false);
+        if let Some(instance_id) = &member.instance_id {
+            self.static_members.remove(instance_id);
+        }
+        self.joining -= usize::from(member.awaiting_join.is_some());
+        Some(member)
+    }
     /// Removes a member or pending member, and fails its deferred requests with `UNKNOWN_MEMBER_ID`.
     pub(super) fn remove(&mut self, ctx: &mut HandlerContext<'_>, member_id: &str) {
-        if let Some(member) = self.members.remove(member_id) {
-            self.count_votes(&member.protocols, false);
-            if let Some(instance_id) = &member.instance_id {
-                self.static_members.remove(instance_id);
-            }
-            self.joining -= usize::from(member.awaiting_join.is_some());
+        if let Some(member) = self.detach(member_id) {
             fail_deferred(ctx, &member, "", ErrorCode::UnknownMemberId);
         }
         if self.is_leader(member_id) {

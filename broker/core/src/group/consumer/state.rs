@@ -215,15 +215,13 @@ impl Group {
     }
 
     fn put_metadata(&mut self, id: &Arc<str>, metadata: &MemberValue) {
+        let subscribed_topics = self.subscribed.add(&metadata.subscribed_topics);
+        let shared = MemberValue { subscribed_topics, ..metadata.clone() };
+        let previous = std::mem::replace(&mut self.member_mut(id).metadata, shared);
+        self.unindex(id, &previous);
         if let Some(instance_id) = &metadata.instance_id {
             self.static_members.insert(Arc::clone(instance_id), Arc::clone(id));
         }
-        let metadata = MemberValue {
-            subscribed_topics: self.subscribed.add(&metadata.subscribed_topics),
-            ..metadata.clone()
-        };
-        let before = std::mem::replace(&mut self.member_mut(id).metadata, metadata);
-        self.subscribed.remove(&before.subscribed_topics);
     }
 
     fn member_mut(&mut self, id: &Arc<str>) -> &mut Member {
@@ -234,8 +232,14 @@ impl Group {
     fn remove_member(&mut self, id: &str) {
         self.release(id);
         let Some(member) = self.members.remove(id) else { return };
-        self.subscribed.remove(&member.metadata.subscribed_topics);
-        if let Some(instance_id) = &member.metadata.instance_id
+        self.unindex(id, &member.metadata);
+    }
+
+    /// Removes a member's former metadata from the subscription and instance id indexes.
+    fn unindex(&mut self, id: &str, metadata: &MemberValue) {
+        self.subscribed.remove(&metadata.subscribed_topics);
+        // The instance id may already belong to a successor.
+        if let Some(instance_id) = &metadata.instance_id
             && self.static_members.get(instance_id).is_some_and(|current| **current == *id)
         {
             self.static_members.remove(instance_id);

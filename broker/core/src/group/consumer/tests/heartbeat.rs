@@ -198,3 +198,12 @@ fn a_deleted_group_is_removed_from_the_log() {
     harness.reload();
     assert_eq!(harness.shard.list_groups(&Default::default()).unwrap(), []);
 }
+
+#[test]
+fn rejoining_with_another_instance_id_releases_the_old_one() {
+    let mut harness = harness();
+    beat(&mut harness, &joins("a", &["topic"]).instance("old"));
+    beat(&mut harness, &joins("a", &["topic"]).instance("new"));
+    beat(&mut harness, &joins("b", &["topic"]).instance("old"));
+    assert_eq!(group(&harness).members().len(), 2);
+}
