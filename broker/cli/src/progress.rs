@@ -4,9 +4,9 @@ use std::io::{IsTerminal, Write};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-const EVERY: Duration = Duration::from_millis(200);
+const REFRESH_INTERVAL: Duration = Duration::from_millis(200);
 /// Commands that finish sooner show no progress line.
-const FIRST_AFTER: Duration = Duration::from_secs(1);
+const INITIAL_DELAY: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub(crate) struct Progress {
@@ -18,7 +18,7 @@ pub(crate) struct Progress {
 impl Progress {
     pub(crate) fn new(quiet: bool) -> Self {
         let visible = !quiet && std::io::stderr().is_terminal();
-        Self { shown: false, visible, next: Instant::now() + FIRST_AFTER }
+        Self { shown: false, visible, next: Instant::now() + INITIAL_DELAY }
     }
 
     /// Updates the line, at most once per refresh interval.
@@ -27,7 +27,7 @@ impl Progress {
         if !self.visible || now < self.next {
             return;
         }
-        self.next = now + EVERY;
+        self.next = now + REFRESH_INTERVAL;
         self.shown = true;
         eprint!("\r\x1b[K{}", text());
         let _ = std::io::stderr().flush();

@@ -86,7 +86,7 @@ impl Drop for Broker {
 }
 
 #[test]
-fn a_topic_is_made_filled_read_and_deleted() {
+fn a_topic_is_created_written_read_and_deleted() {
     let broker = Broker::start();
     assert!(
         broker.ok(&["topic", "create", "orders", "-p", "2"]).starts_with("orders: created, 2 partitions")
@@ -117,7 +117,7 @@ fn a_topic_is_made_filled_read_and_deleted() {
 }
 
 #[test]
-fn every_codec_brings_back_what_was_sent() {
+fn every_codec_round_trips() {
     let broker = Broker::start();
     let lines: String = (0..5000).map(|number| format!("line {number}\n")).collect();
     for codec in ["none", "gzip", "snappy", "lz4", "zstd"] {
@@ -131,7 +131,7 @@ fn every_codec_brings_back_what_was_sent() {
 }
 
 #[test]
-fn json_that_was_read_can_be_sent() {
+fn consumed_json_can_be_produced() {
     let broker = Broker::start();
     broker.ok(&["topic", "create", "a", "b"]);
     let sent = r#"{"key":"k","value_base64":"AP8=","headers":[{"name":"h","value":null}],"timestamp":1000}"#;
@@ -144,7 +144,7 @@ fn json_that_was_read_can_be_sent() {
 }
 
 #[test]
-fn settings_are_set_shown_and_taken_back() {
+fn settings_are_set_shown_and_deleted() {
     let broker = Broker::start();
     broker.ok(&["topic", "create", "orders", "-c", "retention.ms=1000000"]);
     assert!(
@@ -179,7 +179,7 @@ fn a_groups_offsets_are_moved_shown_and_deleted() {
 }
 
 #[test]
-fn errors_say_what_to_do() {
+fn errors_suggest_a_remedy() {
     let broker = Broker::start();
     broker.ok(&["topic", "create", "orders"]);
     let exists = broker.refused(&["topic", "create", "orders"]);
@@ -195,7 +195,7 @@ fn errors_say_what_to_do() {
 }
 
 #[test]
-fn no_broker_is_an_exit_code_of_its_own() {
+fn an_unreachable_broker_has_its_own_exit_code() {
     let output = Command::new(OTTLA).args(["topic", "list", "-b", "127.0.0.1:1"]).output().unwrap();
     assert_eq!(output.status.code(), Some(3));
     assert!(String::from_utf8_lossy(&output.stderr).contains("ottla broker"));
@@ -218,7 +218,7 @@ fn a_damaged_segment_is_found() {
 }
 
 #[test]
-fn a_soak_proves_that_every_acknowledged_record_is_there() {
+fn a_soak_proves_that_every_acknowledged_record_is_readable() {
     let broker = Broker::start();
     let soak =
         ["soak", "steady", "--partitions", "2", "--rate", "300", "--seconds", "1", "--delete", "-o", "json"];

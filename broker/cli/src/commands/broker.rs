@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn short_forms_become_settings_and_set_goes_last() {
+    fn shorthand_flags_become_settings_that_set_overrides() {
         let line = ["broker", "--listen", "0.0.0.0:1,INNER://a:2", "--http", "none", "--set", "log.dirs=/b"];
         let args = Wrapper::parse_from(line.into_iter().chain(["--data-dir", "/a"])).args;
         let expected = [

@@ -10,7 +10,7 @@ use ottla_client::{
 use serde_json::json;
 use std::time::{Duration, Instant};
 
-const ASK_AGAIN: Duration = Duration::from_millis(500);
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The policy for partitions whose only replica is on the restarting broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -125,7 +125,7 @@ pub(super) async fn brokers(admin: &Admin, output: &OutputArgs) -> anyhow::Resul
         ]);
     }
     table.print()?;
-    footnotes(&status)
+    print_summary(&status)
 }
 
 fn state(broker: &BrokerStatus, controller: i32) -> String {
@@ -146,7 +146,7 @@ fn permit_of(broker: &BrokerStatus) -> String {
     })
 }
 
-fn footnotes(status: &ClusterStatus) -> anyhow::Result<()> {
+fn print_summary(status: &ClusterStatus) -> anyhow::Result<()> {
     let counts = status.partitions;
     output::line("")?;
     output::line(&format!(
@@ -214,7 +214,7 @@ pub(super) async fn permit(command: PermitCommand) -> anyhow::Result<()> {
                 single_replica: single_replica.map(Into::into),
             };
             let admin = Admin::new(connect.connect().await?);
-            let permit = ask_until(&admin, ask, Duration::from_secs(wait)).await?;
+            let permit = request_with_retries(&admin, ask, Duration::from_secs(wait)).await?;
             match show(broker, &permit, &output)? {
                 0 => Ok(()),
                 refused => bail!("broker {broker} gets no permit: {}", output::count(refused, "reason")),
@@ -223,20 +223,20 @@ pub(super) async fn permit(command: PermitCommand) -> anyhow::Result<()> {
     }
 }
 
-async fn ask_until(admin: &Admin, ask: PermitRequest, wait: Duration) -> anyhow::Result<PermitDecision> {
+async fn request_with_retries(admin: &Admin, ask: PermitRequest, wait: Duration) -> anyhow::Result<PermitDecision> {
     let deadline = Instant::now() + wait;
-    let mut told = false;
+    let mut reported = false;
     loop {
         let permit = admin.ask_permit(ask.clone()).await?;
         let PermitDecision::Refused(reasons) = &permit else { return Ok(permit) };
         if Instant::now() >= deadline {
             return Ok(permit);
         }
-        if !told && let Some(first) = reasons.named.first() {
+        if !reported && let Some(first) = reasons.named.first() {
             eprintln!("waiting: {}", first.message);
-            told = true;
+            reported = true;
         }
-        tokio::time::sleep(ASK_AGAIN).await;
+        tokio::time::sleep(RETRY_INTERVAL).await;
     }
 }
 

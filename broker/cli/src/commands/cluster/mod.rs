@@ -157,7 +157,7 @@ pub(crate) async fn run(args: ClusterArgs) -> anyhow::Result<()> {
 }
 
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
-struct Health {
+struct PartitionHealth {
     topics: usize,
     partitions: usize,
     replicas: usize,
@@ -165,7 +165,7 @@ struct Health {
     without_leader: usize,
 }
 
-impl Health {
+impl PartitionHealth {
     fn of(topics: &[TopicDescription]) -> Self {
         let mut health = Self { topics: topics.len(), ..Self::default() };
         for partition in topics.iter().flat_map(|topic| &topic.partitions) {
@@ -181,7 +181,7 @@ impl Health {
 async fn info(admin: &Admin, output: &OutputArgs) -> anyhow::Result<()> {
     let cluster = admin.describe_cluster().await?;
     let topics = admin.list_topics().await?;
-    let health = Health::of(&topics);
+    let health = PartitionHealth::of(&topics);
     let leads = |id: i32| {
         topics.iter().flat_map(|topic| &topic.partitions).filter(|partition| partition.leader == id).count()
     };
@@ -234,7 +234,7 @@ async fn info(admin: &Admin, output: &OutputArgs) -> anyhow::Result<()> {
     Ok(table.print()?)
 }
 
-fn as_json(cluster: &ClusterDescription, health: &Health) -> serde_json::Value {
+fn as_json(cluster: &ClusterDescription, health: &PartitionHealth) -> serde_json::Value {
     let brokers: Vec<_> = cluster
         .brokers
         .iter()
@@ -287,8 +287,8 @@ async fn quorum(admin: &Admin, output: &OutputArgs) -> anyhow::Result<()> {
     Ok(table.print()?)
 }
 
-async fn dirs(admin: &Admin, asked: Vec<i32>, output: &OutputArgs) -> anyhow::Result<()> {
-    let brokers = if asked.is_empty() { admin.client().broker_ids().await? } else { asked };
+async fn dirs(admin: &Admin, requested: Vec<i32>, output: &OutputArgs) -> anyhow::Result<()> {
+    let brokers = if requested.is_empty() { admin.client().broker_ids().await? } else { requested };
     let mut table = Table::new(&["BROKER", "DIRECTORY", "STATE", "REPLICAS", "BYTES", "FREE"]);
     let mut found = Vec::new();
     for broker in brokers {

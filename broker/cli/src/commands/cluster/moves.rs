@@ -16,9 +16,9 @@ use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-const LOOK: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The time allowed for a change to appear in the brokers' metadata.
-const SETTLE: Duration = Duration::from_secs(30);
+const METADATA_TIMEOUT: Duration = Duration::from_secs(30);
 /// Breaks ties between equally loaded brokers. A constant keeps the preview and the execution identical.
 const SEED: u64 = 0;
 
@@ -41,13 +41,13 @@ pub(super) struct MoveArgs {
 }
 
 /// The current replica placement. `partitions` and `replicas` are parallel lists.
-struct Observed {
+struct Placement {
     brokers: Vec<Broker>,
     partitions: Vec<TopicPartition>,
     replicas: Vec<Vec<BrokerId>>,
 }
 
-impl Observed {
+impl Placement {
     async fn of(admin: &Admin, topics: &[String]) -> anyhow::Result<Self> {
         let status = admin.cluster_status().await?;
         let brokers = status.brokers.into_iter().map(|broker| Broker {
@@ -58,52 +58,52 @@ impl Observed {
             },
             ..Broker::new(BrokerId(broker.id), broker.rack)
         });
-        let mut observed = Self { brokers: brokers.collect(), partitions: Vec::new(), replicas: Vec::new() };
+        let mut current = Self { brokers: brokers.collect(), partitions: Vec::new(), replicas: Vec::new() };
         let all = admin.list_topics().await?;
         if let Some(missing) = topics.iter().find(|name| all.iter().all(|topic| topic.name != **name)) {
             bail!("there is no topic {missing:?}; `ottla topic list` shows those there are");
         }
         for topic in all.iter().filter(|topic| topics.is_empty() || topics.contains(&topic.name)) {
             for partition in &topic.partitions {
-                observed.partitions.push(TopicPartition::new(&topic.name, partition.index));
-                observed.replicas.push(partition.replicas.iter().copied().map(BrokerId).collect());
+                current.partitions.push(TopicPartition::new(&topic.name, partition.index));
+                current.replicas.push(partition.replicas.iter().copied().map(BrokerId).collect());
             }
         }
-        Ok(observed)
+        Ok(current)
     }
 }
 
 pub(super) async fn rebalance(topics: Vec<String>, args: MoveArgs) -> anyhow::Result<()> {
     let admin = args.connect.admin_with_quorum().await?;
-    let observed = Observed::of(&admin, &topics).await?;
-    let moves = placement::rebalance(&observed.brokers, &observed.replicas, SEED);
-    carry_out(&admin, &observed, moves, &args).await
+    let current = Placement::of(&admin, &topics).await?;
+    let moves = placement::rebalance(&current.brokers, &current.replicas, SEED);
+    run_plan(&admin, &current, moves, &args).await
 }
 
 pub(super) async fn drain(leaving: Vec<i32>, args: MoveArgs) -> anyhow::Result<()> {
     let admin = args.connect.admin_with_quorum().await?;
-    let observed = Observed::of(&admin, &[]).await?;
+    let current = Placement::of(&admin, &[]).await?;
     let ids: Vec<BrokerId> = leaving.iter().copied().map(BrokerId).collect();
     if let Some(unknown) = ids.iter().find(|id| {
-        observed.brokers.iter().all(|broker| broker.id != **id)
-            && observed.replicas.iter().all(|replicas| !replicas.contains(id))
+        current.brokers.iter().all(|broker| broker.id != **id)
+            && current.replicas.iter().all(|replicas| !replicas.contains(id))
     }) {
         bail!("there is no broker {unknown}; `ottla cluster info` shows those there are");
     }
-    let moves = placement::drain(&observed.brokers, &observed.replicas, &ids, SEED)
+    let moves = placement::drain(&current.brokers, &current.replicas, &ids, SEED)
         .context("the other brokers cannot take the replicas")?;
     if args.execute {
-        for id in ids.iter().filter(|id| observed.brokers.iter().any(|broker| broker.id == **id)) {
+        for id in ids.iter().filter(|id| current.brokers.iter().any(|broker| broker.id == **id)) {
             admin.cordon(id.0, true).await?;
         }
     }
-    carry_out(&admin, &observed, moves, &args).await?;
-    if args.execute { prove_empty(&admin, &leaving).await } else { Ok(()) }
+    run_plan(&admin, &current, moves, &args).await?;
+    if args.execute { verify_drained(&admin, &leaving).await } else { Ok(()) }
 }
 
 /// Verifies that the brokers host no replicas, and waits until they are no longer voters.
-async fn prove_empty(admin: &Admin, leaving: &[i32]) -> anyhow::Result<()> {
-    let deadline = Instant::now() + SETTLE;
+async fn verify_drained(admin: &Admin, leaving: &[i32]) -> anyhow::Result<()> {
+    let deadline = Instant::now() + METADATA_TIMEOUT;
     loop {
         let status = admin.cluster_status().await?;
         if let Some(holder) = status.unregistered_holders.iter().find(|id| leaving.contains(id)) {
@@ -126,28 +126,32 @@ async fn prove_empty(admin: &Admin, leaving: &[i32]) -> anyhow::Result<()> {
             Some(broker) if Instant::now() >= deadline => {
                 bail!("broker {} still votes in the metadata quorum; run it again", broker.id);
             }
-            Some(_) => tokio::time::sleep(LOOK).await,
+            Some(_) => tokio::time::sleep(POLL_INTERVAL).await,
         }
     }
 }
 
 /// Changes a topic's replication factor and returns the number of reassigned partitions.
-pub(crate) async fn replicate(admin: &Admin, topic: &str, replication_factor: i16) -> anyhow::Result<usize> {
-    let observed = Observed::of(admin, &[topic.to_owned()]).await?;
+pub(crate) async fn change_replication_factor(
+    admin: &Admin,
+    topic: &str,
+    replication_factor: i16,
+) -> anyhow::Result<usize> {
+    let current = Placement::of(admin, &[topic.to_owned()]).await?;
     let wanted = usize::try_from(replication_factor).unwrap_or(0);
-    let moves = placement::change_replication_factor(&observed.brokers, &observed.replicas, wanted, SEED)?;
+    let moves = placement::change_replication_factor(&current.brokers, &current.replicas, wanted, SEED)?;
     let count = moves.len();
-    execute(admin, &observed, moves, 50).await?;
+    execute(admin, &current, moves, 50).await?;
     Ok(count)
 }
 
-async fn carry_out(
+async fn run_plan(
     admin: &Admin,
-    observed: &Observed,
+    current: &Placement,
     moves: Vec<Move>,
     args: &MoveArgs,
 ) -> anyhow::Result<()> {
-    show(observed, &moves, args)?;
+    show(current, &moves, args)?;
     if moves.is_empty() {
         eprintln!("nothing needs to move");
         return Ok(());
@@ -157,20 +161,20 @@ async fn carry_out(
         return Ok(());
     }
     let topics: BTreeSet<String> =
-        moves.iter().map(|to| observed.partitions[to.partition].topic.clone()).collect();
+        moves.iter().map(|to| current.partitions[to.partition].topic.clone()).collect();
     if let Some(rate) = args.throttle {
-        let throttle = Throttle::of(&moves, &observed.partitions, &observed.replicas);
+        let throttle = Throttle::of(&moves, &current.partitions, &current.replicas);
         throttle.set(admin, rate).await?;
     }
-    execute(admin, observed, moves, args.parallel as usize).await?;
+    execute(admin, current, moves, args.parallel as usize).await?;
     if args.throttle.is_some() { throttle::clear(admin, &topics).await } else { Ok(()) }
 }
 
-fn show(observed: &Observed, moves: &[Move], args: &MoveArgs) -> anyhow::Result<()> {
+fn show(current: &Placement, moves: &[Move], args: &MoveArgs) -> anyhow::Result<()> {
     let ids = |ids: &[BrokerId]| ids.iter().map(|id| id.0).collect::<Vec<i32>>();
     if args.output.is_json() {
         let list = moves.iter().map(|to| {
-            let (at, from) = (&observed.partitions[to.partition], &observed.replicas[to.partition]);
+            let (at, from) = (&current.partitions[to.partition], &current.replicas[to.partition]);
             json!({"topic": at.topic, "partition": at.partition, "replicas_before": ids(from),
                 "replicas": ids(&to.replicas), "executed": args.execute})
         });
@@ -179,7 +183,7 @@ fn show(observed: &Observed, moves: &[Move], args: &MoveArgs) -> anyhow::Result<
     let mut copied = 0;
     let mut table = Table::new(&["TOPIC", "PARTITION", "FROM", "TO"]);
     for to in moves {
-        let (at, from) = (&observed.partitions[to.partition], &observed.replicas[to.partition]);
+        let (at, from) = (&current.partitions[to.partition], &current.replicas[to.partition]);
         copied += to.replicas.iter().filter(|id| !from.contains(id)).count();
         let (from, to) = (output::ids(&ids(from)), output::ids(&ids(&to.replicas)));
         table.row(vec![at.topic.clone(), at.partition.to_string(), from, to]);
@@ -198,24 +202,24 @@ fn show(observed: &Observed, moves: &[Move], args: &MoveArgs) -> anyhow::Result<
 /// Runs up to `parallel` reassignments at a time, then elects the preferred leaders.
 async fn execute(
     admin: &Admin,
-    observed: &Observed,
+    current: &Placement,
     moves: Vec<Move>,
     parallel: usize,
 ) -> anyhow::Result<()> {
     let total = moves.len();
     let targets: BTreeMap<TopicPartition, Vec<BrokerId>> =
-        moves.iter().map(|to| (observed.partitions[to.partition].clone(), to.replicas.clone())).collect();
+        moves.iter().map(|to| (current.partitions[to.partition].clone(), to.replicas.clone())).collect();
     let mut waiting = moves.into_iter();
     let mut progress = Progress::new(false);
     loop {
-        let under_way = admin.reassignments().await?;
-        let ours = under_way.iter().filter(|moving| targets.contains_key(&moving.partition)).count();
+        let in_flight = admin.reassignments().await?;
+        let ours = in_flight.iter().filter(|moving| targets.contains_key(&moving.partition)).count();
         let next: Vec<_> = waiting
             .by_ref()
             .take(parallel.saturating_sub(ours))
             .map(|to| {
                 let ids = to.replicas.iter().map(|id| id.0).collect();
-                (observed.partitions[to.partition].clone(), Some(ids))
+                (current.partitions[to.partition].clone(), Some(ids))
             })
             .collect();
         let started = next.len();
@@ -223,29 +227,32 @@ async fn execute(
             break;
         }
         if started > 0 {
-            for (at, outcome) in admin.reassign(&next).await? {
-                outcome.map_err(|error| anyhow::anyhow!("{at}: {error}"))?;
+            for (at, result) in admin.reassign(&next).await? {
+                result.map_err(|error| anyhow::anyhow!("{at}: {error}"))?;
             }
         }
         let done = total.saturating_sub(waiting.len() + ours + started);
         progress.show(|| format!("{done} of {total} partitions moved"));
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     progress.clear();
-    settle(admin, &targets).await?;
+    await_metadata(admin, &targets).await?;
     let moved: Vec<TopicPartition> = targets.into_keys().collect();
     elect(admin, Some(&moved), false).await?;
     Ok(())
 }
 
 /// Waits until the brokers' metadata shows the target replicas.
-async fn settle(admin: &Admin, targets: &BTreeMap<TopicPartition, Vec<BrokerId>>) -> anyhow::Result<()> {
-    let deadline = Instant::now() + SETTLE;
+async fn await_metadata(
+    admin: &Admin,
+    targets: &BTreeMap<TopicPartition, Vec<BrokerId>>,
+) -> anyhow::Result<()> {
+    let deadline = Instant::now() + METADATA_TIMEOUT;
     loop {
-        let now = Observed::of(admin, &[]).await?;
-        let there = now.partitions.iter().zip(&now.replicas);
+        let now = Placement::of(admin, &[]).await?;
+        let actual = now.partitions.iter().zip(&now.replicas);
         let late =
-            there.filter(|(at, replicas)| targets.get(at).is_some_and(|target| target != *replicas)).count();
+            actual.filter(|(at, replicas)| targets.get(at).is_some_and(|target| target != *replicas)).count();
         if late == 0 {
             return Ok(());
         }
@@ -255,7 +262,7 @@ async fn settle(admin: &Admin, targets: &BTreeMap<TopicPartition, Vec<BrokerId>>
                 output::count(late, "partition")
             );
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -266,8 +273,8 @@ async fn elect(
     unclean: bool,
 ) -> anyhow::Result<Vec<TopicPartition>> {
     let (mut elected, mut failed) = (Vec::new(), Vec::new());
-    for (at, outcome) in admin.elect_leaders(partitions, unclean).await? {
-        match outcome {
+    for (at, result) in admin.elect_leaders(partitions, unclean).await? {
+        match result {
             Ok(()) => elected.push(at),
             Err(error) if error.code == ErrorCode::ElectionNotNeeded => {}
             Err(error) => failed.push(format!("{at}: {error}")),
@@ -287,7 +294,7 @@ pub(super) async fn elect_leaders(
     let admin = connect.admin_with_quorum().await?;
     let partitions = match topics.is_empty() {
         true => None,
-        false => Some(Observed::of(&admin, &topics).await?.partitions),
+        false => Some(Placement::of(&admin, &topics).await?.partitions),
     };
     if unclean && partitions.is_none() {
         bail!("an unclean election can lose records: name the topics");
@@ -303,8 +310,8 @@ pub(super) async fn moves(cancel: bool, output: OutputArgs, connect: ConnectArgs
     let moving = admin.reassignments().await?;
     if cancel {
         let cancelled: Vec<_> = moving.iter().map(|moving| (moving.partition.clone(), None)).collect();
-        for (at, outcome) in admin.reassign(&cancelled).await? {
-            outcome.map_err(|error| anyhow::anyhow!("{at}: {error}"))?;
+        for (at, result) in admin.reassign(&cancelled).await? {
+            result.map_err(|error| anyhow::anyhow!("{at}: {error}"))?;
         }
         throttle::clear(&admin, &moving.iter().map(|moving| moving.partition.topic.clone()).collect())
             .await?;

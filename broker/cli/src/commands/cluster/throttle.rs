@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_copied_is_throttled_at_both_ends_and_what_only_changes_order_is_not() {
+    fn only_moves_that_copy_data_are_throttled_at_both_ends() {
         let ids = |ids: &[i32]| ids.iter().copied().map(BrokerId).collect::<Vec<_>>();
         let partitions = [TopicPartition::new("t", 0), TopicPartition::new("t", 1)];
         let replicas = [ids(&[1, 2]), ids(&[1, 2])];

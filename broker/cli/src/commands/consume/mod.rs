@@ -39,7 +39,7 @@ pub(crate) struct ConsumeArgs {
     /// Start position: `beginning`, `end`, an offset, -N for the last N records of each partition, or @TIME
     /// (Unix milliseconds or 2026-11-22T20:15:00Z).
     #[arg(long, value_name = "WHERE", default_value = "end", value_parser = from, allow_hyphen_values = true)]
-    from: From,
+    from: StartPosition,
     /// Start at the earliest available offset.
     #[arg(long, conflicts_with = "from")]
     from_beginning: bool,
@@ -81,22 +81,22 @@ pub(crate) struct ConsumeArgs {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum From {
+enum StartPosition {
     At(Start),
     BeforeEnd(i64),
 }
 
-fn from(text: &str) -> Result<From, String> {
+fn from(text: &str) -> Result<StartPosition, String> {
     let wrong = || "must be beginning, end, an offset, -N or @TIME".to_owned();
     if let Some(time) = text.strip_prefix('@') {
         let ms = time.parse().ok().or_else(|| output::parse_time(time)).ok_or_else(wrong)?;
-        return Ok(From::At(Start::Timestamp(ms)));
+        return Ok(StartPosition::At(Start::Timestamp(ms)));
     }
     match (text, text.parse::<i64>()) {
-        ("beginning" | "start" | "earliest", _) => Ok(From::At(Start::Beginning)),
-        ("end" | "latest", _) => Ok(From::At(Start::End)),
-        (_, Ok(offset @ 0..)) => Ok(From::At(Start::Offset(offset))),
-        (_, Ok(negative)) => Ok(From::BeforeEnd(negative.saturating_neg())),
+        ("beginning" | "start" | "earliest", _) => Ok(StartPosition::At(Start::Beginning)),
+        ("end" | "latest", _) => Ok(StartPosition::At(Start::End)),
+        (_, Ok(offset @ 0..)) => Ok(StartPosition::At(Start::Offset(offset))),
+        (_, Ok(negative)) => Ok(StartPosition::BeforeEnd(negative.saturating_neg())),
         _ => Err(wrong()),
     }
 }
@@ -105,13 +105,13 @@ pub(crate) async fn run(args: Box<ConsumeArgs>) -> anyhow::Result<()> {
     let client = args.connect.connect().await?;
     let isolation = if args.committed { Isolation::ReadCommitted } else { Isolation::ReadUncommitted };
     let options = ConsumerOptions { isolation, ..ConsumerOptions::default() };
-    let mut reading = Reading {
+    let mut reader = Reader {
         consumer: Consumer::new(client.clone(), options),
         ends: BTreeMap::new(),
         seen: 0,
         progress: Progress::new(args.quiet),
     };
-    reading.assign(&client, &args, isolation).await?;
+    reader.assign(&client, &args, isolation).await?;
     let renderer = Renderer {
         format: args.format.clone(),
         keys: args.keys,
@@ -121,18 +121,18 @@ pub(crate) async fn run(args: Box<ConsumeArgs>) -> anyhow::Result<()> {
         null: args.null.clone(),
     };
     let read = tokio::select! {
-        read = reading.read(&args, &renderer) => read,
+        read = reader.read(&args, &renderer) => read,
         _ = tokio::signal::ctrl_c() => Ok(()),
     };
-    reading.progress.clear();
+    reader.progress.clear();
     read?;
     if !args.quiet {
-        eprintln!("{}", output::count(usize::try_from(reading.seen).unwrap_or(usize::MAX), "record"));
+        eprintln!("{}", output::count(usize::try_from(reader.seen).unwrap_or(usize::MAX), "record"));
     }
     Ok(())
 }
 
-struct Reading {
+struct Reader {
     consumer: Consumer,
     /// The end offsets at startup; empty without `--until-end`.
     ends: BTreeMap<(String, i32), i64>,
@@ -140,7 +140,7 @@ struct Reading {
     progress: Progress,
 }
 
-impl Reading {
+impl Reader {
     async fn assign(
         &mut self,
         client: &Client,
@@ -148,28 +148,28 @@ impl Reading {
         isolation: Isolation,
     ) -> anyhow::Result<()> {
         let admin = Admin::new(client.clone());
-        let from = if args.from_beginning { From::At(Start::Beginning) } else { args.from };
+        let from = if args.from_beginning { StartPosition::At(Start::Beginning) } else { args.from };
         for (topic, described) in admin.describe_topics(&args.topics).await? {
             let described = described.with_context(|| {
                 format!("cannot read {topic:?} (`ottla topic list` shows the topics there are)")
             })?;
             let all: Vec<i32> = described.partitions.iter().map(|partition| partition.index).collect();
-            if let Some(missing) = args.partition.iter().find(|asked| !all.contains(asked)) {
+            if let Some(missing) = args.partition.iter().find(|requested| !all.contains(requested)) {
                 bail!("topic {topic:?} has {}, none is {missing}", output::count(all.len(), "partition"));
             }
             let partitions = if args.partition.is_empty() { all } else { args.partition.clone() };
             for partition in partitions {
                 let end = match (args.until_end, from) {
-                    (false, From::At(_)) => None,
+                    (false, StartPosition::At(_)) => None,
                     _ => Some(admin.offset(&topic, partition, OffsetSpec::Latest, isolation).await?.offset),
                 };
                 let start = match (from, end) {
-                    (From::BeforeEnd(records), Some(end)) => {
+                    (StartPosition::BeforeEnd(records), Some(end)) => {
                         let first = admin.offset(&topic, partition, OffsetSpec::Earliest, isolation).await?;
                         Start::Offset((end - records).max(first.offset))
                     }
-                    (From::At(start), _) => start,
-                    (From::BeforeEnd(_), None) => Start::End,
+                    (StartPosition::At(start), _) => start,
+                    (StartPosition::BeforeEnd(_), None) => Start::End,
                 };
                 self.consumer.assign(&topic, partition, start).await?;
                 if let Some(end) = end.filter(|_| args.until_end) {
@@ -200,7 +200,7 @@ impl Reading {
         let idle = args.timeout.map(|seconds| Duration::from_secs_f64(seconds.clamp(0.0, 1e9)));
         let mut out = std::io::BufWriter::with_capacity(1 << 16, std::io::stdout());
         while !(args.until_end && self.consumer.is_idle()) {
-            if args.max_messages.is_some_and(|most| self.seen >= most) {
+            if args.max_messages.is_some_and(|max| self.seen >= max) {
                 break;
             }
             let wait = idle.unwrap_or(Duration::from_secs(3600));
@@ -212,7 +212,7 @@ impl Reading {
             };
             let end = self.ends.get(&(fetched.topic.clone(), fetched.partition)).copied();
             for record in &fetched.records {
-                if args.max_messages.is_some_and(|most| self.seen >= most)
+                if args.max_messages.is_some_and(|max| self.seen >= max)
                     || end.is_some_and(|end| record.offset >= end)
                 {
                     break;
@@ -234,12 +234,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn places_to_begin_are_read() {
-        assert_eq!(from("beginning"), Ok(From::At(Start::Beginning)));
-        assert_eq!(from("12"), Ok(From::At(Start::Offset(12))));
-        assert_eq!(from("-5"), Ok(From::BeforeEnd(5)));
-        assert_eq!(from("@1000"), Ok(From::At(Start::Timestamp(1000))));
-        assert_eq!(from("@1970-01-02"), Ok(From::At(Start::Timestamp(86_400_000))));
+    fn start_positions_are_parsed() {
+        assert_eq!(from("beginning"), Ok(StartPosition::At(Start::Beginning)));
+        assert_eq!(from("12"), Ok(StartPosition::At(Start::Offset(12))));
+        assert_eq!(from("-5"), Ok(StartPosition::BeforeEnd(5)));
+        assert_eq!(from("@1000"), Ok(StartPosition::At(Start::Timestamp(1000))));
+        assert_eq!(from("@1970-01-02"), Ok(StartPosition::At(Start::Timestamp(86_400_000))));
         assert!(from("soon").is_err());
     }
 }

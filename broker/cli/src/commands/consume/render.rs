@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn text_has_what_was_asked_for() {
+    fn text_includes_the_requested_fields() {
         assert_eq!(rendered("text"), "3:7\tk\t-\n");
     }
 
@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn json_has_what_is_not_text_in_base64() {
+    fn json_encodes_binary_data_as_base64() {
         let line: Value = serde_json::from_str(&rendered("json")).unwrap();
         assert_eq!(line["key"], "k");
         assert_eq!(line["value"], Value::Null);

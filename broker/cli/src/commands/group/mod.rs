@@ -2,7 +2,7 @@
 
 mod describe;
 mod reset;
-mod target;
+mod selection;
 
 use crate::args::{ConnectArgs, OutputArgs};
 use crate::commands::cluster::health::reports_of;
@@ -64,8 +64,8 @@ struct DeleteOffsetsArgs {
     /// ID of the consumer group.
     group: String,
     /// A topic, optionally with partitions, as in orders:0,1. Can be repeated.
-    #[arg(short, long = "topic", required = true, value_name = "TOPIC[:PARTITIONS]", value_parser = target::selection)]
-    topics: Vec<target::Selection>,
+    #[arg(short, long = "topic", required = true, value_name = "TOPIC[:PARTITIONS]", value_parser = selection::selection)]
+    topics: Vec<selection::Selection>,
     #[command(flatten)]
     connect: ConnectArgs,
 }
@@ -90,13 +90,13 @@ async fn list(args: ListArgs) -> anyhow::Result<()> {
     let coordinators: BTreeSet<i32> = groups.iter().map(|group| group.coordinator).collect();
     let reports =
         reports_of(&admin, coordinators).await.into_values().flatten().flat_map(|report| report.groups);
-    let figures: BTreeMap<_, _> = reports
+    let stats: BTreeMap<_, _> = reports
         .map(|one| (one.group, [one.members.try_into().ok(), one.lag, one.lag_ms.map(|ms| ms / 1000)]))
         .collect();
-    let figures_of = |group: &str| figures.get(group).copied().unwrap_or_default();
+    let stats_of = |group: &str| stats.get(group).copied().unwrap_or_default();
     if args.output.is_json() {
         let list = groups.iter().map(|group| {
-            let [members, lag, lag_seconds] = figures_of(&group.id);
+            let [members, lag, lag_seconds] = stats_of(&group.id);
             json!({"group": group.id, "type": group.kind, "state": group.state,
                 "protocol_type": group.protocol_type, "coordinator": group.coordinator,
                 "members": members, "lag": lag, "lag_seconds": lag_seconds})
@@ -111,7 +111,7 @@ async fn list(args: ListArgs) -> anyhow::Result<()> {
         Table::new(&["GROUP", "TYPE", "STATE", "COORDINATOR", "MEMBERS", "LAG", "SECONDS BEHIND"]);
     for group in groups {
         let [members, lag, seconds] =
-            figures_of(&group.id).map(|figure| figure.map_or("-".to_owned(), |figure| figure.to_string()));
+            stats_of(&group.id).map(|figure| figure.map_or("-".to_owned(), |figure| figure.to_string()));
         table.row(vec![
             group.id,
             group.kind,

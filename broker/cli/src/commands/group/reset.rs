@@ -1,6 +1,6 @@
 //! `ottla group reset-offsets` supports the same modes as `kafka-consumer-groups.sh`.
 
-use super::target::{self, Selection};
+use super::selection::{self, Selection};
 use crate::args::{ConnectArgs, OutputArgs};
 use crate::output::{self, Table};
 use anyhow::{Context, bail};
@@ -31,7 +31,7 @@ pub(crate) struct ResetArgs {
     /// ID of the consumer group.
     group: String,
     /// A topic, optionally with partitions, as in orders:0,1. Can be repeated.
-    #[arg(short, long = "topic", value_name = "TOPIC[:PARTITIONS]", value_parser = target::selection)]
+    #[arg(short, long = "topic", value_name = "TOPIC[:PARTITIONS]", value_parser = selection::selection)]
     topics: Vec<Selection>,
     /// Reset all partitions for which the group has committed offsets.
     #[arg(long, conflicts_with = "topics")]
@@ -49,10 +49,10 @@ pub(crate) struct ResetArgs {
     #[arg(long, value_name = "OFFSET", help_heading = "Where to")]
     to_offset: Option<i64>,
     /// Reset to the first record at or after this time, such as 2026-11-22T20:15:00Z.
-    #[arg(long, value_name = "TIME", value_parser = target::datetime, help_heading = "Where to")]
+    #[arg(long, value_name = "TIME", value_parser = selection::datetime, help_heading = "Where to")]
     to_datetime: Option<i64>,
     /// Reset to this long before now, such as 12h, 7d or PT12H.
-    #[arg(long, value_name = "DURATION", value_parser = target::duration, help_heading = "Where to")]
+    #[arg(long, value_name = "DURATION", value_parser = selection::duration, help_heading = "Where to")]
     by_duration: Option<i64>,
     /// Move forward by N offsets, or backward if N is negative.
     #[arg(long, value_name = "N", allow_negative_numbers = true, help_heading = "Where to")]

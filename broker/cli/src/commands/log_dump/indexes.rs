@@ -11,11 +11,11 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 /// Larger files are rejected. For comparison, `segment.index.bytes` defaults to 10 MiB.
-const INDEX_BYTES: u64 = 1 << 30;
+const MAX_INDEX_BYTES: u64 = 1 << 30;
 
 fn read(path: &Path) -> anyhow::Result<Vec<u8>> {
     let bytes = std::fs::metadata(path)?.len();
-    anyhow::ensure!(bytes <= INDEX_BYTES, "{bytes} bytes are too many for an index");
+    anyhow::ensure!(bytes <= MAX_INDEX_BYTES, "{bytes} bytes are too many for an index");
     Ok(std::fs::read(path)?)
 }
 

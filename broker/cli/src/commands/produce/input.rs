@@ -11,7 +11,7 @@ use std::io::BufRead;
 use tokio::sync::mpsc;
 
 /// The maximum length of an input line.
-const LINE_BYTES: usize = 256 << 20;
+const MAX_LINE_BYTES: usize = 256 << 20;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(super) enum Format {
@@ -101,7 +101,7 @@ pub(super) fn lines() -> mpsc::Receiver<std::io::Result<Bytes>> {
         let mut stdin = std::io::stdin().lock();
         loop {
             let mut line = Vec::new();
-            let read = std::io::Read::take(&mut stdin, LINE_BYTES as u64).read_until(b'\n', &mut line);
+            let read = std::io::Read::take(&mut stdin, MAX_LINE_BYTES as u64).read_until(b'\n', &mut line);
             let sent = match read {
                 Ok(0) => return,
                 Ok(_) => {

@@ -38,7 +38,7 @@ impl Ledger {
         self.failed
     }
 
-    pub(super) fn gave_up(&mut self) {
+    pub(super) fn record_failure(&mut self) {
         self.failed += 1;
     }
 
@@ -58,7 +58,7 @@ impl Ledger {
 
     /// `gap_ms` is the longest time between two acknowledgements, and `wait_ms` is the highest latency of a
     /// record.
-    pub(super) fn figures(&self) -> Value {
+    pub(super) fn stats(&self) -> Value {
         json!({
             "sent": self.sent,
             "acknowledged": self.acknowledged.len(),

@@ -34,7 +34,7 @@ record could not be read back. Topics that lose records on purpose (retention, c
 
 /// The interval between two rounds of sends.
 const TICK: Duration = Duration::from_millis(10);
-const TOLD: u64 = 20;
+const MAX_LOGGED_FAILURES: u64 = 20;
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -84,20 +84,20 @@ pub(crate) async fn run(args: SoakArgs) -> anyhow::Result<()> {
     let mut soak = Soak { args: &args, run, partitions, producer, ledger: Ledger::default() };
     soak.send_until_stopped(&mut signals).await?;
     let Soak { ledger, run, .. } = soak;
-    let found =
+    let violations =
         unless_stopped(&mut signals, verify::read_back(&client, &args.topic, &run, &ledger)).await??;
     if args.delete {
         Admin::new(client).delete_topics(std::slice::from_ref(&args.topic)).await?;
     }
-    let mut figures = ledger.figures();
-    let faults = ledger.failed() + found.faults();
-    figures["lost"] = found.lost.into();
-    figures["duplicated"] = found.duplicated.into();
-    figures["out_of_order"] = found.out_of_order.into();
-    figures["verdict"] = if faults == 0 { "ok" } else { "failed" }.into();
-    report(&args, &figures)?;
-    if faults > 0 {
-        bail!("{} sends failed; {found}", ledger.failed());
+    let mut stats = ledger.stats();
+    let failures = ledger.failed() + violations.failures();
+    stats["lost"] = violations.lost.into();
+    stats["duplicated"] = violations.duplicated.into();
+    stats["out_of_order"] = violations.out_of_order.into();
+    stats["verdict"] = if failures == 0 { "ok" } else { "failed" }.into();
+    report(&args, &stats)?;
+    if failures > 0 {
+        bail!("{} sends failed; {violations}", ledger.failed());
     }
     Ok(())
 }
@@ -113,8 +113,8 @@ async fn prepare(args: &SoakArgs) -> anyhow::Result<(Client, Vec<i32>)> {
             replication_factor: args.replication_factor,
             ..NewTopic::default()
         };
-        for (name, outcome) in admin.create_topics(&[topic], false).await? {
-            match outcome {
+        for (name, result) in admin.create_topics(&[topic], false).await? {
+            match result {
                 Err(error) if error.code != ErrorCode::TopicAlreadyExists => bail!("{name}: {error}"),
                 _ => {}
             }
@@ -139,17 +139,17 @@ async fn prepare(args: &SoakArgs) -> anyhow::Result<(Client, Vec<i32>)> {
     }
 }
 
-fn report(args: &SoakArgs, figures: &Value) -> std::io::Result<()> {
+fn report(args: &SoakArgs, stats: &Value) -> std::io::Result<()> {
     if args.output.is_json() {
-        return output::line(&figures.to_string());
+        return output::line(&stats.to_string());
     }
     let text = |(name, value): (&String, &Value)| format!("{name} {}", value.to_string().trim_matches('"'));
-    let figures = figures.as_object().into_iter().flatten().map(text).collect::<Vec<_>>();
-    output::line(&figures.join(", "))
+    let stats = stats.as_object().into_iter().flatten().map(text).collect::<Vec<_>>();
+    output::line(&stats.join(", "))
 }
 
 /// A record's sequence number, send time and delivery result.
-type Outcome = (u64, Instant, Result<Delivered, ClientError>);
+type SendResult = (u64, Instant, Result<Delivered, ClientError>);
 
 struct Soak<'a> {
     args: &'a SoakArgs,
@@ -162,40 +162,40 @@ struct Soak<'a> {
 
 impl Soak<'_> {
     async fn send_until_stopped(&mut self, signals: &mut StopSignals) -> anyhow::Result<()> {
-        let begun = Instant::now();
-        let end = self.args.seconds.map(|seconds| begun + Duration::from_secs(seconds));
+        let started = Instant::now();
+        let end = self.args.seconds.map(|seconds| started + Duration::from_secs(seconds));
         let mut ticks = tokio::time::interval(TICK);
-        let mut told = begun;
-        let mut under_way: JoinSet<Outcome> = JoinSet::new();
+        let mut last_report = started;
+        let mut in_flight: JoinSet<SendResult> = JoinSet::new();
         loop {
             tokio::select! {
                 biased;
                 () = signals.recv() => break,
-                Some(done) = under_way.join_next() => self.note(done?),
+                Some(done) = in_flight.join_next() => self.record_delivery(done?),
                 _ = ticks.tick() => {
                     if end.is_some_and(|end| Instant::now() >= end) {
                         break;
                     }
-                    let due = begun.elapsed().as_millis() as u64 * self.args.rate / 1000;
+                    let due = started.elapsed().as_millis() as u64 * self.args.rate / 1000;
                     while self.ledger.sent() < due {
-                        self.send(&mut under_way).await;
+                        self.send(&mut in_flight).await;
                     }
                 }
             }
-            if told.elapsed() >= Duration::from_secs(1) {
-                told = Instant::now();
-                report(self.args, &self.ledger.figures())?;
+            if last_report.elapsed() >= Duration::from_secs(1) {
+                last_report = Instant::now();
+                report(self.args, &self.ledger.stats())?;
             }
         }
         unless_stopped(signals, self.producer.flush()).await?;
-        while let Some(done) = under_way.join_next().await {
-            self.note(done?);
+        while let Some(done) = in_flight.join_next().await {
+            self.record_delivery(done?);
         }
         Ok(())
     }
 
     /// Sends the next record, and retries for as long as the topic's metadata is unavailable.
-    async fn send(&mut self, under_way: &mut JoinSet<Outcome>) {
+    async fn send(&mut self, in_flight: &mut JoinSet<SendResult>) {
         let (number, since) = (self.ledger.next(), Instant::now());
         let partition = self.partitions[(number % self.partitions.len() as u64) as usize];
         let value = verify::value(&self.run, number, self.args.size as usize);
@@ -205,31 +205,31 @@ impl Soak<'_> {
             value: Some(Bytes::from(value)),
             ..OutgoingRecord::default()
         };
-        let patience = Duration::from_secs(self.args.delivery_timeout);
+        let timeout = Duration::from_secs(self.args.delivery_timeout);
         loop {
             match self.producer.send(record.clone()).await {
                 Ok(delivery) => {
-                    under_way.spawn(async move { (number, since, delivery.wait().await) });
+                    in_flight.spawn(async move { (number, since, delivery.wait().await) });
                     return;
                 }
-                Err(error) if error.is_retriable() && since.elapsed() < patience => {
+                Err(error) if error.is_retriable() && since.elapsed() < timeout => {
                     tokio::time::sleep(TICK).await;
                 }
-                Err(error) => return self.note((number, since, Err(error))),
+                Err(error) => return self.record_delivery((number, since, Err(error))),
             }
         }
     }
 
-    fn note(&mut self, (number, since, outcome): Outcome) {
-        match outcome {
+    fn record_delivery(&mut self, (number, since, result): SendResult) {
+        match result {
             Ok(delivered) => self.ledger.acknowledged(number, since, delivered),
             Err(error) => {
-                if self.ledger.failed() < TOLD {
+                if self.ledger.failed() < MAX_LOGGED_FAILURES {
                     let line = json!({"failed_send": number, "after_ms": since.elapsed().as_millis() as u64,
                         "error": error.to_string()});
                     let _ = writeln!(std::io::stderr(), "{line}");
                 }
-                self.ledger.gave_up();
+                self.ledger.record_failure();
             }
         }
     }

@@ -8,10 +8,10 @@ use std::fmt;
 use std::time::Duration;
 
 /// Verification fails if no records arrive for this long.
-const PATIENCE: Duration = Duration::from_secs(60);
+const READ_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Found {
+pub(super) struct Violations {
     /// Acknowledged records that are missing or at a different offset.
     pub(super) lost: u64,
     pub(super) duplicated: u64,
@@ -19,13 +19,13 @@ pub(super) struct Found {
     pub(super) out_of_order: u64,
 }
 
-impl Found {
-    pub(super) fn faults(&self) -> u64 {
+impl Violations {
+    pub(super) fn failures(&self) -> u64 {
         self.lost + self.duplicated + self.out_of_order
     }
 }
 
-impl fmt::Display for Found {
+impl fmt::Display for Violations {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { lost, duplicated, out_of_order } = self;
         write!(f, "{lost} acknowledged records lost, {duplicated} duplicated, {out_of_order} out of order")
@@ -49,7 +49,7 @@ pub(super) async fn read_back(
     topic: &str,
     run: &str,
     ledger: &Ledger,
-) -> anyhow::Result<Found> {
+) -> anyhow::Result<Violations> {
     let mut consumer = Consumer::new(client.clone(), ConsumerOptions::default());
     let admin = Admin::new(client.clone());
     let mut ends = BTreeMap::new();
@@ -67,10 +67,11 @@ pub(super) async fn read_back(
         if consumer.is_idle() {
             return Ok(comparison.finish(ledger));
         }
-        let fetched = consumer.poll(PATIENCE).await?.context("the topic could not be read up to its end")?;
+        let fetched =
+            consumer.poll(READ_TIMEOUT).await?.context("the topic could not be read up to its end")?;
         for record in &fetched.records {
             if let Some(number) = record.value.as_deref().and_then(|value| number_of(run, value)) {
-                comparison.saw(fetched.partition, record.offset, number);
+                comparison.observe(fetched.partition, record.offset, number);
             }
         }
     }
@@ -79,33 +80,33 @@ pub(super) async fn read_back(
 #[derive(Debug, Default)]
 struct Comparison {
     /// The partition and offset of each record's first occurrence.
-    places: BTreeMap<u64, (i32, i64)>,
+    positions: BTreeMap<u64, (i32, i64)>,
     last: BTreeMap<i32, u64>,
-    found: Found,
+    violations: Violations,
 }
 
 impl Comparison {
-    fn saw(&mut self, partition: i32, offset: i64, number: u64) {
-        if self.places.contains_key(&number) {
-            self.found.duplicated += 1;
+    fn observe(&mut self, partition: i32, offset: i64, number: u64) {
+        if self.positions.contains_key(&number) {
+            self.violations.duplicated += 1;
             return;
         }
-        self.places.insert(number, (partition, offset));
+        self.positions.insert(number, (partition, offset));
         let last = self.last.entry(partition).or_insert(number);
         if *last > number {
-            self.found.out_of_order += 1;
+            self.violations.out_of_order += 1;
         }
         *last = (*last).max(number);
     }
 
-    fn finish(mut self, ledger: &Ledger) -> Found {
-        let is_there = |entry: &super::ledger::Acknowledged| {
-            self.places.get(&entry.number).is_some_and(|(partition, offset)| {
+    fn finish(mut self, ledger: &Ledger) -> Violations {
+        let is_present = |entry: &super::ledger::Acknowledged| {
+            self.positions.get(&entry.number).is_some_and(|(partition, offset)| {
                 *partition == entry.partition && (entry.offset < 0 || entry.offset == *offset)
             })
         };
-        self.found.lost = ledger.entries().iter().filter(|entry| !is_there(entry)).count() as u64;
-        self.found
+        self.violations.lost = ledger.entries().iter().filter(|entry| !is_present(entry)).count() as u64;
+        self.violations
     }
 }
 
@@ -123,10 +124,10 @@ mod tests {
         ledger
     }
 
-    fn compare(seen: &[(i32, i64, u64)], acknowledged: &[(u64, i32, i64)]) -> Found {
+    fn compare(seen: &[(i32, i64, u64)], acknowledged: &[(u64, i32, i64)]) -> Violations {
         let mut comparison = Comparison::default();
         for &(partition, offset, number) in seen {
-            comparison.saw(partition, offset, number);
+            comparison.observe(partition, offset, number);
         }
         comparison.finish(&ledger(acknowledged))
     }
@@ -141,19 +142,19 @@ mod tests {
     }
 
     #[test]
-    fn what_is_where_it_was_acknowledged_is_no_fault() {
-        let found = compare(&[(0, 0, 0), (1, 5, 1), (0, 1, 2)], &[(0, 0, 0), (2, 0, 1), (1, 1, -1)]);
-        assert_eq!(found, Found::default());
+    fn records_at_their_acknowledged_offsets_pass() {
+        let violations = compare(&[(0, 0, 0), (1, 5, 1), (0, 1, 2)], &[(0, 0, 0), (2, 0, 1), (1, 1, -1)]);
+        assert_eq!(violations, Violations::default());
     }
 
     #[test]
-    fn a_record_that_is_gone_or_elsewhere_is_lost() {
+    fn a_missing_or_misplaced_record_is_lost() {
         assert_eq!(compare(&[(0, 7, 0)], &[(0, 0, 6), (1, 0, 7)]).lost, 2);
     }
 
     #[test]
-    fn records_twice_or_behind_later_ones_are_faults() {
-        let found = compare(&[(0, 0, 1), (0, 1, 0), (0, 2, 1)], &[]);
-        assert_eq!(found, Found { lost: 0, duplicated: 1, out_of_order: 1 });
+    fn duplicates_and_reordering_are_detected() {
+        let violations = compare(&[(0, 0, 1), (0, 1, 0), (0, 2, 1)], &[]);
+        assert_eq!(violations, Violations { lost: 0, duplicated: 1, out_of_order: 1 });
     }
 }

@@ -2,7 +2,7 @@
 
 use super::assignments;
 use crate::args::{ConnectArgs, key_value};
-use crate::commands::cluster::moves::replicate;
+use crate::commands::cluster::moves::change_replication_factor;
 use crate::output;
 use anyhow::{Context, bail};
 use clap::Args;
@@ -43,8 +43,8 @@ pub(crate) struct AlterArgs {
 }
 
 pub(super) async fn run(args: AlterArgs) -> anyhow::Result<()> {
-    let placed = args.assign.as_deref().map(assignments).transpose().map_err(anyhow::Error::msg);
-    let placed = placed.context("--assign")?;
+    let assignment = args.assign.as_deref().map(assignments).transpose().map_err(anyhow::Error::msg);
+    let assignment = assignment.context("--assign")?;
     let admin = Admin::new(args.connect.connect().await?);
     if let Some((name, Err(error))) = admin.describe_topics(std::slice::from_ref(&args.name)).await?.pop() {
         bail!("{name}: {error}; `ottla topic list` shows the topics there are");
@@ -60,11 +60,11 @@ pub(super) async fn run(args: AlterArgs) -> anyhow::Result<()> {
         output::line(&format!("{}: {} changed", args.name, output::count(changes.len(), "setting")))?;
     }
     if let Some(count) = args.partitions {
-        admin.create_partitions(&args.name, count, placed.as_deref()).await?;
+        admin.create_partitions(&args.name, count, assignment.as_deref()).await?;
         output::line(&format!("{}: {count} partitions", args.name))?;
     }
     if let Some(wanted) = args.replication_factor {
-        let changed = replicate(&admin, &args.name, wanted).await?;
+        let changed = change_replication_factor(&admin, &args.name, wanted).await?;
         let changed = output::count(changed, "partition");
         output::line(&format!("{}: replication factor {wanted}, {changed} changed", args.name))?;
     }

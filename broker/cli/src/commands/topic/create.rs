@@ -47,8 +47,8 @@ pub(crate) struct CreateArgs {
 }
 
 pub(super) async fn run(args: CreateArgs) -> anyhow::Result<()> {
-    let placed = args.assign.as_deref().map(assignments).transpose().map_err(anyhow::Error::msg);
-    let placed = placed.context("--assign")?.unwrap_or_default();
+    let assignment = args.assign.as_deref().map(assignments).transpose().map_err(anyhow::Error::msg);
+    let assignment = assignment.context("--assign")?.unwrap_or_default();
     let topics: Vec<NewTopic> = args
         .names
         .iter()
@@ -56,23 +56,23 @@ pub(super) async fn run(args: CreateArgs) -> anyhow::Result<()> {
             name: name.clone(),
             partitions: args.partitions,
             replication_factor: args.replication_factor,
-            assignments: placed.clone(),
+            assignments: assignment.clone(),
             configs: args.configs.clone(),
         })
         .collect();
     let admin = Admin::new(args.connect.connect().await?);
     let created = admin.create_topics(&topics, args.dry_run).await?;
     let mut failed = Vec::new();
-    let mut made = Vec::new();
-    for (name, outcome) in created {
-        match outcome {
+    let mut rows = Vec::new();
+    for (name, result) in created {
+        match result {
             Ok(topic) => {
                 let partitions = output::count(usize::try_from(topic.partitions).unwrap_or(0), "partition");
                 if !args.output.is_json() {
                     let verb = if args.dry_run { "could be created" } else { "created" };
                     output::line(&format!("{name}: {verb}, {partitions}, id {}", topic.id))?;
                 }
-                made.push(json!({"topic": name, "id": topic.id.to_string(), "partitions": topic.partitions,
+                rows.push(json!({"topic": name, "id": topic.id.to_string(), "partitions": topic.partitions,
                     "replication_factor": topic.replication_factor}));
             }
             Err(error) if error.code == ErrorCode::TopicAlreadyExists && args.if_not_exists => {
@@ -84,7 +84,7 @@ pub(super) async fn run(args: CreateArgs) -> anyhow::Result<()> {
         }
     }
     if args.output.is_json() {
-        output::json(&made.into())?;
+        output::json(&rows.into())?;
     }
     if !failed.is_empty() {
         bail!("{}", failed.join("\n       "));

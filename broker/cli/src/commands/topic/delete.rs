@@ -29,8 +29,8 @@ pub(super) async fn run(args: DeleteArgs) -> anyhow::Result<()> {
         bail!("nothing was deleted");
     }
     let mut failed = Vec::new();
-    for (name, outcome) in admin.delete_topics(&args.names).await? {
-        match outcome {
+    for (name, result) in admin.delete_topics(&args.names).await? {
+        match result {
             Ok(()) => output::line(&format!("{name}: deleted"))?,
             Err(error) if error.code == ErrorCode::UnknownTopicOrPartition && args.if_exists => {
                 output::line(&format!("{name}: does not exist"))?;

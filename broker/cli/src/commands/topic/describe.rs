@@ -35,7 +35,7 @@ pub(crate) struct DescribeArgs {
 
 pub(super) async fn run(args: DescribeArgs) -> anyhow::Result<()> {
     let admin = args.connect.admin().await?;
-    let (topics, failed) = found(&admin, &args.names).await?;
+    let (topics, failed) = describe_topics(&admin, &args.names).await?;
     let mut all = Vec::new();
     for mut topic in topics {
         topic.partitions.retain(|partition| {
@@ -69,7 +69,10 @@ pub(super) async fn run(args: DescribeArgs) -> anyhow::Result<()> {
     Ok(())
 }
 
-async fn found(admin: &Admin, names: &[String]) -> Result<(Vec<TopicDescription>, Vec<String>), ClientError> {
+async fn describe_topics(
+    admin: &Admin,
+    names: &[String],
+) -> Result<(Vec<TopicDescription>, Vec<String>), ClientError> {
     if names.is_empty() {
         return Ok((admin.list_topics().await?, Vec::new()));
     }

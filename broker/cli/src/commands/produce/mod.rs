@@ -29,7 +29,7 @@ In JSON each line is an object with value or value_base64, and key or key_base64
 timestamp if wanted, as `ottla consume --format json` prints them.";
 
 /// Beyond this many unacknowledged records, the command waits for the oldest one.
-const UNDER_WAY: usize = 100_000;
+const MAX_IN_FLIGHT: usize = 100_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum AcksArg {
@@ -128,22 +128,22 @@ pub(crate) async fn run(args: ProduceArgs) -> anyhow::Result<()> {
         ..ProducerOptions::default()
     };
     let producer = Producer::new(client, options).await?;
-    let mut sending = Sending::new(&producer, args.quiet);
-    let sent = send_all(&args, &mut sending).await;
-    let settled = sending.settle().await;
-    sent.and(settled)?;
-    sending.report(&args.topic);
+    let mut sender = Sender::new(&producer, args.quiet);
+    let sent = send_all(&args, &mut sender).await;
+    let flushed = sender.flush().await;
+    sent.and(flushed)?;
+    sender.report(&args.topic);
     Ok(())
 }
 
-async fn send_all(args: &ProduceArgs, sending: &mut Sending<'_>) -> anyhow::Result<()> {
+async fn send_all(args: &ProduceArgs, sender: &mut Sender<'_>) -> anyhow::Result<()> {
     let template = template(args);
     if args.tombstone {
-        return sending.send(template).await;
+        return sender.send(template).await;
     }
     if let Some(path) = &args.file {
         let contents = std::fs::read(path).with_context(|| path.display().to_string())?;
-        return sending.send(OutgoingRecord { value: Some(contents.into()), ..template }).await;
+        return sender.send(OutgoingRecord { value: Some(contents.into()), ..template }).await;
     }
     let reader = LineReader {
         template,
@@ -153,7 +153,7 @@ async fn send_all(args: &ProduceArgs, sending: &mut Sending<'_>) -> anyhow::Resu
     };
     if !args.values.is_empty() {
         for value in &args.values {
-            sending.send(reader.record(Bytes::from(value.clone()))?).await?;
+            sender.send(reader.record(Bytes::from(value.clone()))?).await?;
         }
         return Ok(());
     }
@@ -165,7 +165,7 @@ async fn send_all(args: &ProduceArgs, sending: &mut Sending<'_>) -> anyhow::Resu
     while let Some(line) = lines.recv().await {
         number += 1;
         let record = reader.record(line?).with_context(|| format!("line {number}"))?;
-        sending.send(record).await?;
+        sender.send(record).await?;
     }
     Ok(())
 }
@@ -186,9 +186,9 @@ fn template(args: &ProduceArgs) -> OutgoingRecord {
 }
 
 /// Tracks in-flight records, oldest first, and the offset ranges of delivered ones.
-struct Sending<'a> {
+struct Sender<'a> {
     producer: &'a Producer,
-    under_way: VecDeque<Delivery>,
+    in_flight: VecDeque<Delivery>,
     delivered: u64,
     offsets: BTreeMap<i32, (i64, i64)>,
     progress: Progress,
@@ -196,11 +196,11 @@ struct Sending<'a> {
     quiet: bool,
 }
 
-impl<'a> Sending<'a> {
+impl<'a> Sender<'a> {
     fn new(producer: &'a Producer, quiet: bool) -> Self {
         Self {
             producer,
-            under_way: VecDeque::new(),
+            in_flight: VecDeque::new(),
             delivered: 0,
             offsets: BTreeMap::new(),
             progress: Progress::new(quiet),
@@ -210,22 +210,22 @@ impl<'a> Sending<'a> {
     }
 
     async fn send(&mut self, record: OutgoingRecord) -> anyhow::Result<()> {
-        self.under_way.push_back(self.producer.send(record).await?);
-        if self.under_way.len() > UNDER_WAY
-            && let Some(oldest) = self.under_way.pop_front()
+        self.in_flight.push_back(self.producer.send(record).await?);
+        if self.in_flight.len() > MAX_IN_FLIGHT
+            && let Some(oldest) = self.in_flight.pop_front()
         {
-            self.note(oldest.wait().await?);
+            self.record_delivery(oldest.wait().await?);
         }
         Ok(())
     }
 
     /// Waits for all in-flight records. An error reports the first failure and the number of failures.
-    async fn settle(&mut self) -> anyhow::Result<()> {
+    async fn flush(&mut self) -> anyhow::Result<()> {
         self.producer.flush().await;
         let (mut failed, mut first) = (0u64, None);
-        while let Some(delivery) = self.under_way.pop_front() {
+        while let Some(delivery) = self.in_flight.pop_front() {
             match delivery.wait().await {
-                Ok(delivered) => self.note(delivered),
+                Ok(delivered) => self.record_delivery(delivered),
                 Err(error) => {
                     failed += 1;
                     first.get_or_insert(error);
@@ -239,7 +239,7 @@ impl<'a> Sending<'a> {
         }
     }
 
-    fn note(&mut self, delivered: Delivered) {
+    fn record_delivery(&mut self, delivered: Delivered) {
         self.delivered += 1;
         let offset = delivered.offset;
         let range = self.offsets.entry(delivered.partition).or_insert((offset, offset));
@@ -256,7 +256,7 @@ impl<'a> Sending<'a> {
         if self.quiet {
             return;
         }
-        let places: Vec<String> = self
+        let positions: Vec<String> = self
             .offsets
             .iter()
             .filter(|(_, (first, _))| *first >= 0)
@@ -268,7 +268,8 @@ impl<'a> Sending<'a> {
             .collect();
         let more = if self.offsets.len() > 8 { ", ..." } else { "" };
         let count = crate::output::count(usize::try_from(self.delivered).unwrap_or(usize::MAX), "record");
-        let places = if places.is_empty() { String::new() } else { format!(": {}{more}", places.join(", ")) };
-        eprintln!("{count} to {topic}{places}");
+        let positions =
+            if positions.is_empty() { String::new() } else { format!(": {}{more}", positions.join(", ")) };
+        eprintln!("{count} to {topic}{positions}");
     }
 }
