@@ -8,16 +8,62 @@ mod exit;
 mod output;
 mod progress;
 
-use args::{Cli, Command};
-use clap::Parser;
+use clap::{CommandFactory, Parser, Subcommand};
 use ottla_server::process::signals::StopSignals;
 use std::process::ExitCode;
+
+const EXAMPLES: &str = "\
+Try it:
+  ottla broker                                    a broker on 127.0.0.1:9092, data in ./ottla-data
+  ottla topic create orders --partitions 3        then, in another terminal
+  echo 'hello' | ottla produce orders
+  ottla consume orders --from-beginning
+
+Any Kafka client works too: kcat -b 127.0.0.1:9092 -L
+
+Exit codes: 0 success, 1 failed, refused or unhealthy, 2 wrong usage, 3 no broker reachable.";
+
+/// Ottla: a Kafka-compatible broker and its command-line tools.
+#[derive(Debug, Parser)]
+#[command(name = "ottla", version, after_help = EXAMPLES, propagate_version = true, max_term_width = 110)]
+struct Cli {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// Run a broker in the foreground.
+    Broker(commands::broker::BrokerArgs),
+    /// Create, list, describe, alter and delete topics.
+    #[command(visible_alias = "topics")]
+    Topic(commands::topic::TopicArgs),
+    /// Send records to a topic.
+    Produce(commands::produce::ProduceArgs),
+    /// Read records from topics.
+    Consume(Box<commands::consume::ConsumeArgs>),
+    /// Inspect consumer groups, and reset or delete their offsets.
+    #[command(visible_alias = "groups")]
+    Group(commands::group::GroupArgs),
+    /// View and change the settings of topics, brokers and groups.
+    Config(commands::config::ConfigArgs),
+    /// Inspect the log files in a data directory.
+    Log(commands::log_dump::LogArgs),
+    /// Inspect and administer the cluster.
+    Cluster(commands::cluster::ClusterArgs),
+    /// Report cluster problems (same as `cluster health`).
+    Status(commands::cluster::health::HealthArgs),
+    /// Produce at a steady rate, then verify that no acknowledged record was lost.
+    Soak(commands::soak::SoakArgs),
+    /// Print a completion script for your shell.
+    Completions(commands::completions::CompletionsArgs),
+}
 
 fn main() -> ExitCode {
     let cli = Cli::parse();
     let done = match cli.command {
         Command::Broker(args) => commands::broker::run(args),
-        Command::Completions(args) => commands::completions::run(&args),
+        Command::Completions(args) => commands::completions::run(&args, Cli::command()),
         Command::Log(args) => commands::log_dump::run(args),
         Command::Config(args) => client(commands::config::run(args)),
         Command::Topic(args) => client(commands::topic::run(args)),

@@ -1,7 +1,6 @@
 //! `ottla completions` generates shell completion scripts.
 
-use crate::args::Cli;
-use clap::{Args, CommandFactory};
+use clap::{Args, Command};
 use clap_complete::Shell;
 
 /// For bash: `ottla completions bash > /etc/bash_completion.d/ottla`
@@ -12,9 +11,9 @@ pub(crate) struct CompletionsArgs {
     shell: Shell,
 }
 
-pub(crate) fn run(args: &CompletionsArgs) -> anyhow::Result<()> {
+pub(crate) fn run(args: &CompletionsArgs, mut root: Command) -> anyhow::Result<()> {
     let mut script = Vec::new();
-    clap_complete::generate(args.shell, &mut Cli::command(), "ottla", &mut script);
+    clap_complete::generate(args.shell, &mut root, "ottla", &mut script);
     std::io::Write::write_all(&mut std::io::stdout().lock(), &script)?;
     Ok(())
 }

@@ -292,10 +292,8 @@ pub(super) async fn elect_leaders(
     connect: ConnectArgs,
 ) -> anyhow::Result<()> {
     let admin = connect.admin_with_quorum().await?;
-    let partitions = match topics.is_empty() {
-        true => None,
-        false => Some(Placement::of(&admin, &topics).await?.partitions),
-    };
+    let partitions =
+        if topics.is_empty() { None } else { Some(Placement::of(&admin, &topics).await?.partitions) };
     if unclean && partitions.is_none() {
         bail!("an unclean election can lose records: name the topics");
     }

@@ -121,7 +121,7 @@ impl Renderer {
                 out.write_all(b"\n")
             }
             Format::Template(pieces) => {
-                pieces.iter().try_for_each(|piece| self.piece(out, piece, (topic, partition), record))
+                pieces.iter().try_for_each(|piece| self.piece(out, piece, topic, partition, record))
             }
         }
     }
@@ -149,7 +149,8 @@ impl Renderer {
         &self,
         out: &mut impl Write,
         piece: &Piece,
-        (topic, partition): (&str, i32),
+        topic: &str,
+        partition: i32,
         record: &FetchedRecord,
     ) -> io::Result<()> {
         let length = |bytes: &Option<Bytes>| bytes.as_ref().map_or(-1, |bytes| bytes.len() as i64);

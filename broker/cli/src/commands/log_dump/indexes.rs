@@ -61,7 +61,7 @@ pub(super) fn offsets(path: &Path, base_offset: i64, sink: &mut Sink) -> anyhow:
         }
         before = Some((offset, position));
         if let Ok(segment) = &segment {
-            check_offset(path, segment, (offset, position), sink)?;
+            check_offset(path, segment, offset, position, sink)?;
         }
     }
     Ok(())
@@ -71,7 +71,8 @@ pub(super) fn offsets(path: &Path, base_offset: i64, sink: &mut Sink) -> anyhow:
 fn check_offset(
     path: &Path,
     segment: &File,
-    (offset, position): (i64, u64),
+    offset: i64,
+    position: u64,
     sink: &mut Sink,
 ) -> anyhow::Result<()> {
     let mut header = [0; HEADER_BYTES];

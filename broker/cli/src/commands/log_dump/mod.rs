@@ -6,6 +6,7 @@
 mod indexes;
 mod segment;
 
+use crate::args::Output;
 use crate::output;
 use crate::progress::Progress;
 use anyhow::{Context, bail};
@@ -56,19 +57,9 @@ struct DumpArgs {
     /// Include index files when dumping a directory.
     #[arg(long)]
     indexes: bool,
-    #[command(flatten)]
-    output: output_args::Flat,
-}
-
-mod output_args {
-    use crate::args::Output;
-    use clap::Args;
-
-    #[derive(Debug, Args)]
-    pub(super) struct Flat {
-        #[arg(short, long, value_enum, default_value_t = Output::Text)]
-        pub(super) output: Output,
-    }
+    /// Format of the output. JSON is printed as one object per line.
+    #[arg(short, long, value_enum, default_value_t = Output::Text)]
+    output: Output,
 }
 
 /// Writes the dump and collects the problems found.
@@ -101,7 +92,7 @@ pub(crate) fn run(args: LogArgs) -> anyhow::Result<()> {
     let LogCommand::Dump(args) = args.command;
     let mut sink = Sink {
         out: std::io::BufWriter::with_capacity(1 << 16, std::io::stdout()),
-        json: args.output.output == crate::args::Output::Json,
+        json: args.output == Output::Json,
         records: args.records,
         silent: args.verify,
         decode: args.records || args.verify,

@@ -260,9 +260,12 @@ impl<'a> Sender<'a> {
             .offsets
             .iter()
             .filter(|(_, (first, _))| *first >= 0)
-            .map(|(partition, (first, last))| match first == last {
-                true => format!("partition {partition} offset {first}"),
-                false => format!("partition {partition} offsets {first} to {last}"),
+            .map(|(partition, (first, last))| {
+                if first == last {
+                    format!("partition {partition} offset {first}")
+                } else {
+                    format!("partition {partition} offsets {first} to {last}")
+                }
             })
             .take(8)
             .collect();
