@@ -7,6 +7,7 @@ mod commands;
 mod exit;
 mod output;
 mod progress;
+mod time;
 
 use clap::{CommandFactory, Parser, Subcommand};
 use ottla_server::process::signals::StopSignals;

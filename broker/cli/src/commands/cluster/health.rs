@@ -2,6 +2,7 @@
 
 use crate::args::{ConnectArgs, OutputArgs};
 use crate::output::{self, count};
+use crate::time;
 use anyhow::ensure;
 use clap::Args;
 use ottla_client::{
@@ -11,7 +12,7 @@ use ottla_client::{
 use ottla_core::diagnostics::{Examples, quote};
 use serde_json::json;
 use std::collections::BTreeMap;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 use tokio::task::JoinSet;
 
 const WATCH_INTERVAL: Duration = Duration::from_secs(2);
@@ -67,7 +68,7 @@ pub(crate) async fn run(args: HealthArgs) -> anyhow::Result<()> {
 }
 
 fn print(problems: &[Problem], args: &HealthArgs) -> std::io::Result<()> {
-    let time = output::time(SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as i64);
+    let time = time::format(time::now_ms());
     if args.output.is_json() {
         let list: Vec<_> = problems
             .iter()

@@ -7,6 +7,7 @@ mod throttle;
 
 use crate::args::{ConnectArgs, OutputArgs};
 use crate::output::{self, Table};
+use crate::time;
 use clap::{Args, Subcommand};
 use ottla_client::{Admin, ClusterDescription, MetadataState, TopicDescription};
 use serde_json::json;
@@ -274,7 +275,7 @@ async fn quorum(admin: &Admin, output: &OutputArgs) -> anyhow::Result<()> {
         let known = replica.log_end_offset >= 0;
         let lag = (quorum.high_watermark - replica.log_end_offset).max(0);
         let caught_up =
-            if replica.last_caught_up > 0 { output::time(replica.last_caught_up) } else { "-".to_owned() };
+            if replica.last_caught_up > 0 { time::format(replica.last_caught_up) } else { "-".to_owned() };
         table.row(vec![
             replica.broker.to_string(),
             role.to_owned(),

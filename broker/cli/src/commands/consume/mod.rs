@@ -5,6 +5,7 @@ mod render;
 use crate::args::ConnectArgs;
 use crate::output;
 use crate::progress::Progress;
+use crate::time;
 use anyhow::{Context, bail};
 use clap::Args;
 use ottla_client::{Admin, Client, Consumer, ConsumerOptions, Isolation, OffsetSpec, Start};
@@ -89,7 +90,7 @@ enum StartPosition {
 fn from(text: &str) -> Result<StartPosition, String> {
     let wrong = || "must be beginning, end, an offset, -N or @TIME".to_owned();
     if let Some(time) = text.strip_prefix('@') {
-        let ms = time.parse().ok().or_else(|| output::parse_time(time)).ok_or_else(wrong)?;
+        let ms = time.parse().ok().or_else(|| time::parse(time).ok()).ok_or_else(wrong)?;
         return Ok(StartPosition::At(Start::Timestamp(ms)));
     }
     match (text, text.parse::<i64>()) {

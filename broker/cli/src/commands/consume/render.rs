@@ -1,6 +1,6 @@
 //! Formats records as text, as JSON or with a template.
 
-use crate::output;
+use crate::time;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -128,7 +128,7 @@ impl Renderer {
 
     fn text(&self, out: &mut impl Write, partition: i32, record: &FetchedRecord) -> io::Result<()> {
         if self.timestamps {
-            write!(out, "{}\t", output::time(record.timestamp))?;
+            write!(out, "{}\t", time::format(record.timestamp))?;
         }
         if self.offsets {
             write!(out, "{partition}:{}\t", record.offset)?;
@@ -163,7 +163,7 @@ impl Renderer {
             Piece::Value => self.bytes(out, record.value.as_ref()),
             Piece::Headers => self.headers(out, record),
             Piece::Timestamp => write!(out, "{}", record.timestamp),
-            Piece::Date => out.write_all(output::time(record.timestamp).as_bytes()),
+            Piece::Date => out.write_all(time::format(record.timestamp).as_bytes()),
             Piece::KeyBytes => write!(out, "{}", length(&record.key)),
             Piece::ValueBytes => write!(out, "{}", length(&record.value)),
         }

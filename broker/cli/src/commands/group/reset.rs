@@ -3,6 +3,7 @@
 use super::selection::{self, Selection};
 use crate::args::{ConnectArgs, OutputArgs};
 use crate::output::{self, Table};
+use crate::time;
 use anyhow::{Context, bail};
 use clap::Args;
 use ottla_client::{Admin, ClientError, Isolation, OffsetSpec};
@@ -10,7 +11,6 @@ use ottla_types::TopicPartition;
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -49,10 +49,10 @@ pub(crate) struct ResetArgs {
     #[arg(long, value_name = "OFFSET", help_heading = "Where to")]
     to_offset: Option<i64>,
     /// Reset to the first record at or after this time, such as 2026-11-22T20:15:00Z.
-    #[arg(long, value_name = "TIME", value_parser = selection::datetime, help_heading = "Where to")]
+    #[arg(long, value_name = "TIME", value_parser = time::parse, help_heading = "Where to")]
     to_datetime: Option<i64>,
     /// Reset to this long before now, such as 12h, 7d or PT12H.
-    #[arg(long, value_name = "DURATION", value_parser = selection::duration, help_heading = "Where to")]
+    #[arg(long, value_name = "DURATION", value_parser = time::parse_duration, help_heading = "Where to")]
     by_duration: Option<i64>,
     /// Move forward by N offsets, or backward if N is negative.
     #[arg(long, value_name = "N", allow_negative_numbers = true, help_heading = "Where to")]
@@ -111,16 +111,12 @@ enum Target {
 
 impl ResetArgs {
     fn target(&self) -> Target {
-        let now = || {
-            let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-            i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
-        };
         if let Some(offset) = self.to_offset {
             Target::Offset(offset)
         } else if let Some(time) = self.to_datetime {
             Target::Time(time)
         } else if let Some(duration) = self.by_duration {
-            Target::Time((now() - duration).max(0))
+            Target::Time((time::now_ms() - duration).max(0))
         } else if let Some(records) = self.shift_by {
             Target::Shift(records)
         } else if self.to_earliest {

@@ -2,6 +2,7 @@
 
 use super::Sink;
 use crate::output;
+use crate::time;
 use ottla_records::{BatchHeader, HEADER_BYTES};
 use ottla_storage::producer_state::ProducerStates;
 use serde_json::json;
@@ -109,7 +110,7 @@ pub(super) fn times(path: &Path, base_offset: i64, sink: &mut Sink) -> anyhow::R
     let mut before: Option<(i64, i64)> = None;
     for (timestamp, offset) in entries {
         sink.print(
-            || format!("timestamp {}  offset {offset}", output::time(timestamp)),
+            || format!("timestamp {}  offset {offset}", time::format(timestamp)),
             || json!({"timestamp": timestamp, "offset": offset}),
         )?;
         if before.is_some_and(|(last, at)| timestamp < last || offset < at) {
@@ -152,7 +153,7 @@ pub(super) fn producers(path: &Path, sink: &mut Sink) -> anyhow::Result<()> {
         let (id, epoch) = (producer.producer_id, producer.producer_epoch);
         let (sequence, timestamp) = (producer.last_sequence, producer.last_timestamp);
         sink.print(
-            || format!("producer {id}  epoch {epoch}  last sequence {sequence}  {}", output::time(timestamp)),
+            || format!("producer {id}  epoch {epoch}  last sequence {sequence}  {}", time::format(timestamp)),
             || json!({"producer_id": id.0, "epoch": epoch.0, "last_sequence": sequence, "last_timestamp": timestamp,
                 "transaction_start_offset": producer.transaction_start_offset}),
         )?;

@@ -2,6 +2,7 @@
 
 use super::Sink;
 use crate::output;
+use crate::time;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -148,7 +149,7 @@ fn text(header: &BatchHeader, position: u64, crc_ok: bool) -> String {
         header.leader_epoch,
         header.compression().name(),
         timestamp_type(header),
-        output::time(header.max_timestamp),
+        time::format(header.max_timestamp),
         if crc_ok { "ok" } else { "WRONG" },
     );
     if header.has_producer() {
@@ -201,7 +202,7 @@ fn control(record: &Record) -> String {
 }
 
 fn record_text(record: &Record, control: Option<&str>) -> String {
-    let mut line = format!("  {}  {}", record.offset, output::time(record.timestamp));
+    let mut line = format!("  {}  {}", record.offset, time::format(record.timestamp));
     if let Some(control) = control {
         return format!("{line}  {control}");
     }

@@ -4,6 +4,7 @@ mod input;
 
 use crate::args::ConnectArgs;
 use crate::progress::Progress;
+use crate::time;
 use anyhow::{Context, bail};
 use bytes::Bytes;
 use clap::{Args, ValueEnum};
@@ -61,7 +62,7 @@ pub(crate) struct ProduceArgs {
     #[arg(short, long)]
     partition: Option<i32>,
     /// Record timestamp, in Unix milliseconds or as 2026-11-22T20:15:00Z [default: now].
-    #[arg(long, value_parser = timestamp)]
+    #[arg(long, value_parser = time::parse)]
     timestamp: Option<i64>,
     /// Format of each input line.
     #[arg(short, long, value_enum, default_value_t = Format::Text)]
@@ -105,11 +106,6 @@ pub(crate) struct ProduceArgs {
 
 fn compression(text: &str) -> Result<Compression, String> {
     Compression::from_name(text).ok_or_else(|| "must be none, gzip, snappy, lz4 or zstd".to_owned())
-}
-
-fn timestamp(text: &str) -> Result<i64, String> {
-    let number = text.parse().ok().filter(|number| *number >= 0);
-    number.or_else(|| crate::output::parse_time(text)).ok_or_else(|| "is no time".to_owned())
 }
 
 pub(crate) async fn run(args: ProduceArgs) -> anyhow::Result<()> {

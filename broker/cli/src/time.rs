@@ -1,0 +1,73 @@
+//! Parses and formats times and durations. Values are in milliseconds, like Kafka's timestamps.
+
+use jiff::civil::DateTime;
+use jiff::tz::Offset;
+use jiff::{Span, SpanRelativeTo, Timestamp};
+
+pub(crate) fn now_ms() -> i64 {
+    Timestamp::now().as_millisecond()
+}
+
+/// Formats a timestamp as RFC 3339 in UTC. Producers can send any value, so one outside the calendar's range
+/// is printed as a number.
+pub(crate) fn format(timestamp_ms: i64) -> String {
+    Timestamp::from_millisecond(timestamp_ms)
+        .map_or_else(|_| timestamp_ms.to_string(), |time| format!("{time:.3}"))
+}
+
+/// Parses Unix milliseconds, or an ISO 8601 date with an optional time. The offset defaults to UTC.
+pub(crate) fn parse(text: &str) -> Result<i64, String> {
+    if let Ok(timestamp_ms @ 0..) = text.parse() {
+        return Ok(timestamp_ms);
+    }
+    let in_utc = |_| Offset::UTC.to_timestamp(text.strip_suffix('Z').unwrap_or(text).parse::<DateTime>()?);
+    let time = text.parse::<Timestamp>().or_else(in_utc).map(Timestamp::as_millisecond);
+    time.map_err(|_| "must be Unix milliseconds or a time such as 2026-11-22T20:15:00Z".to_owned())
+}
+
+/// Parses an ISO 8601 duration, as Kafka's tools do, or a short form such as `90s` or `7d`.
+pub(crate) fn parse_duration(text: &str) -> Result<i64, String> {
+    let span = text.trim().to_ascii_lowercase().parse::<Span>();
+    span.and_then(|span| span.to_duration(SpanRelativeTo::days_are_24_hours()))
+        .ok()
+        .filter(|duration| !duration.is_negative())
+        .and_then(|duration| i64::try_from(duration.as_millis()).ok())
+        .ok_or_else(|| "must be a duration such as 30m, 12h, 7d or PT12H".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn times_round_trip_in_utc() {
+        for (ms, text) in [
+            (0, "1970-01-01T00:00:00.000Z"),
+            (951_782_400_123, "2000-02-29T00:00:00.123Z"),
+            (1_795_378_500_000, "2026-11-22T20:15:00.000Z"),
+            (-1, "1969-12-31T23:59:59.999Z"),
+        ] {
+            assert_eq!(format(ms), text);
+            assert_eq!(parse(text), Ok(ms));
+        }
+        assert_eq!(format(i64::MAX), i64::MAX.to_string());
+        assert_eq!(parse("2000-02-29"), Ok(951_782_400_000));
+        assert_eq!(parse("2026-11-22 20:15"), Ok(1_795_378_500_000));
+        assert_eq!(parse("2026-11-22T21:15+01:00"), Ok(1_795_378_500_000));
+        for invalid in ["yesterday", "2026-13-01", "2026-02-30", "-1"] {
+            assert!(parse(invalid).is_err(), "{invalid}");
+        }
+    }
+
+    #[test]
+    fn durations_are_parsed_in_both_forms() {
+        assert_eq!(parse_duration("90s"), Ok(90_000));
+        assert_eq!(parse_duration("7d"), Ok(604_800_000));
+        assert_eq!(parse_duration("P1W"), Ok(604_800_000));
+        assert_eq!(parse_duration("P1DT2H30M"), Ok(95_400_000));
+        assert_eq!(parse_duration("PT0S"), Ok(0));
+        for invalid in ["", "P", "5", "12x", "PT5", "h", "-1h", "P1M"] {
+            assert!(parse_duration(invalid).is_err(), "{invalid}");
+        }
+    }
+}
