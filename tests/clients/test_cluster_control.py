@@ -121,7 +121,7 @@ def test_each_partition_that_suffers_is_named_and_force_is_loud(cluster):
     assert "t-1 would have 1 in-sync replicas and needs 2" in text
     assert "quorum would have 1 of 3 voters" in text
     code, text = ottla(cluster, "permit", "ask", "1", "--force", check=False)
-    assert code == 0 and "FORCED over" in text and "t-0 would have" in text
+    assert code == 0 and "FORCED despite" in text and "t-0 would have" in text
     assert broker(cluster, 1)["permit"]["forced"]
 
 

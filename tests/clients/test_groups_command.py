@@ -84,7 +84,7 @@ def test_offsets_are_shifted_and_set_by_time(bootstrap, wire, group, filled, now
     only = ["--topic", f"{filled}:0"]
     assert reset(bootstrap, group, *only, "--shift-by", "-4", "--execute") == {0: (6, 2)}
     assert reset(bootstrap, group, "--all-topics", "--shift-by", "100") == {0: (2, RECORDS)}
-    assert "no offset of" in ottla(bootstrap, "reset-offsets", group, "--topic", filled, "--shift-by", "1", check=False)
+    assert "no committed offset" in ottla(bootstrap, "reset-offsets", group, "--topic", filled, "--shift-by", "1", check=False)
     at = datetime.datetime.fromtimestamp((now_ms - 2 * DAY_MS - 1000) / 1000, datetime.timezone.utc)
     when = at.strftime("%Y-%m-%dT%H:%M:%S.000")
     assert reset(bootstrap, group, *only, "--to-datetime", when, "--execute") == {0: (2, 8)}
@@ -109,7 +109,7 @@ def test_groups_are_listed_described_and_deleted(bootstrap, wire, group, filled)
     described = json.loads(ottla(bootstrap, "describe", group, "--output", "json"))
     rows = {row["partition"]: row for row in described["partitions"]}
     assert (described["lag"], rows[0]["committed_offset"], rows[0]["end_offset"], rows[0]["lag"]) == (4, 6, RECORDS, 4)
-    assert "forgotten" in ottla(bootstrap, "delete-offsets", group, "--topic", f"{filled}:0")
+    assert "deleted" in ottla(bootstrap, "delete-offsets", group, "--topic", f"{filled}:0")
     assert committed(wire, group, filled)["CommittedOffset"] == -1
     assert code(commit(wire, group, filled, 1)) == "NONE"
     assert "deleted" in ottla(bootstrap, "delete", group)

@@ -14,15 +14,15 @@ use ottla_server::process::signals::StopSignals;
 use std::process::ExitCode;
 
 const EXAMPLES: &str = "\
-Try it:
-  ottla broker                                    a broker on 127.0.0.1:9092, data in ./ottla-data
+Quick start:
+  ottla broker                                    listen on 127.0.0.1:9092, store data in ./ottla-data
   ottla topic create orders --partitions 3        then, in another terminal
   echo 'hello' | ottla produce orders
   ottla consume orders --from-beginning
 
 Any Kafka client works too: kcat -b 127.0.0.1:9092 -L
 
-Exit codes: 0 success, 1 failed, refused or unhealthy, 2 wrong usage, 3 no broker reachable.";
+Exit codes: 0 success, 1 failed, refused or unhealthy, 2 usage error, 3 no broker reachable.";
 
 /// Ottla: a Kafka-compatible broker and its command-line tools.
 #[derive(Debug, Parser)]

@@ -1,6 +1,6 @@
 //! End-to-end tests of the commands, each against its own broker process.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on says where")]
+#![allow(clippy::unwrap_used, reason = "a panic is the right failure in test helpers")]
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::process::{Child, ChildStdout, Command, Output, Stdio};
@@ -41,7 +41,7 @@ impl Broker {
             .lines()
             .map_while(Result::ok)
             .find_map(|line| line.trim().strip_prefix("clients").map(|rest| rest.trim().to_owned()))
-            .expect("the broker says where it listens");
+            .expect("the broker prints its address");
         Self { process, _stdout: stdout, address, data }
     }
 
@@ -191,7 +191,7 @@ fn errors_suggest_a_remedy() {
     let unconfirmed = broker.refused(&["topic", "delete", "orders"]);
     assert!(unconfirmed.contains("--yes"), "{unconfirmed}");
     let misspelt = broker.refused(&["topic", "create", "other", "-c", "retention=1"]);
-    assert!(misspelt.contains("retention is no setting"), "{misspelt}");
+    assert!(misspelt.contains("retention is not a topic setting"), "{misspelt}");
 }
 
 #[test]

@@ -8,11 +8,11 @@ const EXAMPLES: &str = "\
 Examples:
   ottla broker                                        127.0.0.1:9092, data in ./ottla-data
   ottla broker --listen 0.0.0.0:9092 --data-dir /var/lib/ottla
-  ottla broker --config server.properties             Kafka's own keys
+  ottla broker --config server.properties             read a Kafka configuration file
   ottla broker --set num.partitions=6 --set log.retention.hours=24
 
-Every setting can come from a flag (--set), the environment (OTTLA_LOG_RETENTION_HOURS=24) or the file;
-flags go before the environment, the environment before the file. `ottla config keys` lists them all.";
+Flags (--set) override environment variables (OTTLA_LOG_RETENTION_HOURS=24), which override the file.
+Run `ottla config keys` to list all settings.";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -38,7 +38,7 @@ pub(crate) struct BrokerArgs {
     /// Format of the log messages on stderr.
     #[arg(long, value_parser = ["text", "json"])]
     log_format: Option<String>,
-    /// What is logged: error, warn, info, debug, trace, or directives such as info,ottla_server::network=debug.
+    /// Log level (error, warn, info, debug, trace) or a filter such as info,ottla_server::network=debug.
     #[arg(long, value_name = "LEVEL")]
     log_level: Option<String>,
 }

@@ -10,13 +10,13 @@ use serde_json::{Value, json};
 
 const EXAMPLES: &str = "\
 Examples:
-  ottla config get topic/orders                  what was set for it
-  ottla config get topic/orders --all            with everything it inherits
+  ottla config get topic/orders                  show the topic's overrides
+  ottla config get topic/orders --all            include inherited and default values
   ottla config get broker/1 log.retention.ms
   ottla config set topic/orders retention.ms=86400000
-  ottla config set brokers log.retention.ms=86400000     the default of all brokers
+  ottla config set brokers log.retention.ms=86400000     set a cluster-wide default
   ottla config delete topic/orders retention.ms
-  ottla config keys --topic retention            what settings there are";
+  ottla config keys --topic retention            search the available settings";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -38,7 +38,7 @@ enum ConfigCommand {
 }
 
 const RESOURCE: &str =
-    "topic/NAME, broker/ID, brokers (the default of all), group/NAME, or client-metrics/NAME";
+    "topic/NAME, broker/ID, brokers (cluster-wide defaults), group/NAME, or client-metrics/NAME";
 
 #[derive(Debug, Args)]
 struct GetArgs {
@@ -118,7 +118,7 @@ fn resource(text: &str) -> Result<ConfigResource, String> {
         None if text == "brokers" => Ok(named(ResourceKind::Broker, "")),
         Some(("topic", name)) if !name.is_empty() => Ok(named(ResourceKind::Topic, name)),
         Some(("broker", id)) if id.parse::<i32>().is_ok() => Ok(named(ResourceKind::Broker, id)),
-        Some(("broker", _)) => Err("a broker goes by its id: broker/1".to_owned()),
+        Some(("broker", _)) => Err("expected a numeric broker ID, as in broker/1".to_owned()),
         Some(("group", name)) if !name.is_empty() => Ok(named(ResourceKind::Group, name)),
         Some(("client-metrics", name)) if !name.is_empty() => Ok(named(ResourceKind::ClientMetrics, name)),
         _ => Err(format!("must be {RESOURCE}")),
@@ -130,7 +130,7 @@ async fn get(args: GetArgs) -> anyhow::Result<()> {
     let keys = (!args.keys.is_empty()).then_some(args.keys.as_slice());
     let mut entries = admin.describe_configs(&args.resource, keys, args.output.is_json()).await?;
     if let Some(unknown) = args.keys.iter().find(|key| entries.iter().all(|entry| &entry.key != *key)) {
-        bail!("{unknown} is not a setting of that; `ottla config keys` lists them");
+        bail!("unknown setting {unknown} for this resource; see `ottla config keys`");
     }
     let all = args.all || !args.keys.is_empty();
     let of_brokers = args.resource.kind == ResourceKind::Broker;
@@ -142,7 +142,7 @@ async fn get(args: GetArgs) -> anyhow::Result<()> {
         return Ok(output::json(&entries.iter().map(as_json).collect())?);
     }
     if entries.is_empty() {
-        eprintln!("nothing was set; --all shows what is inherited");
+        eprintln!("no overrides; use --all to show inherited values");
         return Ok(());
     }
     let mut table = Table::new(&["KEY", "VALUE", "SOURCE"]);
@@ -175,7 +175,7 @@ async fn alter(
 ) -> anyhow::Result<()> {
     let admin = Admin::new(connect.connect().await?);
     admin.alter_configs(resource, &changes, dry_run).await?;
-    let verb = if dry_run { "could be changed" } else { "changed" };
+    let verb = if dry_run { "would be changed" } else { "changed" };
     Ok(output::line(&format!("{} {verb}", output::count(changes.len(), "setting")))?)
 }
 
@@ -196,13 +196,13 @@ fn keys(args: &KeysArgs) -> anyhow::Result<()> {
         let default = setting.default.map_or("no default".to_owned(), |value| format!("default {value:?}"));
         let effect = match setting.effect {
             Effect::Applied => "",
-            Effect::NotImplemented => ", not heeded yet",
-            Effect::Ignored => ", not heeded",
+            Effect::NotImplemented => ", not implemented",
+            Effect::Ignored => ", ignored",
         };
         output::line(&format!("{} ({default}{effect})\n    {}", setting.key, setting.doc))?;
     }
     if rows.is_empty() {
-        bail!("no setting's key contains that");
+        bail!("no setting matches the filter");
     }
     Ok(())
 }
@@ -215,7 +215,7 @@ mod tests {
     fn resources_are_named_by_kind_and_name() {
         assert_eq!(resource("topic/a.b"), Ok(ConfigResource::topic("a.b")));
         assert_eq!(resource("brokers").map(|resource| resource.name), Ok(String::new()));
-        assert_eq!(resource("broker/x"), Err("a broker goes by its id: broker/1".to_owned()));
+        assert_eq!(resource("broker/x"), Err("expected a numeric broker ID, as in broker/1".to_owned()));
         assert!(resource("orders").is_err());
     }
 }

@@ -191,7 +191,7 @@ pub(super) async fn permit(command: PermitCommand) -> anyhow::Result<()> {
         }
         PermitCommand::Release { broker, epoch, connect } => {
             Admin::new(connect.connect().await?).release_permit(broker, epoch).await?;
-            Ok(output::line(&format!("permit {epoch} of broker {broker} is given back"))?)
+            Ok(output::line(&format!("released permit {epoch} of broker {broker}"))?)
         }
         PermitCommand::Ask {
             broker,
@@ -217,7 +217,9 @@ pub(super) async fn permit(command: PermitCommand) -> anyhow::Result<()> {
             let permit = request_with_retries(&admin, ask, Duration::from_secs(wait)).await?;
             match show(broker, &permit, &output)? {
                 0 => Ok(()),
-                refused => bail!("broker {broker} gets no permit: {}", output::count(refused, "reason")),
+                refused => {
+                    bail!("restart permit refused for broker {broker}: {}", output::count(refused, "reason"))
+                }
             }
         }
     }
@@ -254,7 +256,7 @@ fn show(broker: i32, permit: &PermitDecision, output: &OutputArgs) -> anyhow::Re
         PermitDecision::Granted { epoch: 0, .. } => output::line(&format!("broker {broker} may restart"))?,
         PermitDecision::Granted { epoch, expires_in_ms, overridden } => {
             if overridden.total > 0 {
-                eprintln!("FORCED over {}:", output::count(overridden.total, "reason"));
+                eprintln!("FORCED despite {}:", output::count(overridden.total, "reason"));
                 reasons(overridden)?;
             }
             output::line(&format!("broker {broker} has permit {epoch} for {} s", expires_in_ms / 1000))?;
@@ -263,7 +265,9 @@ fn show(broker: i32, permit: &PermitDecision, output: &OutputArgs) -> anyhow::Re
             output::line(&format!("broker {broker} holds permit {epoch} for {} s", expires_in_ms / 1000))?;
         }
         PermitDecision::NotNeeded {} => {
-            output::line(&format!("broker {broker} holds nothing and does not vote: it needs no permit"))?;
+            output::line(&format!(
+                "broker {broker} needs no permit: it hosts no replicas and is not a voter"
+            ))?;
         }
         PermitDecision::Refused(why) => reasons(why)?,
     }
@@ -285,7 +289,7 @@ pub(super) async fn cordon(brokers: &[i32], cordoned: bool, connect: &ConnectArg
     let admin = Admin::new(connect.connect().await?);
     for &broker in brokers {
         admin.cordon(broker, cordoned).await?;
-        let what = if cordoned { "gets no new replicas" } else { "gets new replicas again" };
+        let what = if cordoned { "cordoned" } else { "uncordoned" };
         output::line(&format!("broker {broker} {what}"))?;
     }
     Ok(())
@@ -294,10 +298,10 @@ pub(super) async fn cordon(brokers: &[i32], cordoned: bool, connect: &ConnectArg
 pub(super) async fn unregister(broker: i32, force: bool, connect: &ConnectArgs) -> anyhow::Result<()> {
     let admin = Admin::new(connect.connect().await?);
     if force {
-        eprintln!("FORCED: whatever is on broker {broker} is given up");
+        eprintln!("FORCED: abandoning all replicas on broker {broker}");
         admin.force_unregister(broker).await?;
     } else {
         admin.unregister(broker).await?;
     }
-    Ok(output::line(&format!("broker {broker} is not part of the cluster any more"))?)
+    Ok(output::line(&format!("broker {broker} unregistered"))?)
 }

@@ -61,7 +61,7 @@ impl Placement {
         let mut current = Self { brokers: brokers.collect(), partitions: Vec::new(), replicas: Vec::new() };
         let all = admin.list_topics().await?;
         if let Some(missing) = topics.iter().find(|name| all.iter().all(|topic| topic.name != **name)) {
-            bail!("there is no topic {missing:?}; `ottla topic list` shows those there are");
+            bail!("topic {missing:?} does not exist; see `ottla topic list`");
         }
         for topic in all.iter().filter(|topic| topics.is_empty() || topics.contains(&topic.name)) {
             for partition in &topic.partitions {
@@ -88,10 +88,10 @@ pub(super) async fn drain(leaving: Vec<i32>, args: MoveArgs) -> anyhow::Result<(
         current.brokers.iter().all(|broker| broker.id != **id)
             && current.replicas.iter().all(|replicas| !replicas.contains(id))
     }) {
-        bail!("there is no broker {unknown}; `ottla cluster info` shows those there are");
+        bail!("broker {unknown} does not exist; see `ottla cluster info`");
     }
     let moves = placement::drain(&current.brokers, &current.replicas, &ids, SEED)
-        .context("the other brokers cannot take the replicas")?;
+        .context("cannot place the replicas on the remaining brokers")?;
     if args.execute {
         for id in ids.iter().filter(|id| current.brokers.iter().any(|broker| broker.id == **id)) {
             admin.cordon(id.0, true).await?;
@@ -107,24 +107,24 @@ async fn verify_drained(admin: &Admin, leaving: &[i32]) -> anyhow::Result<()> {
     loop {
         let status = admin.cluster_status().await?;
         if let Some(holder) = status.unregistered_holders.iter().find(|id| leaving.contains(id)) {
-            bail!("broker {holder} is not registered and still has replicas; run it again");
+            bail!("broker {holder} is not registered and still has replicas; rerun the drain");
         }
         let used = status.brokers.iter().find(|broker| leaving.contains(&broker.id) && !broker.is_empty());
         match used {
             None => {
                 let offset = status.metadata_offset;
                 eprintln!(
-                    "{}: no replica, no vote (at metadata offset {offset}); stop it, then `ottla cluster unregister`",
+                    "broker {} drained at metadata offset {offset}; stop it, then run `ottla cluster unregister`",
                     output::ids(leaving)
                 );
                 return Ok(());
             }
             Some(broker) if broker.replicas > 0 => {
                 let held = output::count(broker.replicas, "replica");
-                bail!("broker {} still has {held}; run it again", broker.id);
+                bail!("broker {} still has {held}; rerun the drain", broker.id);
             }
             Some(broker) if Instant::now() >= deadline => {
-                bail!("broker {} still votes in the metadata quorum; run it again", broker.id);
+                bail!("broker {} is still a voter in the metadata quorum; rerun the drain", broker.id);
             }
             Some(_) => tokio::time::sleep(POLL_INTERVAL).await,
         }
@@ -153,11 +153,11 @@ async fn run_plan(
 ) -> anyhow::Result<()> {
     show(current, &moves, args)?;
     if moves.is_empty() {
-        eprintln!("nothing needs to move");
+        eprintln!("no reassignments needed");
         return Ok(());
     }
     if !args.execute {
-        eprintln!("nothing was changed; --execute does it");
+        eprintln!("dry run: nothing was changed; add --execute to apply this plan");
         return Ok(());
     }
     let topics: BTreeSet<String> =
@@ -191,7 +191,7 @@ fn show(current: &Placement, moves: &[Move], args: &MoveArgs) -> anyhow::Result<
     if !moves.is_empty() {
         table.print()?;
         eprintln!(
-            "{} change, {} to copy",
+            "{} to reassign, {} to copy",
             output::count(moves.len(), "partition"),
             output::count(copied, "replica")
         );
@@ -295,11 +295,11 @@ pub(super) async fn elect_leaders(
     let partitions =
         if topics.is_empty() { None } else { Some(Placement::of(&admin, &topics).await?.partitions) };
     if unclean && partitions.is_none() {
-        bail!("an unclean election can lose records: name the topics");
+        bail!("an unclean election can lose records; select the topics with --topic");
     }
     let elected = elect(&admin, partitions.as_deref(), unclean).await?;
     elected.iter().try_for_each(|at| output::line(&at.to_string()))?;
-    eprintln!("{} got another leader", output::count(elected.len(), "partition"));
+    eprintln!("elected a new leader for {}", output::count(elected.len(), "partition"));
     Ok(())
 }
 
@@ -323,7 +323,7 @@ pub(super) async fn moves(cancel: bool, output: OutputArgs, connect: ConnectArgs
         return Ok(output::json(&list.collect())?);
     }
     if moving.is_empty() {
-        eprintln!("nothing is moving");
+        eprintln!("no reassignments in progress");
         return Ok(());
     }
     let mut table = Table::new(&["TOPIC", "PARTITION", "REPLICAS", "ADDING", "REMOVING"]);

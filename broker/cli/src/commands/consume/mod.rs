@@ -16,17 +16,17 @@ use std::time::Duration;
 
 const EXAMPLES: &str = "\
 Examples:
-  ottla consume orders                               what comes from now on
+  ottla consume orders                               new records only
   ottla consume orders --from-beginning -n 10        the first ten records
   ottla consume orders --from -5 --until-end         the last five of each partition
   ottla consume orders -p 0 --from 1000
-  ottla consume orders --from @2026-11-22T20:00:00Z  what came since then
+  ottla consume orders --from @2026-11-22T20:00:00Z  records since that time
   ottla consume orders --keys --headers --offsets
   ottla consume orders --format json | jq .value
   ottla consume orders --format '%p:%o %k=%v\\n'
 
-In a template: %t topic, %p partition, %o offset, %k key, %v value, %h headers, %T timestamp in milliseconds,
-%d date and time, %K and %V bytes of key and value (-1 for none), %% a percent sign, and \\n, \\t, \\0.";
+Placeholders: %t topic, %p partition, %o offset, %k key, %v value, %h headers, %T timestamp in milliseconds,
+%d date and time, %K and %V key and value size (-1 if null), %% a percent sign, and \\n, \\t, \\0.";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -39,7 +39,7 @@ pub(crate) struct ConsumeArgs {
     partition: Vec<i32>,
     /// Start position: `beginning`, `end`, an offset, -N for the last N records of each partition, or @TIME
     /// (Unix milliseconds or 2026-11-22T20:15:00Z).
-    #[arg(long, value_name = "WHERE", default_value = "end", value_parser = from, allow_hyphen_values = true)]
+    #[arg(long, value_name = "POSITION", default_value = "end", value_parser = from, allow_hyphen_values = true)]
     from: StartPosition,
     /// Start at the earliest available offset.
     #[arg(long, conflicts_with = "from")]
@@ -151,12 +151,14 @@ impl Reader {
         let admin = Admin::new(client.clone());
         let from = if args.from_beginning { StartPosition::At(Start::Beginning) } else { args.from };
         for (topic, described) in admin.describe_topics(&args.topics).await? {
-            let described = described.with_context(|| {
-                format!("cannot read {topic:?} (`ottla topic list` shows the topics there are)")
-            })?;
+            let described =
+                described.with_context(|| format!("cannot read {topic:?} (see `ottla topic list`)"))?;
             let all: Vec<i32> = described.partitions.iter().map(|partition| partition.index).collect();
             if let Some(missing) = args.partition.iter().find(|requested| !all.contains(requested)) {
-                bail!("topic {topic:?} has {}, none is {missing}", output::count(all.len(), "partition"));
+                bail!(
+                    "partition {missing} does not exist: topic {topic:?} has {}",
+                    output::count(all.len(), "partition")
+                );
             }
             let partitions = if args.partition.is_empty() { all } else { args.partition.clone() };
             for partition in partitions {

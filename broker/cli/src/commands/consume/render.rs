@@ -93,7 +93,7 @@ fn piece(name: char) -> Result<Piece, String> {
         'd' => Piece::Date,
         'K' => Piece::KeyBytes,
         'V' | 'S' => Piece::ValueBytes,
-        other => return Err(format!("%{other} is not known; see --help")),
+        other => return Err(format!("unknown placeholder %{other}; see --help")),
     })
 }
 

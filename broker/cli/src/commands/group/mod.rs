@@ -147,11 +147,11 @@ async fn delete_offsets(args: DeleteOffsetsArgs) -> anyhow::Result<()> {
     let partitions: Vec<TopicPartition> = committed.keys().filter(chosen).cloned().collect();
     if partitions.is_empty() {
         bail!(
-            "group {:?} has no offsets there; `ottla group describe {}` shows them",
+            "group {:?} has no offsets for these partitions; see `ottla group describe {}`",
             args.group,
             args.group
         );
     }
     admin.delete_group_offsets(&args.group, &partitions).await?;
-    Ok(output::line(&format!("{}: {} forgotten", args.group, output::count(partitions.len(), "offset")))?)
+    Ok(output::line(&format!("{}: {} deleted", args.group, output::count(partitions.len(), "offset")))?)
 }

@@ -14,14 +14,14 @@ use std::path::PathBuf;
 
 const EXAMPLES: &str = "\
 Examples:
-  ottla group reset-offsets app --all-topics --to-earliest             shows what would happen
+  ottla group reset-offsets app --all-topics --to-earliest             preview the new offsets
   ottla group reset-offsets app --topic orders:0,1 --to-latest --execute
   ottla group reset-offsets app --topic orders --by-duration 12h --execute
   ottla group reset-offsets app --topic orders --shift-by -100 --execute
   ottla group reset-offsets app --all-topics --to-current --export > offsets.csv
   ottla group reset-offsets app --from-file offsets.csv --execute      lines of topic,partition,offset
 
-The group must have no members while offsets are moved.";
+The group must have no members while its offsets are reset.";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -37,28 +37,28 @@ pub(crate) struct ResetArgs {
     #[arg(long, conflicts_with = "topics")]
     all_topics: bool,
     /// Reset to the earliest available offset.
-    #[arg(long, help_heading = "Where to")]
+    #[arg(long, help_heading = "Target")]
     to_earliest: bool,
     /// Reset to the end of each partition.
-    #[arg(long, help_heading = "Where to")]
+    #[arg(long, help_heading = "Target")]
     to_latest: bool,
     /// Keep the current offsets (useful with --export).
-    #[arg(long, help_heading = "Where to")]
+    #[arg(long, help_heading = "Target")]
     to_current: bool,
     /// Reset to this offset, or to the nearest available one.
-    #[arg(long, value_name = "OFFSET", help_heading = "Where to")]
+    #[arg(long, value_name = "OFFSET", help_heading = "Target")]
     to_offset: Option<i64>,
     /// Reset to the first record at or after this time, such as 2026-11-22T20:15:00Z.
-    #[arg(long, value_name = "TIME", value_parser = time::parse, help_heading = "Where to")]
+    #[arg(long, value_name = "TIME", value_parser = time::parse, help_heading = "Target")]
     to_datetime: Option<i64>,
     /// Reset to this long before now, such as 12h, 7d or PT12H.
-    #[arg(long, value_name = "DURATION", value_parser = time::parse_duration, help_heading = "Where to")]
+    #[arg(long, value_name = "DURATION", value_parser = time::parse_duration, help_heading = "Target")]
     by_duration: Option<i64>,
     /// Move forward by N offsets, or backward if N is negative.
-    #[arg(long, value_name = "N", allow_negative_numbers = true, help_heading = "Where to")]
+    #[arg(long, value_name = "N", allow_negative_numbers = true, help_heading = "Target")]
     shift_by: Option<i64>,
     /// Reset to the offsets in a CSV file of topic,partition,offset.
-    #[arg(long, value_name = "FILE", help_heading = "Where to")]
+    #[arg(long, value_name = "FILE", help_heading = "Target")]
     from_file: Option<PathBuf>,
     /// Apply the plan instead of only printing it.
     #[arg(long)]
@@ -94,7 +94,7 @@ pub(super) async fn run(args: ResetArgs) -> anyhow::Result<()> {
     }
     print(&args, &current, &planned)?;
     if !args.execute && !args.export {
-        eprintln!("nothing was changed; --execute does it");
+        eprintln!("dry run: nothing was changed; add --execute to apply this plan");
     }
     Ok(())
 }
@@ -140,7 +140,7 @@ async fn wanted(
     }
     let target = args.target();
     if args.topics.is_empty() && !args.all_topics {
-        bail!("say which partitions: --topic TOPIC, --topic TOPIC:0,1 or --all-topics");
+        bail!("select partitions with --topic TOPIC, --topic TOPIC:0,1 or --all-topics");
     }
     if args.all_topics {
         if current.is_empty() {
@@ -192,7 +192,9 @@ async fn resolve(
     };
     let (first, end) = (ask(OffsetSpec::Earliest).await?, ask(OffsetSpec::Latest).await?);
     let from_here = || {
-        current.ok_or_else(|| ClientError::Misuse(format!("the group has no offset of {at} to begin with")))
+        current.ok_or_else(|| {
+            ClientError::Misuse(format!("cannot shift {at}: the group has no committed offset"))
+        })
     };
     let offset = match target {
         Target::Earliest => first,

@@ -16,7 +16,7 @@ const MAX_INDEX_BYTES: u64 = 1 << 30;
 
 fn read(path: &Path) -> anyhow::Result<Vec<u8>> {
     let bytes = std::fs::metadata(path)?.len();
-    anyhow::ensure!(bytes <= MAX_INDEX_BYTES, "{bytes} bytes are too many for an index");
+    anyhow::ensure!(bytes <= MAX_INDEX_BYTES, "the file is too large for an index ({bytes} bytes)");
     Ok(std::fs::read(path)?)
 }
 
@@ -79,7 +79,7 @@ fn check_offset(
     let mut header = [0; HEADER_BYTES];
     match segment.read_exact_at(&mut header, position) {
         Err(error) if error.kind() == ErrorKind::UnexpectedEof => {
-            sink.problem(format!("{}: offset {offset} points behind the segment's end", path.display()));
+            sink.problem(format!("{}: offset {offset} points past the end of the segment", path.display()));
         }
         Err(error) => return Err(error.into()),
         Ok(()) => match BatchHeader::parse(&header) {

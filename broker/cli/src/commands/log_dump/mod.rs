@@ -21,7 +21,7 @@ Examples:
   ottla log dump ottla-data/orders-0                            every batch of a partition
   ottla log dump ottla-data/orders-0 --records                  and every record
   ottla log dump ottla-data/orders-0/00000000000000000000.log --from 100 --to 200 --records
-  ottla log dump ottla-data/orders-0 --verify                   only say whether all is well
+  ottla log dump ottla-data/orders-0 --verify                   only check for corruption
   ottla log dump ottla-data/orders-0 --output json --records | jq .";
 
 #[derive(Debug, Args)]
@@ -132,7 +132,7 @@ fn files(path: &Path, indexes: bool) -> anyhow::Result<Vec<PathBuf>> {
     files.sort();
     if files.is_empty() {
         bail!(
-            "{} has no segments; name the directory of a partition, such as ottla-data/orders-0",
+            "{} has no segments; specify a partition directory, such as ottla-data/orders-0",
             path.display()
         );
     }
@@ -157,6 +157,8 @@ fn dump(file: &Path, sink: &mut Sink) -> anyhow::Result<()> {
         Some(names::TIME_INDEX) => indexes::times(file, base_offset(names::TIME_INDEX), sink),
         Some(names::TXN_INDEX) => indexes::transactions(file, sink),
         Some(names::SNAPSHOT) => indexes::producers(file, sink),
-        _ => bail!("not a file of a log; the name must be an offset of 20 digits and .log, .index, ..."),
+        _ => bail!(
+            "unrecognized file name; expected a 20-digit offset and an extension such as .log or .index"
+        ),
     }
 }

@@ -67,12 +67,12 @@ fn next(
     let header = match BatchHeader::parse(&bytes) {
         Ok(header) => header,
         Err(error) => {
-            sink.problem(at(format!("no batch: {error}")));
+            sink.problem(at(format!("invalid batch header: {error}")));
             return Ok(None);
         }
     };
     if header.total_bytes() as u64 > left {
-        sink.problem(at(format!("a batch of {} bytes, of which {left} are there", header.total_bytes())));
+        sink.problem(at(format!("truncated batch: {left} of {} bytes", header.total_bytes())));
         return Ok(None);
     }
     bytes.resize(header.total_bytes(), 0);
@@ -109,7 +109,7 @@ fn check(batch: &RecordBatch, state: &State, path: &Path, sink: &mut Sink) {
                 }
             }
             if count != header.record_count {
-                sink.problem(at(format!("{count} records, {} claimed", header.record_count)));
+                sink.problem(at(format!("found {count} records, expected {}", header.record_count)));
             }
         }
     }

@@ -41,7 +41,7 @@ impl LineReader {
         let mut value = line;
         if let Some(separator) = self.key_separator.as_deref().filter(|separator| !separator.is_empty()) {
             let at = value.windows(separator.len()).position(|window| window == separator.as_bytes());
-            let Some(at) = at else { bail!("there is no {separator:?} between key and value") };
+            let Some(at) = at else { bail!("missing key separator {separator:?}") };
             let mut rest = value.split_off(at);
             record.key = Some(value);
             value = rest.split_off(separator.len());

@@ -26,8 +26,8 @@ Examples:
   ottla produce users -k 7 --tombstone                deletes key 7 of a compacted topic
   ottla consume a --format json --until-end | ottla produce b --format json
 
-In JSON each line is an object with value or value_base64, and key or key_base64, headers, partition and
-timestamp if wanted, as `ottla consume --format json` prints them.";
+With --format json, each line is an object as printed by `ottla consume --format json`. The fields are
+value or value_base64, and optionally key or key_base64, headers, partition and timestamp.";
 
 /// Beyond this many unacknowledged records, the command waits for the oldest one.
 const MAX_IN_FLIGHT: usize = 100_000;
@@ -154,7 +154,7 @@ async fn send_all(args: &ProduceArgs, sender: &mut Sender<'_>) -> anyhow::Result
         return Ok(());
     }
     if std::io::stdin().is_terminal() && !args.quiet {
-        eprintln!("each line is a record; Ctrl-D ends");
+        eprintln!("enter one record per line; press Ctrl-D to finish");
     }
     let mut lines = input::lines();
     let mut number = 0u64;
@@ -243,7 +243,7 @@ impl<'a> Sender<'a> {
         let (count, since) = (self.delivered, self.since);
         self.progress.show(|| {
             let rate = count as f64 / since.elapsed().as_secs_f64();
-            format!("{count} records, {rate:.0} a second")
+            format!("{count} records, {rate:.0} records/s")
         });
     }
 
@@ -269,6 +269,6 @@ impl<'a> Sender<'a> {
         let count = crate::output::count(usize::try_from(self.delivered).unwrap_or(usize::MAX), "record");
         let positions =
             if positions.is_empty() { String::new() } else { format!(": {}{more}", positions.join(", ")) };
-        eprintln!("{count} to {topic}{positions}");
+        eprintln!("sent {count} to {topic}{positions}");
     }
 }

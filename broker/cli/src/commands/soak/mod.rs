@@ -25,12 +25,12 @@ use tokio::task::JoinSet;
 
 const EXAMPLES: &str = "\
 Examples:
-  ottla soak orders --rate 500 --seconds 60           a minute of records, then the verdict
-  ottla soak check --partitions 6 --replication-factor 3 --delete     a topic made for this, and deleted
-  ottla soak orders --output json                     until Ctrl-C or SIGTERM; a line of figures each second
+  ottla soak orders --rate 500 --seconds 60           produce for a minute, then verify
+  ottla soak check --partitions 6 --replication-factor 3 --delete     use a temporary topic
+  ottla soak orders --output json                     print statistics every second until Ctrl-C or SIGTERM
 
-Records go to the topic's partitions in turn with acks=all. The exit code is 1 if a send failed or an acknowledged
-record could not be read back. Topics that lose records on purpose (retention, compaction) are no use for this.";
+Records are sent round-robin with acks=all. The exit code is 1 if a send failed or an acknowledged
+record could not be read back. Retention and compaction must not delete records during the run.";
 
 /// The interval between two rounds of sends.
 const TICK: Duration = Duration::from_millis(10);
@@ -130,7 +130,7 @@ async fn prepare(args: &SoakArgs) -> anyhow::Result<(Client, Vec<i32>)> {
             Some((name, Err(error))) if args.partitions.is_none() || Instant::now() >= deadline => {
                 bail!("{name}: {error}");
             }
-            None => bail!("nothing is known of topic {:?}", args.topic),
+            None => bail!("the broker returned no metadata for topic {:?}", args.topic),
             _ if Instant::now() >= deadline => {
                 bail!("topic {:?} has partitions without a leader", args.topic)
             }

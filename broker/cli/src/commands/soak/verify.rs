@@ -68,7 +68,7 @@ pub(super) async fn read_back(
             return Ok(comparison.finish(ledger));
         }
         let fetched =
-            consumer.poll(READ_TIMEOUT).await?.context("the topic could not be read up to its end")?;
+            consumer.poll(READ_TIMEOUT).await?.context("timed out before reaching the end of the topic")?;
         for record in &fetched.records {
             if let Some(number) = record.value.as_deref().and_then(|value| number_of(run, value)) {
                 comparison.observe(fetched.partition, record.offset, number);

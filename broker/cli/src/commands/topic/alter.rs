@@ -14,7 +14,7 @@ Examples:
   ottla topic alter orders --replication-factor 3
   ottla topic alter orders -c retention.ms=86400000 --delete-config cleanup.policy
 
-A topic's partitions can become more, never fewer. Keys map to other partitions afterwards.";
+The partition count can only increase. Adding partitions changes the mapping of keys to partitions.";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -47,7 +47,7 @@ pub(super) async fn run(args: AlterArgs) -> anyhow::Result<()> {
     let assignment = assignment.context("--assign")?;
     let admin = Admin::new(args.connect.connect().await?);
     if let Some((name, Err(error))) = admin.describe_topics(std::slice::from_ref(&args.name)).await?.pop() {
-        bail!("{name}: {error}; `ottla topic list` shows the topics there are");
+        bail!("{name}: {error}; see `ottla topic list`");
     }
     let changes: Vec<(String, AlterOp)> = args
         .configs

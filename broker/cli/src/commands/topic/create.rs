@@ -69,7 +69,7 @@ pub(super) async fn run(args: CreateArgs) -> anyhow::Result<()> {
             Ok(topic) => {
                 let partitions = output::count(usize::try_from(topic.partitions).unwrap_or(0), "partition");
                 if !args.output.is_json() {
-                    let verb = if args.dry_run { "could be created" } else { "created" };
+                    let verb = if args.dry_run { "would be created" } else { "created" };
                     output::line(&format!("{name}: {verb}, {partitions}, id {}", topic.id))?;
                 }
                 rows.push(json!({"topic": name, "id": topic.id.to_string(), "partitions": topic.partitions,
@@ -77,7 +77,7 @@ pub(super) async fn run(args: CreateArgs) -> anyhow::Result<()> {
             }
             Err(error) if error.code == ErrorCode::TopicAlreadyExists && args.if_not_exists => {
                 if !args.output.is_json() {
-                    output::line(&format!("{name}: exists already"))?;
+                    output::line(&format!("{name}: already exists"))?;
                 }
             }
             Err(error) => failed.push(format!("{name}: {}", explain(&error, &args.configs))),
@@ -95,7 +95,7 @@ pub(super) async fn run(args: CreateArgs) -> anyhow::Result<()> {
 /// Formats an error, with a hint if there is a known remedy.
 pub(super) fn explain(error: &ApiError, configs: &[(String, String)]) -> String {
     let hint = match error.code {
-        ErrorCode::TopicAlreadyExists => Some("--if-not-exists makes that no failure".to_owned()),
+        ErrorCode::TopicAlreadyExists => Some("use --if-not-exists to ignore this error".to_owned()),
         ErrorCode::InvalidReplicationFactor => Some("`ottla cluster info` shows the brokers".to_owned()),
         ErrorCode::InvalidTopicException => {
             Some("names have 1 to 249 letters, digits, '.', '_' and '-'".to_owned())
@@ -114,9 +114,9 @@ fn config_hint(configs: &[(String, String)]) -> Option<String> {
     configs.iter().find_map(|(key, value)| match settings::topic::validate(key, value) {
         Err(settings::InvalidSetting::UnknownKey { .. }) => Some(match settings::broker::lookup(key) {
             Some(_) => {
-                format!("{key} is a broker's setting; `ottla config keys --topic` lists those of topics")
+                format!("{key} is a broker setting; see `ottla config keys --topic`")
             }
-            None => format!("{key} is no setting; `ottla config keys --topic` lists them"),
+            None => format!("{key} is not a topic setting; see `ottla config keys --topic`"),
         }),
         Err(invalid) => Some(invalid.to_string()),
         Ok(()) => None,

@@ -46,7 +46,7 @@ pub(super) async fn run(args: DeleteArgs) -> anyhow::Result<()> {
 
 fn confirmed(names: &[String]) -> anyhow::Result<bool> {
     if !std::io::stdin().is_terminal() {
-        bail!("deleting a topic cannot be undone; say --yes where nobody can be asked");
+        bail!("deleting a topic cannot be undone; pass --yes to confirm in non-interactive use");
     }
     eprint!("Delete {} with all records? [y/N] ", names.join(", "));
     std::io::stderr().flush()?;
@@ -57,8 +57,8 @@ fn confirmed(names: &[String]) -> anyhow::Result<bool> {
 
 const EXAMPLES: &str = "\
 Examples:
-  ottla topic trim orders --partition 0 --before 1000     offsets 0 to 999 go
-  ottla topic trim orders --before end                    all records of all partitions go";
+  ottla topic trim orders --partition 0 --before 1000     delete offsets 0 to 999
+  ottla topic trim orders --before end                    delete all records";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -100,7 +100,7 @@ pub(super) async fn trim(args: TrimArgs) -> anyhow::Result<()> {
     }
     for partition in partitions {
         let first = admin.delete_records(&args.name, partition, args.before).await?;
-        output::line(&format!("{}-{partition}: begins at offset {first}", args.name))?;
+        output::line(&format!("{}-{partition}: log start offset is now {first}", args.name))?;
     }
     Ok(())
 }

@@ -81,7 +81,7 @@ async fn describe_topics(
         match described {
             Ok(topic) => topics.push(topic),
             Err(ApiError { code: ottla_types::ErrorCode::UnknownTopicOrPartition, .. }) => {
-                failed.push(format!("there is no topic {name:?}; `ottla topic list` shows those there are"));
+                failed.push(format!("topic {name:?} does not exist; see `ottla topic list`"));
             }
             Err(error) => failed.push(format!("{name}: {error}")),
         }

@@ -42,7 +42,10 @@ pub(super) async fn run(args: ListArgs) -> anyhow::Result<()> {
         return topics.iter().try_for_each(|topic| Ok(output::line(&topic.name)?));
     }
     if topics.is_empty() {
-        eprintln!("no topics{}", if args.internal { "" } else { " (the brokers' own: --internal)" });
+        eprintln!(
+            "no topics{}",
+            if args.internal { "" } else { " (use --internal to include internal topics)" }
+        );
         return Ok(());
     }
     let mut table = Table::new(&["TOPIC", "PARTITIONS", "REPLICAS", "UNDER-REPLICATED", "OFFLINE"]);
