@@ -94,6 +94,11 @@ impl Partitions {
         self.entries.len()
     }
 
+    pub(super) fn check(&self) {
+        assert_eq!(self.by_key.len(), self.len(), "a session contains a partition twice");
+        assert!(self.first < self.len(), "a session starts reading beyond its partitions");
+    }
+
     pub(super) fn contains(&self, key: &PartitionKey) -> bool {
         self.by_key.contains_key(key)
     }

@@ -9,6 +9,7 @@ use crate::diagnostics::{GroupEvent, GroupEventKind, MemberName};
 use ottla_types::{ErrorCode, TimestampMs};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// The monotonic and wall-clock times of one event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -92,13 +93,25 @@ pub(super) enum Completion {
     /// Confirms a static member's new id, or restores the old one on failure.
     ClassicStaticJoin(Box<classic::PendingReplacement>),
     /// On failure, rejects a new group's first join and restores the empty consumer group that it replaced.
-    ClassicJoin(std::sync::Arc<str>, Token, Option<super::coordinator::Group>),
+    ClassicJoin(Arc<str>, Token, Option<super::coordinator::Group>),
     /// On failure, restores the timers of a classic member that joined a consumer group.
     ConsumerJoin([(Option<(u64, Payload)>, Key); 2]),
     /// On failure, reschedules the timer that produced the records.
     Retry(Key, Payload),
     /// On failure, discards the downgraded group and reschedules the triggering timer, if any.
-    Downgrade(std::sync::Arc<str>, Option<(Key, Payload)>),
+    Downgrade(Arc<str>, Option<(Key, Payload)>),
+}
+
+impl Completion {
+    /// The group that this completion may modify. The other variants only restore timers or drop a draft.
+    pub(super) fn group_id(&self) -> Option<&Arc<str>> {
+        match self {
+            Self::ClassicSync(assignment) => Some(assignment.group()),
+            Self::ClassicStaticJoin(replacement) => Some(replacement.group()),
+            Self::ClassicJoin(id, ..) => Some(id),
+            Self::ConsumerJoin(_) | Self::Retry(..) | Self::Downgrade(..) => None,
+        }
+    }
 }
 
 /// The completions of all appends in flight.
@@ -170,7 +183,7 @@ impl HandlerContext<'_> {
     }
 
     /// Records an event for the log, and counts an expired member.
-    pub(super) fn report(&mut self, group: &std::sync::Arc<str>, kind: GroupEventKind, member: MemberName) {
+    pub(super) fn report(&mut self, group: &Arc<str>, kind: GroupEventKind, member: MemberName) {
         self.counters.expired_members +=
             u64::from(matches!(kind, GroupEventKind::SessionExpired | GroupEventKind::RebalanceTimedOut));
         self.events.push(GroupEvent { group: group.clone(), kind, member });

@@ -30,6 +30,10 @@ pub use coordinator::{RequestContext, Shard, append_error};
 pub use settings::{AssignorName, CoordinatorConfig, GroupSettings, MigrationPolicy, Overrides};
 pub use topics::{NoTopics, Topic, Topics};
 
+/// Invariant checks scan at most this many members, partitions or offsets, so that debug builds can still
+/// serve large groups. Beyond that size, only the constant-time assertions run.
+const MAX_CHECKED_ENTRIES: usize = 32;
+
 /// Maps a group to its partition of `__consumer_offsets` with Java's `String.hashCode`, as Kafka does.
 ///
 /// # Panics

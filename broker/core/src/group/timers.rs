@@ -30,6 +30,22 @@ pub enum Key {
     OffsetExpiry,
 }
 
+impl Key {
+    pub(super) fn group_id(&self) -> Option<&str> {
+        match self {
+            Self::ClassicSession(id, _)
+            | Self::ClassicJoin(id)
+            | Self::ClassicSync(id)
+            | Self::ConsumerSession(id, _)
+            | Self::ConsumerRebalance(id, _)
+            | Self::ConsumerJoin(id, _)
+            | Self::ConsumerSync(id, _)
+            | Self::ConsumerAssign(id) => Some(id),
+            Self::OffsetExpiry => None,
+        }
+    }
+}
+
 /// Extra data for the handler of an expired timer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Payload {
@@ -114,6 +130,10 @@ impl Timers {
     #[must_use]
     pub fn next_ms(&self) -> Option<u64> {
         self.queue.first_key_value().map(|((due_ms, _), _)| *due_ms)
+    }
+
+    pub(super) fn check(&self) {
+        assert_eq!(self.queue.len(), self.by_key.len(), "every timer must be queued exactly once");
     }
 
     /// Removes and returns one expired timer.

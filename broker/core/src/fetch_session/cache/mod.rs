@@ -146,6 +146,7 @@ impl Cache {
                 if let Some(slot) = self.sessions.get_mut(&id) {
                     slot.partitions = Some(context.partitions);
                 }
+                self.check(id);
                 id
             }
             Kind::Full { privileged, uses_topic_ids } => {
@@ -223,6 +224,7 @@ impl Cache {
             self.evictable_by_privileged.insert(key);
         }
         self.last_used.insert((now_ms, id));
+        self.check(id);
     }
 
     fn remove(&mut self, id: i32) {
@@ -232,6 +234,34 @@ impl Cache {
         self.evictable_by_all.remove(&key);
         self.evictable_by_privileged.remove(&key);
         self.partitions -= slot.size;
+        self.check(id);
+    }
+
+    /// Panics if a limit is exceeded or session `id` is indexed incorrectly. Does nothing in release builds.
+    fn check(&self, id: i32) {
+        if !cfg!(debug_assertions) {
+            return;
+        }
+        let sessions = self.sessions.len();
+        assert!(sessions <= self.limits.slots, "the cache exceeds its session limit");
+        assert!(self.partitions <= self.limits.partitions, "the cache exceeds its partition limit");
+        assert_eq!(sessions == 0, self.partitions == 0, "the partition count does not match the sessions");
+        assert_eq!(self.last_used.len(), sessions, "the LRU index does not match the sessions");
+        let evictable = self.evictable_by_all.len().max(self.evictable_by_privileged.len());
+        assert!(evictable <= sessions, "an eviction index has stale entries");
+
+        let Some(slot) = self.sessions.get(&id) else { return };
+        assert!(id > 0 && slot.epoch > 0, "session {id} has a reserved id or epoch");
+        assert!((1..=self.partitions).contains(&slot.size), "session {id} is empty or not counted");
+        assert!(self.last_used.contains(&(slot.last_used_ms, id)), "session {id} is not in the LRU index");
+        assert!(
+            slot.privileged || self.evictable_by_privileged.contains(&(false, slot.size, id)),
+            "consumer session {id} cannot be evicted by a follower"
+        );
+        if let Some(partitions) = &slot.partitions {
+            assert_eq!(partitions.len(), slot.size, "session {id} has a stale size");
+            partitions.check();
+        }
     }
 
     /// A positive id that is not in use.

@@ -265,3 +265,12 @@ fn a_partition_that_was_skipped_between_busy_ones_is_read_first() {
     cache.finish(1, next);
     assert_eq!(partitions(&context(cache.open(2, header(id, 2), CONSUMER, vec![], &[]))), [2, 3, 0, 1]);
 }
+
+#[test]
+#[cfg(debug_assertions)]
+#[should_panic(expected = "LRU index does not match")]
+fn a_request_detects_a_stale_lru_entry() {
+    let mut cache = cache(2);
+    cache.last_used.insert((0, 1));
+    session(&mut cache, 0, CONSUMER, 1);
+}

@@ -14,6 +14,7 @@
 mod describe;
 mod expiry;
 mod heartbeat;
+mod invariants;
 mod join;
 mod leave;
 mod load;

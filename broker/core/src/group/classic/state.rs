@@ -56,7 +56,7 @@ pub struct Group {
     /// The number of members with a deferred JoinGroup.
     pub(super) joining: usize,
     /// The number of members that support each protocol.
-    votes: BTreeMap<Arc<str>, usize>,
+    pub(super) votes: BTreeMap<Arc<str>, usize>,
     /// Set when a member joins during the initial delay, which extends the delay.
     pub(super) new_member_added: bool,
     /// `None` if the subscriptions are unknown or cannot be parsed.
@@ -330,28 +330,6 @@ impl Group {
             topics.extend(consumer_protocol::subscribed_topics(&metadata).ok()?);
         }
         Some(topics)
-    }
-
-    #[cfg(test)]
-    pub(in crate::group) fn assert_consistent(&self) {
-        let joining = self.members.values().filter(|member| member.awaiting_join.is_some()).count();
-        assert_eq!(self.joining, joining, "joining");
-        if let Some(leader) = &self.leader {
-            assert!(self.members.contains_key(leader), "leader {leader} is not a member");
-        }
-        for id in self.static_members.values() {
-            assert!(self.members.contains_key(id), "static {id} is not a member");
-        }
-        assert!(self.pending_join.iter().all(|id| !self.members.contains_key(id)), "pending member");
-        for (name, count) in &self.votes {
-            let supporters =
-                self.members.values().filter(|member| member.protocols.iter().any(|(own, _)| own == name));
-            assert_eq!(*count, supporters.count(), "votes for {name}");
-        }
-        assert_eq!(
-            self.state == State::Empty,
-            self.members.is_empty() && self.state != State::PreparingRebalance
-        );
     }
 }
 

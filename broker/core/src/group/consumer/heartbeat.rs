@@ -308,6 +308,9 @@ pub(super) fn reconcile(
         is_held: &|topic, partition| group.owner(topic, partition).is_some_and(|owner| *owner != before.id),
     };
     step.step(&mut member)?;
+    if cfg!(debug_assertions) {
+        group.check_reconciliation(&before, &member);
+    }
     let moved = (member.epoch, member.state) != (before.epoch, before.state)
         || member.assigned != before.assigned
         || member.pending_revocation != before.pending_revocation;

@@ -15,6 +15,7 @@ mod classic;
 mod describe;
 mod draft;
 mod heartbeat;
+mod invariants;
 mod leave;
 mod member;
 mod migrate;

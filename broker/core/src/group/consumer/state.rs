@@ -48,8 +48,8 @@ pub struct Group {
     pub(super) targets: BTreeMap<Arc<str>, Arc<Partitions>>,
     pub(super) regexes: BTreeMap<Arc<str>, RegexValue>,
     /// The owner of every partition that is assigned or pending revocation.
-    owners: imbl::HashMap<(TopicId, i32), Arc<str>>,
-    subscribed: SubscribedTopics,
+    pub(super) owners: imbl::HashMap<(TopicId, i32), Arc<str>>,
+    pub(super) subscribed: SubscribedTopics,
     /// True if Kafka 4.0 wrote a partition metadata record, which must be deleted with the group.
     has_partition_metadata: bool,
     /// The topic metadata version that the group was last checked against. Not persisted.
@@ -290,8 +290,10 @@ impl Group {
         Record::Regex { group: Arc::clone(&self.id), regex: Arc::clone(regex), value: None }
     }
 
+    /// Extends [`Self::check`] with the invariants that hold only for a complete, well-formed log.
     #[cfg(test)]
     pub(in crate::group) fn assert_consistent(&self) {
+        self.check();
         let mut held = BTreeMap::new();
         for member in self.members.values() {
             for (topic, partitions) in member.assigned.iter().chain(&member.pending_revocation) {
@@ -302,10 +304,7 @@ impl Group {
             }
         }
         assert_eq!(held, self.owners.clone().into_iter().collect::<BTreeMap<_, _>>(), "owners");
-        for (name, id) in &self.static_members {
-            let member = self.members.get(id).unwrap_or_else(|| panic!("static {name} is not a member"));
-            assert_eq!(member.metadata.instance_id.as_ref(), Some(name));
-        }
+
         let named: BTreeSet<_> =
             self.members.values().flat_map(|member| member.metadata.subscribed_topics.iter()).collect();
         assert_eq!(named, self.subscribed.names().collect(), "subscribed topics");

@@ -47,6 +47,11 @@ impl SubscribedTopics {
             .sum()
     }
 
+    /// The number of members that subscribe to at least one topic by name.
+    pub(super) fn subscribers(&self) -> usize {
+        self.lists.values().sum()
+    }
+
     pub(super) fn contains(&self, topic: &str) -> bool {
         self.topics.contains_key(topic)
     }

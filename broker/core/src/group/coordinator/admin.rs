@@ -178,6 +178,6 @@ impl Shard {
             group.push_tombstones(&mut ctx, id);
             results.push(ErrorCode::None);
         }
-        ctx.finish(results)
+        ctx.finish(results).checked(self, None)
     }
 }

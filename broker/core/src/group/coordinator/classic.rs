@@ -28,7 +28,7 @@ impl Shard {
         if let Some(Group::Consumer(group)) = state.groups.get(request.group_id) {
             if !group.members().is_empty() {
                 let reply = state.join_consumer(&mut ctx, request);
-                return ctx.finish(Some(reply));
+                return ctx.finish(Some(reply)).checked(self, Some(request.group_id));
             }
             // An empty group may change its protocol at any time.
             if request.member_id.is_empty() {
@@ -57,7 +57,7 @@ impl Shard {
                 ctx.on_stored(Completion::ClassicJoin(Arc::from(request.group_id), request.token, replaced));
             }
         }
-        ctx.finish(reply)
+        ctx.finish(reply).checked(self, Some(request.group_id))
     }
 
     fn validate_join(&self, request: &JoinRequest<'_>) -> Result<(), ErrorCode> {
@@ -96,7 +96,7 @@ impl Shard {
             }
             None => Some(SyncReply::refused(ErrorCode::UnknownMemberId)),
         };
-        ctx.finish(reply)
+        ctx.finish(reply).checked(self, Some(request.group_id))
     }
 
     pub(super) fn validate_group_id(&self, group_id: &str) -> Result<(), ErrorCode> {
@@ -124,7 +124,7 @@ impl Shard {
             Some(Group::Consumer(group)) => consumer::classic_heartbeat(group, &mut ctx, request)?,
             None => return Err(ErrorCode::UnknownMemberId),
         }
-        Ok(ctx.finish(()))
+        Ok(ctx.finish(()).checked(self, Some(request.group_id)))
     }
 
     /// Handles LeaveGroup, with one result per member.
@@ -150,6 +150,6 @@ impl Shard {
                 request.members.iter().map(|leaving| leaving.result(ErrorCode::UnknownMemberId)).collect()
             }
         };
-        Ok(ctx.finish(reply))
+        Ok(ctx.finish(reply).checked(self, Some(request.group_id)))
     }
 }

@@ -35,7 +35,7 @@ impl Shard {
         } else {
             state.heartbeat_consumer(&mut ctx, request)?
         };
-        Ok(ctx.finish(reply))
+        Ok(ctx.finish(reply).checked(self, Some(request.group_id)))
     }
 }
 

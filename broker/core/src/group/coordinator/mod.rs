@@ -30,6 +30,7 @@
 mod admin;
 mod classic;
 mod consumer;
+mod invariants;
 mod memory;
 mod observe;
 mod offsets;
@@ -172,7 +173,11 @@ impl Shard {
                 Group::Consumer(group) => group.loaded(&mut ctx),
             }
         }
-        ctx.finish(())
+        let result = ctx.finish(());
+        if cfg!(debug_assertions) {
+            self.groups.keys().for_each(|id| self.check(Some(id)));
+        }
+        result
     }
 
     /// Consumes the shard and returns `NOT_COORDINATOR` replies for all deferred requests.
@@ -205,6 +210,7 @@ impl Shard {
     ) -> CoordinatorResult<()> {
         let stored = stored.map_err(append_error);
         let completion = self.completions.take(append);
+        let group_id = completion.as_ref().and_then(Completion::group_id).cloned();
         let (state, mut ctx) = self.begin(request_ctx);
         match completion {
             Some(Completion::ClassicSync(assignment)) => {
@@ -248,6 +254,6 @@ impl Shard {
             Some(Completion::ConsumerJoin(..) | Completion::Retry(..) | Completion::Downgrade(..)) | None => {
             }
         }
-        ctx.finish(())
+        ctx.finish(()).checked(self, group_id.as_deref())
     }
 }

@@ -44,7 +44,7 @@ impl Shard {
             None => return Err(ErrorCode::IllegalGeneration),
         };
         let reply = offsets::commit(&mut ctx, state.offsets, &id, request);
-        Ok(ctx.finish(reply))
+        Ok(ctx.finish(reply).checked(self, Some(request.group_id)))
     }
 
     /// Handles OffsetFetch for one group.
@@ -78,7 +78,7 @@ impl Shard {
         let group = state.groups.get(request.group_id).ok_or(ErrorCode::GroupIdNotFound)?;
         group.validate_offset_delete()?;
         let reply = offsets::delete(&mut ctx, state.offsets, request, |topic| group.is_subscribed_to(topic));
-        Ok(ctx.finish(reply))
+        Ok(ctx.finish(reply).checked(self, Some(request.group_id)))
     }
 
     /// Deletes the offsets of deleted topics and replies with their number. A loading shard does nothing,
@@ -108,7 +108,7 @@ impl Shard {
         if count > 0 {
             ctx.on_stored(Completion::Retry(Key::OffsetExpiry, Payload::None));
         }
-        ctx.finish(count)
+        ctx.finish(count).checked(self, None)
     }
 }
 

@@ -38,6 +38,7 @@ impl Shard {
         if let Some(Group::Consumer(group)) = self.groups.get_mut(id) {
             group.apply(record);
         }
+        self.check(Some(id));
     }
 
     fn replay_offset(
@@ -71,6 +72,7 @@ impl Shard {
         let downgrades = self.downgrades.remove(id);
         let group = downgrades.unwrap_or_else(|| classic::Group::from_record(Arc::clone(id), value));
         self.groups.insert(Arc::clone(id), Group::Classic(Box::new(group)));
+        self.check(Some(id));
     }
 
     /// Replays the end of a transaction (a control batch).

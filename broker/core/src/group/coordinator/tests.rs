@@ -1,11 +1,12 @@
 //! Accessors for a shard's internals, and tests that load a log written by Apache Kafka.
 
 use super::{Group, Shard};
-use crate::group::harness::Harness;
+use crate::group::harness::{Harness, beats, joiner, joins};
 use crate::group::records::tests::kafka_records;
 use crate::group::{classic, consumer};
 use bytes::Bytes;
-use ottla_types::ProducerId;
+use ottla_types::{ErrorCode, ProducerId};
+use proptest::prelude::*;
 
 pub(in crate::group) fn classic_group<'a>(shard: &'a Shard, id: &str) -> &'a classic::Group {
     match shard.groups.get(id) {
@@ -76,7 +77,7 @@ fn every_prefix_of_a_log_that_kafka_wrote_is_loaded() {
         harness.reload();
         for (id, group) in &harness.shard.groups {
             match group {
-                Group::Classic(group) => group.assert_consistent(),
+                Group::Classic(group) => group.check(),
                 Group::Consumer(group) if end == records.len() => group.assert_consistent(),
                 Group::Consumer(_) => {
                     harness.shard.describe_consumer_group(id).unwrap();
@@ -90,7 +91,7 @@ fn every_prefix_of_a_log_that_kafka_wrote_is_loaded() {
 #[test]
 fn counters_track_rebalances_commits_and_expiries() {
     let mut harness = Harness::new(|_| {});
-    let member = harness.joined(crate::group::harness::joiner("g", ""));
+    let member = harness.joined(joiner("g", ""));
     harness.sync("g", &member, &[]);
     harness.commit("g", &member.member_id, 1, 5);
     harness.advance(10_000);
@@ -98,4 +99,59 @@ fn counters_track_rebalances_commits_and_expiries() {
     let counters = stats.counters;
     assert_eq!((counters.classic_rebalances, counters.offset_commits, counters.expired_members), (1, 1, 1));
     assert_eq!((stats.offsets, stats.members), (1, 0));
+}
+
+#[test]
+#[cfg(debug_assertions)]
+#[should_panic(expected = "the rebalance has no deadline")]
+fn a_request_detects_a_rebalance_without_a_timer() {
+    let mut harness = Harness::new(|_| {});
+    harness.join(joiner("g", ""));
+    harness.shard.timers.cancel(&super::Key::ClassicJoin("g".into()));
+    harness.join(joiner("g", ""));
+}
+
+proptest! {
+    /// Clients reuse each other's ids and mix protocols, and the log loses more records than compaction would
+    /// remove. The assertions are those that the shard runs after every event.
+    #[test]
+    fn invariants_hold_for_misbehaving_clients_and_logs_with_gaps(
+        steps in prop::collection::vec((0..14, 0..60_usize, 0..4_usize, -2..5), 1..120),
+    ) {
+        let mut harness = Harness::new(|settings| settings.group_max_size = 3);
+        harness.topics.set("topic", 3);
+        let mut joined: Vec<classic::JoinReply> = Vec::new();
+        for (action, pick, instance, epoch) in steps {
+            let recent = joined.iter().rev().nth(pick % 3).cloned();
+            let known = recent.as_ref().map_or("", |reply| &reply.member_id);
+            let member = ["", "a", "b", known, known][pick % 5];
+            let (mut join, mut heartbeat) = (joiner("g", member), joins(member, &["topic"]));
+            join.instance = ["x", "y"].get(instance).copied();
+            join.requires_known_member_id = epoch == 0;
+            join.protocols = vec!["range"; 1 + pick % 2];
+            heartbeat.instance = join.instance;
+            match (action, &recent) {
+                (0..=3, _) => joined.extend(harness.join(join).1),
+                (4, Some(reply)) => drop(harness.sync("g", reply, &[])),
+                (5, _) if epoch < 1 => drop(harness.beat(&heartbeat)),
+                (6, _) => drop(harness.beat(&beats(member, epoch).owning(&[]))),
+                (7, _) => drop(harness.try_leave("g", &[(member, join.instance)])),
+                (8, _) => harness.append_error = (epoch < 0).then_some(ErrorCode::NotEnoughReplicas),
+                (9, _) => {
+                    harness.lagging = !harness.lagging;
+                    for append in std::mem::take(&mut harness.uncommitted) {
+                        harness.stored(append, harness.append_error.map_or(Ok(()), Err));
+                    }
+                }
+                (10, _) if pick < harness.log.len() => {
+                    harness.log.remove(pick);
+                    harness.reload();
+                }
+                (11, _) => harness.advance(pick as u64 * 1_000),
+                _ => harness.advance(0),
+            }
+            joined.extend(std::mem::take(&mut harness.joins).into_values());
+            joined.retain(|reply| !reply.member_id.is_empty());
+        }
+    }
 }

@@ -35,7 +35,7 @@ impl Shard {
         };
         self.memory.is_estimate = true;
         if key == Key::OffsetExpiry {
-            return self.expire_offsets(request_ctx);
+            return self.expire_offsets(request_ctx).checked(self, None);
         }
         let (mut state, mut ctx) = self.begin(request_ctx);
         match &key {
@@ -71,9 +71,9 @@ impl Shard {
             Key::OffsetExpiry => {}
         }
         if !ctx.records.is_empty() && ctx.append.is_none() {
-            ctx.on_stored(Completion::Retry(key, payload));
+            ctx.on_stored(Completion::Retry(key.clone(), payload));
         }
-        ctx.finish(())
+        ctx.finish(()).checked(self, key.group_id())
     }
 
     /// Scans the next groups for expired offsets, and deletes empty groups that have no offsets left.

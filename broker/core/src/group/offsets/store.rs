@@ -3,6 +3,7 @@
 //! The store changes only by replay, and keeps one copy of each name per group. A transactional offset
 //! replaces a committed one only if its record is later in the log.
 
+use crate::group::MAX_CHECKED_ENTRIES;
 use crate::group::footprint::{OFFSET_BYTES, OFFSET_TOPIC_BYTES};
 use crate::group::records::{OffsetKey, OffsetValue};
 use ottla_types::{Offset, ProducerId, TopicId};
@@ -141,6 +142,30 @@ impl Store {
             }
             None => self.delete(key),
         }
+        self.check(&key.group);
+    }
+
+    /// Panics if the offsets of `group` or the total count are inconsistent. Does nothing in release builds.
+    fn check(&self, group: &str) {
+        if !cfg!(debug_assertions) {
+            return;
+        }
+        if let Some(topics) = self.groups.get(group) {
+            let has_empty_topic = topics.values().take(MAX_CHECKED_ENTRIES).any(BTreeMap::is_empty);
+            assert!(!topics.is_empty() && !has_empty_topic, "{group}: an empty map of offsets was leaked");
+        }
+        if let Some(producers) = self.open_by_group.get(group) {
+            let is_open = |id| self.transactions.get(id).is_some_and(|groups| groups.contains_key(group));
+            assert!(
+                !producers.is_empty() && producers.iter().all(is_open),
+                "{group}: a finished transaction is still listed as open"
+            );
+        }
+        assert!(self.groups.len() <= self.count, "the offset count is below the number of groups");
+        if self.count <= MAX_CHECKED_ENTRIES {
+            let stored: usize = self.groups.values().flat_map(BTreeMap::values).map(BTreeMap::len).sum();
+            assert_eq!(self.count, stored, "the offset count does not match the stored offsets");
+        }
     }
 
     fn put(&mut self, key: &OffsetKey, committed: Committed) {
@@ -182,6 +207,7 @@ impl Store {
             if committed {
                 self.commit_pending(&group, topics);
             }
+            self.check(&group);
         }
     }
 
@@ -196,5 +222,17 @@ impl Store {
                 self.put(&key, pending);
             }
         }
+    }
+}
+
+#[cfg(all(test, debug_assertions))]
+mod tests {
+    use super::*;
+
+    #[test]
+    #[should_panic(expected = "offset count does not match")]
+    fn replay_detects_a_wrong_offset_count() {
+        let key = OffsetKey { group: "g".into(), topic: "t".into(), partition: 0 };
+        Store { count: 1, ..Store::default() }.replay(&key, None, 0, ProducerId::NONE);
     }
 }

@@ -48,3 +48,13 @@ pub(super) fn rejoin(harness: &mut Harness, member: &JoinReply) -> (crate::group
 fn ok(error: ErrorCode) {
     assert_eq!(error, ErrorCode::None);
 }
+
+#[test]
+#[should_panic(expected = "protocol votes do not match")]
+fn check_detects_votes_of_a_removed_member() {
+    let mut harness = harness();
+    let members = stable_group(&mut harness, 2);
+    let mut group = classic_group(&harness.shard, "g").clone();
+    group.members.remove(&members[1].member_id);
+    group.check();
+}

@@ -219,7 +219,7 @@ impl World {
 
     fn check(&self) {
         if let Some(group) = find_classic_group(&self.harness.shard, "g") {
-            group.assert_consistent();
+            group.check();
             assert_eq!(self.harness.committed("g"), self.committed, "the offset committed last");
         }
     }

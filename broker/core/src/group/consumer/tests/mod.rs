@@ -47,3 +47,24 @@ fn two_members(harness: &mut Harness) {
     assert_eq!(group(harness).state(), State::Stable);
     group(harness).assert_consistent();
 }
+
+#[test]
+#[should_panic(expected = "b is a stale owner")]
+fn check_detects_partitions_of_a_removed_member() {
+    let mut harness = harness();
+    two_members(&mut harness);
+    let mut group = group(&harness).clone();
+    group.members.remove("b");
+    group.check();
+}
+
+#[test]
+#[should_panic(expected = "assigned before it was revoked")]
+fn check_detects_a_second_owner() {
+    let mut harness = harness();
+    two_members(&mut harness);
+    let group = group(&harness);
+    let mut a = super::Member::clone(&group.members["a"]);
+    a.assigned.clone_from(&group.members["b"].assigned);
+    group.check_reconciliation(&group.members["a"], &a);
+}

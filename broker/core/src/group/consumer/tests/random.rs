@@ -314,7 +314,7 @@ impl World {
     fn check(&self) {
         assert_eq!(self.committed_now(), self.committed, "the offset committed last");
         if let Some(group) = find_classic_group(&self.harness.shard, "g") {
-            group.assert_consistent();
+            group.check();
         }
         if !is_consumer_group(&self.harness.shard, "g") {
             return;
