@@ -142,8 +142,8 @@ impl Partitions {
 
     /// Records the response for one partition and returns whether an incremental response must include it.
     ///
-    /// The next request begins with the first partition that was skipped, because only there may a batch exceed the
-    /// limits (KIP-74); otherwise it begins after the last partition that had records.
+    /// The next request begins with the first partition that was skipped, because only there may a batch
+    /// exceed the limits (KIP-74); otherwise it begins after the last partition that had records.
     pub(super) fn record_response(&mut self, index: usize, response: &PartitionResponse) -> bool {
         let next = if index + 1 == self.entries.len() { 0 } else { index + 1 };
         let entry = &mut self.entries[index];

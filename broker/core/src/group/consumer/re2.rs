@@ -1,7 +1,8 @@
 //! Translates RE2 syntax, which KIP-848 prescribes for subscriptions, into the syntax of the `regex` crate.
 //!
-//! The two differ in quoting (`\Q…\E`), literal braces, set operations in classes, and in what they refuse. Topic names
-//! are ASCII, so `.` and the Perl classes become ASCII classes, which compile to far smaller automata.
+//! The two differ in quoting (`\Q…\E`), literal braces, set operations in classes, and in what they refuse.
+//! Topic names are ASCII, so `.` and the Perl classes become ASCII classes, which compile to far smaller
+//! automata.
 
 /// The largest count of a repetition in RE2.
 const MAX_REPEAT: u32 = 1_000;
@@ -147,7 +148,8 @@ impl Translator<'_> {
         Ok(())
     }
 
-    /// RE2 has no nested classes and no set operations: `[`, `&` and `~` are literals, and so is a leading `]`.
+    /// RE2 has no nested classes and no set operations: `[`, `&` and `~` are literals, and so is a leading
+    /// `]`.
     fn class(&mut self) -> Translated<()> {
         self.out.push('[');
         self.copy_if("^");

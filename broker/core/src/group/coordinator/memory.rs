@@ -1,8 +1,8 @@
 //! Bounds the memory of the groups on one broker.
 //!
-//! A request reserves an estimate of what it adds before it is handled, and the shard's real size replaces the
-//! reservations shortly afterwards. New groups are refused first. A request that adds nothing is never refused, and
-//! neither is a load, so that working groups keep working.
+//! A request reserves an estimate of what it adds before it is handled, and the shard's real size replaces
+//! the reservations shortly afterwards. New groups are refused first. A request that adds nothing is never
+//! refused, and neither is a load, so that working groups keep working.
 
 use super::{Group, Shard};
 use crate::group::classic::{JoinRequest, SyncRequest};

@@ -23,8 +23,8 @@ pub struct Progress {
 }
 
 impl Shard {
-    /// Postpones the deadlines of members by the time that the coordinator has lost since the last call. Must be called
-    /// before [`Shard::handle_timeout`], and at least every [`PROGRESS_INTERVAL_MS`].
+    /// Postpones the deadlines of members by the time that the coordinator has lost since the last call. Must
+    /// be called before [`Shard::handle_timeout`], and at least every [`PROGRESS_INTERVAL_MS`].
     pub fn observe_progress(&mut self, now: Progress) {
         let last = *self.progress.get_or_insert(now);
         let elapsed_ms = now.now_ms.saturating_sub(last.now_ms);

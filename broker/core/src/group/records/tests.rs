@@ -9,8 +9,8 @@ use ottla_types::{TopicId, Uuid};
 use proptest::prelude::*;
 use std::sync::Arc;
 
-/// Every record of a `__consumer_offsets` partition: a classic group with a static member, a consumer group with
-/// a regular expression, a group that moved from classic to consumer and back, a tool's commit.
+/// Every record of a `__consumer_offsets` partition: a classic group with a static member, a consumer group
+/// with a regular expression, a group that moved from classic to consumer and back, a tool's commit.
 const KAFKA: &str = include_str!("fixtures/consumer_offsets.hex");
 
 fn from_hex(text: &str) -> Vec<u8> {
