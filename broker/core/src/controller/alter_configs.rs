@@ -33,7 +33,7 @@ pub struct AlterConfig {
 /// A resource and the complete set of its new overrides.
 pub type ReplaceConfigs = (ConfigResource, Vec<(String, Option<String>)>);
 
-type Settings = BTreeMap<String, String>;
+type Overrides = BTreeMap<String, String>;
 
 impl Controller {
     pub(super) fn incremental_alter_configs(
@@ -61,7 +61,7 @@ impl Controller {
         validate_only: bool,
     ) -> ControllerResult {
         self.alter_each(resources, validate_only, |_, _, settings| {
-            let mut after = Settings::new();
+            let mut after = Overrides::new();
             for (key, value) in settings {
                 let value = value.clone().ok_or_else(|| null_value(key))?;
                 if after.insert(key.clone(), value).is_some() {
@@ -79,7 +79,7 @@ impl Controller {
         &mut self,
         resources: Vec<(ConfigResource, C)>,
         validate_only: bool,
-        after: impl Fn(&Image, &ConfigResource, &C) -> Result<Settings, ApiError>,
+        after: impl Fn(&Image, &ConfigResource, &C) -> Result<Overrides, ApiError>,
     ) -> ControllerResult {
         let mut times: BTreeMap<&ConfigResource, usize> = BTreeMap::new();
         for (resource, _) in &resources {
@@ -90,14 +90,14 @@ impl Controller {
         let mut results = Vec::with_capacity(resources.len());
         let used: usize =
             draft.image.configs().iter().map(|(resource, settings)| memory_bytes(resource, settings)).sum();
-        let mut room = self.rules.max_replicas.saturating_mul(RESOURCE_BYTES).saturating_sub(used);
+        let mut budget = self.config.max_replicas.saturating_mul(RESOURCE_BYTES).saturating_sub(used);
         for ((resource, changes), is_repeated) in resources.into_iter().zip(repeated) {
             let result = if is_repeated {
                 Err(ApiError::new(ErrorCode::InvalidRequest, "Each resource must appear at most once."))
             } else {
                 check_resource(&draft.image, &resource)
                     .and_then(|()| after(&draft.image, &resource, &changes))
-                    .and_then(|after| reserve(&mut room, &draft.image, &resource, &after).map(|()| after))
+                    .and_then(|after| reserve(&mut budget, &draft.image, &resource, &after).map(|()| after))
                     .and_then(|after| self.store(&mut draft, &resource, &after))
             };
             results.push((resource, result));
@@ -109,13 +109,13 @@ impl Controller {
     }
 
     /// Validates all changed settings, and only then adds their records.
-    fn store(&self, draft: &mut Draft, resource: &ConfigResource, after: &Settings) -> Result<(), ApiError> {
+    fn store(&self, draft: &mut Draft, resource: &ConfigResource, after: &Overrides) -> Result<(), ApiError> {
         let before = draft.image.config(resource).cloned().unwrap_or_default();
         for (key, value) in after.iter().filter(|(key, value)| before.get(*key) != Some(*value)) {
             validate_configs::check(resource.kind, &resource.name, key, value)?;
         }
         if resource.kind == ConfigResourceKind::Group {
-            group_configs::check(&draft.image, &self.rules.file, &resource.name, after)?;
+            group_configs::check(&draft.image, &self.config.file, &resource.name, after)?;
         }
         if resource.kind == ConfigResourceKind::Topic
             && before.get(CLEANUP_POLICY) != after.get(CLEANUP_POLICY)
@@ -145,7 +145,7 @@ impl Controller {
 /// The estimated memory of a resource's settings, excluding their text.
 const RESOURCE_BYTES: usize = 1024;
 
-fn memory_bytes(resource: &ConfigResource, settings: &Settings) -> usize {
+fn memory_bytes(resource: &ConfigResource, settings: &Overrides) -> usize {
     let text: usize = settings.iter().map(|(key, value)| key.len() + value.len()).sum();
     if settings.is_empty() { 0 } else { RESOURCE_BYTES + resource.name.len() * settings.len() + text }
 }
@@ -153,14 +153,14 @@ fn memory_bytes(resource: &ConfigResource, settings: &Settings) -> usize {
 /// Charges the growth of a resource's settings to `budget`. Group names are arbitrary, so nothing else bounds
 /// them.
 fn reserve(
-    room: &mut usize,
+    budget: &mut usize,
     image: &Image,
     resource: &ConfigResource,
-    after: &Settings,
+    after: &Overrides,
 ) -> Result<(), ApiError> {
     let before = image.config(resource).map_or(0, |before| memory_bytes(resource, before));
-    let left = room.checked_sub(memory_bytes(resource, after).saturating_sub(before));
-    *room = left.ok_or_else(|| {
+    let left = budget.checked_sub(memory_bytes(resource, after).saturating_sub(before));
+    *budget = left.ok_or_else(|| {
         ApiError::new(
             ErrorCode::PolicyViolation,
             "The cluster's dynamic settings would exceed what the brokers' memory limit allows.",
@@ -201,7 +201,7 @@ fn check_resource(image: &Image, resource: &ConfigResource) -> Result<(), ApiErr
 fn alter(
     image: &Image,
     resource: &ConfigResource,
-    after: &mut Settings,
+    after: &mut Overrides,
     change: &AlterConfig,
 ) -> Result<(), ApiError> {
     let key = &change.key;
@@ -222,8 +222,8 @@ fn alter(
     let current = after.get(key).cloned().or_else(|| inherited(image, resource, key)).unwrap_or_default();
     let mut elements: Vec<&str> = split(&current).collect();
     for element in split(value) {
-        let is_there = elements.contains(&element);
-        if change.op == AlterOp::Append && !is_there {
+        let is_present = elements.contains(&element);
+        if change.op == AlterOp::Append && !is_present {
             elements.push(element);
         } else if change.op == AlterOp::Subtract {
             elements.retain(|known| *known != element);

@@ -74,11 +74,11 @@ impl Controller {
             }
             return Err(code);
         }
-        let of_topic = self.rules.topic_rules(&draft.image, &topic.name);
-        let mut update = sweep::update(&draft.image, partition, key, of_topic);
+        let policy = self.config.topic_policy(&draft.image, &topic.name);
+        let mut update = sweep::update(&draft.image, partition, key, policy);
         update.isr = change.isr.iter().map(|(member, _)| *member).collect();
         update.recovering = change.recovering;
-        update.assigned = places_of_new_members(&draft.image, partition, &update.isr);
+        update.assigned = directories_of_new_members(&draft.image, partition, &update.isr);
         let built = update.build();
         sweep::apply(draft, key, built);
 
@@ -134,7 +134,7 @@ fn check(
 }
 
 /// Updates the directories of replicas that rejoin the ISR after their disk was replaced.
-fn places_of_new_members(
+fn directories_of_new_members(
     image: &Image,
     partition: &PartitionImage,
     isr: &[BrokerId],

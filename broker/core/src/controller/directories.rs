@@ -64,8 +64,8 @@ impl Controller {
             // The offline directory may hold the last copy, so its assignment must be kept.
             return Err(ErrorCode::KafkaStorageError);
         }
-        let of_topic = self.rules.topic_rules(&draft.image, &topic.name);
-        let mut update = sweep::update(&draft.image, partition, key, of_topic);
+        let policy = self.config.topic_policy(&draft.image, &topic.name);
+        let mut update = sweep::update(&draft.image, partition, key, policy);
         update.assigned = vec![(broker.id, directory)];
         // A leader without its disk results from a deliberate unclean election, and remains leader.
         update.lost = (is_replaced && partition.leader != broker.id).then_some(broker.id);
@@ -81,9 +81,9 @@ impl Controller {
         else {
             return;
         };
-        let of_topic = self.rules.topic_rules(&draft.image, &topic.name);
+        let policy = self.config.topic_policy(&draft.image, &topic.name);
         let lose = |lost: Option<BrokerId>| {
-            let mut update = sweep::update(&draft.image, partition, key, of_topic);
+            let mut update = sweep::update(&draft.image, partition, key, policy);
             update.assigned = vec![(broker, LOST_DIRECTORY)];
             update.lost = lost;
             update.build()

@@ -39,7 +39,7 @@ impl Draft {
 
     fn replay(&mut self, record: &MetadataRecord) {
         if let Err(error) = self.image.replay(record) {
-            panic!("the controller made a record that does not fit its image: {error}");
+            panic!("the controller generated an invalid record: {error}");
         }
     }
 }

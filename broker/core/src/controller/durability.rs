@@ -29,7 +29,7 @@ impl Controller {
     }
 
     fn reconfigure_topic(&self, draft: &mut Draft, before: &Image, topic: &TopicImage) {
-        let [old, new] = [before, &draft.image].map(|image| self.rules.topic_rules(image, &topic.name));
+        let [old, new] = [before, &draft.image].map(|image| self.config.topic_policy(image, &topic.name));
         fail_point!("controller-ignores-config-change", return);
         if old == new {
             return;
@@ -63,7 +63,7 @@ impl Controller {
             || self.sessions.iter().all(|(_, session)| session.static_min_insync_replicas == Some(reported));
         let value = match draft.image.static_min_insync_replicas() {
             None => {
-                self.rules.file.get(MIN_INSYNC_REPLICAS).and_then(|own| own.trim().parse().ok()).unwrap_or(1)
+                self.config.file.get(MIN_INSYNC_REPLICAS).and_then(|own| own.trim().parse().ok()).unwrap_or(1)
             }
             Some(recorded) if recorded != reported && is_unanimous() => reported,
             Some(_) => return,

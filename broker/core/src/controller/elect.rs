@@ -3,13 +3,13 @@
 use super::draft::Draft;
 use super::error::ApiError;
 use super::partition::Election;
-use super::sweep::{self, RulesOfTopic};
+use super::sweep::{self, TopicPolicyCache};
 use super::unclean_recovery::longest_log;
 use super::{Controller, ControllerResult, Reply};
 use ottla_types::{BrokerId, ErrorCode, TopicIdPartition, TopicPartition};
 
 /// The maximum number of automatic elections per batch (Kafka's `MAX_ELECTIONS_PER_IMBALANCE`).
-const BALANCE_AT_ONCE: usize = 1_000;
+const MAX_ELECTIONS_PER_BATCH: usize = 1_000;
 
 /// The kind of election that an administrator requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -33,8 +33,8 @@ impl Controller {
         let mut results = Vec::new();
         for partition in partitions {
             let result = self.elect_leader(&mut draft, kind, &partition);
-            let is_needless = matches!(&result, Err(error) if error.code == ErrorCode::ElectionNotNeeded);
-            if !(is_for_all && is_needless) {
+            let is_unnecessary = matches!(&result, Err(error) if error.code == ErrorCode::ElectionNotNeeded);
+            if !(is_for_all && is_unnecessary) {
                 results.push((partition, result));
             }
         }
@@ -53,23 +53,23 @@ impl Controller {
         &self,
         draft: &mut Draft,
         kind: ElectionType,
-        of: &TopicPartition,
+        name: &TopicPartition,
     ) -> Result<(), ApiError> {
         let unknown = |what| ApiError::new(ErrorCode::UnknownTopicOrPartition, what);
-        let topic = draft.image.topic_by_name(&of.topic);
-        let topic = topic.ok_or_else(|| unknown(format!("No such topic as {}", of.topic)))?;
-        let key = TopicIdPartition { topic_id: topic.id, partition: of.partition };
-        let partition = topic.partition(of.partition);
-        let partition = partition.ok_or_else(|| unknown(format!("No such partition as {of}")))?;
-        let is_needless = match kind {
+        let topic = draft.image.topic_by_name(&name.topic);
+        let topic = topic.ok_or_else(|| unknown(format!("No such topic as {}", name.topic)))?;
+        let key = TopicIdPartition { topic_id: topic.id, partition: name.partition };
+        let partition = topic.partition(name.partition);
+        let partition = partition.ok_or_else(|| unknown(format!("No such partition as {name}")))?;
+        let is_unnecessary = match kind {
             ElectionType::Preferred => partition.has_preferred_leader(),
             ElectionType::Unclean => !partition.leader.is_none(),
         };
-        if is_needless {
+        if is_unnecessary {
             return Err(ErrorCode::ElectionNotNeeded.into());
         }
-        let of_topic = self.rules.topic_rules(&draft.image, &topic.name);
-        let mut update = sweep::update(&draft.image, partition, key, of_topic);
+        let policy = self.config.topic_policy(&draft.image, &topic.name);
+        let mut update = sweep::update(&draft.image, partition, key, policy);
         (update.election, update.accept_total_loss) = match kind {
             ElectionType::Preferred => (Election::Preferred, false),
             ElectionType::Unclean => (Election::Unclean, true),
@@ -101,32 +101,32 @@ impl Controller {
 
     /// Elects preferred leaders that are in sync. Returns true if more remain than fit in one batch.
     pub(super) fn balance_leaders(&self, draft: &mut Draft) -> bool {
-        let mut topic_rules = RulesOfTopic::default();
+        let mut policies = TopicPolicyCache::default();
         let mut found: Vec<TopicIdPartition> = Vec::new();
         for topic in draft.image.topics().values() {
             for (index, partition) in topic.partitions.iter().enumerate() {
                 let preferred = partition.preferred_leader();
                 let can_lead = partition.isr.contains(&preferred)
                     && draft.image.is_active(preferred)
-                    && !self.lacks_room(preferred, partition);
+                    && !self.is_disk_full(preferred, partition);
                 if can_lead && !partition.has_preferred_leader() {
                     found.push(TopicIdPartition { topic_id: topic.id, partition: index as i32 });
                 }
-                if found.len() > BALANCE_AT_ONCE {
+                if found.len() > MAX_ELECTIONS_PER_BATCH {
                     break;
                 }
             }
         }
-        let is_more = found.len() > BALANCE_AT_ONCE;
-        found.truncate(BALANCE_AT_ONCE);
+        let has_more = found.len() > MAX_ELECTIONS_PER_BATCH;
+        found.truncate(MAX_ELECTIONS_PER_BATCH);
         for key in found {
             let Some(partition) = draft.image.partition(key) else { continue };
-            let of_topic = topic_rules.get(&self.rules, &draft.image, key.topic_id);
-            let mut update = sweep::update(&draft.image, partition, key, of_topic);
+            let policy = policies.get(&self.config, &draft.image, key.topic_id);
+            let mut update = sweep::update(&draft.image, partition, key, policy);
             update.election = Election::Preferred;
             let change = update.build();
             sweep::apply(draft, key, change);
         }
-        is_more
+        has_more
     }
 }

@@ -4,38 +4,38 @@
 //! stays in the ISR until it lags, and remains leader if no other ISR member has space. Preferred leader
 //! election later restores its leadership.
 
-use super::sweep::{self, RulesOfTopic};
+use super::sweep::{self, TopicPolicyCache};
 use super::{Controller, Draft};
 use crate::metadata::PartitionImage;
 use ottla_types::{BrokerId, TopicIdPartition};
 
 impl Controller {
     /// Elects new leaders for the partitions that `broker` leads from a full directory.
-    pub(super) fn hand_over_full(&self, draft: &mut Draft, broker: BrokerId) {
+    pub(super) fn move_leaders_off_full_disks(&self, draft: &mut Draft, broker: BrokerId) {
         if self.sessions.get(broker).is_none_or(|session| session.full_directories.is_empty()) {
             return;
         }
         let led = draft.image.partitions_of(broker).filter(|key| {
             let partition = draft.image.partition(*key);
             partition.is_some_and(|partition| {
-                partition.leader == broker && partition.isr.len() > 1 && self.lacks_room(broker, partition)
+                partition.leader == broker && partition.isr.len() > 1 && self.is_disk_full(broker, partition)
             })
         });
         let led: Vec<TopicIdPartition> = led.collect();
-        let mut topic_rules = RulesOfTopic::default();
+        let mut policies = TopicPolicyCache::default();
         for key in led {
             let Some(partition) = draft.image.partition(key) else { continue };
-            let of_topic = topic_rules.get(&self.rules, &draft.image, key.topic_id);
-            let mut update = sweep::update(&draft.image, partition, key, of_topic);
-            let full = partition.isr.iter().filter(|&&member| self.lacks_room(member, partition));
-            update.last_choice = full.copied().collect();
+            let policy = policies.get(&self.config, &draft.image, key.topic_id);
+            let mut update = sweep::update(&draft.image, partition, key, policy);
+            let full = partition.isr.iter().filter(|&&member| self.is_disk_full(member, partition));
+            update.deprioritized = full.copied().collect();
             let change = update.build();
             sweep::apply(draft, key, change);
         }
     }
 
     /// True if the replica's directory is full. If that directory is unknown, any full one counts.
-    pub(super) fn lacks_room(&self, broker: BrokerId, partition: &PartitionImage) -> bool {
+    pub(super) fn is_disk_full(&self, broker: BrokerId, partition: &PartitionImage) -> bool {
         let Some(session) = self.sessions.get(broker).filter(|session| !session.full_directories.is_empty())
         else {
             return false;

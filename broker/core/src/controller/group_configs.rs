@@ -15,20 +15,20 @@ pub(super) fn check(
     after: &BTreeMap<String, String>,
 ) -> Result<(), ApiError> {
     let number = |text: &str| text.trim().parse::<i64>().ok();
-    let of_broker = |key: &str| number(&image.broker_value(key, BrokerId::NONE, file)?);
+    let broker_value = |key: &str| number(&image.broker_value(key, BrokerId::NONE, file)?);
     for (key, value) in after {
         let Some(value) = number(value) else { continue };
         let [least, most] = group::bounds(key);
-        if let Some(bound) = least.filter(|bound| of_broker(bound).is_some_and(|least| value < least)) {
+        if let Some(bound) = least.filter(|bound| broker_value(bound).is_some_and(|least| value < least)) {
             return Err(invalid(format!("{key} must be greater than or equal to {bound}")));
         }
-        if let Some(bound) = most.filter(|bound| of_broker(bound).is_some_and(|most| value > most)) {
+        if let Some(bound) = most.filter(|bound| broker_value(bound).is_some_and(|most| value > most)) {
             return Err(invalid(format!("{key} must be less than or equal to {bound}")));
         }
     }
     let effective = |key: &str| match after.get(key) {
         Some(value) => number(value),
-        None => of_broker(group::synonym(key)?),
+        None => broker_value(group::synonym(key)?),
     };
     for kind in ["consumer", "share", "streams"] {
         let (session, heartbeat) =

@@ -2,7 +2,7 @@
 
 use super::error::ApiError;
 use super::sessions::{Session, Shutdown};
-use super::sweep::{self, Cause};
+use super::sweep::{self, RemovalCause};
 use super::{Controller, ControllerResult, Draft, ReplicaLogInfo, Reply};
 use crate::metadata::BrokerImage;
 use crate::metadata::record::{BrokerChange, directory_bytes};
@@ -46,7 +46,7 @@ pub struct HeartbeatReply {
 
 /// The target state of a broker (Kafka's `BrokerControlState`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum State {
+enum BrokerState {
     Fenced,
     Unfenced,
     ControlledShutdown,
@@ -61,7 +61,7 @@ impl Controller {
         };
         let id = broker.id;
         if let Some(session) = self.sessions.get_mut(id) {
-            session.heard(now_ms, request.metadata_offset);
+            session.touch(now_ms, request.metadata_offset);
             if session.software_version != request.software_version && !request.software_version.is_empty() {
                 session.software_version.clone_from(&request.software_version);
             }
@@ -75,16 +75,16 @@ impl Controller {
         }
         self.change_directories(&mut draft, &broker, &request.offline_directories);
         if let Some(cordoned) = request.cordoned.filter(|&cordoned| cordoned != broker.cordoned) {
-            draft.push(BrokerChange { cordoned: Some(cordoned), ..change_of(&broker) });
+            draft.push(BrokerChange { cordoned: Some(cordoned), ..empty_change(&broker) });
         }
         let is_caught_up = request.metadata_offset >= broker.epoch.0.max(0) as u64;
         let next = self.next_state(&draft, &broker, request, is_caught_up);
-        self.move_to(&mut draft, &broker, next);
-        self.hand_over_full(&mut draft, id);
+        self.transition(&mut draft, &broker, next);
+        self.move_leaders_off_full_disks(&mut draft, id);
         self.recover_partitions(now_ms, &mut draft);
         self.replicate_internal_topics(&mut draft);
         let is_fenced = draft.image.broker(id).is_none_or(|broker| broker.fenced);
-        let should_shutdown = next == State::ShutdownNow;
+        let should_shutdown = next == BrokerState::ShutdownNow;
         self.finish(
             draft,
             Reply::BrokerHeartbeat(Ok(HeartbeatReply { is_caught_up, is_fenced, should_shutdown })),
@@ -97,29 +97,29 @@ impl Controller {
         broker: &BrokerImage,
         request: &BrokerHeartbeat,
         caught_up: bool,
-    ) -> State {
+    ) -> BrokerState {
         if broker.in_controlled_shutdown && !broker.fenced {
             let leads = leads_any(draft, broker.id);
-            let may_go = !leads && self.has_everybody_seen_shutdown(broker.id);
-            return if may_go { State::ShutdownNow } else { State::ControlledShutdown };
+            let may_stop = !leads && self.is_shutdown_propagated(broker.id);
+            return if may_stop { BrokerState::ShutdownNow } else { BrokerState::ControlledShutdown };
         }
         if broker.fenced {
             return match (request.want_shutdown, request.want_fence) {
-                (true, _) => State::ShutdownNow,
-                (false, false) if caught_up => State::Unfenced,
-                _ => State::Fenced,
+                (true, _) => BrokerState::ShutdownNow,
+                (false, false) if caught_up => BrokerState::Unfenced,
+                _ => BrokerState::Fenced,
             };
         }
         match (request.want_shutdown, request.want_fence) {
-            (true, true) => State::ShutdownNow,
-            (false, true) => State::Fenced,
-            (true, false) => State::ControlledShutdown,
-            (false, false) => State::Unfenced,
+            (true, true) => BrokerState::ShutdownNow,
+            (false, true) => BrokerState::Fenced,
+            (true, false) => BrokerState::ControlledShutdown,
+            (false, false) => BrokerState::Unfenced,
         }
     }
 
     /// True once every active broker has applied the leader changes of this broker's controlled shutdown.
-    fn has_everybody_seen_shutdown(&self, id: BrokerId) -> bool {
+    fn is_shutdown_propagated(&self, id: BrokerId) -> bool {
         match self.sessions.get(id).map_or(Shutdown::None, |session| session.shutdown) {
             // A previous controller moved the leaders, and brokers now replicate from this one.
             Shutdown::None => true,
@@ -131,29 +131,29 @@ impl Controller {
         }
     }
 
-    fn move_to(&mut self, draft: &mut Draft, broker: &BrokerImage, next: State) {
+    fn transition(&mut self, draft: &mut Draft, broker: &BrokerImage, next: BrokerState) {
         let id = broker.id;
         match next {
-            State::Unfenced if broker.fenced => {
-                draft.push(BrokerChange { fenced: Some(false), ..change_of(broker) });
-                sweep::come(draft, &self.rules, id);
+            BrokerState::Unfenced if broker.fenced => {
+                draft.push(BrokerChange { fenced: Some(false), ..empty_change(broker) });
+                sweep::elect_leaderless(draft, &self.config, id);
             }
-            State::ControlledShutdown if !broker.in_controlled_shutdown => {
-                draft.push(BrokerChange { in_controlled_shutdown: Some(true), ..change_of(broker) });
-                sweep::leave(draft, &self.rules, id, Cause::Gone);
+            BrokerState::ControlledShutdown if !broker.in_controlled_shutdown => {
+                draft.push(BrokerChange { in_controlled_shutdown: Some(true), ..empty_change(broker) });
+                sweep::remove_from_isrs(draft, &self.config, id, RemovalCause::Unavailable);
                 if let Some(session) = self.sessions.get_mut(id) {
                     session.shutdown = Shutdown::Begun;
                 }
             }
-            State::Fenced | State::ShutdownNow if !broker.fenced => self.fence(draft, broker),
+            BrokerState::Fenced | BrokerState::ShutdownNow if !broker.fenced => self.fence(draft, broker),
             _ => {}
         }
     }
 
     /// Fences a broker and elects others in its place.
     fn fence(&self, draft: &mut Draft, broker: &BrokerImage) {
-        draft.push(BrokerChange { fenced: Some(true), ..change_of(broker) });
-        sweep::leave(draft, &self.rules, broker.id, Cause::Gone);
+        draft.push(BrokerChange { fenced: Some(true), ..empty_change(broker) });
+        sweep::remove_from_isrs(draft, &self.config, broker.id, RemovalCause::Unavailable);
     }
 
     fn change_directories(&self, draft: &mut Draft, broker: &BrokerImage, offline: &[DirectoryId]) {
@@ -162,8 +162,8 @@ impl Controller {
         if online.len() == broker.directories.len() {
             return;
         }
-        draft.push(BrokerChange { directories: Some(directory_bytes(&online)), ..change_of(broker) });
-        sweep::leave(draft, &self.rules, broker.id, Cause::Gone);
+        draft.push(BrokerChange { directories: Some(directory_bytes(&online)), ..empty_change(broker) });
+        sweep::remove_from_isrs(draft, &self.config, broker.id, RemovalCause::Unavailable);
     }
 
     /// The broker, if it is registered with this epoch.
@@ -187,9 +187,9 @@ impl Controller {
     }
 
     /// Fences every broker whose session has expired.
-    pub(super) fn fence_silent(&self, now_ms: u64, draft: &mut Draft) {
-        for id in self.mark_fenced(draft, |session| now_ms >= session.deadline_ms(&self.rules)) {
-            sweep::leave(draft, &self.rules, id, Cause::Gone);
+    pub(super) fn fence_expired(&self, now_ms: u64, draft: &mut Draft) {
+        for id in self.mark_fenced(draft, |session| now_ms >= session.deadline_ms(&self.config)) {
+            sweep::remove_from_isrs(draft, &self.config, id, RemovalCause::Unavailable);
         }
     }
 
@@ -201,7 +201,7 @@ impl Controller {
             if let Some(broker) =
                 draft.image.broker(id).filter(|broker| !broker.fenced && broker.epoch == session.epoch)
             {
-                draft.push(BrokerChange { fenced: Some(true), ..change_of(broker) });
+                draft.push(BrokerChange { fenced: Some(true), ..empty_change(broker) });
                 fenced.push(id);
             }
         }
@@ -215,6 +215,6 @@ fn leads_any(draft: &Draft, id: BrokerId) -> bool {
 }
 
 /// An empty change record for this registration.
-pub(super) fn change_of(broker: &BrokerImage) -> BrokerChange {
+pub(super) fn empty_change(broker: &BrokerImage) -> BrokerChange {
     BrokerChange { broker_id: broker.id.0, broker_epoch: broker.epoch.0, ..BrokerChange::default() }
 }

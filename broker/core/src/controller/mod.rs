@@ -69,14 +69,14 @@ use sessions::{Sessions, Shutdown};
 use std::collections::BTreeMap;
 
 /// The pause between batches of automatic preferred leader elections.
-const BALANCE_AGAIN_MS: u64 = 1_000;
+const BALANCE_BATCH_INTERVAL_MS: u64 = 1_000;
 
 /// The active controller during one Raft term.
 #[derive(Debug)]
 pub struct Controller {
     /// The committed metadata plus this controller's uncommitted records.
     image: Image,
-    rules: ControllerConfig,
+    config: ControllerConfig,
     sessions: Sessions,
     random: SplitMix64,
     permit_deadlines: Deadlines,
@@ -91,19 +91,19 @@ pub struct Controller {
 impl Controller {
     /// Activates a controller. `image` must include every entry of earlier terms.
     #[must_use]
-    pub fn new(image: Image, now_ms: u64, rules: ControllerConfig) -> Self {
+    pub fn new(image: Image, now_ms: u64, config: ControllerConfig) -> Self {
         let mut sessions = Sessions::default();
         for broker in image.brokers().values() {
             sessions.begin(broker.id, broker.epoch, now_ms);
         }
-        let mut random = SplitMix64::new(rules.seed);
+        let mut random = SplitMix64::new(config.seed);
         // Skip the first value: it is the hash of the seed, which internal topic placement also uses.
         random.next_u64();
-        let balance_at_ms = rules.balance_interval_ms.map(|interval| now_ms + interval);
+        let balance_at_ms = config.balance_interval_ms.map(|interval| now_ms + interval);
         let permit_deadlines = Deadlines::default();
         let mut controller = Self {
             image,
-            rules,
+            config,
             sessions,
             random,
             permit_deadlines,
@@ -147,7 +147,7 @@ impl Controller {
     /// Handles a request. The caller must propose the returned records or discard the controller.
     pub fn handle(&mut self, now_ms: u64, request: Request) -> ControllerResult {
         let outcome = self.dispatch(now_ms, request);
-        self.then_end_permits(now_ms, outcome)
+        self.end_completed_permits(now_ms, outcome)
     }
 
     fn dispatch(&mut self, now_ms: u64, request: Request) -> ControllerResult {
@@ -184,7 +184,7 @@ impl Controller {
                 self.update_features(&updates, validate_only)
             }
             Request::CordonBroker { broker, cordoned } => self.cordon(broker, cordoned),
-            Request::AskPermit(request) => self.ask_permit(now_ms, &request),
+            Request::AskPermit(request) => self.acquire_permit(now_ms, &request),
             Request::PermitAll { duration_ms, reason } => self.permit_all(now_ms, duration_ms, &reason),
             Request::ReleasePermit { broker, epoch } => self.release_permit(now_ms, broker, epoch),
             Request::PreferVoter { broker, directory, preference } => {
@@ -196,7 +196,7 @@ impl Controller {
     }
 
     /// Ends the permits whose holders have rejoined their last ISR through this request.
-    fn then_end_permits(&mut self, now_ms: u64, mut outcome: ControllerResult) -> ControllerResult {
+    fn end_completed_permits(&mut self, now_ms: u64, mut outcome: ControllerResult) -> ControllerResult {
         if !self.image.permits().is_empty() && !outcome.records.is_empty() {
             let mut draft = self.draft();
             self.end_permits(now_ms, &mut draft);
@@ -212,19 +212,19 @@ impl Controller {
     pub fn poll_timeout(&self) -> Option<u64> {
         let unfenced = |id| self.image.broker(id).is_some_and(|broker| !broker.fenced);
         let sessions = self.sessions.iter().filter(|(id, _)| unfenced(*id));
-        let sessions = sessions.map(|(_, session)| session.deadline_ms(&self.rules));
+        let sessions = sessions.map(|(_, session)| session.deadline_ms(&self.config));
         sessions.chain(self.permit_deadlines.poll_timeout()).chain(self.balance_at_ms).min()
     }
 
     /// Expires sessions and permits, and runs automatic preferred leader election.
     pub fn tick(&mut self, now_ms: u64) -> ControllerResult {
         let mut draft = self.draft();
-        self.fence_silent(now_ms, &mut draft);
-        if let (Some(at), Some(interval)) = (self.balance_at_ms, self.rules.balance_interval_ms)
+        self.fence_expired(now_ms, &mut draft);
+        if let (Some(at), Some(interval)) = (self.balance_at_ms, self.config.balance_interval_ms)
             && now_ms >= at
         {
-            let is_more = self.balance_leaders(&mut draft);
-            self.balance_at_ms = Some(now_ms + if is_more { BALANCE_AGAIN_MS } else { interval });
+            let has_more = self.balance_leaders(&mut draft);
+            self.balance_at_ms = Some(now_ms + if has_more { BALANCE_BATCH_INTERVAL_MS } else { interval });
         }
         self.end_permits(now_ms, &mut draft);
         let outcome = self.finish(draft, Reply::Done);

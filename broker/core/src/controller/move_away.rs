@@ -7,7 +7,7 @@ use crate::placement::{self, Availability};
 use ottla_types::{BrokerId, TopicPartition};
 
 /// The maximum number of reassignments per permit request. The requester's retries start the rest.
-const AT_ONCE: usize = 200;
+const MAX_MOVES_PER_REQUEST: usize = 200;
 
 impl Controller {
     /// Refuses a permit, and starts the reassignments that the policy calls for.
@@ -18,8 +18,8 @@ impl Controller {
         reasons: Blockers,
     ) -> ControllerResult {
         let reply = Reply::Permit(PermitReply::Refused(reasons));
-        let is_for_real = !request.dry_run && self.image.broker(request.broker).is_some();
-        if !is_for_real || policy.single_replica != SingleReplicaPolicy::MoveAway {
+        let may_reassign = !request.dry_run && self.image.broker(request.broker).is_some();
+        if !may_reassign || policy.single_replica != SingleReplicaPolicy::MoveAway {
             return ControllerResult::reply(reply);
         }
         let mut draft = self.draft();
@@ -29,12 +29,12 @@ impl Controller {
 
     fn move_single_replicas(&mut self, draft: &mut Draft, broker: BrokerId) {
         let image = &self.image;
-        let on_it = image.partitions_of(broker).filter_map(|key| {
+        let unreplicated = image.partitions_of(broker).filter_map(|key| {
             let (topic, partition) = (image.topic(key.topic_id)?, image.partition(key)?);
             let is_single = partition.replicas == [broker] && partition.isr == [broker];
             is_single.then(|| TopicPartition::new(topic.name.to_string(), key.partition))
         });
-        let moving: Vec<TopicPartition> = on_it.take(AT_ONCE).collect();
+        let moving: Vec<TopicPartition> = unreplicated.take(MAX_MOVES_PER_REQUEST).collect();
         let mut brokers = topics::brokers(image, None);
         brokers.retain(|other| other.availability == Availability::Active && other.id != broker);
         let seed = self.random.next_u64();

@@ -47,7 +47,7 @@ pub(super) struct PartitionUpdate<'a> {
     /// Allows an empty replica to lead if no copy is available. Only an explicit unclean election sets this.
     pub accept_total_loss: bool,
     /// Brokers that lead only if no other in-sync replica can.
-    pub last_choice: Vec<BrokerId>,
+    pub deprioritized: Vec<BrokerId>,
     /// The result of comparing the replicas' logs; it is elected if no clean election is possible.
     pub longest_log: Option<BrokerId>,
     leader: BrokerId,
@@ -77,7 +77,7 @@ impl<'a> PartitionUpdate<'a> {
             assigned: Vec::new(),
             recovering: partition.recovering,
             accept_total_loss: false,
-            last_choice: Vec::new(),
+            deprioritized: Vec::new(),
             longest_log: None,
             leader: partition.leader,
             elr: partition.elr.clone(),
@@ -87,7 +87,7 @@ impl<'a> PartitionUpdate<'a> {
 
     /// Returns the change record, or `None` if the partition is unchanged.
     pub fn build(mut self) -> Option<PartitionChange> {
-        self.leave_if_gone();
+        self.remove_unavailable_from_isr();
         self.complete_reassignment();
         self.update_eligible();
         self.elect();
@@ -97,10 +97,10 @@ impl<'a> PartitionUpdate<'a> {
     }
 
     /// Removes from the ISR the replicas that are unavailable or may have lost data.
-    fn leave_if_gone(&mut self) {
+    fn remove_unavailable_from_isr(&mut self) {
         let isr = std::mem::take(&mut self.isr);
-        let gone = [self.unclean_shutdown, self.lost];
-        let stays = |broker: &BrokerId| !gone.contains(&Some(*broker)) && self.is_acceptable(*broker);
+        let removed = [self.unclean_shutdown, self.lost];
+        let stays = |broker: &BrokerId| !removed.contains(&Some(*broker)) && self.is_acceptable(*broker);
         self.isr = isr.into_iter().filter(stays).collect();
     }
 
@@ -169,7 +169,7 @@ impl<'a> PartitionUpdate<'a> {
         let preferred = self.replicas.first().copied().filter(|_| self.election == Election::Preferred);
         let current = (!self.leader.is_none() && self.replicas.contains(&self.leader)).then_some(self.leader);
         let in_order = preferred.into_iter().chain(current).chain(self.replicas.iter().copied());
-        let is_first_choice = |broker: &BrokerId| !self.last_choice.contains(broker);
+        let is_first_choice = |broker: &BrokerId| !self.deprioritized.contains(broker);
         let in_order = in_order.clone().filter(is_first_choice).chain(in_order);
         if let Some(leader) = in_order.into_iter().find(|&broker| self.can_lead(broker)) {
             self.leader = leader;

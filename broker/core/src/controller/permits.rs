@@ -14,7 +14,7 @@ pub const MAX_PERMIT_MS: i64 = 24 * 3_600_000;
 const UNUSED_PERMIT_GRACE_MS: u64 = 5_000;
 
 impl Controller {
-    pub(super) fn ask_permit(&mut self, now_ms: u64, request: &AcquirePermit) -> ControllerResult {
+    pub(super) fn acquire_permit(&mut self, now_ms: u64, request: &AcquirePermit) -> ControllerResult {
         let mut revoked = self.revoke_unused_permits(now_ms, request);
         self.observe_permits(now_ms);
         let ControllerResult { records, reply } = self.decide_permit(now_ms, request);
@@ -25,11 +25,11 @@ impl Controller {
     /// Revoking is safe, because a holder that begins to stop later asks again and then waits for its turn.
     fn revoke_unused_permits(&mut self, now_ms: u64, request: &AcquirePermit) -> ControllerResult {
         let mut draft = self.draft();
-        let asker = self
+        let requester = self
             .sessions
             .get_mut(request.broker)
             .filter(|session| request.is_stopping && session.epoch == request.broker_epoch);
-        if asker.is_some_and(|session| {
+        if requester.is_some_and(|session| {
             now_ms >= *session.stopping_since_ms.get_or_insert(now_ms) + UNUSED_PERMIT_GRACE_MS
         }) {
             for held in self.image.permits().values().filter(|held| self.image.is_active(held.broker_id)) {
@@ -45,12 +45,12 @@ impl Controller {
     }
 
     fn decide_permit(&mut self, now_ms: u64, request: &AcquirePermit) -> ControllerResult {
-        let mut policy = self.rules.permit_policy;
+        let mut policy = self.config.permit_policy;
         policy.single_replica = request.single_replica.unwrap_or(policy.single_replica);
         let decision = self.with_view(&self.image, |view| permit::decide(view, &policy, request));
         let (broker_epoch, overridden) = match decision {
             Verdict::NotNeeded => return ControllerResult::reply(Reply::Permit(PermitReply::NotNeeded)),
-            Verdict::Held { epoch } => return self.hold_permit(now_ms, request, epoch),
+            Verdict::Held { epoch } => return self.renew_permit(now_ms, request, epoch),
             Verdict::Refuse(reasons) => return self.refuse_permit(request, &policy, reasons),
             Verdict::Grant { broker_epoch, overridden } => (broker_epoch, overridden),
         };
@@ -76,7 +76,7 @@ impl Controller {
     }
 
     /// Restarts the lifetime of a permit that is requested again.
-    fn hold_permit(&mut self, now_ms: u64, request: &AcquirePermit, epoch: i64) -> ControllerResult {
+    fn renew_permit(&mut self, now_ms: u64, request: &AcquirePermit, epoch: i64) -> ControllerResult {
         let reply = Reply::Permit(PermitReply::Held { epoch });
         let held = self.image.permits().get(&request.broker).filter(|held| held.epoch == epoch).cloned();
         let Some(held) = held.filter(|_| !request.dry_run) else { return ControllerResult::reply(reply) };
@@ -150,7 +150,7 @@ impl Controller {
         for held in permits {
             let view =
                 PermitView { holder: held.broker_id, broker_epoch: held.broker_epoch, epoch: held.epoch };
-            let expired = self.permit_deadlines.has_passed(now_ms, held.epoch);
+            let expired = self.permit_deadlines.has_expired(now_ms, held.epoch);
             if let Some(cause) = self.with_view(&draft.image, |image| permit::end(image, &view, expired)) {
                 draft.push(end_record(&held, cause));
             }
@@ -169,7 +169,8 @@ impl Controller {
     }
 
     fn with_view<T>(&self, image: &Image, action: impl FnOnce(&ImageView<'_>) -> T) -> T {
-        let min_insync = |topic: &TopicImage| self.rules.topic_rules(image, &topic.name).min_insync_replicas;
+        let min_insync =
+            |topic: &TopicImage| self.config.topic_policy(image, &topic.name).min_insync_replicas;
         action(&ImageView::new(image, &min_insync))
     }
 }

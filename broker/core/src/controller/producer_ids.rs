@@ -6,7 +6,7 @@ use crate::metadata::record;
 use ottla_types::{BrokerEpoch, BrokerId, ErrorCode};
 
 /// How many ids a broker gets at once (`ProducerIdsBlock.PRODUCER_ID_BLOCK_SIZE`).
-const BLOCK: i64 = 1_000;
+const BLOCK_SIZE: i64 = 1_000;
 
 impl Controller {
     pub(super) fn allocate_producer_ids(&mut self, id: BrokerId, epoch: BrokerEpoch) -> ControllerResult {
@@ -14,7 +14,7 @@ impl Controller {
             return ControllerResult::reply(Reply::ProducerIds(Err(error)));
         }
         let from = self.image.next_producer_id().0;
-        let Some(to) = from.checked_add(BLOCK) else {
+        let Some(to) = from.checked_add(BLOCK_SIZE) else {
             let message = "All producer IDs have been handed out.";
             let error = ApiError::new(ErrorCode::UnknownServerError, message);
             return ControllerResult::reply(Reply::ProducerIds(Err(error)));

@@ -33,29 +33,29 @@ impl Controller {
     pub(super) fn reassign_one(
         &self,
         draft: &mut Draft,
-        of: &TopicPartition,
+        name: &TopicPartition,
         target: Option<Vec<BrokerId>>,
         allow_replication_factor_change: bool,
     ) -> Result<(), ApiError> {
         let unknown = |what| ApiError::new(ErrorCode::UnknownTopicOrPartition, what);
-        let topic = draft.image.topic_by_name(&of.topic);
-        let topic = topic.ok_or_else(|| unknown(format!("Unable to find a topic named {}.", of.topic)))?;
-        let key = TopicIdPartition { topic_id: topic.id, partition: of.partition };
-        let partition = topic.partition(of.partition);
-        let partition = partition.ok_or_else(|| unknown(format!("Unable to find partition {of}.")))?;
-        let of_topic = self.rules.topic_rules(&draft.image, &topic.name);
-        let mut update = sweep::update(&draft.image, partition, key, of_topic);
+        let topic = draft.image.topic_by_name(&name.topic);
+        let topic = topic.ok_or_else(|| unknown(format!("Unable to find a topic named {}.", name.topic)))?;
+        let key = TopicIdPartition { topic_id: topic.id, partition: name.partition };
+        let partition = topic.partition(name.partition);
+        let partition = partition.ok_or_else(|| unknown(format!("Unable to find partition {name}.")))?;
+        let policy = self.config.topic_policy(&draft.image, &topic.name);
+        let mut update = sweep::update(&draft.image, partition, key, policy);
         match target {
             None => {
                 if !partition.is_reassigning() {
                     return Err(ErrorCode::NoReassignmentInProgress.into());
                 }
-                cancel(&mut update, partition, of, of_topic.unclean_election)?;
+                cancel(&mut update, partition, name, policy.unclean_election)?;
             }
             Some(target) => {
-                let plan = Plan::new(partition, target);
-                plan.check(&draft.image, of, partition, allow_replication_factor_change)?;
-                update.assigned = plan.new_places(&draft.image, partition, of.partition);
+                let plan = ReassignmentPlan::new(partition, target);
+                plan.check(&draft.image, name, partition, allow_replication_factor_change)?;
+                update.assigned = plan.new_directories(&draft.image, partition, name.partition);
                 (update.replicas, update.adding, update.removing) =
                     (plan.replicas, plan.adding, plan.removing);
             }
@@ -69,21 +69,21 @@ impl Controller {
 fn cancel(
     update: &mut super::partition::PartitionUpdate<'_>,
     partition: &PartitionImage,
-    of: &TopicPartition,
+    name: &TopicPartition,
     unclean_election: bool,
 ) -> Result<(), ApiError> {
-    let was_there = |broker: &BrokerId| !partition.adding.contains(broker);
-    update.replicas = partition.replicas.iter().copied().filter(was_there).collect();
-    update.isr = partition.isr.iter().copied().filter(was_there).collect();
+    let is_original = |broker: &BrokerId| !partition.adding.contains(broker);
+    update.replicas = partition.replicas.iter().copied().filter(is_original).collect();
+    update.isr = partition.isr.iter().copied().filter(is_original).collect();
     update.adding.clear();
     update.removing.clear();
     let most_complete = [&partition.isr, &partition.elr, &partition.last_known_elr]
         .into_iter()
         .find(|replicas| !replicas.is_empty());
-    if most_complete.is_some_and(|replicas| !replicas.iter().any(was_there)) {
+    if most_complete.is_some_and(|replicas| !replicas.iter().any(is_original)) {
         if !unclean_election {
             let message = format!(
-                "Unable to revert partition assignment for {of} because it would require an unclean leader election."
+                "Unable to revert partition assignment for {name} because it would require an unclean leader election."
             );
             return Err(ApiError::new(ErrorCode::InvalidReplicaAssignment, message));
         }
@@ -93,21 +93,21 @@ fn cancel(
 }
 
 /// The replica lists of a partition while it moves to `target`.
-struct Plan {
+struct ReassignmentPlan {
     target: Vec<BrokerId>,
     replicas: Vec<BrokerId>,
     adding: Vec<BrokerId>,
     removing: Vec<BrokerId>,
 }
 
-impl Plan {
+impl ReassignmentPlan {
     fn new(partition: &PartitionImage, target: Vec<BrokerId>) -> Self {
         // Replicas that an unfinished reassignment is adding must still catch up.
         let is_new =
             |broker: &BrokerId| !partition.replicas.contains(broker) || partition.adding.contains(broker);
         let adding = target.iter().copied().filter(is_new).collect();
-        let gone = partition.replicas.iter().copied().filter(|broker| !target.contains(broker));
-        let removing: Vec<BrokerId> = gone.collect();
+        let removed = partition.replicas.iter().copied().filter(|broker| !target.contains(broker));
+        let removing: Vec<BrokerId> = removed.collect();
         let replicas = target.iter().chain(&removing).copied().collect();
         Self { target, replicas, adding, removing }
     }
@@ -115,16 +115,16 @@ impl Plan {
     fn check(
         &self,
         image: &Image,
-        of: &TopicPartition,
+        name: &TopicPartition,
         partition: &PartitionImage,
         allow_replication_factor_change: bool,
     ) -> Result<(), ApiError> {
-        let assignment = Assignment { partition: of.partition, brokers: self.target.clone() };
+        let assignment = Assignment { partition: name.partition, brokers: self.target.clone() };
         topics::check_assignment(image, &assignment, None)?;
         let before = partition.replicas.len() - partition.adding.len();
         if !allow_replication_factor_change && self.target.len() != before {
             let message = format!(
-                "The replication factor is changed from {before} to {}, and that was not to be allowed.",
+                "The replication factor is changed from {before} to {}, which the request does not allow.",
                 self.target.len()
             );
             return Err(ApiError::new(ErrorCode::InvalidReplicationFactor, message));
@@ -132,7 +132,7 @@ impl Plan {
         Ok(())
     }
 
-    fn new_places(
+    fn new_directories(
         &self,
         image: &Image,
         partition: &PartitionImage,
@@ -149,9 +149,9 @@ pub fn reassignments(image: &Image, wanted: Option<&[TopicPartition]>) -> Vec<To
     match wanted {
         None => image.reassigning().iter().copied().collect(),
         Some(wanted) => {
-            let keys = wanted.iter().filter_map(|of| {
-                let topic_id = image.topic_id(&of.topic)?;
-                Some(TopicIdPartition { topic_id, partition: of.partition })
+            let keys = wanted.iter().filter_map(|name| {
+                let topic_id = image.topic_id(&name.topic)?;
+                Some(TopicIdPartition { topic_id, partition: name.partition })
             });
             keys.filter(|key| image.reassigning().contains(key)).collect()
         }

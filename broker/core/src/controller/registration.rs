@@ -1,8 +1,8 @@
 //! Broker registration, unregistration and cordoning (Kafka's `ClusterControlManager`).
 
 use super::error::ApiError;
-use super::heartbeat::change_of;
-use super::sweep::{self, Cause};
+use super::heartbeat::empty_change;
+use super::sweep::{self, RemovalCause};
 use super::{Controller, ControllerResult, Draft, Reply};
 use crate::metadata::record::{self, Endpoint, FeatureRange, directory_bytes, uuid_bytes};
 use crate::metadata::{BrokerImage, LOST_DIRECTORY};
@@ -81,9 +81,14 @@ impl Controller {
         if let Some(previous) = previous {
             lose_unplaced_replicas(draft, self, previous);
         }
-        sweep::leave(draft, &self.rules, id, if was_clean { Cause::Gone } else { Cause::UncleanShutdown });
+        sweep::remove_from_isrs(
+            draft,
+            &self.config,
+            id,
+            if was_clean { RemovalCause::Unavailable } else { RemovalCause::UncleanShutdown },
+        );
         for other in absent {
-            sweep::leave(draft, &self.rules, other, Cause::Gone);
+            sweep::remove_from_isrs(draft, &self.config, other, RemovalCause::Unavailable);
         }
     }
 
@@ -105,7 +110,7 @@ impl Controller {
                 && !request.metadata_directory.is_zero();
             let may_be_alive = known.incarnation_id != request.incarnation_id
                 && !known.fenced
-                && self.sessions.is_valid(id, now_ms, &self.rules);
+                && self.sessions.is_valid(id, now_ms, &self.config);
             // Only one process can lock a directory, so the previous incarnation has exited.
             if may_be_alive && !is_restart {
                 let message = "Another broker is registered with that broker id. If the broker was recently \
@@ -157,13 +162,13 @@ impl Controller {
             let error = ApiError::new(ErrorCode::BrokerIdNotRegistered, message);
             return ControllerResult::reply(Reply::UnregisterBroker(Err(error)));
         };
-        if let Some(use_of_it) = only_if_unused.then(|| self.use_of(&known)).flatten() {
-            let error = ApiError::new(ErrorCode::InvalidRequest, format!("Broker {id} {use_of_it}"));
+        if let Some(reason) = only_if_unused.then(|| self.in_use_reason(&known)).flatten() {
+            let error = ApiError::new(ErrorCode::InvalidRequest, format!("Broker {id} {reason}"));
             return ControllerResult::reply(Reply::UnregisterBroker(Err(error)));
         }
         let mut draft = self.draft();
         draft.push(record::UnregisterBroker { broker_id: id.0, broker_epoch: known.epoch.0 });
-        sweep::leave(&mut draft, &self.rules, id, Cause::Gone);
+        sweep::remove_from_isrs(&mut draft, &self.config, id, RemovalCause::Unavailable);
         if let Some(permit) = draft.image.permits().get(&id).cloned() {
             draft.push(record::EndPermit {
                 broker_id: id.0,
@@ -176,7 +181,7 @@ impl Controller {
     }
 
     /// Explains why the broker is still in use, if it is.
-    fn use_of(&self, broker: &BrokerImage) -> Option<String> {
+    fn in_use_reason(&self, broker: &BrokerImage) -> Option<String> {
         let replicas = self.image.replica_count(broker.id);
         if replicas > 0 {
             return Some(format!("holds {replicas} replicas: move them away first (ottla cluster drain)."));
@@ -196,7 +201,7 @@ impl Controller {
         };
         let mut draft = self.draft();
         if known.cordoned != cordoned {
-            draft.push(record::BrokerChange { cordoned: Some(cordoned), ..change_of(&known) });
+            draft.push(record::BrokerChange { cordoned: Some(cordoned), ..empty_change(&known) });
         }
         self.finish(draft, Reply::CordonBroker(Ok(())))
     }
@@ -216,12 +221,12 @@ fn lose_unplaced_replicas(draft: &mut Draft, controller: &Controller, before: &B
         return;
     }
     let partitions: Vec<TopicIdPartition> = draft.image.partitions_of(before.id).collect();
-    let mut topic_rules = sweep::RulesOfTopic::default();
+    let mut policies = sweep::TopicPolicyCache::default();
     for key in partitions {
         let Some(partition) = draft.image.partition(key) else { continue };
         if partition.directory(before.id).is_zero() {
-            let of_topic = topic_rules.get(&controller.rules, &draft.image, key.topic_id);
-            let mut update = sweep::update(&draft.image, partition, key, of_topic);
+            let policy = policies.get(&controller.config, &draft.image, key.topic_id);
+            let mut update = sweep::update(&draft.image, partition, key, policy);
             update.lost = Some(before.id);
             let change = update.build();
             sweep::apply(draft, key, change);

@@ -83,20 +83,20 @@ impl Sessions {
     }
 
     /// True if the broker has an unexpired session.
-    pub fn is_valid(&self, id: BrokerId, now_ms: u64, rules: &ControllerConfig) -> bool {
-        self.by_broker.get(&id).is_some_and(|session| now_ms < session.deadline_ms(rules))
+    pub fn is_valid(&self, id: BrokerId, now_ms: u64, config: &ControllerConfig) -> bool {
+        self.by_broker.get(&id).is_some_and(|session| now_ms < session.deadline_ms(config))
     }
 }
 
 impl Session {
     /// When the session expires unless a heartbeat arrives.
-    pub fn deadline_ms(&self, rules: &ControllerConfig) -> u64 {
-        let silent = self.last_contact_ms + rules.session_timeout_ms;
-        let suspect = self.suspect_since_ms.map(|since| since + rules.suspect_timeout_ms);
+    pub fn deadline_ms(&self, config: &ControllerConfig) -> u64 {
+        let silent = self.last_contact_ms + config.session_timeout_ms;
+        let suspect = self.suspect_since_ms.map(|since| since + config.suspect_timeout_ms);
         suspect.map_or(silent, |suspect| suspect.min(silent))
     }
 
-    pub fn heard(&mut self, now_ms: u64, metadata_offset: u64) {
+    pub fn touch(&mut self, now_ms: u64, metadata_offset: u64) {
         self.last_contact_ms = now_ms;
         self.has_heartbeat = true;
         self.suspect_since_ms = None;

@@ -10,7 +10,7 @@ use ottla_types::{BrokerId, TopicId, TopicIdPartition, topic_key};
 
 /// The settings of a topic that elections depend on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct TopicRules {
+pub(super) struct TopicPolicy {
     /// The effective `min.insync.replicas`, at least 1.
     pub min_insync_replicas: usize,
     /// The value of `unclean.leader.election.enable`.
@@ -25,10 +25,10 @@ impl ControllerConfig {
         image.topic_config(topic, key, BrokerId::NONE, &self.file)
     }
 
-    pub(super) fn topic_rules(&self, image: &Image, topic: &str) -> TopicRules {
+    pub(super) fn topic_policy(&self, image: &Image, topic: &str) -> TopicPolicy {
         let min_insync: usize = self.topic_value(image, topic, topic_key!(MIN_INSYNC_REPLICAS));
         let flush_messages: i64 = self.topic_value(image, topic, topic_key!("flush.messages"));
-        TopicRules {
+        TopicPolicy {
             min_insync_replicas: min_insync.max(1),
             unclean_election: self.topic_value(image, topic, topic_key!("unclean.leader.election.enable")),
             flushes_every_append: flush_messages == 1,
@@ -38,17 +38,17 @@ impl ControllerConfig {
 
 /// Caches the last topic's settings while iterating over partitions sorted by topic.
 #[derive(Debug, Default)]
-pub(super) struct RulesOfTopic(Option<(TopicId, TopicRules)>);
+pub(super) struct TopicPolicyCache(Option<(TopicId, TopicPolicy)>);
 
-impl RulesOfTopic {
-    pub fn get(&mut self, rules: &ControllerConfig, image: &Image, id: TopicId) -> TopicRules {
+impl TopicPolicyCache {
+    pub fn get(&mut self, config: &ControllerConfig, image: &Image, id: TopicId) -> TopicPolicy {
         if let Some((known, found)) = self.0
             && known == id
         {
             return found;
         }
         let name = image.topic(id).map_or("", |topic| &*topic.name);
-        let found = rules.topic_rules(image, name);
+        let found = config.topic_policy(image, name);
         self.0 = Some((id, found));
         found
     }
@@ -56,28 +56,33 @@ impl RulesOfTopic {
 
 /// The reason for removing a broker from its ISRs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Cause {
+pub(super) enum RemovalCause {
     /// The broker is inactive, or one of its directories is offline.
-    Gone,
+    Unavailable,
     /// The broker restarted and may have lost unflushed records, so it also leaves the ELRs.
     UncleanShutdown,
 }
 
 /// Removes the broker's unavailable replicas from their ISRs and elects new leaders.
-pub(super) fn leave(draft: &mut Draft, rules: &ControllerConfig, broker: BrokerId, cause: Cause) {
+pub(super) fn remove_from_isrs(
+    draft: &mut Draft,
+    config: &ControllerConfig,
+    broker: BrokerId,
+    cause: RemovalCause,
+) {
     let partitions: Vec<TopicIdPartition> = draft.image.partitions_of(broker).collect();
-    let mut topic_rules = RulesOfTopic::default();
+    let mut policies = TopicPolicyCache::default();
     for key in partitions {
         let Some(partition) = draft.image.partition(key) else { continue };
-        let is_concerned = partition.leader == broker
+        let is_affected = partition.leader == broker
             || partition.isr.contains(&broker)
-            || (cause == Cause::UncleanShutdown && partition.elr.contains(&broker));
-        if !is_concerned {
+            || (cause == RemovalCause::UncleanShutdown && partition.elr.contains(&broker));
+        if !is_affected {
             continue;
         }
-        let of_topic = topic_rules.get(rules, &draft.image, key.topic_id);
-        let mut update = update(&draft.image, partition, key, of_topic);
-        if cause == Cause::UncleanShutdown {
+        let policy = policies.get(config, &draft.image, key.topic_id);
+        let mut update = update(&draft.image, partition, key, policy);
+        if cause == RemovalCause::UncleanShutdown {
             update.unclean_shutdown = Some(broker);
         }
         apply(draft, key, update.build());
@@ -85,14 +90,14 @@ pub(super) fn leave(draft: &mut Draft, rules: &ControllerConfig, broker: BrokerI
 }
 
 /// Holds elections for the leaderless partitions that have a replica on `broker`.
-pub(super) fn come(draft: &mut Draft, rules: &ControllerConfig, broker: BrokerId) {
+pub(super) fn elect_leaderless(draft: &mut Draft, config: &ControllerConfig, broker: BrokerId) {
     let leaderless: Vec<TopicIdPartition> = draft.image.leaderless().iter().copied().collect();
-    let mut topic_rules = RulesOfTopic::default();
+    let mut policies = TopicPolicyCache::default();
     for key in leaderless {
         let Some(partition) = draft.image.partition(key) else { continue };
         if partition.replicas.contains(&broker) {
-            let of_topic = topic_rules.get(rules, &draft.image, key.topic_id);
-            let change = update(&draft.image, partition, key, of_topic).build();
+            let policy = policies.get(config, &draft.image, key.topic_id);
+            let change = update(&draft.image, partition, key, policy).build();
             apply(draft, key, change);
         }
     }
@@ -103,10 +108,10 @@ pub(super) fn update<'a>(
     image: &'a Image,
     partition: &'a PartitionImage,
     key: TopicIdPartition,
-    of_topic: TopicRules,
+    policy: TopicPolicy,
 ) -> PartitionUpdate<'a> {
-    let mut update = PartitionUpdate::new(image, partition, key.partition, of_topic.min_insync_replicas);
-    if of_topic.unclean_election {
+    let mut update = PartitionUpdate::new(image, partition, key.partition, policy.min_insync_replicas);
+    if policy.unclean_election {
         update.election = Election::Unclean;
     }
     update

@@ -8,7 +8,7 @@
 
 use super::Controller;
 use super::draft::Draft;
-use super::sweep::{self, RulesOfTopic};
+use super::sweep::{self, TopicPolicyCache};
 use crate::fail_point;
 use crate::metadata::{Image, PartitionImage};
 use ottla_types::{BrokerId, LeaderEpoch, Offset, TopicIdPartition};
@@ -76,25 +76,25 @@ impl Controller {
     /// Elects leaders for the partitions whose logs can be compared now.
     pub(super) fn recover_partitions(&mut self, now_ms: u64, draft: &mut Draft) {
         let waiting = std::mem::take(&mut self.recoverable_since_ms);
-        let mut topic_rules = RulesOfTopic::default();
+        let mut policies = TopicPolicyCache::default();
         for key in draft.image.leaderless().clone() {
             let partition = draft.image.partition(key);
             let Some(partition) = partition.filter(|partition| !partition.last_known_elr.is_empty()) else {
                 continue;
             };
-            let of_topic = topic_rules.get(&self.rules, &draft.image, key.topic_id);
+            let policy = policies.get(&self.config, &draft.image, key.topic_id);
             let reports = self.log_reports(&draft.image, key, partition);
-            if reports.is_empty() || !(of_topic.unclean_election || has_majority(partition, &reports)) {
+            if reports.is_empty() || !(policy.unclean_election || has_majority(partition, &reports)) {
                 continue;
             }
             let since_ms = waiting.get(&key).copied().unwrap_or(now_ms);
             if reports.len() < partition.replicas.len()
-                && now_ms < since_ms.saturating_add(self.rules.unclean_recovery_timeout_ms)
+                && now_ms < since_ms.saturating_add(self.config.unclean_recovery_timeout_ms)
             {
                 self.recoverable_since_ms.insert(key, since_ms);
                 continue;
             }
-            let mut update = sweep::update(&draft.image, partition, key, of_topic);
+            let mut update = sweep::update(&draft.image, partition, key, policy);
             update.longest_log = longest_log(partition, &reports);
             let change = update.build();
             sweep::apply(draft, key, change);

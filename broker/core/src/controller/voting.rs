@@ -38,7 +38,7 @@ impl Controller {
         let level = self.image.feature(feature::METADATA_VERSION);
         if level < feature::VOTE_PREFERENCES {
             let message = format!(
-                "The cluster runs at {} {level}; who votes can be changed from {} on.",
+                "The cluster runs at {} {level}; changing voters requires level {}.",
                 feature::METADATA_VERSION,
                 feature::VOTE_PREFERENCES
             );
@@ -58,7 +58,7 @@ impl Controller {
             }
             (Preference::Wanted, _) if is_voter => Err(ApiError::new(
                 ErrorCode::DuplicateVoter,
-                format!("Broker {id} with directory {directory} votes already."),
+                format!("Broker {id} with directory {directory} is already a voter."),
             )),
             (_, None) => {
                 let message =

@@ -19,13 +19,13 @@ struct Batch {
 /// A batch or snapshot that is corrupt, or was written by a newer version.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
-    #[error("the batch of metadata records is empty")]
+    #[error("empty metadata batch")]
     Empty,
-    #[error("metadata records of format {0} are not known to this version")]
+    #[error("unsupported metadata format {0}; upgrade this broker")]
     Format(u8),
     #[error("metadata records are corrupt: {0}")]
     Corrupt(String),
-    #[error("record {index} of the batch is of a kind that this version does not know")]
+    #[error("record {index} of the metadata batch has an unknown type; upgrade this broker")]
     UnknownRecord { index: usize },
     #[error("record {index} of the batch is invalid: {reason}")]
     Invalid { index: usize, reason: String },
@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_of_nothing_is_a_batch() {
+    fn an_empty_batch_round_trips() {
         assert_eq!(decode(encode(&[])).unwrap(), vec![]);
     }
 

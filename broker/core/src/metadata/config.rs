@@ -90,7 +90,7 @@ impl ConfigResource {
 
     pub(super) fn from_record(record: &Config) -> Result<Self, ReplayError> {
         let kind = ConfigResourceKind::from_id(record.resource_type);
-        let kind = kind.ok_or(ReplayError::NoResource(record.resource_type))?;
+        let kind = kind.ok_or(ReplayError::UnknownResourceType(record.resource_type))?;
         Ok(Self { kind, name: record.resource_name.clone() })
     }
 }
@@ -125,10 +125,11 @@ impl Image {
     /// overrides are ignored.
     #[must_use]
     pub fn broker_setting(&self, key: &str, broker: BrokerId, file: &StaticSettings) -> Vec<ConfigSynonym> {
-        let mut found = self.set_on_broker(&[topic::Synonym { key: "", factor: 1 }], Some(key), broker, file);
+        let mut synonyms =
+            self.broker_level_values(&[topic::Synonym { key: "", factor: 1 }], Some(key), broker, file);
         let default = settings::broker::lookup(key).and_then(|setting| setting.default);
-        found.extend(default.map(|value| synonym(key, value, ConfigSource::Default)));
-        found
+        synonyms.extend(default.map(|value| synonym(key, value, ConfigSource::Default)));
+        synonyms
     }
 
     /// Returns the values of a topic setting in order of precedence, converted to the topic setting's unit.
@@ -141,12 +142,12 @@ impl Image {
         file: &StaticSettings,
     ) -> Vec<ConfigSynonym> {
         let own = self.config(&ConfigResource::topic(topic)).and_then(|settings| settings.get(key));
-        let mut found: Vec<_> =
+        let mut synonyms: Vec<_> =
             own.map(|value| synonym(key, value, ConfigSource::DynamicTopic)).into_iter().collect();
-        found.extend(self.set_on_broker(topic::synonyms(key), None, broker, file));
+        synonyms.extend(self.broker_level_values(topic::synonyms(key), None, broker, file));
         let default = topic::lookup(key).and_then(|setting| setting.default);
-        found.extend(default.map(|value| synonym(key, value, ConfigSource::Default)));
-        found
+        synonyms.extend(default.map(|value| synonym(key, value, ConfigSource::Default)));
+        synonyms
     }
 
     /// Returns the values of a group setting in order of precedence.
@@ -159,16 +160,16 @@ impl Image {
         file: &StaticSettings,
     ) -> Vec<ConfigSynonym> {
         let own = self.config(&ConfigResource::group(group_id)).and_then(|settings| settings.get(key));
-        let mut found: Vec<_> =
+        let mut synonyms: Vec<_> =
             own.map(|value| synonym(key, value, ConfigSource::Group)).into_iter().collect();
         match group::synonym(key) {
-            Some(of_broker) => found.extend(self.broker_setting(of_broker, broker, file)),
+            Some(broker_key) => synonyms.extend(self.broker_setting(broker_key, broker, file)),
             None => {
                 let default = group::lookup(key).and_then(|setting| setting.default);
-                found.extend(default.map(|value| synonym(key, value, ConfigSource::Default)));
+                synonyms.extend(default.map(|value| synonym(key, value, ConfigSource::Default)));
             }
         }
-        found
+        synonyms
     }
 
     /// The effective value of a topic setting.
@@ -215,7 +216,7 @@ impl Image {
 
     /// Returns the broker-level values of `keys` in order of precedence. If set, `only` replaces each key's
     /// name.
-    fn set_on_broker(
+    fn broker_level_values(
         &self,
         keys: &[topic::Synonym],
         only: Option<&str>,
@@ -237,15 +238,15 @@ impl Image {
             (all, ConfigSource::DynamicDefaultBroker),
             (file, ConfigSource::StaticBroker),
         ];
-        let mut found = Vec::new();
+        let mut synonyms = Vec::new();
         for (settings, source) in layers {
             let Some(settings) = settings else { continue };
-            found.extend(keys.iter().filter_map(|wanted| {
+            synonyms.extend(keys.iter().filter_map(|wanted| {
                 let key = only.unwrap_or(wanted.key);
-                Some(synonym(key, &in_unit(settings.get(key)?, wanted.factor), source))
+                Some(synonym(key, &convert_unit(settings.get(key)?, wanted.factor), source))
             }));
         }
-        found
+        synonyms
     }
 }
 
@@ -255,7 +256,7 @@ fn synonym(key: &str, value: &str, source: ConfigSource) -> ConfigSynonym {
 
 /// Converts a synonym's value, for example from hours to milliseconds. Negative values mean "unlimited" in
 /// every unit.
-fn in_unit(value: &str, factor: i64) -> String {
+fn convert_unit(value: &str, factor: i64) -> String {
     if factor == 1 {
         return value.to_owned();
     }

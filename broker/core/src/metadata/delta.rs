@@ -73,7 +73,7 @@ impl ImageDelta {
             delta.topics_deleted.insert(*id, topic.clone());
         }
         for (id, topic) in &new.topics {
-            delta.note_topic(old.topics.get(id), topic);
+            delta.diff_topic(old.topics.get(id), topic);
         }
         let brokers = old.brokers.keys().chain(new.brokers.keys());
         delta.brokers.extend(brokers.filter(|id| old.brokers.get(*id) != new.brokers.get(*id)));
@@ -82,7 +82,7 @@ impl ImageDelta {
         delta
     }
 
-    fn note_topic(&mut self, old: Option<&Arc<TopicImage>>, new: &Arc<TopicImage>) {
+    fn diff_topic(&mut self, old: Option<&Arc<TopicImage>>, new: &Arc<TopicImage>) {
         if old.is_none() {
             self.topics_created.insert(new.id);
         }
@@ -98,7 +98,7 @@ impl ImageDelta {
     }
 
     /// Adds the changes of `record`, which must not have been replayed into `image` yet.
-    pub(super) fn note(&mut self, image: &Image, record: &MetadataRecord) -> Result<(), ReplayError> {
+    pub(super) fn add_record(&mut self, image: &Image, record: &MetadataRecord) -> Result<(), ReplayError> {
         match record.kind.as_ref().ok_or(ReplayError::UnknownKind)? {
             Kind::Cluster(_) | Kind::FeatureLevel(_) => self.cluster = true,
             Kind::RegisterBroker(broker) => {
@@ -110,8 +110,8 @@ impl ImageDelta {
             Kind::BrokerChange(change) => {
                 self.brokers.insert(BrokerId(change.broker_id));
             }
-            Kind::VotePreference(said) => {
-                self.brokers.insert(BrokerId(said.broker_id));
+            Kind::VotePreference(record) => {
+                self.brokers.insert(BrokerId(record.broker_id));
             }
             Kind::Topic(topic) => {
                 self.topics_created.insert(topic_id(&topic.topic_id)?);
@@ -126,7 +126,7 @@ impl ImageDelta {
                 let indexes = changes.changes.iter().map(|change| change.partition);
                 self.partitions.extend(indexes.map(|partition| TopicIdPartition { topic_id, partition }));
             }
-            Kind::RemoveTopic(topic) => self.note_removal(image, topic_id(&topic.topic_id)?),
+            Kind::RemoveTopic(topic) => self.add_removal(image, topic_id(&topic.topic_id)?),
             Kind::Config(config) => {
                 self.configs.insert(ConfigResource::from_record(config)?);
             }
@@ -136,7 +136,7 @@ impl ImageDelta {
         Ok(())
     }
 
-    fn note_removal(&mut self, image: &Image, id: TopicId) {
+    fn add_removal(&mut self, image: &Image, id: TopicId) {
         let Some(topic) = image.topics.get(&id) else { return };
         self.configs.insert(ConfigResource::topic(&*topic.name));
         for partition in 0..topic.partitions.len() as i32 {

@@ -8,11 +8,11 @@ impl Image {
     /// Returns the topics of `old` that this image no longer has.
     #[must_use]
     pub fn topics_deleted_since(&self, old: &Self) -> Vec<Arc<TopicImage>> {
-        let gone = old.topics.diff(&self.topics).filter_map(|item| match item {
+        let deleted = old.topics.diff(&self.topics).filter_map(|item| match item {
             DiffItem::Remove(_, topic) => Some(topic.clone()),
             DiffItem::Add(..) | DiffItem::Update { .. } => None,
         });
-        gone.collect()
+        deleted.collect()
     }
 
     /// True if no resource's settings changed.

@@ -300,11 +300,11 @@ impl Image {
     /// leadership.
     #[must_use]
     pub fn is_cluster_stopping(&self) -> bool {
-        let mut there = self.brokers.values().filter(|broker| !broker.fenced).peekable();
+        let mut unfenced = self.brokers.values().filter(|broker| !broker.fenced).peekable();
         let may_stop = |broker: &Arc<BrokerImage>| {
             self.permits.get(&broker.id).is_some_and(|permit| permit.broker_epoch == broker.epoch)
         };
-        there.peek().is_some() && there.all(may_stop)
+        unfenced.peek().is_some() && unfenced.all(may_stop)
     }
 
     /// The highest epoch that any permit had; 0 before the first.

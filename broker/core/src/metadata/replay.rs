@@ -22,30 +22,30 @@ use std::sync::Arc;
 /// A record that is inconsistent with the image.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ReplayError {
-    #[error("a metadata record of a kind that this version does not know")]
+    #[error("unknown metadata record type; upgrade this broker")]
     UnknownKind,
-    #[error("an id of {0} bytes")]
+    #[error("invalid UUID length: {0} bytes")]
     IdLength(usize),
     #[error("broker {0} is not registered with epoch {1}")]
-    NoBroker(BrokerId, BrokerEpoch),
-    #[error("no topic has the id {0}")]
-    NoTopic(TopicId),
-    #[error("a topic {0:?} exists already")]
+    UnknownBroker(BrokerId, BrokerEpoch),
+    #[error("unknown topic id {0}")]
+    UnknownTopic(TopicId),
+    #[error("topic {0:?} already exists")]
     TopicExists(String),
     /// A partition that does not exist, or a new one that leaves a gap.
-    #[error("topic {0} has no place for partition {1}")]
-    NoPartition(TopicId, i32),
-    #[error("{0} does not say whether a broker should vote")]
-    NoPreference(i32),
-    #[error("resource type {0} has no settings")]
-    NoResource(i32),
+    #[error("invalid partition index {1} for topic {0}")]
+    InvalidPartition(TopicId, i32),
+    #[error("unknown vote preference {0}")]
+    UnknownPreference(i32),
+    #[error("unknown config resource type {0}")]
+    UnknownResourceType(i32),
 }
 
 impl ReplayError {
     #[must_use]
     pub const fn code(&self) -> ErrorCode {
         match self {
-            ReplayError::UnknownKind | ReplayError::NoPreference(_) => ErrorCode::UnsupportedVersion,
+            ReplayError::UnknownKind | ReplayError::UnknownPreference(_) => ErrorCode::UnsupportedVersion,
             _ => ErrorCode::CorruptMessage,
         }
     }
@@ -84,7 +84,7 @@ impl Image {
         delta: &mut ImageDelta,
     ) -> Result<(), ReplayError> {
         for record in records {
-            delta.note(self, record)?;
+            delta.add_record(self, record)?;
             self.replay(record)?;
         }
         self.set_offset(offset);
@@ -139,7 +139,7 @@ impl Image {
                 self.last_permit_epoch = self.last_permit_epoch.max(permit.epoch);
                 self.permits.insert(permit.broker_id, permit);
             }
-            Kind::VotePreference(said) => self.prefer_voter(said)?,
+            Kind::VotePreference(record) => self.prefer_voter(record)?,
             Kind::EndPermit(end) => {
                 let id = BrokerId(end.broker_id);
                 if self.permits.get(&id).is_some_and(|permit| permit.epoch == end.permit_epoch) {
@@ -152,7 +152,7 @@ impl Image {
 
     fn registered(&self, id: BrokerId, epoch: BrokerEpoch) -> Result<&Arc<BrokerImage>, ReplayError> {
         let known = self.brokers.get(&id).filter(|broker| broker.epoch == epoch);
-        known.ok_or(ReplayError::NoBroker(id, epoch))
+        known.ok_or(ReplayError::UnknownBroker(id, epoch))
     }
 
     fn register_broker(&mut self, record: &RegisterBroker) -> Result<(), ReplayError> {
@@ -202,12 +202,12 @@ impl Image {
         Ok(())
     }
 
-    fn prefer_voter(&mut self, said: &VotePreference) -> Result<(), ReplayError> {
-        let id = BrokerId(said.broker_id);
-        let unknown = ReplayError::NoBroker(id, BrokerEpoch::NONE);
+    fn prefer_voter(&mut self, record: &VotePreference) -> Result<(), ReplayError> {
+        let id = BrokerId(record.broker_id);
+        let unknown = ReplayError::UnknownBroker(id, BrokerEpoch::NONE);
         let mut broker = (**self.brokers.get(&id).ok_or(unknown)?).clone();
-        broker.preference =
-            Preference::try_from(said.preference).map_err(|_| ReplayError::NoPreference(said.preference))?;
+        broker.preference = Preference::try_from(record.preference)
+            .map_err(|_| ReplayError::UnknownPreference(record.preference))?;
         self.brokers.insert(id, Arc::new(broker));
         Ok(())
     }
@@ -224,18 +224,18 @@ impl Image {
 
     fn create_partitions(&mut self, record: &Partitions) -> Result<(), ReplayError> {
         let id = topic_id(&record.topic_id)?;
-        let topic = Arc::make_mut(self.topics.get_mut(&id).ok_or(ReplayError::NoTopic(id))?);
+        let topic = Arc::make_mut(self.topics.get_mut(&id).ok_or(ReplayError::UnknownTopic(id))?);
         for new in &record.partitions {
             if usize::try_from(new.partition) != Ok(topic.partitions.len()) {
-                return Err(ReplayError::NoPartition(id, new.partition));
+                return Err(ReplayError::InvalidPartition(id, new.partition));
             }
             let partition = partition_image(new)?;
             let key = TopicIdPartition { topic_id: id, partition: new.partition };
             for &replica in &partition.replicas {
                 self.by_broker.entry(replica).or_default().insert(key);
             }
-            mark(&mut self.leaderless, key, partition.leader.is_none());
-            mark(&mut self.reassigning, key, partition.is_reassigning());
+            set_member(&mut self.leaderless, key, partition.leader.is_none());
+            set_member(&mut self.reassigning, key, partition.is_reassigning());
             topic.partitions.push_back(Arc::new(partition));
             self.partition_count += 1;
         }
@@ -244,37 +244,37 @@ impl Image {
 
     fn change_partitions(&mut self, record: &PartitionChanges) -> Result<(), ReplayError> {
         let id = topic_id(&record.topic_id)?;
-        let topic = Arc::make_mut(self.topics.get_mut(&id).ok_or(ReplayError::NoTopic(id))?);
+        let topic = Arc::make_mut(self.topics.get_mut(&id).ok_or(ReplayError::UnknownTopic(id))?);
         for change in &record.changes {
-            let missing = ReplayError::NoPartition(id, change.partition);
+            let missing = ReplayError::InvalidPartition(id, change.partition);
             let index = usize::try_from(change.partition).map_err(|_| missing.clone())?;
             let partition = Arc::make_mut(topic.partitions.get_mut(index).ok_or(missing)?);
             let key = TopicIdPartition { topic_id: id, partition: change.partition };
             if let Some(replicas) = &change.replicas {
                 for old in partition.replicas.iter().filter(|old| !replicas.ids.contains(&old.0)) {
-                    forget(&mut self.by_broker, *old, &key);
+                    unindex(&mut self.by_broker, *old, &key);
                 }
                 for &new in &replicas.ids {
                     self.by_broker.entry(BrokerId(new)).or_default().insert(key);
                 }
             }
             change_partition(partition, change)?;
-            mark(&mut self.leaderless, key, partition.leader.is_none());
-            mark(&mut self.reassigning, key, partition.is_reassigning());
+            set_member(&mut self.leaderless, key, partition.leader.is_none());
+            set_member(&mut self.reassigning, key, partition.is_reassigning());
         }
         Ok(())
     }
 
     fn remove_topic(&mut self, record: &RemoveTopic) -> Result<(), ReplayError> {
         let id = topic_id(&record.topic_id)?;
-        let topic = self.topics.remove(&id).ok_or(ReplayError::NoTopic(id))?;
+        let topic = self.topics.remove(&id).ok_or(ReplayError::UnknownTopic(id))?;
         for (index, partition) in topic.partitions.iter().enumerate() {
             let key = TopicIdPartition { topic_id: id, partition: index as i32 };
             for replica in &partition.replicas {
-                forget(&mut self.by_broker, *replica, &key);
+                unindex(&mut self.by_broker, *replica, &key);
             }
-            mark(&mut self.leaderless, key, false);
-            mark(&mut self.reassigning, key, false);
+            set_member(&mut self.leaderless, key, false);
+            set_member(&mut self.reassigning, key, false);
         }
         self.partition_count -= topic.partitions.len();
         self.topic_ids.remove(&topic.name);
@@ -300,7 +300,7 @@ impl Image {
 }
 
 /// Removes a partition from a broker's index. Empty sets are dropped so that equal images compare equal.
-fn forget(
+fn unindex(
     by_broker: &mut OrdMap<BrokerId, OrdSet<TopicIdPartition>>,
     broker: BrokerId,
     key: &TopicIdPartition,
@@ -312,7 +312,7 @@ fn forget(
     }
 }
 
-fn mark(set: &mut OrdSet<TopicIdPartition>, key: TopicIdPartition, is_member: bool) {
+fn set_member(set: &mut OrdSet<TopicIdPartition>, key: TopicIdPartition, is_member: bool) {
     if is_member {
         set.insert(key);
     } else if !set.is_empty() {

@@ -188,8 +188,8 @@ fn indexes_agree(image: &Image) -> Result<(), TestCaseError> {
             prop_assert_eq!(image.leaderless().contains(&key), partition.leader.is_none());
             prop_assert_eq!(image.reassigning().contains(&key), partition.is_reassigning());
             for id in 0..5 {
-                let is_there = image.partitions_of(BrokerId(id)).any(|known| known == key);
-                prop_assert_eq!(is_there, partition.replicas.contains(&BrokerId(id)));
+                let is_indexed = image.partitions_of(BrokerId(id)).any(|known| known == key);
+                prop_assert_eq!(is_indexed, partition.replicas.contains(&BrokerId(id)));
             }
         }
     }
@@ -257,7 +257,7 @@ proptest! {
     }
 
     #[test]
-    fn bytes_that_are_no_snapshot_are_an_error_and_never_a_panic(bytes: Vec<u8>) {
+    fn decoding_arbitrary_bytes_never_panics(bytes: Vec<u8>) {
         let _ = Image::from_snapshot(Bytes::from(bytes.clone()));
         let _ = decode(Bytes::from(bytes));
     }
@@ -314,7 +314,7 @@ fn a_preference_outlives_a_restart_and_ends_with_the_broker() {
     let mut image = Image::default();
     let preference = |image: &Image| image.broker(BrokerId(1)).unwrap().preference;
     let barred = VotePreference { broker_id: 1, preference: Preference::Barred as i32 };
-    let unknown = ReplayError::NoBroker(BrokerId(1), BrokerEpoch::NONE);
+    let unknown = ReplayError::UnknownBroker(BrokerId(1), BrokerEpoch::NONE);
     assert_eq!(image.replay(&barred.clone().into()), Err(unknown));
     image.replay(&broker(1, 3).into()).unwrap();
     image.replay(&barred.into()).unwrap();
@@ -322,20 +322,20 @@ fn a_preference_outlives_a_restart_and_ends_with_the_broker() {
     assert_eq!(preference(&image), Preference::Barred);
     assert_eq!(Image::from_snapshot(image.to_snapshot()).unwrap(), image);
     let newer = VotePreference { broker_id: 1, preference: 3 };
-    assert_eq!(image.replay(&newer.into()), Err(ReplayError::NoPreference(3)));
+    assert_eq!(image.replay(&newer.into()), Err(ReplayError::UnknownPreference(3)));
     image.replay(&UnregisterBroker { broker_id: 1, broker_epoch: 4 }.into()).unwrap();
     image.replay(&broker(1, 5).into()).unwrap();
     assert_eq!(preference(&image), Preference::None);
 }
 
 #[test]
-fn a_topics_setting_comes_from_the_nearest_place_in_its_own_unit() {
+fn topic_settings_follow_precedence_and_convert_units() {
     let mut image = Image::default();
     let mut file = StaticSettings::new();
     let me = BrokerId(1);
     let value = |image: &Image, file: &StaticSettings| {
-        let found = image.topic_setting("t", "retention.ms", me, file);
-        let first = found.first().unwrap();
+        let synonyms = image.topic_setting("t", "retention.ms", me, file);
+        let first = synonyms.first().unwrap();
         (first.value.clone(), first.source)
     };
     assert_eq!(value(&image, &file), ("604800000".into(), ConfigSource::Default));
@@ -366,11 +366,11 @@ fn a_record_that_does_not_fit_is_an_error() {
     let mut image = Image::default();
     let id = topic_id_bytes(topic_id(1));
     let gap = Partitions { topic_id: id.clone(), partitions: vec![partition(1, &[1])] };
-    assert_eq!(image.replay(&gap.clone().into()), Err(ReplayError::NoTopic(topic_id(1))));
+    assert_eq!(image.replay(&gap.clone().into()), Err(ReplayError::UnknownTopic(topic_id(1))));
     image.replay(&Topic { name: "t".into(), topic_id: id.clone() }.into()).unwrap();
-    assert_eq!(image.replay(&gap.into()), Err(ReplayError::NoPartition(topic_id(1), 1)));
+    assert_eq!(image.replay(&gap.into()), Err(ReplayError::InvalidPartition(topic_id(1), 1)));
     let again = Topic { name: "t".into(), topic_id: topic_id_bytes(topic_id(2)) };
     assert_eq!(image.replay(&again.into()), Err(ReplayError::TopicExists("t".into())));
     let stranger = BrokerChange { broker_id: 5, broker_epoch: 1, ..BrokerChange::default() };
-    assert_eq!(image.replay(&stranger.into()), Err(ReplayError::NoBroker(BrokerId(5), BrokerEpoch(1))));
+    assert_eq!(image.replay(&stranger.into()), Err(ReplayError::UnknownBroker(BrokerId(5), BrokerEpoch(1))));
 }

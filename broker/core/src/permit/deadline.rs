@@ -32,7 +32,7 @@ impl Deadlines {
     }
 
     #[must_use]
-    pub fn has_passed(&self, now_ms: u64, epoch: i64) -> bool {
+    pub fn has_expired(&self, now_ms: u64, epoch: i64) -> bool {
         self.ends_ms.get(&epoch).is_some_and(|&end| now_ms >= end)
     }
 
@@ -52,29 +52,29 @@ mod tests {
         let mut deadlines = Deadlines::default();
         deadlines.observe(10, [(1, 100)]);
         deadlines.observe(50, [(1, 100), (2, 100)]);
-        assert!(!deadlines.has_passed(109, 1));
-        assert!(deadlines.has_passed(110, 1));
-        assert!(!deadlines.has_passed(110, 2));
+        assert!(!deadlines.has_expired(109, 1));
+        assert!(deadlines.has_expired(110, 1));
+        assert!(!deadlines.has_expired(110, 2));
         assert_eq!(deadlines.poll_timeout(), Some(110));
     }
 
     #[test]
-    fn a_renewed_permit_has_its_whole_time_again() {
+    fn renewal_restarts_the_lifetime() {
         let mut deadlines = Deadlines::default();
         deadlines.observe(10, [(1, 100)]);
         deadlines.renew(100, 1, 50);
         deadlines.observe(120, [(1, 50)]);
         assert_eq!((deadlines.remaining_ms(120, 1), deadlines.remaining_ms(120, 2)), (30, 0));
-        assert!(!deadlines.has_passed(149, 1));
-        assert!(deadlines.has_passed(150, 1));
+        assert!(!deadlines.has_expired(149, 1));
+        assert!(deadlines.has_expired(150, 1));
     }
 
     #[test]
-    fn a_permit_that_is_gone_is_forgotten() {
+    fn an_ended_permit_has_no_deadline() {
         let mut deadlines = Deadlines::default();
         deadlines.observe(10, [(1, 100)]);
         deadlines.observe(20, []);
         assert_eq!(deadlines.poll_timeout(), None);
-        assert!(!deadlines.has_passed(1_000, 1));
+        assert!(!deadlines.has_expired(1_000, 1));
     }
 }

@@ -166,21 +166,21 @@ pub fn decide(view: &impl ClusterView, policy: &PermitPolicy, request: &AcquireP
     {
         return Verdict::Held { epoch: own.epoch };
     }
-    if !view.voters().contains(&request.broker) && !holds_any(view, request.broker) {
+    if !view.voters().contains(&request.broker) && !hosts_replicas(view, request.broker) {
         return Verdict::NotNeeded;
     }
     // The broker's own permit from an earlier epoch does not block it: it has restarted, but is still
     // catching up.
     let other = permits.iter().find(|permit| {
-        permit.holder != request.broker && !(policy.same_rack && in_one_rack(view, permit.holder, broker))
+        permit.holder != request.broker && !(policy.same_rack && in_same_rack(view, permit.holder, broker))
     });
     fail_point!("permit-twice", let other = None);
     if let Some(other) = other {
         return refuse(Blocker::OtherPermit { holder: other.holder, epoch: other.epoch });
     }
-    let mut out: Vec<BrokerId> = permits.iter().map(|permit| permit.holder).collect();
-    out.push(request.broker);
-    let reasons = against(view, policy, request.broker, &out);
+    let mut stopping: Vec<BrokerId> = permits.iter().map(|permit| permit.holder).collect();
+    stopping.push(request.broker);
+    let reasons = blockers(view, policy, request.broker, &stopping);
     if reasons.is_empty() || request.force {
         Verdict::Grant { broker_epoch: broker.epoch, overridden: reasons }
     } else {
@@ -188,7 +188,7 @@ pub fn decide(view: &impl ClusterView, policy: &PermitPolicy, request: &AcquireP
     }
 }
 
-fn holds_any(view: &impl ClusterView, broker: BrokerId) -> bool {
+fn hosts_replicas(view: &impl ClusterView, broker: BrokerId) -> bool {
     let mut holds = false;
     view.partitions_of(broker, &mut |_| {
         holds = true;
@@ -197,15 +197,20 @@ fn holds_any(view: &impl ClusterView, broker: BrokerId) -> bool {
     holds
 }
 
-fn in_one_rack(view: &impl ClusterView, holder: BrokerId, broker: BrokerView<'_>) -> bool {
+fn in_same_rack(view: &impl ClusterView, holder: BrokerId, broker: BrokerView<'_>) -> bool {
     broker.rack.is_some() && view.broker(holder).is_some_and(|holder| holder.rack == broker.rack)
 }
 
 /// Collects the blockers for stopping `broker`, assuming that all `stopping` brokers are down.
-fn against(view: &impl ClusterView, policy: &PermitPolicy, broker: BrokerId, out: &[BrokerId]) -> Blockers {
+fn blockers(
+    view: &impl ClusterView,
+    policy: &PermitPolicy,
+    broker: BrokerId,
+    stopping: &[BrokerId],
+) -> Blockers {
     let mut reasons = Blockers::default();
     let stays = |member: BrokerId| {
-        !out.contains(&member) && view.broker(member).is_some_and(|broker| broker.is_active)
+        !stopping.contains(&member) && view.broker(member).is_some_and(|broker| broker.is_active)
     };
     let voters = view.voters();
     // A quorum of one or two voters tolerates no failure, so this check would block every restart.
@@ -216,7 +221,7 @@ fn against(view: &impl ClusterView, policy: &PermitPolicy, broker: BrokerId, out
         }
     }
     view.partitions_of(broker, &mut |partition| {
-        if let Some(reason) = against_partition(policy, broker, &partition, &stays) {
+        if let Some(reason) = partition_blocker(policy, broker, &partition, &stays) {
             reasons.add(reason, policy.max_blockers);
         }
         true
@@ -224,7 +229,7 @@ fn against(view: &impl ClusterView, policy: &PermitPolicy, broker: BrokerId, out
     reasons
 }
 
-fn against_partition(
+fn partition_blocker(
     policy: &PermitPolicy,
     broker: BrokerId,
     partition: &PartitionView<'_>,
@@ -251,8 +256,8 @@ fn against_partition(
         }
     };
     // Replicas that a reassignment is adding count once they are in sync.
-    let spared = remaining >= partition.min_insync_replicas.max(1);
-    if spared {
+    let keeps_min_isr = remaining >= partition.min_insync_replicas.max(1);
+    if keeps_min_isr {
         return None;
     }
     match rule {
@@ -275,8 +280,8 @@ fn against_partition(
 /// Returns why `permit` has ended, if it has. [`Deadlines`] determines `expired`.
 pub fn end(view: &impl ClusterView, permit: &PermitView, expired: bool) -> Option<PermitEndCause> {
     let Some(holder) = view.broker(permit.holder) else { return Some(PermitEndCause::Unregistered) };
-    let came_back = holder.epoch > permit.broker_epoch && holder.is_active;
-    if came_back && is_caught_up(view, permit.holder) {
+    let has_restarted = holder.epoch > permit.broker_epoch && holder.is_active;
+    if has_restarted && is_caught_up(view, permit.holder) {
         return Some(PermitEndCause::Completed);
     }
     expired.then_some(PermitEndCause::Expired)

@@ -118,7 +118,7 @@ fn a_second_broker_is_refused_while_a_permit_is_out() {
 }
 
 #[test]
-fn force_overrides_partitions_and_says_which_but_no_other_permit() {
+fn force_overrides_partition_checks_but_not_another_permit() {
     let ask = &AcquirePermit { broker_epoch: BrokerEpoch(10), force: true, ..AcquirePermit::for_test(1) };
     let cluster = Cluster::of(3).with(&[1, 2, 3], &[1, 2], 2);
     let Verdict::Grant { overridden, .. } = decide(&cluster, &PermitPolicy::default(), ask) else {
@@ -168,7 +168,7 @@ fn a_partition_without_slack_that_misses_a_replica_already_is_refused() {
 }
 
 #[test]
-fn a_replica_that_was_moved_away_in_sync_spares_the_old_one() {
+fn an_in_sync_adding_replica_unblocks_the_permit() {
     let policy = PermitPolicy { single_replica: SingleReplicaPolicy::MoveAway, ..PermitPolicy::default() };
     let mut cluster = Cluster::of(3);
     cluster.partitions.push((ids(&[1, 2]), ids(&[2]), ids(&[1]), 1));

@@ -15,7 +15,7 @@ pub(super) struct Fleet {
     /// The replica sets, the preferred leader first.
     pub sets: Vec<Vec<usize>>,
     /// The sets that each broker belongs to, unordered.
-    on: Vec<Vec<usize>>,
+    sets_by_broker: Vec<Vec<usize>>,
     /// By broker and rack: sets of the broker that have fewer replicas in that rack than in the broker's own.
     crossable: Vec<Vec<u32>>,
     seed: u64,
@@ -53,15 +53,15 @@ impl Fleet {
         }
         let sets: Vec<Vec<usize>> =
             partitions.iter().map(|set| set.iter().map(|id| index[id]).collect()).collect();
-        let mut on = vec![Vec::new(); ids.len()];
+        let mut sets_by_broker = vec![Vec::new(); ids.len()];
         for (set, members) in sets.iter().enumerate() {
             for &member in members {
-                on[member].push(set);
+                sets_by_broker[member].push(set);
             }
         }
         let rack_count = rack_names.len().max(1);
         let crossable = vec![vec![0; rack_count]; ids.len()];
-        let mut fleet = Self { ids, racks, rack_count, is_open, sets, on, crossable, seed };
+        let mut fleet = Self { ids, racks, rack_count, is_open, sets, sets_by_broker, crossable, seed };
         for set in 0..fleet.sets.len() {
             fleet.count_crossings(set, 1);
         }
@@ -106,12 +106,12 @@ impl Fleet {
     }
 
     pub fn load(&self, broker: usize) -> usize {
-        self.on[broker].len()
+        self.sets_by_broker[broker].len()
     }
 
     /// The sets that a broker is in, in no order.
     pub fn sets_of(&self, broker: usize) -> &[usize] {
-        &self.on[broker]
+        &self.sets_by_broker[broker]
     }
 
     /// Replicas of a set in each rack.
@@ -153,7 +153,7 @@ impl Fleet {
             let count = |rack| members.iter().filter(|&&member| self.racks[member] == rack).count();
             !members.contains(&to) && (old == new || count(new) < count(old))
         };
-        self.on[from].iter().rev().copied().find(is_movable)
+        self.sets_by_broker[from].iter().rev().copied().find(is_movable)
     }
 
     pub fn replace(&mut self, set: usize, from: usize, to: usize) {
@@ -161,28 +161,28 @@ impl Fleet {
         if let Some(member) = self.sets[set].iter_mut().find(|member| **member == from) {
             *member = to;
         }
-        self.take_off(set, from);
-        self.on[to].push(set);
+        self.unindex(set, from);
+        self.sets_by_broker[to].push(set);
         self.count_crossings(set, 1);
     }
 
     pub fn add(&mut self, set: usize, broker: usize) {
         self.count_crossings(set, -1);
         self.sets[set].push(broker);
-        self.on[broker].push(set);
+        self.sets_by_broker[broker].push(set);
         self.count_crossings(set, 1);
     }
 
     pub fn remove(&mut self, set: usize, broker: usize) {
         self.count_crossings(set, -1);
         self.sets[set].retain(|member| *member != broker);
-        self.take_off(set, broker);
+        self.unindex(set, broker);
         self.count_crossings(set, 1);
     }
 
-    fn take_off(&mut self, set: usize, broker: usize) {
-        if let Some(at) = self.on[broker].iter().rposition(|known| *known == set) {
-            self.on[broker].swap_remove(at);
+    fn unindex(&mut self, set: usize, broker: usize) {
+        if let Some(at) = self.sets_by_broker[broker].iter().rposition(|known| *known == set) {
+            self.sets_by_broker[broker].swap_remove(at);
         }
     }
 

@@ -49,17 +49,17 @@ fn find_path(
     if !(0..may_lead.len()).any(|broker| may_lead[broker] && is_goal(broker)) {
         return None;
     }
-    let mut came: Vec<Option<(usize, Step)>> = vec![None; may_lead.len()];
+    let mut predecessors: Vec<Option<(usize, Step)>> = vec![None; may_lead.len()];
     let mut queue = VecDeque::from([from]);
     while let Some(broker) = queue.pop_front() {
         for &set in &led[broker] {
             for &to in &sets[set][1..] {
-                if to == from || !may_lead[to] || came[to].is_some() {
+                if to == from || !may_lead[to] || predecessors[to].is_some() {
                     continue;
                 }
-                came[to] = Some((broker, Step { set, to }));
+                predecessors[to] = Some((broker, Step { set, to }));
                 if is_goal(to) {
-                    return Some(walk_back(&came, from, to));
+                    return Some(walk_back(&predecessors, from, to));
                 }
                 queue.push_back(to);
             }
@@ -68,11 +68,11 @@ fn find_path(
     None
 }
 
-fn walk_back(came: &[Option<(usize, Step)>], from: usize, to: usize) -> Vec<Step> {
+fn walk_back(predecessors: &[Option<(usize, Step)>], from: usize, to: usize) -> Vec<Step> {
     let mut path = Vec::new();
     let mut at = to;
     while at != from {
-        let Some((before, step)) = came[at] else { break };
+        let Some((before, step)) = predecessors[at] else { break };
         path.push(step);
         at = before;
     }

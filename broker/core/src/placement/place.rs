@@ -64,7 +64,7 @@ struct Placer {
     ids: Vec<u64>,
     racks: Vec<usize>,
     /// Inactive brokers rank behind all active ones.
-    is_away: Vec<bool>,
+    is_inactive: Vec<bool>,
     topic_replicas: Vec<u32>,
     replicas: Vec<u32>,
     /// The current partition's replica count in each rack.
@@ -86,7 +86,7 @@ impl Placer {
             ids: open.iter().map(|broker| broker.id.0 as u64).collect(),
             in_rack: vec![0; names.len()],
             racks,
-            is_away: open.iter().map(|broker| broker.availability == Availability::Inactive).collect(),
+            is_inactive: open.iter().map(|broker| broker.availability == Availability::Inactive).collect(),
             topic_replicas: open.iter().map(|broker| broker.topic_replicas).collect(),
             replicas: open.iter().map(|broker| broker.replicas).collect(),
         }
@@ -100,7 +100,7 @@ impl Placer {
             let free = (0..self.ids.len()).filter(|index| !set.contains(index));
             let best = free.min_by_key(|&index| {
                 (
-                    self.is_away[index],
+                    self.is_inactive[index],
                     self.in_rack[self.racks[index]],
                     self.topic_replicas[index],
                     self.replicas[index],

@@ -17,9 +17,9 @@ pub fn rebalance(brokers: &[Broker], partitions: &[Vec<BrokerId>], seed: u64) ->
     for set in 0..fleet.sets.len() {
         spread_over_racks(&mut fleet, set);
     }
-    even_out(&mut fleet);
-    let (may_lead, nobody) = (fleet.may_lead(), vec![0; fleet.len()]);
-    balance_leaders(&mut fleet.sets, &may_lead, nobody);
+    balance_replicas(&mut fleet);
+    let (may_lead, other_leaders) = (fleet.may_lead(), vec![0; fleet.len()]);
+    balance_leaders(&mut fleet.sets, &may_lead, other_leaders);
     fleet.moves(partitions)
 }
 
@@ -49,7 +49,7 @@ pub fn drain(
             let led = fleet.sets[set].first() == Some(&broker);
             fleet.replace(set, broker, to);
             if led {
-                lead_by_least(&mut fleet, set, &mut leads);
+                choose_leader(&mut fleet, set, &mut leads);
             }
         }
     }
@@ -98,7 +98,7 @@ fn leader_counts(fleet: &Fleet) -> Vec<usize> {
 }
 
 /// Makes the member with the fewest leaderships the set's preferred leader.
-fn lead_by_least(fleet: &mut Fleet, set: usize, leads: &mut [usize]) {
+fn choose_leader(fleet: &mut Fleet, set: usize, leads: &mut [usize]) {
     let may_lead = fleet.may_lead();
     let members = &mut fleet.sets[set];
     let best = (0..members.len()).min_by_key(|&at| (!may_lead[members[at]], leads[members[at]], at));
@@ -127,7 +127,7 @@ fn spread_over_racks(fleet: &mut Fleet, set: usize) {
 }
 
 /// Moves replicas until the brokers' counts differ by at most one, or no move is possible.
-fn even_out(fleet: &mut Fleet) {
+fn balance_replicas(fleet: &mut Fleet) {
     let mut stuck = vec![false; fleet.len()];
     let mut moved = false;
     loop {
@@ -167,17 +167,17 @@ fn find_chain(fleet: &Fleet, from: usize) -> Option<Vec<Step>> {
     if !by_load.first().is_some_and(|&emptiest| is_goal(emptiest)) {
         return None;
     }
-    let mut came: Vec<Option<Step>> = vec![None; fleet.len()];
+    let mut predecessors: Vec<Option<Step>> = vec![None; fleet.len()];
     let mut queue = VecDeque::from([from]);
     while let Some(at) = queue.pop_front() {
         for &to in by_load.iter().filter(|&&to| to != from) {
-            if came[to].is_some() {
+            if predecessors[to].is_some() {
                 continue;
             }
             let Some(set) = fleet.movable(at, to) else { continue };
-            came[to] = Some(Step { set, from: at, to });
+            predecessors[to] = Some(Step { set, from: at, to });
             if is_goal(to) {
-                return Some(walk_back(&came, from, to));
+                return Some(walk_back(&predecessors, from, to));
             }
             queue.push_back(to);
         }
@@ -185,10 +185,10 @@ fn find_chain(fleet: &Fleet, from: usize) -> Option<Vec<Step>> {
     None
 }
 
-fn walk_back(came: &[Option<Step>], from: usize, to: usize) -> Vec<Step> {
+fn walk_back(predecessors: &[Option<Step>], from: usize, to: usize) -> Vec<Step> {
     let mut chain = Vec::new();
     let mut at = to;
-    while let Some(step) = came[at].filter(|_| at != from) {
+    while let Some(step) = predecessors[at].filter(|_| at != from) {
         chain.push(step);
         at = step.from;
     }

@@ -163,7 +163,7 @@ proptest! {
 }
 
 #[test]
-fn closed_brokers_get_nothing_and_those_that_are_away_only_what_nobody_else_can_take() {
+fn cordoned_brokers_are_skipped_and_inactive_ones_are_a_last_resort() {
     let mut brokers = brokers(4, 0);
     brokers[0].availability = Availability::Cordoned;
     brokers[1].availability = Availability::Inactive;
@@ -190,7 +190,7 @@ fn a_topic_that_grows_is_balanced_with_the_partitions_that_it_has() {
 /// Debug builds use a tenth of the partitions. For the full size, run `cargo test --release -p ottla-core
 /// placement -- --nocapture`.
 #[test]
-fn a_hundred_brokers_and_a_hundred_thousand_partitions_are_spread_and_moved_as_few_as_can_be() {
+fn a_large_cluster_is_balanced_with_minimal_movement() {
     let partitions = if cfg!(debug_assertions) { 10_000 } else { 100_000 };
     let first = brokers(90, 3);
     let begin = std::time::Instant::now();

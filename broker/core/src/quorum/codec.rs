@@ -11,7 +11,7 @@ use raft::eraftpb;
 /// Quorum state or a Raft message that cannot be decoded.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CodecError {
-    #[error("entry {index} of the metadata log is of kind {kind:?}, which this version does not know")]
+    #[error("entry {index} of the metadata log has the unknown type {kind:?}")]
     EntryKind { index: u64, kind: Option<u8> },
     #[error("the quorum's {what} is corrupt: {reason}")]
     Corrupt { what: &'static str, reason: String },
@@ -137,11 +137,11 @@ struct StoredMemberChanges {
 pub(super) fn conf_change_from_entry(entry: &eraftpb::Entry) -> Result<eraftpb::ConfChangeV2, CodecError> {
     const WHAT: &str = "membership change";
     if entry.get_entry_type() != eraftpb::EntryType::EntryConfChangeV2 {
-        return Err(corrupt(WHAT, format!("entry {} is of another kind", entry.index)));
+        return Err(corrupt(WHAT, format!("entry {} has an unexpected type", entry.index)));
     }
     let stored = StoredMemberChanges::decode(entry.data.clone()).map_err(|error| corrupt(WHAT, error))?;
     if stored.transition != 0 {
-        return Err(corrupt(WHAT, "changes in several steps are not known"));
+        return Err(corrupt(WHAT, "joint consensus is not supported"));
     }
     let mut change = eraftpb::ConfChangeV2::default();
     for stored in stored.changes {
@@ -150,7 +150,7 @@ pub(super) fn conf_change_from_entry(entry: &eraftpb::Entry) -> Result<eraftpb::
             0 => eraftpb::ConfChangeType::AddNode,
             1 => eraftpb::ConfChangeType::RemoveNode,
             2 => eraftpb::ConfChangeType::AddLearnerNode,
-            other => return Err(corrupt(WHAT, format!("of kind {other}"))),
+            other => return Err(corrupt(WHAT, format!("unknown change type {other}"))),
         });
         change.mut_changes().push(single);
     }

@@ -30,7 +30,7 @@ pub struct QuorumConfig {
 pub const SNAPSHOT_AFTER_BYTES: usize = 4 << 20;
 
 /// Caps the timeouts, at over an hour, to rule out overflow.
-const MOST_TICKS: usize = 100_000;
+const MAX_TICKS: usize = 100_000;
 
 impl QuorumConfig {
     /// Returns the defaults: heartbeats every 100 ms and an election timeout of 1.5 to 3 seconds. The timeout
@@ -50,14 +50,14 @@ impl QuorumConfig {
 
     /// Overrides the election timeout (at least three heartbeats) and the campaign timeout (at least one).
     #[must_use]
-    pub fn with_timeouts(self, silence_ms: Option<u64>, campaign_ms: Option<u64>) -> Self {
-        let ticks = |ms: u64, least: usize| {
-            usize::try_from(ms.div_ceil(self.tick_ms)).unwrap_or(MOST_TICKS).clamp(least, MOST_TICKS)
+    pub fn with_timeouts(self, election_ms: Option<u64>, campaign_ms: Option<u64>) -> Self {
+        let ticks = |ms: u64, min: usize| {
+            usize::try_from(ms.div_ceil(self.tick_ms)).unwrap_or(MAX_TICKS).clamp(min, MAX_TICKS)
         };
-        let least = self.heartbeat_ticks;
+        let min = self.heartbeat_ticks;
         Self {
-            election_ticks: silence_ms.map_or(self.election_ticks, |ms| ticks(ms, 3 * least)),
-            campaign_ticks: campaign_ms.map_or(self.campaign_ticks, |ms| ticks(ms, least)),
+            election_ticks: election_ms.map_or(self.election_ticks, |ms| ticks(ms, 3 * min)),
+            campaign_ticks: campaign_ms.map_or(self.campaign_ticks, |ms| ticks(ms, min)),
             ..self
         }
     }
@@ -67,7 +67,7 @@ impl QuorumConfig {
         (self.election_ticks, 2 * self.election_ticks)
     }
 
-    pub(super) fn library(&self, applied: u64) -> raft::Config {
+    pub(super) fn raft_config(&self, applied: u64) -> raft::Config {
         raft::Config {
             id: self.node.0,
             election_tick: self.election_ticks,
@@ -104,8 +104,8 @@ pub enum StartError {
     OtherNode { found: NodeId, expected: NodeId },
     #[error("the metadata log has entry {found} where {expected} should be")]
     Gap { expected: u64, found: u64 },
-    #[error("the consensus does not start: {0}")]
-    Library(String),
+    #[error("cannot start Raft: {0}")]
+    Raft(String),
 }
 
 impl Recovered {
@@ -171,15 +171,15 @@ mod tests {
     use ottla_types::{BrokerId, DirectoryId};
 
     #[test]
-    fn times_become_ticks_and_never_less_than_a_few_heartbeats() {
+    fn timeouts_are_converted_to_ticks_and_clamped() {
         let node = NodeId::new(BrokerId(1), DirectoryId::ZERO);
-        let ticks = |silence_ms, campaign_ms| {
-            let config = QuorumConfig::new(node, 7).with_timeouts(silence_ms, campaign_ms);
+        let ticks = |election_ms, campaign_ms| {
+            let config = QuorumConfig::new(node, 7).with_timeouts(election_ms, campaign_ms);
             (config.election_ticks, config.campaign_ticks)
         };
         assert_eq!(ticks(None, None), (30, 10));
         assert_eq!(ticks(Some(2_000), Some(1_000)), (40, 20));
         assert_eq!(ticks(Some(0), Some(0)), (6, 2));
-        assert_eq!(ticks(Some(u64::MAX), Some(1)), (MOST_TICKS, 2));
+        assert_eq!(ticks(Some(u64::MAX), Some(1)), (MAX_TICKS, 2));
     }
 }

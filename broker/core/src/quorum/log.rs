@@ -12,7 +12,7 @@ use std::cell::Cell;
 use std::collections::VecDeque;
 
 /// Compaction retains `snapshot_after_bytes` divided by this, so that lagging followers need no snapshot.
-const TRAILING_PART: usize = 8;
+const RETAINED_DIVISOR: usize = 8;
 /// The memory of an entry in addition to its data.
 const ENTRY_OVERHEAD_BYTES: usize = 96;
 
@@ -34,7 +34,7 @@ pub(super) struct Log {
     entries: VecDeque<Entry>,
     bytes_since_snapshot: usize,
     /// A new member needs a snapshot, but the latest one predates its membership.
-    newcomer_waits: Cell<bool>,
+    new_member_needs_snapshot: Cell<bool>,
 }
 
 fn cost(entry: &Entry) -> usize {
@@ -50,7 +50,7 @@ impl Log {
         self.memberships = VecDeque::from([(index, members)]);
         self.recovered_to = self.recovered_to.min(index);
         self.bytes_since_snapshot = 0;
-        self.newcomer_waits.set(false);
+        self.new_member_needs_snapshot.set(false);
         self.hard_state.commit = self.hard_state.commit.max(index);
         self.hard_state.term = self.hard_state.term.max(term);
     }
@@ -131,7 +131,7 @@ impl Log {
     }
 
     pub fn is_snapshot_due(&self) -> bool {
-        self.newcomer_waits.get()
+        self.new_member_needs_snapshot.get()
             || self.bytes_since_snapshot > self.snapshot_after_bytes.max(self.snapshot_data.len())
     }
 
@@ -153,7 +153,7 @@ impl Log {
         self.memberships.push_front((index, members));
         let after = self.entries.iter().rev().take_while(|entry| entry.index > index);
         self.bytes_since_snapshot = after.map(cost).sum();
-        self.newcomer_waits.set(false);
+        self.new_member_needs_snapshot.set(false);
         self.compact();
         Some((StoredSnapshot { index, term, bytes }, self.base_index))
     }
@@ -161,7 +161,7 @@ impl Log {
     fn compact(&mut self) {
         let covered = self.entries.iter().take_while(|entry| entry.index <= self.snapshot_index);
         let mut covered_bytes: usize = covered.map(cost).sum();
-        while covered_bytes > self.snapshot_after_bytes / TRAILING_PART {
+        while covered_bytes > self.snapshot_after_bytes / RETAINED_DIVISOR {
             let Some(dropped) = self.entries.pop_front() else { break };
             covered_bytes -= cost(&dropped);
             (self.base_index, self.base_term) = (dropped.index, dropped.term);
@@ -227,7 +227,7 @@ impl Storage for Log {
         // A node rejects a snapshot whose configuration does not include it.
         let knows_node = members.voters.contains(&to) || members.learners.contains(&to);
         if request_index > self.snapshot_index || !knows_node {
-            self.newcomer_waits.set(true);
+            self.new_member_needs_snapshot.set(true);
             return Err(Error::Store(StorageError::SnapshotTemporarilyUnavailable));
         }
         let mut snapshot = Snapshot { data: self.snapshot_data.clone(), ..Default::default() };

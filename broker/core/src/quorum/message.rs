@@ -146,7 +146,7 @@ fn entry_into(mirrored: Entry) -> Result<eraftpb::Entry, CodecError> {
         0 => eraftpb::EntryType::EntryNormal,
         1 => eraftpb::EntryType::EntryConfChange,
         2 => eraftpb::EntryType::EntryConfChangeV2,
-        other => return Err(corrupt("message", format!("an entry of kind {other}"))),
+        other => return Err(corrupt("message", format!("unknown entry type {other}"))),
     });
     (entry.term, entry.index) = (mirrored.term, mirrored.index);
     (entry.data, entry.context) = (mirrored.data, mirrored.context);
@@ -188,7 +188,7 @@ fn message_type(code: i32) -> Result<eraftpb::MessageType, CodecError> {
         eraftpb::MessageType::MsgRequestPreVoteResponse,
     ];
     let found = all.into_iter().find(|kind| *kind as i32 == code);
-    found.ok_or_else(|| corrupt("message", format!("of kind {code}, the last known is {known}")))
+    found.ok_or_else(|| corrupt("message", format!("unknown message type {code}; the highest is {known}")))
 }
 
 #[cfg(test)]
@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn kinds_that_nobody_knows_are_refused() {
+    fn unknown_message_types_are_rejected() {
         for code in 0..=18 {
             assert_eq!(message_type(code).unwrap() as i32, code);
         }

@@ -52,7 +52,7 @@ pub enum ProposeError {
     #[error("this node does not lead the metadata quorum")]
     NotLeader { leader: Option<NodeId> },
     /// A leadership transfer or membership change is in progress, or too many entries are uncommitted.
-    #[error("the metadata quorum cannot take more now")]
+    #[error("the metadata quorum is busy; retry later")]
     Busy,
 }
 
@@ -83,7 +83,7 @@ pub enum StepError {
     #[error(transparent)]
     Codec(#[from] CodecError),
     /// The message may be meant for this broker's previous disk.
-    #[error("a message for node {to} came to node {node}")]
+    #[error("node {node} received a message addressed to node {to}")]
     NotForThisNode { to: NodeId, node: NodeId },
     #[error("the message was refused: {0}")]
     Refused(String),

@@ -31,7 +31,7 @@ pub struct Quorum {
     campaigns: u64,
     last_role: StateRole,
     next_number: u64,
-    persisting: Option<Persisting>,
+    persisting: Option<PendingWrite>,
     outbox: Vec<Effect>,
     leadership: Leadership,
     /// The last index that was emitted for the caller to apply.
@@ -44,10 +44,10 @@ pub struct Quorum {
 const SUSPECTED_TICKS: u64 = 4;
 
 /// A write in progress, and the effects that are deferred until it is durable.
-struct Persisting {
+struct PendingWrite {
     number: u64,
     ready: u64,
-    then: Vec<Effect>,
+    deferred: Vec<Effect>,
 }
 
 impl std::fmt::Debug for Quorum {
@@ -76,8 +76,8 @@ impl Quorum {
         log.snapshot_after_bytes = config.snapshot_after_bytes;
         let applied = log.snapshot_index();
         let logger = slog::Logger::root(slog::Discard, slog::o!());
-        let raft = RawNode::new(&config.library(applied), log, &logger)
-            .map_err(|error| StartError::Library(error.to_string()))?;
+        let raft = RawNode::new(&config.raft_config(applied), log, &logger)
+            .map_err(|error| StartError::Raft(error.to_string()))?;
         let mut quorum = Self {
             raft,
             node,
@@ -98,7 +98,7 @@ impl Quorum {
             // A sole voter need not wait for an election timeout.
             let _ = quorum.raft.campaign();
         }
-        quorum.after();
+        quorum.after_event();
         Ok(quorum)
     }
 
@@ -122,11 +122,11 @@ impl Quorum {
     /// on an image that lacks some of the log's records.
     #[must_use]
     pub fn can_activate_controller(&self) -> bool {
-        self.leads_settled() && self.applied == self.raft.raft.raft_log.last_index()
+        self.is_established_leader() && self.applied == self.raft.raft.raft_log.last_index()
     }
 
     /// True if this node leads and has applied all entries of earlier terms.
-    fn leads_settled(&self) -> bool {
+    fn is_established_leader(&self) -> bool {
         let raft = &self.raft.raft;
         raft.state == StateRole::Leader
             && raft.raft_log.term(self.applied).is_ok_and(|term| term == raft.term)
@@ -138,7 +138,7 @@ impl Quorum {
     pub fn can_propose(&self) -> bool {
         let raft = &self.raft.raft;
         let in_flight = raft.raft_log.last_index().saturating_sub(raft.raft_log.committed);
-        self.leads_settled() && raft.lead_transferee.is_none() && in_flight < MAX_UNCOMMITTED_ENTRIES
+        self.is_established_leader() && raft.lead_transferee.is_none() && in_flight < MAX_UNCOMMITTED_ENTRIES
     }
 
     /// False for a leader without peers, which has no timeouts.
@@ -156,7 +156,7 @@ impl Quorum {
         }
         self.raft.tick();
         self.retry_snapshots();
-        self.after();
+        self.after_event();
     }
 
     /// Processes a message from another node.
@@ -182,7 +182,7 @@ impl Quorum {
         }
         self.admit(&message, is_readable)?;
         let result = self.raft.step(message).map_err(|error| StepError::Refused(error.to_string()));
-        self.after();
+        self.after_event();
         result
     }
 
@@ -190,7 +190,7 @@ impl Quorum {
     pub fn unreachable(&mut self, node: NodeId) {
         self.raft.report_unreachable(node.0);
         self.fail_snapshot(node.0);
-        self.after();
+        self.after_event();
     }
 
     /// Reports a lost connection. If `node` is the leader, this node campaigns early. A leader that is still
@@ -202,11 +202,11 @@ impl Quorum {
         }
         let term = raft.term;
         raft.become_follower(term, 0);
-        self.after();
+        self.after_event();
         // Stagger the followers to avoid a split vote.
-        let drawn = self.drawn_election_timeout();
-        let wait = 1 + (mix(drawn as u64 ^ self.node.0) % SUSPECTED_TICKS) as usize;
-        self.raft.raft.election_elapsed = drawn.saturating_sub(wait);
+        let timeout = self.election_timeout();
+        let wait = 1 + (mix(timeout as u64 ^ self.node.0) % SUSPECTED_TICKS) as usize;
+        self.raft.raft.election_elapsed = timeout.saturating_sub(wait);
     }
 
     /// Appends a batch and returns its index. The batch is committed if [`Effect::Apply`] delivers that index
@@ -214,7 +214,7 @@ impl Quorum {
     pub fn propose(&mut self, data: Bytes) -> Result<u64, ProposeError> {
         self.check_leader()?;
         let proposed = self.raft.propose(Vec::new(), data.into());
-        self.after();
+        self.after_event();
         proposed.map_err(|_| ProposeError::Busy)?;
         Ok(self.raft.raft.raft_log.last_index())
     }
@@ -234,7 +234,7 @@ impl Quorum {
         single.set_change_type(change_type);
         let change = ConfChangeV2 { changes: vec![single].into(), ..Default::default() };
         let proposed = self.raft.propose_conf_change(Vec::new(), change);
-        self.after();
+        self.after_event();
         proposed.map_err(|_| ProposeError::Busy)?;
         Ok(self.raft.raft.raft_log.last_index())
     }
@@ -254,7 +254,7 @@ impl Quorum {
     /// Transfers leadership to a voter once it has caught up. Has no effect unless this node leads.
     pub fn transfer_leader(&mut self, to: NodeId) {
         self.raft.transfer_leader(to.0);
-        self.after();
+        self.after_event();
     }
 
     /// True if the log has outgrown the last [`snapshot`](Self::snapshot), or a new member needs a newer one.
@@ -275,7 +275,7 @@ impl Quorum {
     /// Reports that the [`Effect::Persist`] with this number is durable.
     pub fn persisted(&mut self, number: u64) {
         let Some(done) = self.persisting.take_if(|waiting| waiting.number == number) else {
-            panic!("nothing of number {number} was to be persisted");
+            panic!("write {number} is not pending");
         };
         self.raft.on_persist_ready(done.ready);
         // An installed snapshot counts as applied. Otherwise the library would look for the entries that it replaced
@@ -283,8 +283,8 @@ impl Quorum {
         if self.raft.raft.raft_log.applied < self.applied {
             self.raft.advance_apply_to(self.applied);
         }
-        self.outbox.extend(done.then);
-        self.after();
+        self.outbox.extend(done.deferred);
+        self.after_event();
     }
 
     /// Returns the pending effects, in execution order.
@@ -295,13 +295,13 @@ impl Quorum {
         while self.persisting.is_none() && self.raft.has_ready() {
             self.handle_ready()?;
         }
-        self.note_leadership();
+        self.report_leadership();
         Ok(std::mem::take(&mut self.outbox))
     }
 
     fn handle_ready(&mut self) -> Result<(), CodecError> {
         let mut ready = self.raft.ready();
-        self.note_leadership();
+        self.report_leadership();
         self.send_all(ready.take_messages());
         let committed = ready.take_committed_entries();
         let commits_members = committed.iter().any(changes_members);
@@ -309,12 +309,12 @@ impl Quorum {
         let held = ready.take_persisted_messages();
 
         let mut persist = Persist { must_sync: ready.must_sync() || commits_members, ..Persist::default() };
-        let mut then = Vec::new();
+        let mut deferred = Vec::new();
         if !ready.snapshot().is_empty() {
             let snapshot = self.install(ready.snapshot());
             let bytes = codec::snapshot_to_bytes(&snapshot.membership, snapshot.data.clone());
             persist.snapshot = Some(StoredSnapshot { index: snapshot.index, term: snapshot.term, bytes });
-            then.push(Effect::ApplySnapshot(snapshot));
+            deferred.push(Effect::ApplySnapshot(snapshot));
         }
         self.raft.mut_store().append(ready.entries());
         persist.entries = ready.entries().iter().map(stored_entry).collect();
@@ -332,8 +332,8 @@ impl Quorum {
             persist.number = self.next_number;
             let before = self.outbox.len();
             self.send_all(held);
-            then.extend(self.outbox.drain(before..));
-            self.persisting = Some(Persisting { number: persist.number, ready: number, then });
+            deferred.extend(self.outbox.drain(before..));
+            self.persisting = Some(PendingWrite { number: persist.number, ready: number, deferred });
             self.outbox.push(Effect::Persist(persist));
         } else {
             self.raft.on_persist_ready(number);
@@ -399,7 +399,7 @@ impl Quorum {
         Snapshot { index: metadata.index, term: metadata.term, membership, data }
     }
 
-    fn note_leadership(&mut self) {
+    fn report_leadership(&mut self) {
         let raft = &self.raft.raft;
         let leader = (raft.leader_id != 0).then_some(NodeId(raft.leader_id));
         let now = Leadership { leader, term: raft.term, am_leader: raft.state == StateRole::Leader };
@@ -410,7 +410,7 @@ impl Quorum {
     }
 
     /// Must run after every call into the library, which may have reset the election timer.
-    fn after(&mut self) {
+    fn after_event(&mut self) {
         let role = self.raft.raft.state;
         let campaigns = |role| matches!(role, StateRole::Candidate | StateRole::PreCandidate);
         if role != self.last_role && campaigns(role) {
@@ -419,32 +419,32 @@ impl Quorum {
         self.last_role = role;
         self.is_log_confirmed |= role == StateRole::Leader;
         self.set_election_timeout();
-        self.hasten_campaign();
+        self.shorten_leaderless_timeout();
     }
 
     /// Shortens the election timeout while there is no leader; the full timeout only serves to tolerate a
     /// slow one.
-    fn hasten_campaign(&mut self) {
-        let drawn = self.drawn_election_timeout();
+    fn shorten_leaderless_timeout(&mut self) {
+        let timeout = self.election_timeout();
         let ticks = self.config.campaign_ticks;
         let raft = &mut self.raft.raft;
         if raft.leader_id == 0 && raft.state != StateRole::Leader {
-            let wait = ticks + (mix(drawn as u64 ^ self.node.0 ^ raft.term) % ticks as u64) as usize;
-            raft.election_elapsed = raft.election_elapsed.max(drawn.saturating_sub(wait));
+            let wait = ticks + (mix(timeout as u64 ^ self.node.0 ^ raft.term) % ticks as u64) as usize;
+            raft.election_elapsed = raft.election_elapsed.max(timeout.saturating_sub(wait));
         }
     }
 
     /// Overrides the library's random timeout with a seeded one, to keep runs reproducible.
     fn set_election_timeout(&mut self) {
-        let drawn = self.drawn_election_timeout();
-        self.raft.raft.set_randomized_election_timeout(drawn);
+        let timeout = self.election_timeout();
+        self.raft.raft.set_randomized_election_timeout(timeout);
     }
 
-    fn drawn_election_timeout(&self) -> usize {
+    fn election_timeout(&self) -> usize {
         let (from, to) = self.config.election_ticks();
         let term = self.raft.raft.term;
-        let drawn = mix(self.config.seed ^ mix(self.node.0 ^ mix(term ^ mix(self.campaigns))));
-        from + (drawn % (to - from) as u64) as usize
+        let timeout = mix(self.config.seed ^ mix(self.node.0 ^ mix(term ^ mix(self.campaigns))));
+        from + (timeout % (to - from) as u64) as usize
     }
 
     fn retry_snapshots(&mut self) {

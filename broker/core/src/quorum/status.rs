@@ -57,8 +57,10 @@ impl Quorum {
     #[must_use]
     pub fn successor(&self) -> Option<NodeId> {
         let members = self.status().members.into_iter();
-        let fit =
+        let candidates =
             members.filter(|member| member.is_voter && member.is_recently_active && member.node != self.node);
-        fit.max_by_key(|member| (member.matched, std::cmp::Reverse(member.node))).map(|member| member.node)
+        candidates
+            .max_by_key(|member| (member.matched, std::cmp::Reverse(member.node)))
+            .map(|member| member.node)
     }
 }

@@ -100,7 +100,7 @@ pub struct Follower {
     flush_first: bool,
     stage: Stage,
     /// The position in the last request that included this partition.
-    asked: Option<FetchPartition>,
+    requested: Option<FetchPartition>,
     /// The position for which the leader last reported a diverging epoch.
     diverged: Option<FetchPartition>,
     /// The number of consecutive errors.
@@ -118,7 +118,7 @@ impl Follower {
                 .clamp(follow.log.log_start_offset, follow.log.log_end_offset),
             flush_first: follow.flush_first,
             stage: Stage::Fetching,
-            asked: None,
+            requested: None,
             diverged: None,
             failures: 0,
             lag: None,
@@ -130,7 +130,7 @@ impl Follower {
     }
 
     /// The position to fetch from, or `None` if the follower must not fetch now.
-    pub(super) fn question(&self, max_bytes: i32) -> Option<FetchPartition> {
+    pub(super) fn fetch_position(&self, max_bytes: i32) -> Option<FetchPartition> {
         (self.stage == Stage::Fetching).then_some(FetchPartition {
             fetch_offset: self.log.log_end_offset,
             log_start_offset: self.log.log_start_offset,
@@ -140,8 +140,8 @@ impl Follower {
         })
     }
 
-    pub(super) fn set_asked(&mut self, question: FetchPartition) {
-        self.asked = Some(question);
+    pub(super) fn set_requested(&mut self, position: FetchPartition) {
+        self.requested = Some(position);
     }
 
     /// Handles a fetch result. `backoff_ms` maps the number of consecutive failures to a delay.
@@ -152,10 +152,10 @@ impl Follower {
         backoff_ms: impl Fn(u32) -> u64,
         effects: &mut Vec<FollowerEffect>,
     ) {
-        let current = self.asked.filter(|asked| {
+        let current = self.requested.filter(|requested| {
             self.stage == Stage::Fetching
-                && asked.fetch_offset == self.log.log_end_offset
-                && asked.current_leader_epoch == self.leader_epoch
+                && requested.fetch_offset == self.log.log_end_offset
+                && requested.current_leader_epoch == self.leader_epoch
         });
         fail_point!("accept-stale-fetch-response", let current = self.question(0));
         if current.is_none() {
@@ -163,11 +163,11 @@ impl Follower {
         }
         match fetched.error {
             // The last truncation made no progress, so back off instead of spinning.
-            ErrorCode::None if fetched.diverging.is_some() && self.diverged == self.asked => {
+            ErrorCode::None if fetched.diverging.is_some() && self.diverged == self.requested => {
                 self.diverged = None;
                 self.delay(now_ms, backoff_ms);
             }
-            ErrorCode::None => self.handle_answer(fetched, effects),
+            ErrorCode::None => self.handle_success(fetched, effects),
             ErrorCode::OffsetOutOfRange => {
                 self.stage = Stage::Busy;
                 effects.push(FollowerEffect::ListOffsets);
@@ -177,11 +177,11 @@ impl Follower {
         }
     }
 
-    fn handle_answer(&mut self, fetched: &FetchResult, effects: &mut Vec<FollowerEffect>) {
+    fn handle_success(&mut self, fetched: &FetchResult, effects: &mut Vec<FollowerEffect>) {
         if let Some(leader_end) = fetched.diverging {
             // Ignore the leader's offsets until the logs agree: they refer to different records.
             self.stage = Stage::Busy;
-            self.diverged = self.asked;
+            self.diverged = self.requested;
             effects.push(FollowerEffect::Truncate { leader_end });
             return;
         }
@@ -273,7 +273,7 @@ impl Follower {
         }
     }
 
-    pub(super) fn handle_no_offsets(&mut self, now_ms: u64, backoff_ms: impl Fn(u32) -> u64) {
+    pub(super) fn handle_list_offsets_failure(&mut self, now_ms: u64, backoff_ms: impl Fn(u32) -> u64) {
         if self.stage == Stage::Busy {
             self.delay(now_ms, backoff_ms);
         }

@@ -57,11 +57,11 @@ impl<F: Fn(BrokerId) -> Option<BrokerLiveness>> Brokers for F {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidEpoch {
     /// The sender is behind: there was a later election.
-    #[error("leader epoch {asked} is fenced, the partition is at {current}")]
-    Fenced { asked: LeaderEpoch, current: LeaderEpoch },
+    #[error("leader epoch {requested} is fenced, the partition is at {current}")]
+    Fenced { requested: LeaderEpoch, current: LeaderEpoch },
     /// This broker's metadata is behind the sender's.
-    #[error("leader epoch {asked} is not known yet, the partition is at {current}")]
-    Unknown { asked: LeaderEpoch, current: LeaderEpoch },
+    #[error("leader epoch {requested} is not known yet, the partition is at {current}")]
+    Unknown { requested: LeaderEpoch, current: LeaderEpoch },
 }
 
 impl InvalidEpoch {
@@ -75,14 +75,14 @@ impl InvalidEpoch {
 }
 
 /// Validates the leader epoch of a request (KIP-320). `LeaderEpoch::NONE` skips the check.
-pub fn check_leader_epoch(current: LeaderEpoch, asked: LeaderEpoch) -> Result<(), InvalidEpoch> {
+pub fn check_leader_epoch(current: LeaderEpoch, requested: LeaderEpoch) -> Result<(), InvalidEpoch> {
     fail_point!("ignore-leader-epoch", return Ok(()));
-    if asked.is_none() || asked == current {
+    if requested.is_none() || requested == current {
         Ok(())
-    } else if asked < current {
-        Err(InvalidEpoch::Fenced { asked, current })
+    } else if requested < current {
+        Err(InvalidEpoch::Fenced { requested, current })
     } else {
-        Err(InvalidEpoch::Unknown { asked, current })
+        Err(InvalidEpoch::Unknown { requested, current })
     }
 }
 

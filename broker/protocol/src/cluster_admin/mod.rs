@@ -258,7 +258,7 @@ pub struct HeldPermit {
 pub fn to_bytes(body: &impl Serialize) -> Bytes {
     match serde_json::to_vec(body) {
         Ok(bytes) => bytes.into(),
-        Err(error) => unreachable!("plain data can be written: {error}"),
+        Err(error) => unreachable!("JSON encoding of plain data cannot fail: {error}"),
     }
 }
 
@@ -272,7 +272,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_left_out_has_its_default_and_what_is_new_is_left_out() {
+    fn missing_fields_default_and_unknown_fields_are_ignored() {
         let bytes = br#"{"ask_permit":{"broker":3,"duration_ms":5,"mood":"good"}}"#;
         let Ok(AdminRequest::AskPermit(ask)) = from_bytes(bytes) else { panic!("a question") };
         assert_eq!((ask.broker, ask.broker_epoch, ask.force, ask.dry_run), (3, None, false, false));
@@ -280,13 +280,13 @@ mod tests {
     }
 
     #[test]
-    fn a_question_that_is_not_known_is_an_error_in_words() {
+    fn the_error_names_an_unknown_request() {
         let error = from_bytes::<AdminRequest>(br#"{"make_coffee":{}}"#).unwrap_err();
         assert!(error.contains("make_coffee"), "{error}");
     }
 
     #[test]
-    fn answers_read_back() {
+    fn responses_round_trip() {
         let reason = Reason {
             kind: ReasonKind::NotEnoughInSync,
             message: "t-0 would have 1".into(),

@@ -27,8 +27,8 @@ pub fn plan(image: &Image, membership: &Membership, status: &QuorumStatus) -> Op
     if let Some(new) = nodes.registered.iter().find(|node| !membership.contains(**node)) {
         return Some(MembershipChange::AddLearner(*new));
     }
-    if let Some(gone) = membership.learners.iter().find(|node| !nodes.registered.contains(*node)) {
-        return Some(MembershipChange::Remove(*gone));
+    if let Some(removed) = membership.learners.iter().find(|node| !nodes.registered.contains(*node)) {
+        return Some(MembershipChange::Remove(*removed));
     }
     let staying = voters.iter().filter(|node| nodes.may_vote(**node)).count();
     let candidate = nodes.candidate(membership, status);
@@ -37,13 +37,13 @@ pub fn plan(image: &Image, membership: &Membership, status: &QuorumStatus) -> Op
         return Some(MembershipChange::AddVoter(candidate));
     }
     let mut others = voters.iter().copied().filter(|node| *node != leader);
-    let mut gone = others.clone().filter(|node| !nodes.registered.contains(node)).peekable();
-    if gone.peek().is_some() {
+    let mut removed = others.clone().filter(|node| !nodes.registered.contains(node)).peekable();
+    if removed.peek().is_some() {
         // A dead voter only makes a majority harder to reach, but an unregistered one may still be running
         // and needed.
-        return gone.find(|node| keeps_majority(membership, *node, status)).map(MembershipChange::Remove);
+        return removed.find(|node| keeps_majority(membership, *node, status)).map(MembershipChange::Remove);
     }
-    if nodes.is_off(leader) && staying > 0 {
+    if nodes.is_excluded(leader) && staying > 0 {
         // The leader first transfers leadership (see `successor`), and the next leader demotes it.
         return None;
     }
@@ -76,41 +76,42 @@ struct Nodes {
 
 impl Nodes {
     fn of(image: &Image) -> Self {
-        let those = |is: &dyn Fn(&BrokerImage) -> bool| -> BTreeSet<NodeId> {
+        let matching = |is: &dyn Fn(&BrokerImage) -> bool| -> BTreeSet<NodeId> {
             let brokers = image.brokers().values().filter(|broker| is(broker));
             brokers.map(|broker| broker.node()).collect()
         };
-        let mut leaving = those(&|broker| broker.cordoned && image.replica_count(broker.id) == 0);
+        let mut leaving = matching(&|broker| broker.cordoned && image.replica_count(broker.id) == 0);
         if leaving.len() == image.brokers().len() {
             leaving.clear();
         }
-        let barred = those(&|broker| broker.preference == Preference::Barred);
-        let mut active = those(&|broker| !broker.fenced);
+        let barred = matching(&|broker| broker.preference == Preference::Barred);
+        let mut active = matching(&|broker| !broker.fenced);
         active.retain(|node| !leaving.contains(node) && !barred.contains(node));
-        let wanted = those(&|broker| broker.preference == Preference::Wanted);
-        Self { registered: those(&|_| true), active, leaving, barred, wanted }
+        let wanted = matching(&|broker| broker.preference == Preference::Wanted);
+        Self { registered: matching(&|_| true), active, leaving, barred, wanted }
     }
 
-    fn is_off(&self, node: NodeId) -> bool {
+    fn is_excluded(&self, node: NodeId) -> bool {
         self.leaving.contains(&node) || self.barred.contains(&node)
     }
 
     fn may_vote(&self, node: NodeId) -> bool {
-        self.registered.contains(&node) && !self.is_off(node)
+        self.registered.contains(&node) && !self.is_excluded(node)
     }
 
     /// The next learner to promote, preferring those with [`Preference::Wanted`].
     fn candidate(&self, membership: &Membership, status: &QuorumStatus) -> Option<NodeId> {
         let learners = membership.learners.iter().copied();
-        let mut fit = learners.filter(|node| self.active.contains(node) && has_caught_up(*node, status));
-        let first = fit.clone().find(|node| self.wanted.contains(node));
-        first.or_else(|| fit.next())
+        let mut candidates =
+            learners.filter(|node| self.active.contains(node) && has_caught_up(*node, status));
+        let first = candidates.clone().find(|node| self.wanted.contains(node));
+        first.or_else(|| candidates.next())
     }
 
     /// The sort key for demotion: excluded nodes first, then fenced ones, then those not preferred, then high
     /// ids.
     fn expendability(&self, node: NodeId) -> (bool, bool, bool, NodeId) {
-        (self.is_off(node), !self.active.contains(&node), !self.wanted.contains(&node), node)
+        (self.is_excluded(node), !self.active.contains(&node), !self.wanted.contains(&node), node)
     }
 }
 
@@ -118,10 +119,10 @@ impl Nodes {
 #[must_use]
 pub fn successor(image: &Image, status: &QuorumStatus) -> Option<NodeId> {
     let nodes = Nodes::of(image);
-    let leader = status.leader.filter(|leader| nodes.is_off(*leader))?;
+    let leader = status.leader.filter(|leader| nodes.is_excluded(*leader))?;
     let others = status.members.iter().filter(|member| member.is_voter && member.node != leader);
-    let fit = others.filter(|member| nodes.may_vote(member.node) && is_caught_up(member, status));
-    fit.max_by_key(|member| (member.matched, std::cmp::Reverse(member.node))).map(|member| member.node)
+    let candidates = others.filter(|member| nodes.may_vote(member.node) && is_caught_up(member, status));
+    candidates.max_by_key(|member| (member.matched, std::cmp::Reverse(member.node))).map(|member| member.node)
 }
 
 /// The target number of voters, which is always odd.
@@ -134,11 +135,11 @@ const fn voters_for(brokers: usize) -> usize {
 }
 
 /// True if a majority of the voters other than `removed` is recently active.
-fn keeps_majority(membership: &Membership, gone: NodeId, status: &QuorumStatus) -> bool {
-    let is_heard =
+fn keeps_majority(membership: &Membership, removed: NodeId, status: &QuorumStatus) -> bool {
+    let is_active =
         |node: &NodeId| status.members.iter().any(|member| member.node == *node && member.is_recently_active);
-    let left = membership.voters.iter().filter(|node| **node != gone);
-    2 * left.clone().filter(|node| is_heard(node)).count() > left.count()
+    let left = membership.voters.iter().filter(|node| **node != removed);
+    2 * left.clone().filter(|node| is_active(node)).count() > left.count()
 }
 
 fn has_caught_up(node: NodeId, status: &QuorumStatus) -> bool {

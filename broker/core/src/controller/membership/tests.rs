@@ -180,7 +180,7 @@ fn a_new_disk_takes_the_place_of_the_old() {
 }
 
 #[test]
-fn another_votes_in_place_of_one_that_is_away() {
+fn a_learner_replaces_a_fenced_voter() {
     let mut model = Model::new();
     for id in 1..4 {
         model.register(id, 0);
@@ -197,7 +197,7 @@ fn another_votes_in_place_of_one_that_is_away() {
 }
 
 #[test]
-fn a_broker_on_its_way_out_does_not_vote_even_if_it_leads() {
+fn a_decommissioned_broker_stops_voting_even_if_it_leads() {
     let mut model = Model::new();
     for id in 1..5 {
         model.register(id, 0);
@@ -217,7 +217,7 @@ fn a_broker_on_its_way_out_does_not_vote_even_if_it_leads() {
 }
 
 #[test]
-fn the_last_voter_goes_only_after_another_votes() {
+fn the_last_voter_is_demoted_only_after_a_promotion() {
     let mut model = Model::new();
     model.register(1, 0);
     assert_eq!(model.settle(), (vec![0], vec![1]));
@@ -226,7 +226,7 @@ fn the_last_voter_goes_only_after_another_votes() {
 }
 
 #[test]
-fn brokers_that_are_all_cordoned_go_on_voting() {
+fn voters_remain_if_all_brokers_are_cordoned() {
     let mut model = Model::new();
     for id in 1..3 {
         model.register(id, 0);
@@ -236,7 +236,7 @@ fn brokers_that_are_all_cordoned_go_on_voting() {
 }
 
 #[test]
-fn who_is_barred_does_not_vote_and_who_is_wanted_votes_before_others() {
+fn vote_preferences_exclude_and_prioritize_brokers() {
     let mut model = Model::new();
     for id in 1..4 {
         model.register(id, 0);
@@ -251,13 +251,13 @@ fn who_is_barred_does_not_vote_and_who_is_wanted_votes_before_others() {
     let (voters, learners) = model.settle();
     assert_eq!((voters, learners), (vec![1, 2, 3], vec![0]));
     model.prefer(1, Preference::Barred);
-    assert_eq!(model.settle(), (vec![2, 3], vec![0, 1]), "nobody else may");
+    assert_eq!(model.settle(), (vec![2, 3], vec![0, 1]), "no other broker is eligible");
     model.prefer(1, Preference::None);
     assert_eq!(model.settle(), (vec![1, 2, 3], vec![0]));
 }
 
 #[test]
-fn an_unregistered_voter_goes_only_if_the_others_are_a_majority_without_it() {
+fn an_unregistered_voter_is_removed_only_if_a_majority_remains() {
     let mut model = Model::new();
     for id in 1..3 {
         model.register(id, 0);
@@ -265,14 +265,14 @@ fn an_unregistered_voter_goes_only_if_the_others_are_a_majority_without_it() {
     assert_eq!(model.settle().0, [0, 1, 2]);
     model.fence(1);
     model.unregister(2);
-    let heard_of = |ids: &[i32]| {
+    let plan_with_active = |ids: &[i32]| {
         let mut status = model.status();
         for member in &mut status.members {
             member.is_recently_active = ids.contains(&member.node.broker().0);
         }
         plan(&model.image, &model.membership, &status)
     };
-    assert_eq!(heard_of(&[0, 2]), None);
-    let gone = model.membership.voters.iter().find(|node| node.broker() == BrokerId(2)).copied();
-    assert_eq!(heard_of(&[0, 1]), gone.map(MembershipChange::Remove));
+    assert_eq!(plan_with_active(&[0, 2]), None);
+    let removed = model.membership.voters.iter().find(|node| node.broker() == BrokerId(2)).copied();
+    assert_eq!(plan_with_active(&[0, 1]), removed.map(MembershipChange::Remove));
 }

@@ -21,7 +21,7 @@ fn a_broker_begins_fenced_and_is_unfenced_when_it_has_caught_up() {
 }
 
 #[test]
-fn a_silent_broker_is_fenced_and_others_lead_in_its_place() {
+fn session_expiry_fences_the_broker_and_moves_its_leaders() {
     let mut controller = cluster(2);
     let keys = create(&mut controller, "t", &[&[1, 2], &[2, 1]], &[]);
     controller.handle(5_000, Request::BrokerHeartbeat(heartbeat(&controller, 2)));
@@ -36,7 +36,7 @@ fn a_silent_broker_is_fenced_and_others_lead_in_its_place() {
 }
 
 #[test]
-fn a_broker_whose_connection_broke_is_fenced_soon_unless_it_comes_back() {
+fn a_disconnected_broker_is_fenced_early_unless_it_heartbeats() {
     let mut controller = cluster(2);
     let epoch = |id| controller.image().broker(BrokerId(id)).unwrap().epoch;
     let suspect = Request::SuspectBroker { broker: BrokerId(1), epoch: epoch(1) };
@@ -50,7 +50,7 @@ fn a_broker_whose_connection_broke_is_fenced_soon_unless_it_comes_back() {
 }
 
 #[test]
-fn the_last_in_sync_replica_stays_eligible_and_leads_when_it_comes_back() {
+fn the_last_isr_member_stays_eligible_and_leads_when_unfenced() {
     let mut controller = cluster(1);
     let key = create(&mut controller, "t", &[&[1]], &[])[0];
     controller.tick(9_000);
@@ -126,7 +126,7 @@ fn place_found(
 }
 
 #[test]
-fn a_lost_replica_leaves_the_isr_to_the_others_and_may_be_made_anew() {
+fn a_lost_replica_leaves_the_isr_and_can_be_recreated() {
     let mut controller = cluster(2);
     let key = create(&mut controller, "t", &[&[1, 2]], &[("min.insync.replicas", "2")])[0];
     lose(&mut controller, 1, key);
@@ -165,7 +165,7 @@ fn the_last_in_sync_replica_leads_again_when_its_log_is_found() {
 }
 
 #[test]
-fn an_administrator_may_let_an_empty_replica_lead_where_no_other_is() {
+fn an_unclean_election_can_choose_an_empty_replica() {
     let mut controller = cluster(1);
     let key = create(&mut controller, "t", &[&[1]], &[])[0];
     lose(&mut controller, 1, key);
@@ -178,7 +178,7 @@ fn an_administrator_may_let_an_empty_replica_lead_where_no_other_is() {
 }
 
 #[test]
-fn a_controlled_shutdown_moves_leaders_then_waits_until_everybody_knows() {
+fn controlled_shutdown_waits_until_the_new_leaders_are_propagated() {
     let mut controller = cluster(2);
     let key = create(&mut controller, "t", &[&[1, 2]], &[])[0];
     let mut request = heartbeat(&controller, 1);
@@ -194,12 +194,12 @@ fn a_controlled_shutdown_moves_leaders_then_waits_until_everybody_knows() {
     other.metadata_offset = 2_000_000;
     controller.handle(12, Request::BrokerHeartbeat(other));
     let outcome = controller.handle(13, Request::BrokerHeartbeat(request));
-    let may_go = HeartbeatReply { is_caught_up: true, is_fenced: true, should_shutdown: true };
-    assert_eq!(outcome.reply, Reply::BrokerHeartbeat(Ok(may_go)));
+    let may_stop = HeartbeatReply { is_caught_up: true, is_fenced: true, should_shutdown: true };
+    assert_eq!(outcome.reply, Reply::BrokerHeartbeat(Ok(may_stop)));
 }
 
 #[test]
-fn registrations_that_cannot_be_are_refused() {
+fn invalid_registrations_are_rejected() {
     let mut controller = cluster(1);
     let mut other_cluster = registration(2);
     other_cluster.cluster_id = "x".into();
@@ -219,7 +219,7 @@ fn registrations_that_cannot_be_are_refused() {
 }
 
 #[test]
-fn a_stale_epoch_or_an_unknown_broker_is_told_so() {
+fn a_heartbeat_with_a_stale_epoch_or_unknown_id_is_rejected() {
     let mut controller = cluster(1);
     let mut request = heartbeat(&controller, 1);
     request.broker_epoch = BrokerEpoch(1);
@@ -251,7 +251,7 @@ fn unregister(controller: &mut Controller, id: i32) -> Result<(), ApiError> {
 }
 
 #[test]
-fn a_broker_in_use_is_not_unregistered_by_those_who_ask_first() {
+fn only_if_unused_protects_a_broker_in_use() {
     let mut controller = cluster(3);
     create(&mut controller, "t", &[&[1, 2]], &[]);
     let why = |controller: &mut Controller, id| unregister(controller, id).unwrap_err().message.unwrap();
@@ -267,7 +267,7 @@ fn a_broker_in_use_is_not_unregistered_by_those_who_ask_first() {
 }
 
 #[test]
-fn sessions_say_what_is_not_in_the_log() {
+fn describe_sessions_reports_in_memory_state() {
     let mut controller = cluster(2);
     create(&mut controller, "t", &[&[1, 2]], &[]);
     let ask = AcquirePermit { duration_ms: 1_000, ..AcquirePermit::for_test(1) };
@@ -293,7 +293,7 @@ fn producer_ids_are_handed_out_once() {
 }
 
 #[test]
-fn a_controller_takes_over_an_image_only_when_nothing_is_missing_in_it() {
+fn the_committed_image_is_adopted_only_once_it_has_caught_up() {
     let mut controller = cluster(1);
     let before = controller.image().clone();
     create(&mut controller, "t", &[&[1]], &[]);

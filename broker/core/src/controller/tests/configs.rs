@@ -58,7 +58,7 @@ fn one_wrong_setting_leaves_the_whole_resource_as_it_was() {
 }
 
 #[test]
-fn resources_and_operations_that_cannot_be_are_refused() {
+fn invalid_resources_and_operations_are_rejected() {
     let mut controller = cluster(1);
     create(&mut controller, "t", &[&[1]], &[]);
     let set = |key| (key, AlterOp::Set, Some("1"));
@@ -96,7 +96,7 @@ fn resources_and_operations_that_cannot_be_are_refused() {
 }
 
 #[test]
-fn the_old_form_takes_away_what_it_does_not_name() {
+fn legacy_alter_configs_deletes_omitted_settings() {
     let mut controller = cluster(1);
     create(&mut controller, "t", &[&[1]], &[("retention.ms", "5"), ("segment.bytes", "1048576")]);
     let resources =
@@ -147,7 +147,7 @@ fn a_topic_can_grow_and_keeps_its_replication_factor() {
 }
 
 #[test]
-fn a_feature_goes_where_every_broker_can_follow() {
+fn a_feature_level_must_be_supported_by_every_broker() {
     let mut controller = cluster(1);
     let mut update = |name: &str, level, upgrade_type| {
         let updates = vec![FeatureUpdate { name: name.into(), level, upgrade_type }];

@@ -44,7 +44,7 @@ fn a_preferred_leader_gets_its_partitions_back_when_asked() {
 }
 
 #[test]
-fn leaders_go_back_by_themselves_after_a_while() {
+fn preferred_leaders_are_elected_periodically() {
     let mut controller = cluster(3);
     let keys = create(&mut controller, "t", &[&[1, 2]], &[]);
     bounce(&mut controller, &keys);
@@ -68,7 +68,7 @@ fn a_preferred_leader_that_is_not_in_sync_is_not_elected() {
 }
 
 #[test]
-fn an_unclean_election_needs_somebody_who_is_there() {
+fn an_unclean_election_needs_an_active_replica() {
     let mut controller = cluster(2);
     let key = create(&mut controller, "t", &[&[1, 2]], &[])[0];
     assert_eq!(

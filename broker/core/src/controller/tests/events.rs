@@ -11,7 +11,7 @@ fn events_of(
     let before = controller.image().clone();
     change(controller);
     let (mut events, after) = (ClusterEvents::default(), controller.image());
-    events.record(&before, after, &ImageDelta::between(&before, after), &controller.rules.file);
+    events.record(&before, after, &ImageDelta::between(&before, after), &controller.config.file);
     (events.drain(), events.counts())
 }
 

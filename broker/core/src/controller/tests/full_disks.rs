@@ -8,7 +8,7 @@ fn full(controller: &Controller, id: i32) -> Request {
 }
 
 #[test]
-fn a_broker_without_room_hands_its_leaders_to_others_in_sync_and_stays_in_sync() {
+fn a_full_broker_loses_leadership_but_stays_in_the_isr() {
     let mut controller = cluster(3);
     let keys = create(&mut controller, "t", &[&[1, 2, 3], &[2, 1, 3]], &[]);
     let alone = create(&mut controller, "alone", &[&[1]], &[])[0];
@@ -21,7 +21,7 @@ fn a_broker_without_room_hands_its_leaders_to_others_in_sync_and_stays_in_sync()
 }
 
 #[test]
-fn leaders_go_to_those_with_room_and_stay_where_nobody_has_any() {
+fn leadership_moves_only_to_a_broker_with_free_space() {
     let mut controller = cluster(3);
     let key = create(&mut controller, "t", &[&[1, 2, 3]], &[])[0];
     controller.handle(0, full(&controller, 2));

@@ -30,7 +30,7 @@ fn the_default_replication_factor_is_limited_to_the_size_of_the_cluster() {
 #[test]
 fn configured_brokers_are_awaited_briefly_and_get_their_replicas_when_they_register() {
     let mut controller = cluster(2);
-    controller.rules.configured_brokers = 3;
+    controller.config.configured_brokers = 3;
     assert_eq!(
         create_with_defaults(&mut controller, 0, OFFSETS_TOPIC),
         Err(ErrorCode::InvalidReplicationFactor)
@@ -47,7 +47,7 @@ fn configured_brokers_are_awaited_briefly_and_get_their_replicas_when_they_regis
 #[test]
 fn an_explicit_replication_factor_is_neither_lowered_nor_raised() {
     let mut controller = cluster(1);
-    controller.rules.file.insert("offsets.topic.replication.factor".into(), "2".into());
+    controller.config.file.insert("offsets.topic.replication.factor".into(), "2".into());
     assert!(create_with_defaults(&mut controller, 60_000, OFFSETS_TOPIC).is_err());
     start(&mut controller, 60_000, 2);
     assert_eq!(create_with_defaults(&mut controller, 60_000, OFFSETS_TOPIC), Ok((50, 2)));

@@ -50,7 +50,7 @@ fn a_leader_shrinks_and_expands_the_isr() {
 }
 
 #[test]
-fn what_a_leader_may_not_ask_is_refused_with_kafkas_codes() {
+fn invalid_isr_changes_are_rejected_with_kafkas_codes() {
     let mut controller = cluster(3);
     let key = create(&mut controller, "t", &[&[1, 2]], &[])[0];
     shrink(&mut controller, key, 1, &[1]);
@@ -117,7 +117,7 @@ fn a_replica_on_a_replaced_disk_is_not_eligible_any_more() {
     let two = controller.image().broker(BrokerId(2)).unwrap().clone();
     let added = record::BrokerChange {
         directories: Some(record::directory_bytes(&[directory(2), directory(50)])),
-        ..heartbeat::change_of(&two)
+        ..heartbeat::empty_change(&two)
     };
     controller.image.replay(&added.into()).unwrap();
     let failed = BrokerHeartbeat { offline_directories: vec![directory(2)], ..heartbeat(&controller, 2) };

@@ -12,8 +12,8 @@ fn ask(controller: &mut Controller, now_ms: u64, id: i32) -> PermitReply {
 /// A cluster in which every broker hosts a replica.
 fn busy_cluster(brokers: i32) -> Controller {
     let mut controller = cluster(brokers);
-    let everybody: Vec<i32> = (1..=brokers).collect();
-    create(&mut controller, "busy", &[&everybody], &[]);
+    let replicas: Vec<i32> = (1..=brokers).collect();
+    create(&mut controller, "busy", &[&replicas], &[]);
     controller
 }
 
@@ -35,7 +35,7 @@ fn a_second_broker_is_refused_until_the_first_is_back_in_every_isr() {
 }
 
 #[test]
-fn a_permit_expires_and_a_new_controller_gives_it_its_whole_time_again() {
+fn a_controller_failover_restarts_the_permit_lifetime() {
     let mut controller = busy_cluster(3);
     ask(&mut controller, 1_000, 1);
     let mut next = Controller::new(controller.image().clone(), 50_000, ControllerConfig::new(8));
@@ -61,7 +61,7 @@ fn a_dry_run_grants_nothing() {
 }
 
 #[test]
-fn asking_again_holds_on_to_the_permit() {
+fn a_repeated_request_renews_the_permit() {
     let mut controller = busy_cluster(3);
     ask(&mut controller, 0, 1);
     let beat = |controller: &mut Controller, now| {
@@ -84,7 +84,7 @@ fn asking_again_holds_on_to_the_permit() {
 }
 
 #[test]
-fn a_broker_that_nobody_misses_needs_no_permit() {
+fn a_broker_without_replicas_or_a_vote_needs_no_permit() {
     let mut controller = cluster(3);
     create(&mut controller, "t", &[&[1, 2]], &[]);
     ask(&mut controller, 0, 1);
@@ -96,7 +96,7 @@ fn a_broker_that_nobody_misses_needs_no_permit() {
 }
 
 #[test]
-fn a_replica_that_nobody_else_has_moves_away_before_its_broker_may_stop() {
+fn single_replicas_are_reassigned_before_the_permit_is_granted() {
     let mut controller = cluster(3);
     let mut keys = create(&mut controller, "single", &[&[1], &[2]], &[]);
     keys.extend(create(&mut controller, "double", &[&[1, 2]], &[]));
@@ -123,7 +123,7 @@ fn a_replica_that_nobody_else_has_moves_away_before_its_broker_may_stop() {
     assert_eq!(
         isr::alter(&mut controller, keys[0], 1, joined),
         Err(ErrorCode::NewLeaderElected),
-        "who leaves does not lead on"
+        "the removed replica loses leadership"
     );
     assert_eq!(partition(&controller, keys[0]).replicas, ids(&[target]));
     let granted = controller.handle(0, Request::AskPermit(move_away()));
@@ -131,7 +131,7 @@ fn a_replica_that_nobody_else_has_moves_away_before_its_broker_may_stop() {
 }
 
 #[test]
-fn when_the_whole_cluster_stops_every_broker_that_is_there_may_go() {
+fn a_full_shutdown_permits_every_unfenced_broker() {
     let mut controller = busy_cluster(3);
     assert!(matches!(ask(&mut controller, 0, 2), PermitReply::Granted { epoch: 1, .. }));
     assert!(!controller.image().is_cluster_stopping(), "two are still to ask");

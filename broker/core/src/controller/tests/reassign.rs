@@ -15,7 +15,7 @@ fn lists(controller: &Controller, key: TopicIdPartition) -> [Vec<i32>; 3] {
 }
 
 #[test]
-fn a_reassignment_is_through_when_all_new_replicas_are_in_sync() {
+fn a_reassignment_completes_when_all_new_replicas_are_in_sync() {
     let mut controller = cluster(4);
     let key = create(&mut controller, "t", &[&[1, 2]], &[])[0];
     assert_eq!(reassign(&mut controller, Some(&[3, 4]), true), ErrorCode::None);
@@ -55,7 +55,7 @@ fn fewer_replicas_need_no_waiting_and_a_new_leader_epoch() {
 }
 
 #[test]
-fn cancelling_takes_the_new_replicas_away() {
+fn cancelling_removes_the_adding_replicas() {
     let mut controller = cluster(3);
     let key = create(&mut controller, "t", &[&[1, 2]], &[])[0];
     assert_eq!(reassign(&mut controller, None, true), ErrorCode::NoReassignmentInProgress);
@@ -67,7 +67,7 @@ fn cancelling_takes_the_new_replicas_away() {
 }
 
 #[test]
-fn another_target_while_one_is_under_way_still_waits_for_what_is_not_there_yet() {
+fn a_replaced_reassignment_still_waits_for_its_adding_replicas() {
     let mut controller = cluster(4);
     let key = create(&mut controller, "t", &[&[1, 2]], &[])[0];
     reassign(&mut controller, Some(&[3, 1]), true);
@@ -76,7 +76,7 @@ fn another_target_while_one_is_under_way_still_waits_for_what_is_not_there_yet()
 }
 
 #[test]
-fn targets_that_cannot_be_are_refused() {
+fn invalid_targets_are_rejected() {
     let mut controller = cluster(2);
     create(&mut controller, "t", &[&[1, 2]], &[]);
     for target in [&[][..], &[1, 1], &[1, 9]] {

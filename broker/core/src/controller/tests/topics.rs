@@ -34,7 +34,7 @@ fn a_new_topic_is_one_topic_record_and_one_of_all_its_partitions() {
 }
 
 #[test]
-fn names_and_numbers_that_cannot_be_are_refused_with_kafkas_codes() {
+fn invalid_names_and_counts_are_rejected_with_kafkas_codes() {
     let mut controller = cluster(2);
     create(&mut controller, "a.b", &[&[1]], &[]);
     let long = "x".repeat(250);

@@ -28,7 +28,7 @@ fn latest(brokers: i32) -> Controller {
 }
 
 #[test]
-fn who_votes_is_recorded_once_and_only_where_it_makes_sense() {
+fn vote_preferences_are_validated_and_recorded_once() {
     let mut controller = latest(3);
     quorum_of(&mut controller, &[1, 2]);
     assert_eq!(prefer(&mut controller, 1, Preference::Wanted), Err(ErrorCode::DuplicateVoter));

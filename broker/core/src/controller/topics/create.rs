@@ -16,8 +16,8 @@ impl Controller {
         topics: Vec<CreateTopic>,
         validate_only: bool,
     ) -> ControllerResult {
-        let (topics, repeated) = names::once_each(topics, |topic| &topic.name);
-        let mut left = limits::PARTITIONS_CREATED_PER_REQUEST;
+        let (topics, repeated) = names::deduplicate(topics, |topic| &topic.name);
+        let mut remaining = limits::PARTITIONS_CREATED_PER_REQUEST;
         let mut draft = self.draft();
         let mut results = Vec::with_capacity(topics.len());
         for mut topic in topics {
@@ -25,7 +25,7 @@ impl Controller {
                 Err(ApiError::new(ErrorCode::InvalidRequest, "Duplicate topic name."))
             } else {
                 self.apply_internal_defaults(now_ms, &mut topic)
-                    .and_then(|()| self.create_topic(&mut draft, &topic, &mut left))
+                    .and_then(|()| self.create_topic(&mut draft, &topic, &mut remaining))
             };
             results.push((topic.name, result));
         }
@@ -42,7 +42,7 @@ impl Controller {
         &mut self,
         draft: &mut Draft,
         topic: &CreateTopic,
-        left: &mut usize,
+        remaining: &mut usize,
     ) -> Result<CreatedTopic, ApiError> {
         if draft.image.topic_id(&topic.name).is_some() {
             let message = format!("Topic '{}' already exists.", topic.name);
@@ -54,15 +54,15 @@ impl Controller {
             let value = value.as_ref().ok_or_else(|| null_value(key))?;
             validate_configs::check(ConfigResourceKind::Topic, &topic.name, key, value)?;
         }
-        let sets = self.replica_sets(&draft.image, topic, *left)?;
+        let sets = self.replica_sets(&draft.image, topic, *remaining)?;
         if !ottla_types::is_internal_topic(&topic.name) {
-            place::check_capacity(&draft.image, &sets, self.rules.max_replicas)?;
+            place::check_capacity(&draft.image, &sets, self.config.max_replicas)?;
         }
         let indexed = sets.iter().enumerate();
         let made: Result<Vec<Partition>, ApiError> =
             indexed.map(|(index, set)| place::new_partition(&draft.image, index as i32, set)).collect();
         let partitions = made?;
-        *left -= sets.len();
+        *remaining -= sets.len();
 
         let topic_id = self.new_topic_id(&draft.image);
         draft.push(Topic { name: topic.name.clone(), topic_id: topic_id_bytes(topic_id) });
@@ -89,10 +89,10 @@ impl Controller {
         &mut self,
         image: &Image,
         topic: &CreateTopic,
-        left: usize,
+        remaining: usize,
     ) -> Result<Vec<Vec<BrokerId>>, ApiError> {
         if !topic.assignments.is_empty() {
-            return manual_sets(image, topic, left);
+            return manual_sets(image, topic, remaining);
         }
         if topic.replication_factor < -1 || topic.replication_factor == 0 {
             let message = "Replication factor must be larger than 0, or -1 to use the default value.";
@@ -103,13 +103,13 @@ impl Controller {
             return Err(ApiError::new(ErrorCode::InvalidPartitions, message));
         }
         let partitions =
-            if topic.partitions == -1 { self.rules.default_partitions } else { topic.partitions };
+            if topic.partitions == -1 { self.config.default_partitions } else { topic.partitions };
         let replication_factor = match topic.replication_factor {
-            -1 => self.rules.default_replication_factor,
+            -1 => self.config.default_replication_factor,
             wanted => wanted,
         };
         let partitions = usize::try_from(partitions).unwrap_or(0);
-        check_limit(partitions, left)?;
+        check_limit(partitions, remaining)?;
         let replication_factor = usize::try_from(replication_factor).unwrap_or(0);
         place::place(image, None, partitions, replication_factor, self.random.next_u64())
     }
@@ -130,15 +130,15 @@ fn null_value(key: &str) -> ApiError {
     ApiError::new(ErrorCode::InvalidConfig, format!("Null value not supported for topic configs: {key}"))
 }
 
-fn check_limit(partitions: usize, left: usize) -> Result<(), ApiError> {
-    if partitions > left {
+fn check_limit(partitions: usize, remaining: usize) -> Result<(), ApiError> {
+    if partitions > remaining {
         let message = "Excessively large number of partitions per request.";
         return Err(ApiError::new(ErrorCode::PolicyViolation, message));
     }
     Ok(())
 }
 
-fn manual_sets(image: &Image, topic: &CreateTopic, left: usize) -> Result<Vec<Vec<BrokerId>>, ApiError> {
+fn manual_sets(image: &Image, topic: &CreateTopic, remaining: usize) -> Result<Vec<Vec<BrokerId>>, ApiError> {
     let wrong = |what: &str| {
         let message = format!("A manual partition assignment was specified, but {what} was not set to -1.");
         Err(ApiError::new(ErrorCode::InvalidRequest, message))
@@ -149,7 +149,7 @@ fn manual_sets(image: &Image, topic: &CreateTopic, left: usize) -> Result<Vec<Ve
     if topic.partitions != -1 {
         return wrong("numPartitions");
     }
-    check_limit(topic.assignments.len(), left)?;
+    check_limit(topic.assignments.len(), remaining)?;
     let mut sets: BTreeMap<i32, &Vec<BrokerId>> = BTreeMap::new();
     let mut replication_factor = None;
     for assignment in &topic.assignments {

@@ -24,15 +24,15 @@ impl Controller {
         topics: Vec<NewPartitions>,
         validate_only: bool,
     ) -> ControllerResult {
-        let (topics, repeated) = names::once_each(topics, |topic| &topic.name);
-        let mut left = limits::PARTITIONS_CREATED_PER_REQUEST;
+        let (topics, repeated) = names::deduplicate(topics, |topic| &topic.name);
+        let mut remaining = limits::PARTITIONS_CREATED_PER_REQUEST;
         let mut draft = self.draft();
         let mut results = Vec::with_capacity(topics.len());
         for topic in topics {
             let result = if repeated.contains(&topic.name) {
                 Err(ApiError::new(ErrorCode::InvalidRequest, "Duplicate topic name."))
             } else {
-                self.grow_topic(&mut draft, &topic, &mut left)
+                self.expand_topic(&mut draft, &topic, &mut remaining)
             };
             results.push((topic.name, result));
         }
@@ -42,17 +42,17 @@ impl Controller {
         self.finish(draft, Reply::CreatePartitions(results))
     }
 
-    fn grow_topic(
+    fn expand_topic(
         &mut self,
         draft: &mut Draft,
         wanted: &NewPartitions,
-        left: &mut usize,
+        remaining: &mut usize,
     ) -> Result<(), ApiError> {
         let topic = draft.image.topic_by_name(&wanted.name).cloned();
         let topic = topic.ok_or(ErrorCode::UnknownTopicOrPartition)?;
         check_not_internal(&topic.name, "add partitions to")?;
         let additional = additional(&topic, wanted)?;
-        if additional > *left {
+        if additional > *remaining {
             let message = "Excessively large number of partitions per request.";
             return Err(ApiError::new(ErrorCode::PolicyViolation, message));
         }
@@ -72,12 +72,12 @@ impl Controller {
                 place::place(&draft.image, Some(&topic), additional, replication_factor, seed)?
             }
         };
-        place::check_capacity(&draft.image, &sets, self.rules.max_replicas)?;
+        place::check_capacity(&draft.image, &sets, self.config.max_replicas)?;
         let from = topic.partitions.len() as i32;
         let made: Result<Vec<Partition>, ApiError> =
             (from..).zip(&sets).map(|(index, set)| place::new_partition(&draft.image, index, set)).collect();
         place::push(draft, topic_id_bytes(topic.id), made?);
-        *left -= additional;
+        *remaining -= additional;
         Ok(())
     }
 }

@@ -39,7 +39,7 @@ impl Controller {
     fn internal_setting<T: std::str::FromStr>(&self, prefix: &str, key: &str) -> Option<T> {
         let key = format!("{prefix}.{key}");
         debug_assert!(ottla_types::settings::broker::lookup(&key).is_some(), "no setting has the key {key}");
-        self.image.broker_value(&key, BrokerId::NONE, &self.rules.file)?.trim().parse().ok()
+        self.image.broker_value(&key, BrokerId::NONE, &self.config.file)?.trim().parse().ok()
     }
 
     /// Fills in what a request to create an internal topic leaves open. Other topics are left as they are.
@@ -76,12 +76,12 @@ impl Controller {
     /// Creation fails, and is retried by the client, while fewer brokers than this are registered.
     fn initial_replication_factor(&self, now_ms: u64, prefix: &str) -> i16 {
         let configured = self.internal_setting(prefix, "replication.factor").unwrap_or(1);
-        if self.rules.file.contains_key(&format!("{prefix}.replication.factor")) {
+        if self.config.file.contains_key(&format!("{prefix}.replication.factor")) {
             return configured;
         }
         let registered = self.image.brokers().values().filter(|broker| !broker.cordoned).count();
         let expected =
-            if now_ms < self.since_ms + REGISTRATION_WAIT_MS { self.rules.configured_brokers } else { 1 };
+            if now_ms < self.since_ms + REGISTRATION_WAIT_MS { self.config.configured_brokers } else { 1 };
         configured.min(i16::try_from(registered.max(expected).max(1)).unwrap_or(i16::MAX))
     }
 
@@ -111,8 +111,8 @@ impl Controller {
             })
             .map(|(index, partition)| (index, partition.replicas.clone()))
             .unzip();
-        for mut planned in
-            placement::change_replication_factor(&brokers, &sets, wanted, self.rules.seed).unwrap_or_default()
+        for mut planned in placement::change_replication_factor(&brokers, &sets, wanted, self.config.seed)
+            .unwrap_or_default()
         {
             // The new brokers get their share of the preferred leaders, and with them of the coordinators.
             planned.replicas.rotate_left(planned.partition % wanted);

@@ -15,7 +15,7 @@ pub fn is_valid(name: &str) -> bool {
 }
 
 /// Returns the first topic of each name, and the names that occur more than once.
-pub fn once_each<T>(topics: Vec<T>, name: impl Fn(&T) -> &String) -> (Vec<T>, BTreeSet<String>) {
+pub fn deduplicate<T>(topics: Vec<T>, name: impl Fn(&T) -> &String) -> (Vec<T>, BTreeSet<String>) {
     let mut seen = BTreeSet::new();
     let mut repeated = BTreeSet::new();
     let mut once = Vec::with_capacity(topics.len());

@@ -17,12 +17,12 @@ fn texts(network: &Network, id: i32) -> Vec<String> {
 fn voters_grow_from_one_to_five_and_all_have_the_log() {
     let mut network = Network::new(5, 1);
     network.ticks(2);
-    network.propose("before anybody came").unwrap();
+    network.propose("before growing").unwrap();
     network.grow();
-    network.propose("after everybody came").unwrap();
+    network.propose("after growing").unwrap();
     network.ticks(5);
     for id in 0..5 {
-        assert_eq!(texts(&network, id), ["before anybody came", "after everybody came"], "{id}");
+        assert_eq!(texts(&network, id), ["before growing", "after growing"], "{id}");
         let membership = network.peers[&node(id)].quorum.as_ref().unwrap().membership();
         assert_eq!((membership.voters.len(), membership.learners.len()), (5, 0));
     }
@@ -53,7 +53,7 @@ fn the_same_seed_makes_the_same_trace() {
 }
 
 #[test]
-fn another_leads_within_three_seconds_when_the_leader_falls_silent() {
+fn a_crashed_leader_is_replaced_within_three_seconds() {
     let mut network = three(5);
     let leader = network.leader().unwrap();
     network.crash(leader);
@@ -63,11 +63,11 @@ fn another_leads_within_three_seconds_when_the_leader_falls_silent() {
     network.ticks(32);
     let next = network.leader().unwrap();
     assert_ne!(next, leader);
-    network.propose("goes on").unwrap();
+    network.propose("after failover").unwrap();
     network.ticks(3);
     network.start(leader);
     network.ticks(5);
-    assert!(network.peers.values().all(|peer| peer.image.last().unwrap() == "goes on"));
+    assert!(network.peers.values().all(|peer| peer.image.last().unwrap() == "after failover"));
 }
 
 #[test]
@@ -75,7 +75,7 @@ fn a_leader_without_a_majority_stops_leading_and_commits_nothing() {
     let mut network = three(6);
     let old = network.leader().unwrap();
     network.cut_off(old);
-    let index = network.propose("to nobody").unwrap();
+    let index = network.propose("uncommitted").unwrap();
     network.ticks(70);
     let leadership = network.peers[&old].quorum.as_ref().unwrap().leadership();
     assert!(!leadership.am_leader);
@@ -88,7 +88,7 @@ fn a_leader_without_a_majority_stops_leading_and_commits_nothing() {
 }
 
 #[test]
-fn a_node_that_was_cut_off_does_not_disturb_when_it_comes_back() {
+fn a_partitioned_node_rejoins_without_disrupting_the_leader() {
     let mut network = three(7);
     let leader = network.leader().unwrap();
     let term = network.peers[&leader].quorum.as_ref().unwrap().leadership().term;
@@ -114,7 +114,7 @@ fn leadership_is_handed_over_without_waiting() {
 }
 
 #[test]
-fn a_node_that_was_away_for_long_gets_a_snapshot() {
+fn a_node_behind_the_compacted_log_gets_a_snapshot() {
     let mut network = three(9);
     let away = *network.peers.keys().find(|id| Some(**id) != network.leader()).unwrap();
     network.crash(away);
@@ -242,7 +242,7 @@ proptest! {
 
     /// The network asserts election safety and that all nodes apply the same entries, once and in order.
     #[test]
-    fn whatever_happens_all_agree_and_service_comes_back(
+    fn random_faults_preserve_safety_and_liveness(
         seed: u64,
         events in proptest::collection::vec(event(), 1..60),
     ) {
@@ -304,7 +304,7 @@ fn the_founder_does_not_forget_after_a_restart_that_others_vote_too() {
 
 proptest! {
     #[test]
-    fn a_stranger_or_an_impossible_message_changes_nothing(
+    fn forged_or_impossible_messages_are_rejected(
         kind in 0..19u8, to in 0..3, is_member: bool,
         numbers in prop::array::uniform4(prop_oneof![0..20u64, Just(1 << 40), Just(u64::MAX)]),
     ) {

@@ -38,7 +38,7 @@ fn the_only_voter_leads_at_once_without_a_tick() {
 }
 
 #[test]
-fn a_proposal_comes_out_once_it_is_persisted_and_not_before() {
+fn a_proposal_is_applied_only_after_it_is_persisted() {
     let (mut quorum, mut disk) = found();
     run(&mut quorum, &mut disk);
     let index = quorum.propose(Bytes::from_static(b"a")).unwrap();
@@ -52,7 +52,7 @@ fn a_proposal_comes_out_once_it_is_persisted_and_not_before() {
 }
 
 #[test]
-fn a_controller_begins_only_when_nothing_is_under_way() {
+fn a_controller_activates_only_when_the_whole_log_is_applied() {
     let (mut quorum, mut disk) = found();
     run(&mut quorum, &mut disk);
     quorum.propose(Bytes::from_static(b"a")).unwrap();
@@ -62,7 +62,7 @@ fn a_controller_begins_only_when_nothing_is_under_way() {
 }
 
 #[test]
-fn what_was_committed_comes_out_again_after_a_restart() {
+fn committed_entries_are_replayed_after_a_restart() {
     let (mut quorum, mut disk) = found();
     run(&mut quorum, &mut disk);
     quorum.propose(Bytes::from_static(b"a")).unwrap();
@@ -111,7 +111,7 @@ fn a_log_with_a_gap_is_refused() {
 }
 
 #[test]
-fn a_node_without_a_log_waits_and_wants_nothing() {
+fn a_node_without_a_log_does_not_campaign() {
     let mut quorum = Quorum::start(QuorumConfig::new(node(0), 1), Recovered::default()).unwrap();
     for _ in 0..100 {
         quorum.tick();

@@ -35,7 +35,7 @@ pub struct Fetcher {
     over_quota: bool,
     /// The partitions that are backing off, ordered by deadline.
     delays: BTreeSet<(u64, TopicIdPartition)>,
-    request_out: bool,
+    request_in_flight: bool,
     connect_not_before_ms: u64,
     failures: u32,
     effects: VecDeque<(TopicIdPartition, FollowerEffect)>,
@@ -52,7 +52,7 @@ impl Fetcher {
             throttled: BTreeSet::new(),
             over_quota: false,
             delays: BTreeSet::new(),
-            request_out: false,
+            request_in_flight: false,
             connect_not_before_ms: 0,
             failures: 0,
             effects: VecDeque::new(),
@@ -90,23 +90,23 @@ impl Fetcher {
     /// [`handle_response`](Self::handle_response) or [`handle_failure`](Self::handle_failure).
     pub fn request(&mut self, now_ms: u64) -> Option<SessionRequest<TopicIdPartition>> {
         self.end_delays(now_ms);
-        if self.request_out || now_ms < self.connect_not_before_ms || self.session.is_empty() {
+        if self.request_in_flight || now_ms < self.connect_not_before_ms || self.session.is_empty() {
             return None;
         }
         let request = self.session.request();
-        for (partition, question) in &request.partitions {
+        for (partition, position) in &request.partitions {
             if let Some(follower) = self.followers.get_mut(partition) {
-                follower.set_asked(*question);
+                follower.set_requested(*position);
             }
         }
-        self.request_out = true;
+        self.request_in_flight = true;
         Some(request)
     }
 
     /// The earliest time at which [`request`](Self::request) can make progress without another event.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<u64> {
-        if self.request_out {
+        if self.request_in_flight {
             return None;
         }
         let delayed = self.delays.first().map(|&(until, _)| until);
@@ -123,19 +123,19 @@ impl Fetcher {
     /// Handles the top level of a response. If this returns true, pass each partition to
     /// [`handle_partition`](Self::handle_partition).
     pub fn handle_response(&mut self, now_ms: u64, error: ErrorCode, session_id: i32) -> bool {
-        self.request_out = false;
+        self.request_in_flight = false;
         if self.session.handle_response(error, session_id).is_ok() {
             self.failures = 0;
             return true;
         }
-        let about_session = matches!(
+        let is_session_error = matches!(
             error,
             ErrorCode::None
                 | ErrorCode::FetchSessionIdNotFound
                 | ErrorCode::InvalidFetchSessionEpoch
                 | ErrorCode::FetchSessionTopicIdError
         );
-        if !about_session {
+        if !is_session_error {
             self.back_off(now_ms);
         }
         false
@@ -143,7 +143,7 @@ impl Fetcher {
 
     /// Handles a connection failure or a request timeout.
     pub fn handle_failure(&mut self, now_ms: u64) {
-        self.request_out = false;
+        self.request_in_flight = false;
         self.session.handle_error();
         self.back_off(now_ms);
     }
@@ -155,7 +155,7 @@ impl Fetcher {
 
     pub fn handle_partition(&mut self, now_ms: u64, partition: &TopicIdPartition, fetched: &FetchResult) {
         let config = self.config;
-        self.with(partition, |follower, effects| {
+        self.with_follower(partition, |follower, effects| {
             follower.handle_fetched(now_ms, fetched, |failures| backoff_ms(config, failures), effects);
         });
     }
@@ -168,7 +168,7 @@ impl Fetcher {
         log_end_offset: Offset,
         latest_epoch: LeaderEpoch,
     ) {
-        self.with(partition, |follower, effects| {
+        self.with_follower(partition, |follower, effects| {
             follower.handle_appended(log_end_offset, latest_epoch, effects);
             follower.advance(fetched.high_watermark, fetched.log_start_offset, effects);
         });
@@ -176,24 +176,26 @@ impl Fetcher {
 
     /// Reports that the log was truncated or restarted at a new offset.
     pub fn handle_log_reset(&mut self, partition: &TopicIdPartition, log: FollowerLog) {
-        self.with(partition, |follower, effects| follower.handle_log_reset(log, effects));
+        self.with_follower(partition, |follower, effects| follower.handle_log_reset(log, effects));
     }
 
     /// Reports a failed append, truncation or sync. The follower always retries after a backoff: most causes
     /// are transient, and a metadata update removes a replica that is lost.
     pub fn handle_log_failure(&mut self, now_ms: u64, partition: &TopicIdPartition) {
         let config = self.config;
-        self.with(partition, |follower, _| follower.delay(now_ms, |failures| backoff_ms(config, failures)));
+        self.with_follower(partition, |follower, _| {
+            follower.delay(now_ms, |failures| backoff_ms(config, failures))
+        });
     }
 
     /// Everything below `flushed_offset` is on disk.
     pub fn handle_flushed(&mut self, partition: &TopicIdPartition, flushed_offset: Offset) {
-        self.with(partition, |follower, effects| follower.handle_flushed(flushed_offset, effects));
+        self.with_follower(partition, |follower, effects| follower.handle_flushed(flushed_offset, effects));
     }
 
     /// Applies a change of `flush.messages`; see [`InitialFetchState::flush_first`].
     pub fn set_flush_first(&mut self, partition: &TopicIdPartition, flush_first: bool) {
-        self.with(partition, |follower, effects| follower.set_flush_first(flush_first, effects));
+        self.with_follower(partition, |follower, effects| follower.set_flush_first(flush_first, effects));
     }
 
     /// This fetcher, if it still follows `partition` in `leader_epoch`. The outcome of an effect that took time is
@@ -210,10 +212,10 @@ impl Fetcher {
         offsets: Result<LeaderOffsets, ErrorCode>,
     ) {
         let config = self.config;
-        self.with(partition, |follower, effects| match offsets {
+        self.with_follower(partition, |follower, effects| match offsets {
             Ok(offsets) => follower.handle_leader_offsets(offsets, effects),
             Err(ErrorCode::FencedLeaderEpoch) => follower.stop(),
-            Err(_) => follower.handle_no_offsets(now_ms, |failures| backoff_ms(config, failures)),
+            Err(_) => follower.handle_list_offsets_failure(now_ms, |failures| backoff_ms(config, failures)),
         });
     }
 
@@ -251,11 +253,11 @@ impl Fetcher {
                 return;
             }
             self.delays.remove(&(until, partition));
-            self.with(&partition, |follower, effects| follower.tick(now_ms, effects));
+            self.with_follower(&partition, |follower, effects| follower.tick(now_ms, effects));
         }
     }
 
-    fn with(
+    fn with_follower(
         &mut self,
         partition: &TopicIdPartition,
         event: impl FnOnce(&mut Follower, &mut Vec<FollowerEffect>),
@@ -281,8 +283,8 @@ impl Fetcher {
         let Some(follower) = self.followers.get(&partition) else { return };
         let behind = follower.lag() != Some(0);
         let held_back = self.over_quota && behind && self.throttled.contains(&partition);
-        match follower.question(self.config.partition_max_bytes) {
-            Some(question) if !held_back => self.session.set(partition, question),
+        match follower.fetch_position(self.config.partition_max_bytes) {
+            Some(position) if !held_back => self.session.set(partition, position),
             _ => self.session.remove(&partition),
         }
     }

@@ -58,10 +58,10 @@ fn effects(fetcher: &mut Fetcher) -> Vec<FollowerEffect> {
 }
 
 /// Runs one request and its response for partition 0.
-fn exchange(fetcher: &mut Fetcher, now_ms: u64, answer: &FetchResult) -> Vec<FollowerEffect> {
+fn exchange(fetcher: &mut Fetcher, now_ms: u64, response: &FetchResult) -> Vec<FollowerEffect> {
     assert!(fetcher.request(now_ms).is_some());
     assert!(fetcher.handle_response(now_ms, ErrorCode::None, 5));
-    fetcher.handle_partition(now_ms, &partition(0), answer);
+    fetcher.handle_partition(now_ms, &partition(0), response);
     effects(fetcher)
 }
 
@@ -122,11 +122,11 @@ fn an_unflushed_log_is_flushed_before_its_first_fetch() {
 }
 
 #[test]
-fn a_diverging_epoch_truncates_and_nothing_else_of_the_answer_counts() {
+fn a_diverging_epoch_truncates_and_nothing_else_of_the_response_counts() {
     let mut fetcher = fetcher(1);
     let leader_end = EpochEnd { epoch: LeaderEpoch(3), end_offset: 8 };
-    let answer = FetchResult { diverging: Some(leader_end), ..fetched(0) };
-    assert_eq!(exchange(&mut fetcher, 0, &answer), [FollowerEffect::Truncate { leader_end }]);
+    let response = FetchResult { diverging: Some(leader_end), ..fetched(0) };
+    assert_eq!(exchange(&mut fetcher, 0, &response), [FollowerEffect::Truncate { leader_end }]);
     assert_eq!(fetcher.request(0), None);
     fetcher.handle_log_reset(&partition(0), log(8));
     assert_eq!(named(&fetcher.request(1).unwrap()), [(0, 8)]);
@@ -137,10 +137,10 @@ fn a_diverging_epoch_truncates_and_nothing_else_of_the_answer_counts() {
 fn a_truncation_that_changes_nothing_is_not_repeated_at_once() {
     let mut fetcher = fetcher(1);
     let leader_end = EpochEnd { epoch: LeaderEpoch(2), end_offset: 10 };
-    let answer = FetchResult { diverging: Some(leader_end), ..fetched(0) };
-    assert_eq!(exchange(&mut fetcher, 0, &answer), [FollowerEffect::Truncate { leader_end }]);
+    let response = FetchResult { diverging: Some(leader_end), ..fetched(0) };
+    assert_eq!(exchange(&mut fetcher, 0, &response), [FollowerEffect::Truncate { leader_end }]);
     fetcher.handle_log_reset(&partition(0), log(10));
-    assert_eq!(exchange(&mut fetcher, 0, &answer), []);
+    assert_eq!(exchange(&mut fetcher, 0, &response), []);
     assert_eq!(fetcher.poll_timeout(), Some(FIRST_BACKOFF_MS));
 }
 
@@ -155,7 +155,7 @@ fn out_of_range_above_the_leader_truncates_to_its_end() {
 }
 
 #[test]
-fn out_of_range_below_the_leader_starts_anew() {
+fn out_of_range_below_the_leader_restarts_the_log() {
     let mut fetcher = fetcher(1);
     exchange(&mut fetcher, 0, &failed(ErrorCode::OffsetOutOfRange));
     let offsets = LeaderOffsets { log_start_offset: 50, log_end_offset: 70 };
@@ -212,7 +212,7 @@ fn following_again_in_the_same_epoch_changes_nothing() {
 }
 
 #[test]
-fn an_answer_to_an_earlier_epoch_or_offset_is_ignored() {
+fn a_response_to_an_earlier_epoch_or_offset_is_ignored() {
     let mut fetcher = fetcher(1);
     fetcher.request(0);
     fetcher.follow(partition(0), InitialFetchState { leader_epoch: LeaderEpoch(5), ..follow(10) });
@@ -236,7 +236,7 @@ fn a_broken_connection_delays_everything_and_starts_a_full_request() {
 }
 
 #[test]
-fn a_lost_session_is_made_anew_at_once() {
+fn a_lost_session_is_recreated_without_backoff() {
     let mut fetcher = fetcher(2);
     exchange(&mut fetcher, 0, &fetched(0));
     fetcher.request(0);
@@ -247,10 +247,10 @@ fn a_lost_session_is_made_anew_at_once() {
 #[test]
 fn a_failed_append_or_truncation_is_retried_however_often_it_fails() {
     let diverging = Some(EpochEnd { epoch: LeaderEpoch(3), end_offset: 8 });
-    for answer in [fetched(100), FetchResult { diverging, ..fetched(0) }] {
+    for response in [fetched(100), FetchResult { diverging, ..fetched(0) }] {
         let mut fetcher = fetcher(1);
         for now in (0..50).map(|round| round * BACKOFF_MS) {
-            exchange(&mut fetcher, now, &answer);
+            exchange(&mut fetcher, now, &response);
             fetcher.handle_log_failure(now, &partition(0));
             assert!(fetcher.poll_timeout().is_some_and(|at| at > now && at <= now + BACKOFF_MS));
         }
@@ -313,9 +313,9 @@ fn throttled_partitions_that_are_behind_wait_while_over_quota() {
 #[test]
 fn the_log_start_follows_the_leaders_but_not_past_what_is_committed() {
     let mut fetcher = fetcher(1);
-    let answer = FetchResult { high_watermark: 8, log_start_offset: 9, ..fetched(0) };
+    let response = FetchResult { high_watermark: 8, log_start_offset: 9, ..fetched(0) };
     assert_eq!(
-        exchange(&mut fetcher, 0, &answer),
+        exchange(&mut fetcher, 0, &response),
         [FollowerEffect::HighWatermarkAdvanced(8), FollowerEffect::LogStartAdvanced(8)]
     );
 }

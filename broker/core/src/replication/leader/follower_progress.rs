@@ -68,7 +68,7 @@ impl FollowerProgress {
 
     /// Called before an append. A follower at `leader_end` starts to lag now, however old its last fetch is.
     #[inline]
-    pub(super) fn leader_appends(&mut self, now_ms: u64, leader_end: Offset) {
+    pub(super) fn before_leader_append(&mut self, now_ms: u64, leader_end: Offset) {
         if self.log_end_offset == Some(leader_end) {
             self.last_caught_up_ms = self.last_caught_up_ms.max(Some(now_ms));
         }

@@ -9,7 +9,7 @@ use crate::fail_point;
 use ottla_types::{BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, PartitionEpoch};
 
 /// The backoff after a failed or rejected proposal.
-pub(super) const PROPOSE_AGAIN_MS: u64 = 50;
+pub(super) const PROPOSAL_BACKOFF_MS: u64 = 50;
 
 /// A member of a proposed ISR, with the incarnation that the leader has seen fetch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,7 +32,7 @@ pub struct AlterPartition {
 
 /// A proposal whose result is not known yet.
 #[derive(Debug)]
-pub(super) struct Pending {
+pub(super) struct PendingProposal {
     request: AlterPartition,
     /// The replicas being added; empty for a shrink.
     joining: Vec<BrokerId>,
@@ -41,18 +41,18 @@ pub(super) struct Pending {
 
 #[derive(Debug, PartialEq, Eq)]
 enum Stage {
-    Asked,
+    InFlight,
     /// The request failed with a retriable error, and is resent at this time.
     RetryAt(u64),
     /// The controller has newer state, which a metadata update will deliver.
     AwaitingMetadata,
 }
 
-impl Pending {
+impl PendingProposal {
     pub(super) fn retry_at(&self) -> Option<u64> {
         match self.stage {
             Stage::RetryAt(at) => Some(at),
-            Stage::Asked | Stage::AwaitingMetadata => None,
+            Stage::InFlight | Stage::AwaitingMetadata => None,
         }
     }
 }
@@ -64,13 +64,13 @@ impl Leader {
         &mut self,
         now_ms: u64,
         proposal: u64,
-        answer: Result<LeaderAndIsr, ErrorCode>,
+        response: Result<LeaderAndIsr, ErrorCode>,
     ) {
         let Some(pending) = self.pending.as_mut() else { return };
         if pending.request.proposal != proposal {
             return;
         }
-        match answer {
+        match response {
             Ok(altered)
                 if altered.leader_epoch != self.leader_epoch
                     || altered.partition_epoch < self.partition_epoch =>
@@ -93,7 +93,7 @@ impl Leader {
             // These errors guarantee that the proposal was not, and never will be, applied.
             ErrorCode::OperationNotAttempted | ErrorCode::IneligibleReplica => {
                 self.pending = None;
-                self.propose_not_before_ms = now_ms + PROPOSE_AGAIN_MS;
+                self.propose_not_before_ms = now_ms + PROPOSAL_BACKOFF_MS;
                 self.advance_high_watermark(now_ms);
             }
             // An earlier attempt may have been applied, so keep waiting for the maximal ISR.
@@ -103,7 +103,7 @@ impl Leader {
             | ErrorCode::InvalidUpdateVersion
             | ErrorCode::InvalidRequest
             | ErrorCode::NewLeaderElected => self.set_stage(Stage::AwaitingMetadata),
-            _ => self.set_stage(Stage::RetryAt(now_ms + PROPOSE_AGAIN_MS)),
+            _ => self.set_stage(Stage::RetryAt(now_ms + PROPOSAL_BACKOFF_MS)),
         }
     }
 
@@ -113,11 +113,11 @@ impl Leader {
         }
     }
 
-    pub(super) fn consider_retry(&mut self, now_ms: u64) {
+    pub(super) fn maybe_retry_proposal(&mut self, now_ms: u64) {
         if let Some(pending) = self.pending.as_mut()
             && pending.retry_at().is_some_and(|at| now_ms >= at)
         {
-            pending.stage = Stage::Asked;
+            pending.stage = Stage::InFlight;
             self.effects.push(Effect::AlterPartition(pending.request.clone()));
         }
     }
@@ -126,17 +126,17 @@ impl Leader {
     /// expansion is considered; otherwise a stalled follower that was just removed would rejoin immediately.
     pub(super) fn isr_changed(&mut self, now_ms: u64) {
         self.advance_high_watermark(now_ms);
-        self.consider_expansion(now_ms);
+        self.maybe_expand_isr(now_ms);
         self.advance_low_watermark();
-        let too_few = self.is_under_min_isr();
-        if too_few && !self.too_few_said {
+        let under_min_isr = self.is_under_min_isr();
+        if under_min_isr && !self.under_min_isr_reported {
             self.effects.push(Effect::UnderMinIsr);
         }
-        self.too_few_said = too_few;
+        self.under_min_isr_reported = under_min_isr;
     }
 
     /// Proposes to add all followers that may join the ISR.
-    pub(super) fn consider_expansion(&mut self, now_ms: u64) {
+    pub(super) fn maybe_expand_isr(&mut self, now_ms: u64) {
         if !self.may_propose(now_ms) {
             return;
         }
@@ -153,7 +153,7 @@ impl Leader {
     }
 
     /// Proposes to remove the followers that have lagged for longer than `replica.lag.time.max.ms`.
-    pub(super) fn consider_shrink(&mut self, now_ms: u64) {
+    pub(super) fn maybe_shrink_isr(&mut self, now_ms: u64) {
         if !self.may_propose(now_ms) {
             return;
         }
@@ -189,8 +189,10 @@ impl Leader {
     }
 
     fn propose(&mut self, isr: &[BrokerId], joining: Vec<BrokerId>) {
-        let new_isr =
-            isr.iter().map(|&broker| IsrMember { broker, broker_epoch: self.seen_epoch(broker) }).collect();
+        let new_isr = isr
+            .iter()
+            .map(|&broker| IsrMember { broker, broker_epoch: self.observed_broker_epoch(broker) })
+            .collect();
         let request = AlterPartition {
             proposal: self.next_proposal,
             leader_epoch: self.leader_epoch,
@@ -199,10 +201,10 @@ impl Leader {
         };
         self.next_proposal += 1;
         self.effects.push(Effect::AlterPartition(request.clone()));
-        self.pending = Some(Box::new(Pending { request, joining, stage: Stage::Asked }));
+        self.pending = Some(Box::new(PendingProposal { request, joining, stage: Stage::InFlight }));
     }
 
-    fn seen_epoch(&self, broker: BrokerId) -> BrokerEpoch {
+    fn observed_broker_epoch(&self, broker: BrokerId) -> BrokerEpoch {
         if broker == self.local {
             return self.local_epoch;
         }

@@ -22,7 +22,7 @@ pub use isr::{AlterPartition, IsrMember};
 use super::partition_state::{Brokers, InvalidEpoch, UpdateResult, check_leader_epoch};
 use crate::fail_point;
 use crate::metadata::PartitionImage;
-use isr::Pending;
+use isr::PendingProposal;
 use ottla_types::{BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Offset, PartitionEpoch};
 
 /// An action that the caller must perform for a leader.
@@ -84,10 +84,10 @@ pub enum FetchRefused {
     #[error("broker {broker} is not known as a replica")]
     NotReplica { broker: BrokerId, named_epoch: bool },
     /// The request is from an incarnation of the follower that was replaced (KIP-903).
-    #[error("broker epoch {asked} of the follower is stale, {current} is registered")]
-    StaleBrokerEpoch { asked: BrokerEpoch, current: BrokerEpoch },
-    #[error("offset {asked} is outside of the log, which holds {start} to {end}")]
-    OffsetOutOfRange { asked: Offset, start: Offset, end: Offset },
+    #[error("broker epoch {requested} of the follower is stale, {current} is registered")]
+    StaleBrokerEpoch { requested: BrokerEpoch, current: BrokerEpoch },
+    #[error("offset {requested} is outside of the log, which holds {start} to {end}")]
+    OffsetOutOfRange { requested: Offset, start: Offset, end: Offset },
 }
 
 impl FetchRefused {
@@ -126,12 +126,12 @@ pub struct Leader {
     isr: Vec<BrokerId>,
     /// All replicas but this one.
     followers: Vec<FollowerProgress>,
-    pending: Option<Box<Pending>>,
+    pending: Option<Box<PendingProposal>>,
     next_proposal: u64,
     /// No new proposal before this time: the controller refused the last one.
     propose_not_before_ms: u64,
     /// True if [`Effect::UnderMinIsr`] was emitted since the ISR last had its minimum size.
-    too_few_said: bool,
+    under_min_isr_reported: bool,
     effects: Vec<Effect>,
 }
 
@@ -170,10 +170,10 @@ impl Leader {
             // proposal.
             next_proposal: u64::from(state.leader_epoch.0.unsigned_abs()) << 32,
             propose_not_before_ms: 0,
-            too_few_said: false,
+            under_min_isr_reported: false,
             effects: Vec::new(),
         };
-        leader.take_over(state, brokers);
+        leader.update_assignment(state, brokers);
         for follower in &mut leader.followers {
             follower.begin_epoch(now_ms, log.log_end_offset, state.isr.contains(&follower.broker));
         }
@@ -209,7 +209,7 @@ impl Leader {
             return UpdateResult::Stale;
         }
         if state.partition_epoch == self.partition_epoch && state.leader_epoch == self.leader_epoch {
-            return self.complete_answer(now_ms, state, brokers);
+            return self.apply_known_epoch(now_ms, state, brokers);
         }
         if state.leader != self.local {
             return UpdateResult::NotLeader;
@@ -218,7 +218,7 @@ impl Leader {
         self.pending = None;
         self.partition_epoch = state.partition_epoch;
         self.leader_epoch = state.leader_epoch;
-        self.take_over(state, brokers);
+        self.update_assignment(state, brokers);
         if new_epoch {
             self.epoch_start_offset = self.log_end_offset;
             for follower in &mut self.followers {
@@ -232,7 +232,7 @@ impl Leader {
     /// Handles metadata whose epoch is already known from an AlterPartition response. The response lacks the
     /// replicas, which change if a reassignment completed. A pending proposal is based on this epoch and
     /// remains valid.
-    fn complete_answer(
+    fn apply_known_epoch(
         &mut self,
         now_ms: u64,
         state: &PartitionImage,
@@ -241,12 +241,12 @@ impl Leader {
         if state.replicas == self.replicas {
             return UpdateResult::Stale;
         }
-        self.take_over(state, brokers);
+        self.update_assignment(state, brokers);
         self.isr_changed(now_ms);
         UpdateResult::Applied
     }
 
-    fn take_over(&mut self, state: &PartitionImage, brokers: &impl Brokers) {
+    fn update_assignment(&mut self, state: &PartitionImage, brokers: &impl Brokers) {
         let mut known = std::mem::take(&mut self.followers);
         for &broker in state.replicas.iter().filter(|&&broker| broker != self.local) {
             let status = brokers.status(broker);
@@ -282,7 +282,7 @@ impl Leader {
     pub fn handle_append(&mut self, now_ms: u64, log_end_offset: Offset) {
         debug_assert!(log_end_offset >= self.log_end_offset, "a leader never truncates");
         for follower in &mut self.followers {
-            follower.leader_appends(now_ms, self.log_end_offset);
+            follower.before_leader_append(now_ms, self.log_end_offset);
         }
         self.log_end_offset = log_end_offset;
         if !self.config.count_flushed_only {
@@ -322,10 +322,13 @@ impl Leader {
             && !fetch.broker_epoch.is_none()
             && status.epoch > fetch.broker_epoch
         {
-            return Err(FetchRefused::StaleBrokerEpoch { asked: fetch.broker_epoch, current: status.epoch });
+            return Err(FetchRefused::StaleBrokerEpoch {
+                requested: fetch.broker_epoch,
+                current: status.epoch,
+            });
         }
         if fetch.fetch_offset < start || fetch.fetch_offset > end {
-            return Err(FetchRefused::OffsetOutOfRange { asked: fetch.fetch_offset, start, end });
+            return Err(FetchRefused::OffsetOutOfRange { requested: fetch.fetch_offset, start, end });
         }
         let moved = follower.log_end_offset != Some(fetch.fetch_offset);
         let start_moved = follower.log_start_offset != Some(fetch.log_start_offset);
@@ -333,7 +336,7 @@ impl Leader {
         follower.fetched(now_ms, fetch.fetch_offset, fetch.log_start_offset, end);
         let may_join = fetch.fetch_offset >= low && !self.isr.contains(&fetch.broker);
         if may_join {
-            self.consider_expansion(now_ms);
+            self.maybe_expand_isr(now_ms);
         }
         if moved {
             self.advance_high_watermark(now_ms);
@@ -349,9 +352,9 @@ impl Leader {
         if now_ms >= self.propose_not_before_ms {
             self.propose_not_before_ms = 0;
         }
-        self.consider_retry(now_ms);
-        self.consider_shrink(now_ms);
-        self.consider_expansion(now_ms);
+        self.maybe_retry_proposal(now_ms);
+        self.maybe_shrink_isr(now_ms);
+        self.maybe_expand_isr(now_ms);
         self.advance_high_watermark(now_ms);
     }
 
@@ -401,7 +404,7 @@ impl Leader {
             for follower in &self.followers {
                 let end = follower.log_end_offset.unwrap_or(-1);
                 if end < committed
-                    && (self.in_maximal_isr(follower.broker) || self.is_worth_waiting(now_ms, follower))
+                    && (self.in_maximal_isr(follower.broker) || self.is_about_to_join(now_ms, follower))
                 {
                     committed = end;
                 }
@@ -425,7 +428,7 @@ impl Leader {
         }
     }
 
-    fn is_worth_waiting(&self, now_ms: u64, follower: &FollowerProgress) -> bool {
+    fn is_about_to_join(&self, now_ms: u64, follower: &FollowerProgress) -> bool {
         follower.is_caught_up(now_ms, self.log_end_offset, self.config.replica_lag_time_max_ms)
             && follower.is_eligible()
     }
@@ -449,8 +452,8 @@ impl Leader {
     }
 
     /// Validates the leader epoch of a request (KIP-320).
-    pub fn check_epoch(&self, asked: LeaderEpoch) -> Result<(), InvalidEpoch> {
-        check_leader_epoch(self.leader_epoch, asked)
+    pub fn check_epoch(&self, requested: LeaderEpoch) -> Result<(), InvalidEpoch> {
+        check_leader_epoch(self.leader_epoch, requested)
     }
 
     /// The latest offset for ListOffsets.

@@ -1,4 +1,4 @@
-use super::isr::PROPOSE_AGAIN_MS;
+use super::isr::PROPOSAL_BACKOFF_MS;
 use super::*;
 use crate::controller::LeaderAndIsr;
 use crate::replication::partition_state::BrokerLiveness;
@@ -135,7 +135,7 @@ fn one_follower_does_not_count_for_two() {
 }
 
 #[test]
-fn what_followers_had_before_somebody_else_led_does_not_count() {
+fn follower_positions_from_an_earlier_epoch_are_discarded() {
     let mut leader = leader(&[1, 2, 3]);
     leader.handle_append(1, 10);
     leader.handle_follower_fetch(2, fetch(3, 10)).unwrap();
@@ -175,7 +175,7 @@ fn an_isr_that_shrank_after_the_append_fails_the_ack_when_the_high_watermark_is_
 }
 
 #[test]
-fn producers_that_wait_hear_at_once_that_too_few_are_in_sync() {
+fn waiting_producers_fail_as_soon_as_the_isr_is_too_small() {
     let mut leader = leader(&[1, 2]);
     leader.handle_append(1, 10);
     let ack = leader.ack(9);
@@ -185,11 +185,11 @@ fn producers_that_wait_hear_at_once_that_too_few_are_in_sync() {
     assert_eq!(effects(&mut leader), [Effect::UnderMinIsr]);
     assert_eq!(leader.check_ack(ack), AckState::Failed(ErrorCode::NotEnoughReplicasAfterAppend));
     leader.handle_brokers_change(4, &fenced);
-    assert_eq!(effects(&mut leader), [], "it is said once");
+    assert_eq!(effects(&mut leader), [], "the effect is emitted once");
 }
 
 #[test]
-fn a_follower_that_asks_for_the_same_again_and_again_leaves_and_stays_out() {
+fn a_stalled_follower_leaves_the_isr_and_does_not_rejoin() {
     let mut leader = leader(&[1, 2, 3]);
     for broker in [2, 3] {
         leader.handle_follower_fetch(0, fetch(broker, 0)).unwrap();
@@ -209,7 +209,7 @@ fn a_follower_that_asks_for_the_same_again_and_again_leaves_and_stays_out() {
 }
 
 #[test]
-fn a_follower_with_nothing_to_ask_lags_from_the_first_record_it_lacks() {
+fn an_idle_follower_lags_only_from_the_next_append() {
     let mut leader = leader(&[1, 2]);
     leader.handle_follower_fetch(1, fetch(2, 0)).unwrap();
     let lag = config().replica_lag_time_max_ms;
@@ -295,7 +295,7 @@ fn a_fetch_of_a_replaced_incarnation_is_refused() {
     let newer = |_| Some(BrokerLiveness { epoch: BrokerEpoch(101), fenced: false, shutting_down: false });
     leader.handle_brokers_change(0, &newer);
     let refused = leader.handle_follower_fetch(1, fetch(2, 0)).unwrap_err();
-    assert_eq!(refused, FetchRefused::StaleBrokerEpoch { asked: EPOCH, current: BrokerEpoch(101) });
+    assert_eq!(refused, FetchRefused::StaleBrokerEpoch { requested: EPOCH, current: BrokerEpoch(101) });
     assert_eq!(refused.code(), ErrorCode::NotLeaderOrFollower);
 }
 
@@ -405,8 +405,8 @@ fn a_certain_refusal_closes_the_proposal_and_pauses() {
         assert!(!leader.has_open_proposal());
         leader.handle_follower_fetch(3, fetch(3, 0)).unwrap();
         assert_eq!(effects(&mut leader), []);
-        assert_eq!(leader.poll_timeout(), Some(2 + PROPOSE_AGAIN_MS));
-        leader.tick(2 + PROPOSE_AGAIN_MS);
+        assert_eq!(leader.poll_timeout(), Some(2 + PROPOSAL_BACKOFF_MS));
+        leader.tick(2 + PROPOSAL_BACKOFF_MS);
         assert_eq!(proposed(&effects(&mut leader)).proposal, proposal + 1);
     }
 }
@@ -435,18 +435,18 @@ fn an_uncertain_refusal_waits_for_metadata_and_counts_strictly() {
 }
 
 #[test]
-fn a_lost_answer_repeats_the_same_proposal() {
+fn a_lost_response_repeats_the_same_proposal() {
     for code in [ErrorCode::NotController, ErrorCode::RequestTimedOut, ErrorCode::StaleBrokerEpoch] {
         let (mut leader, proposal) = with_open_expansion();
         leader.handle_alter_partition_response(2, proposal, Err(code));
-        assert_eq!(leader.poll_timeout(), Some(2 + PROPOSE_AGAIN_MS));
-        leader.tick(2 + PROPOSE_AGAIN_MS);
+        assert_eq!(leader.poll_timeout(), Some(2 + PROPOSAL_BACKOFF_MS));
+        leader.tick(2 + PROPOSAL_BACKOFF_MS);
         assert_eq!(proposed(&effects(&mut leader)).proposal, proposal, "{code}");
     }
 }
 
 #[test]
-fn an_answer_that_metadata_overtook_is_ignored() {
+fn a_response_that_metadata_overtook_is_ignored() {
     let (mut leader, proposal) = with_open_expansion();
     let newer = PartitionImage { partition_epoch: PartitionEpoch(12), ..state(&[1, 2, 3]) };
     assert_eq!(leader.handle_partition_change(2, &newer, &alive), UpdateResult::Applied);
@@ -458,9 +458,10 @@ fn an_answer_that_metadata_overtook_is_ignored() {
     leader.tick(5 + LAG_MS);
     let next = proposed(&effects(&mut leader)).proposal;
     let other_epoch = LeaderAndIsr { leader_epoch: leader.leader_epoch().next(), ..altered(13, &[1]) };
-    for (proposal, answer) in [(proposal, altered(13, &[1])), (next, altered(11, &[1])), (next, other_epoch)]
+    for (proposal, response) in
+        [(proposal, altered(13, &[1])), (next, altered(11, &[1])), (next, other_epoch)]
     {
-        leader.handle_alter_partition_response(6 + LAG_MS, proposal, Ok(answer));
+        leader.handle_alter_partition_response(6 + LAG_MS, proposal, Ok(response));
         assert!(leader.has_open_proposal());
         assert_eq!(leader.isr(), ids(&[1, 2, 3]));
     }
@@ -486,7 +487,7 @@ fn a_new_minimum_and_a_smaller_isr_in_one_image_commit_nothing() {
 }
 
 #[test]
-fn metadata_that_repeats_the_answer_changes_nothing_but_completes_a_reassignment() {
+fn metadata_that_repeats_the_response_changes_nothing_but_completes_a_reassignment() {
     let (mut leader, proposal) = with_open_expansion();
     leader.handle_alter_partition_response(2, proposal, Ok(altered(11, &[1, 3])));
     let same = PartitionImage { partition_epoch: PartitionEpoch(11), ..state(&[1, 3]) };

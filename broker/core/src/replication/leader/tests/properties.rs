@@ -55,8 +55,8 @@ struct World {
     flushed: Offset,
     end: Offset,
     now: u64,
-    asked: Option<AlterPartition>,
-    answers: Vec<(u64, Result<LeaderAndIsr, ErrorCode>)>,
+    requested: Option<AlterPartition>,
+    responses: Vec<(u64, Result<LeaderAndIsr, ErrorCode>)>,
 }
 
 impl World {
@@ -70,8 +70,8 @@ impl World {
             flushed: 0,
             end: 0,
             now: 0,
-            asked: None,
-            answers: Vec::new(),
+            requested: None,
+            responses: Vec::new(),
         }
     }
 
@@ -106,9 +106,9 @@ impl World {
             }
             Step::Decide(error) => self.decide(error),
             Step::Deliver(age) => {
-                if let Some(index) = self.answers.len().checked_sub(age + 1) {
-                    let (proposal, answer) = self.answers.remove(index);
-                    self.leader.handle_alter_partition_response(self.now, proposal, answer);
+                if let Some(index) = self.responses.len().checked_sub(age + 1) {
+                    let (proposal, response) = self.responses.remove(index);
+                    self.leader.handle_alter_partition_response(self.now, proposal, response);
                 }
             }
             Step::Reelect => self.reelect(),
@@ -149,15 +149,15 @@ impl World {
     }
 
     fn decide(&mut self, error: Option<ErrorCode>) {
-        let Some(asked) = self.asked.take() else { return };
-        let answer = match error {
+        let Some(requested) = self.requested.take() else { return };
+        let response = match error {
             Some(code) => Err(code),
-            None if asked.partition_epoch != self.committed.partition_epoch => {
+            None if requested.partition_epoch != self.committed.partition_epoch => {
                 Err(ErrorCode::InvalidUpdateVersion)
             }
             None => {
                 self.committed.partition_epoch = self.committed.partition_epoch.next();
-                self.committed.isr = asked.new_isr.iter().map(|member| member.broker).collect();
+                self.committed.isr = requested.new_isr.iter().map(|member| member.broker).collect();
                 Ok(altered(self.committed.partition_epoch.0, &[])).map(|mut altered: LeaderAndIsr| {
                     altered.leader_epoch = self.committed.leader_epoch;
                     altered.isr.clone_from(&self.committed.isr);
@@ -165,7 +165,7 @@ impl World {
                 })
             }
         };
-        self.answers.push((asked.proposal, answer));
+        self.responses.push((requested.proposal, response));
     }
 
     fn metadata(&mut self, new_epoch: bool, drop: Option<i32>) {
@@ -183,7 +183,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 2_000, ..ProptestConfig::default() })]
 
     #[test]
-    fn nothing_is_called_committed_that_the_isr_lacks(
+    fn the_high_watermark_never_passes_an_isr_member(
         steps in prop::collection::vec(step(), 1..60),
         flush in any::<bool>(),
     ) {
@@ -206,7 +206,7 @@ proptest! {
                     Effect::AlterPartition(request) => {
                         prop_assert!(request.new_isr.iter().all(|member| (1..=3).contains(&member.broker.0)));
                         prop_assert_eq!(request.new_isr[0].broker, BrokerId(1));
-                        world.asked = Some(request);
+                        world.requested = Some(request);
                     }
                     Effect::HighWatermarkAdvanced(offset) => prop_assert!(offset <= after),
                     Effect::LowWatermarkAdvanced(_) | Effect::UnderMinIsr => {}
