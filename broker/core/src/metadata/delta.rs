@@ -1,9 +1,9 @@
 //! The changes between two images, which let a broker update its state incrementally.
 
-use super::config::ConfigResource;
+use super::error::ReplayError;
 use super::image::{Image, TopicImage};
-use super::record::{Kind, MetadataRecord};
-use super::replay::{ReplayError, topic_id};
+use super::record::{Kind, MetadataRecord, parse_topic_id};
+use super::resource::ConfigResource;
 use ottla_types::{BrokerId, TopicId, TopicIdPartition};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -114,19 +114,19 @@ impl ImageDelta {
                 self.brokers.insert(BrokerId(record.broker_id));
             }
             Kind::Topic(topic) => {
-                self.topics_created.insert(topic_id(&topic.topic_id)?);
+                self.topics_created.insert(parse_topic_id(&topic.topic_id)?);
             }
             Kind::Partitions(new) => {
-                let topic_id = topic_id(&new.topic_id)?;
+                let topic_id = parse_topic_id(&new.topic_id)?;
                 let indexes = new.partitions.iter().map(|partition| partition.partition);
                 self.partitions.extend(indexes.map(|partition| TopicIdPartition { topic_id, partition }));
             }
             Kind::PartitionChanges(changes) => {
-                let topic_id = topic_id(&changes.topic_id)?;
+                let topic_id = parse_topic_id(&changes.topic_id)?;
                 let indexes = changes.changes.iter().map(|change| change.partition);
                 self.partitions.extend(indexes.map(|partition| TopicIdPartition { topic_id, partition }));
             }
-            Kind::RemoveTopic(topic) => self.add_removal(image, topic_id(&topic.topic_id)?),
+            Kind::RemoveTopic(topic) => self.add_removal(image, parse_topic_id(&topic.topic_id)?),
             Kind::Config(config) => {
                 self.configs.insert(ConfigResource::from_record(config)?);
             }

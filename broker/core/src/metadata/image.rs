@@ -4,9 +4,9 @@
 //! while the next one is built. 10,000 partitions take a few megabytes. Records change it only through
 //! [`replay`](Image::replay), which keeps the derived indexes consistent with the topics.
 
-use super::config::ConfigResource;
 use super::membership::{Membership, NodeId};
 use super::record::{Endpoint, FeatureRange, Preference};
+use super::resource::ConfigResource;
 use imbl::{OrdMap, OrdSet, Vector};
 use ottla_types::{
     BrokerEpoch, BrokerId, DirectoryId, LeaderEpoch, PartitionEpoch, ProducerId, TopicId, TopicIdPartition,

@@ -12,23 +12,24 @@ mod batch;
 mod config;
 mod delta;
 mod diff;
+mod error;
 pub mod feature;
 mod image;
 mod membership;
 pub mod record;
 mod replay;
+mod resource;
 mod snapshot;
 mod stray;
 #[cfg(test)]
 mod tests;
 
 pub use batch::{DecodeError, FORMAT_VERSION, decode, encode};
-pub use config::{
-    ConfigResource, ConfigResourceKind, ConfigSource, ConfigSynonym, MIN_INSYNC_REPLICAS, StaticSettings,
-};
+pub use config::{ConfigSource, ConfigSynonym, MIN_INSYNC_REPLICAS, StaticSettings};
 pub use delta::ImageDelta;
+pub use error::ReplayError;
 pub use image::{BrokerImage, Image, LOST_DIRECTORY, PartitionImage, Permit, TopicImage};
 pub use membership::{Membership, NodeId};
 pub use record::MetadataRecord;
-pub use replay::ReplayError;
+pub use resource::{ConfigResource, ConfigResourceKind};
 pub use stray::{LocalLog, LogDisposition};

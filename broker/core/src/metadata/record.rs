@@ -6,6 +6,7 @@
 //! Ids are plain integers, UUIDs are 16 bytes, and lists of UUIDs are concatenated. The types of the
 //! [image](super::Image) document the fields that they share with the records.
 
+use super::error::ReplayError;
 use bytes::Bytes;
 use ottla_types::{BrokerId, DirectoryId, TopicId, Uuid};
 
@@ -375,4 +376,12 @@ pub fn uuid_bytes(uuid: Uuid) -> Bytes {
 #[must_use]
 pub fn topic_id_bytes(topic_id: TopicId) -> Bytes {
     uuid_bytes(topic_id.0)
+}
+
+pub(super) fn parse_uuid(bytes: &Bytes) -> Result<Uuid, ReplayError> {
+    Uuid::from_slice(bytes).map_err(|_| ReplayError::IdLength(bytes.len()))
+}
+
+pub(super) fn parse_topic_id(bytes: &Bytes) -> Result<TopicId, ReplayError> {
+    parse_uuid(bytes).map(TopicId)
 }

@@ -3,61 +3,21 @@
 //! Replay makes no decisions. The controller has validated every record, so one that does not apply indicates
 //! corruption or a bug, and is fatal to the broker.
 
-use super::config::ConfigResource;
 use super::delta::ImageDelta;
+use super::error::ReplayError;
 use super::image::{BrokerImage, Image, PartitionImage, Permit, TopicImage};
 use super::membership::Membership;
 use super::record::{
     BrokerChange, Config, Kind, MetadataRecord, Partition, PartitionChange, PartitionChanges, Partitions,
-    Preference, RegisterBroker, RemoveTopic, VotePreference,
+    Preference, RegisterBroker, RemoveTopic, VotePreference, parse_topic_id, parse_uuid,
 };
+use super::resource::ConfigResource;
 use bytes::Bytes;
 use imbl::{OrdMap, OrdSet};
 use ottla_types::{
-    BrokerEpoch, BrokerId, DirectoryId, ErrorCode, LeaderEpoch, PartitionEpoch, TopicId, TopicIdPartition,
-    Uuid,
+    BrokerEpoch, BrokerId, DirectoryId, LeaderEpoch, PartitionEpoch, TopicId, TopicIdPartition, Uuid,
 };
 use std::sync::Arc;
-
-/// A record that is inconsistent with the image.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum ReplayError {
-    #[error("unknown metadata record type; upgrade this broker")]
-    UnknownKind,
-    #[error("invalid UUID length: {0} bytes")]
-    IdLength(usize),
-    #[error("broker {0} is not registered with epoch {1}")]
-    UnknownBroker(BrokerId, BrokerEpoch),
-    #[error("unknown topic id {0}")]
-    UnknownTopic(TopicId),
-    #[error("topic {0:?} already exists")]
-    TopicExists(String),
-    /// A partition that does not exist, or a new one that leaves a gap.
-    #[error("invalid partition index {1} for topic {0}")]
-    InvalidPartition(TopicId, i32),
-    #[error("unknown vote preference {0}")]
-    UnknownPreference(i32),
-    #[error("unknown config resource type {0}")]
-    UnknownResourceType(i32),
-}
-
-impl ReplayError {
-    #[must_use]
-    pub const fn code(&self) -> ErrorCode {
-        match self {
-            ReplayError::UnknownKind | ReplayError::UnknownPreference(_) => ErrorCode::UnsupportedVersion,
-            _ => ErrorCode::CorruptMessage,
-        }
-    }
-}
-
-pub(super) fn uuid(bytes: &Bytes) -> Result<Uuid, ReplayError> {
-    Uuid::from_slice(bytes).map_err(|_| ReplayError::IdLength(bytes.len()))
-}
-
-pub(super) fn topic_id(bytes: &Bytes) -> Result<TopicId, ReplayError> {
-    uuid(bytes).map(TopicId)
-}
 
 fn directories(bytes: &Bytes) -> Result<Vec<DirectoryId>, ReplayError> {
     let (ids, rest) = bytes.as_chunks::<16>();
@@ -115,7 +75,7 @@ impl Image {
                 self.brokers.remove(&id);
             }
             Kind::BrokerChange(change) => self.change_broker(change)?,
-            Kind::Topic(topic) => self.create_topic(topic_id(&topic.topic_id)?, &topic.name)?,
+            Kind::Topic(topic) => self.create_topic(parse_topic_id(&topic.topic_id)?, &topic.name)?,
             Kind::Partitions(partitions) => self.create_partitions(partitions)?,
             Kind::PartitionChanges(changes) => self.change_partitions(changes)?,
             Kind::RemoveTopic(topic) => self.remove_topic(topic)?,
@@ -158,7 +118,7 @@ impl Image {
     fn register_broker(&mut self, record: &RegisterBroker) -> Result<(), ReplayError> {
         let metadata_directory = match record.metadata_directory.len() {
             0 => DirectoryId::ZERO,
-            _ => DirectoryId(uuid(&record.metadata_directory)?),
+            _ => DirectoryId(parse_uuid(&record.metadata_directory)?),
         };
         let mut online = directories(&record.directories)?;
         online.sort_unstable();
@@ -167,7 +127,7 @@ impl Image {
             preference: before.map_or(Preference::None, |before| before.preference),
             id: BrokerId(record.broker_id),
             epoch: BrokerEpoch(record.broker_epoch),
-            incarnation_id: uuid(&record.incarnation_id)?,
+            incarnation_id: parse_uuid(&record.incarnation_id)?,
             endpoints: record.endpoints.clone(),
             features: record.features.clone(),
             rack: record.rack.clone(),
@@ -223,7 +183,7 @@ impl Image {
     }
 
     fn create_partitions(&mut self, record: &Partitions) -> Result<(), ReplayError> {
-        let id = topic_id(&record.topic_id)?;
+        let id = parse_topic_id(&record.topic_id)?;
         let topic = Arc::make_mut(self.topics.get_mut(&id).ok_or(ReplayError::UnknownTopic(id))?);
         for new in &record.partitions {
             if usize::try_from(new.partition) != Ok(topic.partitions.len()) {
@@ -243,7 +203,7 @@ impl Image {
     }
 
     fn change_partitions(&mut self, record: &PartitionChanges) -> Result<(), ReplayError> {
-        let id = topic_id(&record.topic_id)?;
+        let id = parse_topic_id(&record.topic_id)?;
         let topic = Arc::make_mut(self.topics.get_mut(&id).ok_or(ReplayError::UnknownTopic(id))?);
         for change in &record.changes {
             let missing = ReplayError::InvalidPartition(id, change.partition);
@@ -266,7 +226,7 @@ impl Image {
     }
 
     fn remove_topic(&mut self, record: &RemoveTopic) -> Result<(), ReplayError> {
-        let id = topic_id(&record.topic_id)?;
+        let id = parse_topic_id(&record.topic_id)?;
         let topic = self.topics.remove(&id).ok_or(ReplayError::UnknownTopic(id))?;
         for (index, partition) in topic.partitions.iter().enumerate() {
             let key = TopicIdPartition { topic_id: id, partition: index as i32 };

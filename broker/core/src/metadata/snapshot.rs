@@ -1,15 +1,14 @@
 //! Image snapshots: the minimal records that rebuild an image.
 
 use super::batch::{self, DecodeError};
-use super::config::ConfigResource;
 use super::image::{BrokerImage, Image, PartitionImage, TopicImage};
 use super::membership::{Membership, NodeId};
 use super::record::{
     Cluster, Config, FeatureLevel, GrantPermit, MetadataRecord, Partition, Partitions, Preference,
-    ProducerIds, RegisterBroker, Topic, VotePreference, broker_list, directory_bytes, topic_id_bytes,
-    uuid_bytes,
+    ProducerIds, RegisterBroker, Topic, VotePreference, broker_list, directory_bytes, parse_topic_id,
+    topic_id_bytes, uuid_bytes,
 };
-use super::replay::topic_id;
+use super::resource::ConfigResource;
 use bytes::Bytes;
 use prost::Message;
 use std::collections::BTreeMap;
@@ -61,7 +60,9 @@ impl Image {
             image.replay(record).map_err(invalid)?;
         }
         for id in &snapshot.deleted_topics {
-            image.record_deletion(topic_id(id).map_err(|error| DecodeError::Corrupt(error.to_string()))?);
+            image.record_deletion(
+                parse_topic_id(id).map_err(|error| DecodeError::Corrupt(error.to_string()))?,
+            );
         }
         image.offset = snapshot.offset;
         image.last_broker_epoch = snapshot.last_broker_epoch;
