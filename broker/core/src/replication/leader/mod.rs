@@ -10,17 +10,20 @@
 //! - At most one ISR proposal is pending, and newer metadata supersedes it (KIP-497).
 
 mod acks;
+mod fetch;
 mod follower_progress;
 mod isr;
+mod metadata;
 #[cfg(test)]
 mod tests;
 
 pub use acks::{Ack, AckState, AppendRefused};
+pub use fetch::{FetchRefused, FollowerFetch};
 pub use follower_progress::FollowerProgress;
 pub use isr::{AlterPartition, IsrMember};
 
-use super::partition_state::{Brokers, InvalidEpoch, UpdateResult, check_leader_epoch};
 use crate::fail_point;
+use super::partition_state::{Brokers, InvalidEpoch, check_leader_epoch};
 use crate::metadata::PartitionImage;
 use isr::PendingProposal;
 use ottla_types::{BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Offset, PartitionEpoch};
@@ -59,49 +62,6 @@ pub struct LogPosition {
     pub flushed_offset: Offset,
     /// The last known high watermark of this replica.
     pub high_watermark: Offset,
-}
-
-/// One partition's part of a follower's Fetch request.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct FollowerFetch {
-    pub broker: BrokerId,
-    /// `BrokerEpoch::NONE` in request versions before KIP-903.
-    pub broker_epoch: BrokerEpoch,
-    /// `LeaderEpoch::NONE` skips the epoch check.
-    pub leader_epoch: LeaderEpoch,
-    /// Acknowledges all records below this offset.
-    pub fetch_offset: Offset,
-    pub log_start_offset: Offset,
-}
-
-/// The reason for rejecting a follower's fetch.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum FetchRefused {
-    #[error(transparent)]
-    Epoch(#[from] InvalidEpoch),
-    /// The broker is not an assigned replica. If the request had the current leader epoch (`named_epoch`),
-    /// this broker's metadata may be behind.
-    #[error("broker {broker} is not known as a replica")]
-    NotReplica { broker: BrokerId, named_epoch: bool },
-    /// The request is from an incarnation of the follower that was replaced (KIP-903).
-    #[error("broker epoch {requested} of the follower is stale, {current} is registered")]
-    StaleBrokerEpoch { requested: BrokerEpoch, current: BrokerEpoch },
-    #[error("offset {requested} is outside of the log, which holds {start} to {end}")]
-    OffsetOutOfRange { requested: Offset, start: Offset, end: Offset },
-}
-
-impl FetchRefused {
-    #[must_use]
-    pub fn code(self) -> ErrorCode {
-        match self {
-            FetchRefused::Epoch(epoch) => epoch.code(),
-            FetchRefused::NotReplica { named_epoch: true, .. } => ErrorCode::UnknownLeaderEpoch,
-            FetchRefused::NotReplica { named_epoch: false, .. } | FetchRefused::StaleBrokerEpoch { .. } => {
-                ErrorCode::NotLeaderOrFollower
-            }
-            FetchRefused::OffsetOutOfRange { .. } => ErrorCode::OffsetOutOfRange,
-        }
-    }
 }
 
 /// The leader of one partition, for as long as this broker leads it without interruption.
@@ -181,102 +141,6 @@ impl Leader {
         leader
     }
 
-    /// Applies a partition's registration together with the settings of the same image. Applied one after the other,
-    /// in either order, they could commit records under a `min.insync.replicas` that never held for that ISR.
-    pub fn handle_metadata_change(
-        &mut self,
-        now_ms: u64,
-        config: LeaderConfig,
-        state: &PartitionImage,
-        brokers: &impl Brokers,
-    ) -> UpdateResult {
-        self.config = config;
-        self.handle_partition_change(now_ms, state, brokers)
-    }
-
-    /// Applies the partition's state from a metadata image. Follower progress is kept unless the leader epoch
-    /// changes.
-    ///
-    /// After [`UpdateResult::NotLeader`], the caller must drop this machine and fail waiting requests with
-    /// `NOT_LEADER_OR_FOLLOWER`.
-    pub fn handle_partition_change(
-        &mut self,
-        now_ms: u64,
-        state: &PartitionImage,
-        brokers: &impl Brokers,
-    ) -> UpdateResult {
-        if state.partition_epoch < self.partition_epoch || state.leader_epoch < self.leader_epoch {
-            return UpdateResult::Stale;
-        }
-        if state.partition_epoch == self.partition_epoch && state.leader_epoch == self.leader_epoch {
-            return self.apply_known_epoch(now_ms, state, brokers);
-        }
-        if state.leader != self.local {
-            return UpdateResult::NotLeader;
-        }
-        let new_epoch = state.leader_epoch > self.leader_epoch;
-        self.pending = None;
-        self.partition_epoch = state.partition_epoch;
-        self.leader_epoch = state.leader_epoch;
-        self.update_assignment(state, brokers);
-        if new_epoch {
-            self.epoch_start_offset = self.log_end_offset;
-            for follower in &mut self.followers {
-                follower.begin_epoch(now_ms, self.log_end_offset, state.isr.contains(&follower.broker));
-            }
-        }
-        self.isr_changed(now_ms);
-        UpdateResult::Applied
-    }
-
-    /// Handles metadata whose epoch is already known from an AlterPartition response. The response lacks the
-    /// replicas, which change if a reassignment completed. A pending proposal is based on this epoch and
-    /// remains valid.
-    fn apply_known_epoch(
-        &mut self,
-        now_ms: u64,
-        state: &PartitionImage,
-        brokers: &impl Brokers,
-    ) -> UpdateResult {
-        if state.replicas == self.replicas {
-            return UpdateResult::Stale;
-        }
-        self.update_assignment(state, brokers);
-        self.isr_changed(now_ms);
-        UpdateResult::Applied
-    }
-
-    fn update_assignment(&mut self, state: &PartitionImage, brokers: &impl Brokers) {
-        let mut known = std::mem::take(&mut self.followers);
-        for &broker in state.replicas.iter().filter(|&&broker| broker != self.local) {
-            let status = brokers.status(broker);
-            let mut follower = match known.iter().position(|known| known.broker == broker) {
-                Some(index) => known.swap_remove(index),
-                None => FollowerProgress::new(broker, status),
-            };
-            follower.set_status(status);
-            self.followers.push(follower);
-        }
-        self.replicas.clone_from(&state.replicas);
-        self.isr.clone_from(&state.isr);
-    }
-
-    /// Applies changed broker registrations, such as fencing and restarts.
-    pub fn handle_brokers_change(&mut self, now_ms: u64, brokers: &impl Brokers) {
-        for follower in &mut self.followers {
-            follower.set_status(brokers.status(follower.broker));
-        }
-        if let Some(status) = brokers.status(self.local) {
-            self.local_epoch = self.local_epoch.max(status.epoch);
-        }
-        self.isr_changed(now_ms);
-    }
-
-    pub fn handle_config_change(&mut self, now_ms: u64, config: LeaderConfig) {
-        self.config = config;
-        self.isr_changed(now_ms);
-    }
-
     /// Records the new log end offset. Runs for every produce request.
     #[inline]
     pub fn handle_append(&mut self, now_ms: u64, log_end_offset: Offset) {
@@ -304,47 +168,6 @@ impl Leader {
         self.log_start_offset = self.log_start_offset.max(log_start_offset);
         self.high_watermark = self.high_watermark.max(self.log_start_offset);
         self.advance_low_watermark();
-    }
-
-    /// Records a follower's position. The caller must have ruled out divergence with [`super::diverging`].
-    ///
-    /// # Errors
-    /// If the fetch is invalid. The state is then unchanged.
-    pub fn handle_follower_fetch(&mut self, now_ms: u64, fetch: FollowerFetch) -> Result<(), FetchRefused> {
-        check_leader_epoch(self.leader_epoch, fetch.leader_epoch)?;
-        let (start, end, low) = (self.log_start_offset, self.log_end_offset, self.high_watermark);
-        let not_replica =
-            FetchRefused::NotReplica { broker: fetch.broker, named_epoch: !fetch.leader_epoch.is_none() };
-        let follower =
-            self.followers.iter_mut().find(|known| known.broker == fetch.broker).ok_or(not_replica)?;
-        if let Some(status) = follower.status
-            && !status.fenced
-            && !fetch.broker_epoch.is_none()
-            && status.epoch > fetch.broker_epoch
-        {
-            return Err(FetchRefused::StaleBrokerEpoch {
-                requested: fetch.broker_epoch,
-                current: status.epoch,
-            });
-        }
-        if fetch.fetch_offset < start || fetch.fetch_offset > end {
-            return Err(FetchRefused::OffsetOutOfRange { requested: fetch.fetch_offset, start, end });
-        }
-        let moved = follower.log_end_offset != Some(fetch.fetch_offset);
-        let start_moved = follower.log_start_offset != Some(fetch.log_start_offset);
-        follower.fetch_epoch = Some(fetch.broker_epoch);
-        follower.fetched(now_ms, fetch.fetch_offset, fetch.log_start_offset, end);
-        let may_join = fetch.fetch_offset >= low && !self.isr.contains(&fetch.broker);
-        if may_join {
-            self.maybe_expand_isr(now_ms);
-        }
-        if moved {
-            self.advance_high_watermark(now_ms);
-        }
-        if start_moved {
-            self.advance_low_watermark();
-        }
-        Ok(())
     }
 
     /// Proposes to remove lagging followers from the ISR, and retries failed proposals.
