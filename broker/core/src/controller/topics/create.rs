@@ -3,10 +3,11 @@
 use super::super::draft::Draft;
 use super::super::validate_configs;
 use super::super::{Controller, ControllerResult, Reply};
+use super::batch::{check_limit, for_each_topic};
 use super::{ApiError, CreateTopic, CreatedTopic, names, place};
-use crate::metadata::record::{Config, Partition, Topic, topic_id_bytes};
+use crate::metadata::record::{Config, Partitions, Topic, topic_id_bytes};
 use crate::metadata::{ConfigResourceKind, Image};
-use ottla_types::{BrokerId, ErrorCode, TopicId, limits};
+use ottla_types::{BrokerId, ErrorCode, TopicId};
 use std::collections::BTreeMap;
 
 impl Controller {
@@ -16,19 +17,15 @@ impl Controller {
         topics: Vec<CreateTopic>,
         validate_only: bool,
     ) -> ControllerResult {
-        let (topics, repeated) = names::deduplicate(topics, |topic| &topic.name);
-        let mut remaining = limits::PARTITIONS_CREATED_PER_REQUEST;
         let mut draft = self.draft();
-        let mut results = Vec::with_capacity(topics.len());
-        for mut topic in topics {
-            let result = if repeated.contains(&topic.name) {
-                Err(ApiError::new(ErrorCode::InvalidRequest, "Duplicate topic name."))
-            } else {
-                self.apply_internal_defaults(now_ms, &mut topic)
-                    .and_then(|()| self.create_topic(&mut draft, &topic, &mut remaining))
-            };
-            results.push((topic.name, result));
-        }
+        let mut results = for_each_topic(
+            topics,
+            |topic| &topic.name,
+            |mut topic, remaining| {
+                self.apply_internal_defaults(now_ms, &mut topic)?;
+                self.create_topic(&mut draft, &topic, remaining)
+            },
+        );
         if validate_only {
             for created in results.iter_mut().filter_map(|(_, result)| result.as_mut().ok()) {
                 created.topic_id = TopicId::ZERO;
@@ -58,10 +55,7 @@ impl Controller {
         if !ottla_types::is_internal_topic(&topic.name) {
             place::check_capacity(&draft.image, &sets, self.config.max_replicas)?;
         }
-        let indexed = sets.iter().enumerate();
-        let made: Result<Vec<Partition>, ApiError> =
-            indexed.map(|(index, set)| place::new_partition(&draft.image, index as i32, set)).collect();
-        let partitions = made?;
+        let partitions = place::new_partitions(&draft.image, 0, &sets)?;
         *remaining -= sets.len();
 
         let topic_id = self.new_topic_id(&draft.image);
@@ -76,7 +70,7 @@ impl Controller {
                 value: Some(value.clone()),
             });
         }
-        place::push(draft, topic_id_bytes(topic_id), partitions);
+        draft.push(Partitions { topic_id: topic_id_bytes(topic_id), partitions });
         Ok(CreatedTopic {
             topic_id,
             partitions: sets.len() as i32,
@@ -128,14 +122,6 @@ impl Controller {
 
 fn null_value(key: &str) -> ApiError {
     ApiError::new(ErrorCode::InvalidConfig, format!("Null value not supported for topic configs: {key}"))
-}
-
-fn check_limit(partitions: usize, remaining: usize) -> Result<(), ApiError> {
-    if partitions > remaining {
-        let message = "Excessively large number of partitions per request.";
-        return Err(ApiError::new(ErrorCode::PolicyViolation, message));
-    }
-    Ok(())
 }
 
 fn manual_sets(image: &Image, topic: &CreateTopic, remaining: usize) -> Result<Vec<Vec<BrokerId>>, ApiError> {

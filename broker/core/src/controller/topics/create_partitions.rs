@@ -2,11 +2,12 @@
 
 use super::super::draft::Draft;
 use super::super::{Controller, ControllerResult, Reply};
+use super::batch::{check_limit, for_each_topic};
 use super::internal::check_not_internal;
-use super::{ApiError, Assignment, names, place};
+use super::{ApiError, Assignment, place};
 use crate::metadata::TopicImage;
-use crate::metadata::record::{Partition, topic_id_bytes};
-use ottla_types::{BrokerId, ErrorCode, limits};
+use crate::metadata::record::{Partitions, topic_id_bytes};
+use ottla_types::{BrokerId, ErrorCode};
 
 /// A request to add partitions to one topic.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -24,18 +25,12 @@ impl Controller {
         topics: Vec<NewPartitions>,
         validate_only: bool,
     ) -> ControllerResult {
-        let (topics, repeated) = names::deduplicate(topics, |topic| &topic.name);
-        let mut remaining = limits::PARTITIONS_CREATED_PER_REQUEST;
         let mut draft = self.draft();
-        let mut results = Vec::with_capacity(topics.len());
-        for topic in topics {
-            let result = if repeated.contains(&topic.name) {
-                Err(ApiError::new(ErrorCode::InvalidRequest, "Duplicate topic name."))
-            } else {
-                self.expand_topic(&mut draft, &topic, &mut remaining)
-            };
-            results.push((topic.name, result));
-        }
+        let results = for_each_topic(
+            topics,
+            |topic| &topic.name,
+            |topic, remaining| self.expand_topic(&mut draft, &topic, remaining),
+        );
         if validate_only {
             return ControllerResult::reply(Reply::CreatePartitions(results));
         }
@@ -52,10 +47,7 @@ impl Controller {
         let topic = topic.ok_or(ErrorCode::UnknownTopicOrPartition)?;
         check_not_internal(&topic.name, "add partitions to")?;
         let additional = additional(&topic, wanted)?;
-        if additional > *remaining {
-            let message = "Excessively large number of partitions per request.";
-            return Err(ApiError::new(ErrorCode::PolicyViolation, message));
-        }
+        check_limit(additional, *remaining)?;
         let replication_factor =
             topic.partitions.front().map_or(1, |first| first.replicas.len() - first.adding.len()).max(1);
         let sets = match &wanted.assignments {
@@ -73,10 +65,8 @@ impl Controller {
             }
         };
         place::check_capacity(&draft.image, &sets, self.config.max_replicas)?;
-        let from = topic.partitions.len() as i32;
-        let made: Result<Vec<Partition>, ApiError> =
-            (from..).zip(&sets).map(|(index, set)| place::new_partition(&draft.image, index, set)).collect();
-        place::push(draft, topic_id_bytes(topic.id), made?);
+        let partitions = place::new_partitions(&draft.image, topic.partitions.len() as i32, &sets)?;
+        draft.push(Partitions { topic_id: topic_id_bytes(topic.id), partitions });
         *remaining -= additional;
         Ok(())
     }

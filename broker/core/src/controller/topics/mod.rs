@@ -1,5 +1,6 @@
 //! Topic creation, expansion and deletion (Kafka's `ReplicationControlManager`).
 
+mod batch;
 mod create;
 mod create_partitions;
 mod delete;

@@ -3,7 +3,6 @@
 use super::ApiError;
 use crate::metadata::Image;
 use ottla_types::{ErrorCode, limits};
-use std::collections::BTreeSet;
 
 /// The name reserved for the metadata log.
 const CLUSTER_METADATA: &str = "__cluster_metadata";
@@ -12,21 +11,6 @@ const CLUSTER_METADATA: &str = "__cluster_metadata";
 #[must_use]
 pub fn is_valid(name: &str) -> bool {
     check(name).is_ok()
-}
-
-/// Returns the first topic of each name, and the names that occur more than once.
-pub fn deduplicate<T>(topics: Vec<T>, name: impl Fn(&T) -> &String) -> (Vec<T>, BTreeSet<String>) {
-    let mut seen = BTreeSet::new();
-    let mut repeated = BTreeSet::new();
-    let mut once = Vec::with_capacity(topics.len());
-    for topic in topics {
-        if seen.insert(name(&topic).clone()) {
-            once.push(topic);
-        } else {
-            repeated.insert(name(&topic).clone());
-        }
-    }
-    (once, repeated)
 }
 
 /// Checks the length and characters of a name, and that it is not reserved.

@@ -1,6 +1,5 @@
 //! Places and validates the replicas of new partitions.
 
-use super::super::draft::Draft;
 use super::{ApiError, Assignment};
 use crate::metadata::record::{Partition, broker_list, directory_bytes};
 use crate::metadata::{Image, TopicImage};
@@ -113,8 +112,12 @@ pub fn check_assignment(
     Ok(())
 }
 
-/// Builds a partition whose initial ISR is its active replicas.
-pub fn new_partition(image: &Image, index: i32, replicas: &[BrokerId]) -> Result<Partition, ApiError> {
+/// Builds one partition per replica set, numbered from `first`. Each initial ISR is the active replicas.
+pub fn new_partitions(image: &Image, first: i32, sets: &[Vec<BrokerId>]) -> Result<Vec<Partition>, ApiError> {
+    (first..).zip(sets).map(|(index, set)| new_partition(image, index, set)).collect()
+}
+
+fn new_partition(image: &Image, index: i32, replicas: &[BrokerId]) -> Result<Partition, ApiError> {
     let isr: Vec<BrokerId> = replicas.iter().copied().filter(|broker| image.is_active(*broker)).collect();
     let Some(leader) = isr.first() else {
         return Err(ApiError::new(
@@ -146,9 +149,4 @@ pub fn new_directory(image: &Image, broker: BrokerId, index: i32) -> DirectoryId
     }
     let turn = image.replica_count(broker) + index.max(0) as usize;
     known.directories[turn % count]
-}
-
-/// Adds the partitions to the topic's draft in one record.
-pub fn push(draft: &mut Draft, topic_id: bytes::Bytes, partitions: Vec<Partition>) {
-    draft.push(crate::metadata::record::Partitions { topic_id, partitions });
 }
