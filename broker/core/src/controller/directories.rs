@@ -31,7 +31,7 @@ impl Controller {
         let assigned = request.replicas.iter();
         let results = assigned.map(|(key, directory)| {
             let result =
-                self.assign_replica(&mut draft, (&known, request.found.contains(key)), *key, *directory);
+                self.assign_replica(&mut draft, &known, request.found.contains(key), *key, *directory);
             (*key, result)
         });
         let results = results.collect();
@@ -41,7 +41,8 @@ impl Controller {
     fn assign_replica(
         &self,
         draft: &mut Draft,
-        (broker, is_found): (&BrokerImage, bool),
+        broker: &BrokerImage,
+        is_found: bool,
         key: TopicIdPartition,
         directory: DirectoryId,
     ) -> Result<(), ErrorCode> {

@@ -133,14 +133,13 @@ fn broker_change(old: &Image, new: &Image, id: BrokerId) -> Option<Message> {
     let (is_warning, what) = match (before, after) {
         (_, None) => (false, "is unregistered"),
         (None, Some(_)) => (false, "has registered"),
-        (Some(before), Some(after)) if before.epoch != after.epoch => match before.fenced
-            || was_stopping(before)
-        {
-            true => (false, "has registered after a restart"),
-            false => {
+        (Some(before), Some(after)) if before.epoch != after.epoch => {
+            if before.fenced || was_stopping(before) {
+                (false, "has registered after a restart")
+            } else {
                 (true, "has restarted without a controlled shutdown and is fenced; check its previous log")
             }
-        },
+        }
         (Some(before), Some(after)) => match (before.fenced, after.fenced) {
             (true, false) => (false, "is unfenced"),
             (false, true) if was_stopping(before) => (false, "is fenced after a planned shutdown"),

@@ -221,10 +221,8 @@ impl Fetcher {
 
     /// Sets whether `follower.replication.throttled.replicas` includes the partition.
     pub fn set_throttled(&mut self, partition: TopicIdPartition, is_throttled: bool) {
-        let changed = match is_throttled {
-            true => self.throttled.insert(partition),
-            false => self.throttled.remove(&partition),
-        };
+        let changed =
+            if is_throttled { self.throttled.insert(partition) } else { self.throttled.remove(&partition) };
         if changed {
             self.update(partition);
         }
