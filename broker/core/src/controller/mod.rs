@@ -24,6 +24,7 @@ mod features;
 mod full_disks;
 mod group_configs;
 mod heartbeat;
+mod invariants;
 pub mod membership;
 mod move_away;
 mod partition;
@@ -146,8 +147,10 @@ impl Controller {
 
     /// Handles a request. The caller must propose the returned records or discard the controller.
     pub fn handle(&mut self, now_ms: u64, request: Request) -> ControllerResult {
-        let outcome = self.dispatch(now_ms, request);
-        self.end_completed_permits(now_ms, outcome)
+        self.checked(|controller| {
+            let outcome = controller.dispatch(now_ms, request);
+            controller.end_completed_permits(now_ms, outcome)
+        })
     }
 
     fn dispatch(&mut self, now_ms: u64, request: Request) -> ControllerResult {
@@ -218,6 +221,10 @@ impl Controller {
 
     /// Expires sessions and permits, and runs automatic preferred leader election.
     pub fn tick(&mut self, now_ms: u64) -> ControllerResult {
+        self.checked(|controller| controller.handle_timeouts(now_ms))
+    }
+
+    fn handle_timeouts(&mut self, now_ms: u64) -> ControllerResult {
         let mut draft = self.draft();
         self.fence_expired(now_ms, &mut draft);
         if let (Some(at), Some(interval)) = (self.balance_at_ms, self.config.balance_interval_ms)

@@ -74,6 +74,10 @@ impl<K: Ord + Clone> ClientSession<K> {
         }
     }
 
+    pub(crate) fn get(&self, key: &K) -> Option<&FetchPartition> {
+        self.wanted.get(key)
+    }
+
     pub fn wanted(&self) -> impl Iterator<Item = (&K, &FetchPartition)> {
         self.wanted.iter()
     }

@@ -15,6 +15,7 @@ mod diff;
 mod error;
 pub mod feature;
 mod image;
+mod invariants;
 mod membership;
 pub mod record;
 mod replay;

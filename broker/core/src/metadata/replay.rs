@@ -48,6 +48,7 @@ impl Image {
             self.replay(record)?;
         }
         self.set_offset(offset);
+        self.check(records);
         Ok(())
     }
 

@@ -55,7 +55,8 @@ impl Image {
     pub fn from_snapshot(bytes: Bytes) -> Result<Self, DecodeError> {
         let snapshot = Snapshot::decode(bytes).map_err(|error| DecodeError::Corrupt(error.to_string()))?;
         let mut image = Image::default();
-        for (index, record) in batch::decode(snapshot.records)?.iter().enumerate() {
+        let records = batch::decode(snapshot.records)?;
+        for (index, record) in records.iter().enumerate() {
             let invalid = |error| DecodeError::Invalid { index, reason: format!("{error}") };
             image.replay(record).map_err(invalid)?;
         }
@@ -71,6 +72,7 @@ impl Image {
             voters: snapshot.voters.into_iter().map(NodeId).collect(),
             learners: snapshot.learners.into_iter().map(NodeId).collect(),
         });
+        image.check(&records);
         Ok(image)
     }
 

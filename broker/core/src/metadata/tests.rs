@@ -374,3 +374,12 @@ fn a_record_that_does_not_fit_is_an_error() {
     let stranger = BrokerChange { broker_id: 5, broker_epoch: 1, ..BrokerChange::default() };
     assert_eq!(image.replay(&stranger.into()), Err(ReplayError::UnknownBroker(BrokerId(5), BrokerEpoch(1))));
 }
+
+#[test]
+#[cfg(debug_assertions)]
+#[should_panic(expected = "name index")]
+fn check_detects_a_stale_index() {
+    let mut image = Image::default();
+    image.topic_ids.insert("t".into(), topic_id(1));
+    image.apply(&[], 1, &mut ImageDelta::default()).unwrap();
+}

@@ -75,6 +75,15 @@ impl Log {
         }
     }
 
+    /// Asserts that the snapshot and the entries are contiguous, without scanning the entries.
+    pub fn check(&self) {
+        assert!((self.base_index..=self.last()).contains(&self.snapshot_index), "gap after the snapshot");
+        if let (Some(first), Some(last)) = (self.entries.front(), self.entries.back()) {
+            assert_eq!((first.index, last.index), (self.base_index + 1, self.last()), "gap in the log");
+        }
+        assert!(self.memberships.iter().is_sorted_by_key(|(index, _)| index), "configurations out of order");
+    }
+
     pub fn last(&self) -> u64 {
         self.base_index + self.entries.len() as u64
     }

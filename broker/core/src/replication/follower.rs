@@ -289,6 +289,21 @@ impl Follower {
         }
     }
 
+    /// Asserts the invariants. In debug builds, the fetcher calls this after every event that it delivers.
+    pub(super) fn check(&self) {
+        let FollowerLog { log_start_offset: start, log_end_offset: end, .. } = self.log;
+        assert!((start..=end).contains(&self.high_watermark), "high watermark outside the log: {self:?}");
+        assert!(
+            self.requested.is_none_or(|position| position.current_leader_epoch == self.leader_epoch),
+            "fetch in another leader epoch: {self:?}"
+        );
+        match self.stage {
+            Stage::Fetching => assert!(!self.must_flush(), "fetch acknowledges unflushed records: {self:?}"),
+            Stage::Flushing => assert!(self.must_flush(), "waiting for an unnecessary flush: {self:?}"),
+            Stage::Busy | Stage::Delayed(_) | Stage::Stopped => {}
+        }
+    }
+
     fn must_flush(&self) -> bool {
         fail_point!("fetch-before-flush", return false);
         self.flush_first && self.log.flushed_offset < self.log.log_end_offset

@@ -135,3 +135,17 @@ fn a_replica_on_a_replaced_disk_is_not_eligible_any_more() {
     assert_eq!(state(&controller, key), (1, vec![1, 3], vec![]));
     assert_eq!(partition(&controller, key).directory(BrokerId(2)), directory(50));
 }
+
+#[test]
+#[cfg(debug_assertions)]
+#[should_panic(expected = "leader outside the ISR")]
+fn check_detects_an_election_outside_the_isr() {
+    let mut controller = cluster(2);
+    let key = create(&mut controller, "t", &[&[1, 2]], &[])[0];
+    fence(&mut controller, 2);
+    controller.checked(|controller| {
+        let mut draft = controller.draft();
+        draft.change_partition(key, record::PartitionChange { leader: Some(2), ..Default::default() });
+        controller.finish(draft, Reply::Done)
+    });
+}

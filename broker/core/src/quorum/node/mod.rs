@@ -1,5 +1,6 @@
 //! The state machine of a quorum node: its inputs and queries.
 
+mod invariants;
 mod ready;
 
 use super::config::{QuorumConfig, Recovered, StartError};
@@ -271,6 +272,7 @@ impl Quorum {
         if let Some((snapshot, compact_to)) = self.raft.mut_store().snapshot_at(index, data) {
             self.outbox.push(Effect::SaveSnapshot { snapshot, compact_to });
         }
+        self.check();
     }
 
     /// Must run after every call into the library, which may have reset the election timer.
@@ -284,6 +286,7 @@ impl Quorum {
         self.is_log_confirmed |= role == StateRole::Leader;
         self.set_election_timeout();
         self.shorten_leaderless_timeout();
+        self.check();
     }
 
     /// Shortens the election timeout while there is no leader; the full timeout only serves to tolerate a

@@ -35,6 +35,7 @@ impl Quorum {
             self.handle_ready()?;
         }
         self.report_leadership();
+        self.check();
         Ok(std::mem::take(&mut self.outbox))
     }
 

@@ -119,3 +119,13 @@ fn a_node_without_a_log_does_not_campaign() {
     assert!(!quorum.leadership().am_leader && quorum.drain().unwrap().is_empty());
     assert!(matches!(quorum.propose(Bytes::new()), Err(ProposeError::NotLeader { leader: None })));
 }
+
+#[test]
+#[cfg(debug_assertions)]
+#[should_panic(expected = "out of order")]
+fn check_detects_an_applied_entry_that_is_not_committed() {
+    let (mut quorum, mut disk) = found();
+    run(&mut quorum, &mut disk);
+    quorum.raft.raft.raft_log.committed -= 1;
+    quorum.tick();
+}

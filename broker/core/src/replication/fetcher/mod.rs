@@ -9,7 +9,7 @@
 mod tests;
 
 use super::follower::{FetchResult, Follower, FollowerEffect, FollowerLog, InitialFetchState, LeaderOffsets};
-use crate::fetch_session::{ClientSession, SessionRequest};
+use crate::fetch_session::{ClientSession, FetchPartition, SessionRequest};
 use ottla_types::{ErrorCode, LeaderEpoch, Offset, TopicIdPartition};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -83,6 +83,7 @@ impl Fetcher {
         if let Some(until) = follower.delayed_until() {
             self.delays.remove(&(until, *partition));
         }
+        self.check(partition);
         Some(follower)
     }
 
@@ -98,6 +99,7 @@ impl Fetcher {
             if let Some(follower) = self.followers.get_mut(partition) {
                 follower.set_requested(*position);
             }
+            self.check(partition);
         }
         self.request_in_flight = true;
         Some(request)
@@ -278,12 +280,37 @@ impl Fetcher {
 
     /// Updates the partition's entry in the fetch session.
     fn update(&mut self, partition: TopicIdPartition) {
-        let Some(follower) = self.followers.get(&partition) else { return };
-        let behind = follower.lag() != Some(0);
-        let held_back = self.over_quota && behind && self.throttled.contains(&partition);
-        match follower.fetch_position(self.config.partition_max_bytes) {
-            Some(position) if !held_back => self.session.set(partition, position),
-            _ => self.session.remove(&partition),
+        match self.fetch_position(&partition) {
+            Some(position) => self.session.set(partition, position),
+            None => self.session.remove(&partition),
+        }
+        self.check(&partition);
+    }
+
+    fn fetch_position(&self, partition: &TopicIdPartition) -> Option<FetchPartition> {
+        let follower = self.followers.get(partition)?;
+        let is_throttled = self.over_quota && follower.lag() != Some(0) && self.throttled.contains(partition);
+        follower.fetch_position(self.config.partition_max_bytes).filter(|_| !is_throttled)
+    }
+
+    /// Asserts in debug builds the invariants for a partition that an event touched or a request includes.
+    fn check(&self, partition: &TopicIdPartition) {
+        if !cfg!(debug_assertions) {
+            return;
+        }
+        assert_eq!(
+            self.session.get(partition).copied(),
+            self.fetch_position(partition),
+            "stale fetch session entry for {partition:?}"
+        );
+        assert!(
+            self.session.len() + self.delays.len() <= self.followers.len(),
+            "more partitions are fetching or backing off than are followed"
+        );
+        let Some(follower) = self.followers.get(partition) else { return };
+        follower.check();
+        if let Some(until) = follower.delayed_until() {
+            assert!(self.delays.contains(&(until, *partition)), "backoff of {partition:?} never ends");
         }
     }
 

@@ -319,3 +319,21 @@ fn the_log_start_follows_the_leaders_but_not_past_what_is_committed() {
         [FollowerEffect::HighWatermarkAdvanced(8), FollowerEffect::LogStartAdvanced(8)]
     );
 }
+
+#[test]
+#[cfg(debug_assertions)]
+#[should_panic(expected = "high watermark outside")]
+fn check_detects_a_follower_log_that_shrinks_on_append() {
+    let mut fetcher = fetcher(1);
+    exchange(&mut fetcher, 0, &fetched(100));
+    fetcher.handle_appended(&partition(0), &fetched(100), 5, EPOCH);
+}
+
+#[test]
+#[cfg(debug_assertions)]
+#[should_panic(expected = "stale fetch session")]
+fn check_detects_a_fetch_for_a_stopped_follower() {
+    let mut fetcher = fetcher(1);
+    fetcher.followers.get_mut(&partition(0)).unwrap().stop();
+    fetcher.request(0);
+}

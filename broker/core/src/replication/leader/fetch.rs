@@ -86,6 +86,7 @@ impl Leader {
         if start_moved {
             self.advance_low_watermark();
         }
+        self.check();
         Ok(())
     }
 }

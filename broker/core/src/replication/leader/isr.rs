@@ -33,7 +33,7 @@ pub struct AlterPartition {
 /// A proposal whose result is not known yet.
 #[derive(Debug)]
 pub(super) struct PendingProposal {
-    request: AlterPartition,
+    pub request: AlterPartition,
     /// The replicas being added; empty for a shrink.
     joining: Vec<BrokerId>,
     stage: Stage,
@@ -105,6 +105,7 @@ impl Leader {
             | ErrorCode::NewLeaderElected => self.set_stage(Stage::AwaitingMetadata),
             _ => self.set_stage(Stage::RetryAt(now_ms + PROPOSAL_BACKOFF_MS)),
         }
+        self.check();
     }
 
     fn set_stage(&mut self, stage: Stage) {
@@ -133,6 +134,7 @@ impl Leader {
             self.effects.push(Effect::UnderMinIsr);
         }
         self.under_min_isr_reported = under_min_isr;
+        self.check();
     }
 
     /// Proposes to add all followers that may join the ISR.

@@ -12,6 +12,7 @@
 mod acks;
 mod fetch;
 mod follower_progress;
+mod invariants;
 mod isr;
 mod metadata;
 #[cfg(test)]
@@ -138,6 +139,7 @@ impl Leader {
             follower.begin_epoch(now_ms, log.log_end_offset, state.isr.contains(&follower.broker));
         }
         leader.advance_high_watermark(now_ms);
+        leader.check();
         leader
     }
 
@@ -152,6 +154,7 @@ impl Leader {
         if !self.config.count_flushed_only {
             self.advance_high_watermark(now_ms);
         }
+        self.check();
     }
 
     /// Everything below `flushed_offset` is on disk.
@@ -161,6 +164,7 @@ impl Leader {
         if self.config.count_flushed_only {
             self.advance_high_watermark(now_ms);
         }
+        self.check();
     }
 
     /// Records the new log start offset after retention or DeleteRecords.
@@ -168,6 +172,7 @@ impl Leader {
         self.log_start_offset = self.log_start_offset.max(log_start_offset);
         self.high_watermark = self.high_watermark.max(self.log_start_offset);
         self.advance_low_watermark();
+        self.check();
     }
 
     /// Proposes to remove lagging followers from the ISR, and retries failed proposals.
@@ -179,6 +184,7 @@ impl Leader {
         self.maybe_shrink_isr(now_ms);
         self.maybe_expand_isr(now_ms);
         self.advance_high_watermark(now_ms);
+        self.check();
     }
 
     /// The earliest time at which [`tick`](Self::tick) has work, unless another event occurs first.
@@ -244,6 +250,7 @@ impl Leader {
         );
         if committed > self.high_watermark {
             self.high_watermark = committed;
+            self.check_commit();
             match self.effects.last_mut() {
                 Some(Effect::HighWatermarkAdvanced(offset)) => *offset = committed,
                 _ => self.effects.push(Effect::HighWatermarkAdvanced(committed)),

@@ -413,3 +413,12 @@ fn low_watermark_waits_for_every_live_replica() {
     leader.handle_follower_fetch(3, FollowerFetch { log_start_offset: 8, ..fetch(3, 10) }).unwrap();
     assert_eq!(leader.drain_effects().collect::<Vec<_>>(), [Effect::LowWatermarkAdvanced(8)]);
 }
+
+#[test]
+#[cfg(debug_assertions)]
+#[should_panic(expected = "high watermark outside")]
+fn check_detects_a_high_watermark_past_the_log_end() {
+    let mut leader = leader(&[1, 2]);
+    leader.high_watermark = 1;
+    leader.tick(0);
+}
