@@ -7,7 +7,7 @@ use super::Metadata;
 use super::node::Event;
 use crate::rpc::wire::{CallResult, ControllerCall, ForwardedResponse};
 use ottla_core::controller::{Reply, Request};
-use ottla_core::quorum::{MembershipChange, QuorumStatus};
+use ottla_core::quorum::{ QuorumStatus};
 use ottla_types::{BrokerId, ErrorCode};
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -50,10 +50,7 @@ impl Metadata {
         }
     }
 
-    /// Adds or removes a quorum member. Fails like [`Metadata::submit`].
-    pub async fn change_membership(&self, change: MembershipChange) -> Result<(), ErrorCode> {
-        self.call(ControllerCall::ChangeMembership(change), DEFAULT_TIMEOUT).await.map(|_| ())
-    }
+    
 
     /// Runs `call` on the local node, without forwarding or retries.
     pub async fn call_local(&self, call: ControllerCall) -> Result<CallResult, ErrorCode> {
@@ -63,10 +60,7 @@ impl Metadata {
                 Ok(CallResult::Control(Box::new(reply)))
             }
             ControllerCall::QuorumStatus => self.send_event(Event::Status).await.map(CallResult::Status),
-            ControllerCall::ChangeMembership(change) => {
-                self.send_event(|reply| Event::ChangeMembership { change, reply }).await??;
-                Ok(CallResult::Done)
-            }
+            
         }
     }
 

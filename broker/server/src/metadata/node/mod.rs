@@ -39,11 +39,6 @@ pub enum Event {
     Message(Bytes),
     /// The connection to another broker broke.
     PeerLost(BrokerId),
-    /// Adds or removes a quorum member, and replies once the change is committed.
-    ChangeMembership {
-        change: MembershipChange,
-        reply: oneshot::Sender<Result<Reply, ErrorCode>>,
-    },
     /// Transfers the leadership, if a successor is available.
     Resign,
     Stop,
@@ -213,7 +208,6 @@ impl Running {
                 Ok(()) => {}
             },
             Event::PeerLost(peer) => self.peer_lost(peer),
-            Event::ChangeMembership { change, reply } => self.change_membership(change, reply),
             Event::Resign => {
                 if let Some(successor) = self.node.quorum.successor() {
                     self.node.quorum.transfer_leader(successor);
@@ -268,20 +262,6 @@ impl Running {
                 MembershipChange::Remove(node) => ("removing member", node),
             };
             tracing::info!("metadata quorum: {what} broker {}", node.broker());
-        }
-    }
-
-    fn change_membership(&mut self, change: MembershipChange, to: oneshot::Sender<Result<Reply, ErrorCode>>) {
-        match self.node.quorum.propose_membership(change) {
-            Ok(index) => self.pending.push_back(PendingReply {
-                index,
-                reply: Reply::Done,
-                awaits_publication: true,
-                to,
-            }),
-            Err(error) => {
-                let _ = to.send(Err(error.code()));
-            }
         }
     }
 
