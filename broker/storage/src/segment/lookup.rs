@@ -59,6 +59,8 @@ impl Segment {
         let mut next_offset = self.base_offset;
         while next_offset < offset {
             match next_batch(&mut scan, &path)? {
+                // Compaction has removed the batch that ended at `offset`.
+                Some(found) if found.header.last_offset() >= offset => return Ok(found.position),
                 Some(found) => next_offset = found.header.next_offset(),
                 None => break,
             }
