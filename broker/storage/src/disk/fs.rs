@@ -1,6 +1,7 @@
 //! The [`Disk`] implementation for Linux file systems.
 
 use super::{DirEntry, Disk, DiskFile, DiskLock};
+use parking_lot::Mutex;
 use std::ffi::CString;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, IoSlice};
@@ -21,7 +22,10 @@ const SYNCFS_FILE_SYSTEMS: [u32; 4] = [0xEF53, 0x5846_5342, 0x9123_683E, 0x0102_
 pub struct FsDisk;
 
 #[derive(Debug)]
-struct FsFile(File);
+struct FsFile {
+    file: File,
+    has_failed_sync: Mutex<bool>,
+}
 
 #[derive(Debug)]
 #[expect(dead_code, reason = "held for its lock alone")]
@@ -31,12 +35,12 @@ impl DiskLock for FsLock {}
 
 impl Disk for FsDisk {
     fn open(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
-        Ok(Arc::new(FsFile(OpenOptions::new().read(true).write(true).open(path)?)))
+        Ok(Arc::new(FsFile::new(OpenOptions::new().read(true).write(true).open(path)?)))
     }
 
     fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
         let file = OpenOptions::new().read(true).write(true).create(true).truncate(true).open(path)?;
-        Ok(Arc::new(FsFile(file)))
+        Ok(Arc::new(FsFile::new(file)))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
@@ -122,13 +126,27 @@ impl Disk for FsDisk {
 }
 
 impl FsFile {
+    fn new(file: File) -> Self {
+        Self { file, has_failed_sync: Mutex::new(false) }
+    }
+
+    /// Linux reports a writeback error only once per open file. Without this lock and flag, one of two threads
+    /// that sync the same file would see a success although the data was dropped.
+    fn sync_with(&self, sync: impl FnOnce(&File) -> io::Result<()>) -> io::Result<()> {
+        let mut has_failed = self.has_failed_sync.lock();
+        if *has_failed {
+            return Err(io::Error::other("an earlier sync of this file failed"));
+        }
+        sync(&self.file).inspect_err(|_| *has_failed = true)
+    }
+
     fn write_some_at(&self, slices: &[IoSlice<'_>], position: u64) -> io::Result<usize> {
         let count = slices.len().min(MAX_SLICES);
         let offset = libc::off_t::try_from(position).map_err(io::Error::other)?;
         loop {
             // SAFETY: `IoSlice` has the layout of `iovec`, and `slices` holds at least `count` of them.
             let written = unsafe {
-                libc::pwritev(self.0.as_raw_fd(), slices.as_ptr().cast(), count as libc::c_int, offset)
+                libc::pwritev(self.file.as_raw_fd(), slices.as_ptr().cast(), count as libc::c_int, offset)
             };
             match usize::try_from(written) {
                 Ok(0) if slices.iter().any(|slice| !slice.is_empty()) => {
@@ -148,7 +166,7 @@ impl FsFile {
 
 impl DiskFile for FsFile {
     fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
-        self.0.read_at(buffer, position)
+        self.file.read_at(buffer, position)
     }
 
     fn write_all_at(&self, slices: &[IoSlice<'_>], position: u64) -> io::Result<()> {
@@ -170,37 +188,40 @@ impl DiskFile for FsFile {
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        self.0.sync_data()
+        self.sync_with(File::sync_data)
     }
 
     fn check_writeback(&self) -> io::Result<()> {
-        // `syncfs` reports an error once for the whole file system, and not at all before Linux 5.8. This
-        // call reports the file's own error and starts no I/O.
-        // SAFETY: the descriptor is open for as long as `self` lives.
-        match unsafe { libc::sync_file_range(self.0.as_raw_fd(), 0, 0, libc::SYNC_FILE_RANGE_WAIT_BEFORE) } {
-            0 => Ok(()),
-            _ => Err(io::Error::last_os_error()),
-        }
+        self.sync_with(|file| {
+            // `syncfs` reports an error once for the whole file system, and not at all before Linux 5.8. This call
+            // reports the file's own error and starts no I/O.
+            // SAFETY: the descriptor is open for as long as `self` lives.
+            match unsafe { libc::sync_file_range(file.as_raw_fd(), 0, 0, libc::SYNC_FILE_RANGE_WAIT_BEFORE) }
+            {
+                0 => Ok(()),
+                _ => Err(io::Error::last_os_error()),
+            }
+        })
     }
 
     fn set_len(&self, len_bytes: u64) -> io::Result<()> {
-        self.0.set_len(len_bytes)
+        self.file.set_len(len_bytes)
     }
 
     fn allocate(&self, len_bytes: u64) -> io::Result<()> {
         let len = libc::off_t::try_from(len_bytes).map_err(io::Error::other)?;
         // SAFETY: the descriptor is open for as long as `self` lives.
-        match unsafe { libc::posix_fallocate(self.0.as_raw_fd(), 0, len) } {
+        match unsafe { libc::posix_fallocate(self.file.as_raw_fd(), 0, len) } {
             0 => Ok(()),
             code => Err(io::Error::from_raw_os_error(code)),
         }
     }
 
     fn len(&self) -> io::Result<u64> {
-        Ok(self.0.metadata()?.len())
+        Ok(self.file.metadata()?.len())
     }
 
     fn raw_fd(&self) -> Option<RawFd> {
-        Some(self.0.as_raw_fd())
+        Some(self.file.as_raw_fd())
     }
 }
