@@ -2,8 +2,11 @@
 
 import contextlib
 import functools
+import statistics
+import struct
 import time
 
+from harness import batches, schema
 from harness.cluster import Cluster
 from harness.memory import Limited, flood
 from harness.waiting import eventually
@@ -268,6 +271,39 @@ def create_beside(system, options):
         return {"cluster_create_gap_ms": 1000 * gap}
 
 
+def flush(system, options):
+    """One Produce request with a record for each of 1,000 partitions, with and without flush.messages=1."""
+    out = {}
+    with running(system) as cluster:
+        for replicas in (1, 2):
+            ids = list(cluster.brokers)[:replicas]
+            assignments = [{"PartitionIndex": index, "BrokerIds": ids} for index in range(1000)]
+            for mode, configs in (("flush", {"flush.messages": "1"}), ("no_flush", {})):
+                topic = f"{mode}_{replicas}"
+                cluster.create(topic, -1, -1, {**configs, "min.insync.replicas": str(replicas)}, assignments=assignments)
+                time.sleep(options.idle_seconds)
+                with cluster.brokers[ids[0]].wire() as wire:
+                    times = [_produce_to_all(wire, topic, 1000) for _ in range(41)]
+                # The first write to a partition also creates files.
+                out[f"{topic}_first_ms"], out[f"{topic}_ms"] = times[0], statistics.median(times[1:])
+    return out
+
+
+def _produce_to_all(wire, topic, partitions):
+    """Milliseconds until the response has arrived, without the time to encode and decode."""
+    key, records = schema.key_of("Produce"), batches.batch([b"v" * 100])
+    data = [{"Index": index, "Records": records} for index in range(partitions)]
+    body = {"Acks": -1, "TimeoutMs": 10_000, "TopicData": [{"Name": topic, "PartitionData": data}]}
+    request = schema.encode_request(key, 9, body, 0)
+    begin = time.monotonic()
+    wire.send_raw(struct.pack(">i", len(request)) + request)
+    frame = wire.read_frame()
+    elapsed = time.monotonic() - begin
+    _, response = schema.decode_response(key, 9, frame)
+    assert not any(row["ErrorCode"] for row in response["Responses"][0]["PartitionResponses"])
+    return 1000 * elapsed
+
+
 SCENARIOS = {
     "cluster-start": start,
     "cluster-throughput": throughput,
@@ -278,5 +314,6 @@ SCENARIOS = {
     "cluster-ten-thousand": ten_thousand,
     "cluster-overload": overload,
     "cluster-create-beside": create_beside,
+    "cluster-flush": flush,
 }
-OURS_ALONE = {"cluster-restart", "cluster-topics", "cluster-ten-thousand", "cluster-overload", "cluster-create-beside"}
+OURS_ALONE = {"cluster-restart", "cluster-topics", "cluster-ten-thousand", "cluster-overload", "cluster-create-beside", "cluster-flush"}

@@ -113,6 +113,15 @@ CLUSTER = [
     Target("cluster-ten-thousand", "cluster_10000_failover_s", "10,000 partitions: failover of one broker", "s", limit=2),
     Target("cluster-create-beside", "cluster_create_gap_ms", "creating 10,000 partitions: a producer's longest pause", "ms", limit=100),
     *(
+        Target("cluster-flush", key, f"one Produce to 1,000 partitions, RF {replicas}: {title}", "ms", limit=limit)
+        for replicas in (1, 2)
+        for key, title, limit in (
+            (f"flush_{replicas}_ms", "flush.messages=1", 20),
+            (f"flush_{replicas}_first_ms", "the first one", None),
+            (f"no_flush_{replicas}_ms", "without flush", None),
+        )
+    ),
+    *(
         Target("cluster-overload", f"overload_{megabytes}_{key}", f"overload at {megabytes} MB: {title}", unit, better, limit)
         for megabytes in (128, 512)
         for key, title, unit, better, limit in (

@@ -228,7 +228,12 @@ impl Scenario {
             profile,
             brokers: if profile == Scaling || random_bool(0.25) { 5 } else { 3 },
             max_start_ms: if profile == Scaling && random_bool(0.5) { 8_000 } else { 50 },
-            partitions: if profile == Overload { 1 } else { random_range(1..5) },
+            partitions: match profile {
+                Overload => 1,
+                // The flush journal is used only if several logs are flushed together.
+                Power => random_range(4..12),
+                _ => random_range(1..5),
+            },
             min_insync_replicas: if profile == Blackout { random_range(1..4) } else { 2 },
             max_replica_lag_ms: if profile == Isr { 800 } else { 3_000 },
             is_flushed: matches!(profile, MixedFlushed | Power) || profile == Disks && random_bool(0.5),

@@ -39,6 +39,8 @@ pub const CLEAN_SHUTDOWN: &str = ".kafka_cleanshutdown";
 pub const BOOT_ID: &str = ".ottla_boot";
 /// Preallocated space that is released when the volume fills up.
 pub const RESERVE: &str = ".ottla_reserve";
+/// Flushed records whose segments have not been synced yet. A clean shutdown removes it.
+pub const FLUSH_JOURNAL: &str = ".ottla_flush_journal";
 /// Lists the replicas created on this broker.
 pub const REPLICA_JOURNAL: &str = ".ottla_replicas";
 /// The last metadata offset that the broker applied. It is kept outside of [`METADATA_DIR`] to outlive its

@@ -1,4 +1,4 @@
-//! Syncs of replicas. Each is planned under the replica's lock; all of a round are carried out together without it.
+//! Flushes replicas in rounds. Each sync is planned under its log's lock, and the whole round runs without locks.
 
 use super::partition::{Partition, Role};
 use ottla_core::group::Timestamps;
@@ -20,7 +20,7 @@ pub fn flush_all(replicas: &[Arc<Partition>], now: Timestamps) {
     sync_round(replicas, now, Log::sync_plan);
 }
 
-/// Advances the recovery points of the replicas that have much or old unflushed data. Blocks.
+/// Advances the recovery points of the replicas whose unflushed data is too large or too old. Blocks.
 pub fn checkpoint_due(mut replicas: Vec<Arc<Partition>>, now: Timestamps) {
     // The distance counts in both directions, because the wall clock may be set back.
     let is_old = |since| now.wall_ms.abs_diff(since) >= CHECKPOINT_AGE_MS;
@@ -60,7 +60,7 @@ fn sync_round(
 }
 
 impl Partition {
-    /// The result applies to the log that made the plan, which may no longer be this replica's.
+    /// The result applies to the log that created the plan, which may no longer be this replica's.
     fn complete_sync(
         self: &Arc<Self>,
         log: &LogHandle,

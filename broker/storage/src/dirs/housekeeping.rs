@@ -4,8 +4,8 @@ use super::{Dir, FutureLogDescription, HostedLog, LogDirs};
 use crate::checkpoint::{Durability, format_offsets, replace_file};
 use crate::error::DiskError;
 use crate::log::Log;
-use crate::log::for_each_in_parallel;
 use crate::log_dir::LogDir;
+use crate::log_dir::for_each_in_parallel;
 use crate::names;
 use ottla_types::{DirectoryId, Offset, TimestampMs, TopicPartition};
 use std::collections::BTreeMap;
@@ -105,6 +105,10 @@ impl LogDirs {
                 }
             }
             dir.log_dir.set_unflushed_bytes(unflushed_bytes);
+            if lacks_descriptors || dir.log_dir.is_full() || dir.log_dir.is_journal_old(now) {
+                // A failure takes the directory offline and is logged there.
+                let _ = dir.log_dir.drain_journal();
+            }
             dir.log_dir.recheck_free_space();
         }
     }
@@ -191,7 +195,9 @@ impl LogDirs {
         });
         let unclean = unclean.into_inner();
         for (index, dir) in self.dirs.iter().enumerate() {
-            let clean = dir.log_dir.offline_reason().is_none() && !unclean.contains(&index);
+            // A flush that is still in flight must not create another journal.
+            dir.log_dir.journal.set_enabled(false);
+            let clean = dir.log_dir.drain_journal().is_ok() && !unclean.contains(&index);
             let path = dir.log_dir.path().join(names::CLEAN_SHUTDOWN);
             if clean && let Err(error) = self.disk.create(&path) {
                 tracing::warn!(path = %path.display(), %error, "cannot write the clean shutdown marker; the next startup will recover all logs");

@@ -112,6 +112,8 @@ impl LogDirs {
         if !self.disk.exists(&path) {
             return Ok(());
         }
+        // Replay would not find the log under its new name. A failure here must not keep a damaged log in use.
+        let _ = self.dirs[dir].log_dir.release_from_journal(&path);
         let stray = root.join(unique_dir_name(partition, names::STRAY_DIR));
         tracing::warn!(path = %path.display(), to = %stray.display(), "renaming a stray log; it is kept until an administrator removes it");
         self.disk.rename(&path, &stray).during("rename", &path)
@@ -204,8 +206,9 @@ impl LogDirs {
 }
 
 impl Dir {
-    /// Durably removes a partition from all checkpoints.
+    /// Durably removes a partition from all checkpoints and the flush journal, before its name is reused.
     pub(super) fn clear_checkpoints(&self, partition: &TopicPartition) -> Result<(), DiskError> {
+        self.log_dir.release_from_journal(&self.log_dir.path().join(partition.to_string()))?;
         self.log_dir.lower_recovery_point(partition, 0)?;
         self.log_dir.lower_log_start(partition, 0)?;
         self.log_dir.lower_cleaned_to(partition, 0)?;

@@ -159,6 +159,7 @@ fn format_and_read(
     options: &DirsOptions,
 ) -> Result<Dir, DiskError> {
     let path = &locked.path;
+    log_dir::replay_journal(&**disk, path)?;
     let has_space = log_dir::set_reserve(&**disk, path);
     let meta = match locked.meta {
         Some(meta) => meta,
@@ -191,6 +192,7 @@ fn format_and_read(
     };
     let high_watermarks = read_checkpoint(&**disk, &path.join(names::HIGH_WATERMARK_CHECKPOINT))?;
     let log_dir = LogDir::with_checkpoints(Arc::clone(disk), path.clone(), checkpoints);
+    log_dir.journal.set_enabled(true);
     if !has_space {
         tracing::warn!(dir = %path.display(), "log directory is full: produce requests are refused");
         log_dir.set_full(true);

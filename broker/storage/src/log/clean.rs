@@ -160,6 +160,8 @@ impl Log {
         let Some(at) = at.filter(|_| plan.truncations == self.sync.truncations()) else {
             return Err(CleanError::Changed);
         };
+        // The cleaned segment reuses the name of the first source.
+        self.log_dir.release_from_journal(&self.segment_dir().file(base_offset, names::LOG))?;
         for suffix in cleaned.suffixes_log_last() {
             change_suffix(self.segment_dir(), base_offset, suffix, names::CLEANED, names::SWAP)?;
         }

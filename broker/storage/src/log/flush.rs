@@ -2,9 +2,9 @@
 //! Appends continue during the sync and share the next one.
 
 use super::Log;
-use super::parts::{SyncKind, SyncTicket};
+use super::parts::{SegmentPosition, SyncKind, SyncTicket};
 use crate::error::{DiskError, IoContext, LogError};
-use crate::log_dir::LogDir;
+use crate::log_dir::{LogDir, Tail};
 use crate::names;
 use crate::segment::NamedFile;
 use ottla_types::{Offset, TimestampMs};
@@ -20,6 +20,7 @@ pub struct FlushPlan {
     files: Vec<NamedFile>,
     dirs: Vec<PathBuf>,
     ticket: SyncTicket,
+    journal_generation: u64,
 }
 
 impl FlushPlan {
@@ -27,6 +28,16 @@ impl FlushPlan {
     #[must_use]
     pub fn upto(&self) -> Offset {
         self.ticket.upto
+    }
+
+    /// The bytes to copy to the flush journal, if that makes everything in this plan durable.
+    pub(super) fn tail(&self) -> Option<Tail<'_>> {
+        let ([(path, file)], [], SyncKind::Records) = (&self.files[..], &self.dirs[..], self.ticket.kind)
+        else {
+            return None;
+        };
+        let name = self.log_dir.relative_name(path)?;
+        Some(Tail { name, file, range: self.ticket.tail()?, generation: self.journal_generation })
     }
 
     pub(super) fn check_writeback(&self) -> Result<(), DiskError> {
@@ -37,7 +48,10 @@ impl FlushPlan {
     /// [`Log::flushed`] or [`Log::flush_failed`].
     pub fn sync(&self) -> Result<(), DiskError> {
         for (path, file) in &self.files {
-            file.sync_data().during("sync", path)?;
+            // The directory fails at once, so that the flush journal is not drained before the result is reported.
+            file.sync_data()
+                .during("sync", path)
+                .inspect_err(|error| self.log_dir.fail(&error.to_string()))?;
         }
         for dir in &self.dirs {
             self.log_dir.disk().sync_dir(dir).during("sync", dir)?;
@@ -157,8 +171,11 @@ impl Log {
             files.extend(self.open_if_exists(names::PARTITION_METADATA)?);
             dirs.push(self.log_dir.path().to_owned());
         }
-        let ticket = self.sync.begin(kind, self.offsets.end());
-        Ok(FlushPlan { log_dir: Arc::clone(&self.log_dir), files, dirs, ticket })
+        let active = self.segments.active();
+        let end = SegmentPosition { base_offset: active.base_offset, position: active.size_bytes };
+        let ticket = self.sync.begin(kind, self.offsets.end(), end);
+        let journal_generation = self.log_dir.journal.generation();
+        Ok(FlushPlan { log_dir: Arc::clone(&self.log_dir), files, dirs, ticket, journal_generation })
     }
 
     fn open_if_exists(&self, name: &str) -> Result<Option<NamedFile>, DiskError> {

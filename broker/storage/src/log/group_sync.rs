@@ -1,73 +1,72 @@
 //! Syncs many logs at once, so that the latency of `flush.messages=1` does not grow with the number of partitions.
 //!
-//! Many small syncs in one log directory become one sync of its file system. Otherwise the logs are synced in
-//! parallel, which lets the file system's journal commit them together.
+//! Each log directory uses the cheapest method that applies:
+//! 1. Small appends are copied to the flush journal, which is synced once.
+//! 2. Many other logs share one sync of the file system.
+//! 3. The remaining logs are synced in parallel, which lets the file system commit them together.
 
 use super::FlushPlan;
 use crate::error::{DiskError, IoContext};
+use crate::log_dir::{LogDir, PARALLEL_SYNCS, for_each_in_parallel, sync_volume_if_cheaper};
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::ffi::OsStr;
+use std::io;
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// Fewer logs than this are never worth a sync of the whole file system.
-const VOLUME_SYNC_MIN_LOGS: usize = 16;
-/// Writing this much costs about as long as one sync. A sync of the file system also writes what other logs have left
-/// in the page cache, and is used only while that is cheaper than the syncs it saves.
-const BYTES_PER_SYNC: u64 = 128 << 10;
-/// The most syncs that one call runs at a time.
-const PARALLEL_SYNCS: usize = 64;
+/// Fewer logs than this are synced directly, so that their records are written only once.
+const JOURNAL_MIN_LOGS: usize = 4;
+/// Writing a larger tail twice costs more than the separate write to its segment that the journal defers.
+const JOURNAL_MAX_TAIL_BYTES: u64 = 8 << 10;
 
-/// Carries out `plans` and returns the result of each, in order, as [`FlushPlan::sync`] would. Blocks.
+/// A plan and the slot for its result.
+struct PendingSync<'a> {
+    plan: &'a FlushPlan,
+    result: OnceLock<Result<(), DiskError>>,
+}
+
+/// Executes `plans` and returns the result of each, in order, as [`FlushPlan::sync`] would. Blocks.
 #[must_use]
 pub fn sync_together(plans: &[FlushPlan]) -> Vec<Result<(), DiskError>> {
-    let results: Vec<OnceLock<Result<(), DiskError>>> = plans.iter().map(|_| OnceLock::new()).collect();
-    let mut by_dir: BTreeMap<&Path, Vec<usize>> = BTreeMap::new();
-    for (index, plan) in plans.iter().enumerate() {
-        by_dir.entry(plan.log_dir.path()).or_default().push(index);
+    let syncs: Vec<_> = plans.iter().map(|plan| PendingSync { plan, result: OnceLock::new() }).collect();
+    let mut by_dir: BTreeMap<&OsStr, Vec<&PendingSync<'_>>> = BTreeMap::new();
+    for sync in &syncs {
+        by_dir.entry(sync.plan.log_dir.path().as_os_str()).or_default().push(sync);
     }
     let mut separate = Vec::new();
-    for (dir, group) in by_dir {
-        let log_dir = &plans[group[0]].log_dir;
-        let is_cheaper = group.len() >= VOLUME_SYNC_MIN_LOGS
-            && log_dir.unflushed_bytes() <= group.len() as u64 * BYTES_PER_SYNC;
-        let synced = if is_cheaper { log_dir.disk().sync_volume(dir) } else { Ok(false) };
-        for index in group {
-            match &synced {
-                Ok(false) => separate.push(index),
-                Ok(true) => _ = results[index].set(plans[index].check_writeback()),
-                Err(error) => _ = results[index].set(Err(copy_of(error)).during("sync", dir)),
-            }
+    for mut group in by_dir.into_values() {
+        let log_dir = &*group[0].plan.log_dir;
+        journal_small_tails(log_dir, &group);
+        group.retain(|sync| sync.result.get().is_none());
+        match sync_volume_if_cheaper(log_dir, group.len()) {
+            Ok(false) => separate.extend(group),
+            Ok(true) => group.iter().for_each(|sync| _ = sync.result.set(sync.plan.check_writeback())),
+            Err(error) => fail_all(&group, &error),
         }
     }
-    for_each_in_parallel(&separate, PARALLEL_SYNCS, |&index| _ = results[index].set(plans[index].sync()));
-    results
-        .into_iter()
-        .map(|result| result.into_inner().expect("every plan was synced in one of the two ways"))
-        .collect()
+    for_each_in_parallel(&separate, PARALLEL_SYNCS, |sync| _ = sync.result.set(sync.plan.sync()));
+    syncs.into_iter().map(|sync| sync.result.into_inner().expect("every plan was executed")).collect()
 }
 
-fn copy_of(error: &std::io::Error) -> std::io::Error {
-    error.raw_os_error().map_or_else(|| error.kind().into(), std::io::Error::from_raw_os_error)
+/// Completes the syncs of `group` that the journal can replace.
+fn journal_small_tails(log_dir: &LogDir, group: &[&PendingSync<'_>]) {
+    let (syncs, tails): (Vec<_>, Vec<_>) = group
+        .iter()
+        .filter_map(|&sync| Some((sync, sync.plan.tail()?)))
+        .filter(|(_, tail)| tail.range.end - tail.range.start <= JOURNAL_MAX_TAIL_BYTES)
+        .unzip();
+    if tails.len() < JOURNAL_MIN_LOGS {
+        return;
+    }
+    match log_dir.append_to_journal(&tails) {
+        Ok(false) => {}
+        Ok(true) => syncs.iter().for_each(|sync| _ = sync.result.set(Ok(()))),
+        Err(error) => fail_all(&syncs, &error),
+    }
 }
 
-/// Calls `work` for every item on up to `threads` threads, the caller's included.
-pub(crate) fn for_each_in_parallel<T: Sync>(items: &[T], threads: usize, work: impl Fn(&T) + Sync) {
-    let next = AtomicUsize::new(0);
-    let run = || {
-        while let Some(item) = items.get(next.fetch_add(1, Ordering::Relaxed)) {
-            work(item);
-        }
-    };
-    std::thread::scope(|scope| {
-        for _ in 1..threads.min(items.len()) {
-            // If the system refuses a thread, the running ones do its share.
-            if next.load(Ordering::Relaxed) >= items.len()
-                || std::thread::Builder::new().spawn_scoped(scope, run).is_err()
-            {
-                break;
-            }
-        }
-        run();
-    });
+fn fail_all(syncs: &[&PendingSync<'_>], error: &DiskError) {
+    for sync in syncs {
+        let source = io::Error::new(error.source.kind(), error.source.to_string());
+        _ = sync.result.set(Err(source).during(error.action, &error.path));
+    }
 }

@@ -30,7 +30,6 @@ pub use append::AppendInfo;
 pub(crate) use clean::{CleanPlan, SourceSegment};
 pub use cleanable::LogToClean;
 pub use flush::{FlushPlan, sync_through};
-pub(crate) use group_sync::for_each_in_parallel;
 pub use group_sync::sync_together;
 pub use open::{Recovery, RecoveryReport};
 pub use producers::AbortedTransaction;

@@ -28,6 +28,7 @@ impl Log {
     }
 
     fn truncate_segments(&mut self, offset: Offset) -> Result<(), ReadError> {
+        self.log_dir.release_from_journal(&self.dir)?;
         // Checkpoints are lowered first, so that after a crash they never cover records that were removed.
         self.lower_recovery_point(offset)?;
         self.log_dir.lower_cleaned_to(&self.partition, offset)?;
@@ -100,6 +101,7 @@ impl Log {
     }
 
     pub(super) fn restart_at(&mut self, offset: Offset, now: TimestampMs) -> Result<(), DiskError> {
+        self.log_dir.release_from_journal(&self.dir)?;
         self.lower_recovery_point(self.offsets.start().min(offset))?;
         self.log_dir.lower_cleaned_to(&self.partition, 0)?;
         self.log_dir.lower_log_start(&self.partition, offset)?;

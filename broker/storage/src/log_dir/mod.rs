@@ -1,10 +1,17 @@
-//! The state that all logs in one log directory share: its health, reserved space and offset checkpoints.
+//! The state that all logs in one log directory share: its health, reserved space, offset checkpoints and
+//! flush journal.
 
+mod bulk_sync;
+mod flush_journal;
 mod offset_checkpoint;
+
+pub(crate) use bulk_sync::{PARALLEL_SYNCS, for_each_in_parallel, sync_volume_if_cheaper};
+pub(crate) use flush_journal::{Tail, replay as replay_journal};
 
 use crate::disk::Disk;
 use crate::error::DiskError;
 use crate::names;
+use flush_journal::FlushJournal;
 use offset_checkpoint::OffsetCheckpoint;
 use ottla_types::{Offset, TopicPartition};
 use std::collections::BTreeMap;
@@ -31,6 +38,7 @@ pub struct LogDir {
     recovery_points: OffsetCheckpoint,
     log_starts: OffsetCheckpoint,
     cleaned: OffsetCheckpoint,
+    pub(crate) journal: FlushJournal,
 }
 
 /// The contents of a log directory's checkpoint files at startup.
@@ -66,6 +74,7 @@ impl LogDir {
             recovery_points: OffsetCheckpoint::new(file(names::RECOVERY_POINT_CHECKPOINT), recovery_points),
             log_starts: OffsetCheckpoint::new(file(names::LOG_START_CHECKPOINT), log_starts),
             cleaned: OffsetCheckpoint::new(file(names::CLEANER_CHECKPOINT), cleaned),
+            journal: FlushJournal::default(),
             offline: OnceLock::new(),
             full: AtomicBool::new(false),
             had_io_error,

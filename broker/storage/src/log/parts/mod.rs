@@ -17,4 +17,4 @@ pub(super) use positions::PositionCache;
 pub(super) use segments::Segments;
 pub(super) use snapshots::ProducerSnapshots;
 pub(super) use state::LogState;
-pub(super) use sync::{SyncKind, SyncState, SyncTicket};
+pub(super) use sync::{SegmentPosition, SyncKind, SyncState, SyncTicket};

@@ -4,6 +4,7 @@
 //! captures the state in a ticket, and completing the sync credits only what that ticket covered.
 
 use ottla_types::{Offset, TimestampMs};
+use std::ops::Range;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SyncKind {
@@ -13,18 +14,37 @@ pub(crate) enum SyncKind {
     Checkpoint,
 }
 
+/// A byte position in the segment with the given base offset.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct SegmentPosition {
+    pub base_offset: Offset,
+    pub position: u64,
+}
+
 /// A sync in progress, with the state at the time it was planned.
 #[derive(Debug)]
 pub(crate) struct SyncTicket {
     pub kind: SyncKind,
     pub upto: Offset,
+    /// The physical position of `upto`.
+    end: SegmentPosition,
     planned: SyncState,
+}
+
+impl SyncTicket {
+    /// The unflushed bytes, if their position is known and all of them are in the active segment.
+    pub fn tail(&self) -> Option<Range<u64>> {
+        let start = self.planned.flushed_position?;
+        (start.base_offset == self.end.base_offset).then_some(start.position..self.end.position)
+    }
 }
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct SyncState {
     recovery_point: Offset,
     flushed_offset: Offset,
+    /// The physical position of `flushed_offset`; unknown until the first sync after opening or truncating.
+    flushed_position: Option<SegmentPosition>,
     unflushed_since: Option<TimestampMs>,
     /// An upper bound of the bytes above the recovery point.
     dirty_bytes: u64,
@@ -77,6 +97,7 @@ impl SyncState {
     /// Invalidates the syncs, cleaning passes and directory moves in progress.
     pub fn begin_truncation(&mut self) {
         self.truncations += 1;
+        self.flushed_position = None;
     }
 
     pub fn lower_recovery_point(&mut self, offset: Offset) {
@@ -100,21 +121,22 @@ impl SyncState {
     }
 
     /// Starts a sync of the records below `upto` and restarts the `flush.ms` timer.
-    pub fn begin(&mut self, kind: SyncKind, upto: Offset) -> SyncTicket {
+    pub fn begin(&mut self, kind: SyncKind, upto: Offset, end: SegmentPosition) -> SyncTicket {
         let planned = self.clone();
         self.unflushed_since = None;
-        SyncTicket { kind, upto, planned }
+        SyncTicket { kind, upto, end, planned }
     }
 
     /// Credits a successful sync. Returns true if it was a checkpoint that covers the current directory
     /// entries.
     pub fn complete(&mut self, ticket: &SyncTicket) -> bool {
-        let SyncTicket { kind, upto, planned } = ticket;
+        let SyncTicket { kind, upto, end, planned } = ticket;
         self.synced_dir_version = self.synced_dir_version.max(Some(planned.dir_version));
         if planned.truncations != self.truncations {
             return false;
         }
         self.flushed_offset = self.flushed_offset.max(*upto);
+        self.flushed_position = self.flushed_position.max(Some(*end));
         if *kind == SyncKind::Records {
             return false;
         }
