@@ -2,6 +2,8 @@
 
 step_fmt() { cargo fmt --all --check; }
 
+step_prose() { install_python && "$PYTHON" tests/prose.py; }
+
 step_clippy() { cargo clippy --workspace --all-targets --locked -- -D warnings; }
 
 # The advisory database lives on GitHub; without a way there the other checks still count, and it is said.

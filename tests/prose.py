@@ -1,0 +1,78 @@
+#!/usr/bin/env python3
+"""Checks comments and Markdown against the language rules of CONTRIBUTING.md. Arguments limit it to some paths."""
+
+import ast
+import itertools
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+VAGUE = re.compile(r"\b(nobody|somebody|told|says|said|goes|gone|comes|came|anew|whoever)\b", re.IGNORECASE)
+MAX_VAGUE_PER_10_000 = 5
+MIN_WORDS = 4
+MAX_COLUMNS = 110
+NO_SUBJECT = re.compile(r"(It|Its|Which|Who|Whose|What)\b")
+DIRECTIVE = re.compile(r"!/|noqa|type:|fmt:|shellcheck|syntax=|go:")
+MARKERS = dict.fromkeys([".rs", ".go", ".java", ".c", ".h"], r"//[/!]?") | dict.fromkeys([".py", ".sh", ".toml"], "#")
+
+
+def comments(path, text):
+    """Yields the line number and text of each block of comment lines and of each docstring."""
+    marker = re.compile(rf"\s*({MARKERS.get(path.suffix, '#')})(.*)")
+    matches = [(number, marker.match(line)) for number, line in enumerate(text.splitlines(), 1)]
+    for prefix, block in itertools.groupby(matches, lambda item: item[1] and item[1][1]):
+        lines = [(number, match[2].strip()) for number, match in block if prefix and not DIRECTIVE.match(match[2].strip())]
+        if lines:
+            yield lines[0][0], " ".join(line for _, line in lines)
+    if path.suffix == ".py":
+        for node in ast.walk(ast.parse(text)):
+            if isinstance(node, (ast.Module, ast.ClassDef, ast.FunctionDef)) and ast.get_docstring(node):
+                yield node.body[0].lineno, ast.get_docstring(node)
+
+
+def comment_problem(comment):
+    if len(comment.split()) < MIN_WORDS:
+        return f"the comment has fewer than {MIN_WORDS} words"
+    if NO_SUBJECT.match(comment):
+        return "the comment begins with a pronoun instead of its subject"
+    return None
+
+
+def markdown_problems(path, text):
+    is_code = False
+    for number, line in enumerate(text.splitlines(), 1):
+        is_code ^= line.lstrip().startswith("```")
+        if is_code:
+            continue
+        if len(line) > MAX_COLUMNS and not line.lstrip().startswith("|") and " " in line.strip():
+            yield number, f"the line is wider than {MAX_COLUMNS} columns"
+        for target in re.findall(r"\]\((?!\w+:)([^)#\s]+)", line):
+            if not (path.parent / target).exists():
+                yield number, f"the link to {target} is broken"
+
+
+def main(paths):
+    listed = subprocess.run(["git", "ls-files", "--", *paths], check=True, capture_output=True, text=True)
+    problems, vague, words = [], [], 0
+    for path in filter(Path.is_file, map(Path, listed.stdout.splitlines())):
+        text = path.read_text(errors="replace")
+        if path.suffix == ".md":
+            problems += [(path, *problem) for problem in markdown_problems(path, text)]
+        elif path.suffix in MARKERS or text.startswith("#!"):
+            for number, comment in comments(path, text):
+                words += len(comment.split())
+                vague += [(path, number, f'replace "{word}" by a precise term') for word in VAGUE.findall(comment)]
+                if problem := comment_problem(comment):
+                    problems.append((path, number, problem))
+    rate = 10_000 * len(vague) / max(words, 1)
+    if rate > MAX_VAGUE_PER_10_000:
+        problems += vague
+    for path, number, problem in problems:
+        print(f"{path}:{number}: {problem}")
+    print(f"{words} words of comments, {rate:.1f} vague words in 10,000, {len(problems)} problems")
+    return bool(problems)
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:]))
