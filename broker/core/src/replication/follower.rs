@@ -157,7 +157,7 @@ impl Follower {
                 && requested.fetch_offset == self.log.log_end_offset
                 && requested.current_leader_epoch == self.leader_epoch
         });
-        fail_point!("accept-stale-fetch-response", let current = self.question(0));
+        fail_point!("accept-stale-fetch-response", let current = self.fetch_position(0));
         if current.is_none() {
             return;
         }

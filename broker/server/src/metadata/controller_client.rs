@@ -7,7 +7,7 @@ use super::Metadata;
 use super::node::Event;
 use crate::rpc::wire::{CallResult, ControllerCall, ForwardedResponse};
 use ottla_core::controller::{Reply, Request};
-use ottla_core::quorum::{ QuorumStatus};
+use ottla_core::quorum::QuorumStatus;
 use ottla_types::{BrokerId, ErrorCode};
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -50,8 +50,6 @@ impl Metadata {
         }
     }
 
-    
-
     /// Runs `call` on the local node, without forwarding or retries.
     pub async fn call_local(&self, call: ControllerCall) -> Result<CallResult, ErrorCode> {
         match call {
@@ -60,7 +58,6 @@ impl Metadata {
                 Ok(CallResult::Control(Box::new(reply)))
             }
             ControllerCall::QuorumStatus => self.send_event(Event::Status).await.map(CallResult::Status),
-            
         }
     }
 

@@ -6,7 +6,7 @@
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use ottla_core::controller::{Reply, Request};
-use ottla_core::quorum::{ QuorumStatus};
+use ottla_core::quorum::QuorumStatus;
 use ottla_types::{BrokerId, ErrorCode, Uuid};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -51,7 +51,6 @@ pub struct HandshakeResponse {
 pub enum ControllerCall {
     Control(Box<Request>),
     QuorumStatus,
-    
 }
 
 /// A [`ControllerCall`] forwarded to another broker.
@@ -67,7 +66,7 @@ pub struct ForwardedRequest {
 pub enum CallResult {
     Control(Box<Reply>),
     Status(QuorumStatus),
-    
+
     /// The call was rejected, or its outcome is unknown.
     Failed(ErrorCode),
 }

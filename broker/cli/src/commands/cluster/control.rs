@@ -225,7 +225,11 @@ pub(super) async fn permit(command: PermitCommand) -> anyhow::Result<()> {
     }
 }
 
-async fn request_with_retries(admin: &Admin, ask: PermitRequest, wait: Duration) -> anyhow::Result<PermitDecision> {
+async fn request_with_retries(
+    admin: &Admin,
+    ask: PermitRequest,
+    wait: Duration,
+) -> anyhow::Result<PermitDecision> {
     let deadline = Instant::now() + wait;
     let mut reported = false;
     loop {

@@ -23,8 +23,8 @@ pub use fetch::{FetchRefused, FollowerFetch};
 pub use follower_progress::FollowerProgress;
 pub use isr::{AlterPartition, IsrMember};
 
-use crate::fail_point;
 use super::partition_state::{Brokers, InvalidEpoch, check_leader_epoch};
+use crate::fail_point;
 use crate::metadata::PartitionImage;
 use isr::PendingProposal;
 use ottla_types::{BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Offset, PartitionEpoch};
