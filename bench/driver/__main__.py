@@ -21,7 +21,6 @@ OURS_ALONE = scenarios.OURS_ALONE | clusters.OURS_ALONE
 
 
 def arguments():
-    """The command line."""
     parser = argparse.ArgumentParser(prog="bench/run", description=__doc__)
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--only", nargs="+", choices=sorted(ALL), help="only these scenarios")
@@ -40,7 +39,7 @@ def arguments():
 
 
 def plan(options):
-    """(round, scenario, system) in the order of measurement: the systems take turns, and who begins changes."""
+    """Lists (round, scenario, system) in measurement order. The systems alternate, and so does the first one."""
     for number in range(options.rounds):
         for name in options.only or (clusters.SCENARIOS if options.cluster else SCENARIOS):
             systems = options.systems if number % 2 == 0 else options.systems[::-1]
@@ -57,7 +56,7 @@ def main():
     options = arguments()
     hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (min(hard, 1 << 20) if hard > 0 else 1 << 20, hard))
-    # The first question would read the schemas while a clock runs.
+    # The first request would otherwise load the schemas during a measurement.
     schema.key_of("Metadata")
     rounds, failures = {}, 0
     for number, name, system in plan(options):

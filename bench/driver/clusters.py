@@ -23,7 +23,7 @@ SETTINGS = {"min.insync.replicas": 2, "broker.session.timeout.ms": 9000, "replic
 
 @contextlib.contextmanager
 def running(system):
-    """Three started brokers, gone afterwards with their data."""
+    """Yields three running brokers and destroys them afterwards."""
     cluster = new(system)
     with cluster:
         yield cluster
@@ -41,7 +41,6 @@ def new(system):
 
 
 def pids(cluster):
-    """The processes."""
     return [broker.pid for broker in cluster.brokers.values() if broker.is_running]
 
 
@@ -205,7 +204,7 @@ def _not_answering(broker, rows):
     }
     with broker.wire(timeout=60) as wire:
         answer = wire.call("ListOffsets", body, 7)["Topics"]
-    # OFFSET_NOT_AVAILABLE: it leads, and the high watermark is on its way.
+    # A new leader returns OFFSET_NOT_AVAILABLE until its high watermark has caught up.
     return {topic["Name"] for topic in answer if any(item["ErrorCode"] not in (0, 78) for item in topic["Partitions"])}
 
 

@@ -17,13 +17,13 @@ NO_DELAY = {"group.initial.rebalance.delay.ms": 0}
 
 
 def program(broker, command, *arguments):
-    """The command line of the program that plays the clients."""
+    """The command line of the load generator for groups."""
     host, port = broker.bootstrap.split(":")
     return [os.environ["OTTLA_BENCH_GROUPS"], command, host, port, *map(str, arguments)]
 
 
 def make_coordinator(broker, groups):
-    """Makes __consumer_offsets and waits until it is loaded."""
+    """Creates __consumer_offsets and waits until it is loaded."""
     with Wire(broker.bootstrap, timeout=60) as wire:
         wait_loaded(wire, groups)
 
@@ -48,7 +48,7 @@ def wait_loaded(wire, groups, timeout=60):
 
 @contextlib.contextmanager
 def members(broker, command, groups, each, hold):
-    """Lets members join; gives what the program says when all groups are stable, and what that cost the broker."""
+    """Joins members until all groups are stable; returns the load generator's report and the broker's cost."""
     line = program(broker, command, "t", groups, each, hold)
     with subprocess.Popen(line, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as clients:
         try:

@@ -1,4 +1,4 @@
-"""What a process costs, from /proc: CPU seconds, resident and proportional memory, threads."""
+"""Reads a process's CPU time, memory and thread count from /proc."""
 
 import os
 import time

@@ -13,14 +13,14 @@ from . import proc, systems
 PARTITIONS = 8
 # A load that fills the page cache is measured in so many slices.
 SLICES = 8
-# A topic, as resources of settings are numbered.
+# The config resource type of a topic.
 TOPIC = 2
 SETTINGS = {"log.retention.check.interval.ms": 300_000}
 
 
 @contextlib.contextmanager
 def running(system, settings=None):
-    """A started broker, gone afterwards with its data."""
+    """Yields a running broker and destroys it afterwards."""
     broker = systems.launch(system, {**SETTINGS, **(settings or {})})
     try:
         systems.start_and_time(broker)
@@ -104,7 +104,7 @@ def codecs(system, options):
 
 
 def produce_in_slices(bootstrap, partitions, count, tuning, pids, copies):
-    """Produces records of 1,000 B to `t`; what that cost. Each slice is written to pages that the host has given before."""
+    """Produces records of 1,000 B to `t` and returns the cost. Each slice is written to prefaulted pages."""
     cpu = client_cpu = seconds = sent = 0.0
     for _ in range(SLICES):
         systems.back_pages(count // SLICES * 1000 * copies)
@@ -202,7 +202,7 @@ def recovery(system, options):
 
 
 def connections(system, options):
-    """5,000 idle connections that said hello; memory with them."""
+    """Measures the memory of 5,000 idle connections after one request each."""
     with running(system, {"max.connections": 100_000} if system == "kafka" else None) as broker:
         before, _ = proc.memory(broker.pid)
         hello = schema.encode_request(18, 3, {"ClientSoftwareName": "b", "ClientSoftwareVersion": "1"}, 1)
@@ -254,7 +254,7 @@ def compaction(system, options):
 
 
 def is_cleaned(broker, topic):
-    """Whether the cleaner has noted that it went through the topic's partition."""
+    """Whether the cleaner's checkpoint lists the topic's partition."""
     for folder in broker.data_dirs:
         with contextlib.suppress(OSError):
             lines = (folder / "cleaner-offset-checkpoint").read_text().splitlines()
@@ -264,7 +264,7 @@ def is_cleaned(broker, topic):
 
 
 def unavoidable_cost(options):
-    """What receiving, CRC and writing, and what sendfile alone cost."""
+    """Measures the baseline cost of receiving, checksumming and writing, and of sendfile."""
     sink, source = systems.Unavoidable().cost(int(options.gigabytes * 1e9), 1_000_000, SLICES)
     return {
         "produce_cpu_s_per_gb": sink["cpu_s_per_gb"],
@@ -275,7 +275,7 @@ def unavoidable_cost(options):
 
 
 def unavoidable_latency(options):
-    """How long an answer takes when nothing is done but to receive, CRC and write."""
+    """Measures the baseline latency of receiving, checksumming and writing."""
     seen = systems.Unavoidable().latency(2000, options.latency_seconds)
     return {f"latency_{name}_us": seen[f"{name}_us"] for name in ("p50", "p99", "p999")}
 
@@ -292,8 +292,8 @@ SCENARIOS = {
     "connections": connections,
     "compaction": compaction,
 }
-# Scenarios with a floor: what the program that does only the unavoidable needs.
+# These scenarios are also measured with the baseline program.
 FLOORS = {"throughput": unavoidable_cost, "latency": unavoidable_latency}
-# Scenarios in which Apache Kafka is slow or was not asked for: measured once, or not at all.
+# Apache Kafka is measured only once in these scenarios, or not at all.
 ONCE = {"recovery", "ten-thousand"}
 OURS_ALONE = {"ten-thousand", "connections", "group-memory"}

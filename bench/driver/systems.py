@@ -38,11 +38,10 @@ def _run(program, *arguments, timeout=900):
 
 
 def back_pages(count):
-    """Has the host of a virtual machine give memory for so many bytes of page cache, by a file that is removed at once.
+    """Prefaults page cache in a virtual machine by writing a file and removing it.
 
-    A machine that returns its free memory to the host pays a fault of the host's for each page that it takes again: five
-    times what the write costs. Which system pays would be chance. Two seconds later the memory begins to go back.
-    """
+    A guest that returns free memory to its host pays a host page fault when it reuses a page, at five times the cost of
+    the write. That cost would fall on a random system. The effect of this call lasts about two seconds."""
     path = Path(os.environ["OTTLA_BENCH_DATA"]) / "pages"
     with open(path, "wb", buffering=0) as scratch:
         block = bytes(1 << 20)
@@ -66,11 +65,10 @@ def new_folder(system):
 
 
 class Emptied:
-    """Gives the bytes of its data back when it is done, and keeps the files.
+    """Truncates its data files at the end instead of deleting them.
 
-    An ext4 without a journal passes over each inode that was freed in the last minutes when it makes a new one: files of
-    one measurement, removed, would slow the next one down that makes files, some ten times.
-    """
+    Without a journal, ext4 skips recently freed inodes when it allocates one, which would make file creation in the
+    next measurement about ten times slower."""
 
     def destroy(self):
         """Kills the process and empties its files."""
@@ -81,7 +79,7 @@ class Emptied:
 
 
 class BenchOttla(Emptied, brokers.Ottla):
-    """Ottla as it is."""
+    """Ottla with its default settings."""
 
 
 class BenchKafka(Emptied, brokers.Kafka):
@@ -143,7 +141,7 @@ class Unavoidable:
             first.kill()
 
     def cost(self, total_bytes, frame_bytes, slices):
-        """(what receiving costs, what sending costs), each the mean of the program's own lines."""
+        """Returns the mean cost of receiving and of sending."""
         try:
             sinks = []
             for index in range(slices):
@@ -160,7 +158,7 @@ class Unavoidable:
             shutil.rmtree(self.folder, ignore_errors=True)
 
     def latency(self, rate, seconds):
-        """How long answers of `sink` take at a rate: the client's line."""
+        """Returns the client's latency report for `sink` at a fixed rate."""
         try:
             return self._pair(["sink", f"dir={self.folder}"], ["pace", f"rate={rate}", f"seconds={seconds}"])[1]
         finally:

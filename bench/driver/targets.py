@@ -1,14 +1,13 @@
-"""What is to be reached: one row per number of the report, as data."""
+"""The performance targets, one for each row of the report."""
 
 from dataclasses import dataclass
 
 
 @dataclass(frozen=True)
 class Target:
-    """A number, what it is called, and its limits: absolute, and as a ratio to Kafka's or to the unavoidable program's.
+    """A measurement and its limits: absolute, or as a ratio to Kafka or to the baseline program.
 
-    `better` says which way is good. A ratio is ours divided by the other's.
-    """
+    `better` is the desirable direction. A ratio is Ottla's value divided by the other system's."""
 
     scenario: str
     key: str

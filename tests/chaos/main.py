@@ -1,7 +1,6 @@
-"""One run: brokers, load and nemesis for some time, then no faults until all is well again, then the checks.
+"""One chaos run: load and faults, then recovery without faults, then the checks.
 
-Started by `run`, in namespaces of its own. Ends with 0 when nothing is wrong.
-"""
+`run` starts this in separate namespaces. The exit code is 0 if no anomaly was found."""
 
 import argparse
 import contextlib
@@ -25,13 +24,12 @@ from report import render
 from world.logs import compare_disks, read_all
 from world.world import World
 
-# Generous: the machine may be busy with other things. Only service that does not come back at all is wrong.
+# The timeout is generous, because slowness on a busy machine must not fail a run.
 BACK_TIMEOUT = 240
 assert _changes and _machine and _network and set(KINDS) == set(FAULTS), "each kind has a fault"
 
 
 def arguments():
-    """What the command line says."""
     parser = argparse.ArgumentParser(prog="tests/chaos/run", description="Real brokers and clients under real faults.")
     parser.add_argument("--seconds", type=float, default=300, help="how long faults go on (300)")
     parser.add_argument("--seed", type=int, default=None, help="which faults, when; chosen if not given")
@@ -51,7 +49,7 @@ def arguments():
 
 
 class Run:
-    """What happened, from begin to end."""
+    """The state and the results of one run."""
 
     def __init__(self, options):
         self.options, self.begin, self.seconds = options, time.time(), 0.0
@@ -62,13 +60,12 @@ class Run:
         self.command = f"tests/chaos/run --seconds {options.seconds:g} --seed {options.seed} --brokers {options.brokers}{chosen}"
 
     def note(self, text):
-        """Says what happens, now and in the report."""
+        """Prints a message and adds it to the report."""
         at = time.time() - self.begin
         self.notes.append((at, text))
         print(f"{at:7.1f} s  {text}", flush=True)
 
     def run(self):
-        """All of it."""
         options = self.options
         self.world = World(options.out, options.brokers, options.seed, self.note)
         try:
@@ -166,7 +163,7 @@ class Run:
 
 
 def main():
-    """Runs, reports, and says with its exit code whether anything is wrong."""
+    """Runs the test and writes the report; returns the exit code."""
     run = Run(arguments())
     run.note(f"seed {run.options.seed}")
     try:

@@ -4,7 +4,7 @@ from checker import measure
 
 
 def render(run):
-    """All of it. `run` has what `main.Run` gathered."""
+    """Renders the results that `main.Run` has collected."""
     history, lines = run.history, [f"# Chaos: seed {run.options.seed}, {run.options.brokers} brokers, {run.seconds:.0f} s", ""]
     lines += ["**Nothing wrong.**" if not run.findings else f"**{len(run.findings)} findings**", ""]
     lines += [f"- {text}" for text in run.findings[:100]]

@@ -1,4 +1,4 @@
-"""Histories told line by line, for the tests of the checker."""
+"""Builds histories event by event for the checker's tests."""
 
 import itertools
 from collections import defaultdict
@@ -7,7 +7,7 @@ from checker import History, check
 
 
 class Story:
-    """A history; each line is a tenth of a second after the one before. Everything is about partition 0 unless told otherwise."""
+    """A history whose events are a tenth of a second apart. The partition defaults to 0."""
 
     def __init__(self):
         self.events, self.log, self.times = [], defaultdict(list), itertools.count(1)
@@ -26,7 +26,7 @@ class Story:
         return self.tell("a", "ack", s=sender, n=number, p=p, o=offset)
 
     def sent(self, number, offset=None, sender="a.1", end="ack", stored=True, p=0):
-        """A record that was sent and answered for; stored at the next offset unless told otherwise."""
+        """Adds a send and its result. By default the record is stored at the next offset."""
         self.send(number, sender, p)
         place = len(self.log[p])
         if stored:
@@ -61,7 +61,7 @@ class Story:
         return self.began(offset, client, group, p).ended(offset, client, outcome, group, p)
 
     def offsets(self, at, since=None, group="g"):
-        """What the group had committed; asked just before the answer unless told otherwise."""
+        """Adds an OffsetFetch response. By default the request immediately precedes it."""
         now = next(self.times) / 10
         return self.tell("o", "offsets", group=group, since=now if since is None else since, at=at)
 

@@ -15,7 +15,6 @@ _COUNTER = itertools.count(1)
 
 
 def pytest_configure(config):
-    """Registers the marks."""
     config.addinivalue_line("markers", "ottla_only(reason): about something Apache Kafka does otherwise")
     config.addinivalue_line("markers", "needs(*apis): runs only where the broker advertises these APIs")
     config.addinivalue_line("markers", "root: needs root (mounts)")
@@ -37,7 +36,7 @@ def broker():
 
 @pytest.fixture
 def start_broker(request):
-    """Starts brokers of one's own: `start_broker({...settings})`; all are gone after the test."""
+    """Starts dedicated brokers with `start_broker(settings)` and destroys them after the test."""
     started = []
 
     def start(settings=None, launch_only=False, **options):
@@ -58,7 +57,7 @@ def bootstrap(broker):
 
 @pytest.fixture
 def wire(broker):
-    """A connection by hand to the shared broker."""
+    """A raw protocol connection to the shared broker."""
     with broker.wire() as connection:
         yield connection
 
@@ -113,7 +112,7 @@ def make_topic(wire, name):
 
 @pytest.fixture(autouse=True)
 def _conditions(request):
-    """Skips what the broker of this run is not about."""
+    """Skips tests that do not apply to the broker under test."""
     if request.node.get_closest_marker("ottla_only") and brokers.flavour().flavour != "ottla":
         pytest.skip("not about Apache Kafka")
     if request.node.get_closest_marker("root") and os.geteuid() != 0:

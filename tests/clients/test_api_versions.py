@@ -1,4 +1,4 @@
-"""What the broker advertises, and that each advertised version of each API really answers."""
+"""The broker advertises the expected APIs and serves every advertised version."""
 
 import struct
 import uuid
@@ -8,7 +8,7 @@ import pytest
 from harness import batches, schema
 from harness.wire import ERRORS, Wire, error_name, topic_id
 
-# Key -> range as Apache Kafka 4.3.1 advertises it. What a single broker must have; others come as they are built.
+# The APIs that a single broker must support, with the ranges that Apache Kafka 4.3.1 advertises.
 SINGLE_BROKER = {
     "Produce": (0, 13),
     "Fetch": (4, 18),

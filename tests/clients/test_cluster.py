@@ -23,7 +23,6 @@ def code(answer):
 
 @pytest.fixture
 def cluster():
-    """Three brokers of one's own."""
     with Cluster(3) as item:
         yield item
 
@@ -122,7 +121,7 @@ def test_two_of_three_gone_refuses_acks_all_and_recovers(cluster):
         cluster.brokers[number].launch()
     eventually(lambda: cluster.is_whole("t"), 120)
 
-    # The survivor's metadata said all the time that everybody is in sync: nobody was there to change them.
+    # Without a quorum the metadata could not change, so the survivor always showed a full ISR.
     def is_taken():
         with cluster.to_leaders("t")(0) as wire:
             return code(produce(wire, "t", batches.batch([b"y"]))) == "NONE"

@@ -27,7 +27,6 @@ pytestmark = [pytest.mark.ottla_only("Kafka has no restart permit"), pytest.mark
 
 @pytest.fixture
 def cluster():
-    """Three brokers of one's own."""
     with Cluster(3) as item:
         yield item
 
@@ -51,20 +50,20 @@ def broker(cluster, number):
 
 
 def voters(cluster):
-    """Ids of the brokers that vote, as the quorum says."""
+    """The ids of the quorum's voters."""
     replicas = json.loads(ottla(cluster, "quorum", "-o", "json"))["replicas"]
     return sorted(item["broker"] for item in replicas if item["role"] == "voter")
 
 
 def refusals(cluster, *arguments):
-    """What a command says that must fail with exit code 1."""
+    """Returns the output of a command that must fail with exit code 1."""
     code, text = ottla(cluster, *arguments, check=False)
     assert code == 1, (code, text)
     return text
 
 
 def ask_as_broker(item, question, cluster_id):
-    """A question in the words that brokers have for each other (JSON under a private key); the answer."""
+    """Sends an inter-broker request (JSON under a private API key) and returns the response."""
     body = json.dumps({"cluster_id": cluster_id, "question": question}).encode()
     frame = struct.pack(">hhih", 10_002, 0, 1, -1) + body
     with socket.create_connection(("127.0.0.1", item.ports[0]), timeout=20) as connection:
@@ -286,7 +285,7 @@ def test_kafkas_quorum_tool_describes_and_changes_the_voters(cluster, tmp_path):
     )
     tools("metadata-quorum", "--command-config", properties, "add-controller")
     assert sorted(voters(cluster)) == [1, 2, 3]
-    # The leader itself can be told to go as well.
+    # The quorum leader itself can also be removed.
     directory = broker(cluster, leader)["directory_id"]
     tools("metadata-quorum", "remove-controller", "--controller-id", str(leader), "--controller-directory-id", directory)
     assert leader not in voters(cluster)
@@ -323,7 +322,7 @@ def test_a_broker_is_ready_only_when_it_is_in_every_isr_and_alive_all_the_time(c
     third.stop()
     third.launch()
     eventually(lambda: is_open(f"{third.http}/readyz"), 60)
-    # It knows before the others do.
+    # This broker learns of the change before the others.
     eventually(lambda: cluster.is_whole("t") and broker(cluster, 3)["permit"] is None, 5)
 
 
@@ -367,7 +366,7 @@ def test_brokers_of_an_older_and_of_a_next_version_are_understood_and_levels_kee
         request = {"RegisterBroker": _registration(cluster, number, features, **more)}
         return ask_as_broker(leader, {"Control": request}, identity)["said"]["Control"]["RegisterBroker"]
 
-    # The next version says more than this one knows, and can run at a higher level.
+    # A newer version sends unknown fields and supports a higher feature level.
     assert "Ok" in register(8, (1, 3), software_version="9.9", mood="good")
     # This level's records are unknown to a version that ends at level 1.
     assert register(9, (1, 1))["Err"]["code"] == CODES["UNSUPPORTED_VERSION"]
@@ -427,7 +426,7 @@ class Pods:
         return f"127.77.{self.moved.get(number, self.network)}.{number}"
 
     def publish(self, *numbers):
-        """What the name service says: the pods so far and these."""
+        """Adds these pods to the name service."""
         self.published |= set(numbers)
         lines = ["127.0.0.1 localhost"]
         for number in sorted(self.published):
@@ -446,7 +445,7 @@ class Pods:
         return item.launch()
 
     def voters(self, number):
-        """Who votes, as one broker says."""
+        """The voters according to one broker."""
         with self.brokers[number].wire(timeout=5) as wire:
             topics = [{"TopicName": "__cluster_metadata", "Partitions": [{"PartitionIndex": 0}]}]
             answer = wire.call("DescribeQuorum", {"Topics": topics}, 1)["Topics"][0]["Partitions"][0]
@@ -457,7 +456,7 @@ class Pods:
 def test_pods_found_by_one_name_come_one_by_one_and_come_back_with_other_addresses(tmp_path):
     pods = Pods(tmp_path)
     try:
-        # Alone it may not found a cluster, although the name knows of nobody else.
+        # A single broker must not found a cluster, even though the name resolves only to itself.
         pods.publish(1)
         pods.launch(1)
         eventually(lambda: "looking for a cluster" in pods.brokers[1].output(), 20)
@@ -521,7 +520,7 @@ def test_kafkas_own_clients_do_not_notice_that_each_broker_restarts_in_turn(clus
 
 
 class Lines:
-    """What a verifiable client prints: one JSON object a line."""
+    """The output of a verifiable client, one JSON object per line."""
 
     def __init__(self, process):
         self.process, self.rows = process, []

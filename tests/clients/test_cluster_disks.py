@@ -1,4 +1,4 @@
-"""Three brokers and their disks: logs that are gone, damaged disks, full disks."""
+"""Missing logs, damaged disks and full disks in a cluster of three brokers."""
 
 import json
 import shutil
@@ -25,7 +25,6 @@ def code(answer):
 
 @pytest.fixture
 def cluster():
-    """Three brokers of one's own."""
     with Cluster(3) as item:
         yield item
 
@@ -54,12 +53,12 @@ def test_all_brokers_stop_and_the_first_leader_loses_its_log(cluster):
 
 
 def offline(cluster, topic):
-    """Whether the partition has no leader; others are there to ask."""
+    """Whether the partition has no leader."""
     return cluster.partitions(topic)[0]["LeaderId"] == -1
 
 
 def lose_the_only_copy(cluster):
-    """A topic of one replica with a record, whose log is gone."""
+    """Creates a topic with one replica and one record, and removes its log."""
     cluster.create("single", 1, 1)
     with cluster.to_leaders("single")(0) as wire:
         eventually(lambda: code(produce(wire, "single", batches.batch([b"precious"]))) == "NONE")
@@ -81,7 +80,7 @@ def test_the_last_copy_is_never_replaced_by_an_empty_one(cluster, tmp_path):
             assert code(fetch(wire, "single", 0)) != "NONE"
         victim.kill()
         victim.restart()
-    # Put back, it serves what it held.
+    # A restored log serves its records again.
     victim.kill()
     shutil.move(tmp_path / "kept", folder)
     victim.restart()
@@ -115,7 +114,7 @@ def test_a_full_disk_on_one_broker_of_three_loses_nothing():
         with cluster:
             ledger = under_load(cluster, partitions=3)
             ballast = fill(folder)
-            # Others lead in its place, and all goes on without it.
+            # Other replicas take over, and the cluster keeps working.
             eventually(lambda: all(cluster.leader("t", index) != 2 for index in range(3)), 20)
             before = {index: len(ledger.acknowledged[index]) for index in range(3)}
             eventually(lambda: all(len(ledger.acknowledged[index]) > before[index] + 100 for index in range(3)), 60)

@@ -1,4 +1,4 @@
-"""Three brokers that know each other by name, and a name service that goes away."""
+"""Three brokers that address each other by name survive a DNS outage."""
 
 import pytest
 

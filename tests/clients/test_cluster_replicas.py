@@ -21,7 +21,6 @@ def code(answer):
 
 @pytest.fixture
 def cluster():
-    """Three brokers of one's own."""
     with Cluster(3) as item:
         yield item
 
@@ -43,7 +42,7 @@ def write_plan(folder, moves, **fields):
 
 
 def config_of(tools, kind, name):
-    """What is set on a broker or topic, as the tool prints it."""
+    """The dynamic configuration of a broker or topic, as kafka-configs prints it."""
     return tools("configs", "--describe", "--entity-type", kind, "--entity-name", str(name))
 
 
@@ -209,7 +208,7 @@ def read(wire, rack):
 
 
 def consume_near(cluster, near):
-    """librdkafka goes where it is sent."""
+    """Consumes with librdkafka, which follows the preferred read replica."""
     from confluent_kafka import Consumer, TopicPartition
 
     settings = {"bootstrap.servers": cluster.bootstrap, "group.id": "g", "client.rack": f"r{near}"}

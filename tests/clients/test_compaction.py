@@ -189,7 +189,7 @@ def test_a_tombstone_takes_its_key_away_and_goes_itself(compacting):
     assert table(rows) == {key: value for key, value in before.items() if key not in gone}
 
     def tombstones():
-        # Something new to clean, so that the cleaner comes again.
+        # Adds dirty records, which triggers another cleaning pass.
         fill(compacting.bootstrap, 2, 20, topic="t")
         roll(compacting.bootstrap)
         return sum(value is None for _, value, _ in read_all(compacting.bootstrap))

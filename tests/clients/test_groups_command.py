@@ -55,7 +55,7 @@ def group(name, wire, filled):
 
 
 def reset(bootstrap, group, *arguments):
-    """What a reset says, by partition: {partition: (before, after)}."""
+    """Returns the result of a reset as {partition: (before, after)}."""
     rows = json.loads(ottla(bootstrap, "reset-offsets", group, *arguments, "--output", "json"))
     return {row["partition"]: (row["offset_before"], row["offset"]) for row in rows}
 

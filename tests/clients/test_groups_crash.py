@@ -15,7 +15,7 @@ PARTITIONS, KILLS = 6, 3
 
 
 class Watch:
-    """Who owns what, as the members' listeners were told, and what was acknowledged."""
+    """Tracks partition owners, as reported to rebalance listeners, and acknowledged commits."""
 
     def __init__(self):
         self.lock = threading.Lock()
@@ -41,7 +41,7 @@ class Watch:
 
 
 class Member(threading.Thread):
-    """Reads, commits after each record, and comes and goes."""
+    """A consumer that commits after each record and repeatedly leaves and rejoins."""
 
     def __init__(self, watch, number, settings):
         super().__init__(daemon=True)

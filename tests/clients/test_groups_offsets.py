@@ -1,4 +1,4 @@
-"""Committed offsets: who may see them, when they go, and what Kafka's tools read from the log that keeps them."""
+"""Visibility and expiration of committed offsets, and their format as Kafka's tools read it."""
 
 import struct
 import uuid

@@ -1,4 +1,4 @@
-"""Settings of single groups: Kafka's tool shows and changes them, and members feel it at their next heartbeat."""
+"""Group configurations: kafka-configs shows and changes them, and they apply at the next heartbeat."""
 
 import re
 import uuid
@@ -21,7 +21,7 @@ def group(name, wire):
 
 
 def alter(wire, group, **values):
-    """Sets a group's settings; None takes one away. Returns (error, words)."""
+    """Sets a group's configuration; None deletes a key. Returns (error, message)."""
     rows = [
         {"Name": key.replace("_", "."), "ConfigOperation": 1 if value is None else 0, "Value": None if value is None else str(value)}
         for key, value in values.items()

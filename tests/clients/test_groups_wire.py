@@ -93,7 +93,7 @@ def committed(wire, group, topic, version=9):
 
 
 def stable(wire, group, **options):
-    """A group of one, stable: what JoinGroup said."""
+    """Creates a stable group of one member and returns the JoinGroup response."""
     joined = join_new(wire, group, **options)
     assert (code(joined), joined["Leader"]) == ("NONE", joined["MemberId"])
     synced = sync(wire, group, joined, [(joined["MemberId"], b"mine")])

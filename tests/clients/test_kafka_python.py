@@ -1,4 +1,4 @@
-"""kafka-python."""
+"""Compatibility with the kafka-python client."""
 
 import time
 

@@ -1,4 +1,4 @@
-"""librdkafka, through confluent-kafka."""
+"""Compatibility with librdkafka, through confluent-kafka."""
 
 import time
 

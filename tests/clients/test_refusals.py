@@ -1,4 +1,4 @@
-"""What is refused, in which row and with which code: each answer was first seen of Apache Kafka."""
+"""Invalid requests get the same error codes, in the same places, as from Apache Kafka."""
 
 import uuid
 

@@ -1,5 +1,4 @@
-# Installs what the tests need, outside of the checkout. Each function may be called again at any time; what is there is
-# kept. Sourced by tests/run.
+# Installs the test dependencies outside of the checkout. Every function is idempotent. Sourced by tests/run.
 
 CARGO_DENY_VERSION=0.19.0
 HELM_VERSION=3.19.0
@@ -89,7 +88,7 @@ install_prebuilt() { # package, version
   command -v micromamba >/dev/null && micromamba create -q -y -p "$CACHE/tools/$1" -c conda-forge "$1=$2" >/dev/null
 }
 
-# cargo-deny; sets DENY.
+# Installs cargo-deny and sets DENY.
 install_deny() {
   DENY=$(command -v cargo-deny || echo "$CACHE/tools/cargo-deny/bin/cargo-deny")
   [ -x "$DENY" ] || install_prebuilt cargo-deny "$CARGO_DENY_VERSION" ||

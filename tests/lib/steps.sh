@@ -6,7 +6,7 @@ step_prose() { install_python && "$PYTHON" tests/prose.py; }
 
 step_clippy() { cargo clippy --workspace --all-targets --locked -- -D warnings; }
 
-# The advisory database lives on GitHub; without a way there the other checks still count, and it is said.
+# The advisory database is on GitHub. If it is unreachable, only that check is reported as skipped.
 step_deny() {
   install_deny || return
   "$DENY" --workspace --log-level error check bans licenses sources || return
@@ -97,7 +97,7 @@ may_skip() { # name
   return 1
 }
 
-# Adds what a step's own output says to the sums; a step without such lines counts as one.
+# Adds the test counts in a step's output to the totals. A step without counts is one test.
 count() { # step, log, status
   local step=$1 log=$2 status=$3 passed failed
   case $step in

@@ -1,13 +1,11 @@
-//! `name=value` arguments.
+//! Parses command-line arguments of the form `name=value`.
 
 use std::collections::BTreeMap;
 use std::io;
 
-/// What was given on the command line.
 pub struct Arguments(BTreeMap<String, String>);
 
 impl Arguments {
-    /// Reads all words.
     pub fn parse(words: impl Iterator<Item = String>) -> io::Result<Self> {
         let pair = |word: String| match word.split_once('=') {
             Some((name, value)) => Ok((name.to_owned(), value.to_owned())),

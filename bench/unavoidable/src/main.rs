@@ -1,13 +1,11 @@
-//! The floor under a broker's cost: programs that do only what cannot be avoided.
+//! The lower bound of a broker's cost: programs that do only the unavoidable work.
 //!
-//! `sink` receives frames of Kafka's shape (a 4-byte length, then a header whose correlation id is echoed)
-//! into one reused buffer, computes the CRC-32C of each, appends it to a file and sends a tiny answer.
-//! `source` answers each request with a range of a file by `sendfile`. `push` and `pull` are their clients,
-//! in processes of their own so that their cost is not counted. `pace` sends frames to `sink` at a rate and
-//! says how late their answers came.
+//! `sink` receives Kafka-style frames into one reused buffer, computes the CRC-32C of each, appends it to a
+//! file and echoes the correlation id. `source` responds to each request with a file range by `sendfile`.
+//! `push` and `pull` are their clients, in separate processes so that their cost is not counted. `pace` sends
+//! frames to `sink` at a fixed rate and reports the latency.
 //!
-//! Threads block, one for each connection; nothing is parsed, checked or kept. At the end each program
-//! prints one line of JSON with its CPU seconds, read from `/proc`.
+//! Each connection has a blocking thread. At exit each program prints its CPU time as one line of JSON.
 
 mod arguments;
 mod drive;

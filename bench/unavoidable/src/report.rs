@@ -10,12 +10,11 @@ pub struct Clock {
 }
 
 impl Clock {
-    /// Begins now.
     pub fn start() -> Self {
         Self { started: Instant::now(), cpu: cpu_seconds() }
     }
 
-    /// Prints what `program` did since.
+    /// Prints the throughput and CPU time of `program` as JSON.
     pub fn report(&self, program: &str, bytes: u64, frames: u64) {
         let seconds = self.started.elapsed().as_secs_f64();
         let (user, system) = cpu_seconds();

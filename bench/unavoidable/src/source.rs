@@ -13,7 +13,7 @@ use crate::report::Clock;
 /// As the broker does on loopback, where the system's congestion control may pace what is sent.
 fn do_not_pace(listener: &TcpListener) {
     let name = c"reno";
-    // SAFETY: the kernel reads a name of the length that it is told. A refusal is no harm.
+    // SAFETY: the pointer and the length describe the same name. A failure is harmless.
     unsafe {
         libc::setsockopt(
             listener.as_raw_fd(),
@@ -77,7 +77,7 @@ fn serve(mut stream: TcpStream, file: &File) -> io::Result<(u64, u64)> {
     }
 }
 
-/// Sends with the promise of more, so that the head does not travel alone.
+/// Sends with `MSG_MORE`, so that the header shares a packet with the data.
 fn send_more(stream: &TcpStream, head: &[u8; 8]) -> io::Result<()> {
     // SAFETY: the pointer and length are those of `head`.
     let sent = unsafe { libc::send(stream.as_raw_fd(), head.as_ptr().cast(), head.len(), libc::MSG_MORE) };

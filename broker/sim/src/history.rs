@@ -1,4 +1,4 @@
-//! What has happened in a run, recorded outside of the brokers so that no fault can erase it.
+//! The history of a run, recorded outside of the brokers so that no fault can erase it.
 
 use crate::records::{Record, RecordId};
 use ottla_core::metadata::{Image, StaticSettings};

@@ -1,4 +1,4 @@
-"""Finds what Kafka promises and a history breaks. Pure: a history in, findings out."""
+"""Finds violations of Kafka's guarantees in a history. The checker performs no I/O."""
 
 from .groups import ANOMALIES as _GROUPS
 from .history import Finding, History

@@ -1,4 +1,4 @@
-"""What a group has committed for certain, and what it may have."""
+"""Determines which offsets a group has certainly committed, and which it may have."""
 
 from bisect import bisect_left
 from collections import defaultdict
@@ -9,7 +9,8 @@ from math import inf
 
 @dataclass
 class Attempt:
-    """A commit. `ended`: when it was accepted; infinity: nobody heard, it may still arrive; minus infinity: refused."""
+    """A commit attempt. `ended` is the time of acceptance, infinity if the outcome is unknown, or -infinity if
+    refused."""
 
     offset: int
     began: float
@@ -17,17 +18,15 @@ class Attempt:
 
 
 def offsets_of(event):
-    """partition -> offset."""
     return {int(partition): offset for partition, offset in event["at"].items()}
 
 
 class Commits:
-    """All commits of a history, and what is known of their order.
+    """All commits of a history and their partial order.
 
-    A member may commit lower by itself, and the load does: when a commit of unknown outcome arrives late, the next
-    member begins there and goes on from there. So an accepted commit is the new floor even if it is lower; that a
-    member had no reason to begin so low is found where it began.
-    """
+    A member may legitimately commit a lower offset: when a commit with an unknown outcome arrives late, the next member
+    resumes from it. An accepted commit therefore becomes the new lower bound even if it is lower. An unjustified
+    starting position is detected separately."""
 
     def __init__(self, history):
         self.attempts, self.accepted, self.floors, running = defaultdict(list), defaultdict(list), defaultdict(list), {}

@@ -1,4 +1,4 @@
-"""What may go wrong with groups: their offsets and who owns what."""
+"""Anomalies of committed offsets and partition ownership."""
 
 from collections import defaultdict
 from dataclasses import dataclass
@@ -7,7 +7,7 @@ from .commits import Commits, offsets_of
 
 
 def commit_went_back(history):
-    """What a group is said to have committed is below what was accepted, or seen, before it was asked."""
+    """OffsetFetch returned less than an offset that was accepted or observed before the request."""
     commits = Commits(history)
     for event in history.of("offsets"):
         at = offsets_of(event)
@@ -57,7 +57,7 @@ def _commits_of_former_owners(history):
             for partition in event["p"]:
                 since[client, partition] = event["t"]
         elif event["op"] == "commit":
-            # What counts is who owned the partition when this began.
+            # The relevant owner is the one at the start of this commit.
             began[client] = {p: (newest.get((group, p)), since.get((client, p), 0)) for p in offsets_of(event)}
         else:
             for partition in offsets_of(event):
@@ -77,15 +77,13 @@ class _Tenure:
 
 
 def _owners_at_once(history):
-    """Tenures of one partition that overlap, when both are proved.
+    """Finds overlapping tenures of one partition that are both proven.
 
-    Until it hears otherwise, a member that was cut off or paused believes to own what another has by now: for its
-    session time-out, for the time of a commit while it revokes, or for the length of a fault. So its `assigned` and
-    `revoked` alone prove nothing. An accepted commit of anything does: commits are taken from members of the current
-    generation or epoch only, a member commits about once a second while it gets records, and in an eager group each
-    generation is a tenure of its own. When both had one that began after both had the partition, both were owners.
-    What the history cannot tell is two owners one of which gets no records at all.
-    """
+    A partitioned or paused member still believes that it owns a reassigned partition, so `assigned` and `revoked`
+    events alone prove nothing. An accepted commit does: the coordinator accepts commits only from the current
+    generation, a member commits about once a second, and in an eager group each generation is a separate tenure. If
+    both members began an accepted commit after both had the partition, both owned it. A second owner that receives no
+    records cannot be detected."""
     tenures, began = defaultdict(dict), {}
     for event in history.of("assigned", "revoked", "commit", "committed"):
         client, group = event["client"], event.get("group")

@@ -1,4 +1,4 @@
-"""What clients attempted and saw, and what the log holds in the end.
+"""The operations of the clients, their results, and the final contents of the log.
 
 Events are dictionaries in the order of their time `t`, as the journals of the load have them:
 
@@ -6,10 +6,10 @@ Events are dictionaries in the order of their time `t`, as the journals of the l
 |---|---|---|
 | `open` | sender, idempotent | a producer with a name of its own begins |
 | `send` | s, n, p | record `s:n` was handed to the client for partition p |
-| `ack`, `unknown`, `fail` | s, n, p, o, e | stored at offset o (-1: not told); may be stored; was never sent |
+| `ack`, `unknown`, `fail` | s, n, p, o, e | stored at offset o (-1: unknown); may be stored; was never sent |
 | `member` | group | the client is in a group |
-| `assigned`, `revoked` | p (list), group, lost | partitions come and go; without a group: a reader of everything |
-| `poll` | p, r: [[offset, id], ...] | records that came, in order |
+| `assigned`, `revoked` | p (list), group, lost | assignment changes; without a group, a standalone consumer |
+| `poll` | p, r: [[offset, id], ...] | received records, in order |
 | `commit`, `committed`, `commit-failed`, `commit-refused` | group, at: {p: offset} | began; accepted; may be accepted; was not |
 | `offsets` | group, since, at | what the group had committed, asked at `since`, answered at `t` |
 | `owners` | group, owners: {member: [p, ...]} | one answer about who owns what |
@@ -23,7 +23,7 @@ from dataclasses import dataclass, field
 
 @dataclass(frozen=True)
 class Finding:
-    """A promise that was broken."""
+    """A violation of a guarantee."""
 
     anomaly: str
     text: str
@@ -34,7 +34,7 @@ class Finding:
 
 @dataclass(frozen=True)
 class Writer:
-    """Where a batch begins, and what it says of the producer and of the leader that wrote it."""
+    """The base offset of a batch, with its producer and leader epoch."""
 
     base_offset: int
     producer_id: int
@@ -71,7 +71,7 @@ class History:
         return rows[index] if index >= 0 else None
 
     def epochs(self):
-        """producer id -> the epochs it wrote under. More than one: a broker's answer made the client begin anew."""
+        """Maps producer ids to their epochs. Several epochs mean that a response made the client reinitialize."""
         found = defaultdict(set)
         for row in (row for rows in self.writers.values() for row in rows if row.producer_id >= 0):
             found[row.producer_id].add(row.producer_epoch)

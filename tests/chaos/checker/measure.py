@@ -1,4 +1,4 @@
-"""How long there was no acknowledgement: as percentiles, and by fault."""
+"""Measures the gaps between acknowledgements, as percentiles and by fault."""
 
 from bisect import bisect_right
 
@@ -25,16 +25,15 @@ def longest_by_client(history):
 
 
 def percentile(values, share):
-    """The value below which so many of the others are; nothing of nothing."""
+    """Returns the percentile, or None if there are no values."""
     ordered = sorted(values)
     return ordered[min(len(ordered) - 1, int(len(ordered) * share))] if ordered else None
 
 
 def longest_by_fault(history, faults):
-    """kind -> seconds of the longest gap that ended after such a fault began and before the next one did.
+    """Maps each kind of fault to the longest gap, in seconds, that ended between it and the next fault.
 
-    `faults` are (begin, kind) in the order of their time; what comes before the first counts as `none`.
-    """
+    `faults` are (begin, kind) in time order. Gaps before the first fault count as `none`."""
     begins, longest = [begin for begin, _ in faults], {}
     for begin, end, _ in gaps(history):
         index = bisect_right(begins, end) - 1

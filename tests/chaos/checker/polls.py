@@ -1,4 +1,4 @@
-"""What may go wrong with records that are read."""
+"""Anomalies in the records that consumers receive."""
 
 from collections import defaultdict
 
@@ -28,7 +28,7 @@ def non_monotonic_poll(history):
 
 
 def skipped_poll(history):
-    """Within one assignment, records left out between two that came."""
+    """A consumer skipped records within one assignment."""
     for event, before in _sessions(history):
         for offset, _ in event["r"]:
             between = range(offset if before is None else before + 1, offset)
@@ -39,7 +39,7 @@ def skipped_poll(history):
 
 
 def read_and_gone(history):
-    """Read by somebody, and not in the log at the end."""
+    """A consumed record is missing from the final log."""
     for event in history.of("poll"):
         for offset, name in event["r"]:
             if offset not in history.ids.get(event["p"], ()):
@@ -47,7 +47,7 @@ def read_and_gone(history):
 
 
 def unseen(history):
-    """In the log, and a reader of everything, or a whole group, never saw it."""
+    """A record in the log never reached a standalone consumer or a group."""
     audiences = {**{name: {name} for name in history.readers()}, **history.groups()}
     seen = defaultdict(set)
     for event in history.of("poll"):

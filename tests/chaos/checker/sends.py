@@ -1,4 +1,4 @@
-"""What may go wrong with records that are sent."""
+"""Anomalies in the records that producers send."""
 
 from collections import defaultdict
 
@@ -6,7 +6,7 @@ from .history import name_of
 
 
 def lost_write(history):
-    """Acknowledged, and not in the log, or not where it was said to be."""
+    """An acknowledged record is missing from its acknowledged offset."""
     for event in history.of("ack"):
         places = history.places.get((event["p"], name_of(event)), [])
         if not places:
@@ -16,7 +16,7 @@ def lost_write(history):
 
 
 def failed_write_is_there(history):
-    """In the log although its client said that it was never sent."""
+    """A record is in the log although its client reported a definite failure."""
     for event in history.of("fail"):
         places = history.places.get((event["p"], name_of(event)))
         if places:
@@ -24,7 +24,7 @@ def failed_write_is_there(history):
 
 
 def never_sent(history):
-    """In the log, and nobody sent it there."""
+    """A record is in a partition to which no client sent it."""
     sent = {(event["p"], name_of(event)) for event in history.of("send")}
     for (partition, name), places in history.places.items():
         if (partition, name) not in sent:
@@ -32,7 +32,7 @@ def never_sent(history):
 
 
 def duplicate(history):
-    """Twice in the log although its producer is idempotent."""
+    """A record of an idempotent producer is in the log twice."""
     senders = history.idempotent_senders()
     for (partition, name), places in history.places.items():
         if len(places) > 1 and name.rsplit(":", 1)[0] in senders:
@@ -56,7 +56,7 @@ def reordered(history):
 
 
 def non_monotonic_send(history):
-    """Acknowledged below what was acknowledged before it was even sent, by whichever producers."""
+    """A record has a lower offset than one that was acknowledged before it was sent."""
     highest, before = defaultdict(lambda: -1), {}
     for event in history.of("send", "ack"):
         key = (event["p"], name_of(event))

@@ -15,7 +15,7 @@ HERE = Path(__file__).parent.parent
 
 
 class Program:
-    """One process that says `up`, and answers each line on its standard input with one."""
+    """A process that prints `up` when it is ready and responds to each input line with one line."""
 
     def __init__(self, name, command, folder):
         self.name, self.answers = name, queue.Queue()
@@ -39,7 +39,7 @@ class Program:
             self.process.stdin.flush()
 
     def says(self, word, timeout):
-        """Whether it says this within the time."""
+        """Whether the process prints the expected line before the timeout."""
         end = time.monotonic() + timeout
         while self.process.poll() is None and time.monotonic() < end:
             with contextlib.suppress(queue.Empty):
@@ -47,7 +47,7 @@ class Program:
         return False
 
     def stop(self, timeout=60):
-        """Ends it; returns what is wrong with how it ended."""
+        """Stops the process and describes an abnormal exit."""
         with contextlib.suppress(OSError):
             self.process.stdin.close()
         try:
@@ -80,7 +80,7 @@ class Load:
         return [item.name for item in self.programs if not item.says("up", timeout)]
 
     def dead(self):
-        """Programs that ended before they were told to."""
+        """Returns the programs that exited prematurely."""
         return [item.name for item in self.programs if item.process.poll() is not None]
 
     def drain(self, timeout):

@@ -1,4 +1,4 @@
-"""Where a client notes what it did and saw."""
+"""The journal in which a client records its operations and their results."""
 
 import json
 import threading
@@ -6,19 +6,17 @@ import time
 
 
 class Journal:
-    """One file, many threads. Times are seconds since the epoch by the clients' clock, which nobody sets."""
+    """A thread-safe journal file. Times are Unix seconds on the clients' clock, which no fault changes."""
 
     def __init__(self, path):
         self.file = open(path, "w", buffering=1, encoding="utf-8")
         self.lock = threading.Lock()
 
     def note(self, client, op, **fields):
-        """Notes an event."""
         line = json.dumps({"t": round(time.time(), 4), "client": client, "op": op, **fields}, separators=(",", ":"))
         with self.lock:
             self.file.write(line + "\n")
 
     def close(self):
-        """Writes all of it."""
         with self.lock:
             self.file.close()

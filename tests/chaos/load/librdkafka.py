@@ -1,7 +1,7 @@
-"""librdkafka's part of the load: `python -m load.librdkafka BOOTSTRAP TOPIC PARTITIONS JOURNAL ACKS`.
+"""The librdkafka workload: `python -m load.librdkafka BOOTSTRAP TOPIC PARTITIONS JOURNAL ACKS`.
 
-It says `up` after the first acknowledgement. Standard input says when to end: a line `drain` ends the producers (answered with `drained`), its end ends the rest.
-"""
+The program prints `up` after the first acknowledgement. The input line `drain` stops the producers and is confirmed
+with `drained`. The end of the input stops the consumers."""
 
 import sys
 import threading
@@ -64,7 +64,7 @@ class Producing(threading.Thread):
 
         def on_delivery(error, message):
             if error is None:
-                # No offset: the broker had the record already and did not say where.
+                # The broker recognized a duplicate and returned no offset.
                 offset = -1 if message.offset() is None else message.offset()
                 note(self.name, "ack", s=sender, n=number, p=partition, o=offset)
                 if not self.job.up.is_set():
@@ -153,7 +153,7 @@ class Consuming(threading.Thread):
 
 
 class Job:
-    """What the threads share."""
+    """The state shared by the client threads."""
 
     def __init__(self, bootstrap, topic, partitions, journal):
         self.bootstrap, self.topic, self.partitions = bootstrap, topic, partitions

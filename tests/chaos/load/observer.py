@@ -1,4 +1,4 @@
-"""Asks now and then what groups have committed and who owns what, by hand, as an administrator would."""
+"""Polls the committed offsets and the assignments of groups, as an administrator would."""
 
 import struct
 import threading
@@ -11,7 +11,7 @@ TIMEOUT = 5
 
 
 class Observing(threading.Thread):
-    """Looks at all groups of the load once a second; what fails is not noted as seen."""
+    """Describes all groups once a second and records the successful responses."""
 
     def __init__(self, job):
         super().__init__(name="observer")

@@ -1,4 +1,4 @@
-"""What does the damage: faults that begin and end, and the plan of a run, thrown from its seed."""
+"""The faults, and the schedule that a seed generates from them."""
 
 from .plan import KINDS, Step, plan
 

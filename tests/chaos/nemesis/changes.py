@@ -1,4 +1,4 @@
-"""Changes on purpose: moves, more and fewer brokers; and a broker that belongs elsewhere."""
+"""Administrative changes: reassignments, scaling, and a broker of another cluster."""
 
 from .faults import Fault, fault
 

@@ -1,4 +1,4 @@
-"""Faults of processes: kill -9, SIGSTOP, SIGTERM. And what all faults have in common."""
+"""The base class of faults, and the process faults SIGKILL, SIGSTOP and SIGTERM."""
 
 import signal
 
@@ -17,7 +17,7 @@ def fault(kind):
 
 
 class Fault:
-    """One fault. `begin` does it and says in words what was done; `end` takes back what is still to be taken back."""
+    """A fault, which is injected by `begin` and healed by `end`."""
 
     kind = ""
     wants_whole = False
@@ -27,18 +27,18 @@ class Fault:
 
     @classmethod
     def refusal(cls, world):
-        """Why it cannot be done here; empty when it can."""
+        """The reason why this machine cannot inject the fault, or an empty string."""
         return ""
 
     def begin(self):
-        """Does it."""
+        """Injects the fault and returns its description."""
         raise NotImplementedError
 
     def end(self):
-        """Takes it back."""
+        """Reverts whatever remains of the fault."""
 
     def members(self):
-        """Members in an order that the dice chose; the controller comes first every other time."""
+        """Returns the members in random order, with the controller first half of the time."""
         numbers = sorted(self.world.cluster.members)
         self.dice.shuffle(numbers)
         controller = self.world.cluster.controller()
@@ -48,7 +48,7 @@ class Fault:
         return numbers
 
     def name(self, number):
-        """A broker in words."""
+        """Names a broker for the report."""
         return f"{number} (controller)" if number == self.world.cluster.controller() else str(number)
 
 
@@ -72,7 +72,7 @@ class _Kill(Fault):
 
 @fault("kill")
 class KillOne(_Kill):
-    """One broker."""
+    """Kills a single broker."""
 
     def victims(self):
         return self.members()[:1]
@@ -80,7 +80,7 @@ class KillOne(_Kill):
 
 @fault("kill-two")
 class KillTwo(_Kill):
-    """Two brokers, of three the majority."""
+    """Kills two brokers, which are the majority of three."""
 
     def victims(self):
         return self.members()[:2]
@@ -88,7 +88,7 @@ class KillTwo(_Kill):
 
 @fault("kill-all")
 class KillAll(_Kill):
-    """All brokers."""
+    """Kills all brokers at once."""
 
     def victims(self):
         return self.members()
@@ -114,7 +114,7 @@ class Pause(Fault):
 
 @fault("pause-long")
 class PauseLong(Pause):
-    """The same for most of a minute."""
+    """Suspends a broker for most of a minute."""
 
 
 @fault("restart")

@@ -7,7 +7,7 @@ from .faults import Fault, fault
 
 @fault("disk-full")
 class DiskFull(Fault):
-    """No room on one broker's disk; every other time what the broker gives up is taken, too. Room again later."""
+    """Fills one broker's disk. Half of the time, space that the broker frees is filled too."""
 
     def begin(self):
         self.number = self.members()[0]
@@ -42,11 +42,10 @@ class DiskSlow(Fault):
 
 @fault("disk-wiped")
 class DiskWiped(Fault):
-    """A broker is killed and comes back with an empty disk.
+    """Restarts a broker with an empty disk.
 
-    Only from a whole cluster, and only once every partition has another leader: what the last in-sync replica alone
-    had would be gone for good, and no system can promise otherwise.
-    """
+    The cluster must be healthy and every partition must have another leader first, because no system can keep records
+    that only the wiped replica had."""
 
     wants_whole = True
 

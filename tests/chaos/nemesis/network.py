@@ -7,10 +7,10 @@ from .faults import Fault, fault
 
 
 class _Links(Fault):
-    """Rules for links and, later, none."""
+    """A fault that applies rules to links and later removes them."""
 
     def rules(self):
-        """(words, the rules)."""
+        """Returns the description and the rules."""
         raise NotImplementedError
 
     def begin(self):
@@ -24,7 +24,7 @@ class _Links(Fault):
 
 @fault("cut")
 class Cut(_Links):
-    """One broker from all others; every other time from the clients as well."""
+    """Isolates one broker from the others, and half of the time from the clients too."""
 
     def rules(self):
         one, *others = self.members()
@@ -37,7 +37,7 @@ class Cut(_Links):
 
 @fault("cut-one-way")
 class CutOneWay(_Links):
-    """What one broker sends, or what is sent to it, is lost; to some of the others or all."""
+    """Drops one direction of a broker's traffic with some or all other brokers."""
 
     def rules(self):
         one, *others = self.members()
@@ -49,10 +49,9 @@ class CutOneWay(_Links):
 
 @fault("cut-controller")
 class CutController(_Links):
-    """The controller from some brokers: their links to each other and to clients stay.
+    """Separates the controller from some brokers, which still reach each other and the clients.
 
-    Brokers speak of everything through one port, so what is cut are the controller's links, with whatever else it does.
-    """
+    All inter-broker traffic uses one port, so replication with the controller's broker is cut as well."""
 
     def rules(self):
         controller = self.world.cluster.controller() or self.members()[0]
@@ -67,7 +66,7 @@ class CutController(_Links):
 
 @fault("cut-clients")
 class CutClients(_Links):
-    """One broker from the clients, not from brokers."""
+    """Separates one broker from the clients only."""
 
     def rules(self):
         one = self.members()[0]
@@ -76,7 +75,7 @@ class CutClients(_Links):
 
 @fault("halves")
 class Halves(_Links):
-    """Two sides that do not hear each other; or both hear one broker, which hears both."""
+    """Splits the cluster in two, optionally with one broker that reaches both sides."""
 
     def rules(self):
         numbers = self.members()

@@ -1,9 +1,9 @@
-"""Which fault follows which, and which come together: pure, from a seed. Each fault has a seed for its own dice."""
+"""Generates the order and the overlap of faults from a seed. Each fault gets its own seed."""
 
 import random
 from dataclasses import dataclass
 
-# kind -> (shortest, longest) seconds it holds; how often it is chosen.
+# Maps each kind to its shortest and longest duration in seconds, and its weight.
 KINDS = {
     "kill": ((1, 12), 3),
     "kill-two": ((1, 12), 2),
@@ -28,15 +28,14 @@ KINDS = {
     "stranger": ((5, 8), 0.5),
 }
 
-# What may happen to brokers while something is wrong around them. Faults that begin with a whole cluster are alone.
+# These faults may overlap. Faults that need a healthy cluster always run alone.
 TO_BROKERS = ("kill", "kill-two", "kill-all", "pause", "clock", "restart", "reassign")
 AROUND = ("cut", "cut-one-way", "cut-controller", "cut-clients", "halves", "delay", "loss", "disk-full", "disk-slow")
 
 
 @dataclass(frozen=True)
 class Step:
-    """One fault: how long it holds, how long nothing happens afterwards, the seed of its own dice, and which other
-    fault, if any, begins before it and ends after it."""
+    """One fault with its duration, the pause after it, its seed, and an optional enclosing fault."""
 
     kind: str
     hold: float

@@ -31,5 +31,5 @@ class Clock:
             file.write(struct.pack("<q", int(seconds * 1e9)))
 
     def environment(self):
-        """What the broker needs in its environment."""
+        """The environment variables that preload the library."""
         return {"LD_PRELOAD": str(self.library), "CHAOS_CLOCK": str(self.path)} if self.works else {}

@@ -1,4 +1,4 @@
-"""The brokers of a run, each on its host, disk and clock; and what their metadata say."""
+"""The brokers of a run, with their hosts, disks, clocks and metadata."""
 
 import contextlib
 import time
@@ -38,7 +38,7 @@ class Broker(Ottla):
         return [*Network.inside(self.host), *super().command()]
 
     def launch(self):
-        """Starts the process, unless it runs, without waiting for it; its log says when."""
+        """Starts the process unless it is running, and logs the time. Does not wait for readiness."""
         if self.is_running:
             return self
         self.environment = self.clock.environment()
@@ -74,7 +74,7 @@ class Cluster:
         return None
 
     def metadata(self):
-        """(ids of brokers, controller, (topic, index) -> partition), or nothing when nobody answers."""
+        """Returns (broker ids, controller, partitions by topic and index), or None if no broker responds."""
         answer = self.ask("Metadata", {"Topics": None, "AllowAutoTopicCreation": False}, 9)
         if answer is None:
             return None
@@ -89,7 +89,7 @@ class Cluster:
         return seen[1] if seen and seen[1] in self.brokers else None
 
     def what_is_missing(self):
-        """Why the cluster is not whole: an empty text when every member is there and every replica in sync."""
+        """Describes why the cluster is unhealthy; empty if all members are up and all replicas in sync."""
         down = [number for number in sorted(self.members) if not self.brokers[number].is_running]
         if down:
             return f"brokers {down} do not run"

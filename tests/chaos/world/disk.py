@@ -30,14 +30,14 @@ class Disk:
         return self.place / "data"
 
     def fill(self):
-        """Leaves no room; again, if some has come."""
+        """Uses up all free space; may be called repeatedly."""
         with contextlib.suppress(OSError), open(self.ballast, "ab") as file:
             while True:
                 file.write(bytes(1 << 16))
                 file.flush()
 
     def make_room(self):
-        """Takes back what `fill` did."""
+        """Frees the space that `fill` used."""
         self.ballast.unlink(missing_ok=True)
 
     def wipe(self):
@@ -68,7 +68,7 @@ class Throttle:
         return self.folder is not None
 
     def take(self, pid):
-        """Puts a process in."""
+        """Moves a process into the control group."""
         if self.folder:
             (self.folder / "cgroup.procs").write_text(str(pid))
 
@@ -95,7 +95,7 @@ def _read(path):
 
 
 def sweep():
-    """Removes control groups of runs that are gone; their names have the run's process id."""
+    """Removes the control groups of finished runs, which are named after their process ids."""
     for parent in (_V1, _V2):
         for folder in parent.glob("ottla-chaos-*-*"):
             if not Path("/proc", folder.name.split("-")[2]).exists():

@@ -1,4 +1,4 @@
-"""What each packet between two hosts meets: a pure table of rules, and the dice it throws."""
+"""The rules that drop, delay or duplicate packets between two hosts."""
 
 from dataclasses import dataclass
 
@@ -34,7 +34,7 @@ def table(pairs, rule=CUT):
 
 
 def encode(rules):
-    """The rules as what JSON can say."""
+    """Converts the rules to JSON-compatible values."""
     return [[a, b, rule.drop, rule.delay, rule.jitter, rule.duplicate] for (a, b), rule in rules.items()]
 
 

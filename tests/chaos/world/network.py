@@ -1,4 +1,4 @@
-"""A network namespace for each broker, and the switch between them. All of it is gone when its processes are."""
+"""A network namespace for each broker, and the switch between them. Both end with their processes."""
 
 import contextlib
 import json
@@ -19,7 +19,7 @@ def address(host):
 
 
 class Network:
-    """Hosts 1.. for brokers, and `CLIENTS` for everybody else, who live in the run's own namespace."""
+    """Brokers are hosts 1 and up. All other processes are the host `CLIENTS`, in the run's own namespace."""
 
     def __init__(self, hosts, seed):
         subprocess.run(["mount", "-t", "tmpfs", "none", str(_PLACE.parent)], check=True)
@@ -42,7 +42,7 @@ class Network:
 
     @staticmethod
     def inside(host):
-        """What a command line begins with to run on a host."""
+        """The command prefix that runs a program on a host."""
         return ["nsenter", f"--net={_PLACE}/host{host}"]
 
     def impose(self, rules):
@@ -62,7 +62,6 @@ class Network:
         assert self.switch.stdout.readline() == "ok\n", "the switch is gone"
 
     def close(self):
-        """Ends the switch."""
         with contextlib.suppress(OSError):
             self.switch.stdin.close()
         self.switch.wait(10)

@@ -1,4 +1,4 @@
-"""All of it together, and what faults may do to it."""
+"""Combines brokers, network, disks and clocks, and offers the operations that faults use."""
 
 import os
 import subprocess
@@ -76,7 +76,7 @@ class World:
         return time.monotonic() - begin
 
     def look_for_dead(self):
-        """Members that ended although nobody told them to are started again, and remembered."""
+        """Records and restarts members that exited unexpectedly."""
         for number in sorted(self.cluster.members):
             broker = self.cluster.brokers[number]
             if broker.process is not None and not broker.is_running:
@@ -100,7 +100,7 @@ class World:
         self.note(f"broker {number} unregistered: error {answer['ErrorCode']}")
 
     def heal(self):
-        """Takes back whatever is still wrong."""
+        """Reverts all faults that are still active."""
         self.network.heal()
         for broker in self.cluster.brokers.values():
             broker.disk.make_room()

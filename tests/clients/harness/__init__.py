@@ -1,1 +1,1 @@
-"""What the client tests stand on: brokers to start and kill, Kafka's tools, and the wire protocol by hand."""
+"""The test harness: broker processes, Kafka's tools and a raw protocol client."""

@@ -10,7 +10,7 @@ GZIP, SNAPPY, LZ4, ZSTD = 1, 2, 3, 4
 
 
 def varint(value):
-    """A zig-zag varint."""
+    """Encodes a zigzag varint."""
     value = (value << 1) ^ (value >> 63)
     out = bytearray()
     while value & ~0x7F:
@@ -21,7 +21,7 @@ def varint(value):
 
 
 def read_varint(data, at):
-    """(value, next position)."""
+    """Returns the value and the next position."""
     value = shift = 0
     while True:
         byte = data[at]
@@ -37,7 +37,7 @@ def _nullable(data):
 
 
 def record(offset_delta, timestamp_delta, key, value, headers=()):
-    """One record's bytes."""
+    """Encodes one record of a batch."""
     body = b"\x00" + varint(timestamp_delta) + varint(offset_delta) + _nullable(key) + _nullable(value)
     body += varint(len(headers))
     for name, content in headers:

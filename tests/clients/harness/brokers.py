@@ -25,10 +25,9 @@ _handed_out = set()
 
 
 def free_ports(count):
-    """Ports nobody listens on at this moment, none of those that the kernel gives to connections on their way out.
+    """Returns unused ports outside of the kernel's ephemeral range.
 
-    A port of that range can be taken by a client's connection before the broker that was given it listens.
-    """
+    An outgoing connection could take an ephemeral port before the broker listens on it."""
     lowest_given = int(Path("/proc/sys/net/ipv4/ip_local_port_range").read_text().split()[0])
     found = []
     # Tests that run in parallel use disjoint ports, because a stopped broker's port looks free.
@@ -62,7 +61,7 @@ _PR_SET_PDEATHSIG = 1
 
 
 def _die_with_parent():
-    """In the child: a run that is killed leaves no brokers behind. Counts for the thread that starts it."""
+    """Makes the child exit with the thread that started it, so that a killed run leaves no brokers."""
     _LIBC.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
 
 
@@ -95,20 +94,20 @@ class Broker:
     def __exit__(self, *_):
         self.destroy()
 
-    # What a flavour fills in.
+    # Subclasses implement the following methods.
 
     def properties(self):
         """All settings of this broker."""
         raise NotImplementedError
 
     def command(self):
-        """The command line."""
+        """The command line that starts the broker."""
         raise NotImplementedError
 
     def format(self):
         """Prepares a new data directory where the flavour wants that."""
 
-    # What tests use.
+    # Tests use the following methods.
 
     @property
     def config_path(self):
@@ -165,7 +164,6 @@ class Broker:
 
     @property
     def pid(self):
-        """The process id."""
         return self.process.pid
 
     @property
@@ -185,7 +183,7 @@ class Broker:
         return time.monotonic() - begin, code
 
     def kill(self):
-        """kill -9."""
+        """Sends SIGKILL and waits for the exit."""
         if self.is_running:
             self.process.kill()
             self.process.wait()
@@ -207,7 +205,7 @@ class Broker:
         return sorted(self.partition_dir(topic, partition).glob("*.log"))
 
     def wire(self, **options):
-        """A connection by hand."""
+        """Opens a raw protocol connection."""
         return Wire(self.bootstrap, **options)
 
     def resident_bytes(self):
@@ -302,5 +300,5 @@ class Kafka(Broker):
 
 
 def flavour():
-    """The broker class the run is about."""
+    """The class of the broker under test."""
     return {"ottla": Ottla, "kafka": Kafka}[os.environ.get("OTTLA_TEST_BROKER", "ottla")]

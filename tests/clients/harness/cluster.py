@@ -34,7 +34,7 @@ class Cluster:
 
     @property
     def bootstrap(self):
-        """All addresses."""
+        """The comma-separated addresses of all brokers."""
         return ",".join(item.bootstrap for item in self.brokers.values())
 
     def start(self):
@@ -57,7 +57,7 @@ class Cluster:
         self.destroy()
 
     def destroy(self):
-        """Kills all and removes what they had."""
+        """Kills all brokers and removes their data."""
         for item in self.brokers.values():
             item.destroy()
 
@@ -128,7 +128,7 @@ class Cluster:
         return connect
 
     def wait_gone(self, number, timeout=60):
-        """Waits until the others no longer count on a broker."""
+        """Waits until the other brokers no longer list a broker."""
         end = time.monotonic() + timeout
         while time.monotonic() < end:
             with self.anyone() as wire:

@@ -1,4 +1,4 @@
-"""Disks of one's own, small enough to be filled. They need root."""
+"""Small dedicated file systems that tests can fill. They need root."""
 
 import contextlib
 import shutil
@@ -28,9 +28,9 @@ def small_disk(mebibytes):
 
 
 def fill(folder):
-    """Takes all the room that is left; returns the file that has it."""
+    """Uses up all free space and returns the filler file."""
     ballast = Path(folder) / "ballast"
-    # Without a buffer: what it could not write it would try once more when it is closed.
+    # A buffered file would repeat the failed write when it is closed.
     with open(ballast, "wb", buffering=0) as file, contextlib.suppress(OSError):
         while True:
             file.write(b"\0" * 65536)

@@ -89,7 +89,7 @@ class KafkaTools:
         return run(command, None, timeout, check)
 
     def popen(self, tool, *arguments):
-        """Starts a tool that runs until it is told to stop."""
+        """Starts a tool in the background."""
         return subprocess.Popen(
             self.command(tool, *arguments),
             stdin=subprocess.DEVNULL,

@@ -1,4 +1,4 @@
-"""Waiting for what comes true later, with a limit."""
+"""Polls a condition until a timeout."""
 
 import time
 

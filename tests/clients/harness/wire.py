@@ -1,4 +1,4 @@
-"""A connection that speaks Kafka's protocol by hand, at any version, and says exactly what came back."""
+"""A raw Kafka protocol client that sends any version and returns responses unmodified."""
 
 import contextlib
 import itertools
@@ -88,7 +88,6 @@ class Wire:
         self.close()
 
     def close(self):
-        """Closes the connection."""
         with contextlib.suppress(OSError):
             self.socket.close()
 
@@ -130,7 +129,7 @@ class Wire:
         return False
 
     def send(self, api, body=None, version=None, **fields):
-        """Sends a request; the answer is what `receive` is to be given."""
+        """Sends a request and returns the token for `receive`."""
         key = schema.key_of(api)
         version = self.best(api) if version is None else version
         correlation_id = next(self.ids)
@@ -139,7 +138,7 @@ class Wire:
         return key, version, correlation_id
 
     def receive(self, pending):
-        """The answer to what `send` returned; answers come in the order of the requests."""
+        """Reads the response for a token of `send`. Responses arrive in request order."""
         key, version, correlation_id = pending
         got, body = schema.decode_response(key, version, self.read_frame())
         assert got == correlation_id, f"answer {got} instead of {correlation_id}"
@@ -150,7 +149,7 @@ class Wire:
         return self.receive(self.send(api, body, version, **fields))
 
     def advertised(self):
-        """API key -> (low, high) as the broker says."""
+        """Maps each API key to the advertised (lowest, highest) version."""
         if not self.versions:
             answer = self.call("ApiVersions", version=3, ClientSoftwareName="tests", ClientSoftwareVersion="1")
             assert answer["ErrorCode"] == 0

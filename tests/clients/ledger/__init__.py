@@ -1,9 +1,7 @@
-"""A ledger of what was sent and what was acknowledged, and the proof that a log still has it.
+"""Records sends and acknowledgements, and verifies a log against them.
 
-Every record says who sent it and its number, so that loss, duplicates and disorder can be told apart:
-`acknowledged <= stored` (nothing lost), each number at most once when the producer is idempotent, numbers of one
-sender ascending within a partition.
-"""
+Each record carries its sender and a sequence number. Every acknowledged record must be stored, at most once if the
+producer is idempotent, and each sender's numbers must ascend within a partition."""
 
 from .producer import LedgerProducer
 from .verify import Verdict, read_partition, verify

@@ -1,4 +1,4 @@
-"""A producer with a memory: librdkafka in a thread, sending numbered records until it is told to stop."""
+"""A librdkafka producer thread that sends numbered records and tracks their acknowledgements."""
 
 import threading
 import time
@@ -35,7 +35,6 @@ class LedgerProducer:
         self.thread = threading.Thread(target=self._run, daemon=True)
 
     def start(self):
-        """Begins to send."""
         self.thread.start()
         return self
 

@@ -9,7 +9,7 @@ from harness.wire import error_name, fetch, list_offset
 
 @dataclass
 class Verdict:
-    """What is wrong; empty lists mean that all is well."""
+    """The anomalies found in a log, by kind."""
 
     lost: list = field(default_factory=list)
     moved: list = field(default_factory=list)

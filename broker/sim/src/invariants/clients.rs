@@ -1,4 +1,4 @@
-//! What producers and consumers observe agrees with the committed records.
+//! The responses that producers and consumers receive agree with the committed records.
 
 use crate::history::PartitionHistory;
 use crate::records::{Record, RecordId};
