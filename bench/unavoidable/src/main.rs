@@ -26,7 +26,7 @@ usage: unavoidable sink   listen=127.0.0.1:20210 dir=DIR [connections=1] [segmen
        unavoidable pull   to=127.0.0.1:20211 [bytes=4000000000] [fetch-bytes=1048576]
        unavoidable pace   to=127.0.0.1:20210 [rate=2000] [seconds=20] [frame-bytes=1100]
 
-sink and source end when so many connections have come and gone.";
+sink and source exit after that many connections have closed.";
 
 fn main() -> ExitCode {
     let mut words = std::env::args().skip(1);

@@ -1,6 +1,6 @@
 //! A connection against brokers that misbehave.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on says where")]
+#![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
 use ottla_client::{ClientError, ClientOptions, Connection};
 use ottla_protocol::messages::MetadataRequest;
@@ -34,7 +34,7 @@ where
     address
 }
 
-/// Reads one request; `None` once the client is gone.
+/// Reads one request; `None` once the client has disconnected.
 async fn request(stream: &mut TcpStream) -> Option<RequestHeader> {
     let length = stream.read_i32().await.ok()?;
     let mut frame = vec![0; usize::try_from(length).unwrap()];
@@ -57,7 +57,7 @@ async fn a_broker_that_hangs_up_is_an_error() {
 }
 
 #[tokio::test]
-async fn an_answer_larger_than_allowed_is_refused_before_it_comes() {
+async fn an_oversized_response_is_refused_by_its_length() {
     let address = broker(|mut stream| async move {
         request(&mut stream).await;
         stream.write_all(&i32::MAX.to_be_bytes()).await.unwrap();
@@ -69,7 +69,7 @@ async fn an_answer_larger_than_allowed_is_refused_before_it_comes() {
 }
 
 #[tokio::test]
-async fn an_answer_that_nobody_asked_for_ends_the_connection() {
+async fn an_unsolicited_response_closes_the_connection() {
     let address = broker(|mut stream| async move {
         request(&mut stream).await;
         stream.write_all(&[0, 0, 0, 4, 0, 0, 0, 99]).await.unwrap();

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 const LAST_VERSION_WITH_NAMES: i16 = 12;
 
 #[derive(Debug)]
-pub(super) struct FetchResult {
+pub(super) struct BrokerFetch {
     pub(super) broker: i32,
     /// Each requested partition with its fetch offset and result.
     pub(super) partitions: Vec<(Partition, i64, Result<PartitionResult, ClientError>)>,
@@ -32,7 +32,7 @@ pub(super) async fn fetch(
     options: &ConsumerOptions,
     broker: i32,
     requested: Vec<(Partition, i64, i32)>,
-) -> FetchResult {
+) -> BrokerFetch {
     let answered = request(client, options, broker, &requested).await;
     let mut answers: BTreeMap<Partition, PartitionData> = match &answered {
         Ok(response) => by_partition(response),
@@ -49,7 +49,7 @@ pub(super) async fn fetch(
         };
         (partition, offset, outcome)
     });
-    FetchResult { broker, partitions: partitions.collect() }
+    BrokerFetch { broker, partitions: partitions.collect() }
 }
 
 async fn request(

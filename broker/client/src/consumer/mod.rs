@@ -11,7 +11,7 @@ use crate::admin::{Admin, OffsetSpec};
 use crate::client::Client;
 use crate::error::ClientError;
 use bytes::Bytes;
-use fetch::{FetchResult, PartitionResult};
+use fetch::{BrokerFetch, PartitionResult};
 use ottla_types::ErrorCode;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -116,7 +116,7 @@ pub struct Consumer {
     options: ConsumerOptions,
     positions: BTreeMap<Partition, Position>,
     busy: BTreeSet<i32>,
-    fetches: JoinSet<FetchResult>,
+    fetches: JoinSet<BrokerFetch>,
     ready: VecDeque<Fetched>,
 }
 
@@ -271,7 +271,7 @@ impl Consumer {
         Ok(())
     }
 
-    async fn accept(&mut self, result: FetchResult) -> Result<(), ClientError> {
+    async fn accept(&mut self, result: BrokerFetch) -> Result<(), ClientError> {
         self.busy.remove(&result.broker);
         let mut first_error = None;
         for (partition, requested, outcome) in result.partitions {

@@ -145,7 +145,7 @@ proptest! {
     }
 
     #[test]
-    fn a_replication_factor_goes_up_and_down_and_keeps_the_leader(
+    fn a_replication_factor_change_keeps_the_leader(
         count in 1..8i32, partitions in 1..60usize, from in 1..5usize, to in 1..5usize, seed: u64,
     ) {
         let brokers = brokers(count, 0);

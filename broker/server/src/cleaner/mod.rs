@@ -63,7 +63,7 @@ struct State {
 struct Candidate {
     partition: Arc<Partition>,
     log: LogHandle,
-    standing: LogToClean,
+    cleanable: LogToClean,
     high_watermark: Offset,
     replicated_offset: Offset,
 }
@@ -166,11 +166,11 @@ impl Cleaner {
 impl Job {
     fn run(&self, settings: &CleanerSettings) {
         let LogToClean { first_dirty_offset, end_offset, dirty_bytes, clean_bytes, .. } =
-            self.candidate.standing;
+            self.candidate.cleanable;
         let partition = &*self.candidate.partition;
         tracing::info!(
             %partition, first_dirty_offset, end_offset, clean_bytes, dirty_bytes,
-            ratio = self.candidate.standing.dirty_ratio(), "cleaning a log"
+            ratio = self.candidate.cleanable.dirty_ratio(), "cleaning a log"
         );
         let started = Instant::now();
         let options = CleanOptions {
@@ -236,7 +236,7 @@ impl Job {
             .state
             .lock()
             .uncleanable
-            .insert(self.candidate.partition.id, self.candidate.standing.dirty_bytes);
+            .insert(self.candidate.partition.id, self.candidate.cleanable.dirty_bytes);
     }
 }
 
@@ -262,7 +262,7 @@ struct Reporter<'a> {
 
 impl<'a> Reporter<'a> {
     fn new(job: &'a Job, started: Instant) -> Self {
-        let LogToClean { clean_bytes, dirty_bytes, .. } = job.candidate.standing;
+        let LogToClean { clean_bytes, dirty_bytes, .. } = job.candidate.cleanable;
         // Dirty bytes are read twice; what is written is not known yet.
         let expected_bytes = 2 * clean_bytes + 2 * dirty_bytes;
         let progress = Progress { done_bytes: 0, expected_bytes };

@@ -27,11 +27,11 @@ impl Cleaner {
             for partition in topic.partitions() {
                 hosted.insert(partition.id);
                 let Some(candidate) = self.examine(partition, &state) else { continue };
-                scan.max_dirty_ratio = scan.max_dirty_ratio.max(candidate.standing.dirty_ratio());
-                scan.max_overdue_ms = scan.max_overdue_ms.max(candidate.standing.overdue_ms);
+                scan.max_dirty_ratio = scan.max_dirty_ratio.max(candidate.cleanable.dirty_ratio());
+                scan.max_overdue_ms = scan.max_overdue_ms.max(candidate.cleanable.overdue_ms);
                 let better =
-                    best.as_ref().is_none_or(|best| candidate.standing.urgency(&best.standing).is_gt());
-                if better && is_due(&topic, &candidate.standing) {
+                    best.as_ref().is_none_or(|best| candidate.cleanable.urgency(&best.cleanable).is_gt());
+                if better && is_due(&topic, &candidate.cleanable) {
                     best = Some(candidate);
                 }
             }
@@ -59,11 +59,11 @@ impl Cleaner {
             let guard = partition.lock();
             (guard.log.clone().ok()?, guard.high_watermark(), guard.replicated_offset())
         };
-        let standing = log.lock().log_to_clean(high_watermark, self.clock.wall_ms()).ok()?;
-        Some(Candidate { partition, log, standing, high_watermark, replicated_offset })
+        let cleanable = log.lock().log_to_clean(high_watermark, self.clock.wall_ms()).ok()?;
+        Some(Candidate { partition, log, cleanable, high_watermark, replicated_offset })
     }
 }
 
-fn is_due(topic: &Topic, standing: &LogToClean) -> bool {
-    standing.is_due(topic.settings.load().log.min_cleanable_ratio)
+fn is_due(topic: &Topic, cleanable: &LogToClean) -> bool {
+    cleanable.is_due(topic.settings.load().log.min_cleanable_ratio)
 }

@@ -12,7 +12,7 @@ mod settings;
 mod shard;
 
 pub use metrics::GroupMetrics;
-pub use shard::{PendingReply, Shard};
+pub use shard::{RebalanceReply, Shard};
 
 use crate::config::BrokerConfig;
 use crate::membership::registration::Registration;

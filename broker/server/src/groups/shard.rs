@@ -66,7 +66,7 @@ pub struct Shard {
 
 /// The reply to a JoinGroup or SyncGroup, which waits either for a commit or for the rebalance.
 #[derive(Debug)]
-pub struct PendingReply<R> {
+pub struct RebalanceReply<R> {
     reply: Option<R>,
     commit: Wait,
     receiver: oneshot::Receiver<R>,
@@ -242,7 +242,7 @@ impl Shard {
             RequestContext<'_>,
             Token,
         ) -> CoordinatorResult<Option<JoinReply>>,
-    ) -> Result<PendingReply<JoinReply>, ErrorCode> {
+    ) -> Result<RebalanceReply<JoinReply>, ErrorCode> {
         let mut state = self.lock().await;
         let mut pending = blocking::run_if(state.is_large(group_id), || {
             self.handle_parkable(&mut state, Parked::Join, operation)
@@ -263,7 +263,7 @@ impl Shard {
             RequestContext<'_>,
             Token,
         ) -> CoordinatorResult<Option<SyncReply>>,
-    ) -> Result<PendingReply<SyncReply>, ErrorCode> {
+    ) -> Result<RebalanceReply<SyncReply>, ErrorCode> {
         let mut state = self.lock().await;
         blocking::run_if(state.is_large(group_id), || {
             self.handle_parkable(&mut state, Parked::Sync, operation)
@@ -275,7 +275,7 @@ impl Shard {
         state: &mut State,
         parked: fn(oneshot::Sender<R>) -> Parked,
         operation: impl FnOnce(&mut machine::Shard, RequestContext<'_>, Token) -> CoordinatorResult<Option<R>>,
-    ) -> Result<PendingReply<R>, ErrorCode> {
+    ) -> Result<RebalanceReply<R>, ErrorCode> {
         let (sender, receiver) = oneshot::channel();
         let token = Token(state.next_token);
         let Some(machine) = &mut state.machine else { return Err(ErrorCode::NotCoordinator) };
@@ -286,13 +286,13 @@ impl Shard {
             state.parked.insert(token, parked(sender));
         }
         match self.apply(state, outcome) {
-            _ if is_parked => Ok(PendingReply { reply: None, commit: Wait::Nothing, receiver }),
-            reply => Ok(PendingReply { reply: reply?, commit: self.commit(), receiver }),
+            _ if is_parked => Ok(RebalanceReply { reply: None, commit: Wait::Nothing, receiver }),
+            reply => Ok(RebalanceReply { reply: reply?, commit: self.commit(), receiver }),
         }
     }
 
     /// Waits until the reply may be sent.
-    pub async fn finish<R>(&self, pending: PendingReply<R>) -> Result<R, ErrorCode> {
+    pub async fn finish<R>(&self, pending: RebalanceReply<R>) -> Result<R, ErrorCode> {
         match pending.reply {
             Some(reply) => {
                 self.committed_in_time(pending.commit).await?;

@@ -30,7 +30,7 @@ pub(crate) struct Share {
 
 /// A charge, which returns to the budget when it is dropped.
 #[derive(Debug)]
-pub(crate) enum Permit {
+pub(crate) enum Charge {
     Bytes {
         _of_share: OwnedSemaphorePermit,
         _of_budget: OwnedSemaphorePermit,
@@ -67,19 +67,19 @@ impl Budget {
 }
 
 impl Share {
-    pub(crate) fn try_charge(&self, bytes: usize) -> Option<Permit> {
+    pub(crate) fn try_charge(&self, bytes: usize) -> Option<Charge> {
         let take =
             |from: &Arc<Semaphore>| Arc::clone(from).try_acquire_many_owned(u32::try_from(bytes).ok()?).ok();
-        Some(Permit::Bytes { _of_share: take(&self.bytes)?, _of_budget: take(&self.budget.bytes)? })
+        Some(Charge::Bytes { _of_share: take(&self.bytes)?, _of_budget: take(&self.budget.bytes)? })
     }
 
     /// Waits in line for `bytes` or for the overdraft, whichever is available first.
-    pub(crate) fn charge(&self, bytes: usize) -> BoxFuture<Option<Permit>> {
+    pub(crate) fn charge(&self, bytes: usize) -> BoxFuture<Option<Charge>> {
         let Self { budget, bytes: share } = self.clone();
         Box::pin(async move {
             let regular = async {
                 let _of_share = share.acquire_many_owned(bytes as u32).await.ok()?;
-                Some(Permit::Bytes {
+                Some(Charge::Bytes {
                     _of_share,
                     _of_budget: budget.bytes.acquire_many_owned(bytes as u32).await.ok()?,
                 })
@@ -87,7 +87,7 @@ impl Share {
             tokio::select! {
                 biased;
                 permit = regular, if bytes <= budget.share_bytes => permit,
-                turn = budget.overdraft.acquire_owned() => Some(Permit::Overdraft { _turn: turn.ok()? }),
+                turn = budget.overdraft.acquire_owned() => Some(Charge::Overdraft { _turn: turn.ok()? }),
             }
         })
     }

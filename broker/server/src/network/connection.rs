@@ -19,7 +19,7 @@ use ottla_runtime::TcpStream;
 use tokio::sync::Semaphore;
 
 use super::NetConfig;
-use super::budget::Permit;
+use super::budget::Charge;
 use super::frame_pool::FramePool;
 use super::log_limit::RepeatLimit;
 use super::observer::{CloseReason, Observer};
@@ -68,7 +68,7 @@ pub(crate) struct Connection {
     info: Arc<ConnectionInfo>,
     registration: Registration,
     reader: FrameReader,
-    charging: Option<(Growth, BoxFuture<Option<Permit>>)>,
+    charging: Option<(Growth, BoxFuture<Option<Charge>>)>,
     /// The memory of the responses in `slots`.
     ready_bytes: usize,
     /// Time spent in handlers during this poll.
@@ -284,7 +284,7 @@ impl Connection {
     fn dispatch(
         &mut self,
         frame: Bytes,
-        _charged_until_handled: Vec<Permit>,
+        _charged_until_handled: Vec<Charge>,
         received: Instant,
         cx: &mut Context<'_>,
     ) -> Result<Instant, Disconnect> {

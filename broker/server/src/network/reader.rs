@@ -16,7 +16,7 @@ use std::sync::Arc;
 use bytes::{Buf, Bytes, BytesMut};
 use ottla_runtime::TcpStream;
 
-use super::budget::Permit;
+use super::budget::Charge;
 use super::frame_pool::{FrameBuffer, FramePool, LARGEST_CLASS_BYTES, capacity_for};
 
 /// Capacity of the chunk that small frames share.
@@ -47,13 +47,13 @@ pub(crate) struct FrameReader {
 struct LargeFrame {
     buffer: FrameBuffer,
     length: usize,
-    permits: Vec<Permit>,
+    permits: Vec<Charge>,
 }
 
 /// The next step for the reader's caller.
 pub(crate) enum Advance {
     /// A complete frame without its length prefix, and the budget charged for it.
-    Frame(Bytes, Vec<Permit>),
+    Frame(Bytes, Vec<Charge>),
     /// A large frame of this length needs a larger buffer: see [`FrameReader::plan_growth`].
     Grow(usize),
     /// Bytes must be read with [`FrameReader::fill`].
@@ -142,7 +142,7 @@ impl FrameReader {
         let mut permits = self.large.iter().flat_map(|large| &large.permits);
         // A complete frame is read and handled in one step, so each thread has at most one of them.
         let is_free = (arrived >= length && length <= LARGEST_CLASS_BYTES)
-            || permits.any(|permit| matches!(permit, Permit::Overdraft { .. }));
+            || permits.any(|permit| matches!(permit, Charge::Overdraft { .. }));
         (arrived >= FIRST_BYTES).then(|| Growth {
             length,
             capacity,
@@ -151,7 +151,7 @@ impl FrameReader {
     }
 
     /// Performs a planned growth, holding `permit` until the frame is handled.
-    pub(crate) fn grow(&mut self, Growth { length, capacity, .. }: Growth, permit: Option<Permit>) {
+    pub(crate) fn grow(&mut self, Growth { length, capacity, .. }: Growth, permit: Option<Charge>) {
         let copy_of = |bytes: &[u8]| {
             let mut buffer = self.pool.take(capacity);
             buffer.bytes.extend_from_slice(bytes);

@@ -201,7 +201,7 @@ impl MetadataLog {
         now: TimestampMs,
     ) -> Result<(), MetadataLogError> {
         let disk = Arc::clone(self.log.log_dir().disk());
-        snapshot::write(&*disk, self.log.dir(), (index, term), content, now)?;
+        snapshot::write(&*disk, self.log.dir(), index, term, content, now)?;
         self.snapshots.retain(|known| *known != (index, term));
         self.snapshots.push((index, term));
         self.snapshots.sort_unstable();

@@ -28,7 +28,8 @@ fn parse_name(name: &str) -> Option<(u64, u64)> {
 pub(super) fn write(
     disk: &dyn Disk,
     dir: &Path,
-    (index, term): (u64, u64),
+    index: u64,
+    term: u64,
     content: &[u8],
     now: TimestampMs,
 ) -> Result<(), MetadataLogError> {

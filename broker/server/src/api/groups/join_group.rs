@@ -1,7 +1,7 @@
 //! JoinGroup (key 11): a member joins or rejoins a classic group.
 
 use crate::api::Context;
-use crate::groups::{PendingReply, Shard};
+use crate::groups::{RebalanceReply, Shard};
 use kafka_protocol::messages::join_group_response::JoinGroupResponseMember;
 use kafka_protocol::messages::{JoinGroupRequest, JoinGroupResponse};
 use ottla_core::group::classic::{Client, JoinReply, JoinRequest};
@@ -33,7 +33,7 @@ pub async fn handle(context: &Context, request: JoinGroupRequest) -> JoinGroupRe
 async fn begin(
     context: &Context,
     request: &JoinGroupRequest,
-) -> Result<(Arc<Shard>, PendingReply<JoinReply>), ErrorCode> {
+) -> Result<(Arc<Shard>, RebalanceReply<JoinReply>), ErrorCode> {
     let shard = context.broker.groups.shard_of(&context.image(), &request.group_id)?;
     let host = context.client_host();
     let begun = shard

@@ -1,7 +1,7 @@
 //! SyncGroup (key 14): distributes the group leader's assignment to the members.
 
 use crate::api::Context;
-use crate::groups::{PendingReply, Shard};
+use crate::groups::{RebalanceReply, Shard};
 use kafka_protocol::messages::{SyncGroupRequest, SyncGroupResponse};
 use ottla_core::group::classic::{SyncReply, SyncRequest};
 use ottla_protocol::StrBytes;
@@ -36,7 +36,7 @@ pub async fn handle(context: &Context, request: SyncGroupRequest) -> SyncGroupRe
 async fn begin(
     context: &Context,
     request: &SyncGroupRequest,
-) -> Result<(Arc<Shard>, PendingReply<SyncReply>), ErrorCode> {
+) -> Result<(Arc<Shard>, RebalanceReply<SyncReply>), ErrorCode> {
     // Both fields are required from version 5 on (KIP-559).
     let is_unnamed = request.protocol_type.is_none() || request.protocol_name.is_none();
     if context.version >= PROTOCOL_TYPE_FROM && is_unnamed {
