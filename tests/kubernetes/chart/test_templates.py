@@ -135,7 +135,7 @@ def test_roles_are_in_each_watched_namespace_or_cluster_wide():
 
 def test_rbac_rules_match_the_documentation():
     documented = (ROOT / "docs" / "kubernetes.md").read_text()
-    section = documented.split("### Rights")[1].split("###")[0]
+    section = documented.split("### Permissions")[1].split("###")[0]
     rules = render()["Role", "ottla-operator"]["rules"]
     for rule in rules:
         for resource in rule["resources"]:
