@@ -18,7 +18,8 @@ pub struct ControllerConfig {
     pub default_replication_factor: i16,
     /// How many brokers the quorum settings name; internal topics wait briefly for them to register.
     pub configured_brokers: usize,
-    /// The most replicas per broker plus topics that fit into a broker's memory, assuming that all brokers have as much.
+    /// The most replicas per broker plus topics that fit into a broker's memory, assuming that all brokers
+    /// have as much.
     pub max_replicas: usize,
     /// The interval of automatic preferred leader election; `None` unless `auto.leader.rebalance.enable` is
     /// set.

@@ -1,7 +1,8 @@
 //! Keeps the replication invariants when the settings that they rest on change.
 //!
-//! A change reaches the controller, the leader and each follower at different times. The batch that changes a setting
-//! therefore also changes the partitions, so that no broker can combine the old setting with a newer partition state.
+//! A change reaches the controller, the leader and each follower at different times. The batch that changes a
+//! setting therefore also changes the partitions, so that no broker can combine the old setting with a newer
+//! partition state.
 
 use super::draft::Draft;
 use super::{Controller, sweep};
@@ -36,17 +37,18 @@ impl Controller {
         }
         for (index, partition) in (0..).zip(&topic.partitions) {
             let key = TopicIdPartition { topic_id: topic.id, partition: index };
-            // This clears the ELR where a lower minimum lets the high watermark advance, and holds unclean elections.
+            // This clears the ELR where a lower minimum lets the high watermark advance, and holds unclean
+            // elections.
             let mut change = sweep::update(&draft.image, partition, key, new).build();
             let is_replicating = partition.replicas.len() > 1 && !partition.leader.is_none();
             if is_replicating && new.min_insync_replicas > old.min_insync_replicas {
-                // A leader with the old minimum would commit records that a new ELR lacks. The new partition epoch
-                // keeps it from shrinking the ISR until it has applied this batch.
+                // A leader with the old minimum would commit records that a new ELR lacks. The new partition
+                // epoch keeps it from shrinking the ISR until it has applied this batch.
                 change.get_or_insert(PartitionChange::epoch_bump(index));
             }
             if is_replicating && new.flushes_every_append && !old.flushes_every_append {
-                // A follower with the old setting reports offsets that it has not flushed. The new leader epoch
-                // fences its fetches until it has applied this batch.
+                // A follower with the old setting reports offsets that it has not flushed. The new leader
+                // epoch fences its fetches until it has applied this batch.
                 change
                     .get_or_insert(PartitionChange::epoch_bump(index))
                     .leader
@@ -56,8 +58,9 @@ impl Controller {
         }
     }
 
-    /// Records the `min.insync.replicas` of the configuration files: at first the controller's own, and afterwards a
-    /// `reported` value that every registered broker has reported, as at the end of a rolling restart.
+    /// Records the `min.insync.replicas` of the configuration files: at first the controller's own, and
+    /// afterwards a `reported` value that every registered broker has reported, as at the end of a rolling
+    /// restart.
     pub(super) fn adopt_static_min_insync_replicas(&self, draft: &mut Draft, reported: usize) {
         let is_unanimous =
             || self.sessions.iter().all(|(_, session)| session.static_min_insync_replicas == Some(reported));

@@ -193,8 +193,9 @@ impl Controller {
         }
     }
 
-    /// Fences the brokers whose session matches and returns them; the caller takes them out of their partitions.
-    /// Brokers that are fenced together leave an ISR together, so none is elected in place of another and all stay eligible.
+    /// Fences the brokers whose session matches and returns them; the caller takes them out of their
+    /// partitions. Brokers that are fenced together leave an ISR together, so none is elected in place of
+    /// another and all stay eligible.
     pub(super) fn mark_fenced(&self, draft: &mut Draft, matches: impl Fn(&Session) -> bool) -> Vec<BrokerId> {
         let mut fenced = Vec::new();
         for (id, session) in self.sessions.iter().filter(|(_, session)| matches(session)) {

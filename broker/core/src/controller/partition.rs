@@ -104,8 +104,8 @@ impl<'a> PartitionUpdate<'a> {
         self.isr = isr.into_iter().filter(stays).collect();
     }
 
-    /// Completes a reassignment when the added replicas are in sync and, if it lowers the replication factor, all
-    /// remaining ones are (`PartitionReassignmentReplicas.maybeCompleteReassignment`).
+    /// Completes a reassignment when the added replicas are in sync and, if it lowers the replication factor,
+    /// all remaining ones are (`PartitionReassignmentReplicas.maybeCompleteReassignment`).
     fn complete_reassignment(&mut self) {
         if self.adding.is_empty() && self.removing.is_empty() {
             return;
@@ -215,8 +215,8 @@ impl<'a> PartitionUpdate<'a> {
         found
     }
 
-    /// The ELR is valid only while the high watermark cannot advance. This runs after the election, which may itself
-    /// bring the ISR up to `min.insync.replicas`.
+    /// The ELR is valid only while the high watermark cannot advance. This runs after the election, which may
+    /// itself bring the ISR up to `min.insync.replicas`.
     fn expire_eligible(&mut self) {
         if self.isr.len() >= self.min_insync_replicas.min(self.replicas.len()) {
             self.elr.clear();

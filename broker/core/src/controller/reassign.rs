@@ -1,4 +1,4 @@
-//! Handles AlterPartitionReassignments (KIP-455).
+//! Handles the AlterPartitionReassignments request (KIP-455).
 //!
 //! During a reassignment, a partition has both its old and its new replicas. The `partition` module completes
 //! it once the new ones are in sync. Cancelling removes the new replicas.

@@ -52,7 +52,8 @@ impl Controller {
             cordoned: request.cordoned || known.as_ref().is_some_and(|known| known.cordoned),
         });
         if same_process.is_none() {
-            // A directory that had failed may have lost writes, and so may a broker whose history was unregistered.
+            // A directory that had failed may have lost writes, and so may a broker whose history was
+            // unregistered.
             let was_clean = known.as_ref().is_some_and(|known| {
                 request.previous_epoch == known.epoch
                     && request.directories.iter().all(|directory| known.is_online(*directory))
@@ -74,8 +75,9 @@ impl Controller {
         previous: Option<&BrokerImage>,
         was_clean: bool,
     ) {
-        // A machine that rebooted before any controller noticed points to an outage of the whole cluster. Brokers that
-        // have not contacted this controller must not inherit its partitions; a heartbeat unfences the live ones.
+        // A machine that rebooted before any controller noticed points to an outage of the whole cluster.
+        // Brokers that have not contacted this controller must not inherit its partitions; a heartbeat
+        // unfences the live ones.
         let suspects_outage = !was_clean && previous.is_some_and(|previous| !previous.fenced);
         let absent = self.mark_fenced(draft, |session| suspects_outage && !session.has_heartbeat);
         if let Some(previous) = previous {

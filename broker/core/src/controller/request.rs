@@ -165,7 +165,8 @@ impl Request {
         )
     }
 
-    /// True if the caller expects to find the result in the broker's metadata and replicas once it has the reply.
+    /// True if the caller expects to find the result in the broker's metadata and replicas once it has the
+    /// reply.
     #[must_use]
     pub fn awaits_publication(&self) -> bool {
         !self.is_from_broker()

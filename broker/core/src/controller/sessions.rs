@@ -18,7 +18,8 @@ pub(super) struct Session {
     pub stopping_since_ms: Option<u64>,
     pub software_version: String,
     pub full_directories: Vec<DirectoryId>,
-    /// False until this controller has had a heartbeat: the process may have died before the controller began.
+    /// False until this controller has had a heartbeat: the process may have died before the controller
+    /// began.
     pub has_heartbeat: bool,
     /// The `min.insync.replicas` of its configuration file, once reported.
     pub static_min_insync_replicas: Option<usize>,

@@ -1,8 +1,10 @@
-//! Unclean recovery (KIP-966): elects the longest log when no replica is known to be complete, as after a power outage.
+//! Unclean recovery (KIP-966): elects the longest log when no replica is known to be complete, as after a
+//! power outage.
 //!
-//! Brokers report the log ends of their leaderless partitions in every heartbeat. The controller elects as soon as all
-//! replicas have reported. It elects without the missing ones [`ControllerConfig::unclean_recovery_timeout_ms`] after a majority
-//! of the last ISR has reported, because any two majorities share a replica: what a majority of the disks holds is kept.
+//! Brokers report the log ends of their leaderless partitions in every heartbeat. The controller elects as
+//! soon as all replicas have reported. It elects without the missing ones
+//! [`ControllerConfig::unclean_recovery_timeout_ms`] after a majority of the last ISR has reported, because
+//! any two majorities share a replica: what a majority of the disks holds is kept.
 //!
 //! [`ControllerConfig::unclean_recovery_timeout_ms`]: super::Rules::unclean_recovery_timeout_ms
 
@@ -53,7 +55,8 @@ impl ReplicaLogInfo {
         })
     }
 
-    /// The epoch of the last record and the log end offset. The epoch is `NONE` if retention has left no record.
+    /// The epoch of the last record and the log end offset. The epoch is `NONE` if retention has left no
+    /// record.
     fn end(&self) -> (LeaderEpoch, Offset) {
         self.epoch_ends.first().copied().unwrap_or((LeaderEpoch::NONE, 0))
     }
@@ -134,6 +137,7 @@ pub(super) fn longest_log(partition: &PartitionImage, reports: &[Report<'_>]) ->
         candidates.reduce(|best, next| if next.1.is_ahead_of(best.1) { next } else { best })
     };
     let in_sync = best_among(&|(id, _)| partition.last_known_elr.contains(id));
-    // A replica that was out of sync may end with uncommitted records of a newer epoch in place of committed ones.
+    // A replica that was out of sync may end with uncommitted records of a newer epoch in place of committed
+    // ones.
     best_among(&|(_, log)| in_sync.is_none_or(|(_, base)| log.contains(base))).map(|(id, _)| *id)
 }

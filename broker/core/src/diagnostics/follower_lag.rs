@@ -1,7 +1,7 @@
 //! How far each follower is behind this broker, over all partitions that this broker leads.
 //!
-//! A follower that stalls intermittently delays every `acks=all` write, yet is caught up at most instants. The lag of
-//! in-sync followers is therefore reported as the peak of a window.
+//! A follower that stalls intermittently delays every `acks=all` write, yet is caught up at most instants.
+//! The lag of in-sync followers is therefore reported as the peak of a window.
 
 use crate::replication::Leader;
 use ottla_types::BrokerId;
@@ -50,7 +50,8 @@ pub struct FollowerLags {
 }
 
 impl FollowerLags {
-    /// Notes that this broker itself was stalled until now. Its followers could not fetch, and are not blamed for that.
+    /// Notes that this broker itself was stalled until now. Its followers could not fetch, and are not blamed
+    /// for that.
     pub const fn resume(&mut self, now_ms: u64) {
         self.resumed_ms = now_ms;
     }

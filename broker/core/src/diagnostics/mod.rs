@@ -60,7 +60,8 @@ impl fmt::Display for Examples {
     }
 }
 
-/// Quotes a name that a client chose. It is escaped and shortened, so that it cannot forge or flood log lines.
+/// Quotes a name that a client chose. It is escaped and shortened, so that it cannot forge or flood log
+/// lines.
 #[must_use]
 pub fn quote(name: &str) -> String {
     const MAX_BYTES: usize = 200;

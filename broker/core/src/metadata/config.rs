@@ -10,8 +10,8 @@ use ottla_types::BrokerId;
 use ottla_types::settings::{self, BrokerKey, TopicKey, Value, group, topic};
 use std::collections::BTreeMap;
 
-/// The key of the setting that leaders and the controller must agree on (KIP-966). Its value is always taken from
-/// the metadata, never from a single broker.
+/// The key of the setting that leaders and the controller must agree on (KIP-966). Its value is always taken
+/// from the metadata, never from a single broker.
 pub const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
 
 /// The origin of a value, with Kafka's `ConfigSource` ids.

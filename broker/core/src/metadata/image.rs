@@ -117,8 +117,8 @@ pub struct PartitionImage {
     pub removing: Vec<BrokerId>,
     /// Eligible leader replicas: outside the ISR, but with every committed record (KIP-966).
     pub elr: Vec<BrokerId>,
-    /// While there is no leader: former members of the ISR or ELR that shut down uncleanly. They had every committed
-    /// record and may have lost those that were not flushed (KIP-966).
+    /// While there is no leader: former members of the ISR or ELR that shut down uncleanly. They had every
+    /// committed record and may have lost those that were not flushed (KIP-966).
     pub last_known_elr: Vec<BrokerId>,
     /// The data directory of each replica, in the order of `replicas`; zero if not known.
     pub directories: Vec<DirectoryId>,

@@ -1,7 +1,7 @@
 //! The image's invariants, which debug builds assert after every entry and snapshot.
 //!
-//! Replay accepts any well-formed record, so only the consistency of the derived indexes can be asserted here.
-//! The controller asserts the rules for leaders and ISRs.
+//! Replay accepts any well-formed record, so only the consistency of the derived indexes can be asserted
+//! here. The controller asserts the rules for leaders and ISRs.
 
 use super::image::Image;
 use super::record::{Kind, MetadataRecord, parse_topic_id};

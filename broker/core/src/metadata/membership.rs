@@ -7,7 +7,8 @@ use ottla_types::{BrokerId, DirectoryId};
 use std::collections::BTreeSet;
 use std::fmt;
 
-/// A node of the quorum: the broker id in the lower half, a fingerprint of the directory id in the upper. Never 0.
+/// A node of the quorum: the broker id in the lower half, a fingerprint of the directory id in the upper.
+/// Never 0.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
 pub struct NodeId(pub u64);
 

@@ -65,8 +65,8 @@ impl ConfigResource {
         Self { kind: ConfigResourceKind::Broker, name: String::new() }
     }
 
-    /// The values from the brokers' configuration files that the controller has recorded for the whole cluster.
-    /// Clients cannot alter this resource, because no broker has its id.
+    /// The values from the brokers' configuration files that the controller has recorded for the whole
+    /// cluster. Clients cannot alter this resource, because no broker has its id.
     #[must_use]
     pub fn static_defaults() -> Self {
         Self::broker(BrokerId::NONE)

@@ -1,7 +1,8 @@
 //! Compares the logs that a starting broker finds on its disks with the cluster's metadata.
 //!
-//! A log is deleted only if the metadata proves that it is obsolete. Absence from the metadata proves nothing, because
-//! the metadata may have been restored from an older copy. Kafka's counterpart is `LogManager.isStrayKraftReplica`.
+//! A log is deleted only if the metadata proves that it is obsolete. Absence from the metadata proves
+//! nothing, because the metadata may have been restored from an older copy. Kafka's counterpart is
+//! `LogManager.isStrayKraftReplica`.
 
 use super::Image;
 use ottla_types::{BrokerId, LeaderEpoch, TopicId, TopicPartition};

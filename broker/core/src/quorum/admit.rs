@@ -1,8 +1,8 @@
 //! Refuses the messages that no correct member of the quorum can have sent.
 //!
-//! The Raft library trusts its peers and panics on impossible indexes. Brokers are not authenticated yet, so these
-//! checks keep a stray or malformed message from stopping a node or corrupting its log. They cannot stop a sender
-//! that imitates a member correctly.
+//! The Raft library trusts its peers and panics on impossible indexes. Brokers are not authenticated yet, so
+//! these checks keep a stray or malformed message from stopping a node or corrupting its log. They cannot
+//! stop a sender that imitates a member correctly.
 
 use super::{NodeId, Quorum, StepError, codec};
 use bytes::Bytes;
@@ -12,7 +12,8 @@ use raft::eraftpb::{EntryType, Message, MessageType};
 /// Terms are stored as leader epochs, and elections need room above any term that was accepted.
 const MAX_TERM: u64 = 1 << 30;
 const MAX_INDEX: u64 = 1 << 48;
-/// With pre-vote, terms rise only through real elections: few can have been missed while the leader was reachable.
+/// With pre-vote, terms rise only through real elections: few can have been missed while the leader was
+/// reachable.
 const MISSED_TERMS_WITH_LEADER: u64 = 16;
 const MISSED_TERMS: u64 = 1 << 20;
 
@@ -51,7 +52,8 @@ impl Quorum {
                 "acknowledges entries that were never sent",
             ),
             MessageType::MsgHeartbeat if message.term >= raft.term => {
-                // A heartbeat commits only what this node has acknowledged, and entries can be lost only while it is down.
+                // A heartbeat commits only what this node has acknowledged, and entries can be lost only
+                // while it is down.
                 if message.commit > last && !self.is_log_confirmed {
                     return Err(StepError::EntriesLost { acknowledged: message.commit, last });
                 }

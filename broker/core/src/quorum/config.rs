@@ -157,8 +157,8 @@ impl Recovered {
             log.append(&[codec::entry_from_bytes(stored.index, stored.term, &stored.bytes)?]);
             log.hard_state.term = log.hard_state.term.max(stored.term);
         }
-        // A crash may keep a hard state without the entries that were written with it. Those were neither acknowledged
-        // nor applied; the loss of applied entries is detected when the metadata log is opened.
+        // A crash may keep a hard state without the entries that were written with it. Those were neither
+        // acknowledged nor applied; the loss of applied entries is detected when the metadata log is opened.
         log.hard_state.commit = log.hard_state.commit.min(log.last());
         log.recover_memberships()?;
         Ok(log)

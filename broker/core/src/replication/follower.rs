@@ -243,7 +243,8 @@ impl Follower {
         self.resume(effects);
     }
 
-    /// A sync has ended with everything below `flushed_offset` on disk. Another is requested if that is not enough.
+    /// A sync has ended with everything below `flushed_offset` on disk. Another is requested if that is not
+    /// enough.
     pub(super) fn handle_flushed(&mut self, flushed_offset: Offset, effects: &mut Vec<FollowerEffect>) {
         self.log.flushed_offset = self.log.flushed_offset.max(flushed_offset.min(self.log.log_end_offset));
         if self.stage == Stage::Flushing {

@@ -1,7 +1,8 @@
-//! Internal topics: their layout follows the broker settings, not the request or the moment that created them.
+//! Internal topics: their layout follows the broker settings, not the request or the moment that created
+//! them.
 //!
-//! Kafka refuses to create them until enough brokers are registered (KIP-115), so small clusters need extra settings.
-//! Here the default replication factor is limited to the size of the cluster, and grows with it.
+//! Kafka refuses to create them until enough brokers are registered (KIP-115), so small clusters need extra
+//! settings. Here the default replication factor is limited to the size of the cluster, and grows with it.
 
 use super::{CreateTopic, place};
 use crate::controller::draft::Draft;
@@ -10,7 +11,8 @@ use crate::metadata::TopicImage;
 use crate::placement::{self, Availability};
 use ottla_types::{BrokerId, ErrorCode, INTERNAL_TOPICS, TopicPartition, is_internal_topic};
 
-/// How long a new controller waits for the configured brokers before it creates an internal topic without them.
+/// How long a new controller waits for the configured brokers before it creates an internal topic without
+/// them.
 const REGISTRATION_WAIT_MS: u64 = 5_000;
 /// The only setting of an internal topic that cannot be changed.
 pub(in crate::controller) const CLEANUP_POLICY: &str = "cleanup.policy";
@@ -85,7 +87,8 @@ impl Controller {
         configured.min(i16::try_from(registered.max(expected).max(1)).unwrap_or(i16::MAX))
     }
 
-    /// Starts reassignments for the partitions of internal topics that have fewer replicas than they could have.
+    /// Starts reassignments for the partitions of internal topics that have fewer replicas than they could
+    /// have.
     pub(in crate::controller) fn replicate_internal_topics(&self, draft: &mut Draft) {
         for (name, prefix) in INTERNAL_TOPICS {
             if let Some(topic) = draft.image.topic_by_name(name).cloned() {
@@ -117,7 +120,8 @@ impl Controller {
             // The new brokers get their share of the preferred leaders, and with them of the coordinators.
             planned.replicas.rotate_left(planned.partition % wanted);
             let partition = TopicPartition::new(&*topic.name, indexes[planned.partition]);
-            // A partition with a replica on an unregistered broker is refused, and is left to an administrator.
+            // A partition with a replica on an unregistered broker is refused, and is left to an
+            // administrator.
             let _ = self.reassign_one(draft, &partition, Some(planned.replicas), true);
         }
     }

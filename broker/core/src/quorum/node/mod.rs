@@ -221,7 +221,8 @@ impl Quorum {
         Ok(self.raft.raft.raft_log.last_index())
     }
 
-    /// Proposes a configuration change, which takes effect when it is applied as [`super::Payload::Membership`].
+    /// Proposes a configuration change, which takes effect when it is applied as
+    /// [`super::Payload::Membership`].
     pub fn propose_membership(&mut self, change: MembershipChange) -> Result<u64, ProposeError> {
         self.check_leader()?;
         if self.raft.raft.has_pending_conf() {

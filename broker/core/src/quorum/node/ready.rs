@@ -17,8 +17,8 @@ impl Quorum {
             panic!("write {number} is not pending");
         };
         self.raft.on_persist_ready(done.ready);
-        // An installed snapshot counts as applied. Otherwise the library would look for the entries that it replaced
-        // when this node campaigns.
+        // An installed snapshot counts as applied. Otherwise the library would look for the entries that it
+        // replaced when this node campaigns.
         if self.raft.raft.raft_log.applied < self.applied {
             self.raft.advance_apply_to(self.applied);
         }

@@ -162,7 +162,8 @@ impl Fetcher {
         });
     }
 
-    /// The records of `fetched` were appended: the log now ends at `log_end_offset` with a record of `latest_epoch`.
+    /// The records of `fetched` were appended: the log now ends at `log_end_offset` with a record of
+    /// `latest_epoch`.
     pub fn handle_appended(
         &mut self,
         partition: &TopicIdPartition,
@@ -200,8 +201,8 @@ impl Fetcher {
         self.with_follower(partition, |follower, effects| follower.set_flush_first(flush_first, effects));
     }
 
-    /// This fetcher, if it still follows `partition` in `leader_epoch`. The outcome of an effect that took time is
-    /// reported through this, so that it cannot reach the follower of a later epoch.
+    /// This fetcher, if it still follows `partition` in `leader_epoch`. The outcome of an effect that took
+    /// time is reported through this, so that it cannot reach the follower of a later epoch.
     pub fn in_epoch(&mut self, partition: &TopicIdPartition, leader_epoch: LeaderEpoch) -> Option<&mut Self> {
         (self.followers.get(partition)?.leader_epoch() == leader_epoch).then_some(self)
     }

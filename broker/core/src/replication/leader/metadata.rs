@@ -5,8 +5,9 @@ use crate::metadata::PartitionImage;
 use crate::replication::partition_state::{Brokers, UpdateResult};
 
 impl Leader {
-    /// Applies a partition's registration together with the settings of the same image. Applied one after the other,
-    /// in either order, they could commit records under a `min.insync.replicas` that never held for that ISR.
+    /// Applies a partition's registration together with the settings of the same image. Applied one after the
+    /// other, in either order, they could commit records under a `min.insync.replicas` that never held for
+    /// that ISR.
     pub fn handle_metadata_change(
         &mut self,
         now_ms: u64,

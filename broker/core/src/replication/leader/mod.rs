@@ -49,8 +49,8 @@ pub enum Effect {
 pub struct LeaderConfig {
     pub min_insync_replicas: usize,
     pub replica_lag_time_max_ms: u64,
-    /// `flush.messages=1`: the leader's own copy counts only as far as it is on disk. (Followers with this setting
-    /// fetch only from where they have flushed.)
+    /// `flush.messages=1`: the leader's own copy counts only as far as it is on disk. (Followers with this
+    /// setting fetch only from where they have flushed.)
     pub count_flushed_only: bool,
 }
 
