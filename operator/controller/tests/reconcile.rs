@@ -9,13 +9,13 @@ use futures::stream::FuturesUnordered;
 use futures::{FutureExt, TryStreamExt};
 use kube::runtime::reflector;
 use kube::runtime::watcher::Event;
-use ottla_operator::brokers::{ClusterMetadata, Permit};
+use ottla_client::{PermitDecision, Reason, ReasonKind, Reasons};
+use ottla_operator::brokers::ClusterMetadata;
 use ottla_operator::cluster;
 use ottla_operator::release::{self, Hook};
 use ottla_operator::topics::{self, TopicContext};
 use ottla_operator_core::cluster::Cluster;
 use ottla_operator_core::observed::{BrokerView, BrokersView};
-use ottla_operator_core::plan::WaitReason;
 use ottla_operator_core::topic::Topic;
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -165,8 +165,13 @@ async fn a_restart_gets_a_permit_and_then_deletes_the_pod_with_preconditions() {
 
 #[tokio::test]
 async fn no_pod_is_deleted_if_the_permit_request_is_refused_or_fails() {
-    let refused =
-        Permit::Refused { wait: WaitReason::NotEnoughInSync, message: "t-0 would have 1".to_owned() };
+    let reason = Reason {
+        kind: ReasonKind::NotEnoughInSync,
+        message: "t-0 would have 1".to_owned(),
+        topic: None,
+        partition: None,
+    };
+    let refused = PermitDecision::Refused(Reasons { total: 1, named: vec![reason] });
     for (response, reason) in
         [(Ok(refused), "NotEnoughInSync"), (Err("timed out".to_owned()), "BrokersUnreachable")]
     {

@@ -1,19 +1,17 @@
 //! Implements [`Brokers`] with the Kafka admin client.
 
 use super::{
-    AdminFuture, AskPermit, Brokers, ClusterMetadata, ConfigChange, Connector, NewPartitions, NewTopic,
-    Permit, Refusals,
+    AdminFuture, Brokers, ClusterMetadata, ConfigChange, Connector, NewPartitions, NewTopic,
+    PERMIT_DURATION_MS, PERMIT_PREFIX, Refusals,
 };
 use futures::FutureExt;
 use ottla_client::{
     Admin, AlterOp, ApiError, BrokerStatus, Client, ClientError, ClientOptions, ConfigResource,
-    PartitionGrowth, PermitDecision as Answered, ReasonKind, Reasons, Reassignment, ResourceKind,
-    TopicDescription,
+    PartitionGrowth, PermitDecision, PermitRequest, Reassignment, ResourceKind, TopicDescription,
 };
-use ottla_operator_core::cluster::SingleReplica;
 use ottla_operator_core::config::Properties;
 use ottla_operator_core::observed::{BrokerView, BrokersView, PartitionView, PermitScope};
-use ottla_operator_core::plan::{Move, WaitReason};
+use ottla_operator_core::plan::Move;
 use ottla_types::{ErrorCode, TopicPartition};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -23,10 +21,6 @@ use std::time::Duration;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Bounds a single request as well as its retries.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-/// A restart permit expires after this time if its broker does not rejoin.
-const PERMIT_DURATION_MS: i64 = 300_000;
-/// Prefix of the reason of every permit that the operator requests.
-const PERMIT_PREFIX: &str = "operator: ";
 /// The maximum number of topics in one request.
 const MAX_BATCH_TOPICS: usize = 200;
 /// The maximum number of partitions that brokers accept in one CreateTopics request.
@@ -153,22 +147,6 @@ fn partitions(topics: &[TopicDescription], moving: &[Reassignment]) -> Vec<Parti
     .collect()
 }
 
-fn refused(reasons: &Reasons) -> Permit {
-    let wait = match reasons.named.first().map(|reason| reason.kind) {
-        Some(ReasonKind::OtherPermit) => WaitReason::OtherPermit,
-        Some(ReasonKind::Quorum) => WaitReason::Quorum,
-        Some(ReasonKind::NotEnoughInSync) => WaitReason::NotEnoughInSync,
-        Some(ReasonKind::NoSpareReplica | ReasonKind::MoveAwayFirst) => WaitReason::SingleReplica,
-        _ => WaitReason::Refused,
-    };
-    let first = reasons.named.first().map(|reason| reason.message.clone()).unwrap_or_default();
-    let message = match reasons.total {
-        0 | 1 => first,
-        total => format!("{first} (and {} more reasons)", total - 1),
-    };
-    Permit::Refused { wait, message }
-}
-
 /// Collects the errors of a batched response by resource name.
 fn refusals<K: ToString, T>(responses: impl IntoIterator<Item = (K, Result<T, ApiError>)>) -> Refusals {
     responses
@@ -213,29 +191,8 @@ impl Brokers for KafkaBrokers {
         .boxed()
     }
 
-    fn ask_permit(&self, ask: AskPermit) -> AdminFuture<'_, Permit> {
-        async move {
-            let single_replica = match ask.single_replica {
-                SingleReplica::Allow => ottla_client::SingleReplicaPolicy::Allow,
-                SingleReplica::Refuse => ottla_client::SingleReplicaPolicy::Refuse,
-                SingleReplica::MoveAway => ottla_client::SingleReplicaPolicy::MoveAway,
-            };
-            let ask = ottla_client::PermitRequest {
-                broker: ask.broker,
-                broker_epoch: Some(ask.broker_epoch),
-                duration_ms: PERMIT_DURATION_MS,
-                force: false,
-                dry_run: false,
-                reason: format!("{PERMIT_PREFIX}{}", ask.reason),
-                single_replica: Some(single_replica),
-            };
-            Ok(match self.admin.ask_permit(ask).await.map_err(text)? {
-                Answered::Granted { epoch, .. } | Answered::Held { epoch, .. } => Permit::Granted { epoch },
-                Answered::NotNeeded {} => Permit::NotNeeded,
-                Answered::Refused(reasons) => refused(&reasons),
-            })
-        }
-        .boxed()
+    fn ask_permit(&self, request: PermitRequest) -> AdminFuture<'_, PermitDecision> {
+        async move { self.admin.ask_permit(request).await.map_err(text) }.boxed()
     }
 
     fn permit_all(&self, reason: String) -> AdminFuture<'_, ()> {

@@ -5,12 +5,17 @@ mod kafka;
 pub use kafka::KafkaConnector;
 
 use futures::future::BoxFuture;
-use ottla_operator_core::cluster::SingleReplica;
+use ottla_client::{PermitDecision, PermitRequest};
 use ottla_operator_core::config::Properties;
 use ottla_operator_core::observed::BrokersView;
-use ottla_operator_core::plan::{Move, WaitReason};
+use ottla_operator_core::plan::Move;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+
+/// A restart permit expires after this time if its broker does not rejoin.
+pub(crate) const PERMIT_DURATION_MS: i64 = 300_000;
+/// Prefix of the reason of every permit that the operator requests.
+pub(crate) const PERMIT_PREFIX: &str = "operator: ";
 
 /// The state of a cluster as its brokers report it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -18,25 +23,6 @@ pub struct ClusterMetadata {
     pub view: BrokersView,
     /// Topic ids by topic name.
     pub ids: BTreeMap<String, String>,
-}
-
-/// The controller's decision on a request for a restart permit.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Permit {
-    Granted { epoch: i64 },
-    NotNeeded,
-    Refused { wait: WaitReason, message: String },
-}
-
-/// A request for permission to stop one broker.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct AskPermit {
-    pub broker: i32,
-    /// The observed broker epoch, which fences a request that predates a restart.
-    pub broker_epoch: i64,
-    /// The policy for partitions that have no other replica.
-    pub single_replica: SingleReplica,
-    pub reason: String,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -83,7 +69,7 @@ pub trait Brokers: Send + Sync {
     /// Returns the config overrides of these topics. Topics that do not exist are omitted.
     fn topic_configs(&self, names: Vec<String>) -> AdminFuture<'_, BTreeMap<String, Properties>>;
     /// Requests a restart permit for one broker.
-    fn ask_permit(&self, ask: AskPermit) -> AdminFuture<'_, Permit>;
+    fn ask_permit(&self, request: PermitRequest) -> AdminFuture<'_, PermitDecision>;
     /// Grants permits to all brokers without safety checks, for a shutdown of the whole cluster.
     fn permit_all(&self, reason: String) -> AdminFuture<'_, ()>;
     /// Releases the unused permit with this epoch.

@@ -3,12 +3,13 @@
 
 use super::observe::{Observation, pod_view};
 use super::volumes;
-use crate::brokers::{AskPermit, Permit};
+use crate::brokers::{PERMIT_DURATION_MS, PERMIT_PREFIX};
 use crate::context::{Context, ReconcileError};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kube::api::{Api, DeleteParams, Preconditions};
-use ottla_operator_core::cluster::Cluster;
+use ottla_client::{PermitDecision, PermitRequest, ReasonKind, Reasons, SingleReplicaPolicy};
+use ottla_operator_core::cluster::{Cluster, SingleReplica};
 use ottla_operator_core::names;
 use ottla_operator_core::plan::{Restart, WaitReason};
 
@@ -47,16 +48,23 @@ async fn permit(
     let Some(admin) = &observation.admin else {
         return Ok(Err((WaitReason::BrokersUnreachable, "the brokers are unreachable".to_owned())));
     };
-    let ask = AskPermit {
+    let request = PermitRequest {
         broker: choice.broker,
-        broker_epoch,
-        single_replica: choice.single_replica,
-        reason: choice.reason.clone(),
+        broker_epoch: Some(broker_epoch),
+        duration_ms: PERMIT_DURATION_MS,
+        force: false,
+        dry_run: false,
+        reason: format!("{PERMIT_PREFIX}{}", choice.reason),
+        single_replica: Some(match choice.single_replica {
+            SingleReplica::Allow => SingleReplicaPolicy::Allow,
+            SingleReplica::Refuse => SingleReplicaPolicy::Refuse,
+            SingleReplica::MoveAway => SingleReplicaPolicy::MoveAway,
+        }),
     };
-    Ok(match context.write("permit", admin.ask_permit(ask)).await {
-        Ok(Permit::Granted { epoch }) => Ok(Some(epoch)),
-        Ok(Permit::NotNeeded) => Ok(None),
-        Ok(Permit::Refused { wait, message }) => Err((wait, format!("broker {}: {message}", choice.broker))),
+    Ok(match context.write("permit", admin.ask_permit(request)).await {
+        Ok(PermitDecision::Granted { epoch, .. } | PermitDecision::Held { epoch, .. }) => Ok(Some(epoch)),
+        Ok(PermitDecision::NotNeeded {}) => Ok(None),
+        Ok(PermitDecision::Refused(reasons)) => Err(refusal(choice.broker, &reasons)),
         Err(error @ ReconcileError::NotLeader) => return Err(error),
         Err(error) => Err((WaitReason::BrokersUnreachable, error.to_string())),
     })
@@ -117,4 +125,20 @@ fn is_unchanged(pod: &Pod, choice: &Restart) -> bool {
     let is_same = now.uid == choice.uid && !now.is_terminating;
     // Without a permit, any change to the pod may mean that its broker has started serving clients.
     is_same && (choice.broker_epoch.is_some() || now.resource_version == choice.resource_version)
+}
+
+fn refusal(broker: i32, reasons: &Reasons) -> (WaitReason, String) {
+    let wait = match reasons.named.first().map(|reason| reason.kind) {
+        Some(ReasonKind::OtherPermit) => WaitReason::OtherPermit,
+        Some(ReasonKind::Quorum) => WaitReason::Quorum,
+        Some(ReasonKind::NotEnoughInSync) => WaitReason::NotEnoughInSync,
+        Some(ReasonKind::NoSpareReplica | ReasonKind::MoveAwayFirst) => WaitReason::SingleReplica,
+        _ => WaitReason::Refused,
+    };
+    let first = reasons.named.first().map(|reason| reason.message.clone()).unwrap_or_default();
+    let message = match reasons.total {
+        0 | 1 => first,
+        total => format!("{first} (and {} more reasons)", total - 1),
+    };
+    (wait, format!("broker {broker}: {message}"))
 }

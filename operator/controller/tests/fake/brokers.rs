@@ -2,9 +2,9 @@
 
 use super::Log;
 use futures::FutureExt;
+use ottla_client::{PermitDecision, PermitRequest, Reasons};
 use ottla_operator::brokers::{
-    AdminFuture, AskPermit, Brokers, ClusterMetadata, ConfigChange, Connector, NewPartitions, NewTopic,
-    Permit, Refusals,
+    AdminFuture, Brokers, ClusterMetadata, ConfigChange, Connector, NewPartitions, NewTopic, Refusals,
 };
 use ottla_operator_core::config::Properties;
 use ottla_operator_core::observed::PartitionView;
@@ -17,7 +17,7 @@ type Hook = Box<dyn Fn() + Send + Sync>;
 pub struct FakeBrokers {
     log: Log,
     pub metadata: Mutex<ClusterMetadata>,
-    pub permit: Mutex<Result<Permit, String>>,
+    pub permit: Mutex<Result<PermitDecision, String>>,
     /// Runs during a permit request, to simulate a concurrent change.
     pub on_permit_request: Mutex<Option<Hook>>,
 }
@@ -27,7 +27,11 @@ impl FakeBrokers {
         Self {
             log,
             metadata: Mutex::default(),
-            permit: Mutex::new(Ok(Permit::Granted { epoch: 7 })),
+            permit: Mutex::new(Ok(PermitDecision::Granted {
+                epoch: 7,
+                expires_in_ms: 300_000,
+                overridden: Reasons::default(),
+            })),
             on_permit_request: Mutex::default(),
         }
     }
@@ -77,8 +81,8 @@ impl Brokers for FakeAdmin {
         async move { Ok(found) }.boxed()
     }
 
-    fn ask_permit(&self, ask: AskPermit) -> AdminFuture<'_, Permit> {
-        self.this.log.record(format!("permit {} of {}", ask.broker, ask.broker_epoch));
+    fn ask_permit(&self, request: PermitRequest) -> AdminFuture<'_, PermitDecision> {
+        self.this.log.record(format!("permit {} of {}", request.broker, request.broker_epoch.unwrap()));
         if let Some(hook) = &*self.this.on_permit_request.lock().unwrap() {
             hook();
         }
