@@ -142,8 +142,8 @@ fn invalid_configurations_are_rejected() {
     }
 }
 
-#[test]
-fn port_zero_becomes_the_port_listened_on() {
+#[tokio::test]
+async fn port_zero_becomes_the_port_listened_on() {
     let config =
         load("", &[], &["listeners=A://127.0.0.1:0", "listener.security.protocol.map=A:PLAINTEXT"]).unwrap();
     let bound = [crate::network::BoundListener::bind("A", "127.0.0.1", 0, 1).unwrap()];
