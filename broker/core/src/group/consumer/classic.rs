@@ -269,10 +269,10 @@ impl Group {
 
     /// True if `protocols` is compatible with the group's classic members.
     fn supports_classic(&self, protocol_type: &str, protocols: &[(&str, Bytes)]) -> bool {
-        let mut classic = self.members.values().filter_map(|member| member.metadata.classic.as_ref());
+        let classic = || self.members.values().filter_map(|member| member.metadata.classic.as_ref());
         protocol_type == PROTOCOL_TYPE
-            && protocols
-                .iter()
-                .any(|(name, _)| classic.all(|known| known.protocols.iter().any(|(own, _)| **own == **name)))
+            && protocols.iter().any(|(name, _)| {
+                classic().all(|known| known.protocols.iter().any(|(own, _)| **own == **name))
+            })
     }
 }

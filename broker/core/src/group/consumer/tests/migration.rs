@@ -217,3 +217,12 @@ fn classic_sessions_still_expire_after_a_failed_upgrade() {
     harness.advance(10_000);
     assert_eq!(classic_group(&harness.shard, "g").state(), classic::State::Empty);
 }
+
+#[test]
+fn a_classic_member_without_a_common_protocol_is_refused() {
+    let mut harness = harness();
+    one_classic(&mut harness);
+    beat(&mut harness, &joins("new", &["topic"]));
+    let reply = harness.joined(classic("", &[]).protocols(&["sticky", "roundrobin"]));
+    assert_eq!(reply.error, ErrorCode::InconsistentGroupProtocol);
+}
