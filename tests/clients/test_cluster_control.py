@@ -276,7 +276,7 @@ def test_kafkas_quorum_tool_describes_and_changes_the_voters(cluster, tmp_path):
     tools("metadata-quorum", "remove-controller", *change)
     assert other not in voters(cluster)
     code, text = tools("metadata-quorum", "remove-controller", *change, check=False)
-    assert code != 0 and "does not vote" in text
+    assert code != 0 and "is not a voter" in text
     properties = tmp_path / "controller.properties"
     properties.write_text(
         f"process.roles=controller\nnode.id={other}\nlog.dirs={cluster.brokers[other].data_dirs[0]}\n"
