@@ -127,6 +127,9 @@ impl Disk for FsDisk {
 
 impl FsFile {
     fn new(file: File) -> Self {
+        // Even with `relatime`, the first read after each append would update the inode. Only the file's owner
+        // may set this flag, and a refusal costs nothing but that update.
+        let _ = rustix::fs::fcntl_setfl(&file, rustix::fs::OFlags::NOATIME);
         Self { file, has_failed_sync: Mutex::new(false) }
     }
 
