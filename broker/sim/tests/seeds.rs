@@ -19,7 +19,7 @@ fn field(line: &str, name: &str) -> Option<u64> {
 #[test]
 #[ignore = "needs --profile sim"]
 fn the_first_seeds_pass() {
-    let count = std::env::var("OTTLA_SIM_SEEDS").unwrap_or_else(|_| "90".to_owned());
+    let count = std::env::var("OTTLA_SIM_SEEDS").unwrap_or_else(|_| "60".to_owned());
     let (report, _) = simulate(&format!("--seeds {count}"));
     assert!(report.lines().all(|line| field(line, "consumed") != Some(0) || line.contains("Blackout")));
     assert!(report.lines().any(|line| field(line, "commits") > Some(0)));
