@@ -8,6 +8,7 @@ mod internal_topics;
 pub mod limits;
 mod permit;
 pub mod random;
+pub mod security;
 pub mod settings;
 
 pub use error_code::ErrorCode;

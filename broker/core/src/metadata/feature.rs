@@ -8,8 +8,11 @@ pub const METADATA_VERSION: &str = "ottla.metadata.version";
 pub const METADATA_VERSION_MIN: i32 = 1;
 
 /// The highest supported level of [`METADATA_VERSION`]. Level 1 has the records with tags 1 to 13; level 2
-/// adds [`super::record::VotePreference`].
-pub const METADATA_VERSION_MAX: i32 = 2;
+/// adds [`super::record::VotePreference`]; level 3 adds the records of [`SECURITY_RECORDS`].
+pub const METADATA_VERSION_MAX: i32 = 3;
+
+/// The first level that supports ACLs, SCRAM credentials and client quotas.
+pub const SECURITY_RECORDS: i32 = 3;
 
 /// The first level that supports vote preferences.
 pub const VOTE_PREFERENCES: i32 = 2;

@@ -13,6 +13,7 @@ use bytes::Bytes;
 use ottla_protocol::RequestHeader;
 use ottla_records::validate::Sampler;
 use ottla_storage::LogSlice;
+use ottla_types::security::Principal;
 
 pub type BoxFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
@@ -40,6 +41,7 @@ pub struct ConnectionInfo {
     pub software: OnceLock<(String, String)>,
     /// Selects the compressed batches of this client that are decompressed for validation.
     pub sampler: Mutex<Sampler>,
+    principal: OnceLock<Principal>,
     is_broker: AtomicBool,
     is_paused: AtomicBool,
     /// The connection exceeds `max.connections` and has not yet proved to be a broker's.
@@ -56,11 +58,22 @@ impl ConnectionInfo {
             listener,
             software: OnceLock::new(),
             sampler: Mutex::default(),
+            principal: OnceLock::new(),
             is_broker: AtomicBool::new(false),
             is_paused: AtomicBool::new(false),
             is_provisional: AtomicBool::new(false),
             retained_bytes: AtomicUsize::new(0),
         }
+    }
+
+    /// The identity established by TLS or SASL, or else `User:ANONYMOUS`.
+    pub fn principal(&self) -> &Principal {
+        self.principal.get().unwrap_or(Principal::anonymous())
+    }
+
+    /// Records the authenticated identity. Returns `false` if the connection already has a different one.
+    pub fn authenticate_as(&self, principal: &Principal) -> bool {
+        self.principal.get_or_init(|| principal.clone()) == principal
     }
 
     /// Moves the connection to the inter-broker budget, so that it does not wait behind clients.

@@ -1,0 +1,3 @@
+//! TLS configuration, certificates and SASL mechanisms, shared by brokers, clients and the operator.
+//!
+//! This crate opens no sockets and reads no clock: callers pass it bytes and the current time.
