@@ -5,6 +5,7 @@
 //!
 //! Invariant: no input makes a decoder panic or allocate more than a small multiple of the frame's length.
 
+pub mod acl;
 pub mod api;
 pub mod cluster_admin;
 pub mod extra;

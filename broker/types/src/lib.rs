@@ -2,6 +2,7 @@
 //!
 //! This crate performs no I/O and reads no clock.
 
+pub mod acl;
 mod error_code;
 mod ids;
 mod internal_topics;

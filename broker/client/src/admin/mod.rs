@@ -1,5 +1,6 @@
 //! The admin client: topics, configuration, groups, offsets and log directories.
 
+mod acls;
 mod batch;
 mod cluster;
 mod configs;
