@@ -1,3 +1,6 @@
 //! TLS configuration, certificates and SASL mechanisms, shared by brokers, clients and the operator.
 //!
 //! This crate opens no sockets and reads no clock: callers pass it bytes and the current time.
+
+pub mod certificates;
+pub mod tls;

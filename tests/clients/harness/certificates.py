@@ -1,0 +1,101 @@
+"""Certificate authorities, certificates and key stores for tests, made with `openssl`."""
+
+import itertools
+import os
+import shutil
+import subprocess
+from dataclasses import dataclass
+from pathlib import Path
+
+LOCAL_NAMES = ("DNS:localhost", "IP:127.0.0.1")
+KEY_OPTIONS = {"ec": ["ec", "-pkeyopt", "ec_paramgen_curve:P-256"], "rsa": ["rsa:2048"]}
+_serials = itertools.count(1)
+
+
+def openssl(*arguments) -> str:
+    done = subprocess.run(["openssl", *map(str, arguments)], capture_output=True, text=True)
+    assert done.returncode == 0, done.stderr
+    return done.stdout
+
+
+@dataclass(frozen=True)
+class Certificate:
+    """The PEM files of a certificate. `keystore` holds the key followed by the certificate."""
+
+    certificate: Path
+    key: Path
+    keystore: Path
+
+    def pkcs12(self, password: str, *options) -> Path:
+        path = self.keystore.with_suffix(".p12")
+        openssl("pkcs12", "-export", "-in", self.certificate, "-inkey", self.key, "-out", path,
+                "-passout", f"pass:{password}", *options)
+        return path
+
+    def secret(self, trusted: str) -> dict[str, str]:
+        """The files of a Kubernetes TLS Secret, for `mount_secret`."""
+        return {"tls.crt": self.certificate.read_text(), "tls.key": self.key.read_text(), "ca.crt": trusted}
+
+
+class Authority:
+    """A self-signed CA whose files are in `directory`. `certificate` is the path to trust."""
+
+    def __init__(self, directory: Path, name: str = "test-ca"):
+        self.directory = Path(directory) / name
+        self.directory.mkdir(parents=True)
+        self.certificate, self.key = self.directory / "ca.crt", self.directory / "ca.key"
+        openssl("req", "-x509", "-newkey", *KEY_OPTIONS["ec"], "-nodes", "-keyout", self.key, "-out",
+                self.certificate, "-subj", f"/CN={name}", "-days", 365, "-addext", "keyUsage=keyCertSign")
+
+    @property
+    def pem(self) -> str:
+        return self.certificate.read_text()
+
+    def issue(self, subject: str, names=LOCAL_NAMES, days=30, key_type="ec", version=3) -> Certificate:
+        """Issues a certificate for servers and clients.
+
+        `subject` is a common name, or a whole name such as `/O=Example/CN=alice`. `days=-1` makes an
+        expired certificate. Version 1 has no extensions, and therefore no `names`.
+        """
+        serial = next(_serials)
+        certificate, key, keystore, request, extensions = (
+            self.directory / f"{serial}.{suffix}" for suffix in ("crt", "key", "pem", "csr", "ext"))
+        openssl("req", "-newkey", *KEY_OPTIONS[key_type], "-nodes", "-keyout", key, "-out", request, "-utf8",
+                "-subj", subject if subject.startswith("/") else f"/CN={subject}")
+        alternative_names = f"subjectAltName={','.join(names)}\n" if names else ""
+        extensions.write_text(f"extendedKeyUsage=serverAuth,clientAuth\n{alternative_names}")
+        openssl("x509", "-req", "-in", request, "-CA", self.certificate, "-CAkey", self.key, "-set_serial", serial,
+                "-days", days, "-out", certificate, *(["-extfile", extensions] if version == 3 else []))
+        keystore.write_text(key.read_text() + certificate.read_text())
+        return Certificate(certificate, key, keystore)
+
+    def broker_settings(self, own: Certificate, client_auth: str = "none") -> dict[str, str]:
+        return {**self._stores(own), "ssl.client.auth": client_auth}
+
+    def java_properties(self, own: Certificate | None = None) -> dict[str, str]:
+        """Properties for Kafka's tools and for `ottla --command-config`."""
+        return {"security.protocol": "SSL", **self._stores(own)}
+
+    def librdkafka_settings(self, own: Certificate | None = None) -> dict[str, str]:
+        identity = {"ssl.certificate.location": str(own.certificate), "ssl.key.location": str(own.key)} if own else {}
+        return {"security.protocol": "SSL", "ssl.ca.location": str(self.certificate), **identity}
+
+    def _stores(self, own: Certificate | None) -> dict[str, str]:
+        keystore = {"ssl.keystore.type": "PEM", "ssl.keystore.location": str(own.keystore)} if own else {}
+        return {"ssl.truststore.type": "PEM", "ssl.truststore.location": str(self.certificate), **keystore}
+
+
+def mount_secret(directory: Path, files: dict[str, str]):
+    """Creates or updates a Secret volume as the kubelet does, by swapping the `..data` link."""
+    data, version = directory / "..data", directory / f"..{next(_serials)}"
+    previous = data.resolve() if data.exists() else None
+    version.mkdir(parents=True)
+    for name, content in files.items():
+        (version / name).write_text(content)
+    (directory / "..data_tmp").symlink_to(version.name)
+    os.replace(directory / "..data_tmp", data)
+    for name in files:
+        if not (directory / name).is_symlink():
+            (directory / name).symlink_to(f"..data/{name}")
+    if previous:
+        shutil.rmtree(previous)
