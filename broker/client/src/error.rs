@@ -93,6 +93,9 @@ pub enum ClientError {
         /// The error message of each attempt.
         tried: Vec<String>,
     },
+    /// The broker was reached, but its certificate or its TLS parameters are not acceptable.
+    #[error("the TLS handshake with {address} failed: {reason}")]
+    Tls { address: String, reason: String },
     /// The connection closed before the response arrived.
     #[error("{address} closed the connection{}", reason.as_deref().map(|why| format!(": {why}")).unwrap_or_default())]
     Closed { address: String, reason: Option<String> },
@@ -136,7 +139,10 @@ impl ClientError {
             | ClientError::NoBroker { .. }
             | ClientError::Closed { .. }
             | ClientError::TimedOut { .. } => true,
-            ClientError::Unsupported { .. } | ClientError::Protocol { .. } | ClientError::Misuse(_) => false,
+            ClientError::Tls { .. }
+            | ClientError::Unsupported { .. }
+            | ClientError::Protocol { .. }
+            | ClientError::Misuse(_) => false,
         }
     }
 }

@@ -1,5 +1,6 @@
 //! Options common to all clients.
 
+use ottla_security::tls::ClientTls;
 use ottla_types::limits;
 use std::fmt::Display;
 use std::time::Duration;
@@ -22,6 +23,8 @@ pub struct ClientOptions {
     pub max_response_bytes: usize,
     /// Receives the cause when an operation has been waiting or retrying for three seconds.
     pub on_delay: DelayListener,
+    /// Encrypts all connections; `None` connects in plaintext.
+    pub tls: Option<ClientTls>,
 }
 
 impl Default for ClientOptions {
@@ -35,6 +38,7 @@ impl Default for ClientOptions {
             write_timeout: None,
             max_response_bytes: limits::RESPONSE_BYTES,
             on_delay: DelayListener(None),
+            tls: None,
         }
     }
 }

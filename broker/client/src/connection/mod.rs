@@ -6,6 +6,7 @@
 
 mod in_flight;
 mod reader;
+mod transport;
 
 pub use in_flight::ResponseSender;
 
@@ -37,6 +38,7 @@ pub struct Connection {
     client_id: Option<StrBytes>,
     request_timeout: Duration,
     on_delay: crate::DelayListener,
+    peer_certificate: Option<Bytes>,
 }
 
 impl Connection {
@@ -56,16 +58,19 @@ impl Connection {
         .await
         .map_err(|_| failed(format!("no answer within {:?}", options.connect_timeout)))?
         .map_err(|error| failed(error.to_string()))?;
-        Self::from_stream(stream, address.to_owned(), options).map_err(|error| failed(error.to_string()))
+        Self::from_stream(stream, address.to_owned(), address, options).await
     }
 
-    /// Like [`Connection::open_raw`], for a stream that is already connected to `address`.
-    pub fn from_stream(stream: TcpStream, address: String, options: &ClientOptions) -> std::io::Result<Self> {
-        let _ = stream.set_options(|socket| socket.set_tcp_nodelay(true));
-        if let Some(after) = options.silence_timeout {
-            stream.set_user_timeout(after)?;
-        }
-        let (reading, writing) = stream.into_split();
+    /// Like [`Connection::open_raw`], for a stream that is already connected to `address`. With TLS, the
+    /// broker's certificate must be valid for the host in `advertised`, which has the form `host:port`.
+    pub async fn from_stream(
+        stream: TcpStream,
+        address: String,
+        advertised: &str,
+        options: &ClientOptions,
+    ) -> Result<Self, ClientError> {
+        let transport = transport::establish(stream, advertised, options).await?;
+        let (reading, writing) = transport.halves;
         let in_flight = Arc::new(InFlight::new(address));
         let (outgoing, queue) = mpsc::channel(REQUESTS_IN_FLIGHT);
         let reader = tokio::spawn(reader::read(reading, in_flight.clone(), options.max_response_bytes));
@@ -83,6 +88,7 @@ impl Connection {
             client_id: Some(options.client_id.clone()).filter(|id| !id.is_empty()).map(StrBytes::from_string),
             request_timeout: options.request_timeout,
             on_delay: options.on_delay,
+            peer_certificate: transport.peer_certificate,
         })
     }
 
@@ -90,6 +96,12 @@ impl Connection {
     #[must_use]
     pub fn address(&self) -> &str {
         &self.in_flight.address
+    }
+
+    /// The broker's certificate in DER format, if the connection uses TLS.
+    #[must_use]
+    pub fn peer_certificate(&self) -> Option<&[u8]> {
+        self.peer_certificate.as_deref()
     }
 
     #[must_use]

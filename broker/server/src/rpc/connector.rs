@@ -71,11 +71,11 @@ impl Connector {
         };
         match tokio::time::timeout(self.head_start, lookup.as_mut()).await {
             Ok(Ok(found)) => self.connect_resolved(address, options, &found).await,
-            Ok(Err(_)) => connect_verified(peer, last_known, handshake, options).await,
+            Ok(Err(_)) => connect_verified(peer, address, last_known, handshake, options).await,
             Err(_) => tokio::select! {
                 biased;
                 Ok(found) = lookup.as_mut() => self.connect_resolved(address, options, &found).await,
-                Ok(connection) = connect_verified(peer, last_known, handshake, options) => Ok(connection),
+                Ok(connection) = connect_verified(peer, address, last_known, handshake, options) => Ok(connection),
                 else => Err(io::ErrorKind::NotConnected.into()),
             },
         }
@@ -90,17 +90,20 @@ impl Connector {
         let stream = TcpStream::connect(found).await?;
         let at = stream.peer_addr()?;
         self.last_known.lock().insert(address.to_owned(), at);
-        Connection::from_stream(stream, at.to_string(), options)
+        Connection::from_stream(stream, at.to_string(), address, options).await.map_err(io::Error::other)
     }
 }
 
 async fn connect_verified(
     peer: BrokerId,
+    address: &str,
     at: SocketAddr,
     handshake: &Handshake,
     options: &ClientOptions,
 ) -> io::Result<Connection> {
-    let connection = Connection::from_stream(TcpStream::connect(at).await?, at.to_string(), options)?;
+    let stream = TcpStream::connect(at).await?;
+    let connection =
+        Connection::from_stream(stream, at.to_string(), address, options).await.map_err(io::Error::other)?;
     let response = handshake::exchange(&connection, handshake, options.connect_timeout).await?;
     if response.node != peer || response.cluster_id != handshake.cluster_id {
         return Err(io::Error::other(format!(
