@@ -107,6 +107,7 @@ impl Broker {
     /// Starts a broker on the current runtime and returns once it serves clients.
     pub async fn start(config: BrokerConfig, levels: Levels, host: Host) -> Result<Self, StartError> {
         warn_of_ignored_settings(&config);
+        refuse_unsupported_protocols(&config)?;
         let config = rack::resolve(config, &*host.disk).await;
         let clock = host.clock;
         let listeners = bind_all(&config)?;
@@ -351,6 +352,15 @@ fn warn_of_ignored_settings(config: &BrokerConfig) {
     for ignored in config.settings.without_effect() {
         let note = if ignored.planned { "has no effect yet" } else { "has no effect" };
         tracing::warn!("{} is set ({}) and {note}", ignored.key, ignored.origin);
+    }
+}
+
+fn refuse_unsupported_protocols(config: &BrokerConfig) -> std::io::Result<()> {
+    match config.listener_protocols.iter().find(|(_, protocol)| protocol.uses_tls() || protocol.uses_sasl()) {
+        Some((name, protocol)) => {
+            Err(std::io::Error::other(format!("listener {name}: {} is not supported", protocol.name())))
+        }
+        None => Ok(()),
     }
 }
 

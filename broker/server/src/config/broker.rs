@@ -5,10 +5,12 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use ottla_types::security::SecurityProtocol;
 use ottla_types::{BrokerId, broker_key};
 
 use super::error::ConfigError;
 use super::listener::{self, Endpoint};
+use super::listener_settings;
 use super::memory::{MemoryBudget, memory_limit_bytes};
 use super::settings::{RawSettings, Sources};
 use crate::bootstrap::seeds::Seeds;
@@ -41,6 +43,8 @@ pub struct BrokerConfig {
     pub listeners: Vec<Endpoint>,
     /// One endpoint per non-controller listener, in the order of `listeners`.
     pub advertised_listeners: Vec<Endpoint>,
+    /// The security protocol of each of `listeners`, by name.
+    pub listener_protocols: BTreeMap<String, SecurityProtocol>,
     pub inter_broker_listener: String,
     /// The seed addresses from `controller.quorum.voters` and `controller.quorum.bootstrap.servers`.
     pub quorum: Seeds,
@@ -95,6 +99,7 @@ impl BrokerConfig {
     /// Parses `settings`, and fails if they contradict each other.
     pub fn from_settings(settings: RawSettings) -> Result<Self, ConfigError> {
         let listeners = listeners(&settings)?;
+        let listener_protocols = listener_protocols(&settings, &listeners)?;
         let advertised_listeners = advertised_listeners(&settings, &listeners)?;
         let inter_broker_listener = inter_broker_listener(&settings, &advertised_listeners)?;
         let quorum = quorum(&settings, &advertised_listeners)?;
@@ -138,6 +143,7 @@ impl BrokerConfig {
             replica_lag_time_max_ms: settings.get(broker_key!("replica.lag.time.max.ms")),
             producer_id_expiration_ms: settings.get(broker_key!("producer.id.expiration.ms")),
             listeners,
+            listener_protocols,
             advertised_listeners,
             static_settings: settings
                 .explicit()
@@ -145,6 +151,11 @@ impl BrokerConfig {
                 .collect(),
             settings,
         })
+    }
+
+    /// The security protocol of the listener `name`, which must be one of `listeners`.
+    pub fn protocol_of(&self, name: &str) -> SecurityProtocol {
+        self.listener_protocols[name]
     }
 
     /// Returns a copy in which port 0 is replaced by the port that was actually bound.
@@ -190,18 +201,29 @@ fn node_id(settings: &RawSettings) -> Result<BrokerId, ConfigError> {
 
 fn listeners(settings: &RawSettings) -> Result<Vec<Endpoint>, ConfigError> {
     let value = settings.explicit_value("listeners").unwrap_or(DEFAULT_LISTENERS);
-    let listeners =
-        listener::parse_listeners(value).map_err(|reason| settings.problem("listeners", reason))?;
-    let map = settings.text("listener.security.protocol.map");
-    for Endpoint { name, .. } in &listeners {
-        let reason = match listener::protocol_of(name, map) {
-            Some("PLAINTEXT") => continue,
-            Some(protocol) => format!("listener {name} uses {protocol}; only PLAINTEXT is supported"),
-            None => format!("listener {name} has no protocol in listener.security.protocol.map"),
-        };
-        return Err(settings.problem("listeners", reason));
+    listener::parse_listeners(value).map_err(|reason| settings.problem("listeners", reason))
+}
+
+fn listener_protocols(
+    settings: &RawSettings,
+    listeners: &[Endpoint],
+) -> Result<BTreeMap<String, SecurityProtocol>, ConfigError> {
+    const MAP: &str = "listener.security.protocol.map";
+    let mut protocols = BTreeMap::new();
+    for Endpoint { name, .. } in listeners {
+        let protocol = listener::protocol_of(name, settings.text(MAP)).ok_or_else(|| {
+            settings.problem("listeners", format!("listener {name} has no protocol in {MAP}"))
+        })?;
+        let protocol = SecurityProtocol::from_name(protocol.trim())
+            .ok_or_else(|| settings.problem(MAP, format!("{protocol} is not a security protocol")))?;
+        protocols.insert(name.clone(), protocol);
     }
-    Ok(listeners)
+    // A file that several nodes share may configure listeners that only some of them have.
+    let mapped = settings.explicit_value(MAP).unwrap_or_default().split(',');
+    let mapped = mapped.filter_map(|entry| Some(entry.split_once(':')?.0.trim()));
+    let names: Vec<_> = protocols.keys().map(String::as_str).chain(mapped).collect();
+    listener_settings::check_prefixes(settings, &names)?;
+    Ok(protocols)
 }
 
 /// Controller listeners are never advertised to clients.

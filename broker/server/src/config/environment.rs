@@ -13,10 +13,11 @@ pub enum EnvironmentName {
 }
 
 /// Variables that belong to the CLI, the build and the tests.
-const RESERVED: [&str; 7] = [
+const RESERVED: [&str; 8] = [
     "OTTLA_BIN",
     "OTTLA_BOOTSTRAP",
     "OTTLA_CACHE",
+    "OTTLA_COMMAND_CONFIG",
     "OTTLA_COMMIT",
     "OTTLA_CONFIG",
     "OTTLA_KAFKA_LIBS",
@@ -33,7 +34,7 @@ pub fn setting_of_variable(variable: &str) -> EnvironmentName {
         return EnvironmentName::Unrelated;
     }
     if let Some(name) = variable.strip_prefix("OTTLA_") {
-        let key = name.to_ascii_lowercase().replace('_', ".");
+        let key = kafka_key(name);
         let ottla_key = format!("ottla.{key}");
         return if keys::lookup(&ottla_key).is_some() {
             EnvironmentName::Setting(ottla_key)

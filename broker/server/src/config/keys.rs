@@ -2,8 +2,9 @@
 
 use ottla_types::settings::{Setting, broker, ottla, topic};
 
+/// The definition of `key`, which may have a listener prefix.
 pub(super) fn lookup(key: &str) -> Option<&'static Setting> {
-    ottla::lookup(key).or_else(|| broker::lookup(key))
+    ottla::lookup(key).or_else(|| broker::lookup(key)).or_else(|| Some(broker::lookup_prefixed(key)?.1))
 }
 
 /// The key that was probably intended: the broker-level synonym of a topic setting, or the closest match.

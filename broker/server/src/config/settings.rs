@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-use ottla_types::settings::{BrokerKey, Effect, Value};
+use ottla_types::settings::{BrokerKey, Effect, Setting, Value};
 
 use super::environment::{EnvironmentName, setting_of_variable};
 use super::error::{ConfigError, ConfigProblem, Origin};
 use super::keys;
+use super::listener_settings::{self, ListenerSettings, is_same_name};
 use super::properties::parse_properties;
 
 /// The inputs from which the configuration is loaded.
@@ -99,7 +100,7 @@ impl RawSettings {
             file.set(&property.key, &property.value, at(property.line), true)?;
         }
         for (key, value) in file.explicit {
-            self.explicit.entry(key).or_insert(value);
+            self.insert(key, value, false);
         }
         Ok(())
     }
@@ -110,10 +111,27 @@ impl RawSettings {
             let shown = if setting.is_sensitive() { "[hidden]" } else { value };
             return Err(ConfigProblem::bad_value(key, shown, reason).at(&origin));
         }
-        if replace || !self.explicit.contains_key(key) {
-            self.explicit.insert(key.to_owned(), (value.to_owned(), origin));
-        }
+        self.insert(key.to_owned(), (value.to_owned(), origin), replace);
         Ok(())
+    }
+
+    fn insert(&mut self, key: String, value: (String, Origin), replace: bool) {
+        if replace {
+            self.explicit.retain(|known, _| !is_same_name(known, &key));
+        }
+        if self.configured_key(&key).is_none() {
+            self.explicit.insert(key, value);
+        }
+    }
+
+    /// The spelling in which `key` was configured, if it was.
+    pub(super) fn configured_key(&self, key: &str) -> Option<&str> {
+        self.explicit.keys().map(String::as_str).find(|known| is_same_name(known, key))
+    }
+
+    /// The settings as they apply to the listener `name`.
+    pub fn for_listener(&self, name: &str) -> ListenerSettings<'_> {
+        ListenerSettings::new(self, name)
     }
 
     /// The configured keys with their values and origins, ordered by key.
@@ -155,8 +173,8 @@ impl RawSettings {
         self.explicit()
             .filter_map(|(key, _, origin)| {
                 let planned = match keys::lookup(key)?.effect {
-                    Effect::Applied => return None,
-                    Effect::NotImplemented => true,
+                    Effect::Applied if !listener_settings::has_ignored_prefix(key) => return None,
+                    Effect::Applied | Effect::NotImplemented => true,
                     Effect::Ignored => false,
                 };
                 Some(UnusedSetting { key: key.to_owned(), origin: origin.clone(), planned })
@@ -166,7 +184,9 @@ impl RawSettings {
 
     /// An error for the value of `key`, located where that value was set.
     pub(crate) fn problem(&self, key: &str, reason: impl Into<String>) -> ConfigError {
-        ConfigProblem::bad_value(key, self.text(key), reason).at(self.origin(key))
+        let is_sensitive = keys::lookup(key).is_some_and(Setting::is_sensitive);
+        ConfigProblem::bad_value(key, if is_sensitive { "[hidden]" } else { self.text(key) }, reason)
+            .at(self.origin(key))
     }
 }
 

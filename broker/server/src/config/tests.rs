@@ -125,7 +125,9 @@ fn a_usual_single_node_file_of_kafka_is_understood() {
 fn invalid_configurations_are_rejected() {
     for (flags, reason) in [
         (&["node.id=1", "broker.id=2"][..], "must be the same as node.id"),
-        (&["listeners=SSL://:1"], "only PLAINTEXT is supported"),
+        (&["listener.security.protocol.map=PLAINTEXT:TLS"], "is not a security protocol"),
+        (&["listener.name.other.ssl.client.auth=required"], "no listener is named OTHER"),
+        (&["listener.name.plaintext.ssl.client.auth=always"], "must be one of"),
         (&["listeners=EXTERNAL://:1"], "has no protocol"),
         (&["advertised.listeners=OTHER://h:1"], "not the name of a listener"),
         (&["controller.listener.names=PLAINTEXT"], "clients need one"),
@@ -176,4 +178,21 @@ fn limits_reach_the_network_layer() {
     assert_eq!(config.net.idle_timeout, None);
     assert_eq!(config.net.request_memory_bytes, 1_000_000);
     assert_eq!(config.http, None);
+}
+
+#[test]
+fn a_listener_prefix_overrides_the_brokers_value_from_any_source() {
+    let file = "listeners=SASL_SSL://:1,SSL://:2\nssl.keystore.location=/all\n\
+                listener.name.sasl_ssl.ssl.keystore.location=/file\n\
+                listener.name.sasl_ssl.scram-sha-512.sasl.jaas.config=secret\n";
+    let variables = [("KAFKA_LISTENER_NAME_SASL_SSL_SSL_KEYSTORE_LOCATION", "/variable")];
+    let config = load(file, &variables, &[]).unwrap();
+    let location = |name| config.settings.for_listener(name).explicit_value("ssl.keystore.location");
+    assert_eq!([location("SASL_SSL"), location("SSL")], [Some("/variable"), Some("/all")]);
+    assert!(config.protocol_of("SASL_SSL").uses_sasl());
+
+    let scram = config.settings.for_listener("SASL_SSL").for_mechanism("SCRAM-SHA-512");
+    assert_eq!(scram.explicit_value("sasl.jaas.config"), Some("secret"));
+    let error = scram.problem("sasl.jaas.config", "is wrong").to_string();
+    assert!(error.ends_with(":4: listener.name.sasl_ssl.scram-sha-512.sasl.jaas.config=[hidden]: is wrong"));
 }

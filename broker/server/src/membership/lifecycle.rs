@@ -22,7 +22,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
 
-const PLAINTEXT: i32 = 0;
 /// The pause after a rejected registration, and between heartbeats while a state change is awaited.
 pub(super) const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 pub(super) const HEARTBEAT_TIMEOUT: Duration = Duration::from_millis(1_500);
@@ -128,7 +127,7 @@ impl Lifecycle {
             listener: at.name.clone(),
             host: at.host.clone(),
             port: u32::from(at.port),
-            security_protocol: PLAINTEXT,
+            security_protocol: self.config.protocol_of(&at.name) as i32,
         });
         RegisterBroker {
             broker_id: self.config.node_id,

@@ -19,6 +19,17 @@ pub fn lookup(key: &str) -> Option<&'static Setting> {
     })
 }
 
+/// The start of a key that applies to one listener, as in `listener.name.external.ssl.client.auth`.
+pub const LISTENER_PREFIX: &str = "listener.name.";
+
+/// Splits `listener.name.<scope>.<key>` into the scope and the definition of the key. The scope is the name of
+/// a listener, optionally followed by a SASL mechanism.
+#[must_use]
+pub fn lookup_prefixed(key: &str) -> Option<(&str, &'static Setting)> {
+    let rest = key.strip_prefix(LISTENER_PREFIX)?;
+    rest.match_indices('.').find_map(|(dot, _)| Some((&rest[..dot], lookup(&rest[dot + 1..])?)))
+}
+
 /// Checks that `key` is a broker setting and that `value` is valid for it.
 pub fn validate(key: &str, value: &str) -> Result<(), InvalidSetting> {
     lookup(key).ok_or_else(|| InvalidSetting::UnknownKey { key: key.to_owned() })?.validate(value)
