@@ -3,4 +3,5 @@
 //! This crate opens no sockets and reads no clock: callers pass it bytes and the current time.
 
 pub mod certificates;
+pub mod sasl;
 pub mod tls;

@@ -9,6 +9,7 @@ mod internal_topics;
 pub mod limits;
 mod permit;
 pub mod random;
+pub mod scram;
 pub mod security;
 pub mod settings;
 

@@ -1,0 +1,150 @@
+//! The broker's side of a SASL exchange, for any mechanism.
+
+use super::oauth::{self, JwtError, JwtValidator};
+use super::{Mechanism, Password, plain, scram};
+use ottla_types::TimestampMs;
+use ottla_types::scram::{ScramCredential, ScramMechanism};
+use ottla_types::security::Principal;
+
+/// The sources against which a listener verifies clients.
+pub trait Credentials {
+    /// The password of a user that the configuration lists for PLAIN.
+    fn plain_password(&self, user: &str) -> Option<&Password>;
+
+    fn scram_credential(&self, user: &str, mechanism: ScramMechanism) -> Option<&ScramCredential>;
+
+    /// Seeds the salts of unknown users. The value must be the same on all brokers and across restarts, as real
+    /// salts are, and unknown to unauthenticated clients.
+    fn decoy_seed(&self) -> &[u8];
+
+    /// `None` if the listener does not offer OAUTHBEARER.
+    fn jwt_validator(&self) -> Option<JwtValidator>;
+}
+
+/// An exchange that awaits the client's next token.
+#[derive(Debug)]
+pub struct ServerExchange(pub(super) State);
+
+#[derive(Debug)]
+pub(super) enum State {
+    Start(Mechanism),
+    ScramFinal(Box<scram::AwaitingProof>),
+    /// The client has to acknowledge the error before the exchange fails (RFC 7628, section 3.2.3).
+    OAuthRejected(Box<Failure>),
+}
+
+/// The result of evaluating one token.
+pub enum Step {
+    /// The client must answer the token.
+    Challenge(Vec<u8>, ServerExchange),
+    Authenticated(Authenticated),
+    Failed(Failure),
+    /// The result needs a password hash or a signature check, which must not run on a network thread.
+    Expensive(Box<dyn FnOnce() -> Step + Send>),
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub struct Authenticated {
+    pub principal: Principal,
+    /// When the credential expires, if it does.
+    pub expires_at_ms: Option<TimestampMs>,
+    /// The last token for the client, possibly empty.
+    pub token: Vec<u8>,
+}
+
+/// A failed exchange. The details are for the audit log; clients get [`Failure::client_message`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Failure {
+    /// The name that the client claimed, unverified.
+    pub user: Option<String>,
+    pub reason: FailureReason,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum FailureReason {
+    #[error("malformed SASL message")]
+    Malformed,
+    #[error("unknown user")]
+    UnknownUser,
+    #[error("wrong password")]
+    WrongPassword,
+    #[error("the authorization id differs from the user name")]
+    AuthorizationId,
+    #[error("the nonce or channel binding belongs to another exchange")]
+    Replayed,
+    #[error("delegation tokens are not supported")]
+    DelegationToken,
+    #[error("invalid token: {0}")]
+    Token(#[from] JwtError),
+    #[error("the principal cannot change during re-authentication")]
+    PrincipalChanged,
+}
+
+impl FailureReason {
+    pub(super) fn of(self, user: &str) -> Failure {
+        Failure { user: Some(user.to_owned()), reason: self }
+    }
+}
+
+impl From<FailureReason> for Failure {
+    fn from(reason: FailureReason) -> Self {
+        Self { user: None, reason }
+    }
+}
+
+impl Failure {
+    /// The error message of the response. Applications match on Kafka's wording, so it is kept.
+    #[must_use]
+    pub fn client_message(&self, mechanism: Mechanism) -> String {
+        match (&self.reason, mechanism) {
+            (FailureReason::Token(_), _) => oauth::INVALID_TOKEN.to_owned(),
+            (
+                FailureReason::AuthorizationId
+                | FailureReason::DelegationToken
+                | FailureReason::PrincipalChanged,
+                _,
+            ) => format!("Authentication failed: {}", self.reason),
+            (_, Mechanism::Plain) => "Authentication failed: Invalid username or password".to_owned(),
+            _ => format!(
+                "Authentication failed during authentication due to invalid credentials with SASL mechanism \
+                 {mechanism}"
+            ),
+        }
+    }
+}
+
+impl ServerExchange {
+    #[must_use]
+    pub fn new(mechanism: Mechanism) -> Self {
+        Self(State::Start(mechanism))
+    }
+
+    /// The id of the signing key that `token` names, so that the caller can fetch a missing key first.
+    #[must_use]
+    pub fn signing_key_id(&self, token: &[u8]) -> Option<String> {
+        matches!(self.0, State::Start(Mechanism::OAuthBearer)).then(|| oauth::signing_key_id(token))?
+    }
+
+    #[must_use]
+    pub fn step(self, token: &[u8], credentials: &dyn Credentials, now_ms: TimestampMs) -> Step {
+        let step = match (self.0, str::from_utf8(token)) {
+            (State::OAuthRejected(failure), _) => Err(*failure),
+            (_, Err(_)) => Err(FailureReason::Malformed.into()),
+            (State::Start(Mechanism::Plain), Ok(message)) => plain::verify(message, credentials),
+            (State::Start(Mechanism::Scram(mechanism)), Ok(message)) => {
+                scram::challenge(mechanism, message, credentials, &super::password::random_text())
+            }
+            (State::ScramFinal(awaiting), Ok(message)) => awaiting.verify(message),
+            (State::Start(Mechanism::OAuthBearer), Ok(message)) => {
+                oauth::verify(message, credentials, now_ms)
+            }
+        };
+        step.unwrap_or_else(Step::Failed)
+    }
+}
+
+impl Step {
+    pub(super) fn authenticated(user: &str, token: Vec<u8>) -> Self {
+        Self::Authenticated(Authenticated { principal: Principal::user(user), expires_at_ms: None, token })
+    }
+}
