@@ -17,7 +17,7 @@ pub use admin::{
     Admin, AlterOp, ClusterDescription, CommittedOffset, ConfigEntry, ConfigResource, ConfigSynonym,
     CreatedTopic, GroupDescription, GroupListing, GroupMember, LogDir, NewTopic, NodeDescription, OffsetSpec,
     PartitionDescription, PartitionGrowth, QuorumDescription, QuorumReplica, Reassignment, ReplicaSize,
-    ResolvedOffset, ResourceKind, TopicDescription,
+    ResolvedOffset, ResourceKind, ScramChange, ScramCredentialInfo, TopicDescription,
 };
 pub use client::Client;
 pub use connection::{Connection, ResponseSender};

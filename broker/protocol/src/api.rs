@@ -131,7 +131,7 @@ apis! {
     DescribeClientQuotas = 48, 0..=1, flexible 1, Served;
     AlterClientQuotas = 49, 0..=1, flexible 1, Planned;
     DescribeUserScramCredentials = 50, 0..=0, flexible 0, Served;
-    AlterUserScramCredentials = 51, 0..=0, flexible 0, Planned;
+    AlterUserScramCredentials = 51, 0..=0, flexible 0, Served;
     Vote = 52, 0..=2, flexible 0, Internal;
     BeginQuorumEpoch = 53, 0..=1, flexible 1, Internal;
     EndQuorumEpoch = 54, 0..=1, flexible 1, Internal;

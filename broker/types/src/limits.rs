@@ -28,3 +28,12 @@ pub const DESCRIBED_PARTITIONS: usize = 2_000;
 
 /// Maximum decompressed size of a batch whose records the broker has to inspect.
 pub const DECOMPRESSED_BATCH_BYTES: usize = 64 << 20;
+
+/// Maximum number of users with SCRAM credentials in a cluster.
+pub const SCRAM_USERS: usize = 100_000;
+
+/// Maximum size of the user name, and of the salt, of a SCRAM credential.
+pub const SCRAM_FIELD_BYTES: usize = 512;
+
+/// Maximum number of SCRAM credentials that one request may alter, as in Kafka's controller.
+pub const SCRAM_ALTERATIONS_PER_REQUEST: usize = 10_000;

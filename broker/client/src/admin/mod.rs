@@ -9,6 +9,7 @@ mod groups;
 mod offsets;
 mod placement;
 mod topics;
+mod users;
 
 pub use batch::PartitionGrowth;
 pub use cluster::{
@@ -19,6 +20,7 @@ pub use groups::{CommittedOffset, GroupDescription, GroupListing, GroupMember};
 pub use offsets::{OffsetSpec, ResolvedOffset};
 pub use placement::Reassignment;
 pub use topics::{CreatedTopic, NewTopic, PartitionDescription, TopicDescription};
+pub use users::{ScramChange, ScramCredentialInfo};
 
 use crate::client::{Backoff, Client};
 use crate::error::{ApiError, ClientError};

@@ -54,6 +54,16 @@ impl Controller {
         self.finish(draft, Reply::UpdateFeatures(Ok(())))
     }
 
+    /// Fails unless every broker can read the records that `action` would write.
+    pub(super) fn require_metadata_version(&self, required: i32, action: &str) -> Result<(), ApiError> {
+        let (name, level) = (feature::METADATA_VERSION, self.image.feature(feature::METADATA_VERSION));
+        if level >= required {
+            return Ok(());
+        }
+        let message = format!("The cluster runs at {name} {level}; {action} requires level {required}.");
+        Err(ApiError::new(ErrorCode::UnsupportedVersion, message))
+    }
+
     fn check_feature(&self, update: &FeatureUpdate) -> Result<(), ApiError> {
         let name = &update.name;
         let level = update.level;

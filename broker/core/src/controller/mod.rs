@@ -33,6 +33,7 @@ mod producer_ids;
 mod reassign;
 mod registration;
 mod request;
+mod scram;
 mod sessions;
 mod sweep;
 #[cfg(test)]
@@ -56,6 +57,7 @@ pub use permits::MAX_PERMIT_MS;
 pub use reassign::{ReassignmentTarget, reassignments};
 pub use registration::RegisterBroker;
 pub use request::{ControllerResult, Reply, Request};
+pub use scram::ScramAlteration;
 pub use topics::{
     Assignment, CreateTopic, CreatedTopic, DeleteTopicResult, NewPartitions, TopicRef, is_valid_topic_name,
 };
@@ -186,6 +188,7 @@ impl Controller {
             Request::UpdateFeatures { updates, validate_only } => {
                 self.update_features(&updates, validate_only)
             }
+            Request::AlterScramCredentials(alterations) => self.alter_scram_credentials(alterations),
             Request::CordonBroker { broker, cordoned } => self.cordon(broker, cordoned),
             Request::AskPermit(request) => self.acquire_permit(now_ms, &request),
             Request::PermitAll { duration_ms, reason } => self.permit_all(now_ms, duration_ms, &reason),

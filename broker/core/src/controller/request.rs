@@ -10,6 +10,7 @@ use super::features::FeatureUpdate;
 use super::heartbeat::{BrokerHeartbeat, HeartbeatReply};
 use super::reassign::ReassignmentTarget;
 use super::registration::RegisterBroker;
+use super::scram::ScramAlteration;
 use super::topics::{CreateTopic, CreatedTopic, DeleteTopicResult, NewPartitions, TopicRef};
 use crate::metadata::record::Preference;
 use crate::metadata::{ConfigResource, MetadataRecord};
@@ -72,6 +73,7 @@ pub enum Request {
         updates: Vec<FeatureUpdate>,
         validate_only: bool,
     },
+    AlterScramCredentials(Vec<ScramAlteration>),
     /// Excludes a broker from replica placement, or readmits it.
     CordonBroker {
         broker: BrokerId,
@@ -120,6 +122,8 @@ pub enum Reply {
     Reassign(Vec<(TopicPartition, Result<(), ApiError>)>),
     /// An error names the first feature that was rejected.
     UpdateFeatures(Result<(), (String, ApiError)>),
+    /// One result per user.
+    AlterScramCredentials(Vec<(String, Result<(), ApiError>)>),
     CordonBroker(Result<(), ApiError>),
     Permit(PermitReply),
     PermitAll,

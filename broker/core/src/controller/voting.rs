@@ -35,15 +35,7 @@ impl Controller {
         directory: DirectoryId,
         preference: Preference,
     ) -> Result<bool, ApiError> {
-        let level = self.image.feature(feature::METADATA_VERSION);
-        if level < feature::VOTE_PREFERENCES {
-            let message = format!(
-                "The cluster runs at {} {level}; changing voters requires level {}.",
-                feature::METADATA_VERSION,
-                feature::VOTE_PREFERENCES
-            );
-            return Err(ApiError::new(ErrorCode::UnsupportedVersion, message));
-        }
+        self.require_metadata_version(feature::VOTE_PREFERENCES, "changing voters")?;
         let voters = &self.image.membership().voters;
         let node = NodeId::new(id, directory);
         let is_voter = voters.contains(&node);

@@ -23,6 +23,8 @@ pub struct ImageDelta {
     pub brokers: BTreeSet<BrokerId>,
     /// The cluster id or a feature's level changed.
     pub cluster: bool,
+    /// A SCRAM credential was set or deleted.
+    pub scram: bool,
     /// A block of producer ids was allocated.
     pub producer_ids: bool,
     /// A restart permit was granted or ended.
@@ -49,6 +51,7 @@ impl ImageDelta {
         self.configs.extend(later.configs);
         self.brokers.extend(later.brokers);
         self.cluster |= later.cluster;
+        self.scram |= later.scram;
         self.producer_ids |= later.producer_ids;
         self.permits |= later.permits;
     }
@@ -65,6 +68,7 @@ impl ImageDelta {
     pub fn between(old: &Image, new: &Image) -> Self {
         let mut delta = Self {
             cluster: old.cluster_id != new.cluster_id || old.features != new.features,
+            scram: old.scram_users != new.scram_users,
             producer_ids: old.next_producer_id != new.next_producer_id,
             permits: old.permits != new.permits,
             ..Self::default()
@@ -130,6 +134,7 @@ impl ImageDelta {
             Kind::Config(config) => {
                 self.configs.insert(ConfigResource::from_record(config)?);
             }
+            Kind::UserScramCredential(_) | Kind::RemoveUserScramCredential(_) => self.scram = true,
             Kind::ProducerIds(_) => self.producer_ids = true,
             Kind::GrantPermit(_) | Kind::EndPermit(_) => self.permits = true,
         }

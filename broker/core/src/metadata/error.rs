@@ -20,6 +20,8 @@ pub enum ReplayError {
     InvalidPartition(TopicId, i32),
     #[error("unknown vote preference {0}")]
     UnknownPreference(i32),
+    #[error("unknown SCRAM mechanism {0}")]
+    UnknownScramMechanism(i32),
     #[error("unknown config resource type {0}")]
     UnknownResourceType(i32),
 }

@@ -7,6 +7,7 @@
 use super::membership::{Membership, NodeId};
 use super::record::{Endpoint, FeatureRange, Preference};
 use super::resource::ConfigResource;
+use super::scram::ScramUser;
 use imbl::{OrdMap, OrdSet, Vector};
 use ottla_types::{
     BrokerEpoch, BrokerId, DirectoryId, LeaderEpoch, PartitionEpoch, ProducerId, TopicId, TopicIdPartition,
@@ -35,6 +36,7 @@ pub struct Image {
     pub(super) configs: OrdMap<ConfigResource, Arc<BTreeMap<String, String>>>,
     pub(super) features: OrdMap<Arc<str>, i32>,
     pub(super) next_producer_id: i64,
+    pub(super) scram_users: OrdMap<Arc<str>, Arc<ScramUser>>,
     pub(super) permits: OrdMap<BrokerId, Permit>,
     pub(super) last_permit_epoch: i64,
     pub(super) last_broker_epoch: i64,

@@ -20,6 +20,7 @@ mod membership;
 pub mod record;
 mod replay;
 mod resource;
+mod scram;
 mod snapshot;
 mod stray;
 #[cfg(test)]

@@ -7,6 +7,7 @@
 //! [image](super::Image) document the fields that they share with the records.
 
 use super::error::ReplayError;
+pub use super::scram::{RemoveUserScramCredential, UserScramCredential};
 use bytes::Bytes;
 use ottla_types::{BrokerId, DirectoryId, TopicId, Uuid};
 
@@ -14,7 +15,7 @@ use ottla_types::{BrokerId, DirectoryId, TopicId, Uuid};
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct MetadataRecord {
     /// `None` only while a record of a newer version is being decoded.
-    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14")]
+    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 17, 18")]
     pub kind: Option<Kind>,
 }
 
@@ -48,6 +49,8 @@ kinds! {
     "12" GrantPermit,
     "13" EndPermit,
     "14" VotePreference,
+    "17" UserScramCredential,
+    "18" RemoveUserScramCredential,
 }
 
 /// The identity of the cluster; the first record of its log.

@@ -87,6 +87,8 @@ impl Image {
             Kind::FeatureLevel(feature) => {
                 self.features.insert(feature.name.as_str().into(), feature.level);
             }
+            Kind::UserScramCredential(record) => self.set_scram_credential(record)?,
+            Kind::RemoveUserScramCredential(record) => self.remove_scram_credential(record)?,
             Kind::ProducerIds(ids) => self.next_producer_id = ids.next_producer_id,
             Kind::GrantPermit(grant) => {
                 let permit = Permit {

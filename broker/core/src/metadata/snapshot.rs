@@ -98,6 +98,7 @@ impl Image {
         for (resource, settings) in &self.configs {
             config_records(resource, settings, &mut records);
         }
+        records.extend(self.scram_records());
         if self.next_producer_id != 0 {
             let ids =
                 ProducerIds { broker_id: -1, broker_epoch: -1, next_producer_id: self.next_producer_id };

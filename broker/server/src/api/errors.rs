@@ -27,7 +27,9 @@ with_result! {
     UnregisterBrokerResponse,
     alter_configs_response::AlterConfigsResourceResponse,
     alter_partition_reassignments_response::ReassignablePartitionResponse,
+    alter_user_scram_credentials_response::AlterUserScramCredentialsResult,
     create_partitions_response::CreatePartitionsTopicResult,
+    describe_user_scram_credentials_response::DescribeUserScramCredentialsResult,
     elect_leaders_response::PartitionResult,
     incremental_alter_configs_response::AlterConfigsResourceResponse,
 }
@@ -62,6 +64,7 @@ codes! {
     AlterConfigsResponse: [responses];
     AlterPartitionReassignmentsResponse: error_code [responses / partitions];
     AlterReplicaLogDirsResponse: [results / partitions];
+    AlterUserScramCredentialsResponse: [results];
     ApiVersionsResponse: error_code;
     ConsumerGroupDescribeResponse: [groups];
     ConsumerGroupHeartbeatResponse: error_code;

@@ -22,6 +22,7 @@ pub mod services;
 pub mod startup_gate;
 pub mod topics;
 mod unconfigured;
+mod users;
 
 pub use admission::Admission;
 pub use context::Context;
@@ -44,6 +45,7 @@ use self::records::{
     produce,
 };
 use self::topics::{create_partitions, create_topics, delete_topics, describe_topic_partitions, metadata};
+use self::users::{alter_user_scram_credentials, describe_user_scram_credentials};
 use crate::api::services::Services;
 use crate::network::{self, BoxFuture, Request, Response};
 use bytes::Bytes;
@@ -187,7 +189,10 @@ async fn handle_body(context: &Context, body: RequestBody) -> Response {
         RequestBody::DeleteAcls(request) => context.reply(&unconfigured::delete_acls(&request)),
         RequestBody::DescribeClientQuotas(_) => context.reply(&unconfigured::describe_client_quotas()),
         RequestBody::DescribeUserScramCredentials(request) => {
-            context.reply(&unconfigured::describe_users(request))
+            context.reply(&describe_user_scram_credentials::handle(context, &request))
+        }
+        RequestBody::AlterUserScramCredentials(request) => {
+            context.reply(&alter_user_scram_credentials::handle(context, &request).await)
         }
         RequestBody::ListTransactions(_) => context.reply(&unconfigured::list_transactions()),
         RequestBody::DescribeTransactions(request) => {

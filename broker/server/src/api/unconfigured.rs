@@ -1,11 +1,10 @@
-//! ACLs, quotas, SCRAM users and transactions, answered as by a Kafka broker that has none of them.
+//! ACLs, quotas and transactions, answered as by a Kafka broker that has none of them.
 //!
 //! Administration tools and MirrorMaker list these on every cluster and fail if the APIs are missing.
 
 use kafka_protocol::messages::create_acls_response::AclCreationResult;
 use kafka_protocol::messages::delete_acls_response::DeleteAclsFilterResult;
 use kafka_protocol::messages::describe_transactions_response::TransactionState;
-use kafka_protocol::messages::describe_user_scram_credentials_response::DescribeUserScramCredentialsResult;
 use kafka_protocol::messages::*;
 use ottla_protocol::StrBytes;
 use ottla_types::ErrorCode;
@@ -36,17 +35,6 @@ pub(super) fn delete_acls(request: &DeleteAclsRequest) -> DeleteAclsResponse {
 
 pub(super) fn describe_client_quotas() -> DescribeClientQuotasResponse {
     DescribeClientQuotasResponse::default().with_entries(Some(Vec::new()))
-}
-
-pub(super) fn describe_users(
-    request: DescribeUserScramCredentialsRequest,
-) -> DescribeUserScramCredentialsResponse {
-    let results = request.users.into_iter().flatten().map(|user| {
-        DescribeUserScramCredentialsResult::default()
-            .with_user(user.name)
-            .with_error_code(ErrorCode::ResourceNotFound.code())
-    });
-    DescribeUserScramCredentialsResponse::default().with_results(results.collect())
 }
 
 pub(super) fn list_transactions() -> ListTransactionsResponse {

@@ -16,6 +16,7 @@ mod isr;
 mod large;
 mod permits;
 mod reassign;
+mod scram;
 mod topics;
 mod unclean_recovery;
 mod voting;

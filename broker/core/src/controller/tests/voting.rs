@@ -15,7 +15,7 @@ fn quorum_of(controller: &mut Controller, voters: &[i32]) {
 }
 
 /// A cluster that runs at the latest level.
-fn latest(brokers: i32) -> Controller {
+pub(super) fn latest(brokers: i32) -> Controller {
     let mut controller = cluster(brokers);
     let level = FeatureUpdate {
         name: feature::METADATA_VERSION.into(),

@@ -1,0 +1,67 @@
+use super::voting::latest;
+use super::*;
+use ottla_types::scram::{ScramCredential, ScramMechanism};
+
+fn set(user: &str, mechanism: i8, iterations: u32) -> ScramAlteration {
+    let credential =
+        ScramCredential { salt: vec![1], stored_key: vec![222], server_key: vec![222], iterations };
+    ScramAlteration { user: user.into(), mechanism, credential: Some(credential) }
+}
+
+fn delete(user: &str, mechanism: i8) -> ScramAlteration {
+    ScramAlteration { user: user.into(), mechanism, credential: None }
+}
+
+fn alter(controller: &mut Controller, alterations: Vec<ScramAlteration>) -> Vec<ErrorCode> {
+    let outcome = controller.handle(0, Request::AlterScramCredentials(alterations));
+    assert!(
+        !format!("{outcome:?} {:?}", controller.image().scram_users()).contains("222"),
+        "keys are hidden"
+    );
+    let Reply::AlterScramCredentials(results) = outcome.reply else { panic!() };
+    assert_eq!(outcome.records.len(), results.iter().filter(|(_, result)| result.is_ok()).count());
+    results
+        .into_iter()
+        .map(|(_, result)| result.map_or_else(|error| error.code, |()| ErrorCode::None))
+        .collect()
+}
+
+#[test]
+fn credentials_are_kept_per_mechanism_and_survive_a_snapshot() {
+    let mut controller = latest(1);
+    for alteration in
+        [set("a", 1, 4096), set("a", 2, 4096), set("a", 2, 16384), set("b", 1, 4096), delete("b", 1)]
+    {
+        assert_eq!(alter(&mut controller, vec![alteration]), [ErrorCode::None]);
+    }
+    let image = Image::from_snapshot(controller.image().to_snapshot()).unwrap();
+    assert_eq!(image.scram_users(), controller.image().scram_users());
+    assert_eq!(image.scram_users().len(), 1);
+    let iterations =
+        ScramMechanism::ALL.map(|mechanism| image.scram_credential("a", mechanism).unwrap().iterations);
+    assert_eq!(iterations, [4096, 16384]);
+}
+
+#[test]
+fn each_user_gets_one_result() {
+    let alterations = vec![
+        set("twice", 1, 4096),
+        set("", 1, 4096),
+        set("few", 1, 4095),
+        set("many", 1, 16385),
+        set(&"long".repeat(1000), 1, 4096),
+        set("unknown", 0, 4096),
+        delete("absent", 1),
+        set("fine", 2, 4096),
+        set("twice", 2, 4096),
+    ];
+    let unacceptable = [ErrorCode::UnacceptableCredential; 4];
+    let others = [ErrorCode::UnsupportedSaslMechanism, ErrorCode::ResourceNotFound, ErrorCode::None];
+    let expected = [&[ErrorCode::DuplicateResource][..], &unacceptable, &others].concat();
+    assert_eq!(alter(&mut latest(1), alterations), expected);
+}
+
+#[test]
+fn credentials_need_the_metadata_version_that_defines_them() {
+    assert_eq!(alter(&mut cluster(1), vec![set("a", 1, 4096)]), [ErrorCode::UnsupportedVersion]);
+}

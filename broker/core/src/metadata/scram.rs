@@ -1,0 +1,110 @@
+//! The SCRAM credentials of users, and their records (Kafka's `ScramImage`).
+
+use super::error::ReplayError;
+use super::image::Image;
+use super::record::MetadataRecord;
+use imbl::OrdMap;
+use ottla_types::scram::{ScramCredential, ScramMechanism};
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+
+/// Creates or replaces a user's credential for one mechanism. Requires metadata version 3.
+#[derive(Clone, PartialEq, prost::Message)]
+#[prost(skip_debug)]
+pub struct UserScramCredential {
+    #[prost(string, tag = "1")]
+    pub user: String,
+    /// The id of a [`ScramMechanism`].
+    #[prost(int32, tag = "2")]
+    pub mechanism: i32,
+    #[prost(bytes = "vec", tag = "3")]
+    pub salt: Vec<u8>,
+    #[prost(bytes = "vec", tag = "4")]
+    pub stored_key: Vec<u8>,
+    #[prost(bytes = "vec", tag = "5")]
+    pub server_key: Vec<u8>,
+    #[prost(uint32, tag = "6")]
+    pub iterations: u32,
+}
+
+/// Deletes a user's credential for one mechanism. Requires metadata version 3.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct RemoveUserScramCredential {
+    #[prost(string, tag = "1")]
+    pub user: String,
+    #[prost(int32, tag = "2")]
+    pub mechanism: i32,
+}
+
+impl UserScramCredential {
+    #[must_use]
+    pub fn new(user: &str, mechanism: ScramMechanism, credential: ScramCredential) -> Self {
+        let ScramCredential { salt, stored_key, server_key, iterations } = credential;
+        Self {
+            user: user.to_owned(),
+            mechanism: mechanism.id().into(),
+            salt,
+            stored_key,
+            server_key,
+            iterations,
+        }
+    }
+}
+
+impl fmt::Debug for UserScramCredential {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut record = formatter.debug_struct("UserScramCredential");
+        record.field("user", &self.user).field("mechanism", &self.mechanism).finish_non_exhaustive()
+    }
+}
+
+/// The credentials of one user; never empty.
+pub type ScramUser = BTreeMap<ScramMechanism, ScramCredential>;
+
+impl Image {
+    #[must_use]
+    pub const fn scram_users(&self) -> &OrdMap<Arc<str>, Arc<ScramUser>> {
+        &self.scram_users
+    }
+
+    #[must_use]
+    pub fn scram_credential(&self, user: &str, mechanism: ScramMechanism) -> Option<&ScramCredential> {
+        self.scram_users.get(user)?.get(&mechanism)
+    }
+
+    pub(super) fn set_scram_credential(&mut self, record: &UserScramCredential) -> Result<(), ReplayError> {
+        let UserScramCredential { user, mechanism, salt, stored_key, server_key, iterations } =
+            record.clone();
+        let mechanism = parse_mechanism(mechanism)?;
+        let credentials = Arc::make_mut(self.scram_users.entry(user.into()).or_default());
+        credentials.insert(mechanism, ScramCredential { salt, stored_key, server_key, iterations });
+        Ok(())
+    }
+
+    pub(super) fn remove_scram_credential(
+        &mut self,
+        record: &RemoveUserScramCredential,
+    ) -> Result<(), ReplayError> {
+        let mechanism = parse_mechanism(record.mechanism)?;
+        if let Some(credentials) = self.scram_users.get_mut(record.user.as_str()) {
+            Arc::make_mut(credentials).remove(&mechanism);
+            if credentials.is_empty() {
+                self.scram_users.remove(record.user.as_str());
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn scram_records(&self) -> impl Iterator<Item = MetadataRecord> {
+        self.scram_users.iter().flat_map(|(user, credentials)| {
+            credentials.iter().map(|(mechanism, credential)| {
+                UserScramCredential::new(user, *mechanism, credential.clone()).into()
+            })
+        })
+    }
+}
+
+fn parse_mechanism(id: i32) -> Result<ScramMechanism, ReplayError> {
+    ScramMechanism::from_id(id).ok_or(ReplayError::UnknownScramMechanism(id))
+}

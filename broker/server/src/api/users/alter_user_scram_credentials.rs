@@ -1,0 +1,92 @@
+//! AlterUserScramCredentials (key 51, KIP-554): sets and deletes the SCRAM credentials of users.
+
+use crate::api::Context;
+use crate::api::errors::WithResult;
+use kafka_protocol::messages::alter_user_scram_credentials_request::ScramCredentialUpsertion;
+use kafka_protocol::messages::alter_user_scram_credentials_response::AlterUserScramCredentialsResult;
+use kafka_protocol::messages::{AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse};
+use ottla_core::controller::{ApiError, Reply, Request, ScramAlteration};
+use ottla_core::diagnostics::quote;
+use ottla_protocol::StrBytes;
+use ottla_security::sasl::scram::SaltedPassword;
+use ottla_types::scram::{ScramCredential, ScramMechanism};
+use ottla_types::security::AUDIT_TARGET;
+use ottla_types::{ErrorCode, limits};
+use std::collections::{BTreeMap, BTreeSet};
+
+type Results = Vec<(String, Result<(), ApiError>)>;
+
+/// Responds once this broker authenticates with the new credentials.
+pub async fn handle(
+    context: &Context,
+    request: &AlterUserScramCredentialsRequest,
+) -> AlterUserScramCredentialsResponse {
+    let results = alter(context, request).await.unwrap_or_else(|error| fail_all(request, &error));
+    let results = results.into_iter().map(|(user, result)| {
+        AlterUserScramCredentialsResult::default()
+            .with_user(StrBytes::from_string(user))
+            .with_error_message(None)
+            .with_result(result)
+    });
+    AlterUserScramCredentialsResponse::default().with_results(results.collect())
+}
+
+async fn alter(context: &Context, request: &AlterUserScramCredentialsRequest) -> Result<Results, ApiError> {
+    let limit = limits::SCRAM_ALTERATIONS_PER_REQUEST;
+    if request.deletions.len() + request.upsertions.len() > limit {
+        let message = format!("A request can alter at most {limit} credentials");
+        return Err(ApiError::new(ErrorCode::PolicyViolation, message));
+    }
+    let deletions = request.deletions.iter().map(|deletion| ScramAlteration {
+        user: deletion.name.to_string(),
+        mechanism: deletion.mechanism,
+        credential: None,
+    });
+    let upsertions = request.upsertions.iter().map(|upsertion| ScramAlteration {
+        user: upsertion.name.to_string(),
+        mechanism: upsertion.mechanism,
+        credential: Some(credential(upsertion).unwrap_or_default()),
+    });
+    let alterations: Vec<_> = deletions.chain(upsertions).collect();
+    match context.broker.metadata.submit(Request::AlterScramCredentials(alterations.clone())).await? {
+        Reply::AlterScramCredentials(results) => {
+            audit(context, &alterations, &results);
+            Ok(results)
+        }
+        _ => Err(ErrorCode::UnknownServerError.into()),
+    }
+}
+
+/// Derives the stored keys here, so that the salted password is not forwarded. The controller rejects the
+/// empty credential that stands in for `None`.
+fn credential(upsertion: &ScramCredentialUpsertion) -> Option<ScramCredential> {
+    let salted = SaltedPassword {
+        mechanism: ScramMechanism::from_id(upsertion.mechanism.into())?,
+        salt: upsertion.salt.to_vec(),
+        iterations: upsertion.iterations.try_into().ok()?,
+        hash: upsertion.salted_password.to_vec(),
+    };
+    (!salted.hash.is_empty()).then(|| salted.credential())
+}
+
+fn fail_all(request: &AlterUserScramCredentialsRequest, error: &ApiError) -> Results {
+    let deleted = request.deletions.iter().map(|deletion| deletion.name.as_str());
+    let users: BTreeSet<_> =
+        deleted.chain(request.upsertions.iter().map(|upsertion| &*upsertion.name)).collect();
+    users.into_iter().map(|user| (user.to_owned(), Err(error.clone()))).collect()
+}
+
+fn audit(context: &Context, alterations: &[ScramAlteration], results: &Results) {
+    let (principal, host) = (context.connection.principal().as_str(), context.peer.ip());
+    let by_user: BTreeMap<_, _> =
+        alterations.iter().map(|alteration| (&alteration.user, alteration)).collect();
+    for alteration in
+        results.iter().filter(|(_, result)| result.is_ok()).filter_map(|(user, _)| by_user.get(user))
+    {
+        let action = if alteration.credential.is_some() { "set" } else { "deleted" };
+        let mechanism =
+            ScramMechanism::from_id(alteration.mechanism.into()).map_or("SCRAM", ScramMechanism::name);
+        let user = quote(&alteration.user);
+        tracing::info!(target: AUDIT_TARGET, principal, %host, "{action} the {mechanism} credential of user {user}");
+    }
+}

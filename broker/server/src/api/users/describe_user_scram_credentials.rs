@@ -1,0 +1,54 @@
+//! DescribeUserScramCredentials (key 50, KIP-554): the mechanisms and iterations of users, without secrets.
+
+use crate::api::Context;
+use crate::api::errors::WithResult;
+use kafka_protocol::messages::describe_user_scram_credentials_response::{
+    CredentialInfo, DescribeUserScramCredentialsResult,
+};
+use kafka_protocol::messages::{DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse};
+use ottla_core::controller::ApiError;
+use ottla_core::metadata::Image;
+use ottla_protocol::StrBytes;
+use ottla_types::ErrorCode;
+use std::collections::BTreeMap;
+
+/// Describes all users if the request names none.
+pub fn handle(
+    context: &Context,
+    request: &DescribeUserScramCredentialsRequest,
+) -> DescribeUserScramCredentialsResponse {
+    let image = context.image();
+    let mut mentions: BTreeMap<&str, usize> = BTreeMap::new();
+    for user in request.users.iter().flatten() {
+        *mentions.entry(&user.name).or_default() += 1;
+    }
+    if mentions.is_empty() {
+        mentions.extend(image.scram_users().keys().map(|user| (&**user, 1)));
+    }
+    let results = mentions.into_iter().map(|(user, mentions)| describe(&image, user, mentions));
+    DescribeUserScramCredentialsResponse::default().with_error_message(None).with_results(results.collect())
+}
+
+fn describe(image: &Image, user: &str, mentions: usize) -> DescribeUserScramCredentialsResult {
+    let result = DescribeUserScramCredentialsResult::default()
+        .with_user(StrBytes::from_string(user.to_owned()))
+        .with_error_message(None);
+    match image.scram_users().get(user) {
+        _ if mentions > 1 => result.with_result(Err(ApiError::new(
+            ErrorCode::DuplicateResource,
+            format!("Cannot describe SCRAM credentials for the same user twice in a single request: {user}"),
+        ))),
+        None => result.with_result(Err(ApiError::new(
+            ErrorCode::ResourceNotFound,
+            format!("Attempt to describe a user credential that does not exist: {user}"),
+        ))),
+        Some(credentials) => {
+            let infos = credentials.iter().map(|(mechanism, credential)| {
+                CredentialInfo::default()
+                    .with_mechanism(mechanism.id())
+                    .with_iterations(credential.iterations as i32)
+            });
+            result.with_credential_infos(infos.collect())
+        }
+    }
+}
