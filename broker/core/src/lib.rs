@@ -12,4 +12,5 @@ pub mod metadata;
 pub mod permit;
 pub mod placement;
 pub mod quorum;
+pub mod quota;
 pub mod replication;

@@ -129,7 +129,7 @@ apis! {
     ListPartitionReassignments = 46, 0..=0, flexible 0, Served;
     OffsetDelete = 47, 0..=0, flexible NEVER, Served;
     DescribeClientQuotas = 48, 0..=1, flexible 1, Served;
-    AlterClientQuotas = 49, 0..=1, flexible 1, Planned;
+    AlterClientQuotas = 49, 0..=1, flexible 1, Served;
     DescribeUserScramCredentials = 50, 0..=0, flexible 0, Served;
     AlterUserScramCredentials = 51, 0..=0, flexible 0, Served;
     Vote = 52, 0..=2, flexible 0, Internal;

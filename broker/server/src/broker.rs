@@ -32,6 +32,7 @@ use crate::observability::metrics::{Metrics, MetricsOptions};
 use crate::process::clock::Clock;
 use crate::process::signals::StopSignals;
 use crate::process::{Host, memory};
+use crate::quotas::ClientUsage;
 use crate::replicas::Replicas;
 use crate::replicas::maintenance::{self, Inbox, Maintenance};
 use crate::replicas::move_dirs::DirMover;
@@ -295,6 +296,7 @@ impl Base {
             group_metrics,
             levels,
             fetch_sessions: Mutex::new(Cache::new(limits, rand::random())),
+            usage: ClientUsage::new(config.clone(), clock, metadata.clone(), metrics),
             admission: Admission::new(&config.memory),
             producer_ids: Default::default(),
         })

@@ -22,6 +22,7 @@ pub mod observability;
 #[cfg(feature = "simulation")]
 pub mod probe;
 pub mod process;
+mod quotas;
 mod replicas;
 mod rpc;
 

@@ -8,6 +8,7 @@ mod ids;
 mod internal_topics;
 pub mod limits;
 mod permit;
+pub mod quota;
 pub mod random;
 pub mod scram;
 pub mod security;

@@ -37,3 +37,15 @@ pub const SCRAM_FIELD_BYTES: usize = 512;
 
 /// Maximum number of SCRAM credentials that one request may alter, as in Kafka's controller.
 pub const SCRAM_ALTERATIONS_PER_REQUEST: usize = 10_000;
+
+/// Maximum number of entities with client quotas in a cluster.
+pub const QUOTA_ENTITIES: usize = 100_000;
+
+/// Maximum number of entities that one request may alter, like the record limit of Kafka's controller.
+pub const QUOTA_ENTITIES_PER_REQUEST: usize = 10_000;
+
+/// Maximum length of a user name or client id in a quota entity.
+pub const QUOTA_NAME_BYTES: usize = 1024;
+
+/// Maximum number of clients whose usage is tracked separately under the default entities of one quota key.
+pub const QUOTA_TRACKED_CLIENTS: usize = 20_000;

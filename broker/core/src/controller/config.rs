@@ -2,6 +2,7 @@
 
 use crate::metadata::StaticSettings;
 use crate::permit::PermitPolicy;
+use crate::quota::Window;
 
 /// The controller's settings, which are fixed for its term.
 #[derive(Debug, Clone)]
@@ -27,6 +28,8 @@ pub struct ControllerConfig {
     /// This broker's static settings, which apply where the metadata has no override.
     pub file: StaticSettings,
     pub permit_policy: PermitPolicy,
+    /// `controller.quota.window.*`: a client may use this period's worth of mutations at once.
+    pub mutation_window: Window,
     /// Seeds topic ids and placement, and must differ for every controller.
     pub seed: u64,
 }
@@ -46,6 +49,7 @@ impl ControllerConfig {
             balance_interval_ms: Some(300_000),
             file: StaticSettings::new(),
             permit_policy: PermitPolicy::default(),
+            mutation_window: Window::default(),
             seed,
         }
     }

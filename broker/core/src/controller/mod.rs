@@ -13,6 +13,7 @@
 
 mod alter_configs;
 mod alter_partition;
+mod client_quotas;
 mod config;
 mod describe;
 mod directories;
@@ -27,6 +28,7 @@ mod heartbeat;
 mod invariants;
 pub mod membership;
 mod move_away;
+mod mutation_quota;
 mod partition;
 mod permits;
 mod producer_ids;
@@ -53,6 +55,7 @@ pub use elect::ElectionType;
 pub use error::ApiError;
 pub use features::{FeatureUpdate, UpgradeType};
 pub use heartbeat::{BrokerHeartbeat, HeartbeatReply};
+pub use mutation_quota::MeteredClient;
 pub use permits::MAX_PERMIT_MS;
 pub use reassign::{ReassignmentTarget, reassignments};
 pub use registration::RegisterBroker;
@@ -66,6 +69,7 @@ pub use unclean_recovery::ReplicaLogInfo;
 use crate::metadata::{Image, Membership};
 use crate::permit::Deadlines;
 use draft::Draft;
+use mutation_quota::MutationQuota;
 use ottla_types::TopicIdPartition;
 use ottla_types::random::SplitMix64;
 use sessions::{Sessions, Shutdown};
@@ -83,6 +87,7 @@ pub struct Controller {
     sessions: Sessions,
     random: SplitMix64,
     permit_deadlines: Deadlines,
+    mutation_quota: MutationQuota,
     /// When this controller took over, monotonic milliseconds.
     since_ms: u64,
     /// The time of the next automatic preferred leader election.
@@ -106,6 +111,7 @@ impl Controller {
         let permit_deadlines = Deadlines::default();
         let mut controller = Self {
             image,
+            mutation_quota: MutationQuota::new(config.mutation_window, config.seed),
             config,
             sessions,
             random,
@@ -179,6 +185,10 @@ impl Controller {
             Request::AlterConfigs { resources, validate_only } => {
                 self.replace_configs(resources, validate_only)
             }
+            Request::AlterClientQuotas { alterations, validate_only } => {
+                self.alter_client_quotas(&alterations, validate_only)
+            }
+            Request::Metered { client, request } => self.handle_metered(now_ms, &client, *request),
             Request::AlterPartition { broker, epoch, topics } => self.alter_partition(broker, epoch, &topics),
             Request::AssignReplicas(request) => self.assign_replicas(&request),
             Request::ElectLeaders { kind, partitions } => self.elect_leaders(kind, partitions),

@@ -8,6 +8,7 @@ use super::elect::ElectionType;
 use super::error::ApiError;
 use super::features::FeatureUpdate;
 use super::heartbeat::{BrokerHeartbeat, HeartbeatReply};
+use super::mutation_quota::MeteredClient;
 use super::reassign::ReassignmentTarget;
 use super::registration::RegisterBroker;
 use super::scram::ScramAlteration;
@@ -15,6 +16,7 @@ use super::topics::{CreateTopic, CreatedTopic, DeleteTopicResult, NewPartitions,
 use crate::metadata::record::Preference;
 use crate::metadata::{ConfigResource, MetadataRecord};
 use crate::permit::{AcquirePermit, PermitReply};
+use crate::quota::QuotaAlteration;
 use ottla_types::{BrokerEpoch, BrokerId, DirectoryId, TopicId, TopicPartition};
 use std::ops::Range;
 
@@ -52,6 +54,16 @@ pub enum Request {
     AlterConfigs {
         resources: Vec<ReplaceConfigs>,
         validate_only: bool,
+    },
+    AlterClientQuotas {
+        alterations: Vec<QuotaAlteration>,
+        validate_only: bool,
+    },
+    /// Handles `request` and charges it to the client's `controller_mutation_rate`. It is sent only if that quota
+    /// is set, which implies that every broker knows this variant.
+    Metered {
+        client: MeteredClient,
+        request: Box<Request>,
     },
     AlterPartition {
         broker: BrokerId,
@@ -116,6 +128,11 @@ pub enum Reply {
     CreatePartitions(Vec<(String, Result<(), ApiError>)>),
     /// The reply to both AlterConfigs and IncrementalAlterConfigs.
     AlterConfigs(Vec<(ConfigResource, Result<(), ApiError>)>),
+    AlterClientQuotas(Vec<Result<(), ApiError>>),
+    Metered {
+        reply: Box<Reply>,
+        throttle_ms: u64,
+    },
     AlterPartition(Result<AlteredPartitions, ApiError>),
     AssignReplicas(Result<AssignedReplicas, ApiError>),
     ElectLeaders(Vec<(TopicPartition, Result<(), ApiError>)>),

@@ -25,6 +25,8 @@ pub struct ImageDelta {
     pub cluster: bool,
     /// A SCRAM credential was set or deleted.
     pub scram: bool,
+    /// A client quota was set or removed.
+    pub client_quotas: bool,
     /// A block of producer ids was allocated.
     pub producer_ids: bool,
     /// A restart permit was granted or ended.
@@ -52,6 +54,7 @@ impl ImageDelta {
         self.brokers.extend(later.brokers);
         self.cluster |= later.cluster;
         self.scram |= later.scram;
+        self.client_quotas |= later.client_quotas;
         self.producer_ids |= later.producer_ids;
         self.permits |= later.permits;
     }
@@ -69,6 +72,7 @@ impl ImageDelta {
         let mut delta = Self {
             cluster: old.cluster_id != new.cluster_id || old.features != new.features,
             scram: old.scram_users != new.scram_users,
+            client_quotas: old.client_quotas != new.client_quotas,
             producer_ids: old.next_producer_id != new.next_producer_id,
             permits: old.permits != new.permits,
             ..Self::default()
@@ -135,6 +139,7 @@ impl ImageDelta {
                 self.configs.insert(ConfigResource::from_record(config)?);
             }
             Kind::UserScramCredential(_) | Kind::RemoveUserScramCredential(_) => self.scram = true,
+            Kind::ClientQuota(_) => self.client_quotas = true,
             Kind::ProducerIds(_) => self.producer_ids = true,
             Kind::GrantPermit(_) | Kind::EndPermit(_) => self.permits = true,
         }

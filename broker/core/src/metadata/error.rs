@@ -18,6 +18,10 @@ pub enum ReplayError {
     /// A partition that does not exist, or a new one that leaves a gap.
     #[error("invalid partition index {1} for topic {0}")]
     InvalidPartition(TopicId, i32),
+    #[error("unknown quota key or entity type {0:?}")]
+    UnknownQuotaName(String),
+    #[error("the quota {0} is not positive")]
+    InvalidQuotaValue(String),
     #[error("unknown vote preference {0}")]
     UnknownPreference(i32),
     #[error("unknown SCRAM mechanism {0}")]

@@ -8,6 +8,7 @@ use super::membership::{Membership, NodeId};
 use super::record::{Endpoint, FeatureRange, Preference};
 use super::resource::ConfigResource;
 use super::scram::ScramUser;
+use crate::quota::ClientQuotas;
 use imbl::{OrdMap, OrdSet, Vector};
 use ottla_types::{
     BrokerEpoch, BrokerId, DirectoryId, LeaderEpoch, PartitionEpoch, ProducerId, TopicId, TopicIdPartition,
@@ -34,6 +35,7 @@ pub struct Image {
     pub(super) reassigning: OrdSet<TopicIdPartition>,
     pub(super) partition_count: usize,
     pub(super) configs: OrdMap<ConfigResource, Arc<BTreeMap<String, String>>>,
+    pub(super) client_quotas: ClientQuotas,
     pub(super) features: OrdMap<Arc<str>, i32>,
     pub(super) next_producer_id: i64,
     pub(super) scram_users: OrdMap<Arc<str>, Arc<ScramUser>>,
@@ -272,6 +274,11 @@ impl Image {
     #[must_use]
     pub const fn configs(&self) -> &OrdMap<ConfigResource, Arc<BTreeMap<String, String>>> {
         &self.configs
+    }
+
+    #[must_use]
+    pub const fn client_quotas(&self) -> &ClientQuotas {
+        &self.client_quotas
     }
 
     /// The finalized level of each feature.

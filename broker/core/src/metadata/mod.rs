@@ -17,6 +17,7 @@ pub mod feature;
 mod image;
 mod invariants;
 mod membership;
+mod quota_record;
 pub mod record;
 mod replay;
 mod resource;

@@ -11,11 +11,13 @@ pub use super::scram::{RemoveUserScramCredential, UserScramCredential};
 use bytes::Bytes;
 use ottla_types::{BrokerId, DirectoryId, TopicId, Uuid};
 
+pub use super::quota_record::{ClientQuota, QuotaEntityPart, QuotaLimit};
+
 /// One change to the cluster metadata.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct MetadataRecord {
     /// `None` only while a record of a newer version is being decoded.
-    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 17, 18")]
+    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 17, 18, 19")]
     pub kind: Option<Kind>,
 }
 
@@ -51,6 +53,7 @@ kinds! {
     "14" VotePreference,
     "17" UserScramCredential,
     "18" RemoveUserScramCredential,
+    "19" ClientQuota,
 }
 
 /// The identity of the cluster; the first record of its log.

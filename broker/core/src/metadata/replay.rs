@@ -81,6 +81,7 @@ impl Image {
             Kind::PartitionChanges(changes) => self.change_partitions(changes)?,
             Kind::RemoveTopic(topic) => self.remove_topic(topic)?,
             Kind::Config(config) => self.set_config(config)?,
+            Kind::ClientQuota(quota) => self.client_quotas.replay(quota)?,
             Kind::FeatureLevel(feature) if feature.level == 0 => {
                 self.features.remove(feature.name.as_str());
             }

@@ -99,6 +99,8 @@ impl Image {
             config_records(resource, settings, &mut records);
         }
         records.extend(self.scram_records());
+        let quotas = self.client_quotas.entities().iter();
+        records.extend(quotas.map(|(entity, values)| MetadataRecord::from(values.to_record(entity))));
         if self.next_producer_id != 0 {
             let ids =
                 ProducerIds { broker_id: -1, broker_epoch: -1, next_producer_id: self.next_producer_id };

@@ -1,6 +1,7 @@
 //! Per-request state and helpers shared by all handlers.
 
 use super::errors::ErrorCodes;
+use super::quotas::{RequestQuotas, ThrottleTime};
 use crate::api::services::Services;
 use crate::network::{ConnectionInfo, RepeatLimit, Request, Response, Retained};
 use crate::replicas::Partition;
@@ -10,6 +11,7 @@ use ottla_core::fetch_session::{PartitionKey, TopicRef};
 use ottla_core::metadata::Image;
 use ottla_protocol::{ApiKey, encode_response};
 use ottla_types::{ErrorCode, TopicId};
+use std::borrow::Cow;
 use std::sync::Arc;
 
 /// A request's header and connection, and the broker services that handle it.
@@ -26,6 +28,7 @@ pub struct Context {
     pub connection: Arc<ConnectionInfo>,
     /// A handler lowers this when it drops the request before a long wait.
     pub retained: Retained,
+    pub(super) quotas: RequestQuotas,
     /// When the request's last byte arrived.
     pub received_at: std::time::Instant,
 }
@@ -33,6 +36,7 @@ pub struct Context {
 impl Context {
     pub fn new(broker: Arc<Services>, key: ApiKey, request: &Request) -> Self {
         Self {
+            quotas: RequestQuotas::of(&broker, request),
             broker,
             key,
             version: request.header.api_version,
@@ -130,10 +134,14 @@ impl Context {
         }
     }
 
-    /// Encodes the response frame and counts its error codes.
-    pub fn reply(&self, body: &(impl Encodable + ErrorCodes)) -> Response {
+    /// Encodes the response frame with its throttle time, and counts its error codes.
+    pub fn reply(&self, body: &(impl Encodable + ErrorCodes + ThrottleTime + Clone)) -> Response {
+        let mut body = Cow::Borrowed(body);
+        if let throttle_time_ms @ 1.. = self.throttle_time_ms() {
+            body.to_mut().set_throttle_time_ms(throttle_time_ms);
+        }
         body.each_code(&mut |code| self.count_error(code));
-        match encode_response(self.key, self.version, self.correlation_id, body) {
+        match encode_response(self.key, self.version, self.correlation_id, &*body) {
             Ok(frame) => Response::bytes(frame),
             Err(error) => {
                 // Responses are ordered, so the connection cannot continue with one missing.

@@ -23,8 +23,10 @@ macro_rules! with_result {
 
 with_result! {
     AddRaftVoterResponse,
+    DescribeClientQuotasResponse,
     RemoveRaftVoterResponse,
     UnregisterBrokerResponse,
+    alter_client_quotas_response::EntryData,
     alter_configs_response::AlterConfigsResourceResponse,
     alter_partition_reassignments_response::ReassignablePartitionResponse,
     alter_user_scram_credentials_response::AlterUserScramCredentialsResult,
@@ -61,6 +63,7 @@ macro_rules! codes {
 
 codes! {
     AddRaftVoterResponse: error_code;
+    AlterClientQuotasResponse: [entries];
     AlterConfigsResponse: [responses];
     AlterPartitionReassignmentsResponse: error_code [responses / partitions];
     AlterReplicaLogDirsResponse: [results / partitions];

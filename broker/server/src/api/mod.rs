@@ -17,6 +17,7 @@ mod errors;
 pub mod groups;
 pub mod inter_broker;
 pub mod partitions;
+mod quotas;
 pub mod records;
 pub mod services;
 pub mod startup_gate;
@@ -40,6 +41,7 @@ use self::partitions::{
     alter_partition_reassignments, alter_replica_log_dirs, describe_log_dirs, elect_leaders,
     list_partition_reassignments,
 };
+use self::quotas::{alter_client_quotas, describe_client_quotas};
 use self::records::{
     delete_records, describe_producers, fetch, init_producer_id, list_offsets, offset_for_leader_epoch,
     produce,
@@ -47,15 +49,20 @@ use self::records::{
 use self::topics::{create_partitions, create_topics, delete_topics, describe_topic_partitions, metadata};
 use self::users::{alter_user_scram_credentials, describe_user_scram_credentials};
 use crate::api::services::Services;
-use crate::network::{self, BoxFuture, Request, Response};
+use crate::network::{self, Acceptance, BoxFuture, Request, Response};
 use bytes::Bytes;
 use ottla_protocol::{ApiKey, RequestBody, api, decode_request};
 use ottla_types::ErrorCode;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 impl network::Handler for Services {
     fn handle(self: Arc<Self>, request: Request) -> BoxFuture<Response> {
         Box::pin(dispatch(self, request))
+    }
+
+    fn accept(&self, listener: &str, address: IpAddr) -> Acceptance {
+        self.usage.accept(listener, address)
     }
 }
 
@@ -72,6 +79,9 @@ async fn dispatch(broker: Arc<Services>, request: Request) -> Response {
         return context.refuse_by_closing(ErrorCode::UnsupportedVersion, unsupported(key, context.version));
     }
     let mut body = request.into_body();
+    if key == ApiKey::Produce {
+        context.charge_produce(body.len());
+    }
     if key != ApiKey::Produce && body.len() <= crate::network::OWN_BUFFER_BYTES {
         // A request that waits would otherwise keep the whole buffer allocated.
         body = Bytes::copy_from_slice(&body);
@@ -187,7 +197,12 @@ async fn handle_body(context: &Context, body: RequestBody) -> Response {
         RequestBody::DescribeAcls(_) => context.reply(&unconfigured::describe_acls()),
         RequestBody::CreateAcls(request) => context.reply(&unconfigured::create_acls(&request)),
         RequestBody::DeleteAcls(request) => context.reply(&unconfigured::delete_acls(&request)),
-        RequestBody::DescribeClientQuotas(_) => context.reply(&unconfigured::describe_client_quotas()),
+        RequestBody::DescribeClientQuotas(request) => {
+            context.reply(&describe_client_quotas::handle(context, &request))
+        }
+        RequestBody::AlterClientQuotas(request) => {
+            context.reply(&alter_client_quotas::handle(context, request).await)
+        }
         RequestBody::DescribeUserScramCredentials(request) => {
             context.reply(&describe_user_scram_credentials::handle(context, &request))
         }

@@ -12,6 +12,7 @@ use crate::observability::diagnostics::quorum::QuorumMonitor;
 use crate::observability::logging::Levels;
 use crate::observability::metrics::Metrics;
 use crate::process::clock::Clock;
+use crate::quotas::ClientUsage;
 use crate::replicas::Replicas;
 use crate::replicas::move_dirs::DirMover;
 use ottla_core::fetch_session;
@@ -40,6 +41,7 @@ pub struct Services {
     pub quorum_monitor: Arc<QuorumMonitor>,
     pub levels: Levels,
     pub fetch_sessions: Mutex<fetch_session::Cache>,
+    pub usage: Arc<ClientUsage>,
     pub admission: Admission,
     pub producer_ids: ProducerIds,
 }

@@ -4,9 +4,10 @@
 //! once this broker has been unfenced.
 
 use super::inter_broker::InterBrokerApi;
-use crate::network::{BoxFuture, ConnectionInfo, Handler, Request, Response};
+use crate::network::{Acceptance, BoxFuture, ConnectionInfo, Handler, Request, Response};
 use crate::observability::http::Health;
 use ottla_protocol::ApiKey;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::SetOnce;
@@ -54,6 +55,10 @@ impl Handler for StartupGate {
                 }
             }),
         }
+    }
+
+    fn accept(&self, listener: &str, address: IpAddr) -> Acceptance {
+        self.started.get().map_or(Acceptance::Serve, |started| started.clients.accept(listener, address))
     }
 
     fn connection_closed(&self, connection: &ConnectionInfo) {

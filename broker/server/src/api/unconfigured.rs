@@ -1,4 +1,4 @@
-//! ACLs, quotas and transactions, answered as by a Kafka broker that has none of them.
+//! ACLs and transactions, answered as by a Kafka broker that has none of them.
 //!
 //! Administration tools and MirrorMaker list these on every cluster and fail if the APIs are missing.
 
@@ -31,10 +31,6 @@ pub(super) fn delete_acls(request: &DeleteAclsRequest) -> DeleteAclsResponse {
         .with_error_code(ErrorCode::SecurityDisabled.code())
         .with_error_message(no_authorizer());
     DeleteAclsResponse::default().with_filter_results(vec![refused; request.filters.len()])
-}
-
-pub(super) fn describe_client_quotas() -> DescribeClientQuotasResponse {
-    DescribeClientQuotasResponse::default().with_entries(Some(Vec::new()))
 }
 
 pub(super) fn list_transactions() -> ListTransactionsResponse {

@@ -105,6 +105,7 @@ impl BrokerConfig {
         let quorum = quorum(&settings, &advertised_listeners)?;
         let memory = memory(&settings);
         require_classic_protocol(&settings)?;
+        refuse_quota_callback(&settings)?;
         let worker_threads = settings.get(broker_key!("ottla.worker.threads"));
         Ok(Self {
             node_id: node_id(&settings)?,
@@ -181,6 +182,13 @@ fn require_classic_protocol(settings: &RawSettings) -> Result<(), ConfigError> {
     const KEY: &str = "group.coordinator.rebalance.protocols";
     let has_classic = settings.list(KEY).contains(&"classic");
     if has_classic { Ok(()) } else { Err(settings.problem(KEY, "classic cannot be left out")) }
+}
+
+/// Ignoring the callback would silently lift the quotas that it computes.
+fn refuse_quota_callback(settings: &RawSettings) -> Result<(), ConfigError> {
+    const KEY: &str = "client.quota.callback.class";
+    let reason = "Ottla cannot load Java classes; set quotas with `ottla quota` or kafka-configs";
+    if settings.text(KEY).is_empty() { Ok(()) } else { Err(settings.problem(KEY, reason)) }
 }
 
 fn node_id(settings: &RawSettings) -> Result<BrokerId, ConfigError> {

@@ -3,6 +3,7 @@
 use crate::config::BrokerConfig;
 use ottla_core::controller::ControllerConfig;
 use ottla_core::permit::{PermitPolicy, SingleReplicaPolicy};
+use ottla_core::quota::Window;
 use ottla_types::broker_key;
 
 /// How long a broker whose connection broke has to prove with a heartbeat that it is alive.
@@ -31,6 +32,10 @@ pub fn of(config: &BrokerConfig) -> ControllerConfig {
                 _ => SingleReplicaPolicy::Allow,
             },
             ..PermitPolicy::default()
+        },
+        mutation_window: Window {
+            samples: settings.get(broker_key!("controller.quota.window.num")),
+            sample_ms: settings.get::<u64>(broker_key!("controller.quota.window.size.seconds")) * 1_000,
         },
         file: config.static_settings.clone(),
         configured_brokers: config.quorum.founders(config.quorum.servers.len(), 0),

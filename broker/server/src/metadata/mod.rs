@@ -14,6 +14,7 @@ use crate::rpc::Peers;
 use arc_swap::ArcSwap;
 use node::Event;
 use ottla_core::metadata::{Image, NodeId};
+use ottla_core::quota::Limits;
 use ottla_types::BrokerId;
 use std::sync::Arc;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender};
@@ -56,6 +57,11 @@ impl Metadata {
     /// The latest published image. Hold it no longer than a request, since it pins old metadata in memory.
     pub fn image(&self) -> Arc<Image> {
         self.image.load_full()
+    }
+
+    /// The quotas that currently apply to a client. Every request asks, so this avoids cloning the image's `Arc`.
+    pub fn client_limits(&self, user: &str, client_id: &str) -> Option<Box<Limits>> {
+        self.image.load().client_quotas().of_client(user, client_id)
     }
 
     fn publish(&self, image: Image) {

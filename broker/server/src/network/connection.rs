@@ -27,6 +27,7 @@ use super::reader::{Advance, BadLength, FrameReader, Growth};
 use super::registry::{MemoryUsage, Registration, Registry, Signal};
 use super::request::{BoxFuture, ConnectionInfo, Handler, Request, Response};
 use super::slot::{Slot, Timing};
+use super::throttle::UnmuteTimer;
 use super::writer::{ResponseWriter, WriteError};
 
 /// How long a graceful close waits for the peer to close its side.
@@ -52,6 +53,8 @@ pub(crate) struct Shared {
     pub(crate) observer: Arc<dyn Observer>,
     /// Bounds the pipelined Produce requests of all connections.
     pub(crate) pipeline: Arc<Semaphore>,
+    /// Bounds the connections that wait to be closed for exceeding a quota.
+    pub(crate) throttled: Arc<Semaphore>,
     pub(crate) pool: Arc<FramePool>,
     pub(crate) registry: Arc<Registry>,
 }
@@ -79,6 +82,7 @@ pub(crate) struct Connection {
     /// How many of `slots` are pipelined, see [`PIPELINED_PER_SLOT`].
     pipelined: usize,
     writer: ResponseWriter,
+    unmute: UnmuteTimer,
     draining: bool,
     /// Set by [`Response::Close`]: stop reading, flush the queued responses, then close.
     closing: bool,
@@ -139,6 +143,7 @@ impl Connection {
             slots: VecDeque::new(),
             pipelined: 0,
             writer: ResponseWriter::default(),
+            unmute: UnmuteTimer::default(),
             draining: false,
             closing: false,
             progress: (0, 0),
@@ -164,6 +169,7 @@ impl Connection {
 
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Disconnect> {
         self.registration.entry.register(cx.waker());
+        self.info.throttle.task_resumed();
         (self.ready_bytes, self.busy) = (0, Duration::ZERO);
         for slot in &mut self.slots {
             slot.poll(cx);
@@ -171,7 +177,9 @@ impl Connection {
         }
         match self.poll_work(cx) {
             Ok(()) => {
+                self.unmute.poll(&self.info.throttle, cx);
                 self.park();
+                self.info.throttle.task_parked();
                 Poll::Pending
             }
             Err(end) => Poll::Ready(end),
@@ -370,7 +378,7 @@ impl Connection {
             Timeout::SlowReceiver
         } else if self.charging.is_some() || !self.slots.is_empty() {
             Timeout::Never
-        } else if self.reader.is_mid_frame() {
+        } else if self.reader.is_mid_frame() && !self.info.throttle.is_muted() {
             Timeout::SlowSender
         } else {
             Timeout::Idle

@@ -19,11 +19,14 @@ use super::registry::{Registry, Signal, sweep_interval};
 use super::request::{ConnectionInfo, Handler};
 use super::reserve::Reserve;
 use super::slot::PIPELINED_BYTES;
+use super::throttle::Acceptance;
 
 /// The number of sweeps between attempts to trim the frame pool.
 const TRIM_EVERY: u32 = 20;
 /// Backoff after a failed accept, usually caused by descriptor exhaustion.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
+/// The number of connections that are held open to slow down addresses that exceed their quota.
+const THROTTLED_CONNECTIONS: usize = 64;
 const KEEPALIVE: TcpKeepalive = TcpKeepalive::new()
     .with_time(Duration::from_secs(60))
     .with_interval(Duration::from_secs(15))
@@ -138,7 +141,8 @@ impl Server {
         let registry = Arc::new(Registry::new(&config));
         let pool = Arc::new(FramePool::default());
         let pipeline = Arc::new(Semaphore::new(config.request_memory_bytes / 2 / PIPELINED_BYTES));
-        let shared = Arc::new(Shared { config, handler, observer, pipeline, pool, registry });
+        let throttled = Arc::new(Semaphore::new(THROTTLED_CONNECTIONS));
+        let shared = Arc::new(Shared { config, handler, observer, pipeline, throttled, pool, registry });
         let mut acceptors = Vec::new();
         for listener in listeners {
             acceptors.push(tokio::spawn(accept_loop(Arc::clone(&shared), listener.socket, listener.name)));
@@ -219,7 +223,14 @@ async fn accept_loop(shared: Arc<Shared>, socket: TcpListener, name: Arc<str>) {
     loop {
         wait_for_connection_slot(&shared, reserve.slots).await;
         match socket.accept().await {
-            Ok((stream, peer)) => admit(&shared, stream, peer, &name, &mut reserve),
+            Ok((stream, peer)) => match shared.handler.accept(&name, peer.ip().to_canonical()) {
+                Acceptance::Serve => admit(&shared, stream, peer, &name, &mut reserve),
+                Acceptance::ServeAfter(delay) => {
+                    tokio::time::sleep(delay).await;
+                    admit(&shared, stream, peer, &name, &mut reserve);
+                }
+                Acceptance::CloseAfter(delay) => close_after(&shared, stream, delay),
+            },
             Err(error) => {
                 if let Some(suppressed) = LIMIT.pass() {
                     tracing::error!(listener = &*name, suppressed, "cannot accept a connection: {error}");
@@ -227,6 +238,16 @@ async fn accept_loop(shared: Arc<Shared>, socket: TcpListener, name: Arc<str>) {
                 tokio::time::sleep(ACCEPT_BACKOFF).await;
             }
         }
+    }
+}
+
+/// Closes a connection that exceeds its quota. A flood is closed at once, so that it cannot exhaust descriptors.
+fn close_after(shared: &Shared, stream: TcpStream, delay: Duration) {
+    if let Ok(permit) = Arc::clone(&shared.throttled).try_acquire_owned() {
+        tokio::spawn(async move {
+            tokio::time::sleep(delay).await;
+            drop((stream, permit));
+        });
     }
 }
 

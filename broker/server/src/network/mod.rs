@@ -23,6 +23,7 @@ mod registry;
 mod request;
 mod reserve;
 mod slot;
+mod throttle;
 mod writer;
 
 #[cfg(test)]
@@ -34,6 +35,7 @@ pub(crate) use log_limit::{LogLimit, RepeatLimit};
 pub use observer::{CloseReason, NoObserver, Observer, RequestDone};
 pub(crate) use reader::OWN_BUFFER_BYTES;
 pub use request::{BoxFuture, ConnectionInfo, Handler, Part, Request, Response, Retained};
+pub use throttle::{Acceptance, Throttle};
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

@@ -2,7 +2,7 @@
 
 use parking_lot::Mutex;
 use std::future::Future;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
@@ -15,6 +15,8 @@ use ottla_records::validate::Sampler;
 use ottla_storage::LogSlice;
 use ottla_types::security::Principal;
 
+use super::throttle::{Acceptance, Throttle};
+
 pub type BoxFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
 /// Handles the requests of all connections.
@@ -24,6 +26,11 @@ pub trait Handler: Send + Sync + 'static {
     /// The future is polled once before the connection's next request is dispatched, so everything before its
     /// first suspension runs in arrival order. It is dropped if the peer disconnects.
     fn handle(self: Arc<Self>, request: Request) -> BoxFuture<Response>;
+
+    /// Called once per connection, before anything is read from it.
+    fn accept(&self, _listener: &str, _address: IpAddr) -> Acceptance {
+        Acceptance::Serve
+    }
 
     /// Called once per connection, after its pending futures have been dropped.
     fn connection_closed(&self, _connection: &ConnectionInfo) {}
@@ -41,6 +48,7 @@ pub struct ConnectionInfo {
     pub software: OnceLock<(String, String)>,
     /// Selects the compressed batches of this client that are decompressed for validation.
     pub sampler: Mutex<Sampler>,
+    pub throttle: Throttle,
     principal: OnceLock<Principal>,
     is_broker: AtomicBool,
     is_paused: AtomicBool,
@@ -58,6 +66,7 @@ impl ConnectionInfo {
             listener,
             software: OnceLock::new(),
             sampler: Mutex::default(),
+            throttle: Throttle::default(),
             principal: OnceLock::new(),
             is_broker: AtomicBool::new(false),
             is_paused: AtomicBool::new(false),
@@ -104,7 +113,7 @@ impl ConnectionInfo {
     }
 
     pub(super) fn is_paused(&self) -> bool {
-        self.is_paused.load(Relaxed)
+        self.is_paused.load(Relaxed) || self.throttle.is_muted()
     }
 
     pub(super) fn retained_bytes(&self) -> usize {

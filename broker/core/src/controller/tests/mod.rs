@@ -15,6 +15,7 @@ mod internal_topics;
 mod isr;
 mod large;
 mod permits;
+mod quotas;
 mod reassign;
 mod scram;
 mod topics;

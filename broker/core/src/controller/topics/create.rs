@@ -56,6 +56,7 @@ impl Controller {
             place::check_capacity(&draft.image, &sets, self.config.max_replicas)?;
         }
         let partitions = place::new_partitions(&draft.image, 0, &sets)?;
+        self.mutation_quota.charge(sets.len())?;
         *remaining -= sets.len();
 
         let topic_id = self.new_topic_id(&draft.image);

@@ -66,6 +66,7 @@ impl Controller {
         };
         place::check_capacity(&draft.image, &sets, self.config.max_replicas)?;
         let partitions = place::new_partitions(&draft.image, topic.partitions.len() as i32, &sets)?;
+        self.mutation_quota.charge(additional)?;
         draft.push(Partitions { topic_id: topic_id_bytes(topic.id), partitions });
         *remaining -= additional;
         Ok(())

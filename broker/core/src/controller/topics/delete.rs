@@ -30,6 +30,8 @@ impl Controller {
                 }
                 let name = draft.image.topic(id).map_or_else(String::new, |topic| topic.name.to_string());
                 check_not_internal(&name, "delete")?;
+                self.mutation_quota
+                    .charge(draft.image.topic(id).map_or(0, |topic| topic.partitions.len()))?;
                 draft.push(RemoveTopic { topic_id: topic_id_bytes(id) });
                 Ok((id, name))
             });

@@ -22,7 +22,9 @@ pub fn handle(context: &Context, request: &DescribeLogDirsRequest) -> Response {
     });
     let views = context.broker.dirs.describe();
     let results = views.iter().map(|view| result(context, view, wanted.as_ref()));
-    let response = DescribeLogDirsResponse::default().with_results(results.collect());
+    let response = DescribeLogDirsResponse::default()
+        .with_results(results.collect())
+        .with_throttle_time_ms(context.throttle_time_ms());
     match extra::encode_describe_log_dirs(context.version, context.correlation_id, &response, &[]) {
         Ok(frame) => Response::bytes(frame),
         Err(error) => {

@@ -1,20 +1,24 @@
 //! Creates topics on first use (`auto.create.topics.enable`).
 
-use crate::metadata::Metadata;
+use crate::api::Context;
 use ottla_core::controller::{CreateTopic, Reply, Request};
 use ottla_types::ErrorCode;
 use std::collections::BTreeMap;
 
 /// Creates `names` with the default settings and returns the failures. A concurrent creation counts as
 /// success.
-pub async fn topics(metadata: &Metadata, names: Vec<String>) -> BTreeMap<String, ErrorCode> {
+pub async fn topics(context: &Context, names: Vec<String>) -> BTreeMap<String, ErrorCode> {
     let failed = |error: ErrorCode| names.iter().map(|name| (name.clone(), error)).collect();
     let topics = names.iter().map(|name| CreateTopic::with_defaults(name.as_str())).collect();
-    match metadata.submit(Request::CreateTopics { topics, validate_only: false }).await {
+    match context.submit_mutation(Request::CreateTopics { topics, validate_only: false }, true).await {
         Ok(Reply::CreateTopics(results)) => results
             .into_iter()
-            .filter_map(|(name, result)| Some((name, result.err()?.code)))
-            .filter(|(_, code)| *code != ErrorCode::TopicAlreadyExists)
+            .filter_map(|(name, result)| match result.err()?.code {
+                ErrorCode::TopicAlreadyExists => None,
+                // Clients do not expect a quota error in a Metadata response, but they retry this one.
+                ErrorCode::ThrottlingQuotaExceeded => Some((name, ErrorCode::LeaderNotAvailable)),
+                code => Some((name, code)),
+            })
             .collect(),
         Ok(_) => failed(ErrorCode::UnknownServerError),
         Err(_) => failed(ErrorCode::LeaderNotAvailable),

@@ -9,12 +9,14 @@ use ottla_core::controller::{ApiError, NewPartitions, Reply, Request};
 use ottla_protocol::StrBytes;
 use ottla_types::{BrokerId, ErrorCode};
 
+const STRICT_QUOTA_FROM: i16 = 3;
+
 /// Responds once the partitions are in this broker's metadata.
 pub async fn handle(context: &Context, request: CreatePartitionsRequest) -> CreatePartitionsResponse {
     let names: Vec<String> = request.topics.iter().map(|topic| topic.name.to_string()).collect();
     let topics = request.topics.iter().map(grow_topic).collect();
     let command = Request::CreatePartitions { topics, validate_only: request.validate_only };
-    let results = match context.broker.metadata.submit(command).await {
+    let results = match context.submit_mutation(command, context.version >= STRICT_QUOTA_FROM).await {
         Ok(Reply::CreatePartitions(results)) => results,
         Ok(_) => failed(names, ErrorCode::UnknownServerError),
         Err(error) => failed(names, error),

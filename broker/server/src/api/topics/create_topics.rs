@@ -10,6 +10,7 @@ use ottla_types::{BrokerId, ErrorCode};
 
 const MESSAGES_FROM: i16 = 1;
 const DETAILS_FROM: i16 = 5;
+const STRICT_QUOTA_FROM: i16 = 6;
 const TOPIC_IDS_FROM: i16 = 7;
 
 /// Responds once the topics are in this broker's metadata.
@@ -17,7 +18,7 @@ pub async fn handle(context: &Context, request: CreateTopicsRequest) -> CreateTo
     let names: Vec<String> = request.topics.iter().map(|topic| topic.name.to_string()).collect();
     let topics = request.topics.iter().map(create_topic).collect();
     let command = Request::CreateTopics { topics, validate_only: request.validate_only };
-    let results = match context.broker.metadata.submit(command).await {
+    let results = match context.submit_mutation(command, context.version >= STRICT_QUOTA_FROM).await {
         Ok(Reply::CreateTopics(results)) => results,
         Ok(_) => failed(names, ErrorCode::UnknownServerError),
         Err(error) => failed(names, error),

@@ -9,6 +9,7 @@ use ottla_types::{ErrorCode, TopicId};
 
 const TOPICS_FROM: i16 = 6;
 const MESSAGES_FROM: i16 = 5;
+const STRICT_QUOTA_FROM: i16 = 5;
 
 /// Responds once the topics are removed from this broker's metadata.
 pub async fn handle(context: &Context, mut request: DeleteTopicsRequest) -> DeleteTopicsResponse {
@@ -40,27 +41,26 @@ async fn delete(context: &Context, request: DeleteTopicsRequest) -> DeleteTopics
             topics.iter().map(|topic| result(context, topic, ErrorCode::TopicDeletionDisabled, None));
         return DeleteTopicsResponse::default().with_responses(refused.collect());
     }
-    let responses =
-        match context.broker.metadata.submit(Request::DeleteTopics { topics: topics.clone() }).await {
-            Ok(Reply::DeleteTopics(results)) => results
-                .into_iter()
-                .map(|(topic, outcome)| match outcome {
-                    Ok((id, name)) => {
-                        let mut deleted = result(context, &TopicRef::Name(name), ErrorCode::None, None);
-                        if context.version >= TOPICS_FROM {
-                            deleted.topic_id = id.0;
-                        }
-                        deleted
+    let command = Request::DeleteTopics { topics: topics.clone() };
+    let responses = match context.submit_mutation(command, context.version >= STRICT_QUOTA_FROM).await {
+        Ok(Reply::DeleteTopics(results)) => results
+            .into_iter()
+            .map(|(topic, outcome)| match outcome {
+                Ok((id, name)) => {
+                    let mut deleted = result(context, &TopicRef::Name(name), ErrorCode::None, None);
+                    if context.version >= TOPICS_FROM {
+                        deleted.topic_id = id.0;
                     }
-                    Err(error) => result(context, &topic, error.code, error.message),
-                })
-                .collect(),
-            Ok(_) => topics
-                .iter()
-                .map(|topic| result(context, topic, ErrorCode::UnknownServerError, None))
-                .collect(),
-            Err(error) => topics.iter().map(|topic| result(context, topic, error, None)).collect(),
-        };
+                    deleted
+                }
+                Err(error) => result(context, &topic, error.code, error.message),
+            })
+            .collect(),
+        Ok(_) => {
+            topics.iter().map(|topic| result(context, topic, ErrorCode::UnknownServerError, None)).collect()
+        }
+        Err(error) => topics.iter().map(|topic| result(context, topic, error, None)).collect(),
+    };
     DeleteTopicsResponse::default().with_responses(responses)
 }
 

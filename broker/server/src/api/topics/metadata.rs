@@ -36,7 +36,7 @@ pub async fn handle(context: &Context, mut request: MetadataRequest) -> Metadata
         let missing: Vec<String> =
             names.filter(|name| image.topic_id(name).is_none()).map(|name| name.to_string()).collect();
         if !missing.is_empty() {
-            failed = auto_create::topics(&context.broker.metadata, missing).await;
+            failed = auto_create::topics(context, missing).await;
             image = context.image();
         }
     }

@@ -54,9 +54,9 @@ pub const ROWS: &[Setting] = &[
     row("controller.quorum.voters", Kind::List, "", ANY, High, ReadOnly)
         .applied("Initial voters of the metadata quorum, each as id@host:port."),
     row("controller.quota.window.num", Kind::Int, "11", at_least(1), Low, ReadOnly)
-        .ignored("Number of samples retained for controller mutation quotas."),
+        .applied("Number of samples retained for controller mutation quotas."),
     row("controller.quota.window.size.seconds", Kind::Int, "1", at_least(1), Low, ReadOnly)
-        .ignored("Duration of a sample for controller mutation quotas."),
+        .applied("Duration of a sample for controller mutation quotas."),
     row("controller.socket.timeout.ms", Kind::Int, "30000", ANY, Medium, ReadOnly)
         .ignored("Timeout of Kafka's channel between controller and broker."),
     row("create.topic.policy.class.name", Kind::Class, NONE, ANY, Low, ReadOnly)

@@ -42,7 +42,7 @@ pub const ROWS: &[Setting] = &[
     row("listeners", Kind::List, "PLAINTEXT://:9092", ANY, High, PerBroker)
         .applied("Addresses to listen on, each as NAME://host:port."),
     row("max.connection.creation.rate", Kind::Int, "2147483647", at_least(0), Medium, ClusterWide)
-        .ignored("Maximum number of new connections per second."),
+        .applied("Maximum number of new connections per second."),
     row("max.connections", Kind::Int, "2147483647", at_least(0), Medium, ClusterWide)
         .applied("Maximum number of open connections."),
     row("max.connections.per.ip", Kind::Int, "2147483647", at_least(0), Medium, ClusterWide)
@@ -81,9 +81,9 @@ pub const ROWS: &[Setting] = &[
     row("queued.max.requests", Kind::Int, "500", at_least(1), High, ReadOnly)
         .ignored("Length of Kafka's request queue; Ottla limits in-flight requests and their memory."),
     row("quota.window.num", Kind::Int, "11", at_least(1), Low, ReadOnly)
-        .ignored("Number of samples retained for client quotas."),
+        .applied("Number of samples retained for client quotas."),
     row("quota.window.size.seconds", Kind::Int, "1", at_least(1), Low, ReadOnly)
-        .ignored("Duration of a sample for client quotas."),
+        .applied("Duration of a sample for client quotas."),
     row("request.timeout.ms", Kind::Int, "30000", ANY, High, ReadOnly)
         .not_implemented("Timeout of inter-broker requests."),
     row(

@@ -28,6 +28,8 @@ pub async fn handle(context: &Context, body: &Bytes) -> Response {
         Ok(request) => execute(context, request).await,
         Err((code, message)) => failed(code, message),
     };
+    // The response has no field for the throttle time, but the connection is paused like any other.
+    context.throttle_time_ms();
     let body = wire::to_bytes(&response);
     ottla_protocol::encode_raw_response(context.key, context.correlation_id, &body)
         .map_or(Response::Close, Response::bytes)

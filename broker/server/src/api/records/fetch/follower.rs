@@ -62,7 +62,7 @@ pub(super) fn refuse(context: &Context, request: &FetchRequest, error: ErrorCode
             .collect(),
     });
     let response = FetchResponse { topics: topics.collect(), ..FetchResponse::default() };
-    send(context, &response, Vec::new())
+    send(context, response, Vec::new())
 }
 
 /// Reads the requested and the ready partitions, or the whole session when a full scan is due.

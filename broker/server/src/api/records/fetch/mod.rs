@@ -9,8 +9,8 @@ use crate::replicas::read::{ReadRequest, ReadResult, Reader};
 use kafka_protocol::messages::FetchRequest;
 use kafka_protocol::messages::fetch_request::FetchTopic;
 use ottla_core::fetch_session::{
-    Context as SessionContext, FetchClient, FetchPartition, OpenResult, PartitionKey, PartitionResponse,
-    SessionHeader, TopicRef,
+    Context as SessionContext, FetchClient, FetchPartition, NO_SESSION, OpenResult, PartitionKey,
+    PartitionResponse, SessionHeader, TopicRef,
 };
 use ottla_core::metadata::Image;
 use ottla_protocol::StrBytes;
@@ -63,7 +63,7 @@ pub async fn handle(context: &Context, request: FetchRequest) -> Response {
     let session = match opened {
         OpenResult::Refused(error) => {
             let refusal = FetchResponse { error_code: error.code(), ..FetchResponse::default() };
-            return send(context, &refusal, Vec::new());
+            return send(context, refusal, Vec::new());
         }
         OpenResult::Context(session) => OpenSession { context, session: Some(session) },
     };
@@ -78,8 +78,13 @@ pub async fn handle(context: &Context, request: FetchRequest) -> Response {
             (keys, fetch(&targets, limits, context.broker.clock).await)
         }
     };
+    if !context.charge_fetch(|| results.iter().map(ReadResult::bytes).sum()) {
+        // An empty response cannot start a session, because it would have to list every partition.
+        let session_id = if header.is_full() { NO_SESSION } else { session.finish() };
+        return send(context, FetchResponse { session_id, ..FetchResponse::default() }, Vec::new());
+    }
     let (response, slices) = build_response(context, session, reader, &keys, results);
-    send(context, &response, slices)
+    send(context, response, slices)
 }
 
 /// A session checked out of the cache. It is abandoned if the request is cancelled.
@@ -204,7 +209,7 @@ fn rack_replicas(context: &Context, image: &Image, rack: &str) -> Vec<BrokerId> 
 }
 
 fn limits(context: &Context, request: &FetchRequest, nothing_to_read: bool) -> FetchLimits {
-    let broker_max = context.broker.config.fetch_max_bytes;
+    let broker_max = context.broker.config.fetch_max_bytes.min(context.max_fetch_bytes());
     let wait = u64::try_from(request.max_wait_ms).unwrap_or(0);
     // Responding immediately to an empty fetch would make the client spin.
     let min_bytes = if nothing_to_read { 1 } else { u64::try_from(request.min_bytes).unwrap_or(0) };
@@ -357,11 +362,12 @@ fn endpoints(context: &Context, image: &Image, mut leaders: Vec<BrokerId>) -> Ve
 }
 
 /// Encodes the response and fills its record holes with `slices`, in order.
-fn send(context: &Context, response: &FetchResponse, slices: Vec<LogSlice>) -> Response {
+fn send(context: &Context, mut response: FetchResponse, slices: Vec<LogSlice>) -> Response {
+    response.throttle_time_ms = context.throttle_time_ms();
     context.count_error(response.error_code);
     let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
     partitions.for_each(|partition| context.count_error(partition.error_code));
-    let parts = match encode(response, context.version, context.correlation_id) {
+    let parts = match encode(&response, context.version, context.correlation_id) {
         Ok(parts) => parts,
         Err(error) => {
             tracing::error!(%error, client = context.client_id, "cannot encode the Fetch response; closing the connection");

@@ -52,6 +52,7 @@ pub async fn handle(context: &Context, request: ProduceRequest) -> Response {
         topics.push(topic);
     }
     if acks == 0 {
+        context.waive_request_time();
         // As in Kafka, closing the connection is the only way to report a failure with acks=0.
         let failed =
             topics.iter().flat_map(|topic| &topic.partition_responses).any(|entry| entry.error_code != 0);

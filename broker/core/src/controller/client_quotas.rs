@@ -1,0 +1,66 @@
+//! Handles AlterClientQuotas (KIP-546). The broker that received the request has validated each entry.
+
+use super::draft::Draft;
+use super::error::ApiError;
+use super::{Controller, ControllerResult, Reply};
+use crate::metadata::feature;
+use crate::quota::{QuotaAlteration, QuotaValue};
+use ottla_types::ErrorCode;
+use ottla_types::limits::{QUOTA_ENTITIES, QUOTA_ENTITIES_PER_REQUEST};
+use std::collections::BTreeMap;
+
+impl Controller {
+    pub(super) fn alter_client_quotas(
+        &mut self,
+        alterations: &[QuotaAlteration],
+        validate_only: bool,
+    ) -> ControllerResult {
+        if let Err(error) = self.check_quota_request(alterations.len()) {
+            return ControllerResult::reply(Reply::AlterClientQuotas(vec![Err(error); alterations.len()]));
+        }
+        let mut mentions: BTreeMap<_, usize> = BTreeMap::new();
+        for alteration in alterations {
+            *mentions.entry(&alteration.entity).or_default() += 1;
+        }
+        let mut draft = self.draft();
+        let results = alterations.iter().map(|alteration| match mentions[&alteration.entity] {
+            1 => alter(&mut draft, alteration),
+            _ => Err(ApiError::new(ErrorCode::InvalidRequest, "The entity occurs more than once.")),
+        });
+        let reply = Reply::AlterClientQuotas(results.collect());
+        if validate_only { ControllerResult::reply(reply) } else { self.finish(draft, reply) }
+    }
+
+    fn check_quota_request(&self, entities: usize) -> Result<(), ApiError> {
+        let (name, required) = (feature::METADATA_VERSION, feature::SECURITY_RECORDS);
+        let level = self.image.feature(name);
+        if level < required {
+            let message =
+                format!("The cluster runs at {name} {level}; client quotas require level {required}.");
+            return Err(ApiError::new(ErrorCode::UnsupportedVersion, message));
+        }
+        if entities > QUOTA_ENTITIES_PER_REQUEST {
+            let message = format!("A request can alter at most {QUOTA_ENTITIES_PER_REQUEST} quota entities.");
+            return Err(ApiError::new(ErrorCode::PolicyViolation, message));
+        }
+        Ok(())
+    }
+}
+
+fn alter(draft: &mut Draft, QuotaAlteration { entity, changes }: &QuotaAlteration) -> Result<(), ApiError> {
+    let entities = draft.image.client_quotas().entities();
+    let before = entities.get(entity).copied().unwrap_or_default();
+    let mut after = before;
+    for (key, value) in changes {
+        after.set(*key, value.map(QuotaValue::get));
+    }
+    if after == before {
+        return Ok(());
+    }
+    if before.is_empty() && entities.len() >= QUOTA_ENTITIES {
+        let message = format!("The cluster has reached its limit of {QUOTA_ENTITIES} quota entities.");
+        return Err(ApiError::new(ErrorCode::PolicyViolation, message));
+    }
+    draft.push(after.to_record(entity));
+    Ok(())
+}

@@ -1,0 +1,42 @@
+//! Client quotas: which limit applies to a client, and for how long a client that exceeds it must pause.
+//!
+//! [`ClientQuotas`] holds the configured limits and is part of the metadata image. A [`UsageTable`] holds the
+//! recent usage for one quota key, measured by a [`Rate`] or a [`TokenBucket`].
+//!
+//! Invariants:
+//! - Usage is recorded only for clients to which a limit applies.
+//! - The size of a usage table depends neither on the number nor on the length of the client ids.
+
+mod alteration;
+mod filter;
+mod limits;
+mod rate;
+#[cfg(test)]
+mod tests;
+mod token_bucket;
+mod usage;
+
+pub use alteration::{QuotaAlteration, QuotaValue};
+pub use filter::{FilterComponent, QuotaFilter};
+pub use limits::{ClientQuotas, Limit, Limits, QuotaValues};
+pub use rate::{FetchDecision, Rate, Window};
+pub use token_bucket::TokenBucket;
+pub use usage::{Meter, UsageTable};
+
+use crate::controller::ApiError;
+use ottla_types::ErrorCode;
+use ottla_types::quota::EntityName;
+use std::net::IpAddr;
+
+fn invalid(message: impl Into<String>) -> ApiError {
+    ApiError::new(ErrorCode::InvalidRequest, message)
+}
+
+/// The one spelling under which the quota of an address is stored.
+fn ip_name(address: IpAddr) -> EntityName {
+    EntityName::Named(address.to_canonical().to_string().into())
+}
+
+fn parse_ip_name(text: &str) -> Option<EntityName> {
+    text.trim_start_matches('[').trim_end_matches(']').parse().ok().map(ip_name)
+}

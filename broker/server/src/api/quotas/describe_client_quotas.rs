@@ -1,0 +1,42 @@
+//! DescribeClientQuotas (key 48): lists the quotas of the entities that match a filter (KIP-546).
+
+use crate::api::Context;
+use crate::api::errors::WithResult;
+use kafka_protocol::messages::describe_client_quotas_response::{EntityData, EntryData, ValueData};
+use kafka_protocol::messages::{DescribeClientQuotasRequest, DescribeClientQuotasResponse};
+use ottla_core::controller::ApiError;
+use ottla_core::quota::{FilterComponent, QuotaFilter, QuotaValues};
+use ottla_protocol::StrBytes;
+use ottla_types::quota::QuotaEntity;
+
+pub fn handle(context: &Context, request: &DescribeClientQuotasRequest) -> DescribeClientQuotasResponse {
+    let response = DescribeClientQuotasResponse::default();
+    match describe(context, request) {
+        Ok(entries) => response.with_entries(Some(entries)),
+        Err(error) => response.with_entries(None).with_result(Err(error)),
+    }
+}
+
+fn describe(context: &Context, request: &DescribeClientQuotasRequest) -> Result<Vec<EntryData>, ApiError> {
+    let components = request.components.iter().map(|component| FilterComponent {
+        entity_type: &component.entity_type,
+        match_type: component.match_type,
+        name: component._match.as_deref(),
+    });
+    let filter = QuotaFilter::parse(components, request.strict)?;
+    let image = context.image();
+    let matching = image.client_quotas().entities().iter().filter(|(entity, _)| filter.matches(entity));
+    Ok(matching.map(|(entity, values)| entry(entity, values)).collect())
+}
+
+fn entry(entity: &QuotaEntity, values: &QuotaValues) -> EntryData {
+    let parts = entity.parts().map(|(entity_type, name)| {
+        EntityData::default()
+            .with_entity_type(StrBytes::from_static_str(entity_type))
+            .with_entity_name(name.as_nullable().map(|name| StrBytes::from_string(name.to_owned())))
+    });
+    let values = values.iter().map(|(key, value)| {
+        ValueData::default().with_key(StrBytes::from_static_str(key.name())).with_value(value)
+    });
+    EntryData::default().with_entity(parts.collect()).with_values(values.collect())
+}
