@@ -48,6 +48,9 @@ enum Command {
     Group(commands::group::GroupArgs),
     /// View and change the settings of topics, brokers and groups.
     Config(commands::config::ConfigArgs),
+    /// List, set and remove client quotas.
+    #[command(visible_alias = "quotas")]
+    Quota(commands::quota::QuotaArgs),
     /// Inspect the log files in a data directory.
     Log(commands::log_dump::LogArgs),
     /// Inspect and administer the cluster.
@@ -67,6 +70,7 @@ fn main() -> ExitCode {
         Command::Completions(args) => commands::completions::run(&args, Cli::command()),
         Command::Log(args) => commands::log_dump::run(args),
         Command::Config(args) => client(commands::config::run(args)),
+        Command::Quota(args) => client(commands::quota::run(args)),
         Command::Topic(args) => client(commands::topic::run(args)),
         Command::Produce(args) => client(commands::produce::run(args)),
         Command::Consume(args) => client(commands::consume::run(args)),

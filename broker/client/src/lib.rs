@@ -19,6 +19,7 @@ pub use admin::{
     PartitionDescription, PartitionGrowth, QuorumDescription, QuorumReplica, Reassignment, ReplicaSize,
     ResolvedOffset, ResourceKind, ScramChange, ScramCredentialInfo, TopicDescription,
 };
+pub use admin::{ClientQuotas, QuotaChange};
 pub use client::Client;
 pub use connection::{Connection, ResponseSender};
 pub use consumer::{Consumer, ConsumerOptions, Fetched, FetchedRecord, Isolation, Start};

@@ -8,6 +8,7 @@ mod control;
 mod groups;
 mod offsets;
 mod placement;
+mod quotas;
 mod topics;
 mod users;
 
@@ -19,6 +20,7 @@ pub use configs::{AlterOp, ConfigEntry, ConfigResource, ConfigSynonym, ResourceK
 pub use groups::{CommittedOffset, GroupDescription, GroupListing, GroupMember};
 pub use offsets::{OffsetSpec, ResolvedOffset};
 pub use placement::Reassignment;
+pub use quotas::{ClientQuotas, QuotaChange};
 pub use topics::{CreatedTopic, NewTopic, PartitionDescription, TopicDescription};
 pub use users::{ScramChange, ScramCredentialInfo};
 
