@@ -74,9 +74,10 @@ class Closed(ConnectionError):
 class Wire:
     """One connection. `call` sends a request and waits; `send` and `receive` allow pipelining."""
 
-    def __init__(self, address, timeout=15.0):
+    def __init__(self, address, timeout=15.0, client_id="ottla-tests", source=None):
+        self.client_id = client_id
         host, port = address.rsplit(":", 1)
-        self.socket = socket.create_connection((host, int(port)), timeout=timeout)
+        self.socket = socket.create_connection((host, int(port)), timeout, source and (source, 0))
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.ids = itertools.count(1)
         self.versions = {}
@@ -133,7 +134,7 @@ class Wire:
         key = schema.key_of(api)
         version = self.best(api) if version is None else version
         correlation_id = next(self.ids)
-        data = schema.encode_request(key, version, body if body is not None else fields, correlation_id)
+        data = schema.encode_request(key, version, body if body is not None else fields, correlation_id, self.client_id)
         self.socket.sendall(struct.pack(">i", len(data)) + data)
         return key, version, correlation_id
 
