@@ -16,6 +16,7 @@ mod listener;
 mod listener_settings;
 mod memory;
 mod properties;
+mod providers;
 mod settings;
 #[cfg(test)]
 mod tests;

@@ -67,7 +67,7 @@ impl RawSettings {
         }
         settings.load_variables(&sources.variables)?;
         if let Some(path) = &sources.file {
-            settings.load_file(path)?;
+            settings.load_file(path, &sources.variables)?;
         }
         Ok(settings)
     }
@@ -88,12 +88,14 @@ impl RawSettings {
         Ok(())
     }
 
-    fn load_file(&mut self, path: &Path) -> Result<(), ConfigError> {
+    fn load_file(&mut self, path: &Path, variables: &[(String, String)]) -> Result<(), ConfigError> {
         let at = |line| Origin::File { path: path.to_owned(), line };
         let text = std::fs::read_to_string(path)
             .map_err(|error| ConfigProblem::Unreadable { reason: error.to_string() }.at(&at(1)))?;
         let properties = parse_properties(&text)
             .map_err(|error| ConfigProblem::Syntax { reason: error.reason.to_owned() }.at(&at(error.line)))?;
+        let properties = super::providers::resolve(properties, variables)
+            .map_err(|(line, problem)| problem.at(&at(line)))?;
         // As in Java, the last occurrence of a key wins. Earlier ones are still validated.
         let mut file = Self::default();
         for property in properties {

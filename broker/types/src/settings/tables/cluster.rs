@@ -24,7 +24,7 @@ pub const ROWS: &[Setting] = &[
     row("broker.session.timeout.ms", Kind::Int, "9000", ANY, Medium, ReadOnly)
         .applied("Time without a heartbeat after which the controller fences a broker."),
     row("config.providers", Kind::List, "", ANY, Low, ClusterWide)
-        .ignored("Java classes that resolve placeholders in settings."),
+        .ignored("Takes effect only in the configuration file, where it enables ${env:NAME} placeholders."),
     row("controlled.shutdown.enable", Kind::Boolean, "true", ANY, Medium, ReadOnly)
         .applied("Whether a broker transfers its leaderships before it shuts down."),
     row("controller.listener.names", Kind::List, NONE, ANY, High, ReadOnly)
