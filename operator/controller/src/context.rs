@@ -1,6 +1,6 @@
 //! The state and the error type that all reconcilers share.
 
-use crate::brokers::Connector;
+use crate::brokers::{Connector, CredentialCache};
 use crate::events::Events;
 use crate::lease::Leadership;
 use crate::metrics::Metrics;
@@ -19,6 +19,7 @@ use std::time::{Duration, Instant};
 pub struct Context {
     pub client: kube::Client,
     pub connector: Arc<dyn Connector>,
+    pub credentials: CredentialCache,
     pub leadership: Arc<Leadership>,
     pub metrics: Metrics,
     pub events: Events,

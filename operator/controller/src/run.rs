@@ -1,7 +1,7 @@
 //! Starts and stops the HTTP server, leader election, and the Cluster and Topic controllers.
 
 use crate::args::Args;
-use crate::brokers::KafkaConnector;
+use crate::brokers::{CredentialCache, KafkaConnector};
 use crate::cluster;
 use crate::context::{Context, key};
 use crate::events::Events;
@@ -59,6 +59,7 @@ pub async fn run(args: Args, stop: Stop) -> anyhow::Result<()> {
     let leadership = Arc::new(Leadership::default());
     let context = Arc::new(Context {
         connector: Arc::new(KafkaConnector::default()),
+        credentials: CredentialCache::default(),
         leadership: leadership.clone(),
         metrics: Metrics::new()?,
         events: Events::new(client.clone(), identity.clone()),

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 mod fake;
+mod secrets;
 
 use fake::{Fixture, fixture};
 use futures::stream::FuturesUnordered;

@@ -1,7 +1,9 @@
 //! Merges `spec.config` with the operator's settings, and splits the result into static and dynamic settings.
 
-use crate::cluster::ClusterSpec;
+use crate::cluster::{Cluster, ClusterSpec};
+use crate::listeners::{self, Listeners, SecretMount};
 use crate::names;
+use kube::ResourceExt;
 use ottla_types::settings::{UpdateMode, broker};
 use std::collections::BTreeMap;
 
@@ -16,12 +18,43 @@ const STOP_SECONDS: i64 = 40;
 /// The effective broker configuration of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ClusterConfig {
-    /// The contents of `server.properties`, which brokers read only at startup.
+    /// The settings that all brokers share, and read only at startup.
     pub file: Properties,
     /// The static settings that are part of the restart hash.
     pub restart: Properties,
     /// The cluster-wide dynamic settings, which are applied through the admin API.
     pub dynamic: Properties,
+    /// The files of the ConfigMap by name.
+    pub files: BTreeMap<String, Properties>,
+    /// The Secrets to which the settings refer.
+    pub secrets: Vec<SecretMount>,
+}
+
+impl ClusterConfig {
+    /// Adds the listeners. Brokers then differ in their advertised addresses, so each gets its own file.
+    ///
+    /// With `has_shared_readers`, `server.properties` remains unchanged for the pods that still read it.
+    pub fn add_listeners(&mut self, cluster: &Cluster, listeners: &Listeners, has_shared_readers: bool) {
+        if listeners::is_plaintext_only(cluster, listeners.inter_broker) {
+            return;
+        }
+        if !has_shared_readers {
+            self.files.clear();
+        }
+        let settings = listeners.settings(cluster);
+        self.restart.extend(settings.clone());
+        self.file.extend(settings);
+        self.secrets = listeners::secret_mounts(cluster, listeners.inter_broker.mode);
+        let node_ip = format!("${{env:{}}}", names::NODE_IP_VARIABLE);
+        for broker in 0..listeners.brokers {
+            let Some(advertised) = listeners.advertised(cluster, broker, &node_ip) else { continue };
+            let mut file = self.file.clone();
+            file.insert("advertised.listeners".to_owned(), advertised);
+            self.files.insert(names::broker_config_file(&names::pod(&cluster.name_any(), broker)), file);
+        }
+        let command = listeners.inter_broker.command_config(cluster);
+        self.files.extend(command.map(|file| (names::COMMAND_CONFIG_FILE.to_owned(), file)));
+    }
 }
 
 /// The inputs of the configuration that are not part of the spec.
@@ -51,6 +84,7 @@ pub fn resolve(spec: &ClusterSpec, inputs: ConfigInputs<'_>) -> ClusterConfig {
     // every broker.
     config.file.retain(|key, _| !key.starts_with("transaction.") || spec.config.contains_key(key));
     config.file.extend(managed_settings(spec, inputs));
+    config.files.insert(names::CONFIG_FILE.to_owned(), config.file.clone());
     config
 }
 

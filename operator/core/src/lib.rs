@@ -3,10 +3,12 @@
 //! This crate performs no I/O. [`plan::next`] maps the observed state to the next steps, of which at most one
 //! is disruptive. The only state that persists between calls is the status of the resources.
 
+pub mod certificates;
 pub mod cluster;
 pub mod conditions;
 pub mod config;
 pub mod events;
+pub mod listeners;
 pub mod names;
 pub mod objects;
 pub mod observed;

@@ -9,11 +9,16 @@
 //! | ConfigMap | `prod-config` | `server.properties` |
 //! | PodDisruptionBudget | `prod` | at most one unavailable broker |
 //! | ServiceAccount | `prod-broker` | an identity without permissions |
-//! | NetworkPolicy | `prod` | ingress to the Kafka and HTTP ports only |
+//! | NetworkPolicy | `prod` | ingress to the listeners and the HTTP port only |
+//! | Service, Ingress, TLSRoute | `prod-<listener>-bootstrap`, `prod-<listener>-0` ... | access from outside |
+//! | Secret | `prod-cluster-ca`, `prod-clients-ca` | the certificate authorities |
+//! | Secret | `prod-broker-tls` | the brokers' certificate and the CAs that they trust |
+//! | Certificate, Secret | `prod-listener-tls` | the client listeners' certificate from cert-manager |
+//! | ConfigMap | `prod-ca` | the CAs that clients trust |
 
 use std::collections::BTreeMap;
 
-/// The Kafka protocol port, for both clients and other brokers.
+/// The port of the inter-broker listener, which plaintext clients may share.
 pub const KAFKA_PORT: i32 = 9092;
 /// Name of [`KAFKA_PORT`] in pods and services.
 pub const KAFKA_PORT_NAME: &str = "kafka";
@@ -52,6 +57,31 @@ pub const CONFIG_PATH: &str = "/etc/ottla";
 pub const CONFIG_FILE: &str = "server.properties";
 /// Mount path of the downward API volume.
 pub const POD_PATH: &str = "/etc/ottla-pod";
+/// Name of the client's properties in [`CONFIG_PATH`], with which the CLI in a broker pod connects.
+pub const COMMAND_CONFIG_FILE: &str = "command.properties";
+/// The directory below which Secrets are mounted.
+pub const TLS_PATH: &str = "/etc/ottla-tls";
+/// Prefix of the volumes that are mounted below [`TLS_PATH`].
+pub const TLS_VOLUME_PREFIX: &str = "ottla-tls-";
+/// The variable that holds the IP address of a broker's node.
+pub const NODE_IP_VARIABLE: &str = "BROKER_NODE_IP";
+/// Name of the default listener.
+pub const PLAINTEXT_LISTENER: &str = "plaintext";
+/// The label on the objects that expose a listener, whose value is the listener's type.
+pub const LISTENER_TYPE_LABEL: &str = "ottla.dev/listener-type";
+/// The pod annotation that holds the name of the inter-broker listener and its TLS mode.
+pub const INTER_BROKER: &str = "ottla.dev/inter-broker-listener";
+/// The pod annotation that identifies the current certificates. Changing it makes the kubelet update the
+/// pod's volumes at once.
+pub const CERTIFICATES_HASH: &str = "ottla.dev/certificates-hash";
+/// Prefix of the principals of the brokers and the operator. The subject of a client certificate cannot map
+/// to it, and neither can the name of a Kubernetes object.
+pub const RESERVED_PRINCIPAL_PREFIX: &str = "User:ottla:";
+/// Common name of the brokers' certificate.
+pub const BROKER_IDENTITY: &str = "broker";
+/// Common name of the operator's certificate.
+pub const OPERATOR_IDENTITY: &str = "operator";
+
 /// The name that the StatefulSet, the PodDisruptionBudget and the NetworkPolicy share.
 #[must_use]
 pub fn stateful_set(cluster: &str) -> String {
@@ -68,10 +98,51 @@ pub fn bootstrap(cluster: &str) -> String {
     format!("{cluster}-bootstrap")
 }
 
-/// The `bootstrap.servers` of clients inside the Kubernetes cluster.
+/// The DNS name of a Service, which pods resolve in any cluster domain.
 #[must_use]
-pub fn bootstrap_address(cluster: &str, namespace: &str) -> String {
-    format!("{}.{namespace}.svc:{KAFKA_PORT}", bootstrap(cluster))
+pub fn service_host(service: &str, namespace: &str) -> String {
+    format!("{service}.{namespace}.svc")
+}
+
+/// The Service of an external listener for one broker, or for bootstrapping.
+#[must_use]
+pub fn listener_service(cluster: &str, listener: &str, broker: Option<i32>) -> String {
+    match broker {
+        Some(broker) => format!("{cluster}-{listener}-{broker}"),
+        None => format!("{cluster}-{listener}-bootstrap"),
+    }
+}
+
+/// Name of a listener's port in pods and Services. Service meshes read the protocol from the prefix.
+#[must_use]
+pub fn listener_port(listener: &str) -> String {
+    format!("tcp-{listener}")
+}
+
+#[must_use]
+pub fn cluster_ca(cluster: &str) -> String {
+    format!("{cluster}-cluster-ca")
+}
+
+#[must_use]
+pub fn clients_ca(cluster: &str) -> String {
+    format!("{cluster}-clients-ca")
+}
+
+#[must_use]
+pub fn broker_tls(cluster: &str) -> String {
+    format!("{cluster}-broker-tls")
+}
+
+#[must_use]
+pub fn listener_tls(cluster: &str) -> String {
+    format!("{cluster}-listener-tls")
+}
+
+/// The ConfigMap whose `ca.crt` verifies the certificates of the client listeners.
+#[must_use]
+pub fn ca_bundle(cluster: &str) -> String {
+    format!("{cluster}-ca")
 }
 
 /// The address of one broker, which resolves even while its pod is not ready.
@@ -83,6 +154,12 @@ pub fn broker_address(cluster: &str, namespace: &str, broker: i32) -> String {
 #[must_use]
 pub fn config_map(cluster: &str) -> String {
     format!("{cluster}-config")
+}
+
+/// The configuration file of one pod in [`CONFIG_PATH`].
+#[must_use]
+pub fn broker_config_file(pod: &str) -> String {
+    format!("{pod}.properties")
 }
 
 #[must_use]

@@ -1,8 +1,11 @@
 //! The observed state of a cluster, in Kubernetes and at its brokers. A plan depends on nothing else.
 
-use crate::cluster::Cluster;
+use crate::certificates::CertificatesView;
+use crate::cluster::{Cluster, ListenerType};
 use crate::config::Properties;
+use crate::listeners::InterBroker;
 use crate::objects::ClaimTemplate;
+use k8s_openapi::jiff::Timestamp;
 use std::collections::BTreeMap;
 
 /// The input of [`crate::plan::next`] for one reconciliation.
@@ -18,6 +21,23 @@ pub struct Observed<'a> {
     pub claims: BTreeMap<i32, ClaimView>,
     /// The state that the brokers report, or the error if they are unreachable.
     pub brokers: Result<BrokersView, String>,
+    /// The Services of external listeners, by name.
+    pub services: BTreeMap<String, ServiceView>,
+    /// The certificates, or `None` if the cluster needs none or a Secret is unusable.
+    pub certificates: Option<CertificatesView>,
+    /// The time of the observation.
+    pub now: Timestamp,
+}
+
+/// The observed state of a Service of an external listener.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct ServiceView {
+    pub uid: String,
+    /// The type of the listener for which the Service was created.
+    pub kind: Option<ListenerType>,
+    pub node_port: Option<i32>,
+    /// The DNS name or IP address of its load balancer.
+    pub load_balancer: Option<String>,
 }
 
 /// The observed state of the StatefulSet.
@@ -34,6 +54,8 @@ pub struct StatefulSetView {
     pub is_settled: bool,
     /// The volume claim template, or `None` with ephemeral storage.
     pub claim: Option<ClaimTemplate>,
+    /// The inter-broker listener of the pod template.
+    pub inter_broker: InterBroker,
     pub is_terminating: bool,
 }
 
@@ -66,6 +88,11 @@ pub struct PodView {
     pub problem: Option<String>,
     /// The node name, once the pod is scheduled.
     pub node: Option<String>,
+    /// The IP address of that node.
+    pub node_ip: Option<String>,
+    pub inter_broker: InterBroker,
+    /// The value of the annotation [`crate::names::CERTIFICATES_HASH`].
+    pub certificates_hash: Option<String>,
     /// The pod has the finalizer [`crate::names::VOLUME_FINALIZER`].
     pub has_volume_finalizer: bool,
     /// The value of the label `spec.rack.topologyKey`.
@@ -139,6 +166,8 @@ pub struct BrokerView {
     pub unused_permit: Option<PermitScope>,
     /// The total size of the replicas, which is queried only for drains and volume replacements.
     pub bytes: Option<i64>,
+    /// The broker's `advertised.listeners`, which is queried only if the Cluster sets `spec.listeners`.
+    pub advertised: Option<String>,
 }
 
 /// The brokers for which a restart permit was requested.

@@ -47,6 +47,27 @@ spec:
           spec:
             description: Desired state of the cluster.
             properties:
+              authorization:
+                description: >-
+                  Enables ACLs. Without this field, every client may do everything. A change
+                  causes a rolling restart.
+                nullable: true
+                properties:
+                  allowEveryoneIfNoAclFound:
+                    default: false
+                    description: Whether a resource without any ACL is open to every client.
+                    type: boolean
+                  superUsers:
+                    description: >-
+                      Principals that may do everything, such as `User:admin`. The brokers and the
+                      operator are added.
+                    items:
+                      maxLength: 1000
+                      pattern: ^User:[^;]+$
+                      type: string
+                    maxItems: 100
+                    type: array
+                type: object
               clusterDomain:
                 description: >-
                   DNS domain of the Kubernetes cluster, such as `cluster.local`. If set, brokers
@@ -82,6 +103,334 @@ spec:
                 minLength: 1
                 nullable: true
                 type: string
+              listeners:
+                description: >-
+                  The ports on which brokers accept clients. The default is one plaintext
+                  listener on port 9092. A change causes a rolling restart.
+                items:
+                  description: A port on which the brokers accept clients.
+                  properties:
+                    advertisedHost:
+                      description: >-
+                        Host that each broker advertises, in which `{id}` stands for the broker's id.
+                        The default is the pod's DNS name, the IP address of its node, or the address of
+                        its load balancer.
+                      maxLength: 253
+                      nullable: true
+                      pattern: ^([a-z0-9.:-]|\{id\})+$
+                      type: string
+                    advertisedPort:
+                      description: >-
+                        Port that each broker advertises. The default is `port`, the node port, or 443
+                        for `Ingress` and `TLSRoute`.
+                      format: int32
+                      maximum: 65535.0
+                      minimum: 1.0
+                      nullable: true
+                      type: integer
+                    alternativeNames:
+                      description: Additional DNS names and IP addresses for the managed certificate.
+                      items:
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                      maxItems: 100
+                      type: array
+                    annotations:
+                      additionalProperties:
+                        type: string
+                      description: Annotations of the listener's Services, or of its Ingresses or TLSRoutes.
+                      maxProperties: 100
+                      type: object
+                    authentication:
+                      default:
+                        type: none
+                      description: How clients authenticate.
+                      properties:
+                        caSecretName:
+                          description: "For `tls`: a Secret whose `ca.crt` is trusted instead of the operator's clients CA."
+                          maxLength: 253
+                          nullable: true
+                          pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                          type: string
+                        oauth:
+                          description: "For `oauth`: how tokens are validated."
+                          nullable: true
+                          properties:
+                            audience:
+                              description: Required value of the claim `aud`.
+                              maxLength: 2000
+                              minLength: 1
+                              type: string
+                            caSecretName:
+                              description: Secret whose `ca.crt` verifies the server of `jwksUrl`.
+                              maxLength: 253
+                              nullable: true
+                              pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                              type: string
+                            issuer:
+                              description: Required value of the claim `iss`.
+                              maxLength: 2000
+                              minLength: 1
+                              type: string
+                            jwksUrl:
+                              description: HTTPS address of the identity provider's JSON Web Key Set.
+                              maxLength: 2000
+                              pattern: ^https://[^@\s]+$
+                              type: string
+                            userNameClaim:
+                              description: Claim that holds the user name. The default is `sub`.
+                              maxLength: 200
+                              minLength: 1
+                              nullable: true
+                              type: string
+                          required:
+                          - audience
+                          - issuer
+                          - jwksUrl
+                          type: object
+                        type:
+                          default: none
+                          description: "`tls` requires a client certificate. `scram` enables SCRAM-SHA-512 and SCRAM-SHA-256, `plain` checks SASL/PLAIN against the same credentials, and `oauth` enables OAUTHBEARER."
+                          enum:
+                          - none
+                          - tls
+                          - scram
+                          - plain
+                          - oauth
+                          type: string
+                      type: object
+                    bootstrap:
+                      default: {}
+                      description: The address to which clients connect first.
+                      properties:
+                        annotations:
+                          additionalProperties:
+                            type: string
+                          description: Annotations in addition to those of the listener.
+                          maxProperties: 100
+                          type: object
+                        host:
+                          description: Host to which clients connect first. `Ingress` and `TLSRoute` require it.
+                          maxLength: 253
+                          nullable: true
+                          pattern: ^([a-z0-9.:-]|\{id\})+$
+                          type: string
+                        nodePort:
+                          description: Node port of the bootstrap Service. By default, Kubernetes allocates one.
+                          format: int32
+                          maximum: 65535.0
+                          minimum: 1.0
+                          nullable: true
+                          type: integer
+                      type: object
+                    brokers:
+                      description: Overrides for individual brokers.
+                      items:
+                        description: The address of one broker on a listener.
+                        properties:
+                          advertisedHost:
+                            description: Host that this broker advertises.
+                            maxLength: 253
+                            nullable: true
+                            pattern: ^([a-z0-9.:-]|\{id\})+$
+                            type: string
+                          advertisedPort:
+                            description: Port that this broker advertises.
+                            format: int32
+                            maximum: 65535.0
+                            minimum: 1.0
+                            nullable: true
+                            type: integer
+                          annotations:
+                            additionalProperties:
+                              type: string
+                            description: Annotations in addition to those of the listener.
+                            maxProperties: 100
+                            type: object
+                          id:
+                            description: Id of the broker.
+                            format: int32
+                            maximum: 99.0
+                            minimum: 0.0
+                            type: integer
+                          nodePort:
+                            description: Node port of this broker's Service. By default, Kubernetes allocates one.
+                            format: int32
+                            maximum: 65535.0
+                            minimum: 1.0
+                            nullable: true
+                            type: integer
+                        required:
+                        - id
+                        type: object
+                      maxItems: 100
+                      type: array
+                      x-kubernetes-list-map-keys:
+                      - id
+                      x-kubernetes-list-type: map
+                    certificateSecretName:
+                      description: >-
+                        Secret with `tls.crt` and `tls.key` that the listener presents instead of a
+                        managed certificate.
+                      maxLength: 253
+                      nullable: true
+                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                      type: string
+                    className:
+                      description: >-
+                        The `loadBalancerClass` of the Services, or the `ingressClassName` of the
+                        Ingresses.
+                      maxLength: 253
+                      minLength: 1
+                      nullable: true
+                      type: string
+                    externalTrafficPolicy:
+                      description: >-
+                        The `externalTrafficPolicy` of NodePort and LoadBalancer Services. `Local`
+                        preserves the addresses of clients, which ACLs and quotas can refer to.
+                      enum:
+                      - Cluster
+                      - Local
+                      - null
+                      nullable: true
+                      type: string
+                    loadBalancerSourceRanges:
+                      description: The CIDR ranges from which the load balancers accept clients.
+                      items:
+                        type: string
+                      maxItems: 100
+                      type: array
+                    name:
+                      description: Name of the listener, which is part of the names of its Services.
+                      maxLength: 11
+                      pattern: ^[a-z][a-z0-9]*$
+                      type: string
+                    networkPolicyPeers:
+                      description: >-
+                        The sources from which the NetworkPolicy allows connections. The default is any
+                        source.
+                      items:
+                        description: >-
+                          NetworkPolicyPeer describes a peer to allow traffic to/from. Only certain
+                          combinations of fields are allowed
+                        properties:
+                          ipBlock:
+                            properties:
+                              cidr:
+                                type: string
+                              except:
+                                items:
+                                  type: string
+                                type: array
+                            required:
+                            - cidr
+                            type: object
+                          namespaceSelector:
+                            properties:
+                              matchExpressions:
+                                items:
+                                  properties:
+                                    key:
+                                      type: string
+                                    operator:
+                                      type: string
+                                    values:
+                                      items:
+                                        type: string
+                                      type: array
+                                  required:
+                                  - key
+                                  - operator
+                                  type: object
+                                type: array
+                              matchLabels:
+                                additionalProperties:
+                                  type: string
+                                type: object
+                            type: object
+                          podSelector:
+                            properties:
+                              matchExpressions:
+                                items:
+                                  properties:
+                                    key:
+                                      type: string
+                                    operator:
+                                      type: string
+                                    values:
+                                      items:
+                                        type: string
+                                      type: array
+                                  required:
+                                  - key
+                                  - operator
+                                  type: object
+                                type: array
+                              matchLabels:
+                                additionalProperties:
+                                  type: string
+                                type: object
+                            type: object
+                        type: object
+                      maxItems: 100
+                      type: array
+                    parentRefs:
+                      description: The Gateways to which the TLSRoutes attach.
+                      items:
+                        description: A Gateway of the Gateway API.
+                        properties:
+                          name:
+                            description: Name of the Gateway.
+                            type: string
+                          namespace:
+                            description: Namespace of the Gateway. The default is that of the Cluster.
+                            nullable: true
+                            type: string
+                          sectionName:
+                            description: Name of the Gateway's listener, whose TLS mode must be `Passthrough`.
+                            nullable: true
+                            type: string
+                        required:
+                        - name
+                        type: object
+                      maxItems: 32
+                      type: array
+                    port:
+                      description: >-
+                        Port on the broker pods. The brokers use 9092 among themselves, and share it
+                        only with an `Internal` listener without TLS and authentication.
+                      format: int32
+                      maximum: 65535.0
+                      minimum: 1024.0
+                      type: integer
+                    tls:
+                      default: true
+                      description: Whether connections are encrypted.
+                      type: boolean
+                    type:
+                      default: Internal
+                      description: >-
+                        How clients reach the listener. `Ingress` and `TLSRoute` pass TLS through to
+                        the brokers.
+                      enum:
+                      - Internal
+                      - NodePort
+                      - LoadBalancer
+                      - Ingress
+                      - TLSRoute
+                      type: string
+                  required:
+                  - name
+                  - port
+                  type: object
+                maxItems: 10
+                minItems: 1
+                nullable: true
+                type: array
+                x-kubernetes-list-map-keys:
+                - name
+                x-kubernetes-list-type: map
               networkPolicy:
                 default:
                   enabled: true
@@ -90,8 +439,8 @@ spec:
                   enabled:
                     default: true
                     description: >-
-                      Whether to create a NetworkPolicy that allows ingress only to the Kafka port
-                      and the metrics port.
+                      Whether to create a NetworkPolicy that allows ingress only to the listeners and
+                      the metrics port.
                     type: boolean
                 type: object
               paused:
@@ -3227,16 +3576,118 @@ spec:
                 x-kubernetes-validations:
                 - message: ephemeral cannot be changed
                   rule: self.ephemeral == oldSelf.ephemeral
+              tls:
+                description: >-
+                  Controls the certificates. Brokers use mutual TLS among themselves once this
+                  field or `authorization` is set, or a listener has TLS or authentication.
+                  Certificates are renewed without a restart.
+                nullable: true
+                properties:
+                  certificateValiditySeconds:
+                    default: 31536000
+                    description: >-
+                      Lifetime of the certificates that the operator signs. They are renewed after
+                      two thirds of it.
+                    format: int64
+                    maximum: 315360000.0
+                    minimum: 60.0
+                    type: integer
+                  clientsCa:
+                    default:
+                      generation: 0
+                      overlapSeconds: 604800
+                      validitySeconds: 315360000
+                    description: The CA that signs client certificates. Brokers never accept it from each other.
+                    properties:
+                      generation:
+                        default: 0
+                        description: Increase this number to replace the CA and its key now.
+                        format: int64
+                        minimum: 0.0
+                        type: integer
+                      overlapSeconds:
+                        default: 604800
+                        description: >-
+                          Time for clients to follow a replacement. The new CA is trusted for this long
+                          before it signs certificates, and the old one for this long afterwards.
+                        format: int64
+                        maximum: 31536000.0
+                        minimum: 0.0
+                        type: integer
+                      validitySeconds:
+                        default: 315360000
+                        description: Lifetime of a new CA. It is replaced after two thirds of it.
+                        format: int64
+                        maximum: 946080000.0
+                        minimum: 3600.0
+                        type: integer
+                    type: object
+                  clusterCa:
+                    default:
+                      generation: 0
+                      overlapSeconds: 604800
+                      validitySeconds: 315360000
+                    description: The CA that signs the certificates of the brokers and the operator.
+                    properties:
+                      generation:
+                        default: 0
+                        description: Increase this number to replace the CA and its key now.
+                        format: int64
+                        minimum: 0.0
+                        type: integer
+                      overlapSeconds:
+                        default: 604800
+                        description: >-
+                          Time for clients to follow a replacement. The new CA is trusted for this long
+                          before it signs certificates, and the old one for this long afterwards.
+                        format: int64
+                        maximum: 31536000.0
+                        minimum: 0.0
+                        type: integer
+                      validitySeconds:
+                        default: 315360000
+                        description: Lifetime of a new CA. It is replaced after two thirds of it.
+                        format: int64
+                        maximum: 946080000.0
+                        minimum: 3600.0
+                        type: integer
+                    type: object
+                  issuerRef:
+                    description: >-
+                      A cert-manager issuer for the certificate that the client listeners present. By
+                      default, the cluster CA signs it. Connections between brokers always use the
+                      cluster CA.
+                    nullable: true
+                    properties:
+                      group:
+                        description: API group of an external issuer.
+                        nullable: true
+                        type: string
+                      kind:
+                        description: "`Issuer`, which is the default, `ClusterIssuer`, or the kind of an external issuer."
+                        nullable: true
+                        type: string
+                      name:
+                        description: Name of the issuer.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                    required:
+                    - name
+                    type: object
+                type: object
             type: object
             x-kubernetes-validations:
             - message: "a cluster with ephemeral storage cannot hibernate: it would lose every record"
               rule: "!(self.hibernate && self.storage.ephemeral)"
+            - message: "removing spec.listeners would open the cluster to everyone: list a plaintext listener instead"
+              rule: "!has(oldSelf.listeners) || has(self.listeners)"
           status:
             description: Most recently observed state of the cluster.
             nullable: true
             properties:
               bootstrap:
-                description: Address for the `bootstrap.servers` setting of clients.
+                description: Address for the `bootstrap.servers` setting of clients, on the first listener.
                 nullable: true
                 type: string
               brokers:
@@ -3376,6 +3827,41 @@ spec:
                   format: int32
                   type: integer
                 type: array
+              listeners:
+                description: Addresses of each listener.
+                items:
+                  description: How clients connect to a listener.
+                  properties:
+                    authentication:
+                      description: How clients authenticate.
+                      enum:
+                      - none
+                      - tls
+                      - scram
+                      - plain
+                      - oauth
+                      type: string
+                    bootstrap:
+                      description: Value for `bootstrap.servers`, once Kubernetes has assigned the address.
+                      nullable: true
+                      type: string
+                    brokers:
+                      description: Advertised addresses of the brokers, ordered by id.
+                      items:
+                        type: string
+                      type: array
+                    name:
+                      description: Name of the listener.
+                      type: string
+                    securityProtocol:
+                      description: Value for `security.protocol`.
+                      type: string
+                  required:
+                  - authentication
+                  - name
+                  - securityProtocol
+                  type: object
+                type: array
               observedGeneration:
                 description: The `metadata.generation` that this status reflects.
                 format: int64
@@ -3449,8 +3935,8 @@ spec:
                     type: string
                   kind:
                     description: >-
-                      Create, Roll, ScaleUp, ScaleDown, Spread, Hibernate, Wake, StorageResize or
-                      VolumeReplacement.
+                      Create, Roll, ScaleUp, ScaleDown, Spread, Hibernate, Wake, StorageResize,
+                      VolumeReplacement, ListenerSetup or CertificateRenewal.
                     type: string
                   message:
                     default: ""
@@ -3484,6 +3970,92 @@ spec:
                     type: string
                 required:
                 - kind
+                type: object
+              tls:
+                description: State of the certificates and of mutual TLS between the brokers.
+                nullable: true
+                properties:
+                  clientsCa:
+                    description: The CA of client certificates.
+                    nullable: true
+                    properties:
+                      generation:
+                        description: The `generation` of the spec for which the newest CA was created.
+                        format: int64
+                        type: integer
+                      nextStepAt:
+                        description: Earliest time of the next step of a replacement.
+                        format: date-time
+                        type: string
+                      notAfter:
+                        description: Time at which the signing CA expires.
+                        format: date-time
+                        type: string
+                      phase:
+                        description: Progress of a replacement.
+                        enum:
+                        - Stable
+                        - TrustingNew
+                        - RetiringOld
+                        type: string
+                    required:
+                    - generation
+                    - nextStepAt
+                    - notAfter
+                    - phase
+                    type: object
+                  clusterCa:
+                    description: The CA of the brokers and the operator.
+                    nullable: true
+                    properties:
+                      generation:
+                        description: The `generation` of the spec for which the newest CA was created.
+                        format: int64
+                        type: integer
+                      nextStepAt:
+                        description: Earliest time of the next step of a replacement.
+                        format: date-time
+                        type: string
+                      notAfter:
+                        description: Time at which the signing CA expires.
+                        format: date-time
+                        type: string
+                      phase:
+                        description: Progress of a replacement.
+                        enum:
+                        - Stable
+                        - TrustingNew
+                        - RetiringOld
+                        type: string
+                    required:
+                    - generation
+                    - nextStepAt
+                    - notAfter
+                    - phase
+                    type: object
+                  interBrokerMode:
+                    description: >-
+                      The mode that all brokers have reached. Only `require` keeps plaintext
+                      connections off port 9092.
+                    enum:
+                    - disabled
+                    - allow
+                    - prefer
+                    - require
+                    type: string
+                  issuer:
+                    description: >-
+                      Name of the cert-manager issuer, if one signs the certificate of the client
+                      listeners.
+                    nullable: true
+                    type: string
+                  notAfter:
+                    description: Time at which the brokers' certificate expires.
+                    format: date-time
+                    nullable: true
+                    type: string
+                required:
+                - interBrokerMode
                 type: object
               version:
                 description: Tag of the broker image.

@@ -1,77 +1,31 @@
 //! Implements [`Brokers`] with the Kafka admin client.
 
 use super::{
-    AdminFuture, Brokers, ClusterMetadata, ConfigChange, Connector, NewPartitions, NewTopic,
-    PERMIT_DURATION_MS, PERMIT_PREFIX, Refusals,
+    AdminFuture, Brokers, ClusterMetadata, ConfigChange, NewPartitions, NewTopic, PERMIT_DURATION_MS,
+    PERMIT_PREFIX, Refusals,
 };
 use futures::FutureExt;
 use ottla_client::{
-    Admin, AlterOp, ApiError, BrokerStatus, Client, ClientError, ClientOptions, ConfigResource,
-    PartitionGrowth, PermitDecision, PermitRequest, Reassignment, ResourceKind, TopicDescription,
+    Admin, AlterOp, ApiError, BrokerStatus, ClientError, ConfigResource, PartitionGrowth, PermitDecision,
+    PermitRequest, Reassignment, ResourceKind, TopicDescription,
 };
 use ottla_operator_core::config::Properties;
 use ottla_operator_core::observed::{BrokerView, BrokersView, PartitionView, PermitScope};
 use ottla_operator_core::plan::Move;
 use ottla_types::{ErrorCode, TopicPartition};
-use std::collections::{BTreeMap, HashMap};
-use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
+use std::collections::BTreeMap;
 
-/// This is short because a dead node does not refuse connections, and the next address should be tried soon.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-/// Bounds a single request as well as its retries.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// The maximum number of topics in one request.
 const MAX_BATCH_TOPICS: usize = 200;
 /// The maximum number of partitions that brokers accept in one CreateTopics request.
 const MAX_BATCH_PARTITIONS: i32 = 10_000;
 
-/// Caches one admin client per key, and replaces it when the bootstrap addresses change.
-#[derive(Debug, Default)]
-pub struct KafkaConnector {
-    clients: Mutex<HashMap<String, (Vec<String>, Admin)>>,
-}
-
-impl KafkaConnector {
-    fn clients(&self) -> std::sync::MutexGuard<'_, HashMap<String, (Vec<String>, Admin)>> {
-        self.clients.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-impl Connector for KafkaConnector {
-    fn connect<'a>(&'a self, key: &'a str, addresses: Vec<String>) -> AdminFuture<'a, Arc<dyn Brokers>> {
-        async move {
-            let clients =
-                self.clients().get(key).filter(|(at, _)| *at == addresses).map(|(_, admin)| admin.clone());
-            if let Some(admin) = clients {
-                return Ok(Arc::new(KafkaBrokers { admin }) as Arc<dyn Brokers>);
-            }
-            let options = ClientOptions {
-                client_id: "ottla-operator".to_owned(),
-                connect_timeout: CONNECT_TIMEOUT,
-                request_timeout: REQUEST_TIMEOUT,
-                retry_timeout: REQUEST_TIMEOUT,
-                ..ClientOptions::default()
-            };
-            let client = Client::connect(&addresses.join(","), options).await.map_err(text)?;
-            let admin = Admin::new(client);
-            self.clients().insert(key.to_owned(), (addresses, admin.clone()));
-            Ok(Arc::new(KafkaBrokers { admin }) as Arc<dyn Brokers>)
-        }
-        .boxed()
-    }
-
-    fn forget(&self, key: &str) {
-        self.clients().remove(key);
-    }
-}
-
-fn text(error: ClientError) -> String {
+pub(super) fn text(error: ClientError) -> String {
     error.to_string()
 }
 
-struct KafkaBrokers {
-    admin: Admin,
+pub(super) struct KafkaBrokers {
+    pub admin: Admin,
 }
 
 impl KafkaBrokers {
@@ -124,6 +78,7 @@ fn broker_view(broker: &BrokerStatus) -> BrokerView {
         unused_permit: unused
             .map(|permit| if permit.forced { PermitScope::Cluster } else { PermitScope::Broker }),
         bytes: None,
+        advertised: None,
     }
 }
 
@@ -169,6 +124,16 @@ impl Brokers for KafkaBrokers {
         async move {
             let dirs = self.admin.describe_log_dirs(broker, None).await.map_err(text)?;
             Ok(dirs.iter().flat_map(|dir| &dir.replicas).map(|replica| replica.bytes.max(0)).sum())
+        }
+        .boxed()
+    }
+
+    fn advertised_listeners(&self, broker: i32) -> AdminFuture<'_, Option<String>> {
+        async move {
+            let resource = ConfigResource { kind: ResourceKind::Broker, name: broker.to_string() };
+            let keys = ["advertised.listeners".to_owned()];
+            let entries = self.admin.describe_configs(&resource, Some(&keys), false).await.map_err(text)?;
+            Ok(entries.into_iter().find_map(|entry| entry.value))
         }
         .boxed()
     }

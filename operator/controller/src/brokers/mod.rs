@@ -1,8 +1,12 @@
 //! The admin operations that the operator uses, as traits so that tests can replace the brokers.
 
+mod connector;
+pub(crate) mod credentials;
 mod kafka;
 
-pub use kafka::KafkaConnector;
+pub use connector::KafkaConnector;
+pub(crate) use credentials::connect;
+pub use credentials::{CredentialCache, Credentials};
 
 use futures::future::BoxFuture;
 use ottla_client::{PermitDecision, PermitRequest};
@@ -66,6 +70,8 @@ pub trait Brokers: Send + Sync {
     fn describe(&self) -> AdminFuture<'_, ClusterMetadata>;
     /// Returns the total size in bytes of the replicas on a broker.
     fn replica_bytes(&self, broker: i32) -> AdminFuture<'_, i64>;
+    /// Returns the `advertised.listeners` with which a broker was started.
+    fn advertised_listeners(&self, broker: i32) -> AdminFuture<'_, Option<String>>;
     /// Returns the config overrides of these topics. Topics that do not exist are omitted.
     fn topic_configs(&self, names: Vec<String>) -> AdminFuture<'_, BTreeMap<String, Properties>>;
     /// Requests a restart permit for one broker.
@@ -90,10 +96,21 @@ pub trait Brokers: Send + Sync {
     fn delete_topics(&self, names: Vec<String>) -> AdminFuture<'_, Refusals>;
 }
 
+/// Where and how to connect to a cluster.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Target {
+    /// The bootstrap addresses, as `host:port`.
+    pub addresses: Vec<String>,
+    /// `None` connects in plaintext.
+    pub credentials: Option<Credentials>,
+}
+
 /// Creates and caches admin clients.
 pub trait Connector: Send + Sync {
-    /// Returns the client that is cached under `key`, or bootstraps one from `addresses` (`host:port`).
-    fn connect<'a>(&'a self, key: &'a str, addresses: Vec<String>) -> AdminFuture<'a, Arc<dyn Brokers>>;
+    /// Returns the client that is cached under `key`, or bootstraps one for `target`.
+    fn connect<'a>(&'a self, key: &'a str, target: Target) -> AdminFuture<'a, Arc<dyn Brokers>>;
+    /// Opens a new connection to one broker, and returns the fingerprint of its certificate.
+    fn probe(&self, address: String, credentials: Credentials) -> AdminFuture<'_, String>;
     /// Drops the cached client, so that the next call of `connect` bootstraps again.
     fn forget(&self, key: &str);
 }

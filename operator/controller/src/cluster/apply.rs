@@ -4,13 +4,14 @@
 //! state and the restart permit, never on another step of the same plan.
 
 use super::observe::Observation;
-use super::{objects, restart, volumes, write_status};
+use super::{objects, restart, services, volumes, write_status};
 use crate::brokers::{Brokers, ConfigChange};
 use crate::context::{Context, ReconcileError};
 use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::ResourceExt;
 use kube::api::Api;
 use ottla_operator_core::cluster::{Cluster, ClusterStatus};
+use ottla_operator_core::names;
 use ottla_operator_core::objects::StatefulSetShape;
 use ottla_operator_core::observed::PermitScope;
 use ottla_operator_core::plan::{Disruption, Plan, Step};
@@ -40,7 +41,7 @@ pub(super) async fn apply(
         steps.extend(permit_releases(observation));
     }
     for step in &steps {
-        let result = apply_step(context, cluster, observation.admin.as_ref(), step).await;
+        let result = apply_step(context, cluster, observation, step).await;
         record_step(&mut outcome, step, result)?;
     }
     let is_recreating = observation.set.as_ref().is_some_and(|set| set.is_terminating);
@@ -150,10 +151,11 @@ async fn scale_down(
 async fn apply_step(
     context: &Context,
     cluster: &mut Cluster,
-    admin: Option<&Arc<dyn Brokers>>,
+    observation: &Observation,
     step: &Step,
 ) -> Result<(), ReconcileError> {
-    let admin = || admin.ok_or_else(|| ReconcileError::Brokers("the brokers are unreachable".to_owned()));
+    let admin = || observation.admin.as_ref().ok_or_else(|| "the brokers are unreachable".to_owned());
+    let secrets = || observation.secrets.as_ref().ok_or_else(|| "the Secrets are unusable".to_owned());
     match step {
         Step::RetryPodCreation => objects::retry_pod_creation(context, cluster).await,
         Step::RemoveFinalizer { pod } => volumes::remove_finalizer(context, &context.api(cluster), pod).await,
@@ -165,6 +167,13 @@ async fn apply_step(
             context.write("release", admin()?.release_permit(*broker, *epoch)).await
         }
         Step::LabelRack { pod, node } => label_rack(context, cluster, pod, node).await,
+        Step::DeleteService { name, uid } => services::delete(context, cluster, name, uid).await,
+        Step::AdvanceCa(kind) => secrets()?.advance_ca(context, cluster, *kind).await,
+        Step::IssueBrokerCertificate { hosts } => secrets()?.issue_for_brokers(context, cluster, hosts).await,
+        Step::RefreshVolumes { pod, hash } => {
+            let patch = json!({"metadata": {"annotations": {names::CERTIFICATES_HASH: hash}}});
+            context.merge(&context.api::<Pod>(cluster), pod, patch).await
+        }
         Step::RecordLeaving(brokers) => {
             update_status(context, cluster, |status| status.leaving.clone_from(brokers)).await
         }

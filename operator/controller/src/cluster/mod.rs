@@ -1,11 +1,13 @@
 //! The Cluster reconciler: observe, plan, apply, and write the status.
 
 mod apply;
+mod certificates;
 mod diagnose;
 mod lost_node;
 mod objects;
 mod observe;
 mod restart;
+mod services;
 mod termination;
 mod volumes;
 
@@ -77,7 +79,14 @@ async fn reconcile_inner(cached: &Cluster, context: &Context) -> Result<Action, 
     if !plan.is_idle() {
         return Ok(Action::requeue(BUSY_REQUEUE));
     }
-    Ok(Action::requeue(if is_unhealthy { BUSY_REQUEUE * 5 } else { context.resync }))
+    Ok(Action::requeue(if is_unhealthy { BUSY_REQUEUE * 5 } else { resync(context, &cluster) }))
+}
+
+/// A certificate is renewed in the last third of its lifetime, which must not pass between two
+/// reconciliations.
+fn resync(context: &Context, cluster: &Cluster) -> Duration {
+    let lifetime = cluster.spec.tls.as_ref().map(|tls| tls.certificate_validity_seconds.unsigned_abs());
+    lifetime.map_or(context.resync, |seconds| context.resync.min(Duration::from_secs(seconds / 12)))
 }
 
 /// Keeps the fields that the plan's steps have written, which are newer than the observed status.
@@ -185,6 +194,9 @@ impl Observation {
             pods: self.pods.clone(),
             claims: self.claims.clone(),
             brokers: self.brokers.clone(),
+            services: self.services.clone(),
+            certificates: self.secrets.as_ref().map(|secrets| secrets.view.clone()),
+            now: Timestamp::now(),
         }
     }
 }

@@ -11,7 +11,7 @@ use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use kube::api::{DeleteParams, Patch, PatchParams, PostParams, Preconditions};
 use ottla_operator_core::cluster::Cluster;
-use ottla_operator_core::objects::{ClaimTemplate, StatefulSetShape};
+use ottla_operator_core::objects::{Certificate, ClaimTemplate, StatefulSetShape};
 use ottla_operator_core::plan::Plan;
 use ottla_operator_core::status::{PlanOutcome, Refusal, RefusalReason};
 use ottla_operator_core::{conditions, names, objects};
@@ -46,8 +46,10 @@ pub(super) async fn apply_supporting(
 ) -> Result<bool, ReconcileError> {
     let key = key(&cluster.namespace().unwrap_or_default(), &cluster.name_any());
     let config = objects::config_map(cluster, &plan.config);
+    let spec = &cluster.spec;
+    let listeners = json!([spec.listeners, plan.external, plan.certificate, plan.ca_bundle, plan.holds_pods]);
     let hash = objects::stable_hash(
-        json!([config, cluster.spec.services, cluster.spec.network_policy]).to_string().as_bytes(),
+        json!([config, spec.services, spec.network_policy, listeners]).to_string().as_bytes(),
     );
     // A cluster may be unready because one of these objects was deleted.
     let is_ready =
@@ -55,11 +57,15 @@ pub(super) async fn apply_supporting(
     let max_age = if is_ready { context.resync } else { RETRY_POD_CREATION };
     let applied = context.with_cache(&key, |cache| cache.applied.clone());
     if applied.is_some_and(|(known, at)| known == hash && at.elapsed() < max_age) {
-        return Ok(true);
+        return Ok(!plan.holds_pods);
     }
     let [headless, bootstrap] = objects::services(cluster);
     let account = apply_if_managed(context, cluster, objects::service_account(cluster), outcome).await?;
-    let config = apply_if_managed(context, cluster, config, outcome).await?;
+    let config = if plan.holds_pods {
+        Applied::Outdated
+    } else {
+        apply_if_managed(context, cluster, config, outcome).await?
+    };
     let headless = apply_if_managed(context, cluster, headless, outcome).await?;
     outcome.lacks_bootstrap =
         apply_if_managed(context, cluster, bootstrap, outcome).await? == Applied::Unavailable;
@@ -67,11 +73,44 @@ pub(super) async fn apply_supporting(
     if cluster.spec.network_policy.enabled {
         apply_if_managed(context, cluster, objects::network_policy(cluster), outcome).await?;
     } else {
-        record(outcome, remove_policy(context, cluster).await)?;
+        record(
+            outcome,
+            remove::<NetworkPolicy>(context, cluster, &names::stateful_set(&cluster.name_any())).await,
+        )?;
     }
+    apply_listeners(context, cluster, plan, outcome).await?;
     let is_complete = outcome.errors.is_empty() && outcome.refusals.is_empty();
     context.with_cache(&key, |cache| cache.applied = is_complete.then(|| (hash, Instant::now())));
     Ok(config == Applied::Current && account != Applied::Unavailable && headless != Applied::Unavailable)
+}
+
+async fn apply_listeners(
+    context: &Context,
+    cluster: &Cluster,
+    plan: &Plan,
+    outcome: &mut PlanOutcome,
+) -> Result<(), ReconcileError> {
+    for service in &plan.external.services {
+        apply_if_managed(context, cluster, service.clone(), outcome).await?;
+    }
+    for ingress in &plan.external.ingresses {
+        apply_if_managed(context, cluster, ingress.clone(), outcome).await?;
+    }
+    for route in &plan.external.tls_routes {
+        apply_if_managed(context, cluster, route.clone(), outcome).await?;
+    }
+    let Some(bundle) = &plan.ca_bundle else { return Ok(()) };
+    apply_if_managed(context, cluster, objects::ca_bundle(cluster, bundle), outcome).await?;
+    // The API of cert-manager is called only for a cluster that uses it, or did until now.
+    if let Some(certificate) = &plan.certificate {
+        apply_if_managed(context, cluster, certificate.clone(), outcome).await?;
+    } else if cluster.status.as_ref().and_then(|status| status.tls.as_ref()?.issuer.as_ref()).is_some() {
+        record(
+            outcome,
+            remove::<Certificate>(context, cluster, &names::listener_tls(&cluster.name_any())).await,
+        )?;
+    }
+    Ok(())
 }
 
 async fn apply_if_managed<K: Object>(
@@ -90,7 +129,16 @@ async fn apply_if_managed<K: Object>(
         return Ok(Applied::Unavailable);
     }
     let uid = existing.as_ref().and_then(ResourceExt::uid);
-    Ok(match (record(outcome, apply(context, object, uid).await)?, existing) {
+    let applied = apply(context, object, uid).await;
+    if applied.as_ref().is_err_and(ReconcileError::is_not_found) {
+        let (kind, version) = (K::kind(&()), K::api_version(&()));
+        let refusal = RefusalReason::MissingApi.with(format!("install the CRD of {kind} ({version})"));
+        if !outcome.refusals.contains(&refusal) {
+            outcome.refusals.push(refusal);
+        }
+        return Ok(Applied::Unavailable);
+    }
+    Ok(match (record(outcome, applied)?, existing) {
         (Some(()), _) => Applied::Current,
         (None, Some(_)) => Applied::Outdated,
         (None, None) => Applied::Unavailable,
@@ -112,15 +160,14 @@ async fn apply<K: Object>(
         .map(drop)
 }
 
-async fn remove_policy(context: &Context, cluster: &Cluster) -> Result<(), ReconcileError> {
-    let api = context.api::<NetworkPolicy>(cluster);
-    let name = names::stateful_set(&cluster.name_any());
-    if let Some(policy) =
-        api.get_opt(&name).await?.filter(|policy| objects::is_managed(&policy.metadata, cluster))
+async fn remove<K: Object>(context: &Context, cluster: &Cluster, name: &str) -> Result<(), ReconcileError> {
+    let api = context.api::<K>(cluster);
+    if let Some(object) =
+        api.get_opt(name).await?.filter(|object| objects::is_managed(object.meta(), cluster))
     {
         let params = DeleteParams::default()
-            .preconditions(Preconditions { uid: policy.uid(), resource_version: None });
-        ignore_not_found(context.write("NetworkPolicy", api.delete(&name, &params)).await)?;
+            .preconditions(Preconditions { uid: object.uid(), resource_version: None });
+        ignore_not_found(context.write(&K::kind(&()), api.delete(name, &params)).await)?;
     }
     Ok(())
 }

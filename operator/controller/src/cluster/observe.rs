@@ -1,17 +1,19 @@
 //! Reads the current state of a cluster from the API server and the brokers, bypassing all caches.
 
+use super::certificates::{self, Secrets};
 use super::objects::name_conflict;
-use super::{diagnose, lost_node};
-use crate::brokers::Brokers;
+use super::{diagnose, lost_node, services};
+use crate::brokers::{Brokers, Target};
 use crate::context::{Context, ReconcileError, key};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{ContainerStatus, PersistentVolumeClaim, Pod, PodSpec};
 use kube::ResourceExt;
 use kube::api::ListParams;
-use ottla_operator_core::cluster::{Cluster, UpdateStrategy};
+use ottla_operator_core::cluster::{Cluster, TlsMode, UpdateStrategy};
+use ottla_operator_core::listeners::InterBroker;
 use ottla_operator_core::names;
 use ottla_operator_core::objects::{self, ClaimTemplate};
-use ottla_operator_core::observed::{BrokersView, ClaimView, PodView, StatefulSetView};
+use ottla_operator_core::observed::{BrokersView, ClaimView, PodView, ServiceView, StatefulSetView};
 use ottla_operator_core::status::{Refusal, RefusalReason};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -33,6 +35,9 @@ pub(super) struct Observation {
     pub brokers: Result<BrokersView, String>,
     /// The admin client, if the brokers responded.
     pub admin: Option<Arc<dyn Brokers>>,
+    pub services: BTreeMap<String, ServiceView>,
+    /// The Secrets, if the cluster needs certificates and they are usable.
+    pub secrets: Option<Secrets>,
 }
 
 pub(super) async fn observe(context: &Context, cluster: &Cluster) -> Result<Observation, ReconcileError> {
@@ -55,7 +60,6 @@ pub(super) async fn observe(context: &Context, cluster: &Cluster) -> Result<Obse
     let claims = by_broker(claims.items, |broker| names::claim(&name, broker));
     let topology = cluster.spec.rack.as_ref().map(|rack| rack.topology_key.as_str());
     let pod_views = pods.iter().map(|(broker, pod)| (*broker, pod_view(pod, topology))).collect();
-    let (brokers, admin) = query_brokers(context, cluster, &pod_views).await;
     let mut observation = Observation {
         set_uid: set.as_ref().and_then(ResourceExt::uid),
         set: set.as_ref().map(set_view),
@@ -66,9 +70,13 @@ pub(super) async fn observe(context: &Context, cluster: &Cluster) -> Result<Obse
             .iter()
             .map(|(broker, claim)| (*broker, claim_view(claim, cluster, set.as_ref())))
             .collect(),
-        brokers,
-        admin,
+        brokers: Err("no broker is running".to_owned()),
+        admin: None,
+        services: services::observe(context, cluster).await?,
+        secrets: None,
     };
+    read_secrets(context, cluster, &mut observation).await?;
+    query_brokers(context, cluster, &mut observation).await;
     // These only add detail, so missing permissions for them must not stop the reconciliation.
     for result in [
         diagnose::read_events(context, cluster, &mut observation).await,
@@ -92,46 +100,81 @@ fn by_broker<K: ResourceExt>(objects: Vec<K>, name_of: impl Fn(i32) -> String) -
     numbered.filter(|(broker, object)| object.name_any() == name_of(*broker)).collect()
 }
 
-/// Queries the running brokers, preferring those that are ready.
-async fn query_brokers(
+/// The TLS modes of the pods and of their template.
+fn tls_modes(observation: &Observation) -> impl Iterator<Item = TlsMode> {
+    let pods = observation.pods.values().map(|pod| pod.inter_broker.mode);
+    pods.chain(observation.set.as_ref().map(|set| set.inter_broker.mode))
+}
+
+async fn read_secrets(
     context: &Context,
     cluster: &Cluster,
-    pods: &BTreeMap<i32, PodView>,
-) -> (Result<BrokersView, String>, Option<Arc<dyn Brokers>>) {
+    observation: &mut Observation,
+) -> Result<(), ReconcileError> {
+    if !cluster.spec.is_secured() && tls_modes(observation).all(|mode| mode == TlsMode::Disabled) {
+        return Ok(());
+    }
+    match certificates::observe(context, cluster).await? {
+        Ok(mut secrets) => {
+            certificates::probe(context, cluster, &observation.pods, &mut secrets.view).await;
+            observation.secrets = Some(secrets);
+        }
+        Err(refusal) => observation.refusals.push(refusal),
+    }
+    Ok(())
+}
+
+/// Queries the running brokers, preferring those that are ready.
+async fn query_brokers(context: &Context, cluster: &Cluster, observation: &mut Observation) {
     let (name, namespace) = (cluster.name_any(), cluster.namespace().unwrap_or_default());
-    let mut running: Vec<(&i32, &PodView)> = pods.iter().filter(|(_, pod)| pod.is_running).collect();
+    let mut running: Vec<(&i32, &PodView)> =
+        observation.pods.iter().filter(|(_, pod)| pod.is_running).collect();
     running.sort_by_key(|(id, pod)| (!pod.is_ready, **id));
     if running.is_empty() {
-        return (Err("no broker is running".to_owned()), None);
+        return;
     }
     let addresses = running.iter().map(|(id, _)| names::broker_address(&name, &namespace, **id)).collect();
     let key = key(&namespace, &name);
-    // Sizes show the progress of a drain, and whether a broker's replicas fit on a smaller volume.
-    let may_replace = cluster.spec.storage.update_strategy == UpdateStrategy::Replace;
-    let first_measured = if may_replace { 0 } else { cluster.spec.replicas };
     let query = async {
-        let admin = context.connector.connect(&key, addresses).await?;
-        let mut view = admin.describe().await?.view;
-        for (&id, broker) in view
-            .brokers
-            .range_mut(first_measured..)
-            .filter(|(id, broker)| broker.is_active && pods.get(id).is_some_and(|pod| pod.is_ready))
-        {
-            broker.bytes = admin.replica_bytes(id).await.ok();
-        }
-        Ok::<_, String>((view, admin))
+        let authority = observation.secrets.as_ref().and_then(|secrets| secrets.view.cluster_ca.as_ref());
+        let uses_tls = tls_modes(observation).all(|mode| mode != TlsMode::Disabled);
+        let credentials =
+            uses_tls.then(|| context.credentials.get(&namespace, &name, authority)).transpose()?;
+        let admin = context.connector.connect(&key, Target { addresses, credentials }).await?;
+        Ok((describe(&*admin, cluster, &observation.pods).await?, admin))
     };
-    match tokio::time::timeout(OBSERVE_TIMEOUT, query).await {
-        Ok(Ok((view, admin))) => (Ok(view), Some(admin)),
-        Ok(Err(error)) => {
+    let timed_out = |_| Err(format!("the brokers did not respond within {OBSERVE_TIMEOUT:?}"));
+    let response = tokio::time::timeout(OBSERVE_TIMEOUT, query).await.unwrap_or_else(timed_out);
+    (observation.brokers, observation.admin) = match response {
+        Ok((view, admin)) => (Ok(view), Some(admin)),
+        Err(error) => {
             context.connector.forget(&key);
             (Err(error), None)
         }
-        Err(_) => {
-            context.connector.forget(&key);
-            (Err(format!("the brokers did not respond within {OBSERVE_TIMEOUT:?}")), None)
+    };
+}
+
+async fn describe(
+    admin: &dyn Brokers,
+    cluster: &Cluster,
+    pods: &BTreeMap<i32, PodView>,
+) -> Result<BrokersView, String> {
+    // Sizes show the progress of a drain, and whether a broker's replicas fit on a smaller volume.
+    let may_replace = cluster.spec.storage.update_strategy == UpdateStrategy::Replace;
+    let first_measured = if may_replace { 0 } else { cluster.spec.replicas };
+    let mut view = admin.describe().await?.view;
+    let brokers = view.brokers.iter_mut();
+    for (&id, broker) in
+        brokers.filter(|(id, broker)| broker.is_active && pods.get(id).is_some_and(|pod| pod.is_ready))
+    {
+        if id >= first_measured {
+            broker.bytes = admin.replica_bytes(id).await.ok();
+        }
+        if cluster.spec.listeners.is_some() {
+            broker.advertised = admin.advertised_listeners(id).await.ok().flatten();
         }
     }
+    Ok(view)
 }
 
 fn set_view(set: &StatefulSet) -> StatefulSetView {
@@ -152,6 +195,7 @@ fn set_view(set: &StatefulSet) -> StatefulSetView {
         restarted_at: annotation(names::RESTARTED_AT),
         is_settled: generation.is_some() && generation == set.metadata.generation,
         claim: claim.and_then(|claim| Some(ClaimTemplate { size: size(claim)?, class: class(claim) })),
+        inter_broker: InterBroker::from_annotation(annotation(names::INTER_BROKER).as_deref()),
         is_terminating: set.metadata.deletion_timestamp.is_some(),
     }
 }
@@ -208,6 +252,9 @@ pub(super) fn pod_view(pod: &Pod, topology: Option<&str>) -> PodView {
         problem: diagnose::pod_problem(pod),
         has_volume_finalizer: pod.finalizers().iter().any(|name| name == names::VOLUME_FINALIZER),
         node: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()),
+        node_ip: status.and_then(|status| status.host_ip.clone()),
+        inter_broker: InterBroker::from_annotation(annotation(names::INTER_BROKER).as_deref()),
+        certificates_hash: annotation(names::CERTIFICATES_HASH),
         rack: topology.and_then(|key| pod.metadata.labels.as_ref()?.get(key).cloned()),
     }
 }

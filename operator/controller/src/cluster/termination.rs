@@ -6,13 +6,14 @@
 
 use super::observe::pod_view;
 use super::volumes;
+use crate::brokers::{Target, credentials};
 use crate::context::{Context, ReconcileError, key};
 use crate::topics::apply::remove_finalizers;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Namespace, Pod};
 use kube::ResourceExt;
 use kube::api::{Api, ListParams};
-use ottla_operator_core::cluster::Cluster;
+use ottla_operator_core::cluster::{Cluster, TlsMode};
 use ottla_operator_core::names;
 use ottla_operator_core::topic::Topic;
 use std::collections::BTreeSet;
@@ -46,6 +47,9 @@ pub(crate) async fn terminating_namespaces(
 /// If a request to the API server or the brokers fails.
 pub async fn cleanup_deleted(context: &Context, namespace: &str, name: &str) -> Result<(), ReconcileError> {
     let pods = release_pods(context, namespace, name).await?;
+    if pods.is_empty() {
+        context.credentials.remove(&key(namespace, name));
+    }
     let sets: Api<StatefulSet> = Api::namespaced(context.client.clone(), namespace);
     let set = sets.get_opt(&names::stateful_set(name)).await?;
     if set.is_some_and(|set| set.metadata.deletion_timestamp.is_none()) {
@@ -116,7 +120,9 @@ async fn permit_all(
         return Ok(());
     }
     let key = format!("{}/cleanup", key(namespace, name));
-    let admin = context.connector.connect(&key, addresses).await?;
+    let uses_tls = pods.iter().all(|pod| pod_view(pod, None).inter_broker.mode != TlsMode::Disabled);
+    let credentials = if uses_tls { Some(credentials::load(context, namespace, name).await?) } else { None };
+    let admin = context.connector.connect(&key, Target { addresses, credentials }).await?;
     let result = context.write("permit all", admin.permit_all(reason.to_owned())).await;
     if result.is_err() {
         context.connector.forget(&key);

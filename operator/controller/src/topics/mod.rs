@@ -2,7 +2,7 @@
 
 pub(crate) mod apply;
 
-use crate::brokers::{Brokers, ClusterMetadata};
+use crate::brokers::{self, Brokers, ClusterMetadata};
 use crate::context::{Context, ReconcileError, key};
 use futures::future::{BoxFuture, FutureExt, Shared};
 use k8s_openapi::jiff::Timestamp;
@@ -11,10 +11,10 @@ use kube::api::{Api, ListParams};
 use kube::runtime::controller::Action;
 use kube::runtime::reflector::Store;
 use ottla_operator_core::cluster::Cluster;
+use ottla_operator_core::conditions;
 use ottla_operator_core::config::Properties;
 use ottla_operator_core::topic::Topic;
 use ottla_operator_core::topics::{self, ClusterState, ObservedTopics, TopicPlan};
-use ottla_operator_core::{conditions, names};
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -201,19 +201,9 @@ async fn query_brokers(
     resources: &[&Topic],
     check_drift: bool,
 ) -> Result<Observation, String> {
-    let (name, namespace) = (cluster.name_any(), cluster.namespace().unwrap_or_default());
-    let brokers = cluster.status.iter().flat_map(|status| &status.brokers);
-    let mut known: Vec<_> = brokers.map(|broker| (!broker.ready, broker.id)).collect();
-    known.sort_unstable();
-    let mut addresses: Vec<String> =
-        known.into_iter().map(|(_, id)| names::broker_address(&name, &namespace, id)).collect();
-    if addresses.is_empty() {
-        return Err("the cluster has no broker yet".to_owned());
-    }
-    addresses.truncate(10);
     let key = format!("{key}/topics");
     let observation = async {
-        let admin = context.connector.connect(&key, addresses).await?;
+        let admin = brokers::connect(context, cluster, "topics").await?;
         let metadata = admin.describe().await?;
         let needed = topics::configs_needed(resources, check_drift);
         let existing =

@@ -4,7 +4,8 @@ use super::Log;
 use futures::FutureExt;
 use ottla_client::{PermitDecision, PermitRequest, Reasons};
 use ottla_operator::brokers::{
-    AdminFuture, Brokers, ClusterMetadata, ConfigChange, Connector, NewPartitions, NewTopic, Refusals,
+    AdminFuture, Brokers, ClusterMetadata, ConfigChange, Connector, Credentials, NewPartitions, NewTopic,
+    Refusals, Target,
 };
 use ottla_operator_core::config::Properties;
 use ottla_operator_core::observed::PartitionView;
@@ -16,6 +17,8 @@ type Hook = Box<dyn Fn() + Send + Sync>;
 
 pub struct FakeBrokers {
     log: Log,
+    /// The target of the latest connection.
+    pub target: Mutex<Option<Target>>,
     pub metadata: Mutex<ClusterMetadata>,
     pub permit: Mutex<Result<PermitDecision, String>>,
     /// Runs during a permit request, to simulate a concurrent change.
@@ -26,6 +29,7 @@ impl FakeBrokers {
     pub fn new(log: Log) -> Self {
         Self {
             log,
+            target: Mutex::default(),
             metadata: Mutex::default(),
             permit: Mutex::new(Ok(PermitDecision::Granted {
                 epoch: 7,
@@ -43,9 +47,11 @@ impl FakeBrokers {
 }
 
 impl Connector for FakeBrokers {
-    fn connect<'a>(&'a self, _: &'a str, _: Vec<String>) -> AdminFuture<'a, Arc<dyn Brokers>> {
+    fn connect<'a>(&'a self, _: &'a str, target: Target) -> AdminFuture<'a, Arc<dyn Brokers>> {
+        *self.target.lock().unwrap() = Some(target);
         let this = Self {
             log: self.log.clone(),
+            target: Mutex::default(),
             metadata: Mutex::new(self.metadata.lock().unwrap().clone()),
             permit: Mutex::new(self.permit.lock().unwrap().clone()),
             on_permit_request: Mutex::new(self.on_permit_request.lock().unwrap().take()),
@@ -55,6 +61,10 @@ impl Connector for FakeBrokers {
                 as Arc<dyn Brokers>)
         }
         .boxed()
+    }
+
+    fn probe(&self, _: String, _: Credentials) -> AdminFuture<'_, String> {
+        async { Err("connection refused".to_owned()) }.boxed()
     }
 
     fn forget(&self, _: &str) {}
@@ -74,6 +84,10 @@ impl Brokers for FakeAdmin {
 
     fn replica_bytes(&self, _: i32) -> AdminFuture<'_, i64> {
         async { Ok(0) }.boxed()
+    }
+
+    fn advertised_listeners(&self, _: i32) -> AdminFuture<'_, Option<String>> {
+        async { Ok(None) }.boxed()
     }
 
     fn topic_configs(&self, names: Vec<String>) -> AdminFuture<'_, BTreeMap<String, Properties>> {

@@ -52,6 +52,7 @@ impl FakeKubernetes {
         let (status, response) = match parts.method {
             Method::GET => self.read(&path),
             _ if query.contains("dryRun") || !body["dryRun"].is_null() => self.read(&path),
+            Method::POST if path.ends_with("/secrets") => self.create(&path, body),
             Method::POST => (StatusCode::CREATED, body),
             Method::PATCH => {
                 self.patch(&path, body, parts.headers["content-type"] == "application/apply-patch+yaml")
@@ -69,7 +70,7 @@ impl FakeKubernetes {
         if let Some(object) = objects.get(path) {
             return (StatusCode::OK, object.clone());
         }
-        let is_list = ["pods", "persistentvolumeclaims", "topics", "clusters", "events"]
+        let is_list = ["pods", "persistentvolumeclaims", "topics", "clusters", "events", "services"]
             .iter()
             .any(|kind| path.ends_with(kind));
         if !is_list {
@@ -82,6 +83,16 @@ impl FakeKubernetes {
             .map(|(_, object)| object.clone())
             .collect();
         (StatusCode::OK, json!({"kind": "List", "apiVersion": "v1", "metadata": {}, "items": items}))
+    }
+
+    fn create(&self, collection: &str, body: Value) -> (StatusCode, Value) {
+        let path = format!("{collection}/{}", body["metadata"]["name"].as_str().unwrap());
+        self.log.record(format!("POST {path}"));
+        if self.get(&path).is_some() {
+            return conflict(&path);
+        }
+        self.put(&path, body.clone());
+        (StatusCode::CREATED, body)
     }
 
     fn patch(&self, path: &str, body: Value, is_apply: bool) -> (StatusCode, Value) {

@@ -40,6 +40,7 @@ pub fn fixture() -> Fixture {
     let client = kubernetes.client();
     let context = Context {
         connector: brokers.clone(),
+        credentials: Default::default(),
         leadership: Arc::new(Leadership::default()),
         metrics: Metrics::new().unwrap(),
         events: Events::new(client.clone(), "me".to_owned()),

@@ -1,23 +1,35 @@
 //! The `Cluster` custom resource. Doc comments on its types become the descriptions in the CRD.
 #![allow(clippy::duplicated_attributes, reason = "each printer column has a type")]
 
+mod listeners;
 mod pods;
+mod security;
 mod services;
 mod status;
 mod storage;
 #[cfg(test)]
 mod tests;
 
+pub use listeners::{
+    Authentication, AuthenticationType, BootstrapOverride, BrokerOverride, GatewayRef, Listener,
+    ListenerType, OAuth, TrafficPolicy,
+};
 pub use pods::{NetworkPolicySpec, PodTemplate};
+pub use security::{Authorization, CaSpec, IssuerRef, Tls};
 pub use services::{IpFamily, IpFamilyPolicy, ServiceTemplate, Services};
-pub use status::{BrokerStatus, ClusterStatus, PartitionCounts, StepStatus};
+pub use status::{
+    BrokerStatus, CaPhase, CaStatus, ClusterStatus, ListenerStatus, PartitionCounts, StepStatus, TlsMode,
+    TlsStatus,
+};
 pub use storage::{Retention, RetentionPolicy, Storage, UpdateStrategy};
 
 use k8s_openapi::api::core::v1::ResourceRequirements;
 use kube::{CustomResource, KubeSchema};
+use ottla_types::security::SecurityProtocol;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
 /// The maximum number of brokers in a cluster.
 pub const MAX_REPLICAS: i32 = 100;
@@ -71,7 +83,9 @@ const DNS_SUBDOMAIN: &str = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9
 )]
 #[x_kube(
     validation = Rule::new("!(self.hibernate && self.storage.ephemeral)")
-        .message("a cluster with ephemeral storage cannot hibernate: it would lose every record")
+        .message("a cluster with ephemeral storage cannot hibernate: it would lose every record"),
+    validation = Rule::new("!has(oldSelf.listeners) || has(self.listeners)")
+        .message("removing spec.listeners would open the cluster to everyone: list a plaintext listener instead")
 )]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterSpec {
@@ -112,6 +126,21 @@ pub struct ClusterSpec {
     )]
     pub config: BTreeMap<String, String>,
 
+    /// The ports on which brokers accept clients. The default is one plaintext listener on port 9092. A
+    /// change causes a rolling restart.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 10), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
+    pub listeners: Option<Vec<Listener>>,
+
+    /// Controls the certificates. Brokers use mutual TLS among themselves once this field or `authorization`
+    /// is set, or a listener has TLS or authentication. Certificates are renewed without a restart.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tls: Option<Tls>,
+
+    /// Enables ACLs. Without this field, every client may do everything. A change causes a rolling restart.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub authorization: Option<Authorization>,
+
     /// Enables rack awareness, which spreads the replicas of each partition across racks or zones.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rack: Option<Rack>,
@@ -147,6 +176,22 @@ pub struct ClusterSpec {
     /// Pauses reconciliation. The operator still updates the status, but applies no changes.
     #[serde(default)]
     pub paused: bool,
+}
+
+impl ClusterSpec {
+    /// The listeners of the spec, or else the default one.
+    #[must_use]
+    pub fn client_listeners(&self) -> &[Listener] {
+        static DEFAULT: LazyLock<[Listener; 1]> = LazyLock::new(|| [Listener::plaintext()]);
+        self.listeners.as_deref().unwrap_or(&*DEFAULT)
+    }
+
+    /// True if the spec uses a security feature, all of which rely on mutual TLS between the brokers.
+    #[must_use]
+    pub fn is_secured(&self) -> bool {
+        let is_secured = |listener: &Listener| listener.security_protocol() != SecurityProtocol::Plaintext;
+        self.tls.is_some() || self.authorization.is_some() || self.client_listeners().iter().any(is_secured)
+    }
 }
 
 fn default_replicas() -> i32 {

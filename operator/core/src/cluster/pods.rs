@@ -113,7 +113,7 @@ impl Default for PodTemplate {
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct NetworkPolicySpec {
-    /// Whether to create a NetworkPolicy that allows ingress only to the Kafka port and the metrics port.
+    /// Whether to create a NetworkPolicy that allows ingress only to the listeners and the metrics port.
     #[serde(default = "enabled")]
     pub enabled: bool,
 }

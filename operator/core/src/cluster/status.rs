@@ -1,7 +1,9 @@
 //! The status subresource of a Cluster.
 
+use super::AuthenticationType;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::KubeSchema;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// Most recently observed state of the cluster.
@@ -32,9 +34,15 @@ pub struct ClusterStatus {
     /// Kafka cluster id, which is set once the metadata quorum has formed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_id: Option<String>,
-    /// Address for the `bootstrap.servers` setting of clients.
+    /// Address for the `bootstrap.servers` setting of clients, on the first listener.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bootstrap: Option<String>,
+    /// Addresses of each listener.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub listeners: Vec<ListenerStatus>,
+    /// State of the certificates and of mutual TLS between the brokers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tls: Option<TlsStatus>,
     /// Broker id of the active controller.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub controller: Option<i32>,
@@ -64,6 +72,84 @@ pub struct ClusterStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
+}
+
+/// How clients connect to a listener.
+#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct ListenerStatus {
+    /// Name of the listener.
+    pub name: String,
+    /// Value for `bootstrap.servers`, once Kubernetes has assigned the address.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bootstrap: Option<String>,
+    /// Value for the clients' `security.protocol`.
+    pub security_protocol: String,
+    /// How the clients prove their identity.
+    pub authentication: AuthenticationType,
+    /// Advertised addresses of the brokers, ordered by id.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub brokers: Vec<String>,
+}
+
+/// State of the certificates and of mutual TLS between the brokers.
+#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
+#[serde(rename_all = "camelCase")]
+pub struct TlsStatus {
+    /// The mode that all brokers have reached. Only `require` keeps plaintext connections off port 9092.
+    pub inter_broker_mode: TlsMode,
+    /// Time at which the brokers' certificate expires.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub not_after: Option<Time>,
+    /// Name of the cert-manager issuer, if one signs the certificate of the client listeners.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub issuer: Option<String>,
+    /// The CA of the brokers and the operator.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster_ca: Option<CaStatus>,
+    /// The CA of client certificates.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub clients_ca: Option<CaStatus>,
+}
+
+/// The stages of `ottla.inter.broker.tls.mode`. Brokers in adjacent stages can connect to each other.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[serde(rename_all = "lowercase")]
+pub enum TlsMode {
+    /// Brokers accept and use only plaintext.
+    #[default]
+    Disabled,
+    /// Brokers also accept TLS, and still connect in plaintext.
+    Allow,
+    /// Brokers connect with TLS, and still accept plaintext.
+    Prefer,
+    /// Brokers accept and use only TLS.
+    Require,
+}
+
+/// State of a certificate authority.
+#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
+#[serde(rename_all = "camelCase")]
+pub struct CaStatus {
+    /// The `generation` of the spec for which the newest CA was created.
+    pub generation: i64,
+    /// Progress of a replacement.
+    pub phase: CaPhase,
+    /// Time at which the signing CA expires.
+    pub not_after: Time,
+    /// Earliest time of the next step of a replacement.
+    pub next_step_at: Time,
+}
+
+/// The steps in which a CA is replaced.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CaPhase {
+    /// One CA is trusted.
+    Stable,
+    /// Both CAs are trusted, and the old one signs.
+    TrustingNew,
+    /// Both CAs are trusted, and the new one signs.
+    RetiringOld,
 }
 
 /// Observed state of one broker.
@@ -123,7 +209,8 @@ pub struct PartitionCounts {
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct StepStatus {
-    /// Create, Roll, ScaleUp, ScaleDown, Spread, Hibernate, Wake, StorageResize or VolumeReplacement.
+    /// Create, Roll, ScaleUp, ScaleDown, Spread, Hibernate, Wake, StorageResize, VolumeReplacement,
+    /// ListenerSetup or CertificateRenewal.
     pub kind: String,
     /// Id of the broker that the operation currently affects.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -63,6 +63,14 @@ fn size_and_class_can_be_reverted_but_ephemeral_cannot_change() {
 }
 
 #[test]
+fn listeners_cannot_be_dropped_by_omission() {
+    let secure = cluster("demo", json!({"listeners": [{"name": "tls", "port": 9093}]}));
+    let open = cluster("demo", json!({}));
+    validate_cel_update(&secure, &open).unwrap();
+    assert!(validate_cel_update(&open, &secure).unwrap_err().to_string().contains("open the cluster"));
+}
+
+#[test]
 fn an_ephemeral_cluster_cannot_hibernate() {
     let spec = json!({"hibernate": true, "storage": {"ephemeral": true}});
     assert!(refusal(&cluster("demo", spec)).contains("lose every record"));

@@ -4,6 +4,8 @@
 //! The restart hash is computed from the Cluster rather than from the pod template, so an operator upgrade
 //! that builds pods differently restarts no broker.
 
+mod certificates;
+mod external;
 mod network;
 mod ownership;
 mod pod;
@@ -11,6 +13,8 @@ mod stateful_set;
 #[cfg(test)]
 mod tests;
 
+pub use certificates::{Certificate, ca_bundle, listener_certificate, secret};
+pub use external::{ExternalObjects, TlsRoute, listener_type};
 pub use network::{disruption_budget, network_policy, services};
 pub use ownership::{is_managed, is_owned};
 pub use pod::restart_hash;
@@ -55,16 +59,12 @@ fn meta(cluster: &Cluster, name: String) -> ObjectMeta {
     }
 }
 
-/// The ConfigMap that holds `server.properties`.
+/// The ConfigMap that holds the brokers' configuration files.
 #[must_use]
 pub fn config_map(cluster: &Cluster, config: &ClusterConfig) -> ConfigMap {
     let name = names::config_map(&cluster.name_any());
-    let file = config::properties(&config.file);
-    ConfigMap {
-        metadata: meta(cluster, name),
-        data: Some([(names::CONFIG_FILE.to_owned(), file)].into()),
-        ..ConfigMap::default()
-    }
+    let files = config.files.iter().map(|(name, file)| (name.clone(), config::properties(file)));
+    ConfigMap { metadata: meta(cluster, name), data: Some(files.collect()), ..ConfigMap::default() }
 }
 
 /// The brokers' ServiceAccount, which has no permissions and no mounted token.

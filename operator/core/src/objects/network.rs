@@ -1,30 +1,64 @@
 //! Services, the disruption budget and the network policy.
 
 use super::meta;
-use crate::cluster::{Cluster, ServiceTemplate};
+use crate::cluster::{Cluster, Listener, ListenerType, ServiceTemplate};
 use crate::names;
 use k8s_openapi::api::core::v1::{Service, ServicePort, ServiceSpec};
 use k8s_openapi::api::networking::v1::{
-    NetworkPolicy, NetworkPolicyIngressRule, NetworkPolicyPort, NetworkPolicySpec,
+    NetworkPolicy, NetworkPolicyIngressRule, NetworkPolicyPeer, NetworkPolicyPort, NetworkPolicySpec,
 };
 use k8s_openapi::api::policy::v1::{PodDisruptionBudget, PodDisruptionBudgetSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::ResourceExt;
 
-/// The headless Service and the bootstrap Service.
-#[must_use]
-pub fn services(cluster: &Cluster) -> [Service; 2] {
-    let name = cluster.name_any();
-    let port = |name: &str, number: i32| ServicePort {
+fn port(name: &str, number: i32) -> ServicePort {
+    ServicePort {
         name: Some(name.to_owned()),
         port: number,
         target_port: Some(IntOrString::String(name.to_owned())),
         protocol: Some("TCP".to_owned()),
         ..ServicePort::default()
-    };
+    }
+}
+
+/// The target is a named port, so a pod gets no traffic until it has been restarted with the listener.
+pub(super) fn listener_port(listener: &Listener) -> ServicePort {
+    if listener.shares_inter_broker_port() {
+        port(names::KAFKA_PORT_NAME, listener.port)
+    } else {
+        port(&names::listener_port(&listener.name), listener.port)
+    }
+}
+
+pub(super) fn common_service_spec(cluster: &Cluster) -> ServiceSpec {
+    let services = &cluster.spec.services;
+    ServiceSpec {
+        selector: Some(names::selector(&cluster.name_any())),
+        ip_family_policy: services.ip_family_policy.map(|policy| format!("{policy:?}")),
+        ip_families: services
+            .ip_families
+            .as_ref()
+            .map(|all| all.iter().map(|family| format!("{family:?}")).collect()),
+        ..ServiceSpec::default()
+    }
+}
+
+/// The headless Service and the bootstrap Service.
+#[must_use]
+pub fn services(cluster: &Cluster) -> [Service; 2] {
+    let name = cluster.name_any();
     let kafka = port(names::KAFKA_PORT_NAME, names::KAFKA_PORT);
     let http = port(names::HTTP_PORT_NAME, names::HTTP_PORT);
+    let listeners = cluster.spec.client_listeners().iter();
+    let mut internal: Vec<ServicePort> =
+        listeners.filter(|listener| listener.kind == ListenerType::Internal).map(listener_port).collect();
+    let mut all = vec![kafka.clone(), http];
+    all.extend(internal.iter().filter(|port| **port != kafka).cloned());
+    if internal.is_empty() {
+        // Kubernetes refuses a Service without a port.
+        internal.push(kafka);
+    }
     let services = &cluster.spec.services;
     let metadata = |name: String, template: &ServiceTemplate| {
         let mut metadata = meta(cluster, name);
@@ -32,29 +66,21 @@ pub fn services(cluster: &Cluster) -> [Service; 2] {
         metadata.annotations = Some(template.annotations.clone()).filter(|all| !all.is_empty());
         metadata
     };
-    let common = ServiceSpec {
-        selector: Some(names::selector(&name)),
-        ip_family_policy: services.ip_family_policy.map(|policy| format!("{policy:?}")),
-        ip_families: services
-            .ip_families
-            .as_ref()
-            .map(|all| all.iter().map(|family| format!("{family:?}")).collect()),
-        ..ServiceSpec::default()
-    };
+    let common = common_service_spec(cluster);
     let headless = Service {
         metadata: metadata(names::headless(&name), &services.brokers),
         spec: Some(ServiceSpec {
             cluster_ip: Some("None".to_owned()),
             // Brokers must find each other before they are ready.
             publish_not_ready_addresses: Some(true),
-            ports: Some(vec![kafka.clone(), http]),
+            ports: Some(all),
             ..common.clone()
         }),
         status: None,
     };
     let bootstrap = Service {
         metadata: metadata(names::bootstrap(&name), &services.bootstrap),
-        spec: Some(ServiceSpec { ports: Some(vec![kafka]), ..common }),
+        spec: Some(ServiceSpec { ports: Some(internal), ..common }),
         status: None,
     };
     [headless, bootstrap]
@@ -78,7 +104,8 @@ pub fn disruption_budget(cluster: &Cluster) -> PodDisruptionBudget {
     }
 }
 
-/// Allows ingress only to the Kafka port and the HTTP port, from any source.
+/// Allows ingress only to the listeners and the HTTP port. Unless clients share the inter-broker port, only
+/// the brokers and the operator can reach it.
 #[must_use]
 pub fn network_policy(cluster: &Cluster) -> NetworkPolicy {
     let name = cluster.name_any();
@@ -87,18 +114,44 @@ pub fn network_policy(cluster: &Cluster) -> NetworkPolicy {
         protocol: Some("TCP".to_owned()),
         end_port: None,
     };
+    let rule = |from, ports: Vec<i32>| NetworkPolicyIngressRule {
+        from,
+        ports: Some(ports.into_iter().map(port).collect()),
+    };
+    let (open, restricted): (Vec<_>, Vec<_>) =
+        cluster.spec.client_listeners().iter().partition(|listener| listener.network_policy_peers.is_empty());
+    let open: Vec<i32> = open.iter().map(|listener| listener.port).chain([names::HTTP_PORT]).collect();
+    let inter_broker = (!open.contains(&names::KAFKA_PORT))
+        .then(|| rule(Some(brokers_and_operator(&name)), vec![names::KAFKA_PORT]));
+    let mut rules = vec![rule(None, open)];
+    rules.extend(inter_broker);
+    rules.extend(restricted.iter().map(|one| rule(Some(one.network_policy_peers.clone()), vec![one.port])));
     NetworkPolicy {
         metadata: meta(cluster, names::stateful_set(&name)),
         spec: Some(NetworkPolicySpec {
             pod_selector: Some(selector(&name)),
             policy_types: Some(vec!["Ingress".to_owned()]),
-            ingress: Some(vec![NetworkPolicyIngressRule {
-                from: None,
-                ports: Some(vec![port(names::KAFKA_PORT), port(names::HTTP_PORT)]),
-            }]),
+            ingress: Some(rules),
             egress: None,
         }),
     }
+}
+
+/// The operator may run in any namespace.
+fn brokers_and_operator(cluster: &str) -> Vec<NetworkPolicyPeer> {
+    let labels = [("app.kubernetes.io/part-of", "ottla"), ("app.kubernetes.io/component", "operator")];
+    let operator = LabelSelector {
+        match_labels: Some(labels.map(|(key, value)| (key.to_owned(), value.to_owned())).into()),
+        match_expressions: None,
+    };
+    vec![
+        NetworkPolicyPeer { pod_selector: Some(selector(cluster)), ..NetworkPolicyPeer::default() },
+        NetworkPolicyPeer {
+            pod_selector: Some(operator),
+            namespace_selector: Some(LabelSelector::default()),
+            ip_block: None,
+        },
+    ]
 }
 
 fn selector(cluster: &str) -> LabelSelector {

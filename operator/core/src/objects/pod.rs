@@ -1,13 +1,16 @@
 //! Builds the broker pod template and its restart hash.
 
-use crate::cluster::{Cluster, ClusterSpec, PodTemplate, Rack};
+use super::StatefulSetShape;
+use crate::certificates::CA_CERTIFICATE;
+use crate::cluster::{Cluster, ClusterSpec, PodTemplate, Rack, TlsMode};
 use crate::config::{ClusterConfig, Properties};
+use crate::listeners::{self, InterBroker, SecretMount};
 use crate::names;
 use k8s_openapi::api::core::v1::{
     Capabilities, ConfigMapVolumeSource, Container, ContainerPort, DownwardAPIVolumeFile,
-    DownwardAPIVolumeSource, EmptyDirVolumeSource, EnvVar, EnvVarSource, HTTPGetAction, ObjectFieldSelector,
-    PodSecurityContext, PodSpec, PodTemplateSpec, Probe, ResourceRequirements, SeccompProfile,
-    SecurityContext, TopologySpreadConstraint, Volume, VolumeMount,
+    DownwardAPIVolumeSource, EmptyDirVolumeSource, EnvVar, EnvVarSource, HTTPGetAction, KeyToPath,
+    ObjectFieldSelector, PodSecurityContext, PodSpec, PodTemplateSpec, Probe, ResourceRequirements,
+    SeccompProfile, SecretVolumeSource, SecurityContext, TopologySpreadConstraint, Volume, VolumeMount,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
@@ -29,6 +32,8 @@ struct RestartInputs<'a> {
     resources: &'a ResourceRequirements,
     #[serde(skip_serializing_if = "Option::is_none")]
     cluster_domain: Option<&'a str>,
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    secrets: &'a [SecretMount],
 }
 
 /// Hashes the parts of the spec that take effect only after a broker restart.
@@ -41,12 +46,13 @@ pub fn restart_hash(spec: &ClusterSpec, image: &str, config: &ClusterConfig) -> 
         rack: &spec.rack,
         resources: &spec.resources,
         cluster_domain: spec.cluster_domain.as_deref(),
+        secrets: &config.secrets,
     };
     super::stable_hash(&serde_json::to_vec(&inputs).unwrap_or_default())
 }
 
 /// The template of a cluster's pods.
-pub(super) fn template(cluster: &Cluster, image: &str, hash: &str) -> PodTemplateSpec {
+pub(super) fn template(cluster: &Cluster, shape: &StatefulSetShape) -> PodTemplateSpec {
     let (name, extra) = (cluster.name_any(), &cluster.spec.pod_template);
     let mut labels = extra.labels.clone();
     labels.extend(names::labels(&name));
@@ -54,7 +60,9 @@ pub(super) fn template(cluster: &Cluster, image: &str, hash: &str) -> PodTemplat
     annotations
         .entry("kubectl.kubernetes.io/default-container".to_owned())
         .or_insert(names::CONTAINER.to_owned());
-    annotations.insert(names::RESTART_HASH.to_owned(), hash.to_owned());
+    annotations.insert(names::RESTART_HASH.to_owned(), shape.hash.clone());
+    annotations.extend(shape.inter_broker.annotation().map(|value| (names::INTER_BROKER.to_owned(), value)));
+    let (secret_volumes, secret_mounts) = secret_volumes(cluster, shape.inter_broker.mode);
     let spreads = extra.topology_spread_constraints.clone();
     PodTemplateSpec {
         metadata: Some(ObjectMeta {
@@ -74,12 +82,12 @@ pub(super) fn template(cluster: &Cluster, image: &str, hash: &str) -> PodTemplat
             priority_class_name: extra.priority_class_name.clone(),
             image_pull_secrets: non_empty(extra.image_pull_secrets.clone(), Vec::is_empty),
             topology_spread_constraints: Some(spreads.unwrap_or_else(|| spread(&name))),
-            containers: [container(cluster, image)]
+            containers: [container(cluster, shape, secret_mounts)]
                 .into_iter()
                 .chain(extra.sidecars.iter().map(additional))
                 .collect(),
             init_containers: non_empty(extra.init_containers.iter().map(additional).collect(), Vec::is_empty),
-            volumes: Some(volumes(cluster)),
+            volumes: Some([volumes(cluster), secret_volumes].concat()),
             ..PodSpec::default()
         }),
     }
@@ -105,19 +113,30 @@ fn spread(cluster: &str) -> Vec<TopologySpreadConstraint> {
         .into()
 }
 
-fn container(cluster: &Cluster, image: &str) -> Container {
+fn ports(cluster: &Cluster) -> Vec<ContainerPort> {
     let port = |name: &str, number| ContainerPort {
         name: Some(name.to_owned()),
         container_port: number,
         protocol: Some("TCP".to_owned()),
         ..ContainerPort::default()
     };
-    let mount = |volume: &str, path: &str, read_only| VolumeMount {
+    let mut ports =
+        vec![port(names::KAFKA_PORT_NAME, names::KAFKA_PORT), port(names::HTTP_PORT_NAME, names::HTTP_PORT)];
+    let listeners = cluster.spec.client_listeners().iter().filter(|one| !one.shares_inter_broker_port());
+    ports.extend(listeners.map(|listener| port(&names::listener_port(&listener.name), listener.port)));
+    ports
+}
+
+fn mount(volume: &str, path: &str, read_only: bool) -> VolumeMount {
+    VolumeMount {
         name: volume.to_owned(),
         mount_path: path.to_owned(),
         read_only: Some(read_only),
         ..VolumeMount::default()
-    };
+    }
+}
+
+fn container(cluster: &Cluster, shape: &StatefulSetShape, secret_mounts: Vec<VolumeMount>) -> Container {
     let mut mounts = vec![
         mount(names::DATA_VOLUME, names::DATA_PATH, false),
         mount(names::CONFIG_VOLUME, names::CONFIG_PATH, true),
@@ -126,20 +145,22 @@ fn container(cluster: &Cluster, image: &str) -> Container {
         mounts.push(mount(names::POD_VOLUME, names::POD_PATH, true));
     }
     let extra = &cluster.spec.pod_template;
+    mounts.extend(secret_mounts);
     mounts.extend_from_slice(&extra.volume_mounts);
     let mut security = restricted(extra.container_security_context.clone().unwrap_or_default());
     security.read_only_root_filesystem.get_or_insert(true);
-    let file = format!("{}/{}", names::CONFIG_PATH, names::CONFIG_FILE);
+    let file = if listeners::is_plaintext_only(cluster, shape.inter_broker) {
+        config_path(names::CONFIG_FILE)
+    } else {
+        config_path(&names::broker_config_file("$(POD_NAME)"))
+    };
     Container {
         name: names::CONTAINER.to_owned(),
-        image: Some(image.to_owned()),
+        image: Some(shape.image.clone()),
         command: Some(vec![names::BINARY.to_owned()]),
         args: Some(vec!["broker".to_owned(), "--config".to_owned(), file]),
-        env: Some(environment(cluster)),
-        ports: Some(vec![
-            port(names::KAFKA_PORT_NAME, names::KAFKA_PORT),
-            port(names::HTTP_PORT_NAME, names::HTTP_PORT),
-        ]),
+        env: Some(environment(cluster, shape.inter_broker)),
+        ports: Some(ports(cluster)),
         resources: Some(cluster.spec.resources.clone()),
         volume_mounts: Some(mounts),
         liveness_probe: Some(probe("/livez", 10, 6)),
@@ -149,6 +170,10 @@ fn container(cluster: &Cluster, image: &str) -> Container {
         termination_message_policy: Some("FallbackToLogsOnError".to_owned()),
         ..Container::default()
     }
+}
+
+fn config_path(file: &str) -> String {
+    format!("{}/{file}", names::CONFIG_PATH)
 }
 
 fn additional(container: &Container) -> Container {
@@ -165,7 +190,7 @@ fn restricted(mut context: SecurityContext) -> SecurityContext {
 }
 
 /// Derives the broker's id, advertised address and rack from the pod's metadata.
-fn environment(cluster: &Cluster) -> Vec<EnvVar> {
+fn environment(cluster: &Cluster, inter_broker: InterBroker) -> Vec<EnvVar> {
     let field = |name: &str, path: &str| EnvVar {
         name: name.to_owned(),
         value: None,
@@ -174,6 +199,7 @@ fn environment(cluster: &Cluster) -> Vec<EnvVar> {
             ..EnvVarSource::default()
         }),
     };
+    let fixed = |name: &str, value| EnvVar { name: name.to_owned(), value: Some(value), value_from: None };
     let domain = cluster.spec.cluster_domain.as_ref().map(|domain| format!(".{domain}")).unwrap_or_default();
     let address =
         format!("$(POD_NAME).{}.$(POD_NAMESPACE).svc{domain}", names::headless(&cluster.name_any()));
@@ -181,21 +207,25 @@ fn environment(cluster: &Cluster) -> Vec<EnvVar> {
         field("POD_NAME", "metadata.name"),
         field("POD_NAMESPACE", "metadata.namespace"),
         field("OTTLA_NODE_ID", "metadata.labels['apps.kubernetes.io/pod-index']"),
-        EnvVar {
-            name: "OTTLA_ADVERTISED_LISTENERS".to_owned(),
-            value: Some(format!("PLAINTEXT://{address}:{}", names::KAFKA_PORT)),
-            value_from: None,
-        },
     ];
+    if listeners::is_plaintext_only(cluster, inter_broker) {
+        environment.push(fixed(
+            "OTTLA_ADVERTISED_LISTENERS",
+            format!("PLAINTEXT://{address}:{}", names::KAFKA_PORT),
+        ));
+    } else {
+        environment.push(field(names::NODE_IP_VARIABLE, "status.hostIP"));
+    }
+    if inter_broker.mode >= TlsMode::Prefer {
+        // With these, `kubectl exec` runs the CLI as the broker.
+        environment.push(fixed("OTTLA_BOOTSTRAP", format!("{address}:{}", names::KAFKA_PORT)));
+        environment.push(fixed("OTTLA_COMMAND_CONFIG", config_path(names::COMMAND_CONFIG_FILE)));
+    }
     if let Some(rack) = &cluster.spec.rack {
         // The variable is fixed when the container starts. The file also reflects a label that is added
         // later.
         environment.push(field("OTTLA_BROKER_RACK", &rack_field(rack)));
-        environment.push(EnvVar {
-            name: "OTTLA_RACK_FILE".to_owned(),
-            value: Some(format!("{}/{RACK}", names::POD_PATH)),
-            value_from: None,
-        });
+        environment.push(fixed("OTTLA_RACK_FILE", format!("{}/{RACK}", names::POD_PATH)));
     }
     environment.extend_from_slice(&cluster.spec.pod_template.env);
     environment
@@ -268,4 +298,19 @@ fn volumes(cluster: &Cluster) -> Vec<Volume> {
     }
     volumes.extend_from_slice(&cluster.spec.pod_template.volumes);
     volumes
+}
+
+fn secret_volumes(cluster: &Cluster, mode: TlsMode) -> (Vec<Volume>, Vec<VolumeMount>) {
+    let volume = |(index, secret): (usize, SecretMount)| {
+        let name = format!("{}{index}", names::TLS_VOLUME_PREFIX);
+        let ca = KeyToPath { key: CA_CERTIFICATE.to_owned(), path: CA_CERTIFICATE.to_owned(), mode: None };
+        let mount = mount(&name, &secret.path(), true);
+        let source = SecretVolumeSource {
+            secret_name: Some(secret.secret),
+            items: secret.is_ca.then(|| vec![ca]),
+            ..SecretVolumeSource::default()
+        };
+        (Volume { name, secret: Some(source), ..Volume::default() }, mount)
+    };
+    listeners::secret_mounts(cluster, mode).into_iter().enumerate().map(volume).unzip()
 }

@@ -2,6 +2,7 @@
 
 use super::{meta, pod};
 use crate::cluster::{Cluster, Storage};
+use crate::listeners::InterBroker;
 use crate::names;
 use k8s_openapi::api::apps::v1::{
     StatefulSet, StatefulSetPersistentVolumeClaimRetentionPolicy, StatefulSetSpec, StatefulSetUpdateStrategy,
@@ -22,6 +23,7 @@ pub struct StatefulSetShape {
     pub hash: String,
     /// The template for the claims of new brokers.
     pub claim: ClaimTemplate,
+    pub inter_broker: InterBroker,
 }
 
 /// The variable part of a StatefulSet's `volumeClaimTemplates`.
@@ -56,7 +58,7 @@ pub fn stateful_set(cluster: &Cluster, shape: &StatefulSetShape) -> StatefulSet 
                 rolling_update: None,
             }),
             selector: LabelSelector { match_labels: Some(names::selector(&name)), match_expressions: None },
-            template: pod::template(cluster, &shape.image, &shape.hash),
+            template: pod::template(cluster, shape),
             volume_claim_templates: claims(cluster, &shape.claim),
             // The operator deletes claims itself, so scaling or deleting the StatefulSet by hand loses no
             // data.

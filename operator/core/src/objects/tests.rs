@@ -15,6 +15,7 @@ fn shape() -> StatefulSetShape {
         image: "ottla:1".into(),
         hash: "h".into(),
         claim: ClaimTemplate { size: "10Gi".into(), class: None },
+        inter_broker: Default::default(),
     }
 }
 

@@ -4,8 +4,11 @@
 //! restarted only with a permit from the cluster. The operator may crash between any two steps, because the
 //! next plan starts from a fresh observation.
 
+mod certificates;
 mod claims;
+mod listeners;
 mod moves;
+mod operation;
 mod replace;
 mod roll;
 mod settings;
@@ -15,13 +18,17 @@ mod tests;
 
 pub use moves::Move;
 pub(crate) use moves::placement_brokers;
+pub use operation::{Operation, OperationKind, WaitReason};
 
-use crate::cluster::SingleReplica;
+use crate::certificates::CaKind;
+use crate::cluster::{SingleReplica, TlsMode};
 use crate::config::{self, ClusterConfig, ConfigInputs, Properties};
-use crate::objects::{self, StatefulSetShape};
+use crate::listeners::Listeners;
+use crate::objects::{self, Certificate, ExternalObjects, StatefulSetShape};
 use crate::observed::{ClaimView, Observed, PermitScope};
 use crate::validate::{self, FieldError};
 use kube::ResourceExt;
+use std::collections::BTreeSet;
 
 /// The actions of one reconciliation, and the progress to report.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -36,6 +43,14 @@ pub struct Plan {
     /// immutable.
     pub recreates_set: bool,
     pub config: ClusterConfig,
+    pub listeners: Listeners,
+    pub external: ExternalObjects,
+    /// The request to cert-manager, if it issues the certificate of the client listeners.
+    pub certificate: Option<Certificate>,
+    /// The CAs that clients need to trust, if the cluster has certificates.
+    pub ca_bundle: Option<String>,
+    /// An address or a certificate is missing, so the configuration and the StatefulSet stay as they are.
+    pub holds_pods: bool,
     /// The non-disruptive steps, in order of execution.
     pub steps: Vec<Step>,
     pub disruption: Option<Disruption>,
@@ -96,6 +111,14 @@ pub enum Step {
     Unregister { broker: i32 },
     /// Copies the rack label from a node to its pod.
     LabelRack { pod: String, node: String },
+    /// Deletes the Service of a removed broker or listener, and with it its route.
+    DeleteService { name: String, uid: String },
+    /// Creates a CA, or takes the next step of its replacement.
+    AdvanceCa(CaKind),
+    /// Issues the brokers' certificate for these DNS names and IP addresses.
+    IssueBrokerCertificate { hosts: BTreeSet<String> },
+    /// Sets the annotation [`crate::names::CERTIFICATES_HASH`] of a pod.
+    RefreshVolumes { pod: String, hash: String },
 }
 
 /// An action that stops brokers. A plan has at most one.
@@ -129,119 +152,6 @@ pub struct Restart {
     pub replaces_volume: bool,
 }
 
-/// An operation in progress, as reported in `status.step`.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Operation {
-    pub kind: OperationKind,
-    /// The broker that the operation currently affects.
-    pub broker: Option<i32>,
-    pub wait: Option<WaitReason>,
-    pub message: String,
-    /// The number of brokers, volumes or partitions that remain.
-    pub remaining: i32,
-}
-
-/// The values of `status.step.kind`, which are also reasons of the condition `Progressing`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum OperationKind {
-    Create,
-    Roll,
-    ScaleUp,
-    ScaleDown,
-    Spread,
-    Hibernate,
-    Wake,
-    StorageResize,
-    VolumeReplacement,
-}
-
-/// The reason why an operation is waiting.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum WaitReason {
-    /// The field `spec.rollout.paused` is set.
-    Paused,
-    /// Admin requests to the brokers fail.
-    BrokersUnreachable,
-    /// A pod is still terminating.
-    PodStopping,
-    /// A pod has not been created or started yet.
-    PodMissing,
-    /// A restarted broker is not yet ready and in sync.
-    BrokerNotBack,
-    /// Leadership has not yet returned to the preferred replicas.
-    LeadersNotBack,
-    /// Another broker holds a restart permit.
-    OtherPermit,
-    /// Stopping the broker would endanger the majority of the metadata quorum.
-    Quorum,
-    /// Stopping the broker would leave a partition with too few in-sync replicas.
-    NotEnoughInSync,
-    /// The broker hosts the only replica of a partition, and the policy forbids taking it offline.
-    SingleReplica,
-    /// A topic's replication factor exceeds the desired number of brokers.
-    ReplicationFactor,
-    /// Partition reassignments are in progress.
-    Moving,
-    /// The permit request or the pod deletion was refused, and will be retried.
-    Refused,
-}
-
-impl WaitReason {
-    pub const ALL: [Self; 13] = [
-        Self::Paused,
-        Self::BrokersUnreachable,
-        Self::PodStopping,
-        Self::PodMissing,
-        Self::BrokerNotBack,
-        Self::LeadersNotBack,
-        Self::OtherPermit,
-        Self::Quorum,
-        Self::NotEnoughInSync,
-        Self::SingleReplica,
-        Self::ReplicationFactor,
-        Self::Moving,
-        Self::Refused,
-    ];
-
-    /// The reason as it appears in `status.step.waitingFor` and in metric labels.
-    #[must_use]
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Paused => "Paused",
-            Self::BrokersUnreachable => "BrokersUnreachable",
-            Self::PodStopping => "PodStopping",
-            Self::PodMissing => "PodMissing",
-            Self::BrokerNotBack => "BrokerNotBack",
-            Self::LeadersNotBack => "LeadersNotBack",
-            Self::OtherPermit => "OtherPermit",
-            Self::Quorum => "Quorum",
-            Self::NotEnoughInSync => "NotEnoughInSync",
-            Self::SingleReplica => "SingleReplica",
-            Self::ReplicationFactor => "ReplicationFactor",
-            Self::Moving => "Moving",
-            Self::Refused => "Refused",
-        }
-    }
-}
-
-impl OperationKind {
-    /// The kind as it appears in the status and in Events.
-    #[must_use]
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Create => "Create",
-            Self::Roll => "Roll",
-            Self::ScaleUp => "ScaleUp",
-            Self::ScaleDown => "ScaleDown",
-            Self::Spread => "Spread",
-            Self::Hibernate => "Hibernate",
-            Self::Wake => "Wake",
-            Self::StorageResize => "StorageResize",
-            Self::VolumeReplacement => "VolumeReplacement",
-        }
-    }
-}
-
 /// Plans one reconciliation. The planners run in order of their priority for `status.step`.
 #[must_use]
 pub fn next(observed: &Observed<'_>) -> Plan {
@@ -255,24 +165,35 @@ pub fn next(observed: &Observed<'_>) -> Plan {
     let name = cluster.name_any();
     let inputs = ConfigInputs { cluster: &name, namespace: &namespace, is_founded, brokers: size.current };
     plan.config = config::resolve(&cluster.spec, inputs);
+    plan.listeners = Listeners::resolve(observed, size.current.max(cluster.spec.replicas));
+    let has_shared_readers = observed.pods.values().any(|pod| pod.inter_broker.mode == TlsMode::Disabled);
+    plan.config.add_listeners(cluster, &plan.listeners, has_shared_readers);
     let image = image(observed);
     let hash = objects::restart_hash(&cluster.spec, &image, &plan.config);
-    plan.restarts = roll::restarts(observed, &hash);
+    plan.restarts = roll::restarts(observed, &hash, &plan.listeners);
     let is_terminating = cluster.metadata.deletion_timestamp.is_some();
-    if !cluster.spec.paused && !is_terminating && plan.invalid.is_empty() {
+    let is_active = !cluster.spec.paused && !is_terminating;
+    if is_active {
+        certificates::renew(observed, &mut plan);
+    }
+    if is_active && plan.invalid.is_empty() {
         plan.shape = Some(StatefulSetShape {
             replicas: size.replicas,
             image,
             hash,
             claim: claims::template(observed),
+            inter_broker: plan.listeners.inter_broker,
         });
+        listeners::plan(observed, &mut plan);
         settings::plan(observed, &mut plan);
         size::plan(observed, &size, &mut plan);
         moves::plan(observed, &size, &mut plan);
         roll::plan(observed, &size, &mut plan);
         replace::plan(observed, &size, &mut plan);
         size::await_brokers(observed, &size, &mut plan);
+        listeners::await_tls_mode(observed, &mut plan);
         claims::plan(observed, &mut plan);
+        certificates::await_reload(observed, &mut plan);
     }
     // Finalizers and permits keep brokers out of service, so even a paused operator returns its own.
     replace::remove_finalizers(observed, &mut plan);
@@ -308,18 +229,6 @@ fn image(observed: &Observed<'_>) -> String {
     let recorded = observed.cluster.status.as_ref().and_then(|status| status.default_image.clone());
     let current = observed.set.as_ref().map(|set| set.image.clone()).filter(|image| !image.is_empty());
     named.or(recorded).or(current).unwrap_or_else(|| observed.default_image.to_owned())
-}
-
-impl Operation {
-    fn new(
-        kind: OperationKind,
-        broker: Option<i32>,
-        wait: Option<WaitReason>,
-        message: String,
-        remaining: usize,
-    ) -> Self {
-        Self { kind, broker, wait, message, remaining: i32::try_from(remaining).unwrap_or(i32::MAX) }
-    }
 }
 
 impl Plan {

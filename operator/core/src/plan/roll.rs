@@ -5,22 +5,29 @@
 
 use super::size::Size;
 use super::{Disruption, Operation, OperationKind, Plan, Restart, Step, WaitReason};
+use crate::listeners::Listeners;
 use crate::observed::{BrokersView, Observed, PermitScope, PodView};
 use std::collections::BTreeMap;
 
 /// The ids of brokers with outdated pods, each with the reason.
-pub(super) fn restarts(observed: &Observed<'_>, hash: &str) -> Vec<(i32, String)> {
+pub(super) fn restarts(observed: &Observed<'_>, hash: &str, listeners: &Listeners) -> Vec<(i32, String)> {
     let requested_at = observed.set.as_ref().and_then(|set| set.restarted_at.clone());
-    let reason = |pod: &PodView| {
+    let has_moved = |broker: i32, pod: &PodView| {
+        let actual = observed.brokers.as_ref().ok()?.brokers.get(&broker)?.advertised.as_ref()?;
+        Some(*actual != listeners.advertised(observed.cluster, broker, pod.node_ip.as_ref()?)?)
+    };
+    let reason = |broker: i32, pod: &PodView| {
         if pod.hash.as_deref() != Some(hash) {
             Some("the config, image or pod template has changed".to_owned())
         } else if requested_at.is_some() && pod.restarted_at != requested_at {
             Some("kubectl rollout restart".to_owned())
+        } else if has_moved(broker, pod) == Some(true) {
+            Some("an advertised address has changed".to_owned())
         } else {
             None
         }
     };
-    observed.pods.iter().filter_map(|(&broker, pod)| Some((broker, reason(pod)?))).collect()
+    observed.pods.iter().filter_map(|(&broker, pod)| Some((broker, reason(broker, pod)?))).collect()
 }
 
 pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {

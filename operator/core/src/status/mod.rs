@@ -2,7 +2,8 @@
 
 mod conditions;
 
-use crate::cluster::{BrokerStatus, ClusterStatus, PartitionCounts, StepStatus};
+use crate::certificates::{self, CaKind};
+use crate::cluster::{BrokerStatus, ClusterStatus, PartitionCounts, StepStatus, TlsMode, TlsStatus};
 use crate::names;
 use crate::observed::{BrokersView, Observed, PodView};
 use crate::plan::{Operation, Plan, WaitReason};
@@ -47,6 +48,10 @@ pub enum RefusalReason {
     FailedCreate,
     /// A volume cannot be provisioned, expanded or replaced.
     StorageBlocked,
+    /// A Secret of a CA is unusable.
+    InvalidCertificate,
+    /// The CustomResourceDefinition of cert-manager or of the Gateway API is not installed.
+    MissingApi,
 }
 
 impl RefusalReason {
@@ -60,6 +65,8 @@ impl RefusalReason {
             Self::RequestRefused => "RequestRefused",
             Self::FailedCreate => "FailedCreate",
             Self::StorageBlocked => "StorageBlocked",
+            Self::InvalidCertificate => "InvalidCertificate",
+            Self::MissingApi => "MissingApi",
         }
     }
 
@@ -74,7 +81,11 @@ impl RefusalReason {
 pub fn compute(observed: &Observed<'_>, plan: &Plan, outcome: &PlanOutcome, now: Timestamp) -> ClusterStatus {
     let cluster = observed.cluster;
     let before = cluster.status.clone().unwrap_or_default();
-    let (name, namespace) = (cluster.name_any(), cluster.namespace().unwrap_or_default());
+    let listeners = if plan.invalid.is_empty() {
+        plan.listeners.clients.iter().map(|client| client.status(observed)).collect()
+    } else {
+        before.listeners
+    };
     let view = observed.brokers.as_ref().ok();
     let image = plan.shape.as_ref().map(|shape| shape.image.clone()).or_else(|| before.image.clone());
     let ready = observed.pods.values().filter(|pod| pod.is_ready).count();
@@ -82,13 +93,15 @@ pub fn compute(observed: &Observed<'_>, plan: &Plan, outcome: &PlanOutcome, now:
     let mut status = ClusterStatus {
         observed_generation: cluster.metadata.generation,
         replicas: count(observed.pods.len()),
-        selector: names::selector_text(&name),
+        selector: names::selector_text(&cluster.name_any()),
         ready_brokers: format!("{ready}/{}", plan.replicas),
         version: image.as_deref().and_then(tag),
         image,
         default_image: before.default_image.or_else(|| Some(observed.default_image.to_owned())),
         cluster_id: view.map(|view| view.cluster_id.clone()).or(before.cluster_id),
-        bootstrap: Some(names::bootstrap_address(&name, &namespace)),
+        bootstrap: listeners.first().and_then(|listener| listener.bootstrap.clone()),
+        listeners,
+        tls: tls(observed, plan),
         controller: view.map(|view| view.controller).filter(|id| *id >= 0),
         voters: view.map_or(before.voters, voters),
         brokers: brokers(observed, plan, &before.brokers),
@@ -102,6 +115,26 @@ pub fn compute(observed: &Observed<'_>, plan: &Plan, outcome: &PlanOutcome, now:
     conditions::update(&mut status, observed, plan, outcome);
     crate::conditions::stamp(&mut status.conditions, now);
     status
+}
+
+fn tls(observed: &Observed<'_>, plan: &Plan) -> Option<TlsStatus> {
+    let (cluster, view) = (observed.cluster, observed.certificates.as_ref());
+    let ca = |kind: CaKind| Some(view?.authority(kind)?.status(kind.spec(cluster)));
+    let issuer = cluster.spec.tls.as_ref().and_then(|tls| tls.issuer_ref.as_ref());
+    let recorded = cluster.status.as_ref().and_then(|status| status.tls.as_ref()?.issuer.clone());
+    (plan.listeners.inter_broker.mode != TlsMode::Disabled).then(|| TlsStatus {
+        inter_broker_mode: plan.listeners.lowest_mode,
+        not_after: view
+            .and_then(|view| view.of_brokers(cluster))
+            .map(|(_, leaf)| Time(certificates::not_after(leaf))),
+        issuer: if plan.ca_bundle.is_some() {
+            issuer.filter(|_| plan.certificate.is_some()).map(|issuer| issuer.name.clone())
+        } else {
+            recorded
+        },
+        cluster_ca: ca(CaKind::Cluster),
+        clients_ca: ca(CaKind::Clients),
+    })
 }
 
 fn with_outcome(operation: &Operation, outcome: &PlanOutcome) -> Operation {

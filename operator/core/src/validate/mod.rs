@@ -1,8 +1,9 @@
 //! Validation that the CRD schema cannot express. All errors of a resource are reported together.
 
+mod listeners;
 mod pod_template;
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, ClusterSpec};
 use ottla_types::settings::{InvalidSetting, broker, topic};
 use std::collections::BTreeMap;
 
@@ -15,15 +16,52 @@ pub struct FieldError {
     pub reason: String,
 }
 
-/// Validates the config and the pod template of a Cluster.
+/// Validates the config, the listeners and the pod template of a Cluster.
 #[must_use]
 pub fn cluster(cluster: &Cluster) -> Vec<FieldError> {
-    let mut invalid = settings(&cluster.spec.config, |key, value| {
+    let spec = &cluster.spec;
+    let mut config = spec.config.clone();
+    let mut invalid = Vec::new();
+    // These are reported without their values, which the errors below would quote.
+    config.retain(|key, _| {
+        let Some(reason) = forbidden_setting(spec, key) else { return true };
+        invalid.push(FieldError { field: format!("spec.config[{key}]"), reason: reason.to_owned() });
+        false
+    });
+    invalid.extend(settings(&config, |key, value| {
         // The broker validates `ottla.*` settings itself at startup.
         if key.starts_with("ottla.") { Ok(()) } else { broker::validate(key, value) }
-    });
+    }));
+    invalid.extend(listeners::check(spec));
     invalid.extend(pod_template::check(cluster));
     invalid
+}
+
+fn forbidden_setting(spec: &ClusterSpec, key: &str) -> Option<&'static str> {
+    const MANAGED: [&str; 13] = [
+        "allow.everyone.if.no.acl.found",
+        "authorizer.",
+        "config.providers",
+        "listener.security.protocol.map",
+        "ottla.inter.broker.",
+        "sasl.enabled.mechanisms",
+        "sasl.mechanism.",
+        "security.inter.broker.protocol",
+        "ssl.client.auth",
+        "ssl.keystore.",
+        "ssl.principal.mapping.rules",
+        "ssl.truststore.",
+        "super.users",
+    ];
+    // The mechanism may follow the name of the listener, as in `listener.name.a.plain.sasl.jaas.config`.
+    let unprefixed = key.strip_prefix("listener.name.").unwrap_or(key);
+    let mut keys = std::iter::successors(Some(unprefixed), |key| Some(key.split_once('.')?.1));
+    if keys.clone().any(|key| broker::lookup(key).is_some_and(|setting| setting.is_sensitive())) {
+        return Some("secrets cannot be set here, because the settings are stored in a ConfigMap");
+    }
+    let is_managed = keys.any(|key| MANAGED.iter().any(|managed| key.starts_with(managed)));
+    (is_managed && (spec.listeners.is_some() || spec.is_secured()))
+        .then_some("the operator derives this from spec.listeners, spec.tls and spec.authorization")
 }
 
 /// Validates a topic config with the same rules as the brokers.
@@ -65,6 +103,23 @@ mod tests {
                 "spec.config[num.partitions]: \"many\" is not a whole number"
             ]
         );
+    }
+
+    #[test]
+    fn secrets_and_managed_security_settings_are_refused_without_their_values() {
+        let errors = |spec| {
+            let found = cluster(&Cluster::new("a", serde_json::from_value(spec).unwrap()));
+            found.iter().map(ToString::to_string).collect::<String>()
+        };
+        for key in ["ssl.key.password", "listener.name.a.plain.sasl.jaas.config"] {
+            let error = errors(serde_json::json!({"config": {key: "hunter2"}}));
+            assert!(error.contains("secrets cannot be set here") && !error.contains("hunter2"), "{error}");
+        }
+        for key in ["super.users", "listener.name.a.ssl.principal.mapping.rules"] {
+            let error = errors(serde_json::json!({"tls": {}, "config": {key: "DEFAULT"}}));
+            assert!(error.contains("the operator derives this"), "{error}");
+        }
+        assert_eq!(errors(serde_json::json!({"tls": {}, "config": {"connections.max.reauth.ms": "5"}})), "");
     }
 
     #[test]

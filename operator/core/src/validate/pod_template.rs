@@ -34,11 +34,12 @@ fn variable(EnvVar { name, .. }: &EnvVar) -> Option<String> {
     if name.starts_with("OTTLA_") || name.starts_with("KAFKA_") {
         return Some(format!("{name} would override a broker setting; use spec.config"));
     }
-    matches!(name.as_str(), "POD_NAME" | "POD_NAMESPACE").then(|| format!("{name} is set by the operator"))
+    matches!(name.as_str(), "POD_NAME" | "POD_NAMESPACE" | names::NODE_IP_VARIABLE)
+        .then(|| format!("{name} is set by the operator"))
 }
 
 fn volume(volume: &Volume, cluster: &str) -> Option<String> {
-    if OWN_VOLUMES.contains(&volume.name.as_str()) {
+    if OWN_VOLUMES.contains(&volume.name.as_str()) || volume.name.starts_with(names::TLS_VOLUME_PREFIX) {
         return Some(format!("the name {} is reserved", volume.name));
     }
     let claim = &volume.persistent_volume_claim.as_ref()?.claim_name;
@@ -51,7 +52,7 @@ fn broker_mount(mount: &VolumeMount) -> Option<String> {
     if !path.is_absolute() || path.components().any(|part| part == Component::ParentDir) {
         return Some("mountPath must be absolute and must not contain \"..\"".to_owned());
     }
-    let own = [names::BINARY, names::DATA_PATH, names::CONFIG_PATH, names::POD_PATH];
+    let own = [names::BINARY, names::DATA_PATH, names::CONFIG_PATH, names::POD_PATH, names::TLS_PATH];
     let overlap = own.into_iter().find(|own| path.starts_with(own) || Path::new(own).starts_with(path))?;
     Some(format!("{} overlaps {overlap}, which the broker uses", mount.mount_path))
 }
@@ -80,6 +81,10 @@ fn container(container: &Container, cluster: &Cluster) -> Option<String> {
         // Services and the PodMonitor select ports by name, in any container.
         if matches!(port.container_port, names::KAFKA_PORT | names::HTTP_PORT)
             || matches!(port.name.as_deref(), Some(names::KAFKA_PORT_NAME | names::HTTP_PORT_NAME))
+            || cluster.spec.listeners.iter().flatten().any(|listener| {
+                port.container_port == listener.port
+                    || port.name == Some(names::listener_port(&listener.name))
+            })
         {
             return Some(format!(
                 "port {} has the number or the name of a port of the broker",

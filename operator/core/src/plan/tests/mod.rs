@@ -1,5 +1,7 @@
 mod model;
+mod model_security;
 mod reporting;
+mod security;
 mod storage;
 
 use super::*;

@@ -1,6 +1,7 @@
 //! A model of Kubernetes and the brokers on which tests apply plans. Pods are recreated, replicas catch up,
 //! and permits follow the controller's rule. Every transition asserts the safety invariants.
 
+use super::model_security::Security;
 use super::{Disruption, Plan, Step};
 use crate::cluster::{BrokerStatus, Cluster, ClusterSpec, ClusterStatus, RetentionPolicy};
 use crate::objects::StatefulSetShape;
@@ -26,6 +27,7 @@ pub(super) struct Model {
     pub is_unreachable: bool,
     /// The storage class refuses to expand volumes.
     pub refuses_expansion: bool,
+    pub security: Security,
     uids: u64,
 }
 
@@ -65,6 +67,7 @@ impl Model {
             broken_image: None,
             is_unreachable: false,
             refuses_expansion: false,
+            security: Security::new(),
             uids: 0,
         }
     }
@@ -108,6 +111,11 @@ impl Model {
             pods: self.pods.iter().map(|(id, pod)| (*id, pod.view.clone())).collect(),
             claims: self.claims.clone(),
             brokers,
+            services: BTreeMap::new(),
+            certificates: self
+                .security
+                .view(&self.cluster, self.pods.iter().map(|(id, pod)| (*id, &pod.view))),
+            now: self.security.now,
         }
     }
 
@@ -161,6 +169,9 @@ impl Model {
                 return false;
             }
             self.step(step);
+        }
+        if plan.holds_pods {
+            return true;
         }
         if let Some(shape) = &plan.shape {
             if !may() {
@@ -216,6 +227,7 @@ impl Model {
             hash: shape.hash.clone(),
             is_settled: true,
             claim: Some(shape.claim.clone()),
+            inter_broker: shape.inter_broker,
             ..StatefulSetView::default()
         });
         let removed: Vec<i32> = self.pods.range(shape.replicas..).map(|(id, _)| *id).collect();
@@ -294,7 +306,14 @@ impl Model {
             Step::PermitAll => {
                 self.registered.values_mut().for_each(|broker| broker.set_permit(Some(PermitScope::Cluster)));
             }
-            Step::RetryPodCreation | Step::LabelRack { .. } => {}
+            Step::AdvanceCa(_) | Step::IssueBrokerCertificate { .. } => {
+                self.security.step(&self.cluster, step)
+            }
+            Step::RefreshVolumes { pod, hash } => {
+                let id = crate::names::broker_of(pod).unwrap();
+                self.pods.get_mut(&id).unwrap().view.certificates_hash = Some(hash.clone());
+            }
+            Step::RetryPodCreation | Step::LabelRack { .. } | Step::DeleteService { .. } => {}
         }
     }
 
@@ -405,6 +424,7 @@ impl Model {
                     uid: self.uids.to_string(),
                     hash: Some(set.hash.clone()),
                     image: set.image.clone(),
+                    inter_broker: set.inter_broker,
                     ..PodView::default()
                 };
                 self.pods.insert(id, Pod { view, starts_in: 2 });
@@ -423,6 +443,8 @@ impl Model {
             }
             self.start(id);
         }
+        let running = self.pods.iter().filter(|(_, pod)| pod.view.is_running);
+        self.security.tick(&running.map(|(id, pod)| (*id, pod.view.inter_broker.mode)).collect());
         self.catch_up();
         self.record_brokers();
         if !self.registered.is_empty() {

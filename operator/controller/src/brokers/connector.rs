@@ -1,0 +1,70 @@
+//! Implements [`Connector`] with the Kafka client.
+
+use super::kafka::{KafkaBrokers, text};
+use super::{AdminFuture, Brokers, Connector, Credentials, Target};
+use futures::FutureExt;
+use ottla_client::{Admin, Client, ClientOptions, Connection};
+use ottla_security::certificates::CertificateInfo;
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+/// This is short because a dead node does not refuse connections, and the next address should be tried soon.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+/// Bounds a single request as well as its retries.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Caches one admin client per key, and replaces it when its target changes.
+#[derive(Debug, Default)]
+pub struct KafkaConnector {
+    clients: Mutex<HashMap<String, (Target, Admin)>>,
+}
+
+impl KafkaConnector {
+    fn clients(&self) -> MutexGuard<'_, HashMap<String, (Target, Admin)>> {
+        self.clients.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Connector for KafkaConnector {
+    fn connect<'a>(&'a self, key: &'a str, target: Target) -> AdminFuture<'a, Arc<dyn Brokers>> {
+        async move {
+            let cached =
+                self.clients().get(key).filter(|(at, _)| *at == target).map(|(_, admin)| admin.clone());
+            if let Some(admin) = cached {
+                return Ok(Arc::new(KafkaBrokers { admin }) as Arc<dyn Brokers>);
+            }
+            let options = options(target.credentials.clone());
+            let admin =
+                Admin::new(Client::connect(&target.addresses.join(","), options).await.map_err(text)?);
+            self.clients().insert(key.to_owned(), (target, admin.clone()));
+            Ok(Arc::new(KafkaBrokers { admin }) as Arc<dyn Brokers>)
+        }
+        .boxed()
+    }
+
+    fn probe(&self, address: String, credentials: Credentials) -> AdminFuture<'_, String> {
+        async move {
+            // With TLS 1.3, only the response to ApiVersions proves that the broker accepts the client.
+            let connection = Connection::open(&address, &options(Some(credentials))).await.map_err(text)?;
+            let presented = CertificateInfo::from_der(connection.peer_certificate().unwrap_or_default());
+            presented.map(|certificate| certificate.fingerprint).map_err(|error| error.to_string())
+        }
+        .boxed()
+    }
+
+    fn forget(&self, key: &str) {
+        self.clients().remove(key);
+    }
+}
+
+fn options(credentials: Option<Credentials>) -> ClientOptions {
+    ClientOptions {
+        client_id: "ottla-operator".to_owned(),
+        connect_timeout: CONNECT_TIMEOUT,
+        request_timeout: REQUEST_TIMEOUT,
+        retry_timeout: REQUEST_TIMEOUT,
+        tls: credentials.map(|credentials| credentials.tls),
+        ..ClientOptions::default()
+    }
+}

@@ -1,0 +1,116 @@
+//! The certificate authorities of a cluster and the brokers' certificate, as they are stored in Secrets.
+//!
+//! The cluster CA signs for the brokers and the operator, and the clients CA for clients. Only the
+//! inter-broker listener trusts the cluster CA, and it trusts nothing else, so no client certificate can act
+//! as a broker. [`crate::plan`] decides when a certificate or a CA is replaced.
+
+mod authority;
+
+pub use authority::{Authority, CaChange, CaKind};
+pub use ottla_security::certificates::{CertificateError, IssuedCertificate};
+
+use crate::cluster::Cluster;
+use crate::{names, objects};
+use k8s_openapi::api::core::v1::Secret;
+use k8s_openapi::jiff::Timestamp;
+use kube::ResourceExt;
+use ottla_security::certificates::{CertificateInfo, Usage};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The key of a certificate chain in a Secret.
+pub const CERTIFICATE: &str = "tls.crt";
+/// The key of the private key of [`CERTIFICATE`].
+pub const PRIVATE_KEY: &str = "tls.key";
+/// The key of the CAs that verify [`CERTIFICATE`].
+pub const CA_CERTIFICATE: &str = "ca.crt";
+/// The key of the clients CAs in the brokers' Secret.
+pub const CLIENTS_CA_CERTIFICATE: &str = "clients-ca.crt";
+
+/// The observed certificates of a cluster.
+#[derive(Debug, Clone, Default)]
+pub struct CertificatesView {
+    pub cluster_ca: Option<Authority>,
+    pub clients_ca: Option<Authority>,
+    /// The existing Secrets that broker pods mount, by name.
+    pub mounted: BTreeMap<String, SecretView>,
+    /// By broker id, the fingerprint of the certificate that the broker presented to a client of the newest
+    /// cluster CA, or why that connection failed. Only ready brokers with TLS are asked.
+    pub presented: BTreeMap<i32, Result<String, String>>,
+}
+
+impl CertificatesView {
+    #[must_use]
+    pub fn authority(&self, kind: CaKind) -> Option<&Authority> {
+        match kind {
+            CaKind::Cluster => self.cluster_ca.as_ref(),
+            CaKind::Clients => self.clients_ca.as_ref(),
+        }
+    }
+
+    /// The brokers' Secret, if it holds a certificate and a key.
+    #[must_use]
+    pub fn of_brokers(&self, cluster: &Cluster) -> Option<(&SecretView, &CertificateInfo)> {
+        let secret = self.mounted.get(&names::broker_tls(&cluster.name_any()))?;
+        Some((secret, secret.certificate.as_ref()?))
+    }
+
+    /// Issues a certificate for all brokers. It is stored with the CAs that they trust, because the kubelet
+    /// replaces the files of one Secret atomically.
+    pub fn issue_for_brokers(
+        &self,
+        cluster: &Cluster,
+        hosts: &BTreeSet<String>,
+        now: Timestamp,
+    ) -> Result<Secret, CertificateError> {
+        let (Some(cluster_ca), Some(clients_ca)) = (&self.cluster_ca, &self.clients_ca) else {
+            return Err(CertificateError::Missing);
+        };
+        let lifetime = cluster.spec.tls.clone().unwrap_or_default().certificate_validity_seconds;
+        let hosts: Vec<String> = hosts.iter().cloned().collect();
+        let request =
+            authority::request(names::BROKER_IDENTITY, &hosts, Usage::ServerAndClient, now, lifetime);
+        let issued = cluster_ca.signer().issue(&request)?;
+        let values = [
+            (CERTIFICATE, issued.certificate_pem),
+            (PRIVATE_KEY, issued.key_pem),
+            (CA_CERTIFICATE, cluster_ca.bundle()),
+            (CLIENTS_CA_CERTIFICATE, clients_ca.bundle()),
+        ];
+        Ok(objects::secret(cluster, names::broker_tls(&cluster.name_any()), values.into()))
+    }
+}
+
+/// The public contents of a mounted Secret. Missing values are empty.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct SecretView {
+    /// The first certificate of `certificate_pem`, if it is well-formed and the Secret has a private key.
+    pub certificate: Option<CertificateInfo>,
+    pub certificate_pem: String,
+    pub ca_pem: String,
+    pub clients_ca_pem: String,
+}
+
+impl SecretView {
+    #[must_use]
+    pub fn new(secret: &Secret) -> Self {
+        // A PEM file may also hold a key, which must never reach the ConfigMap of trusted CAs.
+        let public = |key| text(secret, key).filter(|pem| !pem.contains("PRIVATE KEY")).unwrap_or_default();
+        let chain = text(secret, CERTIFICATE).filter(|_| text(secret, PRIVATE_KEY).is_some());
+        Self {
+            certificate: chain.and_then(|pem| CertificateInfo::from_pem(pem.as_bytes()).ok()),
+            certificate_pem: public(CERTIFICATE).to_owned(),
+            ca_pem: public(CA_CERTIFICATE).to_owned(),
+            clients_ca_pem: public(CLIENTS_CA_CERTIFICATE).to_owned(),
+        }
+    }
+}
+
+fn text<'a>(secret: &'a Secret, key: &str) -> Option<&'a str> {
+    std::str::from_utf8(&secret.data.as_ref()?.get(key)?.0).ok().filter(|text| !text.is_empty())
+}
+
+/// The time at which a certificate expires.
+#[must_use]
+pub fn not_after(certificate: &CertificateInfo) -> Timestamp {
+    Timestamp::try_from(certificate.validity.not_after).unwrap_or(Timestamp::MAX)
+}

@@ -1,0 +1,198 @@
+use super::*;
+use crate::cluster::ListenerType;
+use crate::objects;
+use crate::observed::{BrokerView, BrokersView, PodView, ServiceView};
+use crate::plan::{self, Plan, Step, WaitReason};
+use serde_json::{Value, json};
+
+fn cluster(listeners: Value) -> Cluster {
+    let spec =
+        json!({"replicas": 2, "listeners": listeners, "authorization": {"superUsers": ["User:admin"]}});
+    let mut cluster = Cluster::new("prod", serde_json::from_value(spec).unwrap());
+    cluster.metadata.namespace = Some("shop".to_owned());
+    cluster
+}
+
+fn observed(cluster: &Cluster) -> Observed<'_> {
+    Observed {
+        cluster,
+        default_image: "ottla:1",
+        set: None,
+        pods: Default::default(),
+        claims: Default::default(),
+        brokers: Err(String::new()),
+        services: Default::default(),
+        certificates: None,
+        now: Default::default(),
+    }
+}
+
+/// Adds the Services of the listener `out` as Kubernetes would set them up.
+fn with_services(cluster: &Cluster, kind: ListenerType) -> Observed<'_> {
+    let mut observed = observed(cluster);
+    for (index, broker) in (0..).zip([Some(0), Some(1), None]) {
+        let service = ServiceView {
+            uid: format!("u{index}"),
+            kind: Some(kind),
+            node_port: Some(30_000 + index),
+            load_balancer: Some(format!("lb{index}.example")),
+        };
+        observed.services.insert(names::listener_service("prod", "out", broker), service);
+    }
+    observed
+}
+
+fn advertised(plan: &Plan, broker: i32) -> &str {
+    plan.config.files[&format!("prod-{broker}.properties")]["advertised.listeners"].split_once(',').unwrap().1
+}
+
+#[test]
+fn only_the_inter_broker_listener_trusts_the_cluster_ca() {
+    let cluster = cluster(json!([
+        {"name": "mtls", "port": 9093, "authentication": {"type": "tls"}},
+        {"name": "scram", "port": 9094, "authentication": {"type": "scram"}, "certificateSecretName": "own"},
+    ]));
+    let file = plan::next(&observed(&cluster)).config.file;
+    let own = "/etc/ottla-tls/keys/prod-broker-tls";
+    for (key, value) in [
+        ("listener.security.protocol.map", "INTER_BROKER:SSL,MTLS:SSL,SCRAM:SASL_SSL"),
+        ("listener.name.inter_broker.ssl.truststore.location", &format!("{own}/ca.crt")),
+        ("listener.name.inter_broker.ssl.client.auth", "required"),
+        ("listener.name.mtls.ssl.truststore.location", &format!("{own}/clients-ca.crt")),
+        ("listener.name.mtls.ssl.client.auth", "required"),
+        ("listener.name.scram.ssl.keystore.location", "/etc/ottla-tls/keys/own"),
+        ("super.users", "User:ottla:broker;User:ottla:operator;User:admin"),
+        ("ottla.inter.broker.tls.mode", "require"),
+    ] {
+        assert_eq!(file[key], value);
+    }
+    assert!(!file.keys().any(|key| key.starts_with("ssl.")), "a listener would inherit the setting");
+}
+
+#[test]
+fn secrets_are_mounted_as_directories_and_the_key_of_a_ca_is_not() {
+    let cluster = cluster(
+        json!([{"name": "a", "port": 9093, "authentication": {"type": "tls", "caSecretName": "corp"}}]),
+    );
+    let set = objects::stateful_set(&cluster, &plan::next(&observed(&cluster)).shape.unwrap());
+    let pod = set.spec.unwrap().template.spec.unwrap();
+    let secrets: Vec<Value> =
+        pod.volumes.iter().flatten().filter_map(|volume| Some(json!(volume.secret.as_ref()?))).collect();
+    let ca = json!({"secretName": "corp", "items": [{"key": "ca.crt", "path": "ca.crt"}]});
+    assert_eq!(secrets, [ca, json!({"secretName": "prod-broker-tls"})]);
+    assert!(pod.containers[0].volume_mounts.iter().flatten().all(|mount| mount.sub_path.is_none()));
+}
+
+#[test]
+fn listing_the_default_listener_changes_nothing() {
+    let cluster = |spec| Cluster::new("prod", serde_json::from_value(spec).unwrap());
+    let listed = cluster(json!({"listeners": [{"name": "open", "port": 9092, "tls": false}]}));
+    let [default, listed] = [cluster(json!({})), listed].map(|cluster| {
+        let plan = plan::next(&observed(&cluster));
+        assert!(plan.steps.is_empty() && !plan.holds_pods);
+        let set = objects::stateful_set(&cluster, &plan.shape.unwrap());
+        (plan.config, set, objects::services(&cluster), objects::network_policy(&cluster))
+    });
+    assert_eq!(default, listed);
+    assert_eq!(default.0.files.keys().collect::<Vec<_>>(), ["server.properties"]);
+}
+
+#[test]
+fn a_node_port_listener_advertises_the_node_unless_it_is_overridden() {
+    let overrides = json!([{"id": 1, "advertisedHost": "nat.example", "advertisedPort": 19094}]);
+    let cluster = cluster(json!([{"name": "out", "port": 9094, "type": "NodePort", "brokers": overrides}]));
+    let mut observed = with_services(&cluster, ListenerType::NodePort);
+    let plan = plan::next(&observed);
+    assert_eq!(advertised(&plan, 0), "OUT://[${env:BROKER_NODE_IP}]:30000");
+    assert_eq!(advertised(&plan, 1), "OUT://nat.example:19094");
+    let listener = &plan.listeners.clients[0];
+    assert_eq!(listener.status(&observed).bootstrap, None);
+    observed.pods.insert(0, PodView { node_ip: Some("fd00::7".to_owned()), ..PodView::default() });
+    let status = listener.status(&observed);
+    assert_eq!(status.bootstrap.unwrap(), "[fd00::7]:30002");
+    assert_eq!(status.brokers, ["[fd00::7]:30000", "nat.example:19094"]);
+    assert_eq!(Vec::from_iter(listener.certificate_names(&observed)), ["fd00::7", "nat.example"]);
+}
+
+#[test]
+fn pods_wait_for_their_load_balancers() {
+    let cluster = cluster(json!([{"name": "out", "port": 9094, "type": "LoadBalancer"}]));
+    let mut observed = with_services(&cluster, ListenerType::LoadBalancer);
+    assert_eq!(advertised(&plan::next(&observed), 1), "OUT://lb1.example:9094");
+    observed.services.get_mut("prod-out-1").unwrap().load_balancer = None;
+    let plan = plan::next(&observed);
+    let operation = plan.operation.unwrap();
+    assert!(plan.holds_pods && operation.wait == Some(WaitReason::AddressPending));
+    assert_eq!(operation.message, "Service prod-out-1 has no address yet");
+}
+
+#[test]
+fn only_the_broker_whose_address_has_changed_restarts() {
+    let cluster = cluster(json!([{"name": "out", "port": 9094, "type": "LoadBalancer"}]));
+    let mut observed = with_services(&cluster, ListenerType::LoadBalancer);
+    let first = plan::next(&observed);
+    let (shape, mut view) = (first.shape.unwrap(), BrokersView::default());
+    for id in 0..2 {
+        let (hash, node_ip) = (Some(shape.hash.clone()), Some("10.0.0.1".to_owned()));
+        observed
+            .pods
+            .insert(id, PodView { hash, node_ip, inter_broker: shape.inter_broker, ..PodView::default() });
+        let advertised = first.listeners.advertised(&cluster, id, "10.0.0.1");
+        view.brokers.insert(id, BrokerView { advertised, ..BrokerView::default() });
+    }
+    observed.brokers = Ok(view);
+    assert_eq!(plan::next(&observed).restarts, []);
+    observed.services.get_mut("prod-out-1").unwrap().load_balancer = Some("new.example".to_owned());
+    assert_eq!(plan::next(&observed).restarts, [(1, "an advertised address has changed".to_owned())]);
+}
+
+#[test]
+fn each_broker_gets_a_route_that_its_service_owns() {
+    let listener = |kind| {
+        let parents = if kind == "TLSRoute" { json!([{"name": "edge"}]) } else { json!([]) };
+        json!([{
+            "name": "out", "port": 9094, "type": kind, "parentRefs": parents,
+            "advertisedHost": "b{id}.example", "bootstrap": {"host": "kafka.example"},
+        }])
+    };
+    let plan = plan::next(&with_services(&cluster(listener("Ingress")), ListenerType::Ingress));
+    assert_eq!(advertised(&plan, 1), "OUT://b1.example:443");
+    let ingress = json!(plan.external.ingresses[1]);
+    assert_eq!(ingress["spec"]["rules"][0]["host"], "b1.example");
+    assert_eq!(ingress["metadata"]["ownerReferences"][0]["uid"], "u1");
+    assert_eq!(ingress["metadata"]["annotations"]["nginx.ingress.kubernetes.io/ssl-passthrough"], "true");
+    let plan = plan::next(&with_services(&cluster(listener("TLSRoute")), ListenerType::TlsRoute));
+    let backend = json!({"backendRefs": [{"name": "prod-out-bootstrap", "port": 9094}]});
+    let expected =
+        json!({"parentRefs": [{"name": "edge"}], "hostnames": ["kafka.example"], "rules": [backend]});
+    assert_eq!(json!(plan.external.tls_routes[2].spec), expected);
+}
+
+#[test]
+fn services_are_deleted_with_their_broker_or_when_the_type_changes() {
+    let mut cluster = cluster(json!([{"name": "out", "port": 9094, "type": "NodePort"}]));
+    cluster.spec.replicas = 1;
+    let deleted = |kind| {
+        let plan = plan::next(&with_services(&cluster, kind));
+        (
+            plan.steps.iter().filter(|step| matches!(step, Step::DeleteService { .. })).count(),
+            plan.external.services.len(),
+        )
+    };
+    assert_eq!(deleted(ListenerType::NodePort), (1, 2));
+    assert_eq!(deleted(ListenerType::Ingress), (3, 0));
+}
+
+#[test]
+fn the_network_policy_keeps_clients_off_the_inter_broker_port() {
+    let peers = json!([{"podSelector": {"matchLabels": {"app": "shop"}}}]);
+    let cluster = cluster(
+        json!([{"name": "a", "port": 9093}, {"name": "b", "port": 9094, "networkPolicyPeers": peers}]),
+    );
+    let rules = objects::network_policy(&cluster).spec.unwrap().ingress.unwrap();
+    let ports =
+        |index: usize| rules[index].ports.iter().flatten().map(|port| json!(port.port)).collect::<Vec<_>>();
+    assert_eq!((ports(0), &rules[0].from), (vec![json!(9093), json!(9644)], &None));
+    assert_eq!((ports(1), rules[1].from.as_ref().unwrap().len()), (vec![json!(9092)], 2));
+    assert_eq!((ports(2), json!(rules[2].from)), (vec![json!(9094)], peers));
+}
