@@ -57,6 +57,9 @@ crds:
 cluster:
   # Create and update a Cluster from these values. Turning this off leaves an existing Cluster running.
   enabled: false
+  # Require TLS and SCRAM on port 9093, enable ACLs, and create the User NAME-admin. spec.listeners replaces that
+  # listener. To secure a cluster that already has clients, follow docs/security/kubernetes.md.
+  secure: false
   # Delete the Cluster named below. Its storage.retention decides whether the volumes are kept.
   remove: false
   # Defaults to the release name.

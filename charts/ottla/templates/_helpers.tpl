@@ -27,6 +27,23 @@
 
 {{- define "ottla.cluster" -}}{{ default .Release.Name .Values.cluster.name }}{{- end -}}
 
+{{- /* The Cluster's spec as JSON, with the additions of cluster.secure. */ -}}
+{{- define "ottla.clusterSpec" -}}
+{{- $spec := deepCopy (.Values.cluster.spec | default dict) -}}
+{{- if .Values.cluster.secure -}}
+{{- $listener := dict "name" "tls" "port" 9093 "authentication" (dict "type" "scram") -}}
+{{- $_ := set $spec "listeners" ($spec.listeners | default (list $listener)) -}}
+{{- $_ := set $spec "authorization" ($spec.authorization | default dict) -}}
+{{- end -}}
+{{- toJson $spec -}}
+{{- end -}}
+
+{{- /* Not empty if `helm test` can connect: as the admin User, or anonymously to the default listener. */ -}}
+{{- define "ottla.isTestable" -}}
+{{- $spec := .Values.cluster.spec | default dict -}}
+{{- if and .Values.cluster.enabled (or .Values.cluster.secure (not (or $spec.listeners (hasKey $spec "authorization")))) -}}true{{- end -}}
+{{- end -}}
+
 {{- define "ottla.chartLabels" -}}
 helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}

@@ -6,12 +6,15 @@
 {{- $resourceLabels := omit $labels "app.kubernetes.io/instance" }}
 {{- $configKeys := .Files.Get "files/config-keys.yaml" | fromYaml }}
 {{- $data := dict }}
+{{- if and .Values.cluster.secure (not (or .Values.cluster.enabled .Values.cluster.remove)) }}
+{{- fail "cluster.secure applies only to the Cluster of the chart: set cluster.enabled=true" }}
+{{- end }}
 {{- if or .Values.cluster.enabled .Values.cluster.remove }}
 {{- $metadata := dict "name" (include "ottla.cluster" .) "labels" (merge (dict) .Values.cluster.labels $resourceLabels) "annotations" .Values.cluster.annotations }}
 {{- if not (regexMatch "^[a-z][-a-z0-9]{0,39}$" $metadata.name) }}
 {{- fail (printf "Cluster %q is invalid: the name must start with a letter and have at most 40 of a-z, 0-9 and '-'; set cluster.name" $metadata.name) }}
 {{- end }}
-{{- $resource := dict "apiVersion" "ottla.dev/v1" "kind" "Cluster" "metadata" $metadata "spec" (.Values.cluster.spec | default dict) }}
+{{- $resource := dict "apiVersion" "ottla.dev/v1" "kind" "Cluster" "metadata" $metadata "spec" (include "ottla.clusterSpec" . | fromJson) }}
 {{- include "ottla.validate" (dict "resource" $resource "definition" (.Files.Get "files/crds/clusters.ottla.dev.yaml" | fromYaml) "configKeys" $configKeys) }}
 {{- $_ := set $data (ternary "cluster.json" "remove-cluster.json" (empty .Values.cluster.remove)) (toPrettyJson $resource) }}
 {{- end }}

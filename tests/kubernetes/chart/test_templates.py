@@ -117,6 +117,25 @@ def test_cluster_and_topics_are_applied_from_a_config_map_after_the_definitions(
     assert [command[1] for command in commands] == ["apply", "remove"] and commands[0][2:] == commands[1][2:]
 
 
+def cluster_spec(**cluster):
+    return json.loads(render(cluster={"enabled": True, "name": "demo", **cluster})["ConfigMap", "ottla-resources"]["data"]["cluster.json"])["spec"]
+
+
+def test_one_value_secures_the_cluster():
+    assert cluster_spec(secure=True) == {
+        "listeners": [{"name": "tls", "port": 9093, "authentication": {"type": "scram"}}],
+        "authorization": {}}
+    assert "set cluster.enabled" in refused(cluster={"secure": True})
+
+
+def test_the_spec_refines_a_secure_cluster():
+    listeners = [{"name": "outside", "port": 9094, "type": "NodePort", "authentication": {"type": "tls"}}]
+    spec = cluster_spec(secure=True, spec={"listeners": listeners, "authorization": {"superUsers": ["User:CN=ops"]}})
+    assert spec == {"listeners": listeners, "authorization": {"superUsers": ["User:CN=ops"]}}
+    listeners[0]["authentication"]["type"] = "kerberos"
+    assert 'Unsupported value: "kerberos"' in refused(cluster={"enabled": True, "spec": {"listeners": listeners}})
+
+
 def test_topics_may_refer_to_a_cluster_outside_the_release():
     data = render(topics={"orders": {"clusterRef": {"name": "other"}}})["ConfigMap", "ottla-resources"]["data"]
     assert list(data) == ["topic-orders.json"]

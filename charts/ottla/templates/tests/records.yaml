@@ -1,4 +1,5 @@
-{{- if .Values.cluster.enabled }}
+{{- if include "ottla.isTestable" . }}
+{{- $cluster := include "ottla.cluster" . }}
 apiVersion: v1
 kind: Pod
 metadata:
@@ -25,10 +26,21 @@ spec:
       args:
         - soak
         - ottla-helm-test
-        - --bootstrap={{ include "ottla.cluster" . }}-bootstrap.{{ .Release.Namespace }}.svc:9092
+        {{- if .Values.cluster.secure }}
+        - --command-config=/etc/ottla-user/client.properties
+        {{- else }}
+        - --bootstrap={{ $cluster }}-bootstrap.{{ .Release.Namespace }}.svc:9092
+        {{- end }}
         - --rate={{ div (int .Values.tests.records) 5 | max 1 }}
         - --seconds=5
         - --partitions=3
         - --delete
       securityContext: {{- include "ottla.containerSecurity" . | nindent 8 }}
+      {{- if .Values.cluster.secure }}
+      env:
+        - name: OTTLA_BOOTSTRAP
+          valueFrom: {secretKeyRef: {name: {{ $cluster }}-admin, key: bootstrap.servers}}
+      volumeMounts: [{name: user, mountPath: /etc/ottla-user, readOnly: true}]
+  volumes: [{name: user, secret: {secretName: {{ $cluster }}-admin}}]
+      {{- end }}
 {{- end }}
