@@ -2,6 +2,7 @@
 
 use clap::{Args, ValueEnum};
 use ottla_client::{Admin, Client, ClientError, ClientOptions, DelayListener, MetadataState};
+use std::path::PathBuf;
 use std::time::Duration;
 
 #[derive(Debug, Args)]
@@ -20,6 +21,9 @@ pub(crate) struct ConnectArgs {
     /// Seconds to wait for a response from a broker.
     #[arg(long, default_value_t = 30, value_name = "SECONDS", help_heading = "Connection")]
     request_timeout: u64,
+    /// File with Kafka client properties: security.protocol, ssl.* and sasl.*.
+    #[arg(long, env = "OTTLA_COMMAND_CONFIG", value_name = "FILE", help_heading = "Connection")]
+    command_config: Option<PathBuf>,
 }
 
 impl ConnectArgs {
@@ -59,13 +63,15 @@ impl ConnectArgs {
         on_delay: DelayListener,
     ) -> Result<Client, ClientError> {
         let timeout = Duration::from_secs(self.request_timeout.max(1)).min(limit);
+        let configured = self.command_config.as_deref().map(crate::command_config::load).transpose();
+        let configured = configured.map_err(|error| ClientError::Misuse(format!("{error:#}")))?;
         let options = ClientOptions {
             client_id: "ottla-cli".to_owned(),
             connect_timeout: timeout.min(Duration::from_secs(10)),
             request_timeout: timeout,
             retry_timeout: timeout,
             on_delay,
-            ..ClientOptions::default()
+            ..configured.unwrap_or_default()
         };
         Client::connect(&self.bootstrap, options).await
     }

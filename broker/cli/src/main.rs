@@ -3,6 +3,7 @@
 //! Commands write results to stdout, and progress, hints and errors to stderr, so that results can be piped.
 
 mod args;
+mod command_config;
 mod commands;
 mod exit;
 mod output;

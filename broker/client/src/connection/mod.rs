@@ -119,13 +119,25 @@ impl Connection {
         let request = ApiVersionsRequest::default()
             .with_client_software_name("ottla".into())
             .with_client_software_version(env!("CARGO_PKG_VERSION").into());
-        let mut response = self.api_versions(request, 4).await?;
+        let mut response = self.api_versions(request, 4).await.map_err(|error| self.explain_close(error))?;
         if response.error_code == ErrorCode::UnsupportedVersion.code() {
             response = self.api_versions(ApiVersionsRequest::default(), 0).await?;
         }
         let ranges = response.api_keys.iter().map(|api| (api.api_key, (api.min_version, api.max_version)));
         self.versions = Arc::new(ranges.collect());
         Ok(self)
+    }
+
+    /// A TLS listener closes a plaintext connection at its first request.
+    fn explain_close(&self, error: ClientError) -> ClientError {
+        match error {
+            ClientError::Closed { address, reason } if self.peer_certificate.is_none() => {
+                let hint = "if the listener uses TLS, set security.protocol to SSL or SASL_SSL";
+                let reason = reason.map_or(hint.to_owned(), |reason| format!("{reason}; {hint}"));
+                ClientError::Closed { address, reason: Some(reason) }
+            }
+            error => error,
+        }
     }
 
     async fn api_versions(
