@@ -8,6 +8,11 @@ use ottla_types::settings::{self, Kind, Setting, UpdateMode};
 /// Settings that a client metrics subscription can have.
 const CLIENT_METRICS_SETTINGS: [&str; 3] = ["interval.ms", "match", "metrics"];
 
+/// The beginnings of the keys that are dynamic in Kafka, but that Ottla reads only at startup. Accepting them
+/// would feign protection, and would store secrets in the metadata log.
+const STATIC_SECURITY_SETTINGS: [&str; 4] =
+    ["ssl.", "sasl.", "listener.security.protocol.map", "principal.builder.class"];
+
 pub(super) fn invalid(message: impl Into<String>) -> ApiError {
     ApiError::new(ErrorCode::InvalidConfig, message)
 }
@@ -51,7 +56,15 @@ fn check_value(setting: &Setting, value: &str) -> Result<(), ApiError> {
 }
 
 fn check_broker(name: &str, key: &str, value: &str) -> Result<(), ApiError> {
-    if key.starts_with("listener.name.") {
+    let unprefixed = settings::broker::lookup_prefixed(key).map_or(key, |(_, setting)| setting.key);
+    if STATIC_SECURITY_SETTINGS.iter().any(|start| unprefixed.starts_with(start)) {
+        let message = format!(
+            "Cannot update these configs dynamically: {key}. Set it in the broker's configuration; key stores and \
+             trust stores are reloaded automatically when their files change."
+        );
+        return Err(ApiError::new(ErrorCode::InvalidRequest, message));
+    }
+    if key.starts_with(settings::broker::LISTENER_PREFIX) {
         return Ok(());
     }
     let setting =
