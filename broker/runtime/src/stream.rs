@@ -104,6 +104,13 @@ impl TcpStream {
         }
     }
 
+    /// Waits for the next byte without consuming it. Returns `None` at the end of the stream.
+    pub async fn peek_byte(&self) -> io::Result<Option<u8>> {
+        let Self::Os(stream) = self else { return Err(ErrorKind::Unsupported.into()) };
+        let mut byte = [0];
+        Ok((stream.peek(&mut byte).await? > 0).then_some(byte[0]))
+    }
+
     /// Initializes a prefix of `buffer` and returns its length, which is 0 at the end of the stream.
     pub fn try_read(&self, buffer: &mut [MaybeUninit<u8>]) -> io::Result<usize> {
         assert!(!buffer.is_empty(), "an empty read would look like the end of the stream");

@@ -22,7 +22,7 @@ use crate::membership::identity::Identity;
 use crate::membership::lifecycle::Lifecycle;
 use crate::membership::registration::Registration;
 use crate::metadata::Metadata;
-use crate::network::{BindError, BoundListener, Server};
+use crate::network::{BindError, BoundListener, NetConfig, Server};
 use crate::observability::diagnostics::Diagnostics;
 use crate::observability::diagnostics::quorum::QuorumMonitor;
 use crate::observability::health::BrokerHealth;
@@ -38,6 +38,7 @@ use crate::replicas::maintenance::{self, Inbox, Maintenance};
 use crate::replicas::move_dirs::DirMover;
 use crate::replicas::reporter::ReplicaReporter;
 use crate::rpc::Peers;
+use crate::tls::Tls;
 use ottla_core::diagnostics::ClusterEvents;
 use ottla_core::fetch_session::{self, Cache};
 use ottla_storage::{DirsError, DirsOptions, LogDirs};
@@ -111,6 +112,7 @@ impl Broker {
         refuse_unsupported_protocols(&config)?;
         let config = rack::resolve(config, &*host.disk).await;
         let clock = host.clock;
+        let tls = Tls::load(&config, clock)?;
         let listeners = bind_all(&config)?;
         let http =
             config.http.as_ref().map(|at| BoundListener::bind("HTTP", &at.host, at.port, 128)).transpose()?;
@@ -120,19 +122,23 @@ impl Broker {
             topics_max: config.metrics_topics_max,
             partitions: config.partition_metrics,
         }));
-        let (peers, disconnects) = Peers::new(config.node_id, &config.inter_broker_listener);
+        let (peers, disconnects) =
+            Peers::new(config.node_id, &config.inter_broker_listener, tls.inter_broker());
         let registration = Arc::new(Registration::new(config.node_id));
         let replicas = Arc::new(Replicas::default());
         let founding = Arc::new(FoundingState::default());
         let inter_broker =
             InterBrokerApi::new(peers.clone(), founding.clone(), registration.clone(), replicas.clone());
         let gate = StartupGate::new(inter_broker.clone());
-        let server = Server::start(config.net.clone(), listeners, gate.clone(), metrics.clone())?;
+        let net = NetConfig { tls: tls.listeners(), ..config.net.clone() };
+        let server = Server::start(net, listeners, gate.clone(), metrics.clone())?;
         server.report_to(&metrics);
+        tls.report_to(&metrics);
         let state = HttpState { metrics: metrics.clone(), health: gate.clone(), levels: levels.clone() };
         let http = http.map(|http| HttpServer::start(http, state)).transpose()?;
 
         let mut tasks = JoinSet::new();
+        tasks.spawn(tls.watch());
         tasks.spawn(config.quorum.clone().report_unresolved());
         let mode = discovery::discover(&config, &host.disk, &peers, &founding).await?;
         let dirs = Arc::new(open_dirs(&config, &host, &mode)?);
@@ -358,7 +364,7 @@ fn warn_of_ignored_settings(config: &BrokerConfig) {
 }
 
 fn refuse_unsupported_protocols(config: &BrokerConfig) -> std::io::Result<()> {
-    match config.listener_protocols.iter().find(|(_, protocol)| protocol.uses_tls() || protocol.uses_sasl()) {
+    match config.listener_protocols.iter().find(|(_, protocol)| protocol.uses_sasl()) {
         Some((name, protocol)) => {
             Err(std::io::Error::other(format!("listener {name}: {} is not supported", protocol.name())))
         }

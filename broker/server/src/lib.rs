@@ -25,6 +25,7 @@ pub mod process;
 mod quotas;
 mod replicas;
 mod rpc;
+mod tls;
 
 pub use bootstrap::error::StartError;
 pub use broker::{Broker, run};

@@ -175,7 +175,7 @@ async fn rejoin(
 ) -> Result<BootstrapMode, DiscoveryError> {
     let handshake = Handshake::new(me, Some(&ours));
     for (address, response) in
-        handshake::all(&seeds.addresses().await, &handshake, REJOIN_HANDSHAKE_TIMEOUT).await
+        handshake::all(peers, &seeds.addresses().await, &handshake, REJOIN_HANDSHAKE_TIMEOUT).await
     {
         if let Some(theirs) = response.cluster_id.as_ref().filter(|theirs| **theirs != ours) {
             let (peer, theirs) = (response.node, theirs.clone());
@@ -201,7 +201,7 @@ impl Election<'_> {
         let handshake =
             Handshake { from: self.me, cluster_id: None, candidate, wants_grant: candidate.is_some() };
         let addresses = self.seeds.addresses().await;
-        let responses = handshake::all(&addresses, &handshake, HANDSHAKE_TIMEOUT).await;
+        let responses = handshake::all(self.peers, &addresses, &handshake, HANDSHAKE_TIMEOUT).await;
         for (address, response) in &responses {
             record_addresses(self.peers, self.me, address, response);
             if let Some(cluster_id) = &response.cluster_id {
@@ -287,7 +287,7 @@ pub async fn probe_seeds(seeds: Seeds, peers: Arc<Peers>, metadata: Arc<Metadata
     loop {
         if metadata.controller().node.is_none() {
             for (address, response) in
-                handshake::all(&seeds.addresses().await, &request, PROBE_INTERVAL).await
+                handshake::all(&peers, &seeds.addresses().await, &request, PROBE_INTERVAL).await
             {
                 if response.cluster_id == request.cluster_id {
                     record_addresses(&peers, request.from, &address, &response);

@@ -10,6 +10,8 @@ use ottla_storage::DirsError;
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     #[error(transparent)]
+    Config(#[from] crate::config::ConfigError),
+    #[error(transparent)]
     Logging(#[from] LoggingError),
     #[error(transparent)]
     Dirs(#[from] DirsError),

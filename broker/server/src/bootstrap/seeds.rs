@@ -32,6 +32,12 @@ impl Seeds {
         &self.voters
     }
 
+    /// The host that [`Seeds::addresses`] replaces with its IP addresses.
+    pub fn shared_host(&self) -> Option<&str> {
+        let [name] = self.servers.as_slice() else { return None };
+        Some(name.rsplit_once(':')?.0)
+    }
+
     /// The current addresses of all seeds, without duplicates.
     pub async fn addresses(&self) -> Vec<String> {
         let mut addresses: BTreeSet<String> = self.voters.iter().map(|(_, at)| at.clone()).collect();

@@ -1,6 +1,6 @@
 //! The static broker configuration, parsed into typed fields and validated as a whole.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -10,14 +10,14 @@ use ottla_types::{BrokerId, broker_key};
 
 use super::error::ConfigError;
 use super::listener::{self, Endpoint};
-use super::listener_settings;
+use super::listener_roles::{advertised_listeners, inter_broker_listener, listener_protocols, listeners};
 use super::memory::{MemoryBudget, memory_limit_bytes};
 use super::settings::{RawSettings, Sources};
+use super::tls::TlsConfig;
 use crate::bootstrap::seeds::Seeds;
 use crate::network::{BoundListener, NetConfig};
 
 const DEFAULT_NODE_ID: i64 = 1;
-const DEFAULT_LISTENERS: &str = "PLAINTEXT://127.0.0.1:9092";
 const DEFAULT_DATA_DIRECTORY: &str = "./ottla-data";
 
 /// The output format of the broker's log (`ottla.log.format`).
@@ -55,6 +55,7 @@ pub struct BrokerConfig {
     /// The address of the metrics and health endpoints; `None` disables them.
     pub http: Option<Endpoint>,
     pub net: NetConfig,
+    pub tls: TlsConfig,
     pub memory: MemoryBudget,
     pub log_format: LogFormat,
     /// A log level or a list of `tracing` filter directives.
@@ -101,7 +102,8 @@ impl BrokerConfig {
         let listeners = listeners(&settings)?;
         let listener_protocols = listener_protocols(&settings, &listeners)?;
         let advertised_listeners = advertised_listeners(&settings, &listeners)?;
-        let inter_broker_listener = inter_broker_listener(&settings, &advertised_listeners)?;
+        let inter_broker_listener =
+            inter_broker_listener(&settings, &advertised_listeners, &listener_protocols)?;
         let quorum = quorum(&settings, &advertised_listeners)?;
         let memory = memory(&settings);
         require_classic_protocol(&settings)?;
@@ -117,7 +119,7 @@ impl BrokerConfig {
             log_dirs: log_dirs(&settings)?,
             cluster_id: non_empty(settings.explicit_value("ottla.cluster.id")),
             http: http(&settings)?,
-
+            tls: TlsConfig::parse(&settings, &listener_protocols)?,
             memory,
             log_format: if settings.text("ottla.log.format") == "json" {
                 LogFormat::Json
@@ -173,7 +175,7 @@ impl BrokerConfig {
     }
 }
 
-fn non_empty(value: Option<&str>) -> Option<String> {
+pub(super) fn non_empty(value: Option<&str>) -> Option<String> {
     value.filter(|value| !value.is_empty()).map(str::to_owned)
 }
 
@@ -205,67 +207,6 @@ fn node_id(settings: &RawSettings) -> Result<BrokerId, ConfigError> {
         .filter(|id| *id >= 0)
         .map(BrokerId)
         .ok_or_else(|| settings.problem(key, "must be between 0 and 2147483647"))
-}
-
-fn listeners(settings: &RawSettings) -> Result<Vec<Endpoint>, ConfigError> {
-    let value = settings.explicit_value("listeners").unwrap_or(DEFAULT_LISTENERS);
-    listener::parse_listeners(value).map_err(|reason| settings.problem("listeners", reason))
-}
-
-fn listener_protocols(
-    settings: &RawSettings,
-    listeners: &[Endpoint],
-) -> Result<BTreeMap<String, SecurityProtocol>, ConfigError> {
-    const MAP: &str = "listener.security.protocol.map";
-    let mut protocols = BTreeMap::new();
-    for Endpoint { name, .. } in listeners {
-        let protocol = listener::protocol_of(name, settings.text(MAP)).ok_or_else(|| {
-            settings.problem("listeners", format!("listener {name} has no protocol in {MAP}"))
-        })?;
-        let protocol = SecurityProtocol::from_name(protocol.trim())
-            .ok_or_else(|| settings.problem(MAP, format!("{protocol} is not a security protocol")))?;
-        protocols.insert(name.clone(), protocol);
-    }
-    // A file that several nodes share may configure listeners that only some of them have.
-    let mapped = settings.explicit_value(MAP).unwrap_or_default().split(',');
-    let mapped = mapped.filter_map(|entry| Some(entry.split_once(':')?.0.trim()));
-    let names: Vec<_> = protocols.keys().map(String::as_str).chain(mapped).collect();
-    listener_settings::check_prefixes(settings, &names)?;
-    Ok(protocols)
-}
-
-/// Controller listeners are never advertised to clients.
-fn advertised_listeners(
-    settings: &RawSettings,
-    listeners: &[Endpoint],
-) -> Result<Vec<Endpoint>, ConfigError> {
-    const KEY: &str = "advertised.listeners";
-    let controllers: BTreeSet<String> =
-        settings.list("controller.listener.names").into_iter().map(str::to_ascii_uppercase).collect();
-    let explicit = listener::parse_advertised(settings.text(KEY), listeners)
-        .map_err(|reason| settings.problem(KEY, reason))?;
-    let for_clients = listeners.iter().filter(|listener| !controllers.contains(&listener.name));
-    let advertised: Vec<_> = for_clients
-        .map(|listener| match explicit.iter().find(|endpoint| endpoint.name == listener.name) {
-            Some(endpoint) => endpoint.clone(),
-            None => listener::advertise_by_default(listener),
-        })
-        .collect();
-    if advertised.is_empty() {
-        return Err(
-            settings.problem("listeners", "every listener is in controller.listener.names; clients need one")
-        );
-    }
-    Ok(advertised)
-}
-
-fn inter_broker_listener(settings: &RawSettings, advertised: &[Endpoint]) -> Result<String, ConfigError> {
-    const KEY: &str = "inter.broker.listener.name";
-    match non_empty(settings.explicit_value(KEY)).map(|name| name.to_ascii_uppercase()) {
-        None => Ok(advertised.first().map(|endpoint| endpoint.name.clone()).unwrap_or_default()),
-        Some(name) if advertised.iter().any(|endpoint| endpoint.name == name) => Ok(name),
-        Some(_) => Err(settings.problem(KEY, "is not the name of a listener that is advertised")),
-    }
 }
 
 /// A malformed entry is an error, because skipping it would shrink the majority needed to found a cluster.
@@ -370,6 +311,7 @@ fn net(
         backlog: settings
             .get_explicit(broker_key!("socket.listen.backlog.size"))
             .unwrap_or(NetConfig::default().backlog),
+        tls: BTreeMap::new(),
     })
 }
 

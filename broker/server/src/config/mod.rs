@@ -13,6 +13,7 @@ mod environment;
 mod error;
 mod keys;
 mod listener;
+mod listener_roles;
 mod listener_settings;
 mod memory;
 mod properties;
@@ -20,10 +21,13 @@ mod providers;
 mod settings;
 #[cfg(test)]
 mod tests;
+mod tls;
 
 pub use broker::{BrokerConfig, LogFormat};
 pub use error::{ConfigError, ConfigProblem, Origin};
 pub use listener::{Endpoint, parse_endpoint};
 pub use listener_settings::ListenerSettings;
 pub use memory::{MemoryBudget, memory_limit_bytes};
+pub use properties::parse_properties;
 pub use settings::{RawSettings, Sources, UnusedSetting};
+pub use tls::{InterBrokerTlsMode, ListenerTlsConfig, TlsConfig};

@@ -28,6 +28,8 @@ use super::registry::{MemoryUsage, Registration, Registry, Signal};
 use super::request::{BoxFuture, ConnectionInfo, Handler, Request, Response};
 use super::slot::{Slot, Timing};
 use super::throttle::UnmuteTimer;
+use super::tls::{HandshakeError, UNEXPECTED_MESSAGE_ALERT};
+use super::transport::Transport;
 use super::writer::{ResponseWriter, WriteError};
 
 /// How long a graceful close waits for the peer to close its side.
@@ -67,7 +69,7 @@ impl Shared {
 
 pub(crate) struct Connection {
     shared: Arc<Shared>,
-    stream: TcpStream,
+    stream: Transport,
     info: Arc<ConnectionInfo>,
     registration: Registration,
     reader: FrameReader,
@@ -114,6 +116,8 @@ enum Disconnect {
     Read(#[source] io::Error),
     #[error("{0}")]
     Write(#[from] WriteError),
+    #[error("{0}")]
+    Handshake(#[from] HandshakeError),
     #[error("closed by the request handler")]
     Handler,
     #[error("max.connections is reached, and the remaining slots are reserved for brokers")]
@@ -132,7 +136,7 @@ impl Connection {
         let reader = FrameReader::new(shared.config.max_request_bytes, Arc::clone(&shared.pool));
         Self {
             shared,
-            stream,
+            stream: Transport::new(stream),
             info,
             registration,
             reader,
@@ -154,17 +158,28 @@ impl Connection {
     /// Serves the connection until it closes.
     pub(crate) async fn run(mut self) {
         self.shared.observer.connection_opened(&self.info.listener);
-        let end = poll_fn(|cx| self.poll(cx)).await;
+        let end = match self.accept_tls().await {
+            Ok(()) => poll_fn(|cx| self.poll(cx)).await,
+            Err(error) => error.into(),
+        };
         self.slots.clear();
         self.shared.handler.connection_closed(&self.info);
         self.shared.observer.connection_closed(&self.info.listener, end.reason());
         end.log(&self.info);
-        if matches!(end, Disconnect::Drained | Disconnect::Handler) {
+        let socket = self.stream.into_socket();
+        if let Some(farewell) = end.farewell() {
             // Closing with unread input sends a reset, which could discard the last responses. The future is
             // boxed so that idle connections do not carry its buffer and timer.
             drop((self.reader, self.charging));
-            Box::pin(linger(self.stream)).await;
+            Box::pin(linger(socket, farewell)).await;
         }
+    }
+
+    async fn accept_tls(&mut self) -> Result<(), HandshakeError> {
+        let Some(tls) = self.shared.config.tls.get(&*self.info.listener) else { return Ok(()) };
+        self.timeout = Timeout::Idle;
+        self.publish_deadline();
+        Box::pin(tls.accept(&mut self.stream, &self.info, &self.registration)).await
     }
 
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Disconnect> {
@@ -198,7 +213,7 @@ impl Connection {
             let read = self.poll_read_burst(cx)?;
             self.queue_ready();
             let written = self.writer.written();
-            let flushed = self.writer.poll_flush(&self.stream, &*self.shared.observer, cx)?.is_ready();
+            let flushed = self.writer.poll_flush(&mut self.stream, &*self.shared.observer, cx)?.is_ready();
             if self.writer.is_empty() {
                 if self.closing && self.slots.is_empty() {
                     return Err(Disconnect::Handler);
@@ -279,7 +294,7 @@ impl Connection {
                 Poll::Pending => return Ok(false),
                 Poll::Ready(ready) => ready.map_err(Disconnect::Read)?,
             }
-            match self.reader.fill(&self.stream) {
+            match self.reader.fill(&mut self.stream) {
                 Ok(0) => return Err(Disconnect::PeerClosed),
                 Ok(_) => return Ok(true),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
@@ -363,7 +378,7 @@ impl Connection {
     /// Frees spare memory and publishes the deadline and memory usage before the task sleeps.
     fn park(&mut self) {
         let between_requests = self.slots.is_empty() && self.writer.is_empty();
-        let unread_bytes = self.reader.shrink();
+        let buffered_bytes = self.reader.shrink() + self.stream.memory_bytes();
         if self.draining || self.closing || !self.can_accept_request() {
             // A charge that is not polled would block the connections behind it.
             self.charging = None;
@@ -378,7 +393,7 @@ impl Connection {
             Timeout::SlowReceiver
         } else if self.charging.is_some() || !self.slots.is_empty() {
             Timeout::Never
-        } else if self.reader.is_mid_frame() && !self.info.throttle.is_muted() {
+        } else if (self.reader.is_mid_frame() || self.stream.has_unread()) && !self.info.throttle.is_muted() {
             Timeout::SlowSender
         } else {
             Timeout::Idle
@@ -392,7 +407,7 @@ impl Connection {
             self.publish_deadline();
         }
         self.registration.report_usage(MemoryUsage {
-            backlog_bytes: unread_bytes
+            backlog_bytes: buffered_bytes
                 + self.info.retained_bytes()
                 + self.ready_bytes
                 + self.writer.memory_bytes(),
@@ -425,14 +440,27 @@ impl Disconnect {
             Self::Length(_) => CloseReason::BadLength,
             Self::Header(_) => CloseReason::BadHeader,
             Self::Write(_) => CloseReason::File,
+            Self::Handshake(error) => error.reason(),
             Self::Handler => CloseReason::Handler,
             Self::TooMany => CloseReason::TooMany,
             Self::Drained => CloseReason::Shutdown,
         }
     }
 
+    /// The last bytes to send if the peer must receive everything before the close; `None` closes at once.
+    fn farewell(&self) -> Option<&'static [u8]> {
+        match self {
+            Self::Length(length) if length.is_tls_handshake() => Some(&UNEXPECTED_MESSAGE_ALERT),
+            Self::Drained | Self::Handler | Self::Handshake(HandshakeError::Io(_)) => Some(&[]),
+            _ => None,
+        }
+    }
+
     fn log(&self, info: &ConnectionInfo) {
         static LIMIT: RepeatLimit = RepeatLimit::new();
+        if let (Self::Handshake(error), CloseReason::TlsHandshake) = (self, self.reason()) {
+            return error.audit(info);
+        }
         let (peer, listener) = (info.peer, &*info.listener);
         match self.reason() {
             CloseReason::Peer | CloseReason::Shutdown | CloseReason::Handler | CloseReason::Idle => {
@@ -449,12 +477,12 @@ impl Disconnect {
     }
 }
 
-/// Shuts down the write side and discards input until the peer closes or [`LINGER`] expires.
-async fn linger(mut stream: TcpStream) {
+/// Sends `farewell`, then discards input until the peer closes or [`LINGER`] expires.
+async fn linger(mut stream: TcpStream, farewell: &[u8]) {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     let drain = async {
         let mut rest = [0; 4096];
-        if stream.shutdown().await.is_ok() {
+        if stream.write_all(farewell).await.is_ok() && stream.shutdown().await.is_ok() {
             while matches!(stream.read(&mut rest).await, Ok(bytes) if bytes > 0) {}
         }
     };

@@ -4,7 +4,7 @@
 //! so a request that completes on its first poll needs no task switch.
 //!
 //! Invariants:
-//! - A frame is copied once, from the socket into the buffer that the handler sees.
+//! - A plaintext frame is copied once, from the socket into the buffer that the handler sees.
 //! - An idle connection holds no buffer.
 //! - Partial frames, parked requests and unsent responses stay within [`NetConfig::backlog_bytes`].
 //! - Large frames being received stay within one budget plus one maximum-size frame (see [`budget`]).
@@ -24,6 +24,8 @@ mod request;
 mod reserve;
 mod slot;
 mod throttle;
+mod tls;
+mod transport;
 mod writer;
 
 #[cfg(test)]
@@ -36,9 +38,11 @@ pub use observer::{CloseReason, NoObserver, Observer, RequestDone};
 pub(crate) use reader::OWN_BUFFER_BYTES;
 pub use request::{BoxFuture, ConnectionInfo, Handler, Part, Request, Response, Retained};
 pub use throttle::{Acceptance, Throttle};
+pub use tls::{HandshakeLimits, TlsListener};
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Limits and socket options of the network layer.
@@ -72,6 +76,8 @@ pub struct NetConfig {
     pub receive_buffer_bytes: Option<usize>,
     /// Connections the kernel may hold before they are accepted (`socket.listen.backlog.size`).
     pub backlog: i32,
+    /// The listeners that use TLS, by name.
+    pub tls: BTreeMap<String, Arc<TlsListener>>,
 }
 
 impl Default for NetConfig {
@@ -90,6 +96,7 @@ impl Default for NetConfig {
             send_buffer_bytes: None,
             receive_buffer_bytes: None,
             backlog: 512,
+            tls: BTreeMap::new(),
         }
     }
 }

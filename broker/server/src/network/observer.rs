@@ -44,12 +44,14 @@ pub enum CloseReason {
     TooMany,
     /// The connection was evicted to free memory.
     Memory,
+    /// The TLS handshake failed, or the client's certificate maps to no principal.
+    TlsHandshake,
     Shutdown,
 }
 
 impl CloseReason {
     /// Every reason, in the order of their discriminants.
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 11] = [
         Self::Peer,
         Self::Idle,
         Self::SlowSender,
@@ -59,6 +61,7 @@ impl CloseReason {
         Self::File,
         Self::TooMany,
         Self::Memory,
+        Self::TlsHandshake,
         Self::Shutdown,
     ];
 
@@ -74,6 +77,7 @@ impl CloseReason {
             Self::File => "file",
             Self::TooMany => "too_many",
             Self::Memory => "memory_limit",
+            Self::TlsHandshake => "tls_handshake",
             Self::Shutdown => "shutdown",
         }
     }

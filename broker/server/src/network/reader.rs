@@ -14,10 +14,11 @@ use std::mem::MaybeUninit;
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes, BytesMut};
-use ottla_runtime::TcpStream;
 
 use super::budget::Charge;
 use super::frame_pool::{FrameBuffer, FramePool, LARGEST_CLASS_BYTES, capacity_for};
+use super::tls::HANDSHAKE_RECORD;
+use super::transport::Transport;
 
 /// Capacity of the chunk that small frames share.
 const CHUNK_BYTES: usize = 32 * 1024;
@@ -48,6 +49,8 @@ struct LargeFrame {
     buffer: FrameBuffer,
     length: usize,
     permits: Vec<Charge>,
+    /// The last growth was not charged, because the whole frame seemed to have arrived.
+    seemed_complete: bool,
 }
 
 /// The next step for the reader's caller.
@@ -65,6 +68,7 @@ pub(crate) enum Advance {
 pub(crate) struct Growth {
     length: usize,
     capacity: usize,
+    seems_complete: bool,
     /// The additional bytes to charge to the budget.
     pub(crate) charge: usize,
 }
@@ -87,11 +91,15 @@ pub(crate) struct BadLength {
 }
 
 impl BadLength {
+    pub(crate) fn is_tls_handshake(&self) -> bool {
+        matches!(self.length.to_be_bytes(), [HANDSHAKE_RECORD, 3, ..])
+    }
+
     /// Recognizes the first four bytes of other protocols.
     pub(crate) fn likely_cause(&self) -> &'static str {
         match &self.length.to_be_bytes() {
-            [0x16, 0x03, ..] => {
-                "this is a TLS handshake on a PLAINTEXT listener; set security.protocol=PLAINTEXT in the client"
+            _ if self.is_tls_handshake() => {
+                "this is a TLS handshake on a PLAINTEXT listener; set security.protocol=PLAINTEXT or SASL_PLAINTEXT in the client"
             }
             b"GET " | b"HEAD" | b"POST" | b"PUT " | b"OPTI" | b"PRI " => {
                 "this is an HTTP request on a Kafka listener; metrics and probes are on ottla.http.listener"
@@ -134,24 +142,29 @@ impl FrameReader {
     }
 
     /// Sizes the buffer by what was read and what the kernel has queued; `None` while the chunk is enough.
-    pub(crate) fn plan_growth(&self, length: usize, stream: &TcpStream) -> Option<Growth> {
+    pub(crate) fn plan_growth(&self, length: usize, stream: &Transport) -> Option<Growth> {
         let held = self.large.as_ref().map_or(0, |large| large.buffer.bytes.len());
         let queued = stream.queued_bytes();
         let arrived = held + self.chunk.len().saturating_sub(4) + queued;
         let capacity = capacity_for(length.min(arrived.saturating_mul(GROWTH)));
         let mut permits = self.large.iter().flat_map(|large| &large.permits);
         // A complete frame is read and handled in one step, so each thread has at most one of them.
-        let is_free = (arrived >= length && length <= LARGEST_CLASS_BYTES)
-            || permits.any(|permit| matches!(permit, Charge::Overdraft { .. }));
+        let seems_complete = arrived >= length && length <= LARGEST_CLASS_BYTES;
+        let is_free = seems_complete || permits.any(|permit| matches!(permit, Charge::Overdraft { .. }));
         (arrived >= FIRST_BYTES).then(|| Growth {
             length,
             capacity,
+            seems_complete,
             charge: if is_free { 0 } else { capacity - held },
         })
     }
 
     /// Performs a planned growth, holding `permit` until the frame is handled.
-    pub(crate) fn grow(&mut self, Growth { length, capacity, .. }: Growth, permit: Option<Charge>) {
+    pub(crate) fn grow(
+        &mut self,
+        Growth { length, capacity, seems_complete, .. }: Growth,
+        permit: Option<Charge>,
+    ) {
         let copy_of = |bytes: &[u8]| {
             let mut buffer = self.pool.take(capacity);
             buffer.bytes.extend_from_slice(bytes);
@@ -162,6 +175,7 @@ impl FrameReader {
                 buffer: copy_of(&std::mem::take(&mut self.chunk)[4..]),
                 length,
                 permits: Vec::new(),
+                seemed_complete: false,
             },
             Some(large) if capacity <= LARGEST_CLASS_BYTES => {
                 LargeFrame { buffer: copy_of(&large.buffer.bytes), ..large }
@@ -172,6 +186,7 @@ impl FrameReader {
             }
         };
         large.permits.extend(permit);
+        large.seemed_complete = seems_complete;
         self.large = Some(large);
     }
 
@@ -182,7 +197,7 @@ impl FrameReader {
 
     /// Reads once; `Ok(0)` is end of stream. A short read clears the socket's readiness, which saves the
     /// system call that would return `EAGAIN`.
-    pub(crate) fn fill(&mut self, stream: &TcpStream) -> io::Result<usize> {
+    pub(crate) fn fill(&mut self, stream: &mut Transport) -> io::Result<usize> {
         let received = match &mut self.large {
             Some(large) => {
                 let had = large.buffer.bytes.len();
@@ -216,13 +231,15 @@ impl FrameReader {
     }
 
     /// Frees the unused part of the chunk before the connection waits; returns the bytes that remain
-    /// allocated.
+    /// allocated outside of the budget.
     pub(crate) fn shrink(&mut self) -> usize {
         if self.shrunk_bytes.is_none() || self.chunk.is_empty() {
             self.chunk = BytesMut::from(&self.chunk[..]);
             self.shrunk_bytes = Some(self.chunk.len());
         }
-        self.shrunk_bytes.unwrap_or(0)
+        // With TLS, record overhead and padding can make an incomplete frame seem complete.
+        let uncharged = self.large.as_ref().filter(|large| large.seemed_complete);
+        self.shrunk_bytes.unwrap_or(0) + uncharged.map_or(0, |large| large.buffer.bytes.capacity())
     }
 
     /// Whether bytes of an undispatched frame are buffered.
@@ -277,7 +294,7 @@ impl FrameReader {
     }
 }
 
-fn receive(stream: &TcpStream, spare: &mut [MaybeUninit<u8>], wanted: usize) -> io::Result<usize> {
+fn receive(stream: &mut Transport, spare: &mut [MaybeUninit<u8>], wanted: usize) -> io::Result<usize> {
     let wanted = wanted.min(spare.len());
     stream.try_read(&mut spare[..wanted])
 }

@@ -2,7 +2,10 @@
 //!
 //! Bytes that precede a file range are sent with `MSG_MORE`, so that a response header does not occupy its
 //! own packet. A response with several file ranges is corked as a whole.
+//!
+//! With TLS, buffers and file ranges are instead gathered into one buffer, so that they fill whole records.
 
+use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
 use std::num::NonZeroUsize;
@@ -17,6 +20,8 @@ use ottla_storage::LogSlice;
 use super::observer::Observer;
 use super::request::Part;
 use super::slot::Timing;
+use super::tls::{self, Session};
+use super::transport::Transport;
 
 /// The maximum number of buffers in one vectored write.
 const MAX_SLICES: usize = 64;
@@ -26,6 +31,10 @@ const SENDFILE_BYTES: u64 = 512 * 1024;
 const YIELD_AFTER_BYTES: u64 = 4 * 1024 * 1024;
 /// The read size for files without a descriptor, which cannot use `sendfile`.
 const COPY_BYTES: u64 = 64 * 1024;
+
+thread_local! {
+    static GATHERED: RefCell<Vec<u8>> = RefCell::new(vec![0; tls::WRITE_BYTES]);
+}
 
 /// The outgoing responses of one connection.
 #[derive(Default)]
@@ -101,12 +110,14 @@ impl ResponseWriter {
     /// Writes until the queue is empty, the socket is full or the task must yield.
     pub(crate) fn poll_flush(
         &mut self,
-        stream: &TcpStream,
+        transport: &mut Transport,
         observer: &dyn Observer,
         cx: &mut Context<'_>,
     ) -> Poll<Result<(), WriteError>> {
         let until = self.written + YIELD_AFTER_BYTES;
         loop {
+            ready!(transport.poll_flush(cx)).map_err(WriteError::Socket)?;
+            let (stream, session) = transport.parts();
             self.finish_sent(stream, observer);
             if self.queue.is_empty() {
                 return Poll::Ready(Ok(()));
@@ -116,7 +127,10 @@ impl ResponseWriter {
                 return Poll::Pending;
             }
             ready!(stream.poll_write_ready(cx)).map_err(WriteError::Socket)?;
-            self.write_once(stream)?;
+            match session {
+                Some(session) => self.write_encrypted(stream, session)?,
+                None => self.write_once(stream)?,
+            }
         }
     }
 
@@ -149,6 +163,20 @@ impl ResponseWriter {
             }
             _ => self.write_bytes(stream),
         }
+    }
+
+    fn write_encrypted(&mut self, stream: &TcpStream, session: &mut Session) -> Result<(), WriteError> {
+        GATHERED.with_borrow_mut(|buffer| {
+            let mut length = 0;
+            for Outgoing { parts, .. } in &mut self.queue {
+                while let Some(part) = parts.front_mut().filter(|_| length < buffer.len()) {
+                    length += take_prefix(part, &mut buffer[length..])?;
+                    parts.pop_front_if(|part| part.is_empty());
+                }
+            }
+            self.written += length as u64;
+            session.write(stream, &buffer[..length]).map_err(WriteError::Socket)
+        })
     }
 
     /// Writes the buffers before the next file range in one call, across responses.
@@ -240,14 +268,32 @@ fn send_file(stream: &TcpStream, slice: &mut LogSlice) -> Result<FileStep, Write
 
 fn copy_file(slice: &mut LogSlice) -> Result<FileStep, WriteError> {
     let mut buffer = vec![0; slice.bytes.min(COPY_BYTES) as usize];
-    let read = slice.file.read_at(&mut buffer, slice.position).map_err(WriteError::File)?;
+    let read = read_prefix(slice, &mut buffer)?;
+    buffer.truncate(read);
+    Ok(FileStep::Copied(buffer.into()))
+}
+
+/// Moves the first bytes of `part` into `buffer`, and returns their number.
+fn take_prefix(part: &mut Part, buffer: &mut [u8]) -> Result<usize, WriteError> {
+    let length = part.len().min(buffer.len() as u64) as usize;
+    match part {
+        Part::File(slice) => read_prefix(slice, &mut buffer[..length]),
+        Part::Bytes(bytes) => {
+            bytes.copy_to_slice(&mut buffer[..length]);
+            Ok(length)
+        }
+    }
+}
+
+/// Reads into `buffer`, which must not be longer than `slice`, and advances the slice.
+fn read_prefix(slice: &mut LogSlice, buffer: &mut [u8]) -> Result<usize, WriteError> {
+    let read = slice.file.read_at(buffer, slice.position).map_err(WriteError::File)?;
     if read == 0 {
         return Err(WriteError::FileTooShort { missing: slice.bytes });
     }
-    buffer.truncate(read);
     slice.position += read as u64;
     slice.bytes -= read as u64;
-    Ok(FileStep::Copied(buffer.into()))
+    Ok(read)
 }
 
 fn is_transient(error: &io::Error) -> bool {

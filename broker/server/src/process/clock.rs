@@ -26,8 +26,13 @@ impl Clock {
     /// Milliseconds since the Unix epoch; 0 if the machine's clock stands before it.
     #[must_use]
     pub fn wall_ms(&self) -> TimestampMs {
-        let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let since = self.wall().duration_since(UNIX_EPOCH).unwrap_or_default();
         TimestampMs::try_from(since.as_millis()).unwrap_or(TimestampMs::MAX)
+    }
+
+    #[must_use]
+    pub fn wall(&self) -> SystemTime {
+        SystemTime::now()
     }
 
     /// Reads the monotonic clock and the wall clock together.

@@ -6,7 +6,7 @@
 use super::address_book::AddressBook;
 use super::handshake;
 use super::wire::Handshake;
-use ottla_client::{ClientOptions, Connection};
+use ottla_client::{ClientOptions, ClientTls, Connection};
 use ottla_runtime::TcpStream;
 use ottla_types::BrokerId;
 use parking_lot::Mutex;
@@ -26,15 +26,24 @@ pub struct Connector {
     pub book: AddressBook,
     last_known: Mutex<BTreeMap<String, SocketAddr>>,
     head_start: Duration,
-}
-
-impl Default for Connector {
-    fn default() -> Self {
-        Self { book: AddressBook::default(), last_known: Mutex::default(), head_start: LOOKUP_HEAD_START }
-    }
+    tls: Option<ClientTls>,
 }
 
 impl Connector {
+    pub fn new(tls: Option<ClientTls>) -> Self {
+        Self {
+            book: AddressBook::default(),
+            last_known: Mutex::default(),
+            head_start: LOOKUP_HEAD_START,
+            tls,
+        }
+    }
+
+    /// Adds the inter-broker listener's security to `options`. Every connection to a broker needs it.
+    pub fn secure(&self, options: &ClientOptions) -> ClientOptions {
+        ClientOptions { tls: self.tls.clone(), ..options.clone() }
+    }
+
     /// Connects to `peer` within `options.connect_timeout`, without negotiating API versions.
     pub async fn connect(
         &self,
@@ -46,7 +55,7 @@ impl Connector {
         let lookup = async { Ok(tokio::net::lookup_host(address).await?.collect()) };
         tokio::time::timeout(
             options.connect_timeout,
-            self.connect_with(peer, address, handshake, options, lookup),
+            self.connect_with(peer, address, handshake, &self.secure(options), lookup),
         )
         .await?
     }
@@ -165,7 +174,7 @@ mod tests {
     }
 
     fn without_head_start() -> Connector {
-        Connector { head_start: Duration::ZERO, ..Connector::default() }
+        Connector { head_start: Duration::ZERO, ..Connector::new(None) }
     }
 
     async fn failed_lookup() -> io::Result<Vec<SocketAddr>> {

@@ -1,7 +1,9 @@
 //! Handshakes, which identify the broker behind an address.
 
+use super::Peers;
 use super::wire::{self, Handshake, HandshakeResponse};
-use ottla_client::{ClientOptions, Connection};
+use crate::network::RepeatLimit;
+use ottla_client::{ClientError, ClientOptions, Connection};
 use ottla_protocol::ApiKey;
 use std::io;
 use std::time::Duration;
@@ -12,20 +14,22 @@ const MAX_RESPONSE_BYTES: usize = 1 << 20;
 /// Sends `request` to all addresses in parallel, each on a temporary connection. Returns the responses that
 /// arrive within `timeout`, ordered by broker id.
 pub async fn all(
+    peers: &Peers,
     addresses: &[String],
     request: &Handshake,
     timeout: Duration,
 ) -> Vec<(String, HandshakeResponse)> {
+    let options = peers.connector.secure(&ClientOptions {
+        client_id: String::new(),
+        max_response_bytes: MAX_RESPONSE_BYTES,
+        ..ClientOptions::default()
+    });
     let mut attempts = JoinSet::new();
     for address in addresses {
-        let (address, request) = (address.clone(), request.clone());
+        let (address, request, options) = (address.clone(), request.clone(), options.clone());
         attempts.spawn(tokio::time::timeout(timeout, async move {
-            let options = ClientOptions {
-                client_id: String::new(),
-                max_response_bytes: MAX_RESPONSE_BYTES,
-                ..ClientOptions::default()
-            };
-            let connection = Connection::open_raw(&address, &options).await.ok()?;
+            let connection =
+                Connection::open_raw(&address, &options).await.inspect_err(warn_if_insecure).ok()?;
             Some((address, exchange(&connection, &request, timeout).await.ok()?))
         }));
     }
@@ -37,6 +41,16 @@ pub async fn all(
     }
     responses.sort_by_key(|(_, response)| response.node);
     responses
+}
+
+/// An unreachable broker is expected during startup, but a TLS failure needs an administrator.
+fn warn_if_insecure(error: &ClientError) {
+    static LIMIT: RepeatLimit = RepeatLimit::new();
+    if let ClientError::Tls { address, .. } = error
+        && LIMIT.pass(address).is_some()
+    {
+        tracing::warn!("cannot connect to another broker: {error}");
+    }
 }
 
 /// Performs a handshake on `connection`, which stays usable afterwards.

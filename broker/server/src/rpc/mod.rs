@@ -19,7 +19,7 @@ use address_book::AddressBook;
 use bytes::Bytes;
 use connector::Connector;
 use link::{Link, LinkOptions, NoResponse};
-use ottla_client::{ClientOptions, Connection};
+use ottla_client::{ClientOptions, ClientTls, Connection};
 use ottla_core::metadata::{Image, NodeId};
 use ottla_protocol::ApiKey;
 use ottla_types::BrokerId;
@@ -67,13 +67,17 @@ pub struct Peers {
 
 impl Peers {
     /// Must be called on a tokio runtime. The receiver yields a peer's id whenever a link to it breaks.
-    pub fn new(me: BrokerId, listener: &str) -> (Arc<Self>, mpsc::UnboundedReceiver<BrokerId>) {
+    pub fn new(
+        me: BrokerId,
+        listener: &str,
+        tls: Option<ClientTls>,
+    ) -> (Arc<Self>, mpsc::UnboundedReceiver<BrokerId>) {
         let (disconnects, receiver) = mpsc::unbounded_channel();
         let peers = Self {
             me,
             listener: listener.to_owned(),
             cluster_id: OnceLock::new(),
-            connector: Arc::default(),
+            connector: Arc::new(Connector::new(tls)),
             quorum: Mutex::default(),
             own: Lane::default(),
             forwarded: Lane::default(),

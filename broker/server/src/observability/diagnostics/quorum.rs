@@ -61,7 +61,7 @@ impl QuorumMonitor {
         let request = Handshake::new(me, peers.cluster_id());
         // A voter that was unregistered has no address.
         let known: Vec<_> = addresses.iter().filter(|address| !address.is_empty()).cloned().collect();
-        let responses = handshake::all(&known, &request, PROBE_TIMEOUT).await;
+        let responses = handshake::all(peers, &known, &request, PROBE_TIMEOUT).await;
         let missing = ids.iter().zip(&addresses).filter(|(id, _)| {
             !responses
                 .iter()

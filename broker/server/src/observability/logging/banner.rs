@@ -3,6 +3,8 @@
 use std::fmt::Write;
 use std::net::SocketAddr;
 
+use ottla_types::security::SecurityProtocol;
+
 use crate::config::BrokerConfig;
 
 #[derive(Debug, Clone)]
@@ -32,7 +34,8 @@ pub fn banner(banner: &Banner<'_>) -> String {
     row("data", &dirs.join(", "));
     row("cluster id", banner.cluster_id);
     row("broker id", &config.node_id.to_string());
-    if let Some(first) = config.advertised_listeners.first() {
+    let is_open = |name| config.protocol_of(name) == SecurityProtocol::Plaintext;
+    if let Some(first) = config.advertised_listeners.iter().find(|endpoint| is_open(&endpoint.name)) {
         let server = address(&first.host, first.port);
         let _ = write!(
             out,

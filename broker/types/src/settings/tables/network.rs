@@ -5,7 +5,9 @@ use crate::settings::Importance::{High, Low, Medium};
 use crate::settings::UpdateMode::{ClusterWide, PerBroker, ReadOnly};
 use crate::settings::{Kind, Setting, Valid};
 
-const TLS: &str = "Configures TLS for listeners.";
+const RELOAD: &str = "Permits a certificate with other names; Ottla always reloads it, with a warning.";
+const JAVA_TLS: &str = "Selects a part of Java's TLS implementation; only Java's own values are accepted.";
+const STORE_TYPE: &str = "PEM, PKCS12 or JKS; the actual format is detected, and must be PEM or PKCS12.";
 
 pub const ROWS: &[Setting] = &[
     row("advertised.listeners", Kind::List, NONE, ANY, High, ReadOnly)
@@ -94,7 +96,7 @@ pub const ROWS: &[Setting] = &[
         Medium,
         ReadOnly,
     )
-    .not_implemented("Security protocol for inter-broker traffic."),
+    .applied("Selects the inter-broker listener by its protocol, instead of inter.broker.listener.name."),
     row("security.providers", Kind::String, NONE, ANY, Low, ReadOnly)
         .ignored("Java classes that provide cryptography."),
     row("socket.connection.setup.timeout.max.ms", Kind::Long, "30000", ANY, Medium, ReadOnly)
@@ -109,9 +111,10 @@ pub const ROWS: &[Setting] = &[
         .applied("Maximum size of a request."),
     row("socket.send.buffer.bytes", Kind::Int, "102400", ANY, High, ReadOnly)
         .applied("Socket send buffer size; -1 lets the kernel choose."),
-    row("ssl.allow.dn.changes", Kind::Boolean, "false", ANY, Low, ReadOnly).not_implemented(TLS),
-    row("ssl.allow.san.changes", Kind::Boolean, "false", ANY, Low, ReadOnly).not_implemented(TLS),
-    row("ssl.cipher.suites", Kind::List, "", ANY, Medium, PerBroker).not_implemented(TLS),
+    row("ssl.allow.dn.changes", Kind::Boolean, "false", ANY, Low, ReadOnly).ignored(RELOAD),
+    row("ssl.allow.san.changes", Kind::Boolean, "false", ANY, Low, ReadOnly).ignored(RELOAD),
+    row("ssl.cipher.suites", Kind::List, "", ANY, Medium, PerBroker)
+        .applied("Allowed cipher suites in order of preference; empty allows all."),
     row(
         "ssl.client.auth",
         Kind::String,
@@ -120,27 +123,39 @@ pub const ROWS: &[Setting] = &[
         Medium,
         PerBroker,
     )
-    .not_implemented(TLS),
-    row("ssl.enabled.protocols", Kind::List, "TLSv1.2,TLSv1.3", ANY, Medium, PerBroker).not_implemented(TLS),
+    .applied("Whether clients must or may authenticate with a certificate."),
+    row("ssl.enabled.protocols", Kind::List, "TLSv1.2,TLSv1.3", ANY, Medium, PerBroker)
+        .applied("Allowed TLS versions."),
     row("ssl.endpoint.identification.algorithm", Kind::String, "https", ANY, Low, PerBroker)
-        .not_implemented(TLS),
-    row("ssl.engine.factory.class", Kind::Class, NONE, ANY, Low, PerBroker).not_implemented(TLS),
-    row("ssl.key.password", Kind::Password, NONE, ANY, Medium, PerBroker).not_implemented(TLS),
-    row("ssl.keymanager.algorithm", Kind::String, "SunX509", ANY, Medium, PerBroker).not_implemented(TLS),
-    row("ssl.keystore.certificate.chain", Kind::Password, NONE, ANY, Medium, PerBroker).not_implemented(TLS),
-    row("ssl.keystore.key", Kind::Password, NONE, ANY, Medium, PerBroker).not_implemented(TLS),
-    row("ssl.keystore.location", Kind::String, NONE, ANY, Medium, PerBroker).not_implemented(TLS),
-    row("ssl.keystore.password", Kind::Password, NONE, ANY, Medium, PerBroker).not_implemented(TLS),
-    row("ssl.keystore.type", Kind::String, "JKS", ANY, Medium, PerBroker).not_implemented(TLS),
-    row("ssl.principal.mapping.rules", Kind::String, "DEFAULT", ANY, Low, ReadOnly).not_implemented(TLS),
-    row("ssl.protocol", Kind::String, "TLSv1.3", ANY, Medium, PerBroker).not_implemented(TLS),
-    row("ssl.provider", Kind::String, NONE, ANY, Medium, PerBroker).not_implemented(TLS),
-    row("ssl.secure.random.implementation", Kind::String, NONE, ANY, Low, PerBroker).not_implemented(TLS),
-    row("ssl.trustmanager.algorithm", Kind::String, "PKIX", ANY, Medium, PerBroker).not_implemented(TLS),
-    row("ssl.truststore.certificates", Kind::Password, NONE, ANY, Medium, PerBroker).not_implemented(TLS),
-    row("ssl.truststore.location", Kind::String, NONE, ANY, Medium, PerBroker).not_implemented(TLS),
-    row("ssl.truststore.password", Kind::Password, NONE, ANY, Medium, PerBroker).not_implemented(TLS),
-    row("ssl.truststore.type", Kind::String, "JKS", ANY, Medium, PerBroker).not_implemented(TLS),
+        .applied("Whether the host names of other brokers are verified: https, or empty."),
+    row("ssl.engine.factory.class", Kind::Class, NONE, ANY, Low, PerBroker).ignored(JAVA_TLS),
+    row("ssl.key.password", Kind::Password, NONE, ANY, Medium, PerBroker)
+        .applied("Password of an encrypted PEM private key."),
+    row("ssl.keymanager.algorithm", Kind::String, "SunX509", ANY, Medium, PerBroker).ignored(JAVA_TLS),
+    row("ssl.keystore.certificate.chain", Kind::Password, NONE, ANY, Medium, PerBroker)
+        .applied("Certificate chain in PEM format, leaf first."),
+    row("ssl.keystore.key", Kind::Password, NONE, ANY, Medium, PerBroker)
+        .applied("Private key in PEM format."),
+    row("ssl.keystore.location", Kind::String, NONE, ANY, Medium, PerBroker)
+        .applied("PEM file, PKCS12 file, or directory with tls.crt and tls.key; reloaded when it changes."),
+    row("ssl.keystore.password", Kind::Password, NONE, ANY, Medium, PerBroker)
+        .applied("Password of a PKCS12 key store."),
+    row("ssl.keystore.type", Kind::String, "JKS", ANY, Medium, PerBroker).applied(STORE_TYPE),
+    row("ssl.principal.mapping.rules", Kind::String, "DEFAULT", ANY, Low, ReadOnly)
+        .applied("Rules that map the subject of a client's certificate to a user name."),
+    row("ssl.protocol", Kind::String, "TLSv1.3", ANY, Medium, PerBroker)
+        .applied("Highest TLS version, unless ssl.enabled.protocols is set."),
+    row("ssl.provider", Kind::String, NONE, ANY, Medium, PerBroker).ignored(JAVA_TLS),
+    row("ssl.secure.random.implementation", Kind::String, NONE, ANY, Low, PerBroker)
+        .ignored("Java random number generator; Ottla uses that of the operating system."),
+    row("ssl.trustmanager.algorithm", Kind::String, "PKIX", ANY, Medium, PerBroker).ignored(JAVA_TLS),
+    row("ssl.truststore.certificates", Kind::Password, NONE, ANY, Medium, PerBroker)
+        .applied("Trusted certificates in PEM format."),
+    row("ssl.truststore.location", Kind::String, NONE, ANY, Medium, PerBroker)
+        .applied("PEM file, PKCS12 file, or directory with ca.crt; reloaded when it changes."),
+    row("ssl.truststore.password", Kind::Password, NONE, ANY, Medium, PerBroker)
+        .applied("Password of a PKCS12 trust store."),
+    row("ssl.truststore.type", Kind::String, "JKS", ANY, Medium, PerBroker).applied(STORE_TYPE),
     row("telemetry.max.bytes", Kind::Int, "1048576", at_least(1), Low, ReadOnly)
         .ignored("Maximum size of metrics a client may push."),
 ];

@@ -13,6 +13,15 @@ pub const ROWS: &[Setting] = &[
     ),
     row("ottla.http.listener", Kind::String, "127.0.0.1:9644", ANY, Medium, ReadOnly)
         .applied("Address of the metrics and health endpoints; empty disables them."),
+    row(
+        "ottla.inter.broker.tls.mode",
+        Kind::String,
+        "require",
+        Valid::OneOf(&["allow", "prefer", "require"]),
+        Medium,
+        ReadOnly,
+    )
+    .applied("Step of moving the inter-broker listener to TLS; allow and prefer also accept plaintext."),
     row("ottla.log.format", Kind::String, "text", Valid::OneOf(&["text", "json"]), Medium, ReadOnly)
         .applied("Format of the log on stderr: text or json."),
     row("ottla.log.level", Kind::String, "info", ANY, Medium, ReadOnly)
@@ -56,6 +65,12 @@ pub const ROWS: &[Setting] = &[
         .applied("Maximum time shutdown waits for a restart permit before it proceeds without one."),
     row("ottla.shutdown.timeout.ms", Kind::Long, "10000", between(0, 3_600_000), Medium, ReadOnly)
         .applied("Maximum time shutdown waits for in-flight requests."),
+    row("ottla.tls.handshake.timeout.ms", Kind::Long, "10000", between(100, 600_000), Medium, ReadOnly)
+        .applied("Time within which a new connection must complete its TLS handshake."),
+    row("ottla.tls.handshakes.max", Kind::Long, "1024", between(1, 1_000_000), Medium, ReadOnly)
+        .applied("Maximum number of concurrent TLS handshakes on each listener; further ones wait."),
+    row("ottla.tls.reload.interval.ms", Kind::Long, "1000", between(10, 86_400_000), Medium, ReadOnly)
+        .applied("Interval at which key stores and trust stores are checked for changes."),
     row("ottla.unclean.recovery.timeout.ms", Kind::Long, "5000", at_least(0), Medium, ReadOnly).applied(
         "Time a majority of a partition's last ISR waits for the other replicas after a power loss.",
     ),

@@ -1,0 +1,88 @@
+//! Determines the listeners, their protocols, and which of them serve clients and other brokers.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use ottla_types::security::SecurityProtocol;
+
+use super::broker::non_empty;
+use super::listener::{self, Endpoint};
+use super::{ConfigError, RawSettings, listener_settings};
+
+const DEFAULT_LISTENERS: &str = "PLAINTEXT://127.0.0.1:9092";
+
+pub(super) fn listeners(settings: &RawSettings) -> Result<Vec<Endpoint>, ConfigError> {
+    let value = settings.explicit_value("listeners").unwrap_or(DEFAULT_LISTENERS);
+    listener::parse_listeners(value).map_err(|reason| settings.problem("listeners", reason))
+}
+
+pub(super) fn listener_protocols(
+    settings: &RawSettings,
+    listeners: &[Endpoint],
+) -> Result<BTreeMap<String, SecurityProtocol>, ConfigError> {
+    const MAP: &str = "listener.security.protocol.map";
+    let mut protocols = BTreeMap::new();
+    for Endpoint { name, .. } in listeners {
+        let protocol = listener::protocol_of(name, settings.text(MAP)).ok_or_else(|| {
+            settings.problem("listeners", format!("listener {name} has no protocol in {MAP}"))
+        })?;
+        let protocol = SecurityProtocol::from_name(protocol.trim())
+            .ok_or_else(|| settings.problem(MAP, format!("{protocol} is not a security protocol")))?;
+        protocols.insert(name.clone(), protocol);
+    }
+    // A file that several nodes share may configure listeners that only some of them have.
+    let mapped = settings.explicit_value(MAP).unwrap_or_default().split(',');
+    let mapped = mapped.filter_map(|entry| Some(entry.split_once(':')?.0.trim()));
+    let names: Vec<_> = protocols.keys().map(String::as_str).chain(mapped).collect();
+    listener_settings::check_prefixes(settings, &names)?;
+    Ok(protocols)
+}
+
+/// Controller listeners are never advertised to clients.
+pub(super) fn advertised_listeners(
+    settings: &RawSettings,
+    listeners: &[Endpoint],
+) -> Result<Vec<Endpoint>, ConfigError> {
+    const KEY: &str = "advertised.listeners";
+    let controllers: BTreeSet<String> =
+        settings.list("controller.listener.names").into_iter().map(str::to_ascii_uppercase).collect();
+    let explicit = listener::parse_advertised(settings.text(KEY), listeners)
+        .map_err(|reason| settings.problem(KEY, reason))?;
+    let for_clients = listeners.iter().filter(|listener| !controllers.contains(&listener.name));
+    let advertised: Vec<_> = for_clients
+        .map(|listener| match explicit.iter().find(|endpoint| endpoint.name == listener.name) {
+            Some(endpoint) => endpoint.clone(),
+            None => listener::advertise_by_default(listener),
+        })
+        .collect();
+    if advertised.is_empty() {
+        return Err(
+            settings.problem("listeners", "every listener is in controller.listener.names; clients need one")
+        );
+    }
+    Ok(advertised)
+}
+
+pub(super) fn inter_broker_listener(
+    settings: &RawSettings,
+    advertised: &[Endpoint],
+    protocols: &BTreeMap<String, SecurityProtocol>,
+) -> Result<String, ConfigError> {
+    const NAME: &str = "inter.broker.listener.name";
+    const PROTOCOL: &str = "security.inter.broker.protocol";
+    let find =
+        |name: &str| advertised.iter().map(|at| &at.name).find(|known| known.eq_ignore_ascii_case(name));
+    // As in Kafka, the protocol doubles as the name of a listener, and the default is PLAINTEXT.
+    let key = [NAME, PROTOCOL].into_iter().find(|key| non_empty(settings.explicit_value(key)).is_some());
+    let Some(key) = key else {
+        let first = &advertised[0].name;
+        let is_secured = protocols[first] != SecurityProtocol::Plaintext;
+        return Ok(find("PLAINTEXT").filter(|_| is_secured).unwrap_or(first).clone());
+    };
+    let name = find(settings.text(key))
+        .ok_or_else(|| settings.problem(key, "is not the name of a listener that is advertised"))?;
+    let protocol = protocols[name].name();
+    if settings.explicit_value(PROTOCOL).is_some_and(|expected| expected != protocol) {
+        return Err(settings.problem(PROTOCOL, format!("the inter-broker listener {name} uses {protocol}")));
+    }
+    Ok(name.clone())
+}

@@ -1,0 +1,92 @@
+//! The TLS settings of listeners and of connections to other brokers.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use ottla_security::tls::{ClientAuth, PrincipalMapper, TlsError, TlsSettings};
+use ottla_types::broker_key;
+use ottla_types::security::SecurityProtocol;
+
+use super::{ConfigError, ListenerSettings, RawSettings};
+use crate::network::HandshakeLimits;
+
+/// The steps by which rolling restarts move the inter-broker listener to TLS (`ottla.inter.broker.tls.mode`).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum InterBrokerTlsMode {
+    /// Accepts TLS and plaintext, and connects in plaintext.
+    Allow,
+    /// Accepts TLS and plaintext, and connects with TLS.
+    Prefer,
+    Require,
+}
+
+#[derive(Debug, Clone)]
+pub struct TlsConfig {
+    /// The SSL and SASL_SSL listeners, by name.
+    pub listeners: BTreeMap<String, ListenerTlsConfig>,
+    pub inter_broker_mode: InterBrokerTlsMode,
+    pub handshakes: HandshakeLimits,
+    pub reload_interval: Duration,
+}
+
+#[derive(Debug, Clone)]
+pub struct ListenerTlsConfig {
+    pub settings: TlsSettings,
+    pub client_auth: ClientAuth,
+    /// `None` on a SASL_SSL listener, where a certificate does not determine the principal.
+    pub principals: Option<PrincipalMapper>,
+}
+
+impl TlsConfig {
+    pub(super) fn parse(
+        settings: &RawSettings,
+        protocols: &BTreeMap<String, SecurityProtocol>,
+    ) -> Result<Self, ConfigError> {
+        let mut listeners = BTreeMap::new();
+        for (name, protocol) in protocols.iter().filter(|(_, protocol)| protocol.uses_tls()) {
+            let settings = settings.for_listener(name);
+            let listener =
+                listener(&settings, *protocol).map_err(|error| settings.problem(error.key, error.reason))?;
+            listeners.insert(name.clone(), listener);
+        }
+        Ok(Self {
+            listeners,
+            inter_broker_mode: match settings.text("ottla.inter.broker.tls.mode") {
+                "allow" => InterBrokerTlsMode::Allow,
+                "prefer" => InterBrokerTlsMode::Prefer,
+                _ => InterBrokerTlsMode::Require,
+            },
+            handshakes: HandshakeLimits {
+                timeout: settings.get(broker_key!("ottla.tls.handshake.timeout.ms")),
+                concurrent: settings.get(broker_key!("ottla.tls.handshakes.max")),
+            },
+            reload_interval: settings.get(broker_key!("ottla.tls.reload.interval.ms")),
+        })
+    }
+}
+
+fn listener(
+    settings: &ListenerSettings<'_>,
+    protocol: SecurityProtocol,
+) -> Result<ListenerTlsConfig, TlsError> {
+    const BUILDER: &str = "principal.builder.class";
+    if !settings.get::<String>(broker_key!(BUILDER)).ends_with(".DefaultKafkaPrincipalBuilder") {
+        let reason = "Java classes cannot be loaded; use ssl.principal.mapping.rules".to_owned();
+        return Err(TlsError { key: BUILDER, reason });
+    }
+    let rules: String = settings.get(broker_key!("ssl.principal.mapping.rules"));
+    let principals = PrincipalMapper::parse(&rules)?;
+    // KIP-684: a SASL_SSL listener asks for certificates only if the setting has its prefix.
+    let key = broker_key!("ssl.client.auth");
+    let client_auth: Option<String> =
+        if protocol.uses_sasl() { settings.get_prefixed(key) } else { Some(settings.get(key)) };
+    Ok(ListenerTlsConfig {
+        settings: TlsSettings::parse(&|key| settings.explicit_value(key).map(str::to_owned))?,
+        client_auth: match client_auth.as_deref() {
+            Some("required") => ClientAuth::Required,
+            Some("requested") => ClientAuth::Requested,
+            _ => ClientAuth::None,
+        },
+        principals: (!protocol.uses_sasl()).then_some(principals),
+    })
+}

@@ -1,0 +1,221 @@
+//! Performs the TLS handshake of a new connection, and derives its principal.
+//!
+//! A handshake is bounded in time, and a listener runs a bounded number at once. The others wait in order of
+//! arrival. While the limit is reached, slow handshakes are closed early, so that they cannot hold every slot.
+
+use std::future::poll_fn;
+use std::io::{self, ErrorKind};
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::Duration;
+
+use arc_swap::ArcSwap;
+use ottla_runtime::TcpStream;
+use ottla_security::certificates::{CertificateError, CertificateInfo};
+use ottla_security::tls::PrincipalMapper;
+use ottla_types::security::{AUDIT_TARGET, Principal};
+use rustls::ServerConfig;
+use tokio::io::ReadBuf;
+use tokio::sync::Semaphore;
+use tokio::time::{sleep, timeout};
+
+use super::{HANDSHAKE_RECORD, Session};
+use crate::network::registry::{MemoryUsage, Registration, Signal};
+use crate::network::transport::Transport;
+use crate::network::{CloseReason, ConnectionInfo, RepeatLimit};
+
+/// The time that a handshake may keep its slot while all slots are taken.
+const CONTENDED_TIMEOUT: Duration = Duration::from_secs(1);
+
+#[derive(Debug, Clone, Copy)]
+pub struct HandshakeLimits {
+    /// The time from accepting a connection to the end of its handshake.
+    pub timeout: Duration,
+    /// The number of concurrent handshakes on one listener.
+    pub concurrent: usize,
+}
+
+/// The TLS state of one listener.
+#[derive(Debug)]
+pub struct TlsListener {
+    config: ArcSwap<ServerConfig>,
+    /// `None` if SASL determines the principal.
+    principals: Option<PrincipalMapper>,
+    accepts_plaintext: bool,
+    timeout: Duration,
+    slots: Semaphore,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum HandshakeError {
+    /// The connection ended for a reason unrelated to TLS, as that of a TCP health check does.
+    #[error("{}", .0.name())]
+    Ended(CloseReason),
+    #[error(
+        "the client sent plaintext to a TLS listener; set security.protocol to SSL or SASL_SSL in the client"
+    )]
+    Plaintext,
+    #[error("the handshake did not complete within ottla.tls.handshake.timeout.ms")]
+    TimedOut,
+    #[error("the handshake was too slow while ottla.tls.handshakes.max was reached")]
+    Displaced,
+    #[error("the client closed the connection; check that it trusts the broker's certificate")]
+    Abandoned,
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    #[error(transparent)]
+    Certificate(#[from] CertificateError),
+    #[error("no rule in ssl.principal.mapping.rules matches {0}")]
+    NoPrincipal(String),
+}
+
+impl TlsListener {
+    pub fn new(config: ServerConfig, principals: Option<PrincipalMapper>, limits: HandshakeLimits) -> Self {
+        Self {
+            config: ArcSwap::from_pointee(config),
+            principals,
+            accepts_plaintext: false,
+            timeout: limits.timeout,
+            slots: Semaphore::new(limits.concurrent),
+        }
+    }
+
+    /// Also serves connections that do not begin with a handshake, as `User:ANONYMOUS`.
+    #[must_use]
+    pub fn accepting_plaintext(self, accepts_plaintext: bool) -> Self {
+        Self { accepts_plaintext, ..self }
+    }
+
+    /// Uses `config` for new connections. Established ones are not affected.
+    pub fn replace_config(&self, config: ServerConfig) {
+        self.config.store(Arc::new(config));
+    }
+
+    /// Secures `transport`, unless the registry closes or drains the connection first.
+    pub(crate) async fn accept(
+        &self,
+        transport: &mut Transport,
+        info: &ConnectionInfo,
+        registration: &Registration,
+    ) -> Result<(), HandshakeError> {
+        let signalled = poll_fn(|cx| {
+            registration.entry.register(cx.waker());
+            match registration.entry.signal() {
+                Some(Signal::Close(reason)) => Poll::Ready(reason),
+                Some(Signal::Drain) => Poll::Ready(CloseReason::Shutdown),
+                None => Poll::Pending,
+            }
+        });
+        let accepting = async {
+            // A broker may open a plaintext connection long before it sends anything.
+            if self.accepts_plaintext && !begins_with_handshake(transport.socket()).await? {
+                return Ok(());
+            }
+            let session = timeout(self.timeout, self.handshake(transport.socket(), registration));
+            let session = transport.encrypt_with(session.await.map_err(|_| HandshakeError::TimedOut)??);
+            self.authenticate(session, info)
+        };
+        tokio::select! {
+            biased;
+            reason = signalled => Err(HandshakeError::Ended(reason)),
+            accepted = accepting => accepted,
+        }
+    }
+
+    async fn handshake(
+        &self,
+        socket: &TcpStream,
+        registration: &Registration,
+    ) -> Result<Box<Session>, HandshakeError> {
+        if !begins_with_handshake(socket).await? {
+            return Err(HandshakeError::Plaintext);
+        }
+        let _slot = self.slots.acquire().await;
+        let mut session = Box::new(Session::new(self.config.load_full())?);
+        let displaced = async {
+            sleep(CONTENDED_TIMEOUT).await;
+            while self.slots.available_permits() > 0 {
+                sleep(CONTENDED_TIMEOUT).await;
+            }
+        };
+        let exchanged = tokio::select! {
+            biased;
+            exchanged = exchange(&mut session, socket, registration) => exchanged,
+            () = displaced => Err(HandshakeError::Displaced),
+        };
+        if exchanged.is_err() && session.has_unsent() {
+            // The alert tells the client why it was refused.
+            let _ = session.flush(socket);
+        }
+        exchanged.map(|()| session)
+    }
+
+    fn authenticate(&self, session: &Session, info: &ConnectionInfo) -> Result<(), HandshakeError> {
+        let certificate = session.state().peer_certificates().and_then(<[_]>::first);
+        let Some((certificate, principals)) = certificate.zip(self.principals.as_ref()) else {
+            return Ok(());
+        };
+        let subject = CertificateInfo::from_der(certificate)?.subject;
+        let name = principals.user_name(&subject).ok_or(HandshakeError::NoPrincipal(subject))?;
+        info.authenticate_as(&Principal::user(&name));
+        tracing::debug!(
+            target: AUDIT_TARGET,
+            principal = info.principal().as_str(), host = %info.peer.ip(), listener = &*info.listener, mechanism = "SSL",
+            "authentication succeeded"
+        );
+        Ok(())
+    }
+}
+
+async fn begins_with_handshake(socket: &TcpStream) -> Result<bool, HandshakeError> {
+    let first = socket.peek_byte().await.ok().flatten();
+    Ok(first.ok_or(HandshakeError::Ended(CloseReason::Peer))? == HANDSHAKE_RECORD)
+}
+
+async fn exchange(
+    session: &mut Session,
+    socket: &TcpStream,
+    registration: &Registration,
+) -> Result<(), HandshakeError> {
+    loop {
+        if session.has_unsent() {
+            poll_fn(|cx| socket.poll_write_ready(cx)).await?;
+            session.flush(socket)?;
+        } else if !session.state().is_handshaking() {
+            return Ok(());
+        } else if session.is_at_end() {
+            return Err(HandshakeError::Abandoned);
+        } else {
+            registration.report_usage(MemoryUsage {
+                backlog_bytes: session.memory_bytes(),
+                ..MemoryUsage::default()
+            });
+            poll_fn(|cx| socket.poll_read_ready(cx)).await?;
+            match session.receive(socket, &mut ReadBuf::new(&mut [])) {
+                Err(error) if error.kind() == ErrorKind::WouldBlock => {}
+                received => received?,
+            }
+        }
+    }
+}
+
+impl HandshakeError {
+    pub(crate) fn reason(&self) -> CloseReason {
+        if let Self::Ended(reason) = self { *reason } else { CloseReason::TlsHandshake }
+    }
+
+    /// Writes the failure to the audit log, once a minute for each host and kind of failure.
+    pub(crate) fn audit(&self, info: &ConnectionInfo) {
+        static LIMIT: RepeatLimit = RepeatLimit::new();
+        let (host, listener, reason) = (info.peer.ip(), &*info.listener, self.to_string());
+        // Digits are left out, because some messages include the current time.
+        let kind = reason.replace(|character: char| character.is_ascii_digit(), "");
+        if let Some(suppressed) = LIMIT.pass((host, listener, kind)) {
+            tracing::info!(
+                target: AUDIT_TARGET,
+                %host, listener, mechanism = "SSL", reason = reason.as_str(), suppressed,
+                "authentication failed: TLS handshake failed"
+            );
+        }
+    }
+}
