@@ -179,6 +179,24 @@ groups:
         annotations:
           runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlafiledescriptorslow
           summary: 'Broker {{ $labels.broker }} of cluster {{ $labels.cluster }} uses {{ $value | humanizePercentage }} of its file descriptors'
+      - alert: OttlaCertificateExpiring
+        # The second condition spares short-lived certificates that are renewed on time.
+        expr: >-
+          min by (namespace, cluster, listener, store, subject) (
+            ottla_tls_certificate_expiration_timestamp_seconds - time() < 14 * 86400
+            < (ottla_tls_certificate_expiration_timestamp_seconds - ottla_tls_certificate_not_before_timestamp_seconds) / 5)
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlacertificateexpiring
+          summary: 'Certificate {{ $labels.subject }} of listener {{ $labels.listener }} in cluster {{ $labels.cluster }} expires in {{ $value | humanizeDuration }}'
+      - alert: OttlaCertificateReloadFails
+        expr: max by (namespace, cluster, broker, listener) (ottla_tls_reload_failed) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlacertificatereloadfails
+          summary: 'Broker {{ $labels.broker }} of cluster {{ $labels.cluster }} cannot use the new certificate of listener {{ $labels.listener }}'
   - name: ottla-operator
     rules:
       - alert: OttlaOperatorAway

@@ -40,6 +40,16 @@ def healthy_broker(broker):
     }
 
 
+def certificate(days_ago, days_left, subject="CN=broker"):
+    """The validity of a certificate, relative to the start of the test."""
+    labels = {"broker": 1, "listener": "TLS", "store": "keystore", "subject": subject}
+    return {
+        series("ottla_tls_certificate_not_before_timestamp_seconds", **labels): -86_400 * days_ago,
+        series("ottla_tls_certificate_expiration_timestamp_seconds", **labels): 86_400 * days_left,
+    }
+
+
+RELOAD_FAILED = series("ottla_tls_reload_failed", broker=1, listener="TLS")
 FREE = series("ottla_data_dir_free_bytes", broker=1, dir="/d")
 HEALTHY = {
     **{name: value for broker in range(BROKERS) for name, value in healthy_broker(broker).items()},
@@ -64,6 +74,9 @@ HEALTHY = {
     series("ottla_request_memory_available_bytes", broker=1): lambda minute: minute % 3,
     series("process_open_fds", broker=1): 100,
     series("process_max_fds", broker=1): 1000,
+    **certificate(300, 30),
+    **certificate(1, 2, "CN=short-lived"),
+    RELOAD_FAILED: lambda minute: minute == 70,
     series("ottla_operator_leader"): lambda minute: minute != 50,
     series("ottla_operator_restarts_total"): restarts,
     series("ottla_operator_roll_waiting", reason="BrokerNotBack"): lambda minute: minute in ROLL,
@@ -115,6 +128,10 @@ INCIDENTS = [
     ("RequestMemoryExhausted", 5, {series("ottla_request_memory_available_bytes", broker=1): 0}, {"broker": "1"},
      "Broker 1 of cluster prod has no memory left for requests"),
     ("FileDescriptorsLow", 5, {series("process_open_fds", broker=1): 900}, {"broker": "1"}, "Broker 1 of cluster prod uses 90% of its file descriptors"),
+    ("CertificateExpiring", 10, certificate(80, 10), {"listener": "TLS", "store": "keystore", "subject": "CN=broker"},
+     "Certificate CN=broker of listener TLS in cluster prod expires in 9d 23h 50m 0s"),
+    ("CertificateReloadFails", 10, {RELOAD_FAILED: 1}, {"broker": "1", "listener": "TLS"},
+     "Broker 1 of cluster prod cannot use the new certificate of listener TLS"),
     ("OperatorAway", 5, {series("ottla_operator_leader"): 0}, {"namespace": None, "cluster": None}, "No Ottla operator is active"),
     ("OperatorErrors", 15, {series("ottla_operator_reconcile_errors_total", kind="Cluster", reason="forbidden"): counter},
      {"cluster": None, "kind": "Cluster", "reason": "forbidden"}, "The operator fails to reconcile Cluster resources (forbidden)"),
