@@ -145,7 +145,7 @@ spec:
                     authentication:
                       default:
                         type: none
-                      description: How clients authenticate.
+                      description: How the clients prove their identity.
                       properties:
                         caSecretName:
                           description: "For `tls`: a Secret whose `ca.crt` is trusted instead of the operator's clients CA."
@@ -163,9 +163,10 @@ spec:
                               minLength: 1
                               type: string
                             caSecretName:
-                              description: Secret whose `ca.crt` verifies the server of `jwksUrl`.
+                              description: >-
+                                Secret whose `ca.crt` verifies the server of `jwksUrl`. The image contains no
+                                CAs.
                               maxLength: 253
-                              nullable: true
                               pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                               type: string
                             issuer:
@@ -186,6 +187,7 @@ spec:
                               type: string
                           required:
                           - audience
+                          - caSecretName
                           - issuer
                           - jwksUrl
                           type: object
@@ -3833,7 +3835,7 @@ spec:
                   description: How clients connect to a listener.
                   properties:
                     authentication:
-                      description: How clients authenticate.
+                      description: How the clients prove their identity.
                       enum:
                       - none
                       - tls
@@ -3854,7 +3856,7 @@ spec:
                       description: Name of the listener.
                       type: string
                     securityProtocol:
-                      description: Value for `security.protocol`.
+                      description: Value for the clients' `security.protocol`.
                       type: string
                   required:
                   - authentication
