@@ -85,6 +85,8 @@ class Broker:
         self.data_dirs = [Path(item) for item in (data_dirs or [self.folder / "data"])]
         self.settings = dict(settings or {})
         self.environment = dict(environment or {})
+        # The SSLContext with which `wire` connects, if the first listener uses TLS.
+        self.tls = None
         self.process = None
         self.log_path = self.folder / "broker.log"
 
@@ -150,7 +152,7 @@ class Broker:
             if self.process.poll() is not None:
                 raise StartFailed(f"ended with {self.process.returncode}\n{self.output()}")
             with contextlib.suppress(OSError, AssertionError, ValueError):
-                with Wire(self.bootstrap, timeout=2) as wire:
+                with self.wire(timeout=2) as wire:
                     if wire.call("Metadata", version=9, Topics=[])["Brokers"]:
                         return time.monotonic() - begin
             time.sleep(0.02)
@@ -206,7 +208,7 @@ class Broker:
 
     def wire(self, **options):
         """Opens a raw protocol connection."""
-        return Wire(self.bootstrap, **options)
+        return Wire(self.bootstrap, **{"tls": self.tls, **options})
 
     def resident_bytes(self):
         """Resident memory of the process."""

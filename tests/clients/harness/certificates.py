@@ -3,7 +3,9 @@
 import itertools
 import os
 import shutil
+import ssl
 import subprocess
+import time
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -38,12 +40,14 @@ class Certificate:
 
 
 class Authority:
-    """A self-signed CA whose files are in `directory`. `certificate` is the path to trust."""
+    """A self-signed CA in `directory`, created unless it exists. `certificate` is the path to trust."""
 
     def __init__(self, directory: Path, name: str = "test-ca"):
         self.directory = Path(directory) / name
-        self.directory.mkdir(parents=True)
         self.certificate, self.key = self.directory / "ca.crt", self.directory / "ca.key"
+        if self.certificate.exists():
+            return
+        self.directory.mkdir(parents=True)
         openssl("req", "-x509", "-newkey", *KEY_OPTIONS["ec"], "-nodes", "-keyout", self.key, "-out",
                 self.certificate, "-subj", f"/CN={name}", "-days", 365, "-addext", "keyUsage=keyCertSign")
 
@@ -58,14 +62,20 @@ class Authority:
         expired certificate. Version 1 has no extensions, and therefore no `names`.
         """
         serial = next(_serials)
-        certificate, key, keystore, request, extensions = (
-            self.directory / f"{serial}.{suffix}" for suffix in ("crt", "key", "pem", "csr", "ext"))
+        certificate, key, keystore, request, config, index = (
+            self.directory / f"{serial}.{suffix}" for suffix in ("crt", "key", "pem", "csr", "cnf", "index"))
         openssl("req", "-newkey", *KEY_OPTIONS[key_type], "-nodes", "-keyout", key, "-out", request, "-utf8",
                 "-subj", subject if subject.startswith("/") else f"/CN={subject}")
-        alternative_names = f"subjectAltName={','.join(names)}\n" if names else ""
-        extensions.write_text(f"extendedKeyUsage=serverAuth,clientAuth\n{alternative_names}")
-        openssl("x509", "-req", "-in", request, "-CA", self.certificate, "-CAkey", self.key, "-set_serial", serial,
-                "-days", days, "-out", certificate, *(["-extfile", extensions] if version == 3 else []))
+        index.touch()
+        config.write_text(
+            f"[signing]\ndatabase={index}\nrand_serial=yes\npolicy=any\n[any]\n[leaf]\nextendedKeyUsage=serverAuth,clientAuth\n"
+            + (f"subjectAltName={','.join(names)}\n" if names else ""))
+        # The certificate is backdated for brokers whose clock the chaos tests turn back.
+        start, end = (time.strftime("%y%m%d%H%M%SZ", time.gmtime(time.time() + 86_400 * day)) for day in (-2, days))
+        openssl("ca", "-batch", "-notext", "-preserveDN", "-md", "sha256", "-config", config,
+                "-name", "signing", "-cert", self.certificate, "-keyfile", self.key, "-outdir", self.directory,
+                "-startdate", start, "-enddate", end, "-in", request, "-out", certificate,
+                *(["-extensions", "leaf"] if version == 3 else []))
         keystore.write_text(key.read_text() + certificate.read_text())
         return Certificate(certificate, key, keystore)
 
@@ -76,9 +86,20 @@ class Authority:
         """Properties for Kafka's tools and for `ottla --command-config`."""
         return {"security.protocol": "SSL", **self._stores(own)}
 
+    def write_properties(self, path: Path, own: Certificate | None = None) -> Path:
+        path.write_text("".join(f"{key}={value}\n" for key, value in self.java_properties(own).items()))
+        return path
+
     def librdkafka_settings(self, own: Certificate | None = None) -> dict[str, str]:
         identity = {"ssl.certificate.location": str(own.certificate), "ssl.key.location": str(own.key)} if own else {}
         return {"security.protocol": "SSL", "ssl.ca.location": str(self.certificate), **identity}
+
+    def context(self, own: Certificate | None = None) -> ssl.SSLContext:
+        """A client context for `Wire`."""
+        context = ssl.create_default_context(cafile=self.certificate)
+        if own:
+            context.load_cert_chain(own.keystore)
+        return context
 
     def _stores(self, own: Certificate | None) -> dict[str, str]:
         keystore = {"ssl.keystore.type": "PEM", "ssl.keystore.location": str(own.keystore)} if own else {}

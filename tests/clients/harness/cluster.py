@@ -5,7 +5,7 @@ import time
 
 from .brokers import flavour
 from .waiting import eventually
-from .wire import Wire, create_topic
+from .wire import create_topic
 
 SHARED = {
     "default.replication.factor": 3,
@@ -123,7 +123,7 @@ class Cluster:
 
         def connect(partition):
             number = eventually(lambda: max(0, self.leader(topic, partition)), 60)
-            return Wire(self.brokers[number].bootstrap)
+            return self.brokers[number].wire()
 
         return connect
 

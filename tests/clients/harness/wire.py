@@ -74,11 +74,13 @@ class Closed(ConnectionError):
 class Wire:
     """One connection. `call` sends a request and waits; `send` and `receive` allow pipelining."""
 
-    def __init__(self, address, timeout=15.0, client_id="ottla-tests", source=None):
+    def __init__(self, address, timeout=15.0, client_id="ottla-tests", source=None, tls=None):
         self.client_id = client_id
         host, port = address.rsplit(":", 1)
         self.socket = socket.create_connection((host, int(port)), timeout, source and (source, 0))
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        if tls:
+            self.socket = tls.wrap_socket(self.socket, server_hostname=host)
         self.ids = itertools.count(1)
         self.versions = {}
 
