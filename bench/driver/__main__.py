@@ -13,9 +13,9 @@ from pathlib import Path
 
 from harness import schema
 
-from . import clusters, group_scenarios, report, scenarios
+from . import clusters, group_scenarios, report, scenarios, tls_scenarios
 
-SCENARIOS = {**scenarios.SCENARIOS, **group_scenarios.SCENARIOS}
+SCENARIOS = {**scenarios.SCENARIOS, **group_scenarios.SCENARIOS, **tls_scenarios.SCENARIOS}
 ALL = {**SCENARIOS, **clusters.SCENARIOS}
 OURS_ALONE = scenarios.OURS_ALONE | clusters.OURS_ALONE
 
@@ -33,6 +33,7 @@ def arguments():
     parser.add_argument("--latency-seconds", type=int, default=20)
     parser.add_argument("--recovery-gigabytes", type=float, default=5.0)
     parser.add_argument("--commit-seconds", type=int, default=10)
+    parser.add_argument("--tls-connections", type=int, default=5000)
     parser.add_argument("--idle-seconds", type=float, default=5.0)
     parser.add_argument("--kafka-everywhere", action="store_true", help="also the scenarios that are ours alone")
     return parser.parse_args()

@@ -16,6 +16,9 @@ SLICES = 8
 # The config resource type of a topic.
 TOPIC = 2
 SETTINGS = {"log.retention.check.interval.ms": 300_000}
+# The librdkafka settings with which throughput is measured.
+PRODUCING = ["acks=1", "linger.ms=5", "batch.size=1000000", "queue.buffering.max.messages=1000000"]
+CONSUMING = ["fetch.message.max.bytes=1048576", "check.crcs=false", "fetch.wait.max.ms=100"]
 
 
 @contextlib.contextmanager
@@ -74,18 +77,16 @@ def start(system, options):
 def throughput(system, options):
     """Produce 1,000 B with acks=1 to 8 partitions, then read everything from the beginning; memory after it."""
     count = int(options.gigabytes * 1e6)
-    tuning = ["acks=1", "linger.ms=5", "batch.size=1000000", "queue.buffering.max.messages=1000000"]
     with running(system) as broker:
         make_topic(broker, "warm", PARTITIONS)
         make_topic(broker, "t", PARTITIONS)
-        systems.load("produce", broker.bootstrap, "warm", PARTITIONS, 1000, min(count, 300_000), *tuning)
-        made = produce_in_slices(broker.bootstrap, PARTITIONS, count, tuning, [broker.pid], copies=1)
+        systems.load("produce", broker.bootstrap, "warm", PARTITIONS, 1000, min(count, 300_000), *PRODUCING)
+        made = produce_in_slices(broker.bootstrap, PARTITIONS, count, PRODUCING, [broker.pid], copies=1)
         out = {f"produce_{key}": value for key, value in made.items()}
         out["after_load_mb"], out["after_load_pss_mb"] = proc.memory(broker.pid)
-        reading = ["fetch.message.max.bytes=1048576", "check.crcs=false", "fetch.wait.max.ms=100"]
-        systems.load("consume", broker.bootstrap, "warm", PARTITIONS, min(count, 300_000), *reading)
+        systems.load("consume", broker.bootstrap, "warm", PARTITIONS, min(count, 300_000), *CONSUMING)
         with proc.Cost(broker.pid) as cost:
-            read = systems.load("consume", broker.bootstrap, "t", PARTITIONS, count // SLICES * SLICES, *reading)
+            read = systems.load("consume", broker.bootstrap, "t", PARTITIONS, count // SLICES * SLICES, *CONSUMING)
         out["consume_cpu_s_per_gb"] = cost.cpu / (read["bytes"] / 1e9)
         out["consume_mb_per_s"] = read["mb_per_s"]
         return out

@@ -88,6 +88,13 @@ SINGLE = [
     Target("compaction", "compaction_max_mb", "compaction: most memory", "MB", to_kafka=1 / 4),
     Target("compaction", "compaction_left_ratio", "compaction: bytes left of those before", ""),
     Target("connections", "connections_5000_mb", "memory with 5,000 idle connections", "MB", limit=60),
+    Target("tls", "tls_produce_cpu_s_per_gb", "TLS, produce 1,000 B: CPU s per GB", "s", to_kafka=THIRD),
+    Target("tls", "tls_produce_mb_per_s", "TLS, produce 1,000 B: throughput", "MB/s", "higher"),
+    Target("tls", "tls_consume_cpu_s_per_gb", "TLS, consume: CPU s per GB", "s", to_kafka=THIRD),
+    Target("tls", "tls_consume_mb_per_s", "TLS, consume: throughput", "MB/s", "higher"),
+    Target("tls", "tls_connections_per_s", "TLS: new connections of one client", "/s", "higher"),
+    Target("tls", "tls_connection_cpu_ms", "TLS: CPU for a new connection", "ms"),
+    Target("tls", "tls_idle_connection_kb", "TLS: memory of an idle connection", "kB"),
     *(Target("codecs", f"{codec}_cpu_s_per_gb", f"produce with {codec}: CPU s per GB of records", "s") for codec in ("gzip", "snappy", "lz4", "zstd")),
 ]
 CLUSTER = [
