@@ -34,7 +34,7 @@ pub struct Context {
 }
 
 /// A kind of namespaced object that the operator can read and write.
-pub(crate) trait Object:
+pub trait Object:
     Resource<Scope = NamespaceResourceScope, DynamicType = ()> + Serialize + DeserializeOwned + Clone + Debug
 {
 }
@@ -77,6 +77,7 @@ impl Context {
         self.cache.lock().unwrap_or_else(PoisonError::into_inner).remove(key);
         self.connector.forget(key);
         self.connector.forget(&format!("{key}/topics"));
+        self.connector.forget(&format!("{key}/users"));
         self.connector.forget(&format!("{key}/cleanup"));
         self.metrics.forget(key);
     }

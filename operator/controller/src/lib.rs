@@ -1,4 +1,5 @@
-//! The operator's controllers, which watch Clusters and Topics and apply the plans of `ottla-operator-core`.
+//! The operator's controllers, which watch Clusters, Topics and Users and apply the plans of
+//! `ottla-operator-core`.
 //!
 //! A reconciliation has five phases: observe, validate, plan, apply, and write the status. Decisions about
 //! brokers and volumes are based on uncached reads. All state that must survive a reconciliation is stored in
@@ -8,6 +9,7 @@ pub mod args;
 pub mod brokers;
 pub mod cluster;
 pub mod context;
+mod dependents;
 pub mod events;
 #[cfg(feature = "fault-injection")]
 mod fault;
@@ -18,3 +20,4 @@ pub mod release;
 mod results;
 pub mod run;
 pub mod topics;
+pub mod users;

@@ -19,7 +19,7 @@ const CLEANUP_ATTEMPTS: u32 = 100;
 
 pub(crate) type Failure = ControllerError<ReconcileError, watcher::Error>;
 
-/// The error policy of both controllers. A conflict is retried after `soon`.
+/// The error policy of all controllers. A conflict is retried after `soon`.
 pub(crate) fn retry(error: &ReconcileError, soon: Duration) -> Action {
     if error.is_conflict() { Action::requeue(soon) } else { Action::requeue(ERROR_REQUEUE) }
 }

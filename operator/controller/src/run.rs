@@ -1,31 +1,36 @@
-//! Starts and stops the HTTP server, leader election, and the Cluster and Topic controllers.
+//! Starts and stops the HTTP server, leader election, and the Cluster, Topic and User controllers.
 
 use crate::args::Args;
 use crate::brokers::{CredentialCache, KafkaConnector};
 use crate::cluster;
-use crate::context::{Context, key};
+use crate::context::{Context, Object, ReconcileError, key};
+use crate::dependents::DependentContext;
 use crate::events::Events;
 use crate::http;
 use crate::lease::{Candidate, Leadership};
 use crate::metrics::Metrics;
 use crate::results::{drive, retry};
 use crate::topics::{self, TopicContext};
+use crate::users::{self, UserContext};
 use anyhow::Context as _;
 use futures::future::{BoxFuture, Shared};
+use futures::stream::{self, BoxStream};
 use futures::{FutureExt, Stream, StreamExt, TryStreamExt};
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::core::v1::{Pod, Secret};
 use kube::api::Api;
 use kube::core::PartialObjectMeta;
-use kube::runtime::controller::Config as ControllerConfig;
+use kube::runtime::controller::{Action, Config as ControllerConfig};
 use kube::runtime::predicates;
 use kube::runtime::reflector::{self, ObjectRef, Store};
 use kube::runtime::watcher::{self, watcher};
 use kube::runtime::{Controller, Predicate, PredicateConfig, WatchStreamExt};
 use kube::{Client, Resource, ResourceExt};
 use ottla_operator_core::cluster::Cluster;
+use ottla_operator_core::dependent::Dependent;
 use ottla_operator_core::names;
 use ottla_operator_core::topic::Topic;
+use ottla_operator_core::user::User;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
@@ -135,14 +140,18 @@ pub fn stop_signal() -> std::io::Result<Stop> {
     .shared())
 }
 
-/// Runs both controllers for each namespace, until at most [`SHUTDOWN_GRACE`] after `stop`.
+/// Runs all controllers for each namespace, until at most [`SHUTDOWN_GRACE`] after `stop`.
 async fn run_controllers(context: &Arc<Context>, namespaces: &[String], stop: &Stop) {
     let all = [None];
     let scopes: Vec<Option<&String>> =
         if namespaces.is_empty() { all.to_vec() } else { namespaces.iter().map(Some).collect() };
     let each = scopes.into_iter().map(|namespace| {
         let namespace = namespace.map(String::as_str);
-        futures::future::join(clusters(context, namespace, stop), topics(context, namespace, stop))
+        futures::future::join3(
+            clusters(context, namespace, stop),
+            topics(context, namespace, stop),
+            users(context, namespace, stop),
+        )
     });
     let deadline = async {
         stop.clone().await;
@@ -247,30 +256,80 @@ where
 }
 
 fn topics(context: &Arc<Context>, namespace: Option<&str>, stop: &Stop) -> impl Future<Output = ()> + use<> {
+    let (shared, changed) = watch_dependents::<Topic>(context, namespace);
+    let reconcile = |shared: Arc<TopicContext>, namespace: String, name: String| {
+        async move { topics::reconcile_all(&shared, &namespace, &name).await }.boxed()
+    };
+    run_dependents(shared, namespace, changed.boxed(), stop, reconcile)
+}
+
+fn users(context: &Arc<Context>, namespace: Option<&str>, stop: &Stop) -> impl Future<Output = ()> + use<> {
+    let (shared, changed) = watch_dependents::<User>(context, namespace);
+    let known = shared.store.clone();
+    // Only the metadata of Secrets is watched, and nothing is cached.
+    let secrets =
+        watcher(scoped::<PartialObjectMeta<Secret>>(&context.client, namespace), watcher::Config::default())
+            .default_backoff()
+            .touched_objects()
+            .flat_map(move |touched| {
+                let secret = touched.inspect_err(|error| tracing::debug!(%error, "watch failed"));
+                stream::iter(
+                    secret
+                        .map(|secret| users::clusters_of_secret(&secret.metadata, &known))
+                        .unwrap_or_default(),
+                )
+            });
+    let reconcile = |shared: Arc<UserContext>, namespace: String, name: String| {
+        async move { users::reconcile_all(&shared, &namespace, &name).await }.boxed()
+    };
+    run_dependents(shared, namespace, stream::select(changed, secrets).boxed(), stop, reconcile)
+}
+
+/// Caches all resources of a kind, and yields the Cluster of each that is deleted or whose spec changes.
+fn watch_dependents<K: Object + Dependent + Send + Sync + 'static>(
+    context: &Arc<Context>,
+    namespace: Option<&str>,
+) -> (Arc<DependentContext<K>>, impl Stream<Item = ObjectRef<Cluster>> + Send + use<K>) {
     let (store, writer) = reflector::store();
-    let changed = watcher(scoped::<Topic>(&context.client, namespace), watcher::Config::default())
+    let changed = watcher(scoped::<K>(&context.client, namespace), watcher::Config::default())
         .default_backoff()
-        .modify(|topic| topic.managed_fields_mut().clear())
+        .modify(|resource| resource.managed_fields_mut().clear())
         .reflect(writer)
         .map_ok(mark_deletion)
         .touched_objects()
         .predicate_filter(spec_changes, PredicateConfig::default())
         .filter_map(|touched| async move {
-            let topic = touched.inspect_err(|error| tracing::debug!(%error, "watch failed")).ok()?;
-            Some(ObjectRef::new(&topic.spec.cluster_ref.name).within(&topic.namespace()?))
+            let resource = touched.inspect_err(|error| tracing::debug!(%error, "watch failed")).ok()?;
+            Some(ObjectRef::new(resource.cluster_name()).within(&resource.namespace()?))
         });
-    let (reader, stream) = changed_clusters(context, namespace);
-    let shared = Arc::new(TopicContext::new(context.clone(), store));
+    (Arc::new(DependentContext::new(context.clone(), store)), changed)
+}
+
+/// Reconciles the resources of the Cluster with the given namespace and name.
+type ReconcileAll<K> =
+    fn(Arc<DependentContext<K>>, String, String) -> BoxFuture<'static, Result<Action, ReconcileError>>;
+
+/// Runs `reconcile` for each Cluster that changes or that `changed` yields.
+fn run_dependents<K: Object + Dependent + Send + Sync + 'static>(
+    shared: Arc<DependentContext<K>>,
+    namespace: Option<&str>,
+    changed: BoxStream<'static, ObjectRef<Cluster>>,
+    stop: &Stop,
+    reconcile: ReconcileAll<K>,
+) -> impl Future<Output = ()> + use<K> {
+    let (reader, stream) = changed_clusters(&shared.context, namespace);
+    let of_cluster = move |cluster: Arc<Cluster>, shared| {
+        reconcile(shared, cluster.namespace().unwrap_or_default(), cluster.name_any())
+    };
     let results = Controller::for_stream(stream, reader)
         .with_config(ControllerConfig::default().debounce(DEBOUNCE).concurrency(CONCURRENCY))
         .reconcile_on(changed)
         .graceful_shutdown_on(stop.clone())
-        .run(topics::reconcile, |_, error, _| retry(error, DEBOUNCE), shared.clone());
+        .run(of_cluster, |_, error, _| retry(error, DEBOUNCE), shared.clone());
     let last = shared.clone();
-    // Topics of a missing Cluster still need a status update and the removal of their finalizer.
+    // Resources of a missing Cluster still need a status update and the removal of their finalizer.
     let results = drive(results, stop.clone(), move |namespace, name| {
-        let shared = shared.clone();
-        async move { topics::reconcile_all(&shared, &namespace, &name).await.map(|_| ()) }
+        reconcile(shared.clone(), namespace, name).map(|result| result.map(drop))
     });
-    results.then(move |()| async move { topics::shutdown_cleanup(&last).await })
+    results.then(move |()| async move { last.shutdown_cleanup().await })
 }

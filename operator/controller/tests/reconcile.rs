@@ -4,6 +4,7 @@
 
 mod fake;
 mod secrets;
+mod users;
 
 use fake::{Fixture, fixture};
 use futures::stream::FuturesUnordered;
@@ -363,11 +364,11 @@ async fn shutdown_removes_topic_finalizers_in_terminating_namespaces() {
     let mut held = topic("orders");
     held["metadata"]["finalizers"] = json!(["ottla.dev/topic"]);
     let shared = topic_context(&fixture, &[held]);
-    topics::shutdown_cleanup(&shared).await;
+    shared.shutdown_cleanup().await;
     assert!(fixture.log.take().is_empty(), "the namespace stays");
     let terminating = json!({"metadata": {"name": "shop", "deletionTimestamp": "2026-01-01T00:00:00Z"}});
     fixture.kubernetes.put("/api/v1/namespaces/shop", terminating);
-    topics::shutdown_cleanup(&shared).await;
+    shared.shutdown_cleanup().await;
     assert_eq!(fixture.log.take(), ["PATCH /apis/ottla.dev/v1/namespaces/shop/topics/orders"]);
 }
 

@@ -2,6 +2,7 @@
 
 use crate::cluster::Cluster;
 use crate::topic::Topic;
+use crate::user::User;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
     CustomResourceDefinition, JSONSchemaProps, JSONSchemaPropsOrArray, JSONSchemaPropsOrBool,
 };
@@ -9,8 +10,12 @@ use kube::CustomResourceExt;
 
 /// Returns each CRD with its file name in `crds/`.
 #[must_use]
-pub fn definitions() -> [(&'static str, CustomResourceDefinition); 2] {
-    let mut all = [("clusters.ottla.dev.yaml", Cluster::crd()), ("topics.ottla.dev.yaml", Topic::crd())];
+pub fn definitions() -> [(&'static str, CustomResourceDefinition); 3] {
+    let mut all = [
+        ("clusters.ottla.dev.yaml", Cluster::crd()),
+        ("topics.ottla.dev.yaml", Topic::crd()),
+        ("users.ottla.dev.yaml", User::crd()),
+    ];
     let versions = all.iter_mut().flat_map(|(_, definition)| &mut definition.spec.versions);
     for schema in versions.filter_map(|version| version.schema.as_mut()?.open_api_v3_schema.as_mut()) {
         format_descriptions(schema, usize::MAX);
@@ -77,9 +82,10 @@ mod tests {
             let text = std::fs::read_to_string(&path).unwrap();
             let ours = |document: &&str| document.contains("apiVersion: ottla.dev/v1");
             for document in text.split("\n---\n").filter(ours) {
-                let kind = if document.contains("kind: Cluster") { "Cluster" } else { "Topic" };
+                let kind = document.lines().find_map(|line| line.strip_prefix("kind: ")).unwrap();
                 let checked = match kind {
                     "Cluster" => kube::core::cel::validate_cel(&read::<Cluster>(document)),
+                    "User" => kube::core::cel::validate_cel(&read::<User>(document)),
                     _ => kube::core::cel::validate_cel(&read::<Topic>(document)),
                 };
                 checked.unwrap_or_else(|error| panic!("{}: {error}", path.display()));

@@ -12,6 +12,7 @@ use ottla_client::{
 use ottla_operator_core::config::Properties;
 use ottla_operator_core::observed::{BrokerView, BrokersView, PartitionView, PermitScope};
 use ottla_operator_core::plan::Move;
+use ottla_operator_core::users::{AccessChanges, AccessView};
 use ottla_types::{ErrorCode, TopicPartition};
 use std::collections::BTreeMap;
 
@@ -258,6 +259,14 @@ refused.extend(refusals(results));
             Ok(refused)
         }
         .boxed()
+    }
+
+    fn describe_access(&self) -> AdminFuture<'_, AccessView> {
+        async move { super::access::describe(&self.admin).await.map_err(text) }.boxed()
+    }
+
+    fn alter_access(&self, changes: Vec<AccessChanges>) -> AdminFuture<'_, Refusals> {
+        async move { super::access::alter(&self.admin, changes).await.map_err(text) }.boxed()
     }
 
     fn delete_topics(&self, names: Vec<String>) -> AdminFuture<'_, Refusals> {

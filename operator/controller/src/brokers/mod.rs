@@ -1,5 +1,6 @@
 //! The admin operations that the operator uses, as traits so that tests can replace the brokers.
 
+mod access;
 mod connector;
 pub(crate) mod credentials;
 mod kafka;
@@ -13,6 +14,7 @@ use ottla_client::{PermitDecision, PermitRequest};
 use ottla_operator_core::config::Properties;
 use ottla_operator_core::observed::BrokersView;
 use ottla_operator_core::plan::Move;
+use ottla_operator_core::users::{AccessChanges, AccessView};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -94,6 +96,10 @@ pub trait Brokers: Send + Sync {
     fn create_partitions(&self, topics: Vec<NewPartitions>) -> AdminFuture<'_, Refusals>;
     fn alter_topics(&self, changes: BTreeMap<String, ConfigChange>) -> AdminFuture<'_, Refusals>;
     fn delete_topics(&self, names: Vec<String>) -> AdminFuture<'_, Refusals>;
+    /// Describes the SCRAM credentials, ACLs and quotas of all users.
+    fn describe_access(&self) -> AdminFuture<'_, AccessView>;
+    /// Alters the credentials, ACLs and quotas of users. Errors are keyed by user.
+    fn alter_access(&self, changes: Vec<AccessChanges>) -> AdminFuture<'_, Refusals>;
 }
 
 /// Where and how to connect to a cluster.

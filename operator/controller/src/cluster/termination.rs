@@ -8,7 +8,7 @@ use super::observe::pod_view;
 use super::volumes;
 use crate::brokers::{Target, credentials};
 use crate::context::{Context, ReconcileError, key};
-use crate::topics::apply::remove_finalizers;
+use crate::dependents::remove_finalizers;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Namespace, Pod};
 use kube::ResourceExt;
@@ -16,6 +16,7 @@ use kube::api::{Api, ListParams};
 use ottla_operator_core::cluster::{Cluster, TlsMode};
 use ottla_operator_core::names;
 use ottla_operator_core::topic::Topic;
+use ottla_operator_core::user::User;
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -63,7 +64,7 @@ pub async fn cleanup_deleted(context: &Context, namespace: &str, name: &str) -> 
     Ok(())
 }
 
-/// Permits all brokers in a terminating namespace to stop, and removes the finalizers of its Topics.
+/// Permits all brokers in a terminating namespace to stop, and removes the finalizers of its Topics and Users.
 ///
 /// The finalizers are removed first: after the pods have terminated, Kubernetes deletes the rest of the
 /// namespace, including the operator's RoleBinding.
@@ -73,12 +74,10 @@ pub(super) async fn cleanup_namespace(
     name: &str,
 ) -> Result<(), ReconcileError> {
     let pods = release_pods(context, namespace, name).await?;
-    let topics: Api<Topic> = Api::namespaced(context.client.clone(), namespace);
-    let finalized = topics.list(&ListParams::default()).await?.items;
-    let finalized: Vec<&Topic> = finalized.iter().filter(|topic| topic.has_finalizer()).collect();
-    let released = remove_finalizers(context, &finalized).await;
+    let topics = remove_finalizers::<Topic>(context, namespace).await;
+    let users = remove_finalizers::<User>(context, namespace).await;
     permit_all(context, namespace, name, &pods, "the namespace is being deleted").await?;
-    released
+    topics.and(users)
 }
 
 /// Cleans up terminating namespaces before the operator exits, since it may be deleted along with them.

@@ -1,5 +1,7 @@
 //! The operator's Prometheus metrics, which `docs/kubernetes.md` lists.
 
+mod readiness;
+
 use crate::context::ReconcileError;
 use ottla_observability::ProcessCollector;
 use ottla_operator_core::cluster::ClusterStatus;
@@ -9,6 +11,7 @@ use prometheus::{
     Encoder, GaugeVec, HistogramOpts, HistogramVec, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry,
     TextEncoder,
 };
+use readiness::Readiness;
 use std::collections::HashSet;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -20,7 +23,8 @@ pub struct Metrics {
     reconcile_errors: IntCounterVec,
     pub leader: IntGauge,
     pub clusters: IntGaugeVec,
-    pub topics: IntGaugeVec,
+    pub topics: Readiness,
+    pub users: Readiness,
     pub spec_to_applied: HistogramVec,
     pub restarts: IntCounterVec,
     roll_waiting: IntGaugeVec,
@@ -28,17 +32,15 @@ pub struct Metrics {
     drain_partitions: IntGaugeVec,
     drain_bytes: IntGaugeVec,
     cluster_problem: IntGaugeVec,
-    topics_not_ready: IntGaugeVec,
     since_unsafe: GaugeVec,
     ready: Mutex<Counts>,
 }
 
-/// The keys of ready and unready clusters, and each cluster's numbers of ready and unready Topics.
+/// The keys of ready and unready clusters.
 #[derive(Default)]
 struct Counts {
     ready: HashSet<String>,
     not_ready: HashSet<String>,
-    topics: std::collections::HashMap<String, (i64, i64)>,
 }
 
 const CLUSTER_LABELS: [&str; 2] = ["namespace", "cluster"];
@@ -71,7 +73,8 @@ impl Metrics {
             )?,
             leader: IntGauge::new("ottla_operator_leader", "1 while this replica is the leader.")?,
             clusters: gauge("ottla_operator_clusters", "Number of Clusters by readiness.", &["state"])?,
-            topics: gauge("ottla_operator_topics", "Number of Topics by readiness.", &["state"])?,
+            topics: Readiness::register(&registry, "Topic")?,
+            users: Readiness::register(&registry, "User")?,
             spec_to_applied: histogram(
                 "ottla_operator_spec_to_applied_seconds",
                 "Time from a spec change until it is fully applied.",
@@ -113,11 +116,6 @@ impl Metrics {
                 "1 while the cluster has this problem.",
                 &["namespace", "cluster", "problem"],
             )?,
-            topics_not_ready: gauge(
-                "ottla_operator_topics_not_ready",
-                "Topics of the cluster that are not ready.",
-                &CLUSTER_LABELS,
-            )?,
             ready: Mutex::default(),
             registry,
         };
@@ -135,11 +133,9 @@ impl Metrics {
         }
         for gauge in [
             &self.clusters,
-            &self.topics,
             &self.roll_waiting,
             &self.roll_remaining,
             &self.cluster_problem,
-            &self.topics_not_ready,
             &self.drain_partitions,
             &self.drain_bytes,
         ] {
@@ -149,11 +145,10 @@ impl Metrics {
         registry.register(Box::new(self.since_unsafe.clone()))?;
         for state in ["ready", "not_ready"] {
             self.clusters.with_label_values(&[state]).set(0);
-            self.topics.with_label_values(&[state]).set(0);
         }
         // `increase()` misses the first error unless the series starts at zero.
         for reason in ReconcileError::REASONS {
-            for kind in ["Cluster", "Topic"] {
+            for kind in ["Cluster", "Topic", "User"] {
                 self.reconcile_errors.with_label_values(&[kind, reason]).inc_by(0);
             }
         }
@@ -216,18 +211,6 @@ impl Metrics {
         self.update_totals(&counts);
     }
 
-    pub fn topics_ready(&self, key: &str, ready: usize, not_ready: usize) {
-        let mut counts = self.counts();
-        let number = |number: usize| i64::try_from(number).unwrap_or(i64::MAX);
-        counts.topics.insert(key.to_owned(), (number(ready), number(not_ready)));
-        let labels: Vec<&str> = key.splitn(2, '/').collect();
-        match ready + not_ready {
-            0 => _ = self.topics_not_ready.remove_label_values(&labels),
-            _ => self.topics_not_ready.with_label_values(&labels).set(number(not_ready)),
-        }
-        self.update_totals(&counts);
-    }
-
     fn counts(&self) -> std::sync::MutexGuard<'_, Counts> {
         self.ready.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -236,8 +219,6 @@ impl Metrics {
         let number = |number: usize| i64::try_from(number).unwrap_or(i64::MAX);
         self.clusters.with_label_values(&["ready"]).set(number(counts.ready.len()));
         self.clusters.with_label_values(&["not_ready"]).set(number(counts.not_ready.len()));
-        self.topics.with_label_values(&["ready"]).set(counts.topics.values().map(|both| both.0).sum());
-        self.topics.with_label_values(&["not_ready"]).set(counts.topics.values().map(|both| both.1).sum());
     }
 
     /// Removes the series of a deleted cluster.
@@ -245,7 +226,8 @@ impl Metrics {
         let mut counts = self.counts();
         counts.ready.remove(key);
         counts.not_ready.remove(key);
-        counts.topics.remove(key);
+        self.topics.set(key, 0, 0);
+        self.users.set(key, 0, 0);
         self.update_totals(&counts);
         let Some((namespace, name)) = key.split_once('/') else { return };
         self.roll((namespace, name), 0, None);
@@ -255,8 +237,7 @@ impl Metrics {
         let labels = [namespace, name];
         let _ = self.since_unsafe.remove_label_values(&labels);
         let _ = self.restarts.remove_label_values(&labels);
-        for gauge in [&self.roll_remaining, &self.drain_partitions, &self.drain_bytes, &self.topics_not_ready]
-        {
+        for gauge in [&self.roll_remaining, &self.drain_partitions, &self.drain_bytes] {
             let _ = gauge.remove_label_values(&labels);
         }
     }
@@ -298,7 +279,7 @@ mod tests {
         metrics.cluster_ready("a/b", false);
         metrics.cluster_ready("a/b", true);
         metrics.cluster_ready("a/c", true);
-        metrics.topics_ready("a/b", 3, 1);
+        metrics.topics.set("a/b", 3, 1);
         let text = metrics.text();
         assert!(text.contains(r#"ottla_operator_clusters{state="ready"} 2"#));
         assert!(text.contains(r#"ottla_operator_clusters{state="not_ready"} 0"#));

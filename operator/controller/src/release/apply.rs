@@ -11,6 +11,7 @@ use kube::core::ApiResource;
 use kube::{Client, ResourceExt};
 use ottla_operator_core::cluster::Cluster;
 use ottla_operator_core::topic::Topic;
+use ottla_operator_core::user::User;
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -22,7 +23,7 @@ const REMOVE_PREFIX: &str = "remove-";
 const BACKOFF: ConstantBuilder = ConstantBuilder::new().with_delay(Duration::from_secs(1)).with_max_times(9);
 /// Fields of a spec that keep their value when the values omit them, because the default could remove brokers
 /// or volumes.
-const RETAINED_FIELDS: [&[&str]; 7] = [
+const RETAINED_FIELDS: [&[&str]; 8] = [
     &["replicas"],
     &["image"],
     &["storage", "size"],
@@ -30,6 +31,7 @@ const RETAINED_FIELDS: [&[&str]; 7] = [
     &["storage", "ephemeral"],
     &["partitions"],
     &["topicName"],
+    &["secretName"],
 ];
 
 /// Applies all resources, or none if the API server refuses one.
@@ -87,7 +89,7 @@ impl Change {
             .into_iter()
             .find(|(kind, _)| resource.types.as_ref().is_some_and(|types| types.kind == *kind))
         else {
-            bail!("{name} is neither a Cluster nor a Topic");
+            bail!("{name} is not a Cluster, Topic or User");
         };
         if let Some(existing) = api.get_opt(&name).await.map_err(ReconcileError::from)? {
             if !belongs_to(&existing, values) {
@@ -118,9 +120,9 @@ impl Change {
     }
 }
 
-fn apis(client: &Client, values: &ConfigMap) -> [(String, Api<DynamicObject>); 2] {
+fn apis(client: &Client, values: &ConfigMap) -> [(String, Api<DynamicObject>); 3] {
     let namespace = values.namespace().unwrap_or_default();
-    [ApiResource::erase::<Cluster>(&()), ApiResource::erase::<Topic>(&())]
+    [ApiResource::erase::<Cluster>(&()), ApiResource::erase::<Topic>(&()), ApiResource::erase::<User>(&())]
         .map(|kind| (kind.kind.clone(), Api::namespaced_with(client.clone(), &namespace, &kind)))
 }
 
@@ -149,7 +151,7 @@ fn retain_omitted(spec: &mut Value, existing: &Value) {
 /// Replaces the owner reference of earlier charts with the label, on resources that are no longer in the
 /// values.
 async fn disown(client: &Client, values: &ConfigMap) -> Result<(), ReconcileError> {
-    for (_, api) in apis(client, values) {
+    for (_, api) in apis(client, values).into_iter().filter(|(kind, _)| kind != "User") {
         for resource in api.list(&ListParams::default()).await? {
             let (ours, others): (Vec<_>, Vec<_>) = resource
                 .owner_references()

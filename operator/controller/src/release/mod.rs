@@ -1,4 +1,4 @@
-//! The chart's hook Jobs, which apply and delete the Cluster and the Topics of a release's values.
+//! The chart's hook Jobs, which apply and delete the Cluster, Topics and Users of a release's values.
 //!
 //! A resource belongs to its release by a label and has no owner, so no garbage collection or pruning can
 //! reach it. It is deleted only by the value `remove` or by `helm uninstall`. See

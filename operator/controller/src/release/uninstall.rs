@@ -2,30 +2,32 @@
 //! brokers to stop.
 //!
 //! Helm deletes all objects of a release at once, including the operator. This hook runs earlier, while the
-//! operator can still remove Topic finalizers and permit all brokers to stop. Every wait is bounded, and the
+//! operator can still remove its finalizers and permit all brokers to stop. Every wait is bounded, and the
 //! hook removes any finalizer that the operator does not remove in time.
 
 use super::{Hook, belongs_to};
 use crate::context::{Object, ReconcileError, ignore_not_found};
-use crate::topics::apply::finalizers_patch;
+use crate::dependents::{finalizers_patch, list};
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{ConfigMap, Pod};
 use kube::api::{Api, DeleteParams, ListParams, PatchParams};
 use kube::{Client, ResourceExt};
 use ottla_operator_core::cluster::Cluster;
+use ottla_operator_core::dependent::Dependent;
 use ottla_operator_core::names;
 use ottla_operator_core::topic::Topic;
+use ottla_operator_core::user::User;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The time that the operator gets to remove the finalizers of Topics.
+/// The time that the operator gets to remove the finalizers of Topics and Users.
 const FINALIZER_TIMEOUT: Duration = Duration::from_secs(15);
 /// The hook succeeds after this time even if brokers are still terminating.
 const UNINSTALL_TIMEOUT: Duration = Duration::from_secs(90);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Deletes the release's Clusters and then its Topics. In this order, `deletionPolicy: Delete` deletes no
-/// records.
+/// Deletes the release's Clusters and then its Topics and Users. In this order, `deletionPolicy: Delete`
+/// deletes no records.
 ///
 /// # Errors
 /// If the API server is unreachable or refuses a request.
@@ -41,27 +43,23 @@ pub async fn uninstall(client: Client, hook: &Hook) -> anyhow::Result<()> {
     };
     let clusters: Api<Cluster> = Api::namespaced(client.clone(), &hook.namespace);
     let topics: Api<Topic> = Api::namespaced(client.clone(), &hook.namespace);
+    let users: Api<User> = Api::namespaced(client.clone(), &hook.namespace);
     let pods: Api<Pod> = Api::namespaced(client, &hook.namespace);
     let names = delete(&clusters, &values).await?;
     delete(&topics, &values).await?;
+    delete(&users, &values).await?;
+
     let started = Instant::now();
+    let removal = Removal { values: &values, clusters: &clusters, names: &names, started };
     loop {
-        // Topics that were applied by hand stay, but must lose their finalizer while there is an operator.
-        let mut held = topics.list(&ListParams::default()).await?.items;
-        held.retain(|topic| {
-            topic.has_finalizer()
-                && (belongs_to(topic, &values) || names.contains(&topic.spec.cluster_ref.name))
-        });
-        if started.elapsed() > FINALIZER_TIMEOUT {
-            remove_finalizers(&topics, &clusters, &held).await?;
-        }
+        let held = removal.count_held(&topics).await? + removal.count_held(&users).await?;
         let mut running = 0;
         for name in &names {
             running +=
                 pods.list(&ListParams::default().labels(&names::selector_text(name))).await?.items.len();
         }
-        if held.is_empty() && running == 0 || started.elapsed() > UNINSTALL_TIMEOUT {
-            println!("{} topics and {running} brokers left after {:.1?}", held.len(), started.elapsed());
+        if held == 0 && running == 0 || started.elapsed() > UNINSTALL_TIMEOUT {
+            println!("{held} finalizers and {running} brokers left after {:.1?}", started.elapsed());
             return Ok(());
         }
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -83,9 +81,7 @@ async fn is_started_by_helm(client: &Client, hook: &Hook) -> Result<bool, Reconc
 /// Deletes the release's resources of one kind and returns their names.
 async fn delete<K: Object>(api: &Api<K>, values: &ConfigMap) -> Result<Vec<String>, ReconcileError> {
     let mut names = Vec::new();
-    for resource in
-        api.list(&ListParams::default()).await?.iter().filter(|resource| belongs_to(*resource, values))
-    {
+    for resource in list(api).await?.iter().filter(|resource| belongs_to(*resource, values)) {
         let name = resource.name_any();
         if ignore_not_found(api.delete(&name, &DeleteParams::default()).await.map_err(ReconcileError::from))?
             .is_some()
@@ -97,23 +93,39 @@ async fn delete<K: Object>(api: &Api<K>, values: &ConfigMap) -> Result<Vec<Strin
     Ok(names)
 }
 
-/// Removes the finalizer from Topics whose Cluster no longer exists, as the operator would.
-async fn remove_finalizers(
-    topics: &Api<Topic>,
-    clusters: &Api<Cluster>,
-    held: &[Topic],
-) -> anyhow::Result<()> {
-    for topic in held {
-        if clusters.get_opt(&topic.spec.cluster_ref.name).await?.is_some() {
-            continue;
+/// The wait for the operator to remove its finalizers.
+struct Removal<'a> {
+    values: &'a ConfigMap,
+    clusters: &'a Api<Cluster>,
+    /// The Clusters that were deleted.
+    names: &'a [String],
+    started: Instant,
+}
+
+impl Removal<'_> {
+    /// Counts the resources that have a finalizer. After the timeout, removes it from those whose Cluster no
+    /// longer exists, as the operator would.
+    async fn count_held<K: Object + Dependent>(&self, api: &Api<K>) -> anyhow::Result<usize> {
+        // Resources that were applied by hand stay, but must lose their finalizer while there is an operator.
+        let mut held = list(api).await?;
+        held.retain(|resource| {
+            resource.has_finalizer()
+                && (belongs_to(resource, self.values)
+                    || self.names.iter().any(|name| name == resource.cluster_name()))
+        });
+        for resource in held.iter().filter(|_| self.started.elapsed() > FINALIZER_TIMEOUT) {
+            if self.clusters.get_opt(resource.cluster_name()).await?.is_some() {
+                continue;
+            }
+            let (kind, name, patch) = (K::kind(&()), resource.name_any(), finalizers_patch(resource, false));
+            match api.patch(&name, &PatchParams::default(), &patch).await.map_err(ReconcileError::from) {
+                Ok(_) => {
+                    println!("removed the finalizer of {kind} {name}: timed out waiting for the operator")
+                }
+                Err(error) if error.is_not_found() || error.is_conflict() => {}
+                Err(error) => return Err(error.into()),
+            }
         }
-        let name = topic.name_any();
-        let patch = finalizers_patch(topic, false);
-        match topics.patch(&name, &PatchParams::default(), &patch).await.map_err(ReconcileError::from) {
-            Ok(_) => println!("removed the finalizer of Topic {name}: timed out waiting for the operator"),
-            Err(error) if error.is_not_found() || error.is_conflict() => {}
-            Err(error) => return Err(error.into()),
-        }
+        Ok(held.len())
     }
-    Ok(())
 }

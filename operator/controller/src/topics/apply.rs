@@ -1,21 +1,15 @@
 //! Applies topic plans in three phases: finalizers, one batched admin request of each kind, and statuses.
 
 use crate::brokers::{Brokers, ConfigChange, NewPartitions, NewTopic, Refusals};
-use crate::context::{Context, ReconcileError, ignore_not_found};
-use futures::StreamExt;
+use crate::context::{Context, ReconcileError};
+use crate::dependents::{self, concurrently, set_finalizer};
 use k8s_openapi::jiff::Timestamp;
-use kube::ResourceExt;
-use kube::api::{Patch, PatchParams, PostParams};
+use ottla_operator_core::conditions;
 use ottla_operator_core::plan::Move;
-use ottla_operator_core::topic::{FINALIZER, Topic, TopicStatus};
+use ottla_operator_core::topic::{Topic, TopicStatus};
 use ottla_operator_core::topics::{Action, TopicPlan, failed};
-use ottla_operator_core::{conditions, names};
-use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-
-/// The maximum number of concurrent requests to the API server.
-const MAX_CONCURRENT_WRITES: usize = 16;
 
 /// Determines how soon the Topics are reconciled again.
 #[derive(Debug, Default)]
@@ -54,23 +48,8 @@ pub(super) async fn apply(
     }
     let statuses = plans.iter().filter_map(|plan| status(resources, plan, &refused));
     let writes = statuses.map(|(topic, status)| write_status(context, topic, status));
-    run_all(writes.collect()).await?;
+    concurrently(writes.collect()).await.into_iter().collect::<Result<(), _>>()?;
     Ok(ApplySummary { changed, refused: !refused.is_empty() })
-}
-
-/// Removes the operator's finalizer from each of `resources`.
-pub(crate) async fn remove_finalizers(context: &Context, resources: &[&Topic]) -> Result<(), ReconcileError> {
-    let writes: Vec<_> = resources.iter().map(|topic| set_finalizer(context, topic, false)).collect();
-    run_all(writes).await
-}
-
-/// Runs all writes with bounded concurrency, and then returns the first error.
-async fn run_all(
-    writes: Vec<impl Future<Output = Result<(), ReconcileError>>>,
-) -> Result<(), ReconcileError> {
-    let results: Vec<_> =
-        futures::stream::iter(writes).buffer_unordered(MAX_CONCURRENT_WRITES).collect().await;
-    results.into_iter().collect()
 }
 
 /// Updates finalizers and announces creations. Returns the resources for which that succeeded.
@@ -84,8 +63,7 @@ async fn prepare_all(
     let writes: Vec<_> = pairs
         .map(|(plan, topic)| async move { (plan.resource, topic, prepare(context, topic, plan).await) })
         .collect();
-    let results: Vec<_> =
-        futures::stream::iter(writes).buffer_unordered(MAX_CONCURRENT_WRITES).collect().await;
+    let results = concurrently(writes).await;
     let mut ready = BTreeSet::new();
     for (resource, topic, result) in results {
         match result {
@@ -102,8 +80,8 @@ async fn prepare_all(
 async fn prepare(context: &Context, topic: &Topic, plan: &TopicPlan) -> Result<(), ReconcileError> {
     for action in &plan.actions {
         match action {
-            Action::AddFinalizer => set_finalizer(context, topic, true).await?,
-            Action::RemoveFinalizer => set_finalizer(context, topic, false).await?,
+            Action::AddFinalizer => _ = set_finalizer(context, topic, true).await?,
+            Action::RemoveFinalizer => _ = set_finalizer(context, topic, false).await?,
             Action::RecordCreating => {
                 let status = TopicStatus { creating: true, ..topic.status.clone().unwrap_or_default() };
                 write_status(context, topic, status).await?;
@@ -213,25 +191,5 @@ fn status<'a>(
 async fn write_status(context: &Context, topic: &Topic, status: TopicStatus) -> Result<(), ReconcileError> {
     let mut changed = topic.clone();
     changed.status = Some(status);
-    let api = context.api::<Topic>(topic);
-    let name = topic.name_any();
-    let written =
-        context.write("topic status", api.replace_status(&name, &PostParams::default(), &changed)).await;
-    ignore_not_found(written).map(|_| ())
-}
-
-/// A patch that adds or removes the operator's finalizer. A merge patch replaces the whole list, so it is
-/// conditional on the `resourceVersion`.
-pub(crate) fn finalizers_patch(topic: &Topic, present: bool) -> Patch<serde_json::Value> {
-    let others = topic.finalizers().iter().map(String::as_str).filter(|name| *name != FINALIZER);
-    let all: Vec<&str> = others.chain(present.then_some(FINALIZER)).collect();
-    Patch::Merge(json!({"metadata": {"finalizers": all, "resourceVersion": topic.resource_version()}}))
-}
-
-async fn set_finalizer(context: &Context, topic: &Topic, present: bool) -> Result<(), ReconcileError> {
-    let patch = finalizers_patch(topic, present);
-    let params = PatchParams { field_manager: Some(names::MANAGER.to_owned()), ..PatchParams::default() };
-    let api = context.api::<Topic>(topic);
-    let written = context.write("finalizer", api.patch(&topic.name_any(), &params, &patch)).await;
-    ignore_not_found(written).map(|_| ())
+    dependents::write_status(context, &changed).await.map(drop)
 }

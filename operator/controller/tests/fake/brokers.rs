@@ -10,6 +10,7 @@ use ottla_operator::brokers::{
 use ottla_operator_core::config::Properties;
 use ottla_operator_core::observed::PartitionView;
 use ottla_operator_core::plan::Move;
+use ottla_operator_core::users::{AccessChanges, AccessView};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
@@ -20,6 +21,7 @@ pub struct FakeBrokers {
     /// The target of the latest connection.
     pub target: Mutex<Option<Target>>,
     pub metadata: Mutex<ClusterMetadata>,
+    pub access: Mutex<AccessView>,
     pub permit: Mutex<Result<PermitDecision, String>>,
     /// Runs during a permit request, to simulate a concurrent change.
     pub on_permit_request: Mutex<Option<Hook>>,
@@ -31,6 +33,7 @@ impl FakeBrokers {
             log,
             target: Mutex::default(),
             metadata: Mutex::default(),
+            access: Mutex::default(),
             permit: Mutex::new(Ok(PermitDecision::Granted {
                 epoch: 7,
                 expires_in_ms: 300_000,
@@ -53,6 +56,7 @@ impl Connector for FakeBrokers {
             log: self.log.clone(),
             target: Mutex::default(),
             metadata: Mutex::new(self.metadata.lock().unwrap().clone()),
+            access: Mutex::new(self.access.lock().unwrap().clone()),
             permit: Mutex::new(self.permit.lock().unwrap().clone()),
             on_permit_request: Mutex::new(self.on_permit_request.lock().unwrap().take()),
         };
@@ -142,6 +146,15 @@ impl Brokers for FakeAdmin {
 
     fn alter_topics(&self, changes: BTreeMap<String, ConfigChange>) -> AdminFuture<'_, Refusals> {
         self.this.done(format!("alter {}", changes.len()), Refusals::new())
+    }
+
+    fn describe_access(&self) -> AdminFuture<'_, AccessView> {
+        let access = self.this.access.lock().unwrap().clone();
+        async move { Ok(access) }.boxed()
+    }
+
+    fn alter_access(&self, changes: Vec<AccessChanges>) -> AdminFuture<'_, Refusals> {
+        self.this.done(format!("alter {} users", changes.len()), Refusals::new())
     }
 
     fn delete_topics(&self, names: Vec<String>) -> AdminFuture<'_, Refusals> {

@@ -70,9 +70,18 @@ impl FakeKubernetes {
         if let Some(object) = objects.get(path) {
             return (StatusCode::OK, object.clone());
         }
-        let is_list = ["pods", "persistentvolumeclaims", "topics", "clusters", "events", "services"]
-            .iter()
-            .any(|kind| path.ends_with(kind));
+        let is_list = [
+            "pods",
+            "persistentvolumeclaims",
+            "topics",
+            "users",
+            "secrets",
+            "clusters",
+            "events",
+            "services",
+        ]
+        .iter()
+        .any(|kind| path.ends_with(kind));
         if !is_list {
             return missing(path);
         }

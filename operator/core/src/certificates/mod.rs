@@ -105,7 +105,8 @@ impl SecretView {
     }
 }
 
-fn text<'a>(secret: &'a Secret, key: &str) -> Option<&'a str> {
+/// The value of `key`, unless it is missing, empty or not UTF-8.
+pub(crate) fn text<'a>(secret: &'a Secret, key: &str) -> Option<&'a str> {
     std::str::from_utf8(&secret.data.as_ref()?.get(key)?.0).ok().filter(|text| !text.is_empty())
 }
 

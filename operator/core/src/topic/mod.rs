@@ -7,13 +7,11 @@ mod tests;
 
 pub use status::{TopicPartitions, TopicStatus};
 
+use crate::dependent::{ClusterRef, Dependent};
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-
-/// The finalizer that keeps a Topic with `deletionPolicy: Delete` until its Kafka topic is deleted.
-pub const FINALIZER: &str = "ottla.dev/topic";
 
 /// Desired state of the topic.
 #[derive(CustomResource, KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
@@ -113,15 +111,6 @@ const fn default_partitions() -> i32 {
     1
 }
 
-/// A Cluster in the same namespace.
-#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
-#[serde(rename_all = "camelCase")]
-pub struct ClusterRef {
-    /// Name of the Cluster resource.
-    #[schemars(length(min = 1, max = 40))]
-    pub name: String,
-}
-
 /// Policy for config overrides that are not in the spec.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ConfigPolicy {
@@ -167,10 +156,12 @@ impl Topic {
     pub fn topic_name(&self) -> &str {
         self.spec.topic_name.as_deref().or(self.metadata.name.as_deref()).unwrap_or_default()
     }
+}
 
-    /// True if the resource has the operator's [`FINALIZER`].
-    #[must_use]
-    pub fn has_finalizer(&self) -> bool {
-        self.metadata.finalizers.iter().flatten().any(|name| name == FINALIZER)
+impl Dependent for Topic {
+    const FINALIZER: &'static str = "ottla.dev/topic";
+
+    fn cluster_name(&self) -> &str {
+        &self.spec.cluster_ref.name
     }
 }

@@ -11,10 +11,10 @@ mod tests;
 pub use status::{Reason, failed, is_up_to_date};
 
 use crate::config::Properties;
+use crate::dependent::{self, Dependent};
 use crate::observed::{BrokersView, PartitionView};
 use crate::plan::{Move, placement_brokers};
 use crate::topic::{Topic, TopicStatus};
-use kube::ResourceExt;
 use std::collections::BTreeMap;
 
 /// The input of [`plan`] for one cluster.
@@ -26,24 +26,16 @@ pub struct ObservedTopics<'a> {
 }
 
 /// The state of the Cluster that the Topics refer to.
+pub type ClusterState<'a> = dependent::ClusterState<'a, TopicsView<'a>>;
+
+/// The metadata that the brokers reported.
 #[derive(Debug, Clone, Copy)]
-pub enum ClusterState<'a> {
-    /// The Cluster does not exist.
-    Missing,
-    /// The Cluster or its namespace is being deleted.
-    Terminating,
-    /// Admin requests fail with this error.
-    Unreachable(&'a str),
-    /// The Cluster is paused or hibernating, as the message explains.
-    Paused(&'a str),
-    /// The brokers reported this metadata.
-    Up {
-        brokers: &'a BrokersView,
-        /// Ids of all topics, by name.
-        ids: &'a BTreeMap<String, String>,
-        /// The config overrides of the topics that [`configs_needed`] returned.
-        configs: &'a BTreeMap<String, Properties>,
-    },
+pub struct TopicsView<'a> {
+    pub brokers: &'a BrokersView,
+    /// Ids of all topics, by name.
+    pub ids: &'a BTreeMap<String, String>,
+    /// The config overrides of the topics that [`configs_needed`] returned.
+    pub configs: &'a BTreeMap<String, Properties>,
 }
 
 /// The actions and the resulting status of one Topic.
@@ -122,27 +114,15 @@ pub fn configs_needed<'a>(resources: &[&'a Topic], check_drift: bool) -> Vec<&'a
 }
 
 /// Chooses the owner among the resources that name one topic: one that is not being deleted, then the one
-/// that already manages the topic, then the oldest. Creation times have a resolution of one second, so age
-/// alone would let a new resource take a topic away.
+/// that already manages the topic, then the oldest.
 fn owners<'a>(resources: &[&'a Topic]) -> BTreeMap<&'a str, usize> {
-    let rank = |topic: &Topic| {
-        let created = topic.metadata.creation_timestamp.as_ref().map(|time| time.0);
-        let is_new = topic.status.as_ref().is_none_or(|status| status.topic_id.is_none());
-        (topic.metadata.deletion_timestamp.is_some(), is_new, created, topic.name_any(), topic.uid())
-    };
-    let mut owners: BTreeMap<&str, usize> = BTreeMap::new();
-    for (index, topic) in resources.iter().enumerate() {
-        let owner = owners.entry(topic.topic_name()).or_insert(index);
-        if resources.get(*owner).is_some_and(|before| rank(topic) < rank(before)) {
-            *owner = index;
-        }
-    }
-    owners
+    let is_new = |topic: &Topic| topic.status.as_ref().is_none_or(|status| status.topic_id.is_none());
+    dependent::owners(resources, Topic::topic_name, |topic| (topic.is_deleted(), is_new(topic)))
 }
 
 fn by_topic<'a>(observed: &ObservedTopics<'a>) -> BTreeMap<&'a str, Vec<&'a PartitionView>> {
     let mut topics: BTreeMap<&str, Vec<&PartitionView>> = BTreeMap::new();
-    if let ClusterState::Up { brokers, .. } = observed.cluster {
+    if let ClusterState::Up(TopicsView { brokers, .. }) = observed.cluster {
         for partition in &brokers.partitions {
             topics.entry(&partition.topic).or_default().push(partition);
         }

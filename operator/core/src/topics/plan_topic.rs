@@ -1,8 +1,9 @@
 //! Plans the creation, update or deletion of a single topic.
 
 use super::status::{self, Reason};
-use super::{Action, ClusterState, allowed};
+use super::{Action, ClusterState, TopicsView, allowed};
 use crate::config::Properties;
+use crate::dependent::Dependent;
 use crate::observed::{BrokersView, PartitionView};
 use crate::plan::Move;
 use crate::topic::{AdoptionPolicy, ConfigPolicy, DeletionPolicy, Topic, TopicStatus};
@@ -39,7 +40,7 @@ pub(super) fn plan(view: &TopicView<'_>, cluster: ClusterState<'_>) -> Decision 
     }
     let cluster_name = &view.topic.spec.cluster_ref.name;
     let (brokers, ids, configs) = match cluster {
-        ClusterState::Up { brokers, ids, configs } => (brokers, ids, configs),
+        ClusterState::Up(TopicsView { brokers, ids, configs }) => (brokers, ids, configs),
         ClusterState::Missing => {
             let message =
                 format!("Cluster {cluster_name} not found in this namespace; check spec.clusterRef");
@@ -120,7 +121,7 @@ fn delete(view: &TopicView<'_>, cluster: ClusterState<'_>) -> Decision {
         );
     }
     let (ids, recorded) = match (cluster, view.recorded_id()) {
-        (ClusterState::Up { ids, .. }, Some(recorded)) => (ids, recorded),
+        (ClusterState::Up(TopicsView { ids, .. }), Some(recorded)) => (ids, recorded),
         (ClusterState::Unreachable(cause) | ClusterState::Paused(cause), Some(_)) => {
             return view.decide(
                 vec![],

@@ -1,6 +1,5 @@
 use super::*;
 use crate::observed::BrokerView;
-use crate::topic::FINALIZER;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::json;
@@ -61,7 +60,8 @@ impl Metadata {
     }
 
     fn plan(&self, topics: &[&Topic]) -> Vec<TopicPlan> {
-        let cluster = ClusterState::Up { brokers: &self.view, ids: &self.ids, configs: &self.configs };
+        let cluster =
+            ClusterState::Up(TopicsView { brokers: &self.view, ids: &self.ids, configs: &self.configs });
         plan(&ObservedTopics { resources: topics, cluster })
     }
 
@@ -194,14 +194,14 @@ fn the_finalizer_follows_the_deletion_policy() {
         [Action::AddFinalizer]
     );
     let mut retained = topic("orders", json!({}));
-    retained.metadata.finalizers = Some(vec![FINALIZER.to_owned()]);
+    retained.metadata.finalizers = Some(vec![Topic::FINALIZER.to_owned()]);
     assert_eq!(brokers.plan_one(&retained).0, [Action::RemoveFinalizer]);
 }
 
 #[test]
 fn a_deleted_resource_deletes_only_the_topic_with_its_id() {
     let mut terminating = known(topic("orders", json!({"deletionPolicy": "Delete"})), "A", &[]);
-    terminating.metadata.finalizers = Some(vec![FINALIZER.to_owned()]);
+    terminating.metadata.finalizers = Some(vec![Topic::FINALIZER.to_owned()]);
     terminating.metadata.deletion_timestamp = Some(Time(Timestamp::UNIX_EPOCH));
     assert_eq!(Metadata::new().with("orders", "A", 2, &[0]).plan_one(&terminating).0, [Action::Delete]);
     assert_eq!(Metadata::new().plan_one(&terminating).0, [Action::RemoveFinalizer]);
@@ -220,7 +220,7 @@ fn a_deleted_resource_deletes_only_the_topic_with_its_id() {
 #[test]
 fn the_finalizer_is_removed_if_the_cluster_is_missing_or_terminating() {
     let mut terminating = known(topic("orders", json!({"deletionPolicy": "Delete"})), "A", &[]);
-    terminating.metadata.finalizers = Some(vec![FINALIZER.to_owned()]);
+    terminating.metadata.finalizers = Some(vec![Topic::FINALIZER.to_owned()]);
     terminating.metadata.deletion_timestamp = Some(Time(Timestamp::UNIX_EPOCH));
     for cluster in [ClusterState::Missing, ClusterState::Terminating] {
         let plans = plan(&ObservedTopics { resources: &[&terminating], cluster });
@@ -266,7 +266,7 @@ fn only_the_last_resource_that_names_a_topic_deletes_it() {
     for (policy, name) in [("Delete", "a"), ("Delete", "z"), ("Retain", "a"), ("Retain", "z")] {
         let mut old =
             known(topic("m", json!({"topicName": "payments", "deletionPolicy": "Delete"})), "P", &[]);
-        old.metadata.finalizers = Some(vec![FINALIZER.to_owned()]);
+        old.metadata.finalizers = Some(vec![Topic::FINALIZER.to_owned()]);
         let mut new = topic(name, json!({"topicName": "payments", "deletionPolicy": policy}));
         assert_eq!(reason(&brokers.plan(&[&old, &new])[1].status), "Conflict");
 

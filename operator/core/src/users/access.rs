@@ -1,0 +1,157 @@
+//! Compares the credentials, ACLs and quotas that a User wants with those that the brokers have.
+
+use crate::user::{AclRule, Managed, User};
+use ottla_security::sasl::Password;
+use ottla_types::acl::Acl;
+use ottla_types::quota::QuotaKey;
+use ottla_types::scram::ScramMechanism;
+use ottla_types::security::Principal;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The credentials, ACLs and quotas of all users of a cluster. Users are keyed by the names of their principals.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct AccessView {
+    pub credentials: BTreeMap<String, BTreeSet<ScramMechanism>>,
+    /// `None` if authorization is disabled.
+    pub acls: Option<BTreeSet<Acl>>,
+    pub quotas: BTreeMap<String, BTreeMap<QuotaKey, f64>>,
+}
+
+/// The changes on the brokers for one principal.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct AccessChanges {
+    /// The name of the principal, without `User:`.
+    pub user: String,
+    pub delete_credentials: Vec<ScramMechanism>,
+    pub set_credential: Option<(ScramMechanism, Password)>,
+    pub create_acls: Vec<Acl>,
+    pub delete_acls: Vec<Acl>,
+    /// The new limit for each key; `None` removes the limit.
+    pub quotas: BTreeMap<QuotaKey, Option<f64>>,
+}
+
+impl AccessChanges {
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.delete_credentials.is_empty()
+            && self.set_credential.is_none()
+            && self.create_acls.is_empty()
+            && self.delete_acls.is_empty()
+            && self.quotas.is_empty()
+    }
+}
+
+/// The entries that a principal should have. The default is none at all.
+#[derive(Debug, Default)]
+pub(super) struct Wanted {
+    mechanism: Option<ScramMechanism>,
+    acls: BTreeSet<Acl>,
+    quotas: BTreeMap<QuotaKey, f64>,
+}
+
+impl Wanted {
+    pub(super) fn by(user: &User) -> Self {
+        Self {
+            mechanism: user.scram_mechanism(),
+            acls: acls_of(&user.spec.acls, &user.principal()),
+            quotas: user.spec.quotas.unwrap_or_default().limits(),
+        }
+    }
+}
+
+/// The changes for a principal, and the entries that its User manages before and after they are accepted.
+#[derive(Debug, Default)]
+pub(super) struct Difference {
+    pub changes: AccessChanges,
+    pub during: Managed,
+    pub after: Managed,
+    /// ACLs have to be created or deleted, but authorization is disabled.
+    pub needs_authorization: bool,
+    /// The number of wanted ACLs that exist without being managed.
+    pub foreign_acls: usize,
+}
+
+impl Difference {
+    /// `password` is set if the brokers do not have the current one.
+    pub(super) fn new(
+        principal: &Principal,
+        managed: &Managed,
+        wanted: &Wanted,
+        password: Option<Password>,
+        view: &AccessView,
+    ) -> Self {
+        let mut difference = Self::default();
+        principal.name().clone_into(&mut difference.changes.user);
+        difference.compare_credentials(&managed.credentials, wanted.mechanism, password);
+        difference.compare_quotas(&managed.quotas, &wanted.quotas, view.quotas.get(principal.name()));
+        match &view.acls {
+            Some(existing) => {
+                difference.compare_acls(&acls_of(&managed.acls, principal), &wanted.acls, existing)
+            }
+            None => {
+                difference.needs_authorization = !wanted.acls.is_empty() || !managed.acls.is_empty();
+                (difference.during.acls, difference.after.acls) =
+                    (managed.acls.clone(), managed.acls.clone());
+            }
+        }
+        difference
+    }
+
+    fn compare_credentials(
+        &mut self,
+        managed: &[String],
+        wanted: Option<ScramMechanism>,
+        password: Option<Password>,
+    ) {
+        self.changes.set_credential = wanted.zip(password);
+        for mechanism in ScramMechanism::ALL {
+            let (name, is_wanted) = (mechanism.name().to_owned(), wanted == Some(mechanism));
+            if !managed.contains(&name) && !(is_wanted && self.changes.set_credential.is_some()) {
+                continue;
+            }
+            self.during.credentials.push(name.clone());
+            if is_wanted {
+                self.after.credentials.push(name);
+            } else {
+                self.changes.delete_credentials.push(mechanism);
+            }
+        }
+    }
+
+    fn compare_quotas(
+        &mut self,
+        managed: &[String],
+        wanted: &BTreeMap<QuotaKey, f64>,
+        existing: Option<&BTreeMap<QuotaKey, f64>>,
+    ) {
+        for key in QuotaKey::ALL {
+            let (name, value) = (key.name().to_owned(), wanted.get(&key));
+            let is_managed = managed.contains(&name);
+            let must_change = match value {
+                Some(_) => value != existing.and_then(|existing| existing.get(&key)),
+                None => is_managed,
+            };
+            if must_change {
+                self.changes.quotas.insert(key, value.copied());
+            }
+            if must_change || is_managed {
+                self.after.quotas.extend(value.map(|_| name.clone()));
+                self.during.quotas.push(name);
+            }
+        }
+    }
+
+    /// Deletions do not depend on `existing`, because the broker that reported it may lag behind.
+    fn compare_acls(&mut self, managed: &BTreeSet<Acl>, wanted: &BTreeSet<Acl>, existing: &BTreeSet<Acl>) {
+        self.changes.create_acls = wanted.iter().filter(|acl| !existing.contains(acl)).cloned().collect();
+        self.changes.delete_acls = managed.difference(wanted).cloned().collect();
+        let during: BTreeSet<&Acl> = managed.iter().chain(&self.changes.create_acls).collect();
+        self.foreign_acls = wanted.iter().filter(|acl| !during.contains(acl)).count();
+        self.after.acls = AclRule::group(during.iter().copied().filter(|acl| wanted.contains(acl)));
+        self.during.acls = AclRule::group(during);
+    }
+}
+
+fn acls_of(rules: &[AclRule], principal: &Principal) -> BTreeSet<Acl> {
+    rules.iter().flat_map(|rule| rule.acls(principal)).collect()
+}

@@ -1,0 +1,172 @@
+//! Builds the Secret of a User, keeping the password and the certificate that it already has.
+
+use super::client_settings::{self, Credential};
+use super::status::{Outcome, Reason};
+use super::{UsersView, validate};
+use crate::certificates::{self, text};
+use crate::dependent::Dependent;
+use crate::names;
+use crate::user::{DeletionPolicy, Method, SecretKeyRef, User};
+use k8s_openapi::ByteString;
+use k8s_openapi::api::core::v1::Secret;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
+use kube::{Resource, ResourceExt};
+use ottla_security::certificates::{CertificateInfo, IssuedCertificate};
+use ottla_security::sasl::Password;
+use std::collections::BTreeMap;
+
+/// Selects the Secrets of all Users.
+pub const SECRET_SELECTOR: &str =
+    "app.kubernetes.io/managed-by=ottla-operator,app.kubernetes.io/component=user";
+const COMPONENT: (&str, &str) = ("app.kubernetes.io/component", "user");
+const MANAGED_BY: (&str, &str) = ("app.kubernetes.io/managed-by", names::MANAGER);
+/// The annotation that names the User of a Secret. A label's value would be too short.
+const USER: &str = "ottla.dev/user";
+/// The annotation that changes with the password. Unlike a hash, it can be copied to the status safely.
+const PASSWORD_REVISION: &str = "ottla.dev/password-revision";
+const MAX_PASSWORD_BYTES: usize = 1024;
+
+pub(super) struct ClientSecret {
+    /// The Secret to write, unless the existing one is up to date.
+    pub changed: Option<Secret>,
+    pub password: Option<RevisedPassword>,
+    pub certificate_not_after: Option<Time>,
+    /// Why the Secret lacks the settings of a listener.
+    pub problem: Option<Outcome>,
+}
+
+pub(super) struct RevisedPassword {
+    pub password: Password,
+    pub revision: String,
+}
+
+/// The name of the Cluster, if the operator created this Secret for one of its Users.
+#[must_use]
+pub fn cluster_of_secret(secret: &ObjectMeta) -> Option<&str> {
+    let label = |key: &str| secret.labels.as_ref()?.get(key).map(String::as_str);
+    let is_ours = [COMPONENT, MANAGED_BY].iter().all(|(key, value)| label(key) == Some(value));
+    label(names::CLUSTER_LABEL).filter(|_| is_ours)
+}
+
+pub(super) fn build(user: &User, view: &UsersView) -> Result<ClientSecret, Outcome> {
+    let existing = own_secret(user, view)?;
+    let credential = match (user.scram_mechanism(), user.method()) {
+        (Some(mechanism), _) => Credential::Password(mechanism, password(user, existing, view)?),
+        (None, Some(Method::Tls)) => Credential::Certificate(certificate(user, existing, view)?),
+        (None, _) => Credential::External,
+    };
+    let listener = client_settings::listener(user, &view.cluster);
+    let values = client_settings::values(user, &credential, listener.clone().ok().flatten(), view);
+    let mut secret = with_values(user, existing, values);
+    let (password, certificate_not_after) = match credential {
+        Credential::Password(_, password) => {
+            let revision = revision(existing, &secret, view);
+            secret.annotations_mut().insert(PASSWORD_REVISION.to_owned(), revision.clone());
+            (Some(RevisedPassword { password, revision }), None)
+        }
+        Credential::Certificate(issued) => {
+            let info = CertificateInfo::from_pem(issued.certificate_pem.as_bytes()).ok();
+            (None, info.map(|info| Time(certificates::not_after(&info))))
+        }
+        Credential::External => (None, None),
+    };
+    let changed = (existing != Some(&secret)).then_some(secret);
+    Ok(ClientSecret { changed, password, certificate_not_after, problem: listener.err() })
+}
+
+/// The existing Secret, which may stem from an earlier User of the same name.
+fn own_secret<'a>(user: &User, view: &'a UsersView) -> Result<Option<&'a Secret>, Outcome> {
+    let name = user.secret_name();
+    let is_own = |secret: &Secret| {
+        cluster_of_secret(&secret.metadata) == Some(user.cluster_name())
+            && secret.annotations().get(USER) == user.metadata.name.as_ref()
+    };
+    let why = match view.secrets.get(name) {
+        _ if validate::is_cluster_secret(name) => "has a name that is reserved for Clusters",
+        Some(secret) if !is_own(secret) => "exists and was not created for this User",
+        existing => return Ok(existing),
+    };
+    Err(Reason::SecretConflict
+        .because(format!("Secret {name} {why}; create the User with another spec.secretName")))
+}
+
+/// Replaces the data. Labels, annotations and owners that others have added are kept.
+fn with_values(user: &User, existing: Option<&Secret>, values: BTreeMap<&str, String>) -> Secret {
+    let mut secret = existing.cloned().unwrap_or_default();
+    let data = values.into_iter().map(|(key, value)| (key.to_owned(), ByteString(value.into_bytes())));
+    secret.data = Some(data.collect());
+    secret.metadata.name = Some(user.secret_name().to_owned());
+    secret.metadata.namespace = user.namespace();
+    let labels = [COMPONENT, MANAGED_BY, (names::CLUSTER_LABEL, user.cluster_name())];
+    secret.labels_mut().extend(labels.map(|(key, value)| (key.to_owned(), value.to_owned())));
+    secret.annotations_mut().insert(USER.to_owned(), user.name_any());
+    let mut owners = secret.metadata.owner_references.take().unwrap_or_default();
+    owners.retain(|owner| owner.kind != User::kind(&()) || owner.api_version != User::api_version(&()));
+    if user.spec.deletion_policy == DeletionPolicy::Delete {
+        owners.extend(user.controller_owner_ref(&()));
+    }
+    secret.metadata.owner_references = Some(owners).filter(|owners| !owners.is_empty());
+    secret
+}
+
+fn password(user: &User, existing: Option<&Secret>, view: &UsersView) -> Result<Password, Outcome> {
+    let (source, found) = match user.password_from() {
+        Some(SecretKeyRef { name, key }) => {
+            let secret = view.secrets.get(name);
+            // The password is copied into the User's Secret, which must not reveal the operator's other secrets.
+            let is_managed =
+                |secret: &Secret| secret.labels().get(MANAGED_BY.0).is_some_and(|by| by == MANAGED_BY.1);
+            if validate::is_cluster_secret(name) || secret.is_some_and(is_managed) {
+                let message = format!("Secret {name} belongs to the operator and cannot provide a password");
+                return Err(Reason::PasswordUnavailable.because(message));
+            }
+            (format!("key {key} of Secret {name}"), secret.and_then(|secret| text(secret, key)))
+        }
+        None => match existing.and_then(|secret| text(secret, client_settings::PASSWORD)) {
+            None => return Ok(Password::generate()),
+            kept => (format!("the password in Secret {}", user.secret_name()), kept),
+        },
+    };
+    let why = match found {
+        None => "is missing, empty or not text",
+        Some(text) if text.trim() != text || text.contains(char::is_control) => {
+            "has a line break, a control character or surrounding spaces"
+        }
+        Some(text) if text.len() > MAX_PASSWORD_BYTES => "is too long",
+        Some(text) => return Ok(Password::new(text)),
+    };
+    Err(Reason::PasswordUnavailable.because(format!("{source} {why}")))
+}
+
+/// The JAAS entry holds the password that the operator last wrote, even if the key `password` has been edited since.
+fn revision(existing: Option<&Secret>, new: &Secret, view: &UsersView) -> String {
+    let jaas = |secret| text(secret, client_settings::JAAS_CONFIG);
+    let unchanged = existing.filter(|existing| jaas(existing) == jaas(new));
+    let kept = unchanged.and_then(|existing| existing.annotations().get(PASSWORD_REVISION).cloned());
+    kept.unwrap_or_else(|| view.now.to_string())
+}
+
+fn certificate(
+    user: &User,
+    existing: Option<&Secret>,
+    view: &UsersView,
+) -> Result<IssuedCertificate, Outcome> {
+    let unavailable = |why: &str| Reason::CertificateUnavailable.because(why);
+    let ca = view
+        .clients_ca
+        .as_ref()
+        .ok_or_else(|| unavailable("the Cluster has no clients CA; it needs a TLS listener"))?;
+    let lifetime = view.cluster.spec.tls.clone().unwrap_or_default().certificate_validity_seconds;
+    let value = |key| existing.and_then(|secret| text(secret, key));
+    match (value(client_settings::CERTIFICATE), value(client_settings::PRIVATE_KEY)) {
+        (Some(certificate), Some(key))
+            if value(client_settings::USER_NAME) == Some(user.user_name())
+                && !ca.needs_renewal(certificate.as_bytes(), lifetime, view.now) =>
+        {
+            Ok(IssuedCertificate { certificate_pem: certificate.to_owned(), key_pem: key.to_owned() })
+        }
+        _ => ca
+            .issue_client(user.user_name(), lifetime, view.now)
+            .map_err(|error| unavailable(&error.to_string())),
+    }
+}

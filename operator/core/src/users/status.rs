@@ -1,0 +1,53 @@
+//! The reasons of a User's Ready condition, which `docs/security/users.md` explains.
+
+use crate::conditions;
+use crate::user::{User, UserStatus};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Reason {
+    Ready,
+    Changing,
+    Deleting,
+    ClusterMissing,
+    ClusterUnreachable,
+    Paused,
+    Invalid,
+    Conflict,
+    ReservedPrincipal,
+    SecretConflict,
+    PasswordUnavailable,
+    CertificateUnavailable,
+    NoListener,
+    AuthorizationDisabled,
+    Refused,
+}
+
+/// A reason with the message for the administrator.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Outcome {
+    pub reason: Reason,
+    pub message: String,
+}
+
+impl Reason {
+    pub(super) fn because(self, message: impl Into<String>) -> Outcome {
+        Outcome { reason: self, message: message.into() }
+    }
+}
+
+impl Outcome {
+    /// Sets the condition of `status` for the current generation of `user`.
+    pub(super) fn report(&self, user: &User, mut status: UserStatus) -> UserStatus {
+        let (generation, reason) = (user.metadata.generation, format!("{:?}", self.reason));
+        status.observed_generation = generation;
+        let is_ready = self.reason == Reason::Ready;
+        conditions::set(&mut status.conditions, "Ready", is_ready, &reason, &self.message, generation);
+        status
+    }
+}
+
+/// The status of a User after the brokers or the API server refused a change.
+#[must_use]
+pub fn refused(user: &User, message: &str) -> UserStatus {
+    Reason::Refused.because(message).report(user, user.status.clone().unwrap_or_default())
+}
