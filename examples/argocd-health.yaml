@@ -19,6 +19,8 @@ data:
       end
     end
     local ready = conditions.Ready or {}
-    local waiting = {ClusterMissing = "Progressing", ClusterUnreachable = "Progressing", Paused = "Suspended"}
+    local waiting = {ClusterMissing = "Progressing", ClusterUnreachable = "Progressing", Paused = "Suspended",
+      Changing = "Progressing", Deleting = "Progressing"}
     return {status = waiting[ready.reason or ""] or "Degraded", message = ready.message}
   resource.customizations.health.ottla.dev_Topic: *health
+  resource.customizations.health.ottla.dev_User: *health

@@ -75,6 +75,14 @@ cluster:
 #   orders: {remove: true}
 topics: {}
 
+# Users of that cluster, by name; as in `kubectl explain ottlauser.spec` without clusterRef. Each gets a Secret.
+#   shop:
+#     authentication: {type: scram-sha-512}
+#     acls: [{resource: Topic, name: orders, operations: [Read, Write]}]
+# A User that is left out keeps its access. To delete one:
+#   shop: {remove: true}
+users: {}
+
 monitoring:
   # The monitors and rules require the Prometheus Operator (monitoring.coreos.com).
   podMonitor:

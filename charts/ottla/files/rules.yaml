@@ -235,6 +235,13 @@ groups:
         annotations:
           runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlatopicnotready
           summary: '{{ $value }} Topics of cluster {{ $labels.cluster }} are not Ready'
+      - alert: OttlaUserNotReady
+        expr: max by (namespace, cluster) (ottla_operator_users_not_ready) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlausernotready
+          summary: '{{ $value }} Users of cluster {{ $labels.cluster }} are not Ready'
       - alert: OttlaRollWaits
         expr: >-
           max by (namespace, cluster, reason) (ottla_operator_roll_waiting) > 0

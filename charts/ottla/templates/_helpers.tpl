@@ -38,6 +38,21 @@
 {{- toJson $spec -}}
 {{- end -}}
 
+{{- /* The Users of the values, as JSON. A secure cluster also has an administrator, whose fields the values can replace. */ -}}
+{{- define "ottla.users" -}}
+{{- $users := deepCopy (.Values.users | default dict) -}}
+{{- if .Values.cluster.secure -}}
+{{- $acls := list (dict "resource" "Cluster" "operations" (list "All")) -}}
+{{- range list "Topic" "Group" "TransactionalId" -}}
+{{- $acls = append $acls (dict "resource" . "name" "*" "operations" (list "All")) -}}
+{{- end -}}
+{{- $admin := dict "authentication" (dict "type" "scram-sha-512") "acls" $acls "remove" .Values.cluster.remove -}}
+{{- $name := printf "%s-admin" (include "ottla.cluster" .) -}}
+{{- $_ := set $users $name (mergeOverwrite $admin (get $users $name | default dict)) -}}
+{{- end -}}
+{{- toJson $users -}}
+{{- end -}}
+
 {{- /* Not empty if `helm test` can connect: as the admin User, or anonymously to the default listener. */ -}}
 {{- define "ottla.isTestable" -}}
 {{- $spec := .Values.cluster.spec | default dict -}}

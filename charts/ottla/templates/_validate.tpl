@@ -16,7 +16,7 @@
 {{- $type = $type | default (ternary "integer" "number" (regexMatch "^-?[0-9]+$" (toJson .value))) -}}
 {{- $invalid := printf "%s: %s: Invalid value: %s" .subject .path (toJson .value) -}}
 {{- if eq $type "null" -}}
-{{- else if and .schema.type (ne .schema.type $type) -}}
+{{- else if and .schema.type (ne .schema.type $type) (not (and (eq .schema.type "number") (eq $type "integer"))) -}}
   {{- fail (printf "%s: %s in body must be of type %s: %q" $invalid .path .schema.type $type) -}}
 {{- else if and .schema.enum (not (has .value .schema.enum)) -}}
   {{- fail (printf "%s: %s: Unsupported value: %q: supported values: \"%s\"" .subject .path .value (join "\", \"" (compact .schema.enum))) -}}

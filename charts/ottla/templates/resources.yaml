@@ -1,4 +1,4 @@
-{{- /* The Cluster and Topics of the values. Helm cannot create a custom resource in the release that installs its CRD, so they are kept
+{{- /* The Cluster, Topics and Users of the values. Helm cannot create a custom resource in the release that installs its CRD, so they are kept
    in a ConfigMap and a Job applies them. They are not objects of the release, so leaving one out of the values does not delete it. */}}
 {{- $name := printf "%s-resources" (include "ottla.fullname" .) }}
 {{- $labels := dict "app.kubernetes.io/instance" .Release.Name "app.kubernetes.io/managed-by" .Release.Service "app.kubernetes.io/part-of" "ottla" }}
@@ -18,12 +18,14 @@
 {{- include "ottla.validate" (dict "resource" $resource "definition" (.Files.Get "files/crds/clusters.ottla.dev.yaml" | fromYaml) "configKeys" $configKeys) }}
 {{- $_ := set $data (ternary "cluster.json" "remove-cluster.json" (empty .Values.cluster.remove)) (toPrettyJson $resource) }}
 {{- end }}
-{{- $definition := .Files.Get "files/crds/topics.ottla.dev.yaml" | fromYaml }}
-{{- range $topic, $values := .Values.topics }}
+{{- range $kind, $all := dict "Topic" .Values.topics "User" (include "ottla.users" . | fromJson) }}
+{{- $definition := $.Files.Get (printf "files/crds/%ss.ottla.dev.yaml" (lower $kind)) | fromYaml }}
+{{- range $resourceName, $values := $all }}
 {{- $spec := merge (omit $values "remove") (dict "clusterRef" (dict "name" (include "ottla.cluster" $))) }}
-{{- $resource := dict "apiVersion" "ottla.dev/v1" "kind" "Topic" "metadata" (dict "name" $topic "labels" $resourceLabels) "spec" $spec }}
+{{- $resource := dict "apiVersion" "ottla.dev/v1" "kind" $kind "metadata" (dict "name" $resourceName "labels" $resourceLabels) "spec" $spec }}
 {{- include "ottla.validate" (dict "resource" $resource "definition" $definition "configKeys" $configKeys) }}
-{{- $_ := set $data (printf "%stopic-%s.json" (ternary "" "remove-" (empty $values.remove)) $topic) (toPrettyJson $resource) }}
+{{- $_ := set $data (printf "%s%s-%s.json" (ternary "" "remove-" (empty $values.remove)) (lower $kind) $resourceName) (toPrettyJson $resource) }}
+{{- end }}
 {{- end }}
 {{- /* An upgrade that omits the values keeps what `helm uninstall` needs later, including an image that is known to work. */}}
 {{- $installed := lookup "v1" "ConfigMap" .Release.Namespace $name }}
@@ -60,7 +62,7 @@ metadata:
   labels: {{- toYaml $labels | nindent 4 }}
 rules:
   - apiGroups: [ottla.dev]
-    resources: [clusters, topics]
+    resources: [clusters, topics, users]
     verbs: [get, list, create, patch, delete]
   - apiGroups: [""]
     resources: [configmaps]

@@ -138,6 +138,7 @@ INCIDENTS = [
     ("ClusterNotReady", 10, {series("ottla_operator_cluster_problem", problem="not_ready"): 1}, {}, "Cluster prod is not Ready"),
     ("ClusterStalled", 10, {series("ottla_operator_cluster_problem", problem="stalled"): 1}, {}, "The spec of cluster prod cannot be applied"),
     ("TopicNotReady", 15, {series("ottla_operator_topics_not_ready"): 5}, {}, "5 Topics of cluster prod are not Ready"),
+    ("UserNotReady", 15, {series("ottla_operator_users_not_ready"): 5}, {}, "5 Users of cluster prod are not Ready"),
     ("RollWaits", 30, {series("ottla_operator_roll_waiting", reason="Quorum"): 1}, {"reason": "Quorum"}, "The rolling restart of cluster prod is blocked: Quorum"),
 ]
 

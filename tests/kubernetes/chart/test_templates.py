@@ -136,6 +136,17 @@ def test_the_spec_refines_a_secure_cluster():
     assert 'Unsupported value: "kerberos"' in refused(cluster={"enabled": True, "spec": {"listeners": listeners}})
 
 
+def test_users_are_rendered_and_a_secure_cluster_has_an_administrator():
+    users = {"shop": {"quotas": {"producerByteRate": 10_000_000, "requestPercentage": 50}}, "old": {"remove": True},
+             "prod-admin": {"secretName": "root"}}
+    data = render(cluster={"enabled": True, "name": "prod", "secure": True}, users=users)["ConfigMap", "ottla-resources"]["data"]
+    assert sorted(data) == ["cluster.json", "remove-user-old.json", "user-prod-admin.json", "user-shop.json"]
+    assert json.loads(data["user-shop.json"])["spec"] == {"clusterRef": {"name": "prod"}, **users["shop"]}
+    admin = json.loads(data["user-prod-admin.json"])["spec"]
+    assert (admin["secretName"], admin["authentication"], len(admin["acls"])) == ("root", {"type": "scram-sha-512"}, 4)
+    assert 'Unsupported value: "Reed"' in refused(users={"u": {"acls": [{"resource": "Topic", "operations": ["Reed"]}]}})
+
+
 def test_topics_may_refer_to_a_cluster_outside_the_release():
     data = render(topics={"orders": {"clusterRef": {"name": "other"}}})["ConfigMap", "ottla-resources"]["data"]
     assert list(data) == ["topic-orders.json"]
