@@ -38,12 +38,12 @@ class Namespace:
 
     def wipe(self):
         """Deletes the namespace, by force after 20 seconds. Without an operator, brokers wait for each other
-        and Topics keep their finalizers."""
+        and Topics and Users keep their finalizers."""
         try:
             self.destroy(20)
         except Refused:
             self.run("delete", "pods", "--all", "--force", "--grace-period=0", timeout=120)
-            held = [item for item in self.find_all("topics") if item["metadata"].get("finalizers")]
+            held = [item for item in self.find_all("topics") + self.find_all("users") if item["metadata"].get("finalizers")]
             for item in held:
                 item["metadata"]["finalizers"] = []
             if held:
