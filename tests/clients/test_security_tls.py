@@ -43,13 +43,19 @@ def listener_settings(pki):
     ca, server, folder = pki.ca, pki.server, pki.folder
     mount_secret(folder / "secret", server.secret(ca.pem))
     encrypted = openssl("pkcs8", "-topk8", "-v2", "aes256", "-in", server.key, "-passout", f"pass:{PASSWORD}")
+    legacy = openssl("pkcs8", "-topk8", "-v1", "PBE-SHA1-3DES", "-in", server.key, "-passout", f"pass:{PASSWORD}")
+    (folder / "legacy.pem").write_text(legacy + server.certificate.read_text())
     keytool("-genkeypair", "-keystore", folder / "keytool.p12", "-keyalg", "RSA", "-dname", "CN=localhost")
     keytool("-importcert", "-keystore", folder / "trust.p12", "-file", ca.certificate)
     pkcs12 = {"ssl.keystore.type": "PKCS12", "ssl.keystore.password": PASSWORD, "ssl.truststore.password": PASSWORD}
     return {
         "SSL": {},
         "MTLS": {"ssl.client.auth": "required", "ssl.principal.mapping.rules": "RULE:^CN=(.*),O=Example$/$1/L"},
-        "REQUESTED": {"ssl.client.auth": "requested"},
+        "REQUESTED": {
+            "ssl.client.auth": "requested",
+            "ssl.keystore.location": folder / "legacy.pem",
+            "ssl.key.password": PASSWORD,
+        },
         "TLS12": {"ssl.enabled.protocols": "TLSv1.2", "ssl.cipher.suites": "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256"},
         "INLINE": {
             "ssl.keystore.location": "",

@@ -21,7 +21,7 @@ impl fmt::Debug for ClientTls {
 
 impl ClientTls {
     pub fn new(settings: &TlsSettings, stores: &Stores) -> Result<Self, TlsError> {
-        let verifier = Verifier::new(stores.trusted_or_system()?, settings)?;
+        let verifier = Verifier::new(stores.trusted_or_system()?, settings);
         let builder = ClientConfig::builder_with_provider(settings.provider.clone())
             .with_protocol_versions(&settings.versions)
             .map_err(|error| TlsError::new("ssl.enabled.protocols", error))?

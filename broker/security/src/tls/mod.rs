@@ -5,6 +5,7 @@
 //! [`Stores::decode`] the keys and certificates in those.
 
 mod client;
+mod pem;
 mod principal;
 mod server;
 mod settings;

@@ -37,7 +37,7 @@ pub fn server_config(
         // The system's CAs are no fallback here: they would admit the holder of any public certificate.
         let trusted = stores.trusted.clone();
         let trusted = trusted.ok_or_else(|| TlsError::new(TRUSTSTORE, "is needed for ssl.client.auth"))?;
-        let verifier = Verifier::new(trusted, settings)?.with_client_auth(client_auth);
+        let verifier = Verifier::new(trusted, settings).with_client_auth(client_auth);
         let mut config = builder.with_client_cert_verifier(Arc::new(verifier)).with_cert_resolver(identity);
         // A resumed session is not asked for its certificate again, and would outlive its expiry.
         config.session_storage = Arc::new(NoServerSessionStorage {});
@@ -65,7 +65,7 @@ impl Stores {
             )
         };
         let chain = &self.require_identity()?.cert;
-        let verifier = Verifier::new(self.trusted_or_system()?, settings)?;
+        let verifier = Verifier::new(self.trusted_or_system()?, settings);
         let now = UnixTime::since_unix_epoch(now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default());
         let server = format!("server at {host}");
         let name = ServerName::try_from(host).map_err(|error| rejected(&*server, &error))?;

@@ -3,15 +3,14 @@
 //! The format is recognized by content. `ssl.keystore.type` defaults to JKS, but `keytool` has written PKCS12
 //! since Java 9, so the setting is often wrong.
 
+use super::pem::{self, Pem};
 use super::settings::{KEYSTORE, Store, TRUSTSTORE};
 use super::{StoreContents, TlsError, TlsSettings};
 use crate::certificates::{self, CertificateError, CertificateInfo};
-use base64::prelude::{BASE64_STANDARD, Engine};
 use p12_keystore::{KeyStore, KeyStoreEntry, Pkcs12ImportPolicy};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
 use std::sync::Arc;
-use x509_parser::asn1_rs::{Any, FromDer};
 
 const JKS_MAGIC: [u8; 4] = [0xfe, 0xed, 0xfe, 0xed];
 const JCEKS_MAGIC: [u8; 4] = [0xce; 4];
@@ -71,9 +70,9 @@ fn describe<'a>(certificates: impl Iterator<Item = &'a CertificateDer<'static>>)
 }
 
 fn identity(settings: &TlsSettings, store: &Store, bytes: &[u8]) -> Result<Arc<CertifiedKey>, String> {
-    let (key, chain) = if is_pem(bytes) {
-        let sections = pem_sections(bytes)?;
-        (pem_key(&sections, settings.key_password.as_deref())?, pem_certificates(sections))
+    let (key, chain) = if pem::is_pem(bytes) {
+        let pem = Pem::parse(bytes)?;
+        (pem.private_key(settings.key_password.as_deref())?, pem.into_certificates())
     } else {
         let store = pkcs12(bytes, &store.password, Pkcs12ImportPolicy::Strict)?;
         let (_, entry) =
@@ -95,8 +94,8 @@ fn identity(settings: &TlsSettings, store: &Store, bytes: &[u8]) -> Result<Arc<C
 }
 
 fn trusted(store: &Store, bytes: &[u8]) -> Result<Certificates, String> {
-    if is_pem(bytes) {
-        return checked(pem_certificates(pem_sections(bytes)?));
+    if pem::is_pem(bytes) {
+        return checked(Pem::parse(bytes)?.into_certificates());
     }
     let certificates = |policy| -> Result<Certificates, String> {
         let store = pkcs12(bytes, &store.password, policy)?;
@@ -129,66 +128,4 @@ fn pkcs12(bytes: &[u8], password: &str, policy: Pkcs12ImportPolicy) -> Result<Ke
         p12_keystore::error::Error::MacError(_) => "the password of the PKCS12 store is wrong".to_owned(),
         error => format!("the content is neither PEM nor a readable PKCS12 store ({error})"),
     })
-}
-
-fn is_pem(bytes: &[u8]) -> bool {
-    bytes.windows(BEGIN.len()).any(|window| window == BEGIN.as_bytes())
-}
-
-const BEGIN: &str = "-----BEGIN ";
-
-struct PemSection {
-    label: String,
-    der: Vec<u8>,
-}
-
-/// Unlike the parser of rustls, this one needs no line breaks, which a properties file drops from its values.
-fn pem_sections(bytes: &[u8]) -> Result<Vec<PemSection>, String> {
-    let section = |text: &str| {
-        let (label, rest) = text.split_once("-----")?;
-        let (body, _) = rest.split_once(&format!("-----END {label}-----"))?;
-        let der = BASE64_STANDARD.decode(body.split_whitespace().collect::<String>()).ok()?;
-        Some(PemSection { label: label.to_owned(), der })
-    };
-    let text = String::from_utf8_lossy(bytes);
-    if text.contains("Proc-Type: 4,ENCRYPTED") {
-        return Err(unsupported_encryption());
-    }
-    let sections: Option<_> = text.split(BEGIN).skip(1).map(section).collect();
-    sections.ok_or_else(|| "a PEM section is malformed or incomplete".to_owned())
-}
-
-fn pem_certificates(sections: Vec<PemSection>) -> Certificates {
-    let certificates = sections.into_iter().filter(|section| section.label == "CERTIFICATE");
-    certificates.map(|section| section.der.into()).collect()
-}
-
-fn pem_key(sections: &[PemSection], password: Option<&str>) -> Result<Vec<u8>, String> {
-    let mut keys = sections.iter().filter(|section| section.label.ends_with("PRIVATE KEY"));
-    match (keys.next(), keys.next()) {
-        (None, _) => Err("the store has no private key".to_owned()),
-        (Some(_), Some(_)) => Err("the store has more than one private key".to_owned()),
-        (Some(key), None) if key.label == "ENCRYPTED PRIVATE KEY" => decrypt(
-            &key.der,
-            password.ok_or("the private key is encrypted, but ssl.key.password is not set")?,
-        ),
-        (Some(key), None) => Ok(key.der.clone()),
-    }
-}
-
-/// Decrypts an `EncryptedPrivateKeyInfo` (RFC 5958), which is a sequence of the scheme and the ciphertext.
-fn decrypt(der: &[u8], password: &str) -> Result<Vec<u8>, String> {
-    let fields = || {
-        let sequence = Any::from_der(der).ok()?.1.data;
-        let (rest, _) = Any::from_der(sequence).ok()?;
-        let scheme = pkcs5::EncryptionScheme::try_from(&sequence[..sequence.len() - rest.len()]).ok()?;
-        Some((scheme.pbes2()?.clone(), Any::from_der(rest).ok()?.1.data))
-    };
-    let (scheme, ciphertext) = fields().ok_or_else(unsupported_encryption)?;
-    scheme.decrypt(password, ciphertext).map_err(|_| "ssl.key.password does not decrypt the key".to_owned())
-}
-
-fn unsupported_encryption() -> String {
-    "the encryption of the private key is not supported; convert it with `openssl pkcs8 -topk8 -v2 aes256`"
-        .to_owned()
 }

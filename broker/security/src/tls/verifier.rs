@@ -7,8 +7,7 @@
 //!   directly, and it cannot act as a CA itself.
 //! - The certificate has no DNS names, so its common name is compared with the host name.
 
-use super::settings::TRUSTSTORE;
-use super::{ClientAuth, TlsError, TlsSettings};
+use super::{ClientAuth, TlsSettings};
 use crate::certificates::{self, alternative_names};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
@@ -28,7 +27,10 @@ use x509_parser::prelude::{GeneralName, X509Certificate, X509Version};
 pub(super) struct Verifier {
     trusted: Vec<CertificateDer<'static>>,
     roots: Arc<RootCertStore>,
-    clients: Arc<dyn ClientCertVerifier>,
+    /// The subjects of `trusted`, by which a client selects its certificate.
+    subjects: Vec<DistinguishedName>,
+    /// `None` if none of `trusted` is a CA.
+    clients: Option<Arc<dyn ClientCertVerifier>>,
     algorithms: WebPkiSupportedAlgorithms,
     requires_client_certificate: bool,
     verifies_host_name: bool,
@@ -36,25 +38,26 @@ pub(super) struct Verifier {
 }
 
 impl Verifier {
-    pub(super) fn new(
-        trusted: Vec<CertificateDer<'static>>,
-        settings: &TlsSettings,
-    ) -> Result<Self, TlsError> {
+    pub(super) fn new(trusted: Vec<CertificateDer<'static>>, settings: &TlsSettings) -> Self {
         let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(trusted.iter().cloned());
+        // webpki lets any root issue certificates, so the holder of a trusted leaf could impersonate anyone.
+        let authorities =
+            trusted.iter().filter(|der| parse(der).is_ok_and(|certificate| is_authority(&certificate)));
+        roots.add_parsable_certificates(authorities.cloned());
         let roots = Arc::new(roots);
-        let clients = WebPkiClientVerifier::builder_with_provider(roots.clone(), settings.provider.clone())
-            .build()
-            .map_err(|error| TlsError::new(TRUSTSTORE, error))?;
-        Ok(Self {
+        let clients = WebPkiClientVerifier::builder_with_provider(roots.clone(), settings.provider.clone());
+        let subjects =
+            trusted.iter().filter_map(|der| Some(parse(der).ok()?.subject().as_raw().to_vec().into()));
+        Self {
+            subjects: subjects.collect(),
             trusted,
             roots,
-            clients,
+            clients: clients.build().ok(),
             algorithms: settings.provider.signature_verification_algorithms,
             requires_client_certificate: true,
             verifies_host_name: settings.verifies_host_name,
             name_for_addresses: settings.name_for_addresses.clone(),
-        })
+        }
     }
 
     pub(super) fn with_client_auth(self, client_auth: ClientAuth) -> Self {
@@ -122,11 +125,17 @@ fn parse<'a>(der: &'a CertificateDer<'_>) -> Result<X509Certificate<'a>, Error> 
     certificates::parse(der).map_err(|_| CertificateError::BadEncoding.into())
 }
 
+/// As in Java, a self-signed certificate of version 1 counts as a CA, because it cannot declare that it is one.
+fn is_authority(certificate: &X509Certificate<'_>) -> bool {
+    let is_self_signed = certificate.subject().as_raw() == certificate.issuer().as_raw();
+    certificate.is_ca() || (certificate.version() == X509Version::V1 && is_self_signed)
+}
+
 /// Name constraints and SHA-1 are refused here, because this path does not evaluate the former and the
 /// latter can be forged.
 fn has_signed_version_1(authority: &X509Certificate<'_>, leaf: &X509Certificate<'_>) -> bool {
     authority.subject().as_raw() == leaf.issuer().as_raw()
-        && (authority.is_ca() || authority.subject().as_raw() == authority.issuer().as_raw())
+        && is_authority(authority)
         && matches!(authority.name_constraints(), Ok(None))
         && leaf.extensions().is_empty()
         && ![OID_PKCS1_SHA1WITHRSA, OID_SHA1_WITH_RSA].contains(&leaf.signature_algorithm.algorithm)
@@ -216,7 +225,7 @@ impl ClientCertVerifier for Verifier {
     }
 
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        self.clients.root_hint_subjects()
+        &self.subjects
     }
 
     fn verify_client_cert(
@@ -228,7 +237,11 @@ impl ClientCertVerifier for Verifier {
         if self.trusts_directly(leaf, now)? {
             return Ok(ClientCertVerified::assertion());
         }
-        self.clients.verify_client_cert(leaf, intermediates, now)
+        self.clients.as_ref().ok_or(CertificateError::UnknownIssuer)?.verify_client_cert(
+            leaf,
+            intermediates,
+            now,
+        )
     }
 
     fn verify_tls12_signature(
