@@ -191,6 +191,17 @@ impl AsyncWrite for TcpStream {
         }
     }
 
+    fn poll_write_vectored(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        slices: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        match self.get_mut() {
+            Self::Os(stream) => Pin::new(stream).poll_write_vectored(cx, slices),
+            Self::Simulated(socket) => socket.poll_write_ready(cx).map(|()| socket.try_write(slices)),
+        }
+    }
+
     fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
         Poll::Ready(Ok(()))
     }

@@ -52,12 +52,17 @@ impl Connector {
         options: &ClientOptions,
     ) -> io::Result<Connection> {
         let address = &*self.book.address(peer).ok_or_else(|| io::Error::other("the address is unknown"))?;
-        let lookup = async { Ok(tokio::net::lookup_host(address).await?.collect()) };
-        tokio::time::timeout(
-            options.connect_timeout,
-            self.connect_with(peer, address, handshake, &self.secure(options), lookup),
-        )
-        .await?
+        let options = &self.secure(options);
+        let connecting = async {
+            let lookup = async { Ok(tokio::net::lookup_host(address).await?.collect()) };
+            let connection = self.connect_with(peer, address, handshake, options, lookup).await?;
+            // In TLS 1.3, only a response shows that the peer has accepted this broker's certificate.
+            if options.tls.is_some() {
+                handshake::exchange(&connection, handshake, options.connect_timeout).await?;
+            }
+            Ok(connection)
+        };
+        tokio::time::timeout(options.connect_timeout, connecting).await?
     }
 
     /// Drops the cached addresses of names that are no longer in use.
