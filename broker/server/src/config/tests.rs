@@ -196,3 +196,28 @@ fn a_listener_prefix_overrides_the_brokers_value_from_any_source() {
     let error = scram.problem("sasl.jaas.config", "is wrong").to_string();
     assert!(error.ends_with(":4: listener.name.sasl_ssl.scram-sha-512.sasl.jaas.config=[hidden]: is wrong"));
 }
+
+#[test]
+fn the_inter_broker_listener_is_chosen_as_in_kafka() {
+    let chosen = |flags: &[&str]| {
+        load("listeners=SSL://:1,PLAINTEXT://:2", &[], flags).map(|config| config.inter_broker_listener)
+    };
+    assert_eq!(chosen(&[]).unwrap(), "PLAINTEXT");
+    assert_eq!(chosen(&["security.inter.broker.protocol=SSL"]).unwrap(), "SSL");
+    let both = ["security.inter.broker.protocol=SSL", "inter.broker.listener.name=plaintext"];
+    assert!(chosen(&both).unwrap_err().contains("uses PLAINTEXT"));
+}
+
+#[test]
+fn a_sasl_listener_asks_for_certificates_only_with_its_prefix() {
+    use ottla_security::tls::ClientAuth;
+    let file = "listeners=SSL://:1,SASL_SSL://:2\nssl.client.auth=required\n";
+    let client_auth = |flags: &[&str]| {
+        let listeners = load(file, &[], flags).unwrap().tls.listeners;
+        assert!(listeners["SASL_SSL"].principals.is_none());
+        ["SSL", "SASL_SSL"].map(|name| listeners[name].client_auth)
+    };
+    assert_eq!(client_auth(&[]), [ClientAuth::Required, ClientAuth::None]);
+    let prefixed = ["listener.name.sasl_ssl.ssl.client.auth=requested"];
+    assert_eq!(client_auth(&prefixed), [ClientAuth::Required, ClientAuth::Requested]);
+}

@@ -5,6 +5,8 @@
 
 mod metrics;
 mod reload;
+#[cfg(test)]
+mod tests;
 
 use crate::config::{BrokerConfig, ConfigError, InterBrokerTlsMode};
 use crate::network::{RepeatLimit, TlsListener};

@@ -5,6 +5,7 @@ mod hostile;
 mod idle;
 mod responses;
 mod stress;
+mod tls;
 
 use std::io::{IoSlice, Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -150,11 +151,11 @@ async fn eventually(mut condition: impl FnMut() -> bool) {
 }
 
 /// A blocking client; the server runs on other threads.
-struct Client {
-    stream: TcpStream,
+struct Client<S = TcpStream> {
+    stream: S,
 }
 
-impl Client {
+impl<S: Read + Write> Client<S> {
     fn send(&mut self, bytes: &[u8]) {
         self.stream.write_all(bytes).unwrap();
     }
@@ -171,7 +172,9 @@ impl Client {
         self.stream.read_exact(&mut body).unwrap();
         (i32::from_be_bytes(head[4..].try_into().unwrap()), body)
     }
+}
 
+impl Client {
     /// True if the server closes without sending anything more.
     fn is_closed(&mut self) -> bool {
         matches!(self.stream.read(&mut [0; 1]), Ok(0))

@@ -2,7 +2,7 @@
 
 use super::*;
 
-fn handler_with_file(bytes: usize, claimed: u64, fd: bool) -> ScriptedHandler {
+pub(super) fn handler_with_file(bytes: usize, claimed: u64, fd: bool) -> ScriptedHandler {
     let mut file = tempfile::tempfile().unwrap();
     file.write_all(b"before").unwrap();
     file.write_all(&pattern(bytes)).unwrap();

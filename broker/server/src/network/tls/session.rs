@@ -23,7 +23,7 @@ const RECORD_BYTES: usize = 16 * 1024 + 32;
 /// The most ciphertext that one system call reads.
 const READ_BYTES: usize = 256 * 1024;
 /// The most plaintext that one call of [`Session::write`] may pass.
-pub(crate) const WRITE_BYTES: usize = 256 * 1024;
+pub(crate) const WRITE_BYTES: usize = 128 * 1024;
 /// Room for the record overhead of one write, and for a key update that precedes it.
 const WRITE_OVERHEAD_BYTES: usize = 2048;
 /// Bounds the fragments of an incomplete handshake message. Java limits such a message to 32 KiB.
