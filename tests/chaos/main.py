@@ -21,8 +21,9 @@ from nemesis import machine as _machine
 from nemesis import network as _network
 from nemesis.faults import FAULTS
 from report import render
+from world import tls
 from world.logs import compare_disks, read_all
-from world.world import World
+from world.world import HOSTS, STRANGER, World
 
 # The timeout is generous, because slowness on a busy machine must not fail a run.
 BACK_TIMEOUT = 240
@@ -37,6 +38,7 @@ def arguments():
     parser.add_argument("--faults", default="", help=f"only these, with commas between: {', '.join(KINDS)}")
     parser.add_argument("--length", type=float, default=1.0, help="stretches the times of all faults (1)")
     parser.add_argument("--acks", choices=("all", "1"), default="all", help="1: one producer asks the leader only, so that lost writes are found")
+    parser.add_argument("--tls", action="store_true", help="mutual TLS between brokers and for all clients")
     parser.add_argument("--out", type=Path, required=True, help="folder for report, journals and logs")
     options = parser.parse_args()
     options.kinds = [kind for kind in options.faults.split(",") if kind]
@@ -57,6 +59,7 @@ class Run:
         self.history = self.world = None
         chosen = f" --faults {options.faults}" if options.faults else ""
         chosen += " --acks 1" if options.acks == "1" else ""
+        chosen += " --tls" if options.tls else ""
         self.command = f"tests/chaos/run --seconds {options.seconds:g} --seed {options.seed} --brokers {options.brokers}{chosen}"
 
     def note(self, text):
@@ -67,6 +70,8 @@ class Run:
 
     def run(self):
         options = self.options
+        if options.tls:
+            tls.enable(options.out, [*HOSTS, STRANGER])
         self.world = World(options.out, options.brokers, options.seed, self.note)
         try:
             self.world.start()

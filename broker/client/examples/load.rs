@@ -5,8 +5,8 @@
 //! confirmed by `drained`; end of input stops the consumer.
 
 use ottla_client::{
-    Client, ClientError, ClientOptions, Consumer, ConsumerOptions, Fetched, OutgoingRecord, Producer,
-    ProducerOptions, Start,
+    Client, ClientError, ClientOptions, ClientTls, Consumer, ConsumerOptions, Fetched, OutgoingRecord,
+    Producer, ProducerOptions, Start, TlsSettings,
 };
 use std::fmt::Write as _;
 use std::fs::File;
@@ -46,13 +46,26 @@ impl Job {
     /// Retries until connected. Returns `None` once phase `until` begins.
     async fn connect(&self, until: u8) -> Option<Client> {
         while self.is_before(until) {
-            match Client::connect(&self.bootstrap, ClientOptions::default()).await {
+            match Client::connect(&self.bootstrap, ClientOptions { tls: tls(), ..ClientOptions::default() })
+                .await
+            {
                 Ok(client) => return Some(client),
                 Err(_) => tokio::time::sleep(Duration::from_millis(200)).await,
             }
         }
         None
     }
+}
+
+/// The TLS configuration of a run with `--tls`.
+fn tls() -> Option<ClientTls> {
+    let folder = std::env::var("CHAOS_TLS").ok()?;
+    let settings = TlsSettings::parse(&|key| match key {
+        "ssl.keystore.location" => Some(format!("{folder}/keystore.pem")),
+        "ssl.truststore.location" => Some(format!("{folder}/ca.crt")),
+        _ => None,
+    });
+    Some(settings.and_then(|settings| ClientTls::load(&settings)).expect("the stores are usable"))
 }
 
 fn main() {

@@ -49,6 +49,18 @@ public final class ChaosLoad {
         journal = new PrintWriter(Files.newBufferedWriter(Path.of(arguments[3]), StandardCharsets.UTF_8), true);
     }
 
+    /** Adds the TLS settings of a run with {@code --tls}. */
+    private static Map<String, Object> secured(Map<String, Object> settings) {
+        Map<String, Object> all = new TreeMap<>(settings);
+        String folder = System.getenv("CHAOS_TLS");
+        if (folder != null) {
+            all.putAll(Map.of(
+                    "security.protocol", "SSL", "ssl.keystore.type", "PEM", "ssl.keystore.location", folder + "/keystore.pem",
+                    "ssl.truststore.type", "PEM", "ssl.truststore.location", folder + "/ca.crt"));
+        }
+        return all;
+    }
+
     /** Runs until standard input ends. */
     public static void main(String[] arguments) throws Exception {
         new ChaosLoad(arguments).run();
@@ -109,7 +121,7 @@ public final class ChaosLoad {
         note(client, "open", ",\"sender\":\"" + sender + "\",\"idempotent\":true");
         Map<String, Object> settings =
                 Map.of("bootstrap.servers", bootstrap, "acks", "all", "linger.ms", 2, "delivery.timeout.ms", 120_000, "max.block.ms", 1000);
-        try (KafkaProducer<String, String> producer = new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer())) {
+        try (KafkaProducer<String, String> producer = new KafkaProducer<>(secured(settings), new StringSerializer(), new StringSerializer())) {
             for (int number = 0; !draining; number++) {
                 int partition = number % partitions;
                 String fields = ",\"s\":\"" + sender + "\",\"n\":" + number + ",\"p\":" + partition;
@@ -150,7 +162,7 @@ public final class ChaosLoad {
                 settings.put("session.timeout.ms", 8000);
                 settings.put("heartbeat.interval.ms", 1000);
             }
-            consumer = new KafkaConsumer<>(settings, new StringDeserializer(), new StringDeserializer());
+            consumer = new KafkaConsumer<>(secured(settings), new StringDeserializer(), new StringDeserializer());
         }
 
         @Override

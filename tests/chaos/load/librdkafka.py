@@ -8,6 +8,8 @@ import threading
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, Producer, TopicPartition
 
+from world import tls
+
 from .journal import Journal
 from .observer import Observing
 
@@ -28,7 +30,7 @@ class Producing(threading.Thread):
         super().__init__(name=name)
         self.job, self.pause = job, pause
         self.idempotent = settings["enable.idempotence"]
-        self.settings = {"bootstrap.servers": job.bootstrap, "acks": "all", "linger.ms": 2, **QUICK, **settings}
+        self.settings = {**job.connection, "acks": "all", "linger.ms": 2, **QUICK, **settings}
         self.session = self.number = 0
 
     def run(self):
@@ -84,7 +86,7 @@ class Consuming(threading.Thread):
         self.job, self.group = job, group
         self.consumer = Consumer(
             {
-                "bootstrap.servers": job.bootstrap,
+                **job.connection,
                 "group.id": group or f"none-{name}",
                 "enable.auto.commit": False,
                 "auto.offset.reset": "earliest",
@@ -157,6 +159,7 @@ class Job:
 
     def __init__(self, bootstrap, topic, partitions, journal):
         self.bootstrap, self.topic, self.partitions = bootstrap, topic, partitions
+        self.connection = {"bootstrap.servers": bootstrap, **tls.librdkafka_settings()}
         self.journal = journal
         self.up, self.draining, self.stopping = threading.Event(), threading.Event(), threading.Event()
 

@@ -4,7 +4,7 @@ import struct
 import threading
 import time
 
-from harness.wire import Wire
+from world import tls
 
 CLASSIC, CONSUMER = ("rd", "java-classic"), ("java-consumer",)
 TIMEOUT = 5
@@ -29,10 +29,10 @@ class Observing(threading.Thread):
                     self.job.journal.note(self.name, "trouble", e=repr(error))
 
     def _look(self, address, group):
-        with Wire(address, timeout=TIMEOUT) as wire:
+        with tls.connect(address, timeout=TIMEOUT) as wire:
             found = wire.call("FindCoordinator", {"CoordinatorKeys": [group]}, 6)["Coordinators"][0]
             assert found["ErrorCode"] == 0, found
-        with Wire(f"{found['Host']}:{found['Port']}", timeout=TIMEOUT) as wire:
+        with tls.connect(f"{found['Host']}:{found['Port']}", timeout=TIMEOUT) as wire:
             self._offsets(wire, group)
             self._owners(wire, group)
 

@@ -5,8 +5,8 @@ import time
 
 from harness.brokers import CLUSTER_ID, Ottla
 from harness.cluster import SHARED
-from harness.wire import Wire
 
+from . import tls
 from .network import Network, address
 
 PORT = 9092
@@ -29,10 +29,12 @@ class Broker(Ottla):
         super().__init__(settings, folder=folder, data_dirs=[disk.data], node_id=host)
         self.host, self.disk, self.clock = host, disk, clock
         self.bootstrap = f"{address(host)}:{PORT}"
+        self.tls = tls.context()
         self.is_stopped = False
 
     def properties(self):
-        return {**super().properties(), "ottla.http.listener": f"{address(self.host)}:9644"}
+        http = {"ottla.http.listener": f"{address(self.host)}:9644"}
+        return {**super().properties(), **http, **tls.broker_settings(self.bootstrap)}
 
     def command(self):
         return [*Network.inside(self.host), *super().command()]
@@ -69,7 +71,7 @@ class Cluster:
         """The answer of the first member that gives one, or nothing."""
         for number in self.running():
             with contextlib.suppress(OSError, AssertionError, ValueError):
-                with Wire(self.brokers[number].bootstrap, timeout=timeout) as wire:
+                with tls.connect(self.brokers[number].bootstrap, timeout=timeout) as wire:
                     return wire.call(api, body, version)
         return None
 
@@ -101,7 +103,7 @@ class Cluster:
 
     def _missing_for(self, number):
         try:
-            with Wire(self.brokers[number].bootstrap, timeout=5) as wire:
+            with tls.connect(self.brokers[number].bootstrap, timeout=5) as wire:
                 answer = wire.call("Metadata", {"Topics": None, "AllowAutoTopicCreation": False}, 9)
         except (OSError, AssertionError, ValueError) as error:
             return f"no answer ({error!r})"

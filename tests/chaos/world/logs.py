@@ -2,8 +2,9 @@
 
 from checker.history import Writer
 from harness import batches
-from harness.wire import Wire
 from ledger import Verdict, read_partition
+
+from . import tls
 
 
 def read_all(cluster, topic, partitions):
@@ -13,7 +14,7 @@ def read_all(cluster, topic, partitions):
     for partition in range(partitions):
         leader = rows[topic, partition]["LeaderId"]
         seen = []
-        with Wire(cluster.brokers[leader].bootstrap) as wire:
+        with tls.connect(cluster.brokers[leader].bootstrap) as wire:
             read = read_partition(wire, topic, partition, verdict, seen)
         writers[partition] = [
             Writer(part.base_offset, part.producer_id, part.producer_epoch, part.base_sequence, part.leader_epoch) for part in seen

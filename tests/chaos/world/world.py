@@ -5,9 +5,7 @@ import subprocess
 import time
 from pathlib import Path
 
-from harness.wire import Wire
-
-from . import clock, disk
+from . import clock, disk, tls
 from .cluster import SETTINGS, Broker, Cluster
 from .network import Network
 
@@ -95,7 +93,7 @@ class World:
     def unregister(self, number):
         """Takes a stopped broker out of the cluster for good."""
         controller = self.cluster.controller()
-        with Wire(self.cluster.brokers[controller].bootstrap) as wire:
+        with tls.connect(self.cluster.brokers[controller].bootstrap) as wire:
             answer = wire.call("UnregisterBroker", {"BrokerId": number})
         self.note(f"broker {number} unregistered: error {answer['ErrorCode']}")
 
