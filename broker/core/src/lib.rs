@@ -3,6 +3,7 @@
 //! Nothing here reads a clock, a file, a socket or a random number: time and seeds are arguments, effects are
 //! returned as data. The same machines run in the server and in the simulation.
 
+pub mod authorizer;
 pub mod controller;
 pub mod diagnostics;
 pub mod fail_point;

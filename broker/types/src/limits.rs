@@ -17,6 +17,9 @@ pub const TOPIC_NAME_CHARS: usize = 249;
 /// Maximum number of partitions that one request may create, as in Kafka's controller.
 pub const PARTITIONS_CREATED_PER_REQUEST: usize = 10_000;
 
+/// Maximum number of ACLs that one request may create or delete, as in Kafka's controller.
+pub const ACLS_CHANGED_PER_REQUEST: usize = 10_000;
+
 /// Maximum number of voters in the metadata quorum. The remaining brokers are learners.
 pub const VOTERS: usize = 5;
 

@@ -32,13 +32,7 @@ impl Controller {
     }
 
     fn check_quota_request(&self, entities: usize) -> Result<(), ApiError> {
-        let (name, required) = (feature::METADATA_VERSION, feature::SECURITY_RECORDS);
-        let level = self.image.feature(name);
-        if level < required {
-            let message =
-                format!("The cluster runs at {name} {level}; client quotas require level {required}.");
-            return Err(ApiError::new(ErrorCode::UnsupportedVersion, message));
-        }
+        self.require_metadata_version(feature::SECURITY_RECORDS, "storing client quotas")?;
         if entities > QUOTA_ENTITIES_PER_REQUEST {
             let message = format!("A request can alter at most {QUOTA_ENTITIES_PER_REQUEST} quota entities.");
             return Err(ApiError::new(ErrorCode::PolicyViolation, message));

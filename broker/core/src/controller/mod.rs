@@ -11,6 +11,7 @@
 //! - Decisions are deterministic given the image, the requests, the time and the seed.
 //! - A rejected item changes at most a partition epoch.
 
+mod acls;
 mod alter_configs;
 mod alter_partition;
 mod client_quotas;
@@ -46,6 +47,7 @@ mod validate_configs;
 mod voting;
 
 pub use crate::permit::{AcquirePermit, PermitReply};
+pub use acls::DeletedAcls;
 pub use alter_configs::{AlterConfig, AlterOp, ReplaceConfigs};
 pub use alter_partition::{AlteredPartitions, IsrChange, LeaderAndIsr};
 pub use config::ControllerConfig;
@@ -206,6 +208,8 @@ impl Controller {
             Request::PreferVoter { broker, directory, preference } => {
                 self.prefer_voter(broker, directory, preference)
             }
+            Request::CreateAcls { acls } => self.create_acls(&acls),
+            Request::DeleteAcls { filters } => self.delete_acls(&filters),
             Request::DescribeSessions => self.describe_sessions(now_ms),
             Request::AllocateProducerIds { broker, epoch } => self.allocate_producer_ids(broker, epoch),
         }

@@ -1,5 +1,6 @@
 //! The controller's requests and replies. Their serde names are part of the inter-broker protocol.
 
+use super::acls::DeletedAcls;
 use super::alter_configs::{AlterConfig, ReplaceConfigs};
 use super::alter_partition::{AlteredPartitions, IsrChange};
 use super::describe::BrokerSession;
@@ -17,6 +18,7 @@ use crate::metadata::record::Preference;
 use crate::metadata::{ConfigResource, MetadataRecord};
 use crate::permit::{AcquirePermit, PermitReply};
 use crate::quota::QuotaAlteration;
+use ottla_types::acl::{Acl, AclFilter};
 use ottla_types::{BrokerEpoch, BrokerId, DirectoryId, TopicId, TopicPartition};
 use std::ops::Range;
 
@@ -107,6 +109,12 @@ pub enum Request {
         directory: DirectoryId,
         preference: Preference,
     },
+    CreateAcls {
+        acls: Vec<Acl>,
+    },
+    DeleteAcls {
+        filters: Vec<AclFilter>,
+    },
     /// Returns the controller's in-memory state of each broker.
     DescribeSessions,
     AllocateProducerIds {
@@ -147,6 +155,9 @@ pub enum Reply {
     ReleasePermit(Result<(), ApiError>),
     /// The preference is recorded; the voter set changes asynchronously.
     PreferVoter(Result<(), ApiError>),
+    /// A result is false if the ACL existed already.
+    CreateAcls(Vec<Result<bool, ApiError>>),
+    DeleteAcls(Vec<DeletedAcls>),
     Sessions(Vec<BrokerSession>),
     /// The block allocated to the broker.
     ProducerIds(Result<Range<i64>, ApiError>),
@@ -184,6 +195,19 @@ impl Request {
                 | Self::AllocateProducerIds { .. }
                 | Self::AskPermit(AcquirePermit { is_stopping: true, .. })
         )
+    }
+
+    /// The reply to a request about topics that names none.
+    #[must_use]
+    pub fn reply_if_empty(&self) -> Option<Reply> {
+        match self {
+            Self::CreateTopics { topics, .. } if topics.is_empty() => Some(Reply::CreateTopics(Vec::new())),
+            Self::DeleteTopics { topics } if topics.is_empty() => Some(Reply::DeleteTopics(Vec::new())),
+            Self::CreatePartitions { topics, .. } if topics.is_empty() => {
+                Some(Reply::CreatePartitions(Vec::new()))
+            }
+            _ => None,
+        }
     }
 
     /// True if the caller expects to find the result in the broker's metadata and replicas once it has the

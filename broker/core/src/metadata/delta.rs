@@ -31,6 +31,8 @@ pub struct ImageDelta {
     pub producer_ids: bool,
     /// A restart permit was granted or ended.
     pub permits: bool,
+    /// An ACL was created or deleted.
+    pub acls: bool,
 }
 
 impl ImageDelta {
@@ -57,6 +59,7 @@ impl ImageDelta {
         self.client_quotas |= later.client_quotas;
         self.producer_ids |= later.producer_ids;
         self.permits |= later.permits;
+        self.acls |= later.acls;
     }
 
     /// The delta from the empty image to `image`.
@@ -75,6 +78,7 @@ impl ImageDelta {
             client_quotas: old.client_quotas != new.client_quotas,
             producer_ids: old.next_producer_id != new.next_producer_id,
             permits: old.permits != new.permits,
+            acls: old.acls != new.acls,
             ..Self::default()
         };
         for (id, topic) in old.topics.iter().filter(|(id, _)| !new.topics.contains_key(*id)) {
@@ -142,6 +146,7 @@ impl ImageDelta {
             Kind::ClientQuota(_) => self.client_quotas = true,
             Kind::ProducerIds(_) => self.producer_ids = true,
             Kind::GrantPermit(_) | Kind::EndPermit(_) => self.permits = true,
+            Kind::AccessControlEntry(_) | Kind::RemoveAccessControlEntry(_) => self.acls = true,
         }
         Ok(())
     }

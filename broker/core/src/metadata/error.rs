@@ -24,6 +24,8 @@ pub enum ReplayError {
     InvalidQuotaValue(String),
     #[error("unknown vote preference {0}")]
     UnknownPreference(i32),
+    #[error("unknown code {0} in an ACL")]
+    UnknownAclCode(i32),
     #[error("unknown SCRAM mechanism {0}")]
     UnknownScramMechanism(i32),
     #[error("unknown config resource type {0}")]

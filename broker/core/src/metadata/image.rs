@@ -4,6 +4,7 @@
 //! while the next one is built. 10,000 partitions take a few megabytes. Records change it only through
 //! [`replay`](Image::replay), which keeps the derived indexes consistent with the topics.
 
+use super::acls::Acls;
 use super::membership::{Membership, NodeId};
 use super::record::{Endpoint, FeatureRange, Preference};
 use super::resource::ConfigResource;
@@ -36,6 +37,7 @@ pub struct Image {
     pub(super) partition_count: usize,
     pub(super) configs: OrdMap<ConfigResource, Arc<BTreeMap<String, String>>>,
     pub(super) client_quotas: ClientQuotas,
+    pub(super) acls: Acls,
     pub(super) features: OrdMap<Arc<str>, i32>,
     pub(super) next_producer_id: i64,
     pub(super) scram_users: OrdMap<Arc<str>, Arc<ScramUser>>,
@@ -279,6 +281,11 @@ impl Image {
     #[must_use]
     pub const fn client_quotas(&self) -> &ClientQuotas {
         &self.client_quotas
+    }
+
+    #[must_use]
+    pub const fn acls(&self) -> &Acls {
+        &self.acls
     }
 
     /// The finalized level of each feature.

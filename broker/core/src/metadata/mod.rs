@@ -8,6 +8,7 @@
 //! - A snapshot followed by the later records yields the same image as the whole log.
 //! - An unknown record is an error and is never skipped.
 
+mod acls;
 mod batch;
 mod config;
 mod delta;
@@ -27,6 +28,7 @@ mod stray;
 #[cfg(test)]
 mod tests;
 
+pub use acls::Acls;
 pub use batch::{DecodeError, FORMAT_VERSION, decode, encode};
 pub use config::{ConfigSource, ConfigSynonym, MIN_INSYNC_REPLICAS, StaticSettings};
 pub use delta::ImageDelta;

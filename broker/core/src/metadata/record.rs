@@ -17,7 +17,7 @@ pub use super::quota_record::{ClientQuota, QuotaEntityPart, QuotaLimit};
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct MetadataRecord {
     /// `None` only while a record of a newer version is being decoded.
-    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 17, 18, 19")]
+    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19")]
     pub kind: Option<Kind>,
 }
 
@@ -51,6 +51,8 @@ kinds! {
     "12" GrantPermit,
     "13" EndPermit,
     "14" VotePreference,
+    "15" AccessControlEntry,
+    "16" RemoveAccessControlEntry,
     "17" UserScramCredential,
     "18" RemoveUserScramCredential,
     "19" ClientQuota,
@@ -319,6 +321,32 @@ pub struct VotePreference {
     pub broker_id: i32,
     #[prost(enumeration = "Preference", tag = "2")]
     pub preference: i32,
+}
+
+/// Creates an ACL. The enumerations have Kafka's wire codes. Requires metadata version 3.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct AccessControlEntry {
+    #[prost(int32, tag = "1")]
+    pub resource_type: i32,
+    #[prost(string, tag = "2")]
+    pub resource_name: String,
+    #[prost(int32, tag = "3")]
+    pub pattern_type: i32,
+    #[prost(string, tag = "4")]
+    pub principal: String,
+    #[prost(string, tag = "5")]
+    pub host: String,
+    #[prost(int32, tag = "6")]
+    pub operation: i32,
+    #[prost(int32, tag = "7")]
+    pub permission_type: i32,
+}
+
+/// Deletes an ACL. Requires metadata version 3.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct RemoveAccessControlEntry {
+    #[prost(message, required, tag = "1")]
+    pub entry: AccessControlEntry,
 }
 
 /// Whether a broker should vote.

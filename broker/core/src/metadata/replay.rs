@@ -104,6 +104,8 @@ impl Image {
                 self.permits.insert(permit.broker_id, permit);
             }
             Kind::VotePreference(record) => self.prefer_voter(record)?,
+            Kind::AccessControlEntry(entry) => self.acls.insert(entry.parse()?),
+            Kind::RemoveAccessControlEntry(removal) => self.acls.remove(&removal.entry.parse()?),
             Kind::EndPermit(end) => {
                 let id = BrokerId(end.broker_id);
                 if self.permits.get(&id).is_some_and(|permit| permit.epoch == end.permit_epoch) {

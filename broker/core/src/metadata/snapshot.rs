@@ -4,9 +4,9 @@ use super::batch::{self, DecodeError};
 use super::image::{BrokerImage, Image, PartitionImage, TopicImage};
 use super::membership::{Membership, NodeId};
 use super::record::{
-    Cluster, Config, FeatureLevel, GrantPermit, MetadataRecord, Partition, Partitions, Preference,
-    ProducerIds, RegisterBroker, Topic, VotePreference, broker_list, directory_bytes, parse_topic_id,
-    topic_id_bytes, uuid_bytes,
+    AccessControlEntry, Cluster, Config, FeatureLevel, GrantPermit, MetadataRecord, Partition, Partitions,
+    Preference, ProducerIds, RegisterBroker, Topic, VotePreference, broker_list, directory_bytes,
+    parse_topic_id, topic_id_bytes, uuid_bytes,
 };
 use super::resource::ConfigResource;
 use bytes::Bytes;
@@ -98,6 +98,7 @@ impl Image {
         for (resource, settings) in &self.configs {
             config_records(resource, settings, &mut records);
         }
+        records.extend(self.acls.iter().map(|acl| MetadataRecord::from(AccessControlEntry::from(acl))));
         records.extend(self.scram_records());
         let quotas = self.client_quotas.entities().iter();
         records.extend(quotas.map(|(entity, values)| MetadataRecord::from(values.to_record(entity))));

@@ -62,6 +62,11 @@ impl MemoryBudget {
         self.part(12 << 10)
     }
 
+    /// The budget for the cluster's ACLs, of which every broker has a copy.
+    pub fn acl_bytes(&self) -> usize {
+        self.part(16)
+    }
+
     /// The maximum number of producer state entries across all partitions.
     pub fn producers(&self) -> usize {
         self.part(1536)

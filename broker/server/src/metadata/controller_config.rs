@@ -40,6 +40,7 @@ pub fn of(config: &BrokerConfig) -> ControllerConfig {
         file: config.static_settings.clone(),
         configured_brokers: config.quorum.founders(config.quorum.servers.len(), 0),
         max_replicas: config.memory.replicas(),
+        max_acl_bytes: config.memory.acl_bytes(),
         ..ControllerConfig::new(rand::random())
     }
 }

@@ -5,6 +5,7 @@ use crate::metadata::record::{self, Endpoint, Kind, broker_list};
 use crate::metadata::{MetadataRecord, PartitionImage, feature};
 use ottla_types::{BrokerEpoch, BrokerId, DirectoryId, ErrorCode, TopicIdPartition, Uuid};
 
+mod acls;
 mod brokers;
 mod configs;
 mod durability;
@@ -35,6 +36,19 @@ fn cluster(brokers: i32) -> Controller {
     for id in 1..=brokers {
         start(&mut controller, 0, id);
     }
+    controller
+}
+
+/// A cluster that runs at the latest level.
+fn latest(brokers: i32) -> Controller {
+    let mut controller = cluster(brokers);
+    let level = FeatureUpdate {
+        name: feature::METADATA_VERSION.into(),
+        level: feature::METADATA_VERSION_MAX,
+        upgrade_type: UpgradeType::Upgrade,
+    };
+    let updates = Request::UpdateFeatures { updates: vec![level], validate_only: false };
+    assert_eq!(controller.handle(0, updates).reply, Reply::UpdateFeatures(Ok(())));
     controller
 }
 

@@ -1,4 +1,3 @@
-use super::voting::latest;
 use super::*;
 use ottla_types::scram::{ScramCredential, ScramMechanism};
 

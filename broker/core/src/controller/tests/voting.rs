@@ -14,19 +14,6 @@ fn quorum_of(controller: &mut Controller, voters: &[i32]) {
     controller.membership_changed(Membership { voters, learners: Default::default() });
 }
 
-/// A cluster that runs at the latest level.
-pub(super) fn latest(brokers: i32) -> Controller {
-    let mut controller = cluster(brokers);
-    let level = FeatureUpdate {
-        name: feature::METADATA_VERSION.into(),
-        level: feature::METADATA_VERSION_MAX,
-        upgrade_type: UpgradeType::Upgrade,
-    };
-    let updates = Request::UpdateFeatures { updates: vec![level], validate_only: false };
-    assert_eq!(controller.handle(0, updates).reply, Reply::UpdateFeatures(Ok(())));
-    controller
-}
-
 #[test]
 fn vote_preferences_are_validated_and_recorded_once() {
     let mut controller = latest(3);

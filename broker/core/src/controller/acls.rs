@@ -1,0 +1,80 @@
+//! Handles CreateAcls and DeleteAcls (Kafka's `AclControlManager`).
+
+use super::draft::Draft;
+use super::error::ApiError;
+use super::{Controller, ControllerResult, Reply};
+use crate::metadata::record::{AccessControlEntry, RemoveAccessControlEntry};
+use crate::metadata::{Acls, feature};
+use ottla_types::ErrorCode;
+use ottla_types::acl::{Acl, AclFilter};
+use ottla_types::limits::ACLS_CHANGED_PER_REQUEST;
+use std::collections::BTreeSet;
+
+/// The ACLs that one filter deleted.
+pub type DeletedAcls = Result<Vec<Acl>, ApiError>;
+
+/// Bounds the time for which the filters of one request keep the controller from handling heartbeats.
+const COMPARISONS_PER_REQUEST: usize = 10_000_000;
+
+impl Controller {
+    pub(super) fn create_acls(&mut self, acls: &[Acl]) -> ControllerResult {
+        let mut draft = self.draft();
+        let results = acls.iter().map(|acl| self.create_acl(&mut draft, acl)).collect();
+        self.finish(draft, Reply::CreateAcls(results))
+    }
+
+    /// Returns false if the ACL exists already.
+    fn create_acl(&self, draft: &mut Draft, acl: &Acl) -> Result<bool, ApiError> {
+        self.require_metadata_version(feature::SECURITY_RECORDS, "creating ACLs")?;
+        acl.validate().map_err(|error| ApiError::new(error.code(), error.to_string()))?;
+        let existing = draft.image.acls();
+        if existing.contains(acl) {
+            return Ok(false);
+        }
+        if draft.records.len() >= ACLS_CHANGED_PER_REQUEST {
+            let message = format!("Cannot create more than {ACLS_CHANGED_PER_REQUEST} ACLs in one request.");
+            return Err(ApiError::new(ErrorCode::PolicyViolation, message));
+        }
+        if existing.memory_bytes() + Acls::memory_bytes_of(acl) > self.config.max_acl_bytes {
+            let message = format!(
+                "The cluster's {} ACLs have reached their share of the brokers' memory limit; delete ACLs, use \
+                 prefixed patterns, or raise the limit.",
+                existing.len()
+            );
+            return Err(ApiError::new(ErrorCode::PolicyViolation, message));
+        }
+        draft.push(AccessControlEntry::from(acl));
+        Ok(true)
+    }
+
+    /// As in Kafka, every filter sees the ACLs from before the request, so several may report the same one.
+    pub(super) fn delete_acls(&mut self, filters: &[AclFilter]) -> ControllerResult {
+        let existing = self.image.acls();
+        let too_many = |message: String| Err(ApiError::new(ErrorCode::InvalidRequest, message));
+        let (mut reported, mut comparisons) = (0, 0);
+        let mut deleted = BTreeSet::new();
+        let results = filters.iter().map(|filter| {
+            if comparisons > COMPARISONS_PER_REQUEST {
+                return too_many(
+                    "Too many broad filters in one request; name a principal or a resource.".into(),
+                );
+            }
+            let candidates = existing.candidates(filter).inspect(|_| comparisons += 1);
+            let matching: Vec<&Acl> = candidates.filter(|acl| filter.matches(acl)).collect();
+            if reported + matching.len() > ACLS_CHANGED_PER_REQUEST {
+                return too_many(format!(
+                    "Cannot delete more than {ACLS_CHANGED_PER_REQUEST} ACLs in one request."
+                ));
+            }
+            reported += matching.len();
+            deleted.extend(matching.iter().copied());
+            Ok(matching.into_iter().cloned().collect())
+        });
+        let results = results.collect();
+        let mut draft = self.draft();
+        for acl in deleted {
+            draft.push(RemoveAccessControlEntry { entry: acl.into() });
+        }
+        self.finish(draft, Reply::DeleteAcls(results))
+    }
+}

@@ -1,0 +1,222 @@
+//! The ACLs of a metadata image, indexed by resource pattern and by principal.
+//!
+//! Finding the ACLs that apply to a resource takes a few map lookups, however many ACLs there are.
+//!
+//! Invariant: both indexes hold the same ACLs, and have no empty lists.
+
+use super::error::ReplayError;
+use super::record::AccessControlEntry;
+use imbl::OrdMap;
+use ottla_types::acl::{
+    Acl, AclFilter, InvalidAcl, Operation, PatternFilter, PatternType, Permission, Resource, ResourceType,
+    WILDCARD,
+};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// A set of ACLs. Cloning it is cheap.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Acls {
+    by_pattern: BTreeMap<(ResourceType, PatternType), Index>,
+    by_principal: Index,
+    count: usize,
+    memory_bytes: usize,
+}
+
+/// Sorted lists of ACLs by a name. A list is copied when an image that shares it changes it.
+#[derive(Debug, Clone, Default, PartialEq)]
+struct Index(OrdMap<Arc<str>, Arc<Vec<Arc<Acl>>>>);
+
+impl Index {
+    fn get(&self, key: &str) -> &[Arc<Acl>] {
+        self.0.get(key).map_or(&[], |list| list)
+    }
+
+    fn insert(&mut self, key: &str, acl: Arc<Acl>) {
+        match self.0.get_mut(key).map(Arc::make_mut) {
+            Some(list) => list.insert(list.partition_point(|other| *other < acl), acl),
+            None => drop(self.0.insert(key.into(), Arc::new(vec![acl]))),
+        }
+    }
+
+    fn remove(&mut self, key: &str, acl: &Acl) {
+        let Some(list) = self.0.get_mut(key).map(Arc::make_mut) else { return };
+        if let Some(position) = position(list, acl) {
+            list.remove(position);
+        }
+        if list.is_empty() {
+            self.0.remove(key);
+        }
+    }
+
+    /// The lists whose key is a prefix of `name`, longest first.
+    ///
+    /// Every such key is also a prefix of the greatest key that is at most `name`, so each lookup either
+    /// finds one or shortens `name` to what the two have in common.
+    fn prefixes_of<'a>(&'a self, mut name: &str) -> impl Iterator<Item = &'a [Arc<Acl>]> {
+        std::iter::from_fn(move || {
+            while !name.is_empty() {
+                let (key, list) = self.0.get_prev(name)?;
+                let common = name.bytes().zip(key.bytes()).take_while(|(a, b)| a == b).count();
+                if common == key.len() {
+                    name = &name[..name.floor_char_boundary(common.saturating_sub(1))];
+                    return Some(list.as_slice());
+                }
+                name = &name[..name.floor_char_boundary(common)];
+            }
+            None
+        })
+    }
+}
+
+fn position(list: &[Arc<Acl>], acl: &Acl) -> Option<usize> {
+    list.binary_search_by(|other| (**other).cmp(acl)).ok()
+}
+
+impl Acls {
+    /// The estimated memory of one ACL with its entries in both indexes.
+    #[must_use]
+    pub fn memory_bytes_of(acl: &Acl) -> usize {
+        const FIXED_BYTES: usize = 448;
+        FIXED_BYTES + 2 * (acl.principal.len() + acl.resource_name.len()) + acl.host.len()
+    }
+
+    #[must_use]
+    pub const fn len(&self) -> usize {
+        self.count
+    }
+
+    #[must_use]
+    pub const fn is_empty(&self) -> bool {
+        self.count == 0
+    }
+
+    /// The sum of [`Acls::memory_bytes_of`] over all ACLs.
+    #[must_use]
+    pub const fn memory_bytes(&self) -> usize {
+        self.memory_bytes
+    }
+
+    #[must_use]
+    pub fn contains(&self, acl: &Acl) -> bool {
+        position(self.of_principal(&acl.principal), acl).is_some()
+    }
+
+    /// Adds `acl`, unless it is present.
+    pub fn insert(&mut self, acl: Acl) {
+        if self.contains(&acl) {
+            return;
+        }
+        self.count += 1;
+        self.memory_bytes += Self::memory_bytes_of(&acl);
+        let acl = Arc::new(acl);
+        let index = self.by_pattern.entry((acl.resource_type, acl.pattern_type)).or_default();
+        index.insert(&acl.resource_name, acl.clone());
+        self.by_principal.insert(&acl.principal, acl.clone());
+    }
+
+    /// Removes `acl`, if it is present.
+    pub fn remove(&mut self, acl: &Acl) {
+        if !self.contains(acl) {
+            return;
+        }
+        self.count -= 1;
+        self.memory_bytes -= Self::memory_bytes_of(acl);
+        self.by_principal.remove(&acl.principal, acl);
+        if let Some(index) = self.by_pattern.get_mut(&(acl.resource_type, acl.pattern_type)) {
+            index.remove(&acl.resource_name, acl);
+        }
+        self.by_pattern.retain(|_, index| !index.0.is_empty());
+    }
+
+    /// All ACLs in ascending order.
+    pub fn iter(&self) -> impl Iterator<Item = &Acl> {
+        self.by_principal.0.values().flat_map(|list| list.iter().map(|acl| &**acl))
+    }
+
+    /// The ACLs that name exactly this principal.
+    #[must_use]
+    pub fn of_principal(&self, principal: &str) -> &[Arc<Acl>] {
+        self.by_principal.get(principal)
+    }
+
+    /// The ACLs of exactly this pattern, sorted by principal.
+    #[must_use]
+    pub fn of_pattern(&self, pattern_type: PatternType, resource: Resource<'_>) -> &[Arc<Acl>] {
+        let index = self.by_pattern.get(&(resource.resource_type, pattern_type));
+        index.map_or(&[], |index| index.get(resource.name))
+    }
+
+    /// The ACLs of each prefixed pattern that covers `resource`, sorted by principal.
+    pub fn of_prefixes<'a>(&'a self, resource: Resource<'_>) -> impl Iterator<Item = &'a [Arc<Acl>]> {
+        let index = self.by_pattern.get(&(resource.resource_type, PatternType::Prefixed));
+        index.into_iter().flat_map(move |index| index.prefixes_of(resource.name))
+    }
+
+    /// The ACLs of each literal, wildcard or prefixed pattern that covers `resource`, sorted by principal.
+    pub fn covering<'a>(&'a self, resource: Resource<'_>) -> impl Iterator<Item = &'a [Arc<Acl>]> {
+        let names = [Some(WILDCARD), (resource.name != WILDCARD).then_some(resource.name)];
+        let literals = names.into_iter().flatten();
+        let literals =
+            literals.map(move |name| self.of_pattern(PatternType::Literal, Resource { name, ..resource }));
+        literals.filter(|list| !list.is_empty()).chain(self.of_prefixes(resource))
+    }
+
+    /// A superset of the ACLs that `filter` selects. It is all of them unless the filter names a resource or
+    /// a principal.
+    pub fn candidates<'a>(&'a self, filter: &AclFilter) -> impl Iterator<Item = &'a Acl> + use<'a> {
+        let resource = filter.resource_type.zip(filter.resource_name.as_deref());
+        let resource = resource.map(|(resource_type, name)| Resource { resource_type, name });
+        let lists: Vec<&[Arc<Acl>]> = match (resource, &filter.principal) {
+            (Some(resource), _) if filter.pattern == PatternFilter::Match => {
+                self.covering(resource).collect()
+            }
+            (Some(resource), _) => PatternType::VALUES
+                .iter()
+                .map(|pattern_type| self.of_pattern(*pattern_type, resource))
+                .collect(),
+            (None, Some(principal)) => vec![self.of_principal(principal)],
+            (None, None) => self.by_principal.0.values().map(|list| list.as_slice()).collect(),
+        };
+        lists.into_iter().flatten().map(|acl| &**acl)
+    }
+}
+
+impl FromIterator<Acl> for Acls {
+    fn from_iter<I: IntoIterator<Item = Acl>>(acls: I) -> Self {
+        let mut all = Self::default();
+        acls.into_iter().for_each(|acl| all.insert(acl));
+        all
+    }
+}
+
+impl From<&Acl> for AccessControlEntry {
+    fn from(acl: &Acl) -> Self {
+        Self {
+            resource_type: acl.resource_type.code().into(),
+            resource_name: acl.resource_name.clone(),
+            pattern_type: acl.pattern_type.code().into(),
+            principal: acl.principal.clone(),
+            host: acl.host.clone(),
+            operation: acl.operation.code().into(),
+            permission_type: acl.permission.code().into(),
+        }
+    }
+}
+
+impl AccessControlEntry {
+    pub(super) fn parse(&self) -> Result<Acl, ReplayError> {
+        fn code<T>(code: i32, parse: fn(i8) -> Result<T, InvalidAcl>) -> Result<T, ReplayError> {
+            i8::try_from(code).ok().and_then(|code| parse(code).ok()).ok_or(ReplayError::UnknownAclCode(code))
+        }
+        Ok(Acl {
+            principal: self.principal.clone(),
+            resource_type: code(self.resource_type, ResourceType::from_code)?,
+            pattern_type: code(self.pattern_type, PatternType::from_code)?,
+            resource_name: self.resource_name.clone(),
+            host: self.host.clone(),
+            operation: code(self.operation, Operation::from_code)?,
+            permission: code(self.permission_type, Permission::from_code)?,
+        })
+    }
+}
