@@ -10,6 +10,7 @@ use crate::api::Admission;
 use crate::api::inter_broker::InterBrokerApi;
 use crate::api::services::Services;
 use crate::api::startup_gate::StartupGate;
+use crate::authorization::Authorization;
 use crate::bootstrap::discovery::{self, BootstrapMode, FoundingState};
 use crate::bootstrap::error::StartError;
 use crate::bootstrap::{quorum, rack};
@@ -56,7 +57,7 @@ const SESSION_EVICTION_MS: u64 = 120_000;
 /// Runs a broker as this process, blocking until a stop signal or a fatal error.
 pub fn run(mut config: BrokerConfig) -> Result<(), StartError> {
     memory::tune_allocator();
-    let levels = logging::init(config.log_format, &config.log_level)?;
+    let levels = logging::init_with_audit(config.log_format, &config.log_level, &config.audit)?;
     match crate::network::raise_descriptor_limit() {
         Ok(limit) => {
             config.net.max_connections =
@@ -127,8 +128,14 @@ impl Broker {
         let registration = Arc::new(Registration::new(config.node_id));
         let replicas = Arc::new(Replicas::default());
         let founding = Arc::new(FoundingState::default());
-        let inter_broker =
-            InterBrokerApi::new(peers.clone(), founding.clone(), registration.clone(), replicas.clone());
+        let authorization = Authorization::new(&config, &metrics);
+        let inter_broker = InterBrokerApi::new(
+            peers.clone(),
+            founding.clone(),
+            registration.clone(),
+            replicas.clone(),
+            authorization.clone(),
+        );
         let gate = StartupGate::new(inter_broker.clone());
         let net = NetConfig { tls: tls.listeners(), ..config.net.clone() };
         let server = Server::start(net, listeners, gate.clone(), metrics.clone())?;
@@ -167,7 +174,7 @@ impl Broker {
         tasks.spawn(discovery::probe_seeds(config.quorum.clone(), peers.clone(), metadata.clone()));
 
         let base = Base { config, clock, metrics, peers, registration, replicas, dirs, metadata };
-        let services = base.services(levels, node.events.clone());
+        let services = base.services(levels, node.events.clone(), authorization);
         let health = base.health(services.diagnostics.clone());
         let background = base.start_background(&services, inbox, tasks);
         let lifecycle =
@@ -262,7 +269,12 @@ struct Base {
 }
 
 impl Base {
-    fn services(&self, levels: Levels, events: Arc<Mutex<ClusterEvents>>) -> Arc<Services> {
+    fn services(
+        &self,
+        levels: Levels,
+        events: Arc<Mutex<ClusterEvents>>,
+        authorization: Arc<Authorization>,
+    ) -> Arc<Services> {
         let Self { config, metrics, peers, registration, replicas, dirs, metadata, .. } = self;
         let clock = self.clock;
         let groups = GroupCoordinator::new(
@@ -276,6 +288,8 @@ impl Base {
             LagMeter { clock, metadata: metadata.clone(), replicas: replicas.clone(), peers: peers.clone() };
         let group_metrics = GroupMetrics::new(config.clone(), metadata.clone(), groups.clone(), lag);
         group_metrics.register(metrics);
+        let scraped = metadata.clone();
+        metrics.add_gauge("ottla_acls", "ACLs in the cluster.", move || scraped.image().acls().len() as f64);
         let limits = fetch_session::CacheLimits {
             slots: config.settings.get(broker_key!("max.incremental.fetch.session.cache.slots")),
             partitions: config.memory.elements(),
@@ -301,6 +315,7 @@ impl Base {
             groups,
             group_metrics,
             levels,
+            authorization,
             fetch_sessions: Mutex::new(Cache::new(limits, rand::random())),
             usage: ClientUsage::new(config.clone(), clock, metadata.clone(), metrics),
             admission: Admission::new(&config.memory),

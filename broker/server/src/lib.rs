@@ -9,6 +9,7 @@ macro_rules! probe {
 }
 
 mod api;
+mod authorization;
 mod bootstrap;
 mod broker;
 mod cleaner;

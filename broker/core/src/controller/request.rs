@@ -206,6 +206,9 @@ impl Request {
             Self::CreatePartitions { topics, .. } if topics.is_empty() => {
                 Some(Reply::CreatePartitions(Vec::new()))
             }
+            Self::Metered { request, .. } => {
+                Some(Reply::Metered { reply: Box::new(request.reply_if_empty()?), throttle_ms: 0 })
+            }
             _ => None,
         }
     }

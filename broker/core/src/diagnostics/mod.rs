@@ -3,10 +3,12 @@
 //! No decision of a broker depends on this module. Messages name a few examples and count the rest, so that
 //! their number does not grow with the number of partitions or group members.
 
+mod changes;
 mod cluster;
 mod follower_lag;
 mod groups;
 
+pub use changes::Changes;
 pub use cluster::{ClusterEvents, EventCounts, PartitionHealth};
 pub use follower_lag::{FollowerLags, Lag};
 pub use groups::{GroupEvent, GroupEventKind, GroupEvents, MemberName};

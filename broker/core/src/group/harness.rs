@@ -307,6 +307,7 @@ impl Harness {
             rebalance_timeout_ms: if member.epoch == 0 || member.is_full { 60_000 } else { -1 },
             subscribed_topics: member.topics.clone(),
             subscribed_regex: member.regex,
+            visible_topics: consumer::TopicFilter(&|topic| !topic.ends_with("-secret")),
             server_assignor: member.assignor,
             owned: member.owned.clone(),
             client: Client { id: "client", host: "/127.0.0.1" },

@@ -1,23 +1,28 @@
 //! Handles Ottla's own inter-broker requests, whose client side is [`crate::rpc`].
 //!
-//! These requests are accepted only on the inter-broker listener.
+//! These requests are accepted only on the inter-broker listener, and need the ClusterAction permission.
 
+use crate::authorization::{Action, Authorization, Caller, Intent};
 use crate::bootstrap::discovery::FoundingState;
 use crate::groups::lag;
 use crate::membership::registration::Registration;
 use crate::metadata::Metadata;
-use crate::network::{Request, Response, Retained};
+use crate::network::{RepeatLimit, Request, Response, Retained};
 use crate::replicas::Replicas;
 use crate::rpc::Peers;
 use crate::rpc::progress::{MAX_PROBES, ProgressRequest};
 use crate::rpc::wire::{
     self, CallResult, ControllerCall, ForwardedRequest, ForwardedResponse, Handshake, HandshakeResponse,
+    NotAuthorized,
 };
 use bytes::Bytes;
+use ottla_core::diagnostics::quote;
 use ottla_protocol::{ApiKey, RequestHeader, encode_raw_response};
+use ottla_types::acl::{Operation, Resource};
 use ottla_types::{BrokerId, ErrorCode};
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 
 /// A standalone broker serves only handshakes and status requests, which are short.
@@ -30,6 +35,9 @@ pub struct InterBrokerApi {
     founding: Arc<FoundingState>,
     registration: Arc<Registration>,
     replicas: Arc<Replicas>,
+    authorization: Arc<Authorization>,
+    /// False while the published ACLs may be outdated, because the broker is still replaying the metadata log.
+    has_current_acls: AtomicBool,
     /// Unset during discovery, which needs handshakes before the metadata node can start.
     metadata: OnceLock<Arc<Metadata>>,
     /// The ids of the incoming connections that other brokers have used.
@@ -42,12 +50,15 @@ impl InterBrokerApi {
         founding: Arc<FoundingState>,
         registration: Arc<Registration>,
         replicas: Arc<Replicas>,
+        authorization: Arc<Authorization>,
     ) -> Arc<Self> {
         Arc::new(Self {
             peers,
             founding,
             registration,
             replicas,
+            authorization,
+            has_current_acls: AtomicBool::new(false),
             metadata: OnceLock::new(),
             connections: Mutex::default(),
         })
@@ -56,6 +67,49 @@ impl InterBrokerApi {
     /// Starts passing Raft messages and controller calls to the metadata node.
     pub fn attach(&self, metadata: Arc<Metadata>) {
         assert!(self.metadata.set(metadata).is_ok(), "the metadata node is attached once");
+    }
+
+    /// Lets ACLs grant ClusterAction. Until then, only super users have it (KIP-801).
+    pub(super) fn enable_acls(&self) {
+        self.has_current_acls.store(true, Relaxed);
+    }
+
+    /// Returns the response to a request that must not be served.
+    fn refusal(&self, request: &Request) -> Option<Response> {
+        static LIMIT: RepeatLimit = RepeatLimit::new();
+        if request.listener() != self.peers.listener() {
+            return Some(Response::Close);
+        }
+        if !self.authorization.is_enabled() {
+            return None;
+        }
+        let metadata = self.metadata.get().filter(|_| self.has_current_acls.load(Relaxed));
+        let image = metadata.map(|metadata| metadata.image());
+        let (header, connection) = (&request.header, &*request.connection);
+        let client_id = header.client_id.as_deref().unwrap_or_default();
+        let caller = Caller { connection, api: header.api_key, client_id };
+        let action = Action {
+            operation: Operation::ClusterAction,
+            resource: Resource::CLUSTER,
+            intent: Intent::Required,
+        };
+        if self.authorization.allows(image.as_ref().map(|image| image.acls()), caller, action) {
+            return None;
+        }
+        let principal = connection.principal();
+        if let Some(suppressed) = LIMIT.pass((principal, request.peer().ip())) {
+            tracing::error!(
+                suppressed,
+                "refused an inter-broker request from {} at {}, which lacks the ClusterAction permission; if it is \
+                 a broker of this cluster, add its principal to super.users on every broker",
+                quote(principal.as_str()),
+                request.peer()
+            );
+        }
+        Some(match header.api_key {
+            ApiKey::PeerQuorum | ApiKey::PeerWakeFetch => Response::Close,
+            _ => reply(header, &NotAuthorized { unauthorized_principal: principal.to_string() }),
+        })
     }
 
     /// Describes what a starting broker is waiting for.
@@ -70,8 +124,8 @@ impl InterBrokerApi {
     }
 
     pub(super) async fn handle(self: Arc<Self>, request: Request) -> Response {
-        if request.listener() != self.peers.listener() {
-            return Response::Close;
+        if let Some(refusal) = self.refusal(&request) {
+            return refusal;
         }
         if self.metadata.get().is_none_or(|metadata| !metadata.is_standalone()) {
             self.connections.lock().insert(request.connection.id);
@@ -109,10 +163,11 @@ impl InterBrokerApi {
     }
 
     pub(super) async fn handle_progress(self: Arc<Self>, request: Request) -> Response {
+        if let Some(refusal) = self.refusal(&request) {
+            return refusal;
+        }
         let body = wire::from_json::<ProgressRequest>(&request.body).ok().filter(|body| {
-            request.listener() == self.peers.listener()
-                && self.peers.cluster_id() == Some(body.cluster_id.as_str())
-                && body.probes.len() <= MAX_PROBES
+            self.peers.cluster_id() == Some(body.cluster_id.as_str()) && body.probes.len() <= MAX_PROBES
         });
         let Some(body) = body else { return Response::Close };
         let probed = lag::probe_local(&self.replicas, body.probes).await;

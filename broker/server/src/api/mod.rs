@@ -6,12 +6,14 @@
 //! A connection's requests run in arrival order only up to their first suspension, so a handler must append
 //! before it awaits anything.
 
+mod acls;
 mod admission;
 mod api_versions;
-mod authorized_operations;
+mod authorize;
 pub mod cluster;
 mod configs;
 mod context;
+mod denied;
 mod duplicates;
 mod errors;
 pub mod groups;
@@ -19,6 +21,7 @@ pub mod inter_broker;
 pub mod partitions;
 mod quotas;
 pub mod records;
+mod requirements;
 pub mod services;
 pub mod startup_gate;
 pub mod topics;
@@ -28,6 +31,7 @@ mod users;
 pub use admission::Admission;
 pub use context::Context;
 
+use self::acls::{create_acls, delete_acls, describe_acls};
 use self::cluster::{
     add_raft_voter, cluster_admin, describe_cluster, describe_quorum, remove_raft_voter, unregister_broker,
     update_features,
@@ -110,7 +114,10 @@ async fn decode_and_handle(context: &Context, body: Bytes) -> Response {
     match decode_request(context.key, context.version, body) {
         Ok(mut body) => {
             duplicates::remove(&mut body);
-            handle_body(context, body).await
+            match requirements::refusal(context, &body) {
+                Some(refusal) => refusal,
+                None => handle_body(context, body).await,
+            }
         }
         Err(error) => context.refuse_by_closing(ErrorCode::InvalidRequest, error),
     }
@@ -194,9 +201,9 @@ async fn handle_body(context: &Context, body: RequestBody) -> Response {
         RequestBody::DescribeTopicPartitions(request) => {
             context.reply(&describe_topic_partitions::handle(context, &request))
         }
-        RequestBody::DescribeAcls(_) => context.reply(&unconfigured::describe_acls()),
-        RequestBody::CreateAcls(request) => context.reply(&unconfigured::create_acls(&request)),
-        RequestBody::DeleteAcls(request) => context.reply(&unconfigured::delete_acls(&request)),
+        RequestBody::DescribeAcls(request) => context.reply(&describe_acls::handle(context, &request)),
+        RequestBody::CreateAcls(request) => context.reply(&create_acls::handle(context, request).await),
+        RequestBody::DeleteAcls(request) => context.reply(&delete_acls::handle(context, request).await),
         RequestBody::DescribeClientQuotas(request) => {
             context.reply(&describe_client_quotas::handle(context, &request))
         }
@@ -211,7 +218,7 @@ async fn handle_body(context: &Context, body: RequestBody) -> Response {
         }
         RequestBody::ListTransactions(_) => context.reply(&unconfigured::list_transactions()),
         RequestBody::DescribeTransactions(request) => {
-            context.reply(&unconfigured::describe_transactions(request))
+            context.reply(&unconfigured::describe_transactions(context, request))
         }
         other => {
             tracing::error!(

@@ -2,6 +2,7 @@
 
 use super::Admission;
 use super::records::producer_ids::ProducerIds;
+use crate::authorization::Authorization;
 use crate::config::BrokerConfig;
 use crate::groups::{GroupCoordinator, GroupMetrics};
 use crate::membership::registration::Registration;
@@ -40,6 +41,7 @@ pub struct Services {
     pub diagnostics: Arc<Diagnostics>,
     pub quorum_monitor: Arc<QuorumMonitor>,
     pub levels: Levels,
+    pub authorization: Arc<Authorization>,
     pub fetch_sessions: Mutex<fetch_session::Cache>,
     pub usage: Arc<ClientUsage>,
     pub admission: Admission,

@@ -34,6 +34,7 @@ impl StartupGate {
 
     /// Starts serving clients, including those that are waiting.
     pub fn open(&self, clients: Arc<dyn Handler>, health: Arc<dyn Health>) {
+        self.inter_broker.enable_acls();
         assert!(self.started.set(Started { clients, health }).is_ok(), "the gate is opened once");
     }
 }

@@ -5,9 +5,11 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use ottla_core::authorizer::Authorizer;
 use ottla_types::security::SecurityProtocol;
 use ottla_types::{BrokerId, broker_key};
 
+use super::authorization::{self, AuditConfig};
 use super::error::ConfigError;
 use super::listener::{self, Endpoint};
 use super::listener_roles::{advertised_listeners, inter_broker_listener, listener_protocols, listeners};
@@ -26,6 +28,12 @@ pub enum LogFormat {
     Text,
     /// One JSON object per line.
     Json,
+}
+
+impl LogFormat {
+    pub(super) fn parse(name: &str) -> Self {
+        if name == "json" { Self::Json } else { Self::Text }
+    }
 }
 
 /// The configuration that is fixed for the lifetime of the process.
@@ -57,6 +65,9 @@ pub struct BrokerConfig {
     pub net: NetConfig,
     pub tls: TlsConfig,
     pub memory: MemoryBudget,
+    /// `None` allows every request.
+    pub authorizer: Option<Authorizer>,
+    pub audit: AuditConfig,
     pub log_format: LogFormat,
     /// A log level or a list of `tracing` filter directives.
     pub log_level: String,
@@ -121,11 +132,9 @@ impl BrokerConfig {
             http: http(&settings)?,
             tls: TlsConfig::parse(&settings, &listener_protocols)?,
             memory,
-            log_format: if settings.text("ottla.log.format") == "json" {
-                LogFormat::Json
-            } else {
-                LogFormat::Text
-            },
+            authorizer: authorization::authorizer(&settings)?,
+            audit: AuditConfig::parse(&settings),
+            log_format: LogFormat::parse(settings.text("ottla.log.format")),
             log_level: settings.text("ottla.log.level").to_owned(),
             worker_threads: (worker_threads > 0).then_some(worker_threads),
             shutdown_timeout: settings.get(broker_key!("ottla.shutdown.timeout.ms")),

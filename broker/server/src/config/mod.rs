@@ -8,6 +8,7 @@
 //! `OTTLA_HTTP_LISTENER` sets `ottla.http.listener`. Unknown `KAFKA_*` variables are ignored, because Kafka's
 //! container images and Kubernetes define many that are not settings.
 
+mod authorization;
 mod broker;
 mod environment;
 mod error;
@@ -23,6 +24,7 @@ mod settings;
 mod tests;
 mod tls;
 
+pub use authorization::AuditConfig;
 pub use broker::{BrokerConfig, LogFormat};
 pub use error::{ConfigError, ConfigProblem, Origin};
 pub use listener::{Endpoint, parse_endpoint};

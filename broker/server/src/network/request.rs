@@ -1,5 +1,6 @@
 //! The interface between the network layer and the request handlers.
 
+use crate::authorization::Grants;
 use parking_lot::Mutex;
 use std::future::Future;
 use std::net::{IpAddr, SocketAddr};
@@ -49,6 +50,7 @@ pub struct ConnectionInfo {
     /// Selects the compressed batches of this client that are decompressed for validation.
     pub sampler: Mutex<Sampler>,
     pub throttle: Throttle,
+    pub(crate) grants: Grants,
     principal: OnceLock<Principal>,
     is_broker: AtomicBool,
     is_paused: AtomicBool,
@@ -67,6 +69,7 @@ impl ConnectionInfo {
             software: OnceLock::new(),
             sampler: Mutex::default(),
             throttle: Throttle::default(),
+            grants: Grants::default(),
             principal: OnceLock::new(),
             is_broker: AtomicBool::new(false),
             is_paused: AtomicBool::new(false),

@@ -60,5 +60,9 @@ pub async fn exchange(
     timeout: Duration,
 ) -> io::Result<HandshakeResponse> {
     let body = connection.exchange_raw(ApiKey::PeerHandshake, 0, &wire::to_json(request), timeout).await;
-    Ok(wire::from_json(&body.map_err(io::Error::other)?)?)
+    let body = body.map_err(io::Error::other)?;
+    if wire::NotAuthorized::report(&body, &format!("the broker at {}", connection.address())) {
+        return Err(io::ErrorKind::PermissionDenied.into());
+    }
+    Ok(wire::from_json(&body)?)
 }

@@ -201,7 +201,9 @@ impl Peers {
         };
         let response = tokio::time::timeout(timeout, exchange).await.map_err(|_| NoResponse)??;
         wire::from_json(&response).map_err(|error| {
-            tracing::warn!(%peer, %error, "cannot decode an inter-broker response");
+            if !wire::NotAuthorized::report(&response, &format!("broker {peer}")) {
+                tracing::warn!(%peer, %error, "cannot decode an inter-broker response");
+            }
             NoResponse
         })
     }

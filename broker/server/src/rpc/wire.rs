@@ -4,8 +4,10 @@
 //! ignored, so that adjacent versions can run together; field and variant names are therefore part of the
 //! protocol. The cluster id in a request keeps brokers of other clusters out.
 
+use crate::network::RepeatLimit;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use ottla_core::controller::{Reply, Request};
+use ottla_core::diagnostics::quote;
 use ottla_core::quorum::QuorumStatus;
 use ottla_types::{BrokerId, ErrorCode, Uuid};
 use serde::{Deserialize, Serialize};
@@ -80,6 +82,29 @@ pub struct ForwardedResponse {
     pub offset: u64,
     /// The quorum leader, if the responder knows one.
     pub leader: Option<BrokerId>,
+}
+
+/// Replaces the response to a request whose sender lacks the ClusterAction permission.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NotAuthorized {
+    /// The principal under which the responder knows the sender.
+    pub unauthorized_principal: String,
+}
+
+impl NotAuthorized {
+    /// Logs the refusal if `response` is one, and returns whether it is.
+    pub fn report(response: &[u8], peer: &str) -> bool {
+        static LIMIT: RepeatLimit = RepeatLimit::new();
+        let Ok(Self { unauthorized_principal }) = from_json(response) else { return false };
+        if let Some(suppressed) = LIMIT.pass(peer) {
+            tracing::error!(
+                suppressed,
+                "{peer} does not authorize this broker: add its principal {} to super.users on every broker",
+                quote(&unauthorized_principal)
+            );
+        }
+        true
+    }
 }
 
 /// Prefixes a Raft message with the cluster id.

@@ -59,7 +59,7 @@ pub(in crate::group) fn join(
     if is_new || resubscribed {
         draft.report(ctx, &before.id, if is_new { GroupEventKind::Joined } else { GroupEventKind::Rejoined });
     }
-    bump_epoch(draft, ctx, is_new || resubscribed)?;
+    bump_epoch(draft, ctx, is_new || resubscribed, None)?;
     let owned = owned_ids(&subscription, ctx.topics);
     let member = reconcile(draft, ctx, before, Some(&owned))?;
     let key = |of: fn(Arc<str>, Arc<str>) -> Key| of(Arc::clone(&draft.group().id), Arc::clone(&member.id));

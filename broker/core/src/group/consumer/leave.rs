@@ -4,7 +4,7 @@ use super::draft::Draft;
 use super::heartbeat::push_removal;
 use super::member::Member;
 use super::request::{HeartbeatReply, HeartbeatRequest, LEAVE_STATIC_EPOCH};
-use super::subscription::{metadata_hash, refresh_regexes};
+use super::subscription::{metadata_hash, prune_regexes};
 use super::target::compute_target;
 use crate::group::context::{HandlerContext, Refusal};
 use crate::group::records::{GroupValue, Record};
@@ -72,8 +72,7 @@ pub(in crate::group) fn remove_members(
     if ids.is_empty() {
         return;
     }
-    // Every expression in use has compiled before. If one fails now, it keeps its previous matches.
-    let _ = refresh_regexes(draft, ctx);
+    prune_regexes(draft);
     ctx.counters.consumer_rebalances += 1;
     let metadata_hash = metadata_hash(draft.group(), ctx.topics);
     let value = GroupValue { epoch: draft.group().epoch + 1, metadata_hash };

@@ -40,7 +40,7 @@ pub use member::{Member, MemberState, OwnedPartitions};
 pub(in crate::group) use migrate::{can_downgrade, downgrade, upgrade};
 pub use request::{
     DescribedMember, GroupDescription, HeartbeatReply, HeartbeatRequest, JOIN_EPOCH, LEAVE_EPOCH,
-    LEAVE_STATIC_EPOCH, Partitions,
+    LEAVE_STATIC_EPOCH, Partitions, TopicFilter,
 };
 pub use state::{Group, State};
 pub(in crate::group) use target::compute_target;

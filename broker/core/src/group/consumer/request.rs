@@ -16,6 +16,16 @@ pub const LEAVE_STATIC_EPOCH: i32 = -2;
 
 pub type Partitions = BTreeMap<TopicId, BTreeSet<i32>>;
 
+/// A predicate on topic names.
+#[derive(Clone, Copy)]
+pub struct TopicFilter<'a>(pub &'a (dyn Fn(&str) -> bool + Sync));
+
+impl std::fmt::Debug for TopicFilter<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("TopicFilter")
+    }
+}
+
 /// A ConsumerGroupHeartbeat, versions 0 and 1. A field that is `None` is unchanged since the last heartbeat.
 #[derive(Debug, Clone)]
 pub struct HeartbeatRequest<'a> {
@@ -31,6 +41,8 @@ pub struct HeartbeatRequest<'a> {
     pub subscribed_topics: Option<Vec<&'a str>>,
     /// An RE2 expression that must match entire topic names. An empty string removes it (version 1).
     pub subscribed_regex: Option<&'a str>,
+    /// The topics that the sender may describe. A regular expression matches no others.
+    pub visible_topics: TopicFilter<'a>,
     pub server_assignor: Option<&'a str>,
     pub owned: Option<Partitions>,
     pub client: Client<'a>,

@@ -1,6 +1,7 @@
 //! Resolves regular expression subscriptions and hashes the metadata of subscribed topics.
 
 use super::draft::Draft;
+use super::request::TopicFilter;
 use super::state::Group;
 use crate::group::context::{HandlerContext, Refusal};
 use crate::group::records::{Record, RegexValue};
@@ -36,16 +37,15 @@ pub(super) fn compile(regex: &str) -> Result<Regex, Refusal> {
     })
 }
 
-fn resolve(ctx: &HandlerContext<'_>, regex: &str) -> Result<RegexValue, Refusal> {
+fn resolve(ctx: &HandlerContext<'_>, regex: &str, visible: TopicFilter<'_>) -> Result<RegexValue, Refusal> {
     let compiled = compile(regex)?;
     let mut topics = ctx.topics.names();
-    topics.retain(|name| compiled.is_match(name));
+    topics.retain(|name| compiled.is_match(name) && visible.0(name));
     Ok(RegexValue { topics, version: ctx.topics.version(), timestamp_ms: ctx.at.wall_ms })
 }
 
-/// Resolves new and outdated expressions and deletes unused ones. Returns true if all expressions are up to
-/// date with the topic metadata.
-pub(super) fn refresh_regexes(draft: &mut Draft<'_>, ctx: &HandlerContext<'_>) -> Result<bool, Refusal> {
+/// Deletes the expressions that no member uses, and returns the others.
+pub(super) fn prune_regexes(draft: &mut Draft<'_>) -> BTreeSet<Arc<str>> {
     let metadata = draft.group().members.values().map(|member| &member.metadata);
     let used: BTreeSet<Arc<str>> =
         metadata.filter_map(|metadata| metadata.subscribed_regex.clone()).collect();
@@ -54,6 +54,19 @@ pub(super) fn refresh_regexes(draft: &mut Draft<'_>, ctx: &HandlerContext<'_>) -
         let tombstone = draft.group().regex_tombstone(&regex);
         draft.push(tombstone);
     }
+    used
+}
+
+/// Resolves new and outdated expressions and deletes unused ones. Returns true if all expressions are up to
+/// date with the topic metadata.
+///
+/// As in Kafka, the whole group shares the matches, which are limited to the topics `visible` to one member.
+pub(super) fn refresh_regexes(
+    draft: &mut Draft<'_>,
+    ctx: &HandlerContext<'_>,
+    visible: TopicFilter<'_>,
+) -> Result<bool, Refusal> {
+    let used = prune_regexes(draft);
     let interval_ms = TimestampMs::from(ctx.settings.broker.group_consumer_regex_refresh_interval_ms);
     let mut current = true;
     for regex in used {
@@ -70,13 +83,13 @@ pub(super) fn refresh_regexes(draft: &mut Draft<'_>, ctx: &HandlerContext<'_>) -
             if !changed && age_ms < interval_ms {
                 continue;
             }
-            let value = resolve(ctx, &regex)?;
+            let value = resolve(ctx, &regex, visible)?;
             if value.topics == known.topics && age_ms < interval_ms {
                 continue;
             }
             draft.push(Record::Regex { group, regex, value: Some(value) });
         } else {
-            let value = resolve(ctx, &regex)?;
+            let value = resolve(ctx, &regex, visible)?;
             draft.push(Record::Regex { group, regex, value: Some(value) });
         }
     }

@@ -64,11 +64,12 @@ pub fn fetch(
     let is_current = |topic: &str, known: &Committed| cluster.has(topic, known.value.topic_id);
     let fetch_partition = |topic: &str, partition: i32, known: Option<&Committed>| {
         if request.require_stable && store.is_pending(request.group_id, topic, partition) {
-            return no_offset(partition, ErrorCode::UnstableOffsetCommit);
+            return FetchedPartition::without_offset(partition, ErrorCode::UnstableOffsetCommit);
         }
-        known
-            .filter(|known| is_current(topic, known))
-            .map_or_else(|| no_offset(partition, ErrorCode::None), |known| fetched(partition, known))
+        known.filter(|known| is_current(topic, known)).map_or_else(
+            || FetchedPartition::without_offset(partition, ErrorCode::None),
+            |known| fetched(partition, known),
+        )
     };
     let Some(topics) = &request.topics else {
         let all = store.group(request.group_id).into_iter().flatten();
@@ -91,17 +92,6 @@ pub fn fetch(
         FetchedTopic { name: Arc::from(topic.name), partitions: partitions.collect() }
     });
     requested.collect()
-}
-
-const fn no_offset(partition: i32, error: ErrorCode) -> FetchedPartition {
-    FetchedPartition {
-        partition,
-        offset: -1,
-        leader_epoch: -1,
-        metadata: None,
-        commit_timestamp_ms: -1,
-        error,
-    }
 }
 
 fn fetched(partition: i32, known: &Committed) -> FetchedPartition {

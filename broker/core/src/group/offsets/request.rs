@@ -93,6 +93,13 @@ pub struct FetchedPartition {
     pub error: ErrorCode,
 }
 
+impl FetchedPartition {
+    #[must_use]
+    pub const fn without_offset(partition: i32, error: ErrorCode) -> Self {
+        Self { partition, offset: -1, leader_epoch: -1, metadata: None, commit_timestamp_ms: -1, error }
+    }
+}
+
 #[derive(Debug, Clone)]
 pub struct DeleteRequest<'a> {
     pub group_id: &'a str,

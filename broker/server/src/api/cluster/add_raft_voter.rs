@@ -45,7 +45,7 @@ pub(super) async fn change_voters(context: &Context, change: VoterChange) -> Res
         return Err(ApiError::new(ErrorCode::InconsistentClusterId, message));
     }
     let (broker, directory, preference) = (change.broker, change.directory, change.preference);
-    match metadata.submit(Request::PreferVoter { broker, directory, preference }).await? {
+    match context.submit(Request::PreferVoter { broker, directory, preference }).await? {
         Reply::PreferVoter(result) => result?,
         _ => return Err(ErrorCode::UnknownServerError.into()),
     }

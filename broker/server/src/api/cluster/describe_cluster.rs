@@ -1,11 +1,11 @@
 //! DescribeCluster (key 60): the cluster id, brokers and controller.
 
 use crate::api::Context;
-use crate::api::authorized_operations::of_cluster;
 use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use kafka_protocol::messages::{BrokerId as WireBrokerId, DescribeClusterRequest, DescribeClusterResponse};
 use ottla_protocol::StrBytes;
 use ottla_types::ErrorCode;
+use ottla_types::acl::Resource;
 
 const BROKERS: i8 = 1;
 
@@ -39,5 +39,7 @@ pub fn handle(context: &Context, request: &DescribeClusterRequest) -> DescribeCl
         .with_cluster_id(StrBytes::from_string(image.cluster_id().to_owned()))
         .with_controller_id(WireBrokerId(context.broker.metadata.controller_for_clients().0))
         .with_brokers(brokers)
-        .with_cluster_authorized_operations(of_cluster(request.include_cluster_authorized_operations))
+        .with_cluster_authorized_operations(
+            context.authorized_operations(request.include_cluster_authorized_operations, Resource::CLUSTER),
+        )
 }

@@ -21,7 +21,7 @@ pub async fn handle(context: &Context, request: UpdateFeaturesRequest) -> Update
             .with_error_message(Some(text));
     };
     let command = Request::UpdateFeatures { updates, validate_only: request.validate_only };
-    let (error, message) = match context.broker.metadata.submit(command).await {
+    let (error, message) = match context.submit(command).await {
         Ok(Reply::UpdateFeatures(Ok(()))) => (ErrorCode::None, None),
         Ok(Reply::UpdateFeatures(Err((feature, error)))) => {
             let text = error.message.unwrap_or_else(|| format!("Unable to update feature {feature}."));

@@ -1,19 +1,22 @@
 //! AlterConfigs (key 33): the legacy API that replaces all settings of a resource.
 
-use super::resources::{Alterations, BROKER_LOGGER};
+use super::resources::{self, Alterations, BROKER_LOGGER};
 use crate::api::Context;
 use crate::api::errors::WithResult;
 use kafka_protocol::messages::alter_configs_response::AlterConfigsResourceResponse;
 use kafka_protocol::messages::{AlterConfigsRequest, AlterConfigsResponse};
 use ottla_core::controller::{ApiError, Request};
 use ottla_types::ErrorCode;
+use ottla_types::acl::Operation;
 
 /// Responds once this broker has applied the change.
 pub async fn handle(context: &Context, request: AlterConfigsRequest) -> AlterConfigsResponse {
     let mut alterations = Alterations::default();
     for item in &request.resources {
         let key = (item.resource_type, item.resource_name.clone());
-        if item.resource_type == BROKER_LOGGER {
+        if let Err(error) = resources::authorize(context, Operation::AlterConfigs, key.0, &key.1) {
+            alterations.complete(key, Err(error));
+        } else if item.resource_type == BROKER_LOGGER {
             let message = "Use IncrementalAlterConfigs to change log levels.";
             alterations.complete(key, Err(ApiError::new(ErrorCode::InvalidRequest, message)));
         } else {

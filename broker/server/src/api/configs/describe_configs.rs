@@ -1,5 +1,6 @@
 //! DescribeConfigs (key 32): settings with their sources, synonyms and documentation (KIP-226).
 
+use super::resources::{self, BROKER_LOGGER};
 use crate::api::Context;
 use kafka_protocol::messages::create_topics_response::CreatableTopicConfigs;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
@@ -9,10 +10,10 @@ use kafka_protocol::messages::describe_configs_response::{
 use kafka_protocol::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
 use ottla_core::metadata::{ConfigResource, ConfigResourceKind, ConfigSource, ConfigSynonym};
 use ottla_protocol::StrBytes;
+use ottla_types::acl::Operation;
 use ottla_types::settings::{self, Setting, UpdateMode};
 use ottla_types::{BrokerId, ErrorCode};
 
-const BROKER_LOGGER: i8 = 8;
 /// The wire value of Kafka's `ConfigSource.DYNAMIC_BROKER_LOGGER_CONFIG`.
 const LOGGER_SOURCE: i8 = 6;
 const DOCUMENTATION_FROM: i16 = 3;
@@ -68,6 +69,8 @@ fn describe(
     resource: &DescribeConfigsResource,
 ) -> Described {
     let name = resource.resource_name.as_str();
+    resources::authorize(context, Operation::DescribeConfigs, resource.resource_type, name)
+        .map_err(|error| (error.code, error.message.unwrap_or_default()))?;
     let describer = ConfigDescriber {
         context,
         synonyms: request.include_synonyms,
@@ -166,7 +169,9 @@ impl ConfigDescriber<'_> {
         let text = |text: &str| StrBytes::from_string(text.to_owned());
         let of_key = |(key, value): (&String, &String)| {
             let setting = settings::broker::lookup(key);
-            let sensitive = setting.is_some_and(Setting::is_sensitive);
+            // As in Kafka, a broker setting of unknown type is assumed to be a secret.
+            let sensitive =
+                setting.map_or(resource.kind == ConfigResourceKind::Broker, Setting::is_sensitive);
             DescribeConfigsResourceResult::default()
                 .with_name(text(key))
                 .with_value((!sensitive).then(|| text(value)))

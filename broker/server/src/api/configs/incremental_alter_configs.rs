@@ -8,6 +8,7 @@ use kafka_protocol::messages::incremental_alter_configs_response::AlterConfigsRe
 use kafka_protocol::messages::{IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse};
 use ottla_core::controller::{AlterConfig, AlterOp, ApiError, Request};
 use ottla_types::ErrorCode;
+use ottla_types::acl::Operation;
 
 /// Responds once this broker has applied the change.
 pub async fn handle(
@@ -18,7 +19,8 @@ pub async fn handle(
     let mut alterations = Alterations::default();
     for item in &request.resources {
         let key = (item.resource_type, item.resource_name.clone());
-        match item.configs.iter().map(change).collect::<Result<Vec<_>, _>>() {
+        let authorized = resources::authorize(context, Operation::AlterConfigs, key.0, &key.1);
+        match authorized.and_then(|()| item.configs.iter().map(change).collect::<Result<Vec<_>, _>>()) {
             Err(error) => alterations.complete(key, Err(error)),
             Ok(changes) if item.resource_type == BROKER_LOGGER => {
                 let result = resources::alter_loggers(context, &item.resource_name, &changes, validate_only);

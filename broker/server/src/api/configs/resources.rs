@@ -5,12 +5,29 @@ use ottla_core::controller::{AlterConfig, AlterOp, ApiError, Reply, Request};
 use ottla_core::metadata::{ConfigResource, ConfigResourceKind};
 use ottla_protocol::StrBytes;
 use ottla_types::ErrorCode;
+use ottla_types::acl::{Operation, Resource};
 
 /// The resource type of log levels; it never reaches the controller.
 pub const BROKER_LOGGER: i8 = 8;
 
 /// A resource's type code and name, as on the wire.
 pub type ResourceKey = (i8, StrBytes);
+
+/// Checks `operation` on the owner of the settings. Everything but topics and groups belongs to the cluster.
+pub fn authorize(
+    context: &Context,
+    operation: Operation,
+    resource_type: i8,
+    name: &str,
+) -> Result<(), ApiError> {
+    let resource = match ConfigResourceKind::from_id(i32::from(resource_type)) {
+        Some(ConfigResourceKind::Topic) => Resource::topic(name),
+        Some(ConfigResourceKind::Group) => Resource::group(name),
+        Some(ConfigResourceKind::Broker | ConfigResourceKind::ClientMetrics) | None => Resource::CLUSTER,
+    };
+    let failed = |code| ApiError::new(code, format!("{} authorization failed.", resource.resource_type));
+    context.authorize(operation, resource).map_err(failed)
+}
 
 /// Collects the resources of one request. `C` is the list of changes to one resource.
 #[derive(Default)]
@@ -46,7 +63,7 @@ impl<C> Alterations<C> {
             return self.results;
         }
         let keys = self.forwarded_keys.into_iter();
-        match context.broker.metadata.submit(request(self.forwarded)).await {
+        match context.submit(request(self.forwarded)).await {
             Ok(Reply::AlterConfigs(results)) => {
                 self.results.extend(keys.zip(results.into_iter().map(|(_, result)| result)));
             }
@@ -86,6 +103,7 @@ pub fn alter_loggers(
         let target = change.key.as_str();
         let set = context.broker.levels.set_target(target, level);
         set.map_err(|error| ApiError::new(ErrorCode::InvalidConfig, error.to_string()))?;
+        context.audit_change("set log level", &format!("{target}={}", level.unwrap_or("default")));
     }
     Ok(())
 }

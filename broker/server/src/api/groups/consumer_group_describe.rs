@@ -1,7 +1,6 @@
 //! ConsumerGroupDescribe (key 69, KIP-848): members with their current and target assignments.
 
 use crate::api::Context;
-use crate::api::authorized_operations::of_group;
 use kafka_protocol::messages::consumer_group_describe_response::{
     Assignment, DescribedGroup, Member, TopicPartitions,
 };
@@ -10,6 +9,8 @@ use ottla_core::group::consumer::{DescribedMember, GroupDescription, Partitions}
 use ottla_core::metadata::Image;
 use ottla_protocol::StrBytes;
 use ottla_types::ErrorCode;
+use ottla_types::acl::{Operation, Resource};
+use std::collections::BTreeSet;
 
 const MEMBER_TYPE_FROM: i16 = 1;
 const CLASSIC: i8 = 0;
@@ -20,16 +21,22 @@ pub async fn handle(
     request: &ConsumerGroupDescribeRequest,
 ) -> ConsumerGroupDescribeResponse {
     let mut response = ConsumerGroupDescribeResponse::default();
-    let operations = of_group(request.include_authorized_operations);
     for group in &request.group_ids {
         let entry = DescribedGroup::default().with_group_id(group.clone());
         response.groups.push(match describe(context, group).await {
-            Ok(described) => fill(context, entry.with_authorized_operations(operations), described),
+            Ok(described) if has_hidden_topics(context, &described) => entry
+                .with_error_code(ErrorCode::TopicAuthorizationFailed.code())
+                .with_error_message(Some(text("The group has topics that the client may not describe."))),
+            Ok(described) => {
+                let operations = context
+                    .authorized_operations(request.include_authorized_operations, Resource::group(group));
+                fill(context, entry.with_authorized_operations(operations), described)
+            }
             Err(ErrorCode::GroupIdNotFound) => {
-                let text = format!("Group {} is not a consumer group.", group.as_str());
+                let message = format!("Group {} is not a consumer group.", group.as_str());
                 entry
                     .with_error_code(ErrorCode::GroupIdNotFound.code())
-                    .with_error_message(Some(StrBytes::from_string(text)))
+                    .with_error_message(Some(StrBytes::from_string(message)))
             }
             Err(error) => entry.with_error_code(error.code()),
         });
@@ -38,8 +45,19 @@ pub async fn handle(
 }
 
 async fn describe(context: &Context, group: &str) -> Result<GroupDescription, ErrorCode> {
+    context.authorize(Operation::Describe, Resource::group(group))?;
     let shard = context.broker.groups.consumer_shard_of(&context.image(), group)?;
     shard.read(|machine| machine.describe_consumer_group(group)).await?.map_err(|error| error.code())
+}
+
+fn has_hidden_topics(context: &Context, group: &GroupDescription) -> bool {
+    if !context.has_authorizer() {
+        return false;
+    }
+    let image = context.image();
+    let ids = group.members.iter().flat_map(|member| member.assignment.keys().chain(member.target.keys()));
+    let mut topics = ids.collect::<BTreeSet<_>>().into_iter().filter_map(|id| image.topic(*id));
+    topics.any(|topic| context.authorize(Operation::Describe, Resource::topic(&topic.name)).is_err())
 }
 
 fn text(text: &str) -> StrBytes {

@@ -5,8 +5,9 @@ use kafka_protocol::messages::consumer_group_heartbeat_response::{Assignment, To
 use kafka_protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
 use ottla_core::group::Refusal;
 use ottla_core::group::classic::Client;
-use ottla_core::group::consumer::{HeartbeatReply, HeartbeatRequest, Partitions};
+use ottla_core::group::consumer::{HeartbeatReply, HeartbeatRequest, Partitions, TopicFilter};
 use ottla_protocol::StrBytes;
+use ottla_types::acl::{Operation, Resource};
 use ottla_types::{ErrorCode, TopicId, Uuid};
 
 /// From this version on, clients generate their member id (KIP-1082).
@@ -39,10 +40,17 @@ pub async fn handle(
     }
 }
 
+fn authorize(context: &Context, request: &ConsumerGroupHeartbeatRequest) -> Result<(), ErrorCode> {
+    context.authorize(Operation::Read, Resource::group(&request.group_id))?;
+    let mut topics = request.subscribed_topic_names.iter().flatten();
+    topics.try_for_each(|topic| context.authorize(Operation::Describe, Resource::topic(topic)))
+}
+
 async fn heartbeat(
     context: &Context,
     request: &ConsumerGroupHeartbeatRequest,
 ) -> Result<HeartbeatReply, (ErrorCode, Option<String>)> {
+    authorize(context, request).map_err(|error| (error, None))?;
     if context.version >= CLIENT_MEMBER_IDS_FROM && request.member_id.is_empty() {
         return Err((ErrorCode::InvalidRequest, Some("MemberId can't be empty.".to_owned())));
     }
@@ -50,6 +58,7 @@ async fn heartbeat(
     let shard = shard.map_err(|error| (error, None))?;
     let host = context.client_host();
     let topics = request.subscribed_topic_names.as_ref();
+    let may_describe = |topic: &str| context.may_describe_topic(topic);
     let command = HeartbeatRequest {
         group_id: &request.group_id,
         member_id: &request.member_id,
@@ -59,6 +68,7 @@ async fn heartbeat(
         rebalance_timeout_ms: request.rebalance_timeout_ms,
         subscribed_topics: topics.map(|names| names.iter().map(|name| name.as_str()).collect()),
         subscribed_regex: request.subscribed_topic_regex.as_deref(),
+        visible_topics: TopicFilter(&may_describe),
         server_assignor: request.server_assignor.as_deref(),
         owned: request.topic_partitions.as_ref().map(|topics| {
             let topics = topics.iter();

@@ -4,11 +4,12 @@ use crate::api::Context;
 use kafka_protocol::messages::delete_groups_response::DeletableGroupResult;
 use kafka_protocol::messages::{DeleteGroupsRequest, DeleteGroupsResponse};
 use ottla_types::ErrorCode;
+use ottla_types::acl::{Operation, Resource};
 
 pub async fn handle(context: &Context, request: DeleteGroupsRequest) -> DeleteGroupsResponse {
     let mut response = DeleteGroupsResponse::default();
     for group in &request.groups_names {
-        let error = delete(context, group).await;
+        let error = delete(context, group).await.err().unwrap_or(ErrorCode::None);
         let result =
             DeletableGroupResult::default().with_group_id(group.clone()).with_error_code(error.code());
         response.results.push(result);
@@ -16,11 +17,12 @@ pub async fn handle(context: &Context, request: DeleteGroupsRequest) -> DeleteGr
     response
 }
 
-async fn delete(context: &Context, group: &str) -> ErrorCode {
-    let shard = match context.broker.groups.shard_of(&context.image(), group) {
-        Ok(shard) => shard,
-        Err(error) => return error,
-    };
-    let deleted = shard.request(|machine, call| Ok(machine.delete_groups(call, &[group]))).await;
-    deleted.map_or_else(|error| error, |error_codes| error_codes.first().copied().unwrap_or(ErrorCode::None))
+async fn delete(context: &Context, group: &str) -> Result<(), ErrorCode> {
+    context.authorize(Operation::Delete, Resource::group(group))?;
+    let shard = context.broker.groups.shard_of(&context.image(), group)?;
+    let audit = context.begin_audit_of("delete group", || group.to_owned());
+    let error_codes = shard.request(|machine, call| Ok(machine.delete_groups(call, &[group]))).await?;
+    let error = error_codes.into_iter().find(|error| *error != ErrorCode::None);
+    audit.conclude(error.is_none());
+    error.map_or(Ok(()), Err)
 }

@@ -1,22 +1,23 @@
 //! DescribeGroups (key 15): classic groups with their members.
 
 use crate::api::Context;
-use crate::api::authorized_operations::of_group;
 use kafka_protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
 use kafka_protocol::messages::{DescribeGroupsRequest, DescribeGroupsResponse};
 use ottla_core::group::classic::GroupDescription;
 use ottla_protocol::StrBytes;
 use ottla_types::ErrorCode;
+use ottla_types::acl::{Operation, Resource};
 
 const MESSAGES_FROM: i16 = 6;
 
 pub async fn handle(context: &Context, request: &DescribeGroupsRequest) -> DescribeGroupsResponse {
     let mut response = DescribeGroupsResponse::default();
-    let operations = of_group(request.include_authorized_operations);
     for group in &request.groups {
+        let operations =
+            || context.authorized_operations(request.include_authorized_operations, Resource::group(group));
         let entry = DescribedGroup::default().with_group_id(group.clone());
         response.groups.push(match describe(context, group).await {
-            Ok(described) => fill(entry.with_authorized_operations(operations), described),
+            Ok(described) => fill(entry.with_authorized_operations(operations()), described),
             // An unknown group is an error from version 6 on (KIP-1043), and `Dead` before that.
             Err(ErrorCode::GroupIdNotFound) if context.version >= MESSAGES_FROM => entry
                 .with_group_state(StrBytes::from_static_str("Dead"))
@@ -26,7 +27,7 @@ pub async fn handle(context: &Context, request: &DescribeGroupsRequest) -> Descr
                     group.as_str()
                 )))),
             Err(ErrorCode::GroupIdNotFound) => {
-                fill(entry.with_authorized_operations(operations), GroupDescription::dead())
+                fill(entry.with_authorized_operations(operations()), GroupDescription::dead())
             }
             Err(error) => entry.with_error_code(error.code()),
         });
@@ -35,6 +36,7 @@ pub async fn handle(context: &Context, request: &DescribeGroupsRequest) -> Descr
 }
 
 async fn describe(context: &Context, group: &str) -> Result<GroupDescription, ErrorCode> {
+    context.authorize(Operation::Describe, Resource::group(group))?;
     let shard = context.broker.groups.shard_of(&context.image(), group)?;
     shard.read(|machine| machine.describe_group(group)).await?.map_err(|error| error.code())
 }

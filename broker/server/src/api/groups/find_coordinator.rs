@@ -5,6 +5,7 @@ use kafka_protocol::messages::find_coordinator_response::Coordinator;
 use kafka_protocol::messages::{BrokerId as WireBrokerId, FindCoordinatorRequest, FindCoordinatorResponse};
 use ottla_protocol::StrBytes;
 use ottla_types::ErrorCode;
+use ottla_types::acl::{Operation, Resource};
 
 const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
@@ -67,9 +68,12 @@ async fn find(
     key_type: i8,
     key: &str,
 ) -> Result<CoordinatorEndpoint, (ErrorCode, &'static str)> {
+    let authorize = |resource| context.authorize(Operation::Describe, resource);
     match key_type {
-        GROUP => {}
+        GROUP => authorize(Resource::group(key)).map_err(|error| (error, "Group authorization failed."))?,
         TRANSACTION => {
+            authorize(Resource::transactional_id(key))
+                .map_err(|error| (error, "Transactional Id authorization failed."))?;
             return Err((
                 no_transactions(context),
                 "transactions are not supported by this broker; remove transactional.id",

@@ -4,6 +4,7 @@ use crate::api::Context;
 use kafka_protocol::messages::{HeartbeatRequest, HeartbeatResponse};
 use ottla_core::group::classic::HeartbeatRequest as Heartbeat;
 use ottla_types::ErrorCode;
+use ottla_types::acl::{Operation, Resource};
 
 pub async fn handle(context: &Context, request: HeartbeatRequest) -> HeartbeatResponse {
     let error = heartbeat(context, &request).await.err().unwrap_or(ErrorCode::None);
@@ -11,6 +12,7 @@ pub async fn handle(context: &Context, request: HeartbeatRequest) -> HeartbeatRe
 }
 
 async fn heartbeat(context: &Context, request: &HeartbeatRequest) -> Result<(), ErrorCode> {
+    context.authorize(Operation::Read, Resource::group(&request.group_id))?;
     let shard = context.broker.groups.shard_of(&context.image(), &request.group_id)?;
     let command = Heartbeat {
         group_id: &request.group_id,

@@ -6,6 +6,7 @@ use kafka_protocol::messages::join_group_response::JoinGroupResponseMember;
 use kafka_protocol::messages::{JoinGroupRequest, JoinGroupResponse};
 use ottla_core::group::classic::{Client, JoinReply, JoinRequest};
 use ottla_protocol::StrBytes;
+use ottla_types::acl::{Operation, Resource};
 use ottla_types::{ErrorCode, Uuid};
 use std::sync::Arc;
 
@@ -34,6 +35,7 @@ async fn begin(
     context: &Context,
     request: &JoinGroupRequest,
 ) -> Result<(Arc<Shard>, RebalanceReply<JoinReply>), ErrorCode> {
+    context.authorize(Operation::Read, Resource::group(&request.group_id))?;
     let shard = context.broker.groups.shard_of(&context.image(), &request.group_id)?;
     let host = context.client_host();
     let begun = shard

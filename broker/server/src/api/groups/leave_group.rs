@@ -6,6 +6,7 @@ use kafka_protocol::messages::{LeaveGroupRequest, LeaveGroupResponse};
 use ottla_core::group::classic::{LeaveRequest, LeaveResult, LeavingMember};
 use ottla_protocol::StrBytes;
 use ottla_types::ErrorCode;
+use ottla_types::acl::{Operation, Resource};
 
 const BATCHED_FROM: i16 = 3;
 
@@ -30,6 +31,7 @@ pub async fn handle(context: &Context, request: LeaveGroupRequest) -> LeaveGroup
 }
 
 async fn leave(context: &Context, request: &LeaveGroupRequest) -> Result<Vec<LeaveResult>, ErrorCode> {
+    context.authorize(Operation::Read, Resource::group(&request.group_id))?;
     let shard = context.broker.groups.shard_of(&context.image(), &request.group_id)?;
     let members = if context.version < BATCHED_FROM {
         vec![LeavingMember { member_id: &request.member_id, group_instance_id: None }]

@@ -6,6 +6,7 @@ use kafka_protocol::messages::{GroupId, ListGroupsRequest, ListGroupsResponse};
 use ottla_core::group::coordinator::ListFilter;
 use ottla_protocol::StrBytes;
 use ottla_types::ErrorCode;
+use ottla_types::acl::{Operation, Resource};
 
 const STATES_FROM: i16 = 4;
 const TYPES_FROM: i16 = 5;
@@ -16,21 +17,25 @@ pub async fn handle(context: &Context, request: &ListGroupsRequest) -> ListGroup
         types: request.types_filter.iter().map(|kind| kind.as_str()).collect(),
     };
     let text = |text: &str| StrBytes::from_string(text.to_owned());
+    let sees_all = context.has_cluster_permission(Operation::Describe);
+    let is_visible = |group: &str| sees_all || context.may(Operation::Describe, Resource::group(group));
     let mut response = ListGroupsResponse::default();
     for shard in context.broker.groups.shards() {
         match shard.inspect(|machine| machine.list_groups(&filter)).await {
-            Ok(Ok(listed)) => response.groups.extend(listed.into_iter().map(|group| {
-                let mut line = ListedGroup::default()
-                    .with_group_id(GroupId(text(&group.group_id)))
-                    .with_protocol_type(text(&group.protocol_type));
-                if context.version >= STATES_FROM {
-                    line.group_state = StrBytes::from_static_str(group.state);
-                }
-                if context.version >= TYPES_FROM {
-                    line.group_type = StrBytes::from_static_str(group.group_type.name());
-                }
-                line
-            })),
+            Ok(Ok(listed)) => response.groups.extend(
+                listed.into_iter().filter(|group| is_visible(&group.group_id)).map(|group| {
+                    let mut line = ListedGroup::default()
+                        .with_group_id(GroupId(text(&group.group_id)))
+                        .with_protocol_type(text(&group.protocol_type));
+                    if context.version >= STATES_FROM {
+                        line.group_state = StrBytes::from_static_str(group.state);
+                    }
+                    if context.version >= TYPES_FROM {
+                        line.group_type = StrBytes::from_static_str(group.group_type.name());
+                    }
+                    line
+                }),
+            ),
             Ok(Err(error)) => response.error_code = error.code(),
             // The shard has just moved to another broker, which lists its groups instead.
             Err(ErrorCode::NotCoordinator) => {}

@@ -8,6 +8,7 @@ use kafka_protocol::messages::offset_commit_response::{
 use kafka_protocol::messages::{OffsetCommitRequest, OffsetCommitResponse};
 use ottla_core::group::offsets::{CommitPartition, CommitRequest, CommitTopic, Committer};
 use ottla_core::metadata::Image;
+use ottla_types::acl::{Operation, Resource};
 use ottla_types::{ErrorCode, TopicId};
 use std::sync::Arc;
 
@@ -18,9 +19,17 @@ const RETENTION: std::ops::RangeInclusive<i16> = 2..=4;
 /// Responds once the offsets are replicated.
 pub async fn handle(context: &Context, request: OffsetCommitRequest) -> OffsetCommitResponse {
     let image = context.image();
-    let known: Vec<Result<KnownTopic, ErrorCode>> =
-        request.topics.iter().map(|topic| resolve(context, &image, topic)).collect();
-    let committed = commit(context, &image, &request, &known).await;
+    let authorized = context.authorize(Operation::Read, Resource::group(&request.group_id));
+    let known: Vec<Result<KnownTopic, ErrorCode>> = request
+        .topics
+        .iter()
+        .map(|topic| authorized.and_then(|()| resolve(context, &image, topic)))
+        .collect();
+    let committed = if known.iter().any(Result::is_ok) {
+        commit(context, &image, &request, &known).await
+    } else {
+        Ok(Vec::new())
+    };
     let mut error_codes = match &committed {
         Ok(error_codes) => Ok(error_codes.iter()),
         Err(error) => Err(*error),
@@ -65,8 +74,10 @@ fn resolve(
     topic: &OffsetCommitRequestTopic,
 ) -> Result<KnownTopic, ErrorCode> {
     let found = if context.version >= TOPIC_IDS_FROM {
+        context.authorize_topic_id(image, Operation::Read, TopicId(topic.topic_id))?;
         image.topic(TopicId(topic.topic_id)).ok_or(ErrorCode::UnknownTopicId)
     } else {
+        context.authorize_topic_name(image, Operation::Read, &topic.name)?;
         image.topic_by_name(&topic.name).ok_or(ErrorCode::UnknownTopicOrPartition)
     };
     found.map(|topic| KnownTopic {

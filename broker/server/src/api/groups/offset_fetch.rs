@@ -10,6 +10,7 @@ use kafka_protocol::messages::{OffsetFetchRequest, OffsetFetchResponse, TopicNam
 use ottla_core::group::offsets::{FetchGroup, FetchTopic, FetchedPartition, FetchedTopic};
 use ottla_core::metadata::Image;
 use ottla_protocol::StrBytes;
+use ottla_types::acl::{Operation, Resource};
 use ottla_types::{ErrorCode, TopicId, Uuid};
 use std::sync::Arc;
 
@@ -30,14 +31,28 @@ pub async fn handle(context: &Context, request: OffsetFetchRequest) -> OffsetFet
     response
 }
 
+/// Omits the topics that the client may not describe, or fails them if the request names them.
 async fn fetch(
     context: &Context,
     image: &Image,
     command: FetchGroup<'_>,
 ) -> Result<Vec<FetchedTopic>, ErrorCode> {
+    context.authorize(Operation::Describe, Resource::group(command.group_id))?;
     let shard = context.broker.groups.shard_of(image, command.group_id)?;
     // The read waits for pending writes, so that it never returns an offset that a failover could lose.
-    shard.read(|machine| machine.fetch_offsets(&*context.image(), &command)).await?
+    let mut topics = shard.read(|machine| machine.fetch_offsets(&*context.image(), &command)).await??;
+    if command.topics.is_none() {
+        topics.retain(|topic| context.may_describe_topic(&topic.name));
+        return Ok(topics);
+    }
+    for topic in &mut topics {
+        if let Err(error) = context.authorize(Operation::Describe, Resource::topic(&topic.name)) {
+            for found in &mut topic.partitions {
+                *found = FetchedPartition::without_offset(found.partition, error);
+            }
+        }
+    }
+    Ok(topics)
 }
 
 async fn single(context: &Context, request: &OffsetFetchRequest) -> OffsetFetchResponse {

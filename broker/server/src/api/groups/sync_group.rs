@@ -6,6 +6,7 @@ use kafka_protocol::messages::{SyncGroupRequest, SyncGroupResponse};
 use ottla_core::group::classic::{SyncReply, SyncRequest};
 use ottla_protocol::StrBytes;
 use ottla_types::ErrorCode;
+use ottla_types::acl::{Operation, Resource};
 use std::sync::Arc;
 
 const PROTOCOL_TYPE_FROM: i16 = 5;
@@ -42,6 +43,7 @@ async fn begin(
     if context.version >= PROTOCOL_TYPE_FROM && is_unnamed {
         return Err(ErrorCode::InconsistentGroupProtocol);
     }
+    context.authorize(Operation::Read, Resource::group(&request.group_id))?;
     let shard = context.broker.groups.shard_of(&context.image(), &request.group_id)?;
     let begun = shard
         .sync(&request.group_id, |machine, call, token| {

@@ -34,7 +34,7 @@ pub async fn handle(
     } else {
         response
     };
-    match context.broker.metadata.submit(command).await {
+    match context.submit(command).await {
         Ok(Reply::Reassign(results)) => response.with_responses(topics(results)),
         Ok(_) => response.with_error_code(ErrorCode::UnknownServerError.code()),
         Err(error) => response.with_error_code(error.code()),

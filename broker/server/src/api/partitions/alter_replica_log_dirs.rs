@@ -11,13 +11,21 @@ use std::path::Path;
 
 /// Responds immediately; the replicas move in the background.
 pub fn handle(context: &Context, request: &AlterReplicaLogDirsRequest) -> AlterReplicaLogDirsResponse {
+    respond(request, |name, to| move_one(context, name, to))
+}
+
+/// Builds the response from the result that `handle` returns for each partition and its destination.
+pub fn respond(
+    request: &AlterReplicaLogDirsRequest,
+    handle: impl Fn(&TopicPartition, &Path) -> ErrorCode,
+) -> AlterReplicaLogDirsResponse {
     let mut topics: BTreeMap<TopicName, Vec<AlterReplicaLogDirPartitionResult>> = BTreeMap::new();
     for dir in &request.dirs {
         for topic in &dir.topics {
             let results = topics.entry(topic.name.clone()).or_default();
             for &index in &topic.partitions {
                 let name = TopicPartition::new(topic.name.to_string(), index);
-                let error = move_one(context, &name, Path::new(&*dir.path));
+                let error = handle(&name, Path::new(&*dir.path));
                 results.push(
                     AlterReplicaLogDirPartitionResult::default()
                         .with_partition_index(index)
@@ -35,7 +43,10 @@ pub fn handle(context: &Context, request: &AlterReplicaLogDirsRequest) -> AlterR
 fn move_one(context: &Context, name: &TopicPartition, to: &Path) -> ErrorCode {
     match context.replica(&name.topic, name.partition) {
         Ok(_) => match context.broker.dir_mover.begin(name, to) {
-            Ok(()) => ErrorCode::None,
+            Ok(()) => {
+                context.audit_change("move replica", &format!("{name} to {}", to.display()));
+                ErrorCode::None
+            }
             Err(error) => {
                 tracing::warn!(%name, to = %to.display(), %error, "cannot start the move to another log directory");
                 error.code()

@@ -11,6 +11,7 @@ use ottla_storage::LogDirDescription;
 use ottla_types::{ErrorCode, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};
 
+const ERROR_CODE_FROM: i16 = 3;
 const VOLUME_SIZES_FROM: i16 = 4;
 
 pub fn handle(context: &Context, request: &DescribeLogDirsRequest) -> Response {
@@ -22,9 +23,18 @@ pub fn handle(context: &Context, request: &DescribeLogDirsRequest) -> Response {
     });
     let views = context.broker.dirs.describe();
     let results = views.iter().map(|view| result(context, view, wanted.as_ref()));
-    let response = DescribeLogDirsResponse::default()
-        .with_results(results.collect())
-        .with_throttle_time_ms(context.throttle_time_ms());
+    send(context, DescribeLogDirsResponse::default().with_results(results.collect()))
+}
+
+/// Older versions can express a failure only as an empty list.
+pub fn refuse(context: &Context, error: ErrorCode) -> Response {
+    context.count_error(error.code());
+    let code = if context.version >= ERROR_CODE_FROM { error.code() } else { 0 };
+    send(context, DescribeLogDirsResponse::default().with_error_code(code))
+}
+
+fn send(context: &Context, response: DescribeLogDirsResponse) -> Response {
+    let response = response.with_throttle_time_ms(context.throttle_time_ms());
     match extra::encode_describe_log_dirs(context.version, context.correlation_id, &response, &[]) {
         Ok(frame) => Response::bytes(frame),
         Err(error) => {

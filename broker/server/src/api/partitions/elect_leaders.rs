@@ -15,17 +15,28 @@ pub async fn handle(context: &Context, request: ElectLeadersRequest) -> ElectLea
         (1.., 1) => ElectionType::Unclean,
         _ => return error_response(context, ErrorCode::InvalidRequest),
     };
-    let partitions = request.topic_partitions.as_ref().map(|topics| {
-        let named = topics.iter().flat_map(|topic| {
-            topic.partitions.iter().map(|&partition| TopicPartition::new(topic.topic.to_string(), partition))
-        });
-        named.collect()
-    });
-    match context.broker.metadata.submit(Request::ElectLeaders { kind, partitions }).await {
+    let partitions = named_partitions(&request);
+    match context.submit(Request::ElectLeaders { kind, partitions }).await {
         Ok(Reply::ElectLeaders(results)) => build_response(results),
         Ok(_) => error_response(context, ErrorCode::UnknownServerError),
         Err(error) => error_response(context, error),
     }
+}
+
+/// Fails the request and each partition that it names.
+pub fn refuse(context: &Context, request: &ElectLeadersRequest, error: &ApiError) -> ElectLeadersResponse {
+    let results =
+        named_partitions(request).into_iter().flatten().map(|partition| (partition, Err(error.clone())));
+    let results = build_response(results.collect()).replica_election_results;
+    error_response(context, error.code).with_replica_election_results(results)
+}
+
+/// Returns `None` for all partitions.
+fn named_partitions(request: &ElectLeadersRequest) -> Option<Vec<TopicPartition>> {
+    let named = request.topic_partitions.as_ref()?.iter().flat_map(|topic| {
+        topic.partitions.iter().map(|&partition| TopicPartition::new(topic.topic.to_string(), partition))
+    });
+    Some(named.collect())
 }
 
 fn error_response(context: &Context, error: ErrorCode) -> ElectLeadersResponse {

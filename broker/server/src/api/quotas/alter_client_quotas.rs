@@ -9,7 +9,6 @@ use kafka_protocol::messages::{
 use ottla_core::controller::{ApiError, Reply, Request};
 use ottla_core::quota::QuotaAlteration;
 use ottla_types::ErrorCode;
-use ottla_types::security::AUDIT_TARGET;
 
 /// Responds once the changes are in this broker's metadata.
 pub async fn handle(context: &Context, request: AlterClientQuotasRequest) -> AlterClientQuotasResponse {
@@ -17,20 +16,24 @@ pub async fn handle(context: &Context, request: AlterClientQuotasRequest) -> Alt
     let valid = parsed.iter().flatten().cloned().collect();
     let mut outcomes = submit(context, valid, request.validate_only).await.into_iter();
     let entries = request.entries.into_iter().zip(parsed).map(|(entry, parsed)| {
-        let result = parsed.and_then(|alteration| {
-            outcomes.next().unwrap_or_else(|| Err(ErrorCode::UnknownServerError.into()))?;
-            if !request.validate_only {
-                audit(context, &alteration);
-            }
-            Ok(())
-        });
-        // Clients look up each result by the entity as they spelled it.
-        let parts = entry.entity.into_iter().map(|part| {
-            EntityData::default().with_entity_type(part.entity_type).with_entity_name(part.entity_name)
-        });
-        EntryData::default().with_entity(parts.collect()).with_error_message(None).with_result(result)
+        let result =
+            parsed.and_then(|_| outcomes.next().unwrap_or_else(|| Err(ErrorCode::UnknownServerError.into())));
+        answer(entry, result)
     });
     AlterClientQuotasResponse::default().with_entries(entries.collect())
+}
+
+pub fn refuse(request: &AlterClientQuotasRequest, error: &ApiError) -> AlterClientQuotasResponse {
+    let entries = request.entries.iter().map(|entry| answer(entry.clone(), Err(error.clone())));
+    AlterClientQuotasResponse::default().with_entries(entries.collect())
+}
+
+fn answer(entry: alter_client_quotas_request::EntryData, result: Result<(), ApiError>) -> EntryData {
+    // Clients look up each result by the entity as they spelled it.
+    let parts = entry.entity.into_iter().map(|part| {
+        EntityData::default().with_entity_type(part.entity_type).with_entity_name(part.entity_name)
+    });
+    EntryData::default().with_entity(parts.collect()).with_error_message(None).with_result(result)
 }
 
 fn parse(entry: &alter_client_quotas_request::EntryData) -> Result<QuotaAlteration, ApiError> {
@@ -49,14 +52,9 @@ async fn submit(
     if count == 0 {
         return Vec::new();
     }
-    match context.broker.metadata.submit(Request::AlterClientQuotas { alterations, validate_only }).await {
+    match context.submit(Request::AlterClientQuotas { alterations, validate_only }).await {
         Ok(Reply::AlterClientQuotas(results)) => results,
         Ok(_) => vec![Err(ErrorCode::UnknownServerError.into()); count],
         Err(code) => vec![Err(code.into()); count],
     }
-}
-
-fn audit(context: &Context, alteration: &QuotaAlteration) {
-    let (principal, host) = (context.connection.principal().as_str(), context.peer.ip());
-    tracing::info!(target: AUDIT_TARGET, principal, %host, "altered the client quotas of {alteration}");
 }

@@ -88,13 +88,12 @@ impl Context {
         request: controller::Request,
         is_strict: bool,
     ) -> Result<Reply, ErrorCode> {
-        let metadata = &self.broker.metadata;
         if self.limit(QuotaKey::ControllerMutationRate).is_none() {
-            return metadata.submit(request).await;
+            return self.submit(request).await;
         }
         let user = self.connection.principal().name().to_owned();
         let client = MeteredClient { user, client_id: self.client_id.clone(), is_strict };
-        match metadata.submit(controller::Request::Metered { client, request: Box::new(request) }).await? {
+        match self.submit(controller::Request::Metered { client, request: Box::new(request) }).await? {
             Reply::Metered { reply, throttle_ms } => {
                 self.throttle(QuotaKey::ControllerMutationRate, throttle_ms);
                 Ok(*reply)

@@ -6,6 +6,7 @@ use kafka_protocol::messages::delete_records_response::{
     DeleteRecordsPartitionResult, DeleteRecordsTopicResult,
 };
 use kafka_protocol::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
+use ottla_types::acl::{Operation, Resource};
 use ottla_types::{ErrorCode, Offset, is_internal_topic};
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -21,12 +22,15 @@ pub async fn handle(context: &Context, request: DeleteRecordsRequest) -> DeleteR
     let mut response = DeleteRecordsResponse::default();
     let mut pending = Vec::new();
     for topic in &request.topics {
+        let authorized = context.authorize(Operation::Delete, Resource::topic(&topic.name));
         let mut result = DeleteRecordsTopicResult::default().with_name(topic.name.clone());
         for requested in &topic.partitions {
             let entry =
                 DeleteRecordsPartitionResult::default().with_partition_index(requested.partition_index);
             result.partitions.push(
-                match delete(context, &topic.name, requested.partition_index, requested.offset) {
+                match authorized
+                    .and_then(|()| delete(context, &topic.name, requested.partition_index, requested.offset))
+                {
                     Ok((low_watermark, wait)) => {
                         if let Some(wait) = wait {
                             pending.push((response.topics.len(), result.partitions.len(), wait));
@@ -79,6 +83,7 @@ fn delete(
     })?;
     let start = log.log_start_offset();
     drop(log);
+    context.audit_change("delete records", &format!("{topic}-{partition} before offset {target}"));
     leader.handle_log_start_change(start);
     let low_watermark = leader.low_watermark();
     replica.run_effects(state);

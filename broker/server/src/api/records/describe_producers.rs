@@ -8,12 +8,14 @@ use kafka_protocol::messages::{
     DescribeProducersRequest, DescribeProducersResponse, ProducerId as WireProducerId,
 };
 use ottla_types::ErrorCode;
+use ottla_types::acl::{Operation, Resource};
 
 pub fn handle(context: &Context, request: &DescribeProducersRequest) -> DescribeProducersResponse {
     let topics = request.topics.iter().map(|topic| {
+        let authorized = context.authorize(Operation::Read, Resource::topic(&topic.name));
         let partitions = topic.partition_indexes.iter().map(|&index| {
             let entry = PartitionResponse::default().with_partition_index(index);
-            match producers(context, &topic.name, index) {
+            match authorized.and_then(|()| producers(context, &topic.name, index)) {
                 Ok(producers) => entry.with_active_producers(producers),
                 Err(error) => entry.with_error_code(error.code()),
             }

@@ -2,6 +2,7 @@
 
 use crate::api::Context;
 use kafka_protocol::messages::{InitProducerIdRequest, InitProducerIdResponse, ProducerId as WireProducerId};
+use ottla_types::acl::{Operation, Resource};
 use ottla_types::{ErrorCode, ProducerEpoch, ProducerId};
 
 const NONE: i64 = -1;
@@ -23,6 +24,7 @@ async fn init(
     context: &Context,
     request: &InitProducerIdRequest,
 ) -> Result<(ProducerId, ProducerEpoch), ErrorCode> {
+    authorize(context, request)?;
     // An epoch bump must carry both the id and the epoch (KIP-360).
     if (request.producer_id.0 == NONE) != (i64::from(request.producer_epoch) == NONE) {
         return Err(ErrorCode::InvalidRequest);
@@ -36,4 +38,13 @@ async fn init(
     let broker = &context.broker;
     let id = broker.producer_ids.next(&broker.metadata, broker.id()).await?;
     Ok((id, ProducerEpoch(0)))
+}
+
+/// A producer that may write to some topic needs no IdempotentWrite permission (KIP-679).
+fn authorize(context: &Context, request: &InitProducerIdRequest) -> Result<(), ErrorCode> {
+    match &request.transactional_id {
+        Some(id) => context.authorize(Operation::Write, Resource::transactional_id(id)),
+        None if context.has_permission_on_any_topic(Operation::Write) => Ok(()),
+        None => context.authorize(Operation::IdempotentWrite, Resource::CLUSTER),
+    }
 }

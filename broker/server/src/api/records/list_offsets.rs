@@ -8,6 +8,7 @@ use kafka_protocol::messages::list_offsets_response::{
 };
 use kafka_protocol::messages::{ListOffsetsRequest, ListOffsetsResponse};
 use ottla_core::replication::check_leader_epoch;
+use ottla_types::acl::{Operation, Resource};
 use ottla_types::{ErrorCode, LeaderEpoch, Offset, TimestampMs};
 use std::collections::BTreeSet;
 
@@ -49,6 +50,7 @@ impl ListedOffset {
 pub fn handle(context: &Context, request: &ListOffsetsRequest) -> ListOffsetsResponse {
     let mut response = ListOffsetsResponse::default();
     for topic in &request.topics {
+        let authorized = context.authorize(Operation::Describe, Resource::topic(&topic.name));
         let mut seen = BTreeSet::new();
         let mut reported = BTreeSet::new();
         let duplicated: BTreeSet<i32> = topic
@@ -59,7 +61,9 @@ pub fn handle(context: &Context, request: &ListOffsetsRequest) -> ListOffsetsRes
             .collect();
         let once = topic.partitions.iter().filter(|requested| reported.insert(requested.partition_index));
         let partitions = once.map(|requested| {
-            let found = if duplicated.contains(&requested.partition_index) {
+            let found = if let Err(error) = authorized {
+                Err(error)
+            } else if duplicated.contains(&requested.partition_index) {
                 Err(ErrorCode::InvalidRequest)
             } else {
                 find(context, request, &topic.name, requested)

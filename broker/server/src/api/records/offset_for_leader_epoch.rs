@@ -7,13 +7,20 @@ use kafka_protocol::messages::offset_for_leader_epoch_response::{
 };
 use kafka_protocol::messages::{OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse};
 use ottla_core::replication::check_leader_epoch;
+use ottla_types::acl::{Operation, Resource};
 use ottla_types::{ErrorCode, LeaderEpoch, Offset};
 
 pub fn handle(context: &Context, request: &OffsetForLeaderEpochRequest) -> OffsetForLeaderEpochResponse {
+    let is_broker = context.has_cluster_permission(Operation::ClusterAction);
     let topics = request.topics.iter().map(|topic| {
+        let authorized = if is_broker {
+            Ok(())
+        } else {
+            context.authorize(Operation::Describe, Resource::topic(&topic.topic))
+        };
         let partitions = topic.partitions.iter().map(|requested| {
             let entry = EpochEndOffset::default().with_partition(requested.partition);
-            match end_of(context, &topic.topic, requested) {
+            match authorized.and_then(|()| end_of(context, &topic.topic, requested)) {
                 Ok((epoch, end)) => entry.with_leader_epoch(epoch.0).with_end_offset(end),
                 Err(error) => entry.with_error_code(error.code()).with_leader_epoch(-1).with_end_offset(-1),
             }

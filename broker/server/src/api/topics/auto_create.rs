@@ -3,11 +3,22 @@
 use crate::api::Context;
 use ottla_core::controller::{CreateTopic, Reply, Request};
 use ottla_types::ErrorCode;
+use ottla_types::acl::{Operation, Resource};
 use std::collections::BTreeMap;
 
 /// Creates `names` with the default settings and returns the failures. A concurrent creation counts as
 /// success.
 pub async fn topics(context: &Context, names: Vec<String>) -> BTreeMap<String, ErrorCode> {
+    let may_create_any = context.has_cluster_permission(Operation::Create);
+    let (allowed, denied): (Vec<_>, Vec<_>) = names.into_iter().partition(|name| {
+        may_create_any || context.authorize(Operation::Create, Resource::topic(name)).is_ok()
+    });
+    let mut failed = if allowed.is_empty() { BTreeMap::new() } else { create(context, allowed).await };
+    failed.extend(denied.into_iter().map(|name| (name, ErrorCode::TopicAuthorizationFailed)));
+    failed
+}
+
+async fn create(context: &Context, names: Vec<String>) -> BTreeMap<String, ErrorCode> {
     let failed = |error: ErrorCode| names.iter().map(|name| (name.clone(), error)).collect();
     let topics = names.iter().map(|name| CreateTopic::with_defaults(name.as_str())).collect();
     match context.submit_mutation(Request::CreateTopics { topics, validate_only: false }, true).await {

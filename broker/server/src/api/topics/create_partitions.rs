@@ -7,12 +7,15 @@ use kafka_protocol::messages::create_partitions_response::CreatePartitionsTopicR
 use kafka_protocol::messages::{CreatePartitionsRequest, CreatePartitionsResponse, TopicName};
 use ottla_core::controller::{ApiError, NewPartitions, Reply, Request};
 use ottla_protocol::StrBytes;
+use ottla_types::acl::Operation;
 use ottla_types::{BrokerId, ErrorCode};
 
 const STRICT_QUOTA_FROM: i16 = 3;
 
 /// Responds once the partitions are in this broker's metadata.
-pub async fn handle(context: &Context, request: CreatePartitionsRequest) -> CreatePartitionsResponse {
+pub async fn handle(context: &Context, mut request: CreatePartitionsRequest) -> CreatePartitionsResponse {
+    let denied =
+        super::take_unauthorized(context, Operation::Alter, &mut request.topics, |topic| &topic.name);
     let names: Vec<String> = request.topics.iter().map(|topic| topic.name.to_string()).collect();
     let topics = request.topics.iter().map(grow_topic).collect();
     let command = Request::CreatePartitions { topics, validate_only: request.validate_only };
@@ -21,7 +24,7 @@ pub async fn handle(context: &Context, request: CreatePartitionsRequest) -> Crea
         Ok(_) => failed(names, ErrorCode::UnknownServerError),
         Err(error) => failed(names, error),
     };
-    let results = results.into_iter().map(|(name, result)| {
+    let results = results.into_iter().chain(denied).map(|(name, result)| {
         let entry = CreatePartitionsTopicResult::default().with_name(TopicName(StrBytes::from_string(name)));
         entry.with_result(result)
     });

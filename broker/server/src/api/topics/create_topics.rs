@@ -6,6 +6,7 @@ use kafka_protocol::messages::create_topics_response::CreatableTopicResult;
 use kafka_protocol::messages::{CreateTopicsRequest, CreateTopicsResponse, TopicName};
 use ottla_core::controller::{ApiError, Assignment, CreateTopic, CreatedTopic, Reply, Request};
 use ottla_protocol::StrBytes;
+use ottla_types::acl::{Operation, Resource};
 use ottla_types::{BrokerId, ErrorCode};
 
 const MESSAGES_FROM: i16 = 1;
@@ -14,7 +15,12 @@ const STRICT_QUOTA_FROM: i16 = 6;
 const TOPIC_IDS_FROM: i16 = 7;
 
 /// Responds once the topics are in this broker's metadata.
-pub async fn handle(context: &Context, request: CreateTopicsRequest) -> CreateTopicsResponse {
+pub async fn handle(context: &Context, mut request: CreateTopicsRequest) -> CreateTopicsResponse {
+    let denied = if context.has_cluster_permission(Operation::Create) {
+        Vec::new()
+    } else {
+        super::take_unauthorized(context, Operation::Create, &mut request.topics, |topic| &topic.name)
+    };
     let names: Vec<String> = request.topics.iter().map(|topic| topic.name.to_string()).collect();
     let topics = request.topics.iter().map(create_topic).collect();
     let command = Request::CreateTopics { topics, validate_only: request.validate_only };
@@ -24,7 +30,7 @@ pub async fn handle(context: &Context, request: CreateTopicsRequest) -> CreateTo
         Err(error) => failed(names, error),
     };
     let mut remaining = crate::api::configs::describe_configs::max_described(context);
-    let results = results.into_iter().map(|(name, result)| {
+    let results = results.into_iter().chain(denied).map(|(name, result)| {
         let mut topic = entry(context, &name, result);
         remaining = remaining.saturating_sub(topic.configs.as_ref().map_or(0, Vec::len));
         if remaining == 0 && topic.error_code == 0 && context.version >= DETAILS_FROM {
@@ -82,7 +88,11 @@ fn entry(context: &Context, name: &str, result: Result<CreatedTopic, ApiError>) 
             if context.version >= TOPIC_IDS_FROM {
                 entry.topic_id = created.topic_id.0;
             }
-            if context.version >= DETAILS_FROM {
+            if context.version >= DETAILS_FROM
+                && !context.may(Operation::DescribeConfigs, Resource::topic(name))
+            {
+                entry.topic_config_error_code = ErrorCode::TopicAuthorizationFailed.code();
+            } else if context.version >= DETAILS_FROM {
                 entry.num_partitions = created.partitions;
                 entry.replication_factor = created.replication_factor;
                 entry.configs = Some(crate::api::configs::describe_configs::of_created_topic(context, name));

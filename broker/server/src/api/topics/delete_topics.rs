@@ -5,6 +5,7 @@ use kafka_protocol::messages::delete_topics_response::DeletableTopicResult;
 use kafka_protocol::messages::{DeleteTopicsRequest, DeleteTopicsResponse, TopicName};
 use ottla_core::controller::{Reply, Request, TopicRef};
 use ottla_protocol::StrBytes;
+use ottla_types::acl::{Operation, Resource};
 use ottla_types::{ErrorCode, TopicId};
 
 const TOPICS_FROM: i16 = 6;
@@ -25,7 +26,7 @@ pub async fn handle(context: &Context, mut request: DeleteTopicsRequest) -> Dele
 }
 
 async fn delete(context: &Context, request: DeleteTopicsRequest) -> DeleteTopicsResponse {
-    let topics: Vec<TopicRef> = if context.version >= TOPICS_FROM {
+    let mut topics: Vec<TopicRef> = if context.version >= TOPICS_FROM {
         let topics = request.topics.iter();
         topics
             .map(|topic| match &topic.name {
@@ -41,27 +42,64 @@ async fn delete(context: &Context, request: DeleteTopicsRequest) -> DeleteTopics
             topics.iter().map(|topic| result(context, topic, ErrorCode::TopicDeletionDisabled, None));
         return DeleteTopicsResponse::default().with_responses(refused.collect());
     }
+    let denied = take_unauthorized(context, &mut topics);
     let command = Request::DeleteTopics { topics: topics.clone() };
-    let responses = match context.submit_mutation(command, context.version >= STRICT_QUOTA_FROM).await {
-        Ok(Reply::DeleteTopics(results)) => results
-            .into_iter()
-            .map(|(topic, outcome)| match outcome {
-                Ok((id, name)) => {
-                    let mut deleted = result(context, &TopicRef::Name(name), ErrorCode::None, None);
-                    if context.version >= TOPICS_FROM {
-                        deleted.topic_id = id.0;
+    let mut responses: Vec<_> =
+        match context.submit_mutation(command, context.version >= STRICT_QUOTA_FROM).await {
+            Ok(Reply::DeleteTopics(results)) => results
+                .into_iter()
+                .map(|(topic, outcome)| match outcome {
+                    Ok((id, name)) => {
+                        let mut deleted = result(context, &TopicRef::Name(name), ErrorCode::None, None);
+                        if context.version >= TOPICS_FROM {
+                            deleted.topic_id = id.0;
+                        }
+                        deleted
                     }
-                    deleted
-                }
-                Err(error) => result(context, &topic, error.code, error.message),
-            })
-            .collect(),
-        Ok(_) => {
-            topics.iter().map(|topic| result(context, topic, ErrorCode::UnknownServerError, None)).collect()
-        }
-        Err(error) => topics.iter().map(|topic| result(context, topic, error, None)).collect(),
-    };
+                    Err(error) => result(context, &topic, error.code, error.message),
+                })
+                .collect(),
+            Ok(_) => topics
+                .iter()
+                .map(|topic| result(context, topic, ErrorCode::UnknownServerError, None))
+                .collect(),
+            Err(error) => topics.iter().map(|topic| result(context, topic, error, None)).collect(),
+        };
+    responses.extend(denied);
     DeleteTopicsResponse::default().with_responses(responses)
+}
+
+/// Removes the topics that the client may not delete, and returns their results.
+fn take_unauthorized(context: &Context, topics: &mut Vec<TopicRef>) -> Vec<DeletableTopicResult> {
+    let mut denied = Vec::new();
+    if !context.has_cluster_permission(Operation::Delete) {
+        topics.retain(|topic| refusal(context, topic).map(|entry| denied.push(entry)).is_none());
+    }
+    denied
+}
+
+/// Reveals a topic's name or absence only to a client that may describe it.
+fn refusal(context: &Context, topic: &TopicRef) -> Option<DeletableTopicResult> {
+    let image = context.image();
+    let refused = |error| result(context, topic, error, None);
+    match topic {
+        TopicRef::Name(name) => {
+            let authorize = |operation| context.authorize(operation, Resource::topic(name));
+            let error = match authorize(Operation::Describe).map(|()| authorize(Operation::Delete)) {
+                Ok(Err(_)) if image.topic_id(name).is_none() => ErrorCode::UnknownTopicOrPartition,
+                checked => checked.flatten().err()?,
+            };
+            Some(refused(error))
+        }
+        // The controller rejects this id as malformed.
+        TopicRef::Id(TopicId::ZERO) => None,
+        TopicRef::Id(id) => {
+            let Some(known) = image.topic(*id) else { return Some(refused(ErrorCode::UnknownTopicId)) };
+            let error = context.authorize(Operation::Delete, Resource::topic(&known.name)).err()?;
+            let name = context.may_describe_topic(&known.name).then(|| known.name.to_string());
+            Some(refused(error).with_name(name.map(|name| TopicName(StrBytes::from_string(name)))))
+        }
+    }
 }
 
 fn result(

@@ -2,7 +2,6 @@
 
 use super::metadata::{describe_partition, wire_ids};
 use crate::api::Context;
-use crate::api::authorized_operations::of_topic;
 use kafka_protocol::messages::describe_topic_partitions_response::{
     Cursor, DescribeTopicPartitionsResponsePartition, DescribeTopicPartitionsResponseTopic,
 };
@@ -10,6 +9,7 @@ use kafka_protocol::messages::{DescribeTopicPartitionsRequest, DescribeTopicPart
 use ottla_core::controller::is_valid_topic_name;
 use ottla_core::metadata::{Image, PartitionImage};
 use ottla_protocol::StrBytes;
+use ottla_types::acl::{Operation, Resource};
 use ottla_types::{ErrorCode, is_internal_topic, limits};
 use std::collections::BTreeSet;
 
@@ -19,15 +19,12 @@ pub fn handle(
     request: &DescribeTopicPartitionsRequest,
 ) -> DescribeTopicPartitionsResponse {
     let image = context.image();
-    let all_topics = request.topics.is_empty();
-    let mut names: BTreeSet<&str> = if all_topics {
-        image.topic_ids().keys().map(|name| &**name).collect()
-    } else {
-        request.topics.iter().map(|topic| topic.name.as_str()).collect()
-    };
+    let mut response = DescribeTopicPartitionsResponse::default();
+    let mut names = visible_names(context, &image, request, &mut response.topics);
     if request.cursor.as_ref().is_some_and(|cursor| cursor.partition_index < 0) {
         let refused = names.into_iter().map(|name| failed(name, ErrorCode::InvalidRequest));
-        return DescribeTopicPartitionsResponse::default().with_topics(refused.collect());
+        response.topics.extend(refused);
+        return response;
     }
     let mut first_partition = 0;
     if let Some(cursor) = &request.cursor {
@@ -38,15 +35,13 @@ pub fn handle(
     }
     let limit = usize::try_from(request.response_partition_limit).unwrap_or(0);
     let mut remaining = limit.clamp(1, limits::DESCRIBED_PARTITIONS);
-    let mut response = DescribeTopicPartitionsResponse::default();
     for name in names {
         if remaining == 0 {
             return response.with_next_cursor(Some(cursor_at(name, 0)));
         }
+        let operations = context.authorized_operations(true, Resource::topic(name));
         let Some(topic) = image.topic_by_name(name) else {
-            if !all_topics {
-                response.topics.push(unknown(name));
-            }
+            response.topics.push(unknown(name).with_topic_authorized_operations(operations));
             continue;
         };
         let count = topic.partitions.len();
@@ -62,13 +57,40 @@ pub fn handle(
                 .with_topic_id(topic.id.0)
                 .with_is_internal(is_internal_topic(name))
                 .with_partitions(partitions)
-                .with_topic_authorized_operations(of_topic(true)),
+                .with_topic_authorized_operations(operations),
         );
         if end < count {
             return response.with_next_cursor(Some(cursor_at(name, end)));
         }
     }
     response
+}
+
+/// The topics that the client may describe. Those that it named but may not describe are added to `denied`.
+fn visible_names<'a>(
+    context: &Context,
+    image: &'a Image,
+    request: &'a DescribeTopicPartitionsRequest,
+    denied: &mut Vec<DescribeTopicPartitionsResponseTopic>,
+) -> BTreeSet<&'a str> {
+    if request.topics.is_empty() {
+        return image
+            .topic_ids()
+            .keys()
+            .map(|name| &**name)
+            .filter(|name| context.may_describe_topic(name))
+            .collect();
+    }
+    let first = request.cursor.as_ref().map_or("", |cursor| cursor.topic_name.as_str());
+    let mut names: BTreeSet<&str> = request.topics.iter().map(|topic| topic.name.as_str()).collect();
+    names.retain(|name| match context.authorize(Operation::Describe, Resource::topic(name)) {
+        Ok(()) => true,
+        Err(error) => {
+            denied.extend((*name >= first).then(|| failed(name, error)));
+            false
+        }
+    });
+    names
 }
 
 fn cursor_at(topic: &str, partition: usize) -> Cursor {
@@ -83,9 +105,7 @@ fn unknown(name: &str) -> DescribeTopicPartitionsResponseTopic {
     } else {
         ErrorCode::InvalidTopicException
     };
-    failed(name, error)
-        .with_is_internal(is_internal_topic(name))
-        .with_topic_authorized_operations(of_topic(true))
+    failed(name, error).with_is_internal(is_internal_topic(name))
 }
 
 fn failed(name: &str, error: ErrorCode) -> DescribeTopicPartitionsResponseTopic {

@@ -1,7 +1,6 @@
 //! Metadata (key 3): brokers, topics and partition leaders, with optional topic auto-creation.
 
 use crate::api::Context;
-use crate::api::authorized_operations::{of_cluster, of_topic};
 use crate::api::topics::auto_create;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::metadata_response::{
@@ -11,6 +10,7 @@ use kafka_protocol::messages::{BrokerId as WireBrokerId, MetadataRequest, Metada
 use ottla_core::controller::is_valid_topic_name;
 use ottla_core::metadata::{Image, PartitionImage, TopicImage};
 use ottla_protocol::StrBytes;
+use ottla_types::acl::{Operation, Resource};
 use ottla_types::{BrokerId, ErrorCode, TopicId, is_internal_topic};
 use std::collections::BTreeMap;
 
@@ -22,44 +22,30 @@ pub async fn handle(context: &Context, mut request: MetadataRequest) -> Metadata
     for topic in request.topics.iter_mut().flatten().filter(|topic| !topic.topic_id.is_nil()) {
         topic.name = None;
     }
-    let wanted = wanted_topics(&request, context.version);
     context.broker.metadata.await_elections().await;
-    let mut image = context.image();
-    let mut failed = BTreeMap::new();
-    // Versions 0 to 3 lack the flag, and Kafka treats it as set.
-    let may_create = context.version < 4 || request.allow_auto_topic_creation;
-    if let Some(topics) = &wanted
-        && may_create
-        && context.broker.config.auto_create_topics
-    {
-        let names = topics.iter().filter_map(|topic| topic.name.as_ref());
-        let missing: Vec<String> =
-            names.filter(|name| image.topic_id(name).is_none()).map(|name| name.to_string()).collect();
-        if !missing.is_empty() {
-            failed = auto_create::topics(context, missing).await;
-            image = context.image();
-        }
-    }
-    let mut topics: Vec<_> = match wanted {
-        None => image
-            .topic_ids()
-            .values()
-            .filter_map(|&id| image.topic(id))
-            .map(|t| describe(&image, t))
-            .collect(),
+    let mut topics = match wanted_topics(&request, context.version) {
+        None => describe_all(context),
+        // Versions 0 to 3 lack the flag, and Kafka treats it as set.
         Some(topics) => {
-            topics.iter().map(|topic| describe_requested(context.version, &image, topic, &failed)).collect()
+            describe_each(context, topics, context.version < 4 || request.allow_auto_topic_creation).await
         }
     };
-    for topic in topics.iter_mut().filter(|topic| topic.name.is_some()) {
-        topic.topic_authorized_operations = of_topic(request.include_topic_authorized_operations);
+    let denied = ErrorCode::TopicAuthorizationFailed.code();
+    for topic in topics.iter_mut().filter(|topic| topic.error_code != denied) {
+        if let Some(name) = &topic.name {
+            topic.topic_authorized_operations = context
+                .authorized_operations(request.include_topic_authorized_operations, Resource::topic(name));
+        }
     }
+    let image = context.image();
     MetadataResponse::default()
         .with_brokers(brokers(&image, &context.listener))
         .with_cluster_id(Some(StrBytes::from_string(image.cluster_id().to_owned())))
         .with_controller_id(WireBrokerId(context.broker.metadata.controller_for_clients().0))
         .with_topics(topics)
-        .with_cluster_authorized_operations(of_cluster(request.include_cluster_authorized_operations))
+        .with_cluster_authorized_operations(
+            context.authorized_operations(request.include_cluster_authorized_operations, Resource::CLUSTER),
+        )
 }
 
 /// Returns `None` for all topics, which version 0 encodes as an empty list.
@@ -68,6 +54,58 @@ fn wanted_topics(request: &MetadataRequest, version: i16) -> Option<&[MetadataRe
         Some([]) if version == 0 => None,
         topics => topics,
     }
+}
+
+fn describe_all(context: &Context) -> Vec<MetadataResponseTopic> {
+    let image = context.image();
+    let visible = image.topic_ids().iter().filter(|(name, _)| context.may_describe_topic(name));
+    visible.filter_map(|(_, &id)| image.topic(id)).map(|topic| describe(&image, topic)).collect()
+}
+
+async fn describe_each(
+    context: &Context,
+    topics: &[MetadataRequestTopic],
+    may_create: bool,
+) -> Vec<MetadataResponseTopic> {
+    let mut image = context.image();
+    let authorized: Vec<_> = topics.iter().map(|topic| authorize(context, &image, topic)).collect();
+    let mut failed = BTreeMap::new();
+    if may_create && context.broker.config.auto_create_topics {
+        let visible = topics.iter().zip(&authorized).filter(|(_, authorized)| authorized.is_ok());
+        let names = visible.filter_map(|(topic, _)| topic.name.as_ref());
+        let missing: Vec<String> =
+            names.filter(|name| image.topic_id(name).is_none()).map(|name| name.to_string()).collect();
+        if !missing.is_empty() {
+            failed = auto_create::topics(context, missing).await;
+            image = context.image();
+        }
+    }
+    let described = topics.iter().zip(authorized).map(|(topic, authorized)| match authorized {
+        Ok(()) => describe_requested(&image, topic, &failed),
+        // Names are not nullable in the versions that cannot request a topic by id.
+        Err(ErrorCode::InvalidRequest) => {
+            refused(topic, ErrorCode::InvalidRequest).with_name(Some(TopicName::default()))
+        }
+        Err(error) => refused(topic, error),
+    });
+    described.collect()
+}
+
+fn authorize(context: &Context, image: &Image, wanted: &MetadataRequestTopic) -> Result<(), ErrorCode> {
+    let name: &str = match &wanted.name {
+        Some(name) => name,
+        None if context.version < TOPIC_IDS_FROM => return Err(ErrorCode::InvalidRequest),
+        None => &image.topic(TopicId(wanted.topic_id)).ok_or(ErrorCode::UnknownTopicId)?.name,
+    };
+    context.authorize(Operation::Describe, Resource::topic(name))
+}
+
+/// Repeats only what the client sent, so the entry reveals neither the topic's id nor its name.
+fn refused(wanted: &MetadataRequestTopic, error: ErrorCode) -> MetadataResponseTopic {
+    MetadataResponseTopic::default()
+        .with_error_code(error.code())
+        .with_name(wanted.name.clone())
+        .with_topic_id(wanted.topic_id)
 }
 
 fn brokers(image: &Image, listener: &str) -> Vec<MetadataResponseBroker> {
@@ -89,17 +127,10 @@ fn brokers(image: &Image, listener: &str) -> Vec<MetadataResponseBroker> {
 }
 
 fn describe_requested(
-    version: i16,
     image: &Image,
     wanted: &MetadataRequestTopic,
     failed: &BTreeMap<String, ErrorCode>,
 ) -> MetadataResponseTopic {
-    if wanted.name.is_none() && version < TOPIC_IDS_FROM {
-        return MetadataResponseTopic::default()
-            .with_error_code(ErrorCode::InvalidRequest.code())
-            .with_name(Some(TopicName::default()))
-            .with_topic_id(wanted.topic_id);
-    }
     let id = TopicId(wanted.topic_id);
     let found = match &wanted.name {
         Some(name) => image.topic_by_name(name),
@@ -113,11 +144,7 @@ fn describe_requested(
         Some(name) if !is_valid_topic_name(name) => ErrorCode::InvalidTopicException,
         Some(name) => failed.get(name.as_str()).copied().unwrap_or(ErrorCode::UnknownTopicOrPartition),
     };
-    MetadataResponseTopic::default()
-        .with_error_code(error.code())
-        .with_name(wanted.name.clone())
-        .with_topic_id(wanted.topic_id)
-        .with_is_internal(wanted.name.as_ref().is_some_and(|name| is_internal_topic(name)))
+    refused(wanted, error).with_is_internal(wanted.name.as_ref().is_some_and(|name| is_internal_topic(name)))
 }
 
 fn describe(image: &Image, topic: &TopicImage) -> MetadataResponseTopic {

@@ -6,13 +6,11 @@ use kafka_protocol::messages::alter_user_scram_credentials_request::ScramCredent
 use kafka_protocol::messages::alter_user_scram_credentials_response::AlterUserScramCredentialsResult;
 use kafka_protocol::messages::{AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse};
 use ottla_core::controller::{ApiError, Reply, Request, ScramAlteration};
-use ottla_core::diagnostics::quote;
 use ottla_protocol::StrBytes;
 use ottla_security::sasl::scram::SaltedPassword;
 use ottla_types::scram::{ScramCredential, ScramMechanism};
-use ottla_types::security::AUDIT_TARGET;
 use ottla_types::{ErrorCode, limits};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 type Results = Vec<(String, Result<(), ApiError>)>;
 
@@ -21,7 +19,10 @@ pub async fn handle(
     context: &Context,
     request: &AlterUserScramCredentialsRequest,
 ) -> AlterUserScramCredentialsResponse {
-    let results = alter(context, request).await.unwrap_or_else(|error| fail_all(request, &error));
+    alter(context, request).await.map_or_else(|error| refuse(request, &error), build_response)
+}
+
+fn build_response(results: Results) -> AlterUserScramCredentialsResponse {
     let results = results.into_iter().map(|(user, result)| {
         AlterUserScramCredentialsResult::default()
             .with_user(StrBytes::from_string(user))
@@ -47,12 +48,8 @@ async fn alter(context: &Context, request: &AlterUserScramCredentialsRequest) ->
         mechanism: upsertion.mechanism,
         credential: Some(credential(upsertion).unwrap_or_default()),
     });
-    let alterations: Vec<_> = deletions.chain(upsertions).collect();
-    match context.broker.metadata.submit(Request::AlterScramCredentials(alterations.clone())).await? {
-        Reply::AlterScramCredentials(results) => {
-            audit(context, &alterations, &results);
-            Ok(results)
-        }
+    match context.submit(Request::AlterScramCredentials(deletions.chain(upsertions).collect())).await? {
+        Reply::AlterScramCredentials(results) => Ok(results),
         _ => Err(ErrorCode::UnknownServerError.into()),
     }
 }
@@ -69,24 +66,12 @@ fn credential(upsertion: &ScramCredentialUpsertion) -> Option<ScramCredential> {
     (!salted.hash.is_empty()).then(|| salted.credential())
 }
 
-fn fail_all(request: &AlterUserScramCredentialsRequest, error: &ApiError) -> Results {
+pub fn refuse(
+    request: &AlterUserScramCredentialsRequest,
+    error: &ApiError,
+) -> AlterUserScramCredentialsResponse {
     let deleted = request.deletions.iter().map(|deletion| deletion.name.as_str());
     let users: BTreeSet<_> =
         deleted.chain(request.upsertions.iter().map(|upsertion| &*upsertion.name)).collect();
-    users.into_iter().map(|user| (user.to_owned(), Err(error.clone()))).collect()
-}
-
-fn audit(context: &Context, alterations: &[ScramAlteration], results: &Results) {
-    let (principal, host) = (context.connection.principal().as_str(), context.peer.ip());
-    let by_user: BTreeMap<_, _> =
-        alterations.iter().map(|alteration| (&alteration.user, alteration)).collect();
-    for alteration in
-        results.iter().filter(|(_, result)| result.is_ok()).filter_map(|(user, _)| by_user.get(user))
-    {
-        let action = if alteration.credential.is_some() { "set" } else { "deleted" };
-        let mechanism =
-            ScramMechanism::from_id(alteration.mechanism.into()).map_or("SCRAM", ScramMechanism::name);
-        let user = quote(&alteration.user);
-        tracing::info!(target: AUDIT_TARGET, principal, %host, "{action} the {mechanism} credential of user {user}");
-    }
+    build_response(users.into_iter().map(|user| (user.to_owned(), Err(error.clone()))).collect())
 }

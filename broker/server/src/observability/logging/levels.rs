@@ -5,6 +5,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
+use ottla_types::security::AUDIT_TARGET;
 use parking_lot::Mutex;
 use tracing::level_filters::LevelFilter;
 use tracing_subscriber::filter::Targets;
@@ -60,9 +61,10 @@ impl Levels {
     }
 
     /// Sets the level of one target (a module path), or removes its override if `level` is `None`. The target
-    /// `root` denotes the base level.
+    /// `root` denotes the base level, and Kafka's `kafka.authorizer.logger` the audit log.
     pub fn set_target(&self, target: &str, level: Option<&str>) -> Result<(), InvalidLevel> {
         let level = level.map(parse_level).transpose()?;
+        let target = if target == "kafka.authorizer.logger" { AUDIT_TARGET } else { target };
         let mut state = self.state.lock();
         match (target, level) {
             ("root", level) => state.base = level.unwrap_or(LevelFilter::INFO),

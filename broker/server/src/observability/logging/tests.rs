@@ -36,7 +36,7 @@ impl Lines {
 fn with_logs(format: LogFormat, level: &str, test: impl FnOnce(&Levels, &Lines)) {
     let lines = Lines::default();
     let (levels, filter) = Levels::new(level).unwrap();
-    let subscriber = tracing_subscriber::registry().with(filter).with(output(format, lines.clone()));
+    let subscriber = tracing_subscriber::registry().with(filter).with(output(format, false, lines.clone()));
     tracing::subscriber::with_default(subscriber, || test(&levels, &lines));
 }
 

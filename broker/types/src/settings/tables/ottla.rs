@@ -6,6 +6,21 @@ use crate::settings::UpdateMode::ReadOnly;
 use crate::settings::{Kind, Setting, Valid};
 
 pub const ROWS: &[Setting] = &[
+    row("ottla.audit.log.file", Kind::String, "", ANY, Medium, ReadOnly)
+        .applied("File for the audit log; if empty, the audit log is part of the log on stderr."),
+    row("ottla.audit.log.file.bytes", Kind::Long, "67108864", at_least(4096), Medium, ReadOnly)
+        .applied("Size at which the audit log file is rotated; one previous file is kept."),
+    row(
+        "ottla.audit.log.file.format",
+        Kind::String,
+        "json",
+        Valid::OneOf(&["text", "json"]),
+        Medium,
+        ReadOnly,
+    )
+    .applied("Format of the audit log file: text or json."),
+    row("ottla.audit.log.lines.per.second", Kind::Long, "100", between(0, 1_000_000), Medium, ReadOnly)
+        .applied("Maximum authorization decisions logged per second for one client; 0 means no limit."),
     row("ottla.cluster.id", Kind::String, "", ANY, Medium, ReadOnly)
         .applied("Cluster id to format new log directories with; generated if empty."),
     row("ottla.founding.brokers", Kind::Long, "0", between(0, 1000), Medium, ReadOnly).applied(

@@ -12,8 +12,11 @@ const LOGIN: &str = "Configures the broker's own SASL login, which Ottla does no
 const OAUTH: &str = "Configures OAuth bearer token authentication.";
 
 pub const ROWS: &[Setting] = &[
-    row("authorizer.class.name", Kind::String, "", ANY, Low, ReadOnly)
-        .not_implemented("Authorizer that checks requests; if empty, all requests are allowed."),
+    row("allow.everyone.if.no.acl.found", Kind::Boolean, "false", ANY, Medium, ReadOnly)
+        .applied("Whether everyone may access a resource that has no ACLs."),
+    row("authorizer.class.name", Kind::String, "", ANY, Low, ReadOnly).applied(
+        "Set to org.apache.kafka.metadata.authorizer.StandardAuthorizer to enforce ACLs; empty allows everything.",
+    ),
     row("delegation.token.expiry.check.interval.ms", Kind::Long, "3600000", at_least(1), Low, ReadOnly)
         .not_implemented(TOKENS),
     row("delegation.token.expiry.time.ms", Kind::Long, "86400000", at_least(1), Medium, ReadOnly)
@@ -118,4 +121,6 @@ pub const ROWS: &[Setting] = &[
         .not_implemented(OAUTH),
     row("sasl.server.callback.handler.class", Kind::Class, NONE, ANY, Medium, ReadOnly).not_implemented(SASL),
     row("sasl.server.max.receive.size", Kind::Int, "524288", ANY, Medium, ReadOnly).not_implemented(SASL),
+    row("super.users", Kind::String, "", ANY, High, ReadOnly)
+        .applied("Principals that no ACL restricts, separated by semicolons; it must include the brokers."),
 ];

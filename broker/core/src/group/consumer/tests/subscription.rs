@@ -16,6 +16,19 @@ fn an_expression_must_match_whole_names() {
 }
 
 #[test]
+fn an_expression_matches_only_visible_topics_even_after_a_member_leaves() {
+    let mut harness = harness();
+    harness.topics.set("topic-secret", 1);
+    beat(&mut harness, &regex("a", "top.*"));
+    beat(&mut harness, &regex("b", "top.*"));
+    harness.topics.set("other", 1);
+    harness.advance(11_000);
+    beat(&mut harness, &beats("b", -1));
+    assert!(group(&harness).is_subscribed_to("topic"));
+    assert!(!group(&harness).is_subscribed_to("topic-secret"));
+}
+
+#[test]
 fn a_bad_expression_is_refused_with_its_reason() {
     let mut harness = harness();
     assert_eq!(refused(&mut harness, &regex("a", "(")), ErrorCode::InvalidRegularExpression);

@@ -1,6 +1,7 @@
 //! ClusterAdmin (key 10005): Ottla's own admin API; see [`ottla_protocol::cluster_admin`].
 //!
-//! The API is served on the same listeners, and to the same clients, as Kafka's admin APIs.
+//! The API is served on the same listeners as Kafka's admin APIs. A status needs Describe on the cluster, and
+//! a change needs Alter. Responses name only the topics and groups that the client may describe.
 
 mod status;
 
@@ -8,11 +9,12 @@ use crate::api::Context;
 use crate::network::Response;
 use bytes::Bytes;
 use ottla_core::controller::{self, MAX_PERMIT_MS, PermitReply, Reply, Request};
-use ottla_core::metadata::Image;
 use ottla_core::permit;
 use ottla_protocol::cluster_admin::{
-    self as wire, AdminRequest, AdminResponse, PermitDecision, PermitRequest, Reason, ReasonKind, Reasons,
+    self as wire, AdminRequest, AdminResponse, BrokerReport, PermitDecision, PermitRequest, Reason,
+    ReasonKind, Reasons,
 };
+use ottla_types::acl::{Operation, Resource};
 use ottla_types::{BrokerEpoch, BrokerId, ErrorCode, TopicIdPartition};
 use std::time::Duration;
 
@@ -24,7 +26,7 @@ const MAX_RESERVATION_MS: i64 = 600_000;
 
 /// A malformed request gets an error response instead of a disconnect.
 pub async fn handle(context: &Context, body: &Bytes) -> Response {
-    let response = match decode(context.version, body) {
+    let response = match decode(context.version, body).and_then(|request| authorize(context, request)) {
         Ok(request) => execute(context, request).await,
         Err((code, message)) => failed(code, message),
     };
@@ -46,19 +48,38 @@ fn decode(version: i16, body: &Bytes) -> Result<AdminRequest, (ErrorCode, String
     wire::from_bytes(body).map_err(|error| (ErrorCode::InvalidRequest, error))
 }
 
+fn authorize(context: &Context, request: AdminRequest) -> Result<AdminRequest, (ErrorCode, String)> {
+    let operation = match &request {
+        AdminRequest::CheckMetadata {}
+        | AdminRequest::DescribeBroker {}
+        | AdminRequest::DescribeCluster {}
+        | AdminRequest::AskPermit(PermitRequest { dry_run: true, .. }) => Operation::Describe,
+        AdminRequest::AskPermit(_)
+        | AdminRequest::PermitAll { .. }
+        | AdminRequest::ReleasePermit { .. }
+        | AdminRequest::Cordon { .. }
+        | AdminRequest::Unregister { .. } => Operation::Alter,
+    };
+    let principal = context.connection.principal();
+    let denied = |code| (code, format!("{principal} lacks the {operation} permission on the cluster"));
+    context.authorize(operation, Resource::CLUSTER).map(|()| request).map_err(denied)
+}
+
+async fn describe_broker(context: &Context) -> BrokerReport {
+    let broker = &context.broker;
+    let mut report = broker.diagnostics.report(broker.group_metrics.report().await, &broker.dirs);
+    let is_visible = |group: &str| context.may(Operation::Describe, Resource::group(group));
+    report.groups.retain(|group| is_visible(&group.group));
+    report.awaited_members.retain(|member| is_visible(&member.group));
+    report
+}
+
 async fn execute(context: &Context, request: AdminRequest) -> AdminResponse {
     let command = match request {
         AdminRequest::CheckMetadata {} => {
             return AdminResponse::Metadata(context.broker.quorum_monitor.check().await);
         }
-        AdminRequest::DescribeBroker {} => {
-            return AdminResponse::Broker(
-                context
-                    .broker
-                    .diagnostics
-                    .report(context.broker.group_metrics.report().await, &context.broker.dirs),
-            );
-        }
+        AdminRequest::DescribeBroker {} => return AdminResponse::Broker(describe_broker(context).await),
         AdminRequest::DescribeCluster {} => Request::DescribeSessions,
         AdminRequest::AskPermit(ref request) => Request::AskPermit(acquire_command(request)),
         AdminRequest::PermitAll { duration_ms, ref reason } => {
@@ -76,10 +97,12 @@ async fn execute(context: &Context, request: AdminRequest) -> AdminResponse {
         }
     };
     let metadata = &context.broker.metadata;
+    let audit = context.begin_audit(&command);
     let submitted = match request {
         AdminRequest::PermitAll { .. } => metadata.submit_within(command, CLUSTER_SHUTDOWN_TIMEOUT).await,
         _ => metadata.submit(command).await,
     };
+    audit.finish(&submitted);
     let reply = match (submitted, &request) {
         (Ok(reply), _) => reply,
         (Err(code), AdminRequest::PermitAll { duration_ms, .. }) => {
@@ -99,11 +122,12 @@ async fn execute(context: &Context, request: AdminRequest) -> AdminResponse {
                 controller,
                 static_settings,
                 &context.listener,
+                |topic| context.may_describe_topic(topic),
             ))
         }
         (Reply::Permit(reply), AdminRequest::AskPermit(request)) => {
             log_permit(&request, &reply);
-            AdminResponse::Permit(permit_decision(&context.image(), reply, &request))
+            AdminResponse::Permit(permit_decision(context, reply, &request))
         }
         (Reply::PermitAll, _) => AdminResponse::Done {},
         (Reply::ReleasePermit(result) | Reply::CordonBroker(result) | Reply::UnregisterBroker(result), _) => {
@@ -165,31 +189,37 @@ fn acquire_command(request: &PermitRequest) -> controller::AcquirePermit {
     }
 }
 
-fn permit_decision(image: &Image, reply: PermitReply, request: &PermitRequest) -> PermitDecision {
+fn permit_decision(context: &Context, reply: PermitReply, request: &PermitRequest) -> PermitDecision {
     let expires_in_ms = request.duration_ms.clamp(1, MAX_RESERVATION_MS);
     match reply {
         PermitReply::Granted { epoch, overridden } => {
-            PermitDecision::Granted { epoch, expires_in_ms, overridden: reasons_of(image, overridden) }
+            PermitDecision::Granted { epoch, expires_in_ms, overridden: reasons_of(context, overridden) }
         }
         PermitReply::Held { epoch } => PermitDecision::Held { epoch, expires_in_ms },
         PermitReply::NotNeeded => PermitDecision::NotNeeded {},
-        PermitReply::Refused(reasons) => PermitDecision::Refused(reasons_of(image, reasons)),
+        PermitReply::Refused(reasons) => PermitDecision::Refused(reasons_of(context, reasons)),
     }
 }
 
-fn reasons_of(image: &Image, reasons: permit::Blockers) -> Reasons {
-    let named = reasons.named.iter().map(|reason| reason_of(image, reason));
+fn reasons_of(context: &Context, reasons: permit::Blockers) -> Reasons {
+    let named = reasons.named.iter().map(|reason| reason_of(context, reason));
     Reasons { total: reasons.total, named: named.collect() }
 }
 
-fn reason_of(image: &Image, reason: &permit::Blocker) -> Reason {
+fn reason_of(context: &Context, reason: &permit::Blocker) -> Reason {
     use permit::Blocker;
-    let name = |id: &TopicIdPartition| image.topic(id.topic_id).map(|topic| topic.name.to_string());
-    let of = |kind, id: &TopicIdPartition, message: String| Reason {
-        kind,
-        message: format!("{}-{} {message}", name(id).unwrap_or_default(), id.partition),
-        topic: name(id),
-        partition: Some(id.partition),
+    let image = context.image();
+    let of = |kind, id: &TopicIdPartition, message: String| match image
+        .topic(id.topic_id)
+        .filter(|topic| context.may_describe_topic(&topic.name))
+    {
+        Some(topic) => Reason {
+            kind,
+            message: format!("{}-{} {message}", topic.name, id.partition),
+            topic: Some(topic.name.to_string()),
+            partition: Some(id.partition),
+        },
+        None => Reason { kind, message: format!("a partition {message}"), topic: None, partition: None },
     };
     let plain = |kind| Reason { kind, message: reason.to_string(), topic: None, partition: None };
     match reason {

@@ -16,6 +16,7 @@ pub fn build(
     controller: QuorumLeader,
     static_settings: &StaticSettings,
     listener: &str,
+    is_visible: impl Fn(&str) -> bool,
 ) -> ClusterStatus {
     let mut brokers: BTreeMap<BrokerId, BrokerStatus> = image
         .brokers()
@@ -34,7 +35,7 @@ pub fn build(
             }
         }
     }
-    let (partitions, examples) = count_partitions(image, static_settings);
+    let (partitions, examples) = count_partitions(image, static_settings, is_visible);
     ClusterStatus {
         examples,
         cluster_id: image.cluster_id().to_owned(),
@@ -82,7 +83,12 @@ fn broker_status(
     }
 }
 
-fn count_partitions(image: &Image, static_settings: &StaticSettings) -> (PartitionCounts, PartitionExamples) {
+/// Counts all partitions, but takes the examples only from visible topics.
+fn count_partitions(
+    image: &Image,
+    static_settings: &StaticSettings,
+    is_visible: impl Fn(&str) -> bool,
+) -> (PartitionCounts, PartitionExamples) {
     let mut counts = PartitionCounts { total: image.partition_count(), ..PartitionCounts::default() };
     let mut names: [Examples; 3] = Default::default();
     for topic in image.topics().values() {
@@ -96,7 +102,9 @@ fn count_partitions(image: &Image, static_settings: &StaticSettings) -> (Partiti
             for ((_, count), names) in states.into_iter().zip(&mut names).filter(|((applies, _), _)| *applies)
             {
                 *count += 1;
-                names.add(|| format!("{}-{index}", topic.name));
+                if is_visible(&topic.name) {
+                    names.add(|| format!("{}-{index}", topic.name));
+                }
             }
             counts.reassigning += usize::from(partition.is_reassigning());
             counts.not_preferred += usize::from(!partition.has_preferred_leader());

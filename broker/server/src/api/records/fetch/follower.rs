@@ -9,6 +9,7 @@ use crate::replicas::read::{ReadResult, Reader};
 use kafka_protocol::messages::FetchRequest;
 use ottla_core::fetch_session::{Context as SessionContext, PartitionKey};
 use ottla_protocol::fetch_response::{FetchResponse, PartitionData, TopicData};
+use ottla_types::acl::{Operation, Resource};
 use ottla_types::{BrokerEpoch, BrokerId, ErrorCode, TopicIdPartition};
 use std::collections::BTreeSet;
 
@@ -24,7 +25,7 @@ pub(super) struct FollowerRequest {
 }
 
 /// Classifies the fetcher. A follower's fetch offset can advance the high watermark, so it is accepted only
-/// on the inter-broker listener and with the follower's current broker epoch.
+/// with the ClusterAction permission, on the inter-broker listener and with the follower's current broker epoch.
 pub(super) fn reader_of(context: &Context, request: &FetchRequest) -> Result<Reader, ErrorCode> {
     let (broker, epoch) = if context.version >= REPLICA_STATE_FROM {
         (request.replica_state.replica_id.0, request.replica_state.replica_epoch)
@@ -36,7 +37,8 @@ pub(super) fn reader_of(context: &Context, request: &FetchRequest) -> Result<Rea
         return Ok(if is_committed_only { Reader::CommittedConsumer } else { Reader::Consumer });
     }
     let (broker, epoch) = (BrokerId(broker), BrokerEpoch(epoch));
-    if *context.listener != *context.broker.config.inter_broker_listener {
+    let is_authorized = context.authorize(Operation::ClusterAction, Resource::CLUSTER).is_ok();
+    if !is_authorized || *context.listener != *context.broker.config.inter_broker_listener {
         return Err(ErrorCode::TopicAuthorizationFailed);
     }
     match context.image().broker(broker) {

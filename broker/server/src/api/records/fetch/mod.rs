@@ -1,10 +1,11 @@
 //! Fetch (key 1): resolves the fetch session (KIP-227), reads, and responds with file ranges for `sendfile`.
 
+mod consumer;
 mod follower;
 
 use crate::api::Context;
 use crate::network::{Part, Response};
-use crate::replicas::fetch::{FetchLimits, FetchTarget, Throttle, fetch};
+use crate::replicas::fetch::FetchLimits;
 use crate::replicas::read::{ReadRequest, ReadResult, Reader};
 use kafka_protocol::messages::FetchRequest;
 use kafka_protocol::messages::fetch_request::FetchTopic;
@@ -28,7 +29,6 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 const SESSIONS_FROM: i16 = 7;
-const ANY_REPLICA_FROM: i16 = 11;
 const LEADER_HINTS_FROM: i16 = 12;
 const TOPIC_IDS_FROM: i16 = 13;
 const NODE_ENDPOINTS_FROM: i16 = 16;
@@ -73,9 +73,7 @@ pub async fn handle(context: &Context, request: FetchRequest) -> Response {
             follower::read(context, &request, session.get(), follower).await
         }
         Reader::Consumer | Reader::CommittedConsumer => {
-            let (keys, targets) = targets(context, session.get(), reader, &request.rack_id);
-            let limits = limits(context, &request, targets.is_empty());
-            (keys, fetch(&targets, limits, context.broker.clock).await)
+            consumer::read(context, &request, session.get(), reader).await
         }
     };
     if !context.charge_fetch(|| results.iter().map(ReadResult::bytes).sum()) {
@@ -167,45 +165,6 @@ fn read_request(reader: Reader, position: &FetchPartition, any_replica: bool) ->
         log_start_offset: position.log_start_offset,
         any_replica,
     }
-}
-
-/// Resolves a consumer's session to reads; the two lists are parallel.
-fn targets(
-    context: &Context,
-    session: &SessionContext,
-    reader: Reader,
-    rack: &str,
-) -> (Vec<SessionEntry>, Vec<FetchTarget>) {
-    let image = context.image();
-    let any_replica = context.version >= ANY_REPLICA_FROM;
-    let rack_replicas = if any_replica { rack_replicas(context, &image, rack) } else { Vec::new() };
-    let mut keys = Vec::with_capacity(session.len());
-    let mut targets = Vec::with_capacity(session.len());
-    for (index, key, position) in session.partitions() {
-        keys.push((index, key.clone()));
-        let replica = context.replica_of(&image, key);
-        let preferred = match &replica {
-            Ok(replica) if !rack_replicas.is_empty() => {
-                replica.preferred_read_replica(&rack_replicas, position.fetch_offset)
-            }
-            _ => None,
-        };
-        let request = read_request(reader, position, any_replica);
-        let preferred = preferred.unwrap_or(BrokerId::NONE);
-        targets.push(FetchTarget { replica, request, preferred, throttle: Throttle::Exempt });
-    }
-    (keys, targets)
-}
-
-/// The active brokers in the consumer's rack, or none if this broker should serve it (KIP-392).
-fn rack_replicas(context: &Context, image: &Image, rack: &str) -> Vec<BrokerId> {
-    let config = &context.broker.config;
-    if rack.is_empty() || config.rack.as_deref() == Some(rack) || !config.selects_replicas_by_rack {
-        return Vec::new();
-    }
-    let in_rack =
-        image.brokers().values().filter(|broker| broker.rack.as_deref() == Some(rack) && broker.is_active());
-    in_rack.map(|broker| broker.id).collect()
 }
 
 fn limits(context: &Context, request: &FetchRequest, nothing_to_read: bool) -> FetchLimits {

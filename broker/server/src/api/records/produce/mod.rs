@@ -17,6 +17,7 @@ use ottla_protocol::produce_request::{PartitionRecords, ProduceRequest, TopicRec
 use ottla_records::Compression;
 use ottla_records::validate::{self, ProduceError};
 use ottla_storage::AppendError;
+use ottla_types::acl::{Operation, Resource};
 use ottla_types::{ErrorCode, TopicId, TopicIdPartition, is_internal_topic};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -40,6 +41,15 @@ struct PendingAppend {
 
 pub async fn handle(context: &Context, request: ProduceRequest) -> Response {
     let acks = request.acks;
+    if let Some(id) = &request.transactional_id
+        && let Err(error) = context.authorize(Operation::Write, Resource::transactional_id(id))
+    {
+        return if acks == 0 {
+            Response::Close
+        } else {
+            context.reply(&refuse_all(&request, error, context.version))
+        };
+    }
     if let Some(error) = request_error(&request) {
         context.log_refusal(error, "acks must be -1, 0 or 1, and transactions are not supported");
         return context.reply(&refuse_all(&request, error, context.version));
@@ -48,7 +58,10 @@ pub async fn handle(context: &Context, request: ProduceRequest) -> Response {
     let mut waiting = Vec::new();
     let mut topics = Vec::with_capacity(request.topics.len());
     for records in request.topics {
-        let topic = append_topic(context, acks, records, topics.len(), &mut waiting);
+        let topic = match authorize(context, &records) {
+            Ok(()) => append_topic(context, acks, records, topics.len(), &mut waiting),
+            Err(error) => refuse_topic(&records, error, context.version),
+        };
         topics.push(topic);
     }
     if acks == 0 {
@@ -90,12 +103,24 @@ fn request_error(request: &ProduceRequest) -> Option<ErrorCode> {
     }
 }
 
+fn authorize(context: &Context, records: &TopicRecords) -> Result<(), ErrorCode> {
+    if !context.has_authorizer() {
+        Ok(())
+    } else if context.version >= TOPIC_IDS_FROM {
+        context.authorize_topic_id(&context.image(), Operation::Write, TopicId(records.topic_id))
+    } else {
+        context.authorize_topic_name(&context.image(), Operation::Write, &records.name)
+    }
+}
+
 fn refuse_all(request: &ProduceRequest, error: ErrorCode, version: i16) -> ProduceResponse {
-    let topics = request.topics.iter().map(|records| {
-        let partitions = records.partitions.iter().map(|partition| failed(partition.index, error, None));
-        topic_response(records, version).with_partition_responses(partitions.collect())
-    });
+    let topics = request.topics.iter().map(|records| refuse_topic(records, error, version));
     ProduceResponse::default().with_responses(topics.collect())
+}
+
+fn refuse_topic(records: &TopicRecords, error: ErrorCode, version: i16) -> TopicProduceResponse {
+    let partitions = records.partitions.iter().map(|partition| failed(partition.index, error, None));
+    topic_response(records, version).with_partition_responses(partitions.collect())
 }
 
 fn topic_response(records: &TopicRecords, version: i16) -> TopicProduceResponse {

@@ -1,0 +1,99 @@
+//! Applies the [`Authorizer`] to the requests of a connection, and records its decisions.
+//!
+//! Without an authorizer every check is a single comparison, and nothing is counted.
+
+mod audit;
+mod grants;
+
+pub use audit::{AuditLog, Intent};
+pub use grants::Grants;
+
+use crate::config::BrokerConfig;
+use crate::network::ConnectionInfo;
+use crate::observability::metrics::Metrics;
+use ottla_core::authorizer::{Authorizer, Requester, Rule};
+use ottla_core::metadata::Acls;
+use ottla_protocol::ApiKey;
+use ottla_types::acl::{Operation, Resource, ResourceType, WILDCARD};
+use prometheus::{IntCounterVec, Opts};
+use std::sync::Arc;
+
+/// The sender of a request.
+#[derive(Debug, Clone, Copy)]
+pub struct Caller<'a> {
+    pub connection: &'a ConnectionInfo,
+    pub api: ApiKey,
+    pub client_id: &'a str,
+}
+
+impl<'a> Caller<'a> {
+    fn requester(self) -> Requester<'a> {
+        Requester { principal: self.connection.principal(), host: self.connection.peer.ip() }
+    }
+}
+
+/// An operation on a resource, and the reason for checking it.
+#[derive(Debug, Clone, Copy)]
+pub struct Action<'a> {
+    pub operation: Operation,
+    pub resource: Resource<'a>,
+    pub intent: Intent,
+}
+
+/// The broker's authorizer, if it has one, and its audit log.
+#[derive(Debug)]
+pub struct Authorization {
+    authorizer: Option<Authorizer>,
+    pub audit: AuditLog,
+    denials: IntCounterVec,
+}
+
+impl Authorization {
+    /// Registers the metrics of authorization and of the audit log.
+    pub fn new(config: &BrokerConfig, metrics: &Metrics) -> Arc<Self> {
+        let help = "Operations that the authorizer denied.";
+        let denials = IntCounterVec::new(
+            Opts::new("ottla_authorization_denials_total", help),
+            &["resource_type", "operation"],
+        );
+        let denials = denials.expect("the metric's name and labels are valid");
+        metrics.registry().register(Box::new(denials.clone())).expect("the metric's name is unique");
+        Arc::new(Self {
+            authorizer: config.authorizer.clone(),
+            audit: AuditLog::new(config, metrics),
+            denials,
+        })
+    }
+
+    pub fn is_enabled(&self) -> bool {
+        self.authorizer.is_some()
+    }
+
+    /// Decides and records an action. `acls` is `None` until the broker has caught up with the metadata.
+    pub fn allows(&self, acls: Option<&Acls>, caller: Caller<'_>, action: Action<'_>) -> bool {
+        self.authorizer.as_ref().is_none_or(|authorizer| {
+            let rule = authorizer.authorize(acls, caller.requester(), action.operation, action.resource);
+            self.record(caller, action, rule)
+        })
+    }
+
+    /// Decides and records whether `operation` is allowed on at least one topic.
+    pub fn allows_any_topic(&self, acls: &Acls, caller: Caller<'_>, operation: Operation) -> bool {
+        self.authorizer.as_ref().is_none_or(|authorizer| {
+            let rule = authorizer.authorize_any(acls, caller.requester(), operation, ResourceType::Topic);
+            let action =
+                Action { operation, resource: Resource::topic(WILDCARD), intent: Intent::Alternative };
+            self.record(caller, action, rule)
+        })
+    }
+
+    fn record(&self, caller: Caller<'_>, action: Action<'_>, rule: Rule<'_>) -> bool {
+        if !rule.allows() && action.intent == Intent::Required {
+            self.denials
+                .with_label_values(&[action.resource.resource_type.name(), action.operation.name()])
+                .inc();
+        }
+        self.audit.decision(caller, action, rule);
+        rule.allows()
+    }
+}
