@@ -49,6 +49,9 @@ enum Command {
     Group(commands::group::GroupArgs),
     /// View and change the settings of topics, brokers and groups.
     Config(commands::config::ConfigArgs),
+    /// List, add, remove and check ACLs.
+    #[command(visible_alias = "acls")]
+    Acl(commands::acl::AclArgs),
     /// List, set and remove client quotas.
     #[command(visible_alias = "quotas")]
     Quota(commands::quota::QuotaArgs),
@@ -71,6 +74,7 @@ fn main() -> ExitCode {
         Command::Completions(args) => commands::completions::run(&args, Cli::command()),
         Command::Log(args) => commands::log_dump::run(args),
         Command::Config(args) => client(commands::config::run(args)),
+        Command::Acl(args) => client(commands::acl::run(args)),
         Command::Quota(args) => client(commands::quota::run(args)),
         Command::Topic(args) => client(commands::topic::run(args)),
         Command::Produce(args) => client(commands::produce::run(args)),

@@ -1,5 +1,6 @@
 //! The subcommands, one module each.
 
+pub(crate) mod acl;
 pub(crate) mod broker;
 pub(crate) mod cluster;
 pub(crate) mod completions;
