@@ -240,6 +240,7 @@ Cluster:
 - transaction.state.log.segment.bytes
 - transaction.two.phase.commit.enable
 - transactional.id.expiration.ms
+- allow.everyone.if.no.acl.found
 - authorizer.class.name
 - delegation.token.expiry.check.interval.ms
 - delegation.token.expiry.time.ms
@@ -294,6 +295,7 @@ Cluster:
 - sasl.oauthbearer.token.endpoint.url
 - sasl.server.callback.handler.class
 - sasl.server.max.receive.size
+- super.users
 - alter.config.policy.class.name
 - alter.log.dirs.replication.quota.window.num
 - alter.log.dirs.replication.quota.window.size.seconds
