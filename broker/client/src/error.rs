@@ -96,6 +96,9 @@ pub enum ClientError {
     /// The broker was reached, but its certificate or its TLS parameters are not acceptable.
     #[error("the TLS handshake with {address} failed: {reason}")]
     Tls { address: String, reason: String },
+    /// The broker rejected the login, or could not prove that it knows the user.
+    #[error("SASL authentication with {address} failed: {reason}")]
+    Authentication { address: String, reason: String },
     /// The connection closed before the response arrived.
     #[error("{address} closed the connection{}", reason.as_deref().map(|why| format!(": {why}")).unwrap_or_default())]
     Closed { address: String, reason: Option<String> },
@@ -140,6 +143,7 @@ impl ClientError {
             | ClientError::Closed { .. }
             | ClientError::TimedOut { .. } => true,
             ClientError::Tls { .. }
+            | ClientError::Authentication { .. }
             | ClientError::Unsupported { .. }
             | ClientError::Protocol { .. }
             | ClientError::Misuse(_) => false,

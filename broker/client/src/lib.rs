@@ -30,6 +30,7 @@ pub use ottla_protocol::cluster_admin::{
     PartitionCounts, PermitDecision, PermitRequest, Reason, ReasonKind, Reasons, SLOW_FOLLOWER_MS,
     SingleReplicaPolicy,
 };
+pub use ottla_security::sasl::{Login, Mechanism, Password};
 pub use ottla_security::tls::{ClientTls, TlsSettings};
 pub use partitioner::murmur2;
 pub use producer::{Acks, Delivered, Delivery, OutgoingRecord, Producer, ProducerOptions};

@@ -1,5 +1,6 @@
 //! Options common to all clients.
 
+use ottla_security::sasl::Login;
 use ottla_security::tls::ClientTls;
 use ottla_types::limits;
 use std::fmt::Display;
@@ -25,6 +26,8 @@ pub struct ClientOptions {
     pub on_delay: DelayListener,
     /// Encrypts all connections; `None` connects in plaintext.
     pub tls: Option<ClientTls>,
+    /// Authenticates all connections; `None` connects without SASL.
+    pub sasl: Option<Login>,
 }
 
 impl Default for ClientOptions {
@@ -39,6 +42,7 @@ impl Default for ClientOptions {
             max_response_bytes: limits::RESPONSE_BYTES,
             on_delay: DelayListener(None),
             tls: None,
+            sasl: None,
         }
     }
 }

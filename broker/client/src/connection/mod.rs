@@ -6,6 +6,7 @@
 
 mod in_flight;
 mod reader;
+mod sasl;
 mod transport;
 
 pub use in_flight::ResponseSender;
@@ -26,7 +27,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncWriteExt, BufWriter};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Mutex, mpsc, oneshot};
 
 /// A connection to a broker. Clones share it; it closes when the last one is dropped.
 #[derive(Debug, Clone)]
@@ -39,6 +40,8 @@ pub struct Connection {
     request_timeout: Duration,
     on_delay: crate::DelayListener,
     peer_certificate: Option<Bytes>,
+    /// `None` unless the connection has to re-authenticate.
+    session: Option<Arc<Mutex<sasl::Session>>>,
 }
 
 impl Connection {
@@ -81,7 +84,7 @@ impl Connection {
             reader.abort();
             requests.close(&requests.closed_error(written.err().map(|error| error.to_string())));
         });
-        Ok(Self {
+        let connection = Self {
             in_flight,
             outgoing,
             versions: Arc::default(),
@@ -89,7 +92,12 @@ impl Connection {
             request_timeout: options.request_timeout,
             on_delay: options.on_delay,
             peer_certificate: transport.peer_certificate,
-        })
+            session: None,
+        };
+        match &options.sasl {
+            Some(login) => connection.log_in(login).await,
+            None => Ok(connection),
+        }
     }
 
     /// The `host:port` of the broker.
@@ -285,6 +293,7 @@ impl Connection {
             what: format!("cannot encode the {} request", header.api_key),
             reason,
         })?;
+        let _session = self.current_session().await?;
         // The request is registered first, because the response may arrive before this task runs again.
         if let Some(sender) = response {
             self.in_flight.register(header, sender)?;
