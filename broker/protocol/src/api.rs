@@ -97,7 +97,7 @@ apis! {
     SyncGroup = 14, 0..=5, flexible 4, Served;
     DescribeGroups = 15, 0..=6, flexible 5, Served;
     ListGroups = 16, 0..=5, flexible 3, Served;
-    SaslHandshake = 17, 0..=1, flexible NEVER, Planned;
+    SaslHandshake = 17, 0..=1, flexible NEVER, Served;
     ApiVersions = 18, 0..=4, flexible 3, Served;
     CreateTopics = 19, 2..=7, flexible 5, Served;
     DeleteTopics = 20, 1..=6, flexible 4, Served;
@@ -116,7 +116,7 @@ apis! {
     AlterConfigs = 33, 0..=2, flexible 2, Served;
     AlterReplicaLogDirs = 34, 1..=2, flexible 2, Served;
     DescribeLogDirs = 35, 1..=5, flexible 2, Served;
-    SaslAuthenticate = 36, 0..=2, flexible 2, Planned;
+    SaslAuthenticate = 36, 0..=2, flexible 2, Served;
     CreatePartitions = 37, 0..=3, flexible 2, Served;
     CreateDelegationToken = 38, 1..=3, flexible 2, Planned;
     RenewDelegationToken = 39, 1..=2, flexible 2, Planned;

@@ -10,6 +10,7 @@ use crate::api::Admission;
 use crate::api::inter_broker::InterBrokerApi;
 use crate::api::services::Services;
 use crate::api::startup_gate::StartupGate;
+use crate::authentication::{Authenticator, bootstrap_users};
 use crate::authorization::Authorization;
 use crate::bootstrap::discovery::{self, BootstrapMode, FoundingState};
 use crate::bootstrap::error::StartError;
@@ -110,7 +111,6 @@ impl Broker {
     /// Starts a broker on the current runtime and returns once it serves clients.
     pub async fn start(config: BrokerConfig, levels: Levels, host: Host) -> Result<Self, StartError> {
         warn_of_ignored_settings(&config);
-        refuse_unsupported_protocols(&config)?;
         let config = rack::resolve(config, &*host.disk).await;
         let clock = host.clock;
         let tls = Tls::load(&config, clock)?;
@@ -123,8 +123,12 @@ impl Broker {
             topics_max: config.metrics_topics_max,
             partitions: config.partition_metrics,
         }));
-        let (peers, disconnects) =
-            Peers::new(config.node_id, &config.inter_broker_listener, tls.inter_broker());
+        let (peers, disconnects) = Peers::new(
+            config.node_id,
+            &config.inter_broker_listener,
+            tls.inter_broker(),
+            config.sasl.inter_broker_login.clone(),
+        );
         let registration = Arc::new(Registration::new(config.node_id));
         let replicas = Arc::new(Replicas::default());
         let founding = Arc::new(FoundingState::default());
@@ -136,7 +140,10 @@ impl Broker {
             replicas.clone(),
             authorization.clone(),
         );
-        let gate = StartupGate::new(inter_broker.clone());
+        let mut tasks = JoinSet::new();
+        let authenticator =
+            Authenticator::start(&config, clock, &metrics, authorization.clone(), &mut tasks)?;
+        let gate = StartupGate::new(authenticator.clone(), inter_broker.clone());
         let net = NetConfig { tls: tls.listeners(), ..config.net.clone() };
         let server = Server::start(net, listeners, gate.clone(), metrics.clone())?;
         server.report_to(&metrics);
@@ -144,7 +151,6 @@ impl Broker {
         let state = HttpState { metrics: metrics.clone(), health: gate.clone(), levels: levels.clone() };
         let http = http.map(|http| HttpServer::start(http, state)).transpose()?;
 
-        let mut tasks = JoinSet::new();
         tasks.spawn(tls.watch());
         tasks.spawn(config.quorum.clone().report_unresolved());
         let mode = discovery::discover(&config, &host.disk, &peers, &founding).await?;
@@ -169,6 +175,7 @@ impl Broker {
         let mut node = quorum::start(&dependencies, &identity, &mode).await?;
         let metadata = node.metadata.clone();
         inter_broker.attach(metadata.clone());
+        authenticator.attach(metadata.clone());
         founding.finish();
         tasks.spawn(metadata.clone().report_disconnects(disconnects));
         tasks.spawn(discovery::probe_seeds(config.quorum.clone(), peers.clone(), metadata.clone()));
@@ -183,6 +190,7 @@ impl Broker {
             registered = lifecycle.register(&outbox) => registered?,
             error = node.failure.wait() => return Err(error),
         }
+        bootstrap_users::create(&services.config.sasl.bootstrap_users, &services.metadata).await;
         gate.open(services.clone(), health);
         services.dir_mover.resume();
         Ok(Self { services, lifecycle, fetchers, background, node, server, http })
@@ -375,15 +383,6 @@ fn warn_of_ignored_settings(config: &BrokerConfig) {
     for ignored in config.settings.without_effect() {
         let note = if ignored.planned { "has no effect yet" } else { "has no effect" };
         tracing::warn!("{} is set ({}) and {note}", ignored.key, ignored.origin);
-    }
-}
-
-fn refuse_unsupported_protocols(config: &BrokerConfig) -> std::io::Result<()> {
-    match config.listener_protocols.iter().find(|(_, protocol)| protocol.uses_sasl()) {
-        Some((name, protocol)) => {
-            Err(std::io::Error::other(format!("listener {name}: {} is not supported", protocol.name())))
-        }
-        None => Ok(()),
     }
 }
 

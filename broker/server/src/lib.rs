@@ -9,6 +9,7 @@ macro_rules! probe {
 }
 
 mod api;
+mod authentication;
 mod authorization;
 mod bootstrap;
 mod broker;

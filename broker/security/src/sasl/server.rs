@@ -81,7 +81,9 @@ pub enum FailureReason {
 }
 
 impl FailureReason {
-    pub(super) fn of(self, user: &str) -> Failure {
+    /// Attributes the failure to the name that the client claimed.
+    #[must_use]
+    pub fn of(self, user: &str) -> Failure {
         Failure { user: Some(user.to_owned()), reason: self }
     }
 }

@@ -114,6 +114,8 @@ codes! {
     OffsetForLeaderEpochResponse: [topics / partitions];
     ProduceResponse: [responses / partition_responses];
     RemoveRaftVoterResponse: error_code;
+    SaslAuthenticateResponse: error_code;
+    SaslHandshakeResponse: error_code;
     SyncGroupResponse: error_code;
     UnregisterBrokerResponse: error_code;
     UpdateFeaturesResponse: error_code [results];

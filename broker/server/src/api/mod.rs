@@ -51,7 +51,7 @@ use self::records::{
     produce,
 };
 use self::topics::{create_partitions, create_topics, delete_topics, describe_topic_partitions, metadata};
-use self::users::{alter_user_scram_credentials, describe_user_scram_credentials};
+use self::users::{alter_user_scram_credentials, describe_user_scram_credentials, sasl};
 use crate::api::services::Services;
 use crate::network::{self, Acceptance, BoxFuture, Request, Response};
 use bytes::Bytes;
@@ -216,6 +216,8 @@ async fn handle_body(context: &Context, body: RequestBody) -> Response {
         RequestBody::AlterUserScramCredentials(request) => {
             context.reply(&alter_user_scram_credentials::handle(context, &request).await)
         }
+        RequestBody::SaslHandshake(_) => context.reply(&sasl::handshake()),
+        RequestBody::SaslAuthenticate(_) => context.reply(&sasl::authenticate()),
         RequestBody::ListTransactions(_) => context.reply(&unconfigured::list_transactions()),
         RequestBody::DescribeTransactions(request) => {
             context.reply(&unconfigured::describe_transactions(context, request))

@@ -4,6 +4,7 @@
 //! once this broker has been unfenced.
 
 use super::inter_broker::InterBrokerApi;
+use crate::authentication::{Authenticator, Screened};
 use crate::network::{Acceptance, BoxFuture, ConnectionInfo, Handler, Request, Response};
 use crate::observability::http::Health;
 use ottla_protocol::ApiKey;
@@ -14,10 +15,11 @@ use tokio::sync::SetOnce;
 
 /// How long a client's request waits for startup. Then its connection is closed, so that it tries another
 /// broker.
-const STARTUP_WAIT: Duration = Duration::from_secs(2);
+pub const STARTUP_WAIT: Duration = Duration::from_secs(2);
 
 /// The handler of all listeners and of the health probes.
 pub struct StartupGate {
+    authenticator: Arc<Authenticator>,
     inter_broker: Arc<InterBrokerApi>,
     started: SetOnce<Started>,
 }
@@ -28,19 +30,24 @@ struct Started {
 }
 
 impl StartupGate {
-    pub fn new(inter_broker: Arc<InterBrokerApi>) -> Arc<Self> {
-        Arc::new(Self { inter_broker, started: SetOnce::new() })
+    pub fn new(authenticator: Arc<Authenticator>, inter_broker: Arc<InterBrokerApi>) -> Arc<Self> {
+        Arc::new(Self { authenticator, inter_broker, started: SetOnce::new() })
     }
 
     /// Starts serving clients, including those that are waiting.
     pub fn open(&self, clients: Arc<dyn Handler>, health: Arc<dyn Health>) {
         self.inter_broker.enable_acls();
         assert!(self.started.set(Started { clients, health }).is_ok(), "the gate is opened once");
+        self.authenticator.open();
     }
 }
 
 impl Handler for StartupGate {
     fn handle(self: Arc<Self>, request: Request) -> BoxFuture<Response> {
+        let request = match self.authenticator.screen(request) {
+            Screened::Passed(request) => request,
+            Screened::Answered(response) => return response,
+        };
         match (request.header.api_key, self.started.get()) {
             (ApiKey::PeerHandshake | ApiKey::PeerQuorum | ApiKey::PeerForward | ApiKey::PeerWakeFetch, _) => {
                 Box::pin(self.inter_broker.clone().handle(request))

@@ -5,6 +5,7 @@
 
 use super::{Action, Caller};
 use crate::config::BrokerConfig;
+use crate::network::ConnectionInfo;
 use crate::observability::metrics::Metrics;
 use ottla_core::authorizer::Rule;
 use ottla_types::security::{AUDIT_TARGET, Principal};
@@ -86,7 +87,7 @@ macro_rules! audit {
 
 impl AuditLog {
     pub(super) fn new(config: &BrokerConfig, metrics: &Metrics) -> Self {
-        let help = "Authorization decisions that the rate limit kept out of the audit log.";
+        let help = "Authorization decisions and failed authentications that the rate limit kept out of the audit log.";
         let suppressed =
             IntCounter::new("ottla_audit_lines_suppressed_total", help).expect("the metric's name is valid");
         metrics.registry().register(Box::new(suppressed.clone())).expect("the metric's name is unique");
@@ -112,7 +113,7 @@ impl AuditLog {
         macro_rules! decision {
             ($level:expr) => {
                 if tracing::enabled!(target: AUDIT_TARGET, $level)
-                    && let Some(suppressed) = self.pass(caller, $level)
+                    && let Some(suppressed) = self.pass(caller.connection, $level)
                 {
                     audit!(
                         $level,
@@ -147,11 +148,13 @@ impl AuditLog {
         audit!(Level::INFO, caller, action, detail, "change requested, outcome unknown");
     }
 
-    fn pass(&self, caller: Caller<'_>, level: Level) -> Option<u64> {
+    /// Returns the number of the client's lines that were suppressed since its last one, or `None` to suppress
+    /// this line.
+    pub fn pass(&self, connection: &ConnectionInfo, level: Level) -> Option<u64> {
         if self.lines_per_second == 0 {
             return Some(0);
         }
-        let client = self.hasher.hash_one((caller.connection.principal(), caller.connection.peer.ip()));
+        let client = self.hasher.hash_one((connection.principal(), connection.peer.ip()));
         // Denials have their own limits, so that allowed requests cannot crowd them out.
         let windows = &self.windows[usize::from(level == Level::INFO)];
         let passed =

@@ -27,6 +27,11 @@ impl Seeds {
         self.voters.is_empty() && self.servers.is_empty()
     }
 
+    /// True if a seed may be another broker than `me`.
+    pub fn names_other_than(&self, me: BrokerId) -> bool {
+        !self.servers.is_empty() || self.voters.iter().any(|(id, _)| *id != me)
+    }
+
     /// The seeds whose broker ids are known without a handshake.
     pub fn voters(&self) -> &[(BrokerId, String)] {
         &self.voters

@@ -14,6 +14,7 @@ use super::error::ConfigError;
 use super::listener::{self, Endpoint};
 use super::listener_roles::{advertised_listeners, inter_broker_listener, listener_protocols, listeners};
 use super::memory::{MemoryBudget, memory_limit_bytes};
+use super::sasl::SaslConfig;
 use super::settings::{RawSettings, Sources};
 use super::tls::TlsConfig;
 use crate::bootstrap::seeds::Seeds;
@@ -64,6 +65,9 @@ pub struct BrokerConfig {
     pub http: Option<Endpoint>,
     pub net: NetConfig,
     pub tls: TlsConfig,
+    pub sasl: SaslConfig,
+    /// Replaces the example commands in the startup banner.
+    pub usage_hint: Option<String>,
     pub memory: MemoryBudget,
     /// `None` allows every request.
     pub authorizer: Option<Authorizer>,
@@ -117,14 +121,23 @@ impl BrokerConfig {
             inter_broker_listener(&settings, &advertised_listeners, &listener_protocols)?;
         let quorum = quorum(&settings, &advertised_listeners)?;
         let memory = memory(&settings);
+        let node_id = node_id(&settings)?;
+        let sasl = SaslConfig::parse(
+            &settings,
+            &listener_protocols,
+            &inter_broker_listener,
+            quorum.names_other_than(node_id),
+        )?;
         require_classic_protocol(&settings)?;
         refuse_quota_callback(&settings)?;
         let worker_threads = settings.get(broker_key!("ottla.worker.threads"));
         Ok(Self {
-            node_id: node_id(&settings)?,
+            node_id,
             rack: non_empty(settings.explicit_value("broker.rack")),
             rack_file: non_empty(settings.explicit_value("ottla.rack.file")).map(PathBuf::from),
-            net: net(&settings, memory, (!quorum.is_empty()).then(|| inter_broker_listener.clone()))?,
+            net: net(&settings, memory, &sasl, (!quorum.is_empty()).then(|| inter_broker_listener.clone()))?,
+            sasl,
+            usage_hint: None,
             inter_broker_listener,
             quorum,
             log_dirs: log_dirs(&settings)?,
@@ -254,7 +267,8 @@ fn quorum(settings: &RawSettings, advertised: &[Endpoint]) -> Result<Seeds, Conf
     Ok(targets)
 }
 
-fn log_dirs(settings: &RawSettings) -> Result<Vec<PathBuf>, ConfigError> {
+/// The data directories, from `log.dirs`, `log.dir` or the default.
+pub fn log_dirs(settings: &RawSettings) -> Result<Vec<PathBuf>, ConfigError> {
     let key = if settings.explicit_value("log.dirs").is_some() { "log.dirs" } else { "log.dir" };
     let value = settings.explicit_value(key).unwrap_or(DEFAULT_DATA_DIRECTORY);
     let mut dirs = Vec::new();
@@ -295,6 +309,7 @@ fn memory(settings: &RawSettings) -> MemoryBudget {
 fn net(
     settings: &RawSettings,
     memory: MemoryBudget,
+    sasl: &SaslConfig,
     inter_broker_listener: Option<String>,
 ) -> Result<NetConfig, ConfigError> {
     let size = |key| settings.get::<usize>(key);
@@ -313,6 +328,7 @@ fn net(
         slow_sender_timeout: settings.get(broker_key!("ottla.network.slow.sender.ms")),
         max_connections: size(broker_key!("max.connections")).max(1),
         inter_broker_listener,
+        sasl: sasl.limits(),
         max_connections_per_ip: size(broker_key!("max.connections.per.ip")),
         max_connections_per_ip_overrides: per_ip_overrides(settings)?,
         send_buffer_bytes: buffer(broker_key!("socket.send.buffer.bytes")),

@@ -17,19 +17,25 @@ mod listener;
 mod listener_roles;
 mod listener_settings;
 mod memory;
+mod oauth;
 mod properties;
 mod providers;
+mod sasl;
+#[cfg(test)]
+mod sasl_tests;
 mod settings;
 #[cfg(test)]
 mod tests;
 mod tls;
 
 pub use authorization::AuditConfig;
-pub use broker::{BrokerConfig, LogFormat};
+pub use broker::{BrokerConfig, LogFormat, log_dirs};
 pub use error::{ConfigError, ConfigProblem, Origin};
 pub use listener::{Endpoint, parse_endpoint};
 pub use listener_settings::ListenerSettings;
 pub use memory::{MemoryBudget, memory_limit_bytes};
+pub use oauth::{JwksEndpoint, OAuthConfig};
 pub use properties::parse_properties;
+pub use sasl::{SaslConfig, SaslListenerConfig};
 pub use settings::{RawSettings, Sources, UnusedSetting};
 pub use tls::{InterBrokerTlsMode, ListenerTlsConfig, TlsConfig};

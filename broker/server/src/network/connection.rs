@@ -14,7 +14,7 @@ use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use ottla_protocol::{HeaderError, RequestHeader};
+use ottla_protocol::HeaderError;
 use ottla_runtime::TcpStream;
 use tokio::sync::Semaphore;
 
@@ -133,6 +133,9 @@ impl Connection {
         info: Arc<ConnectionInfo>,
         registration: Registration,
     ) -> Self {
+        if let Some(limits) = shared.config.sasl.get(&*info.listener) {
+            info.require_sasl(*limits, shared.registry.coarse_ms());
+        }
         let reader = FrameReader::new(shared.config.max_request_bytes, Arc::clone(&shared.pool));
         Self {
             shared,
@@ -215,7 +218,7 @@ impl Connection {
             let written = self.writer.written();
             let flushed = self.writer.poll_flush(&mut self.stream, &*self.shared.observer, cx)?.is_ready();
             if self.writer.is_empty() {
-                if self.closing && self.slots.is_empty() {
+                if self.slots.is_empty() && (self.closing || self.info.has_failed_authentication()) {
                     return Err(Disconnect::Handler);
                 }
                 if self.draining && self.slots.iter().all(Slot::may_be_abandoned) {
@@ -238,6 +241,7 @@ impl Connection {
         let mut moved = false;
         let mut clock = None;
         while !self.draining && !self.closing && self.can_accept_request() && self.busy <= YIELD_AFTER_TIME {
+            self.reader.set_sasl_limit(self.info.unauthenticated().map(|state| state.max_frame_bytes));
             match self.reader.advance()? {
                 Advance::Frame(frame, charge) => {
                     moved = true;
@@ -266,6 +270,7 @@ impl Connection {
             && self.ready_bytes + self.writer.memory_bytes() <= UNSENT_BYTES
             && self.info.retained_bytes() <= self.shared.config.backlog_bytes / BACKLOG_SHARES
             && !self.info.is_paused()
+            && self.info.session_allows_request(self.slots.is_empty())
     }
 
     /// Grows the current frame's buffer as soon as the budget allows.
@@ -312,9 +317,13 @@ impl Connection {
         cx: &mut Context<'_>,
     ) -> Result<Instant, Disconnect> {
         let request_bytes = frame.len() as u64;
-        let (header, body) = RequestHeader::decode(frame)?;
-        // Brokers and clients both begin with ApiVersions.
-        let is_screened = self.info.is_provisional() && header.api_key != ApiKey::ApiVersions;
+        let (header, body) = self.info.decode_frame(frame)?;
+        // Brokers and clients both begin with these requests.
+        let is_screened = self.info.is_provisional()
+            && !matches!(
+                header.api_key,
+                ApiKey::ApiVersions | ApiKey::SaslHandshake | ApiKey::SaslAuthenticate
+            );
         if is_screened {
             self.screen(header.api_key)?;
         }
@@ -428,7 +437,10 @@ impl Connection {
         };
         let now = self.shared.registry.coarse_ms();
         let at = after.map_or(u64::MAX, |after| now.saturating_add(after.as_millis() as u64));
-        self.registration.entry.set_deadline(at, reason);
+        match self.info.unauthenticated().filter(|state| state.deadline_ms < at) {
+            Some(state) => self.registration.entry.set_deadline(state.deadline_ms, CloseReason::SaslTimeout),
+            None => self.registration.entry.set_deadline(at, reason),
+        }
     }
 }
 

@@ -22,6 +22,7 @@ mod reader;
 mod registry;
 mod request;
 mod reserve;
+mod sasl;
 mod slot;
 mod throttle;
 mod tls;
@@ -37,6 +38,7 @@ pub(crate) use log_limit::{LogLimit, RepeatLimit};
 pub use observer::{CloseReason, NoObserver, Observer, RequestDone};
 pub(crate) use reader::OWN_BUFFER_BYTES;
 pub use request::{BoxFuture, ConnectionInfo, Handler, Part, Request, Response, Retained};
+pub use sasl::SaslLimits;
 pub use throttle::{Acceptance, Throttle};
 pub use tls::{HandshakeLimits, TlsListener};
 
@@ -66,6 +68,8 @@ pub struct NetConfig {
     pub max_connections: usize,
     /// The listener on which other brokers may exceed `max_connections`; `None` for a standalone broker.
     pub inter_broker_listener: Option<String>,
+    /// The listeners whose clients must authenticate with SASL, by name.
+    pub sasl: BTreeMap<String, SaslLimits>,
     /// Limit per client address (`max.connections.per.ip`). Further connections are closed immediately.
     pub max_connections_per_ip: usize,
     /// Exceptions from `max_connections_per_ip` (`max.connections.per.ip.overrides`).
@@ -91,6 +95,7 @@ impl Default for NetConfig {
             slow_sender_timeout: Duration::from_secs(30),
             max_connections: i32::MAX as usize,
             inter_broker_listener: None,
+            sasl: BTreeMap::new(),
             max_connections_per_ip: i32::MAX as usize,
             max_connections_per_ip_overrides: BTreeMap::new(),
             send_buffer_bytes: None,

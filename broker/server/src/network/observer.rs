@@ -32,6 +32,8 @@ pub enum CloseReason {
     Idle,
     /// A partial frame stopped making progress.
     SlowSender,
+    /// The client did not authenticate within `ottla.sasl.authentication.timeout.ms`.
+    SaslTimeout,
     /// A length that is negative or above `socket.request.max.bytes`.
     BadLength,
     /// A frame without a valid request header.
@@ -51,10 +53,11 @@ pub enum CloseReason {
 
 impl CloseReason {
     /// Every reason, in the order of their discriminants.
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 12] = [
         Self::Peer,
         Self::Idle,
         Self::SlowSender,
+        Self::SaslTimeout,
         Self::BadLength,
         Self::BadHeader,
         Self::Handler,
@@ -71,6 +74,7 @@ impl CloseReason {
             Self::Peer => "peer",
             Self::Idle => "idle",
             Self::SlowSender => "slow_sender",
+            Self::SaslTimeout => "sasl_timeout",
             Self::BadLength => "bad_length",
             Self::BadHeader => "bad_header",
             Self::Handler => "handler",

@@ -35,6 +35,8 @@ pub(crate) const PROGRESS_BYTES: usize = 256 * 1024;
 
 pub(crate) struct FrameReader {
     max_request_bytes: usize,
+    /// The lower limit of a client that has not authenticated yet.
+    sasl_limit_bytes: Option<usize>,
     pool: Arc<FramePool>,
     chunk: BytesMut,
     /// The size of the chunk's allocation, once [`FrameReader::shrink`] has cut it down to its content.
@@ -106,7 +108,8 @@ impl BadLength {
             }
             b"PROX" | b"\r\n\r\n" => "this is a PROXY protocol header; turn it off in the load balancer",
             _ => {
-                "the request exceeds socket.request.max.bytes or its share of memory, or is not Kafka's protocol"
+                "the request exceeds socket.request.max.bytes or its share of memory (before authentication, \
+                 sasl.server.max.receive.size), or is not Kafka's protocol"
             }
         }
     }
@@ -116,6 +119,7 @@ impl FrameReader {
     pub(crate) fn new(max_request_bytes: usize, pool: Arc<FramePool>) -> Self {
         Self {
             max_request_bytes,
+            sasl_limit_bytes: None,
             pool,
             chunk: BytesMut::new(),
             shrunk_bytes: None,
@@ -124,6 +128,10 @@ impl FrameReader {
             progress: 0,
             received: 0,
         }
+    }
+
+    pub(crate) fn set_sasl_limit(&mut self, bytes: Option<usize>) {
+        self.sasl_limit_bytes = bytes;
     }
 
     /// Returns the next buffered frame, or the step needed to complete it.
@@ -255,9 +263,10 @@ impl FrameReader {
     fn head_length(&self) -> Result<Option<usize>, BadLength> {
         let Some(prefix) = self.chunk.first_chunk::<4>() else { return Ok(None) };
         let length = i32::from_be_bytes(*prefix);
+        let max = self.max_request_bytes.min(self.sasl_limit_bytes.unwrap_or(usize::MAX));
         match usize::try_from(length) {
-            Ok(bytes) if bytes <= self.max_request_bytes => Ok(Some(bytes)),
-            _ => Err(BadLength { length, max: self.max_request_bytes }),
+            Ok(bytes) if bytes <= max => Ok(Some(bytes)),
+            _ => Err(BadLength { length, max }),
         }
     }
 

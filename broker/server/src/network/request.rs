@@ -16,6 +16,7 @@ use ottla_records::validate::Sampler;
 use ottla_storage::LogSlice;
 use ottla_types::security::Principal;
 
+use super::sasl::SaslState;
 use super::throttle::{Acceptance, Throttle};
 
 pub type BoxFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
@@ -52,6 +53,7 @@ pub struct ConnectionInfo {
     pub throttle: Throttle,
     pub(crate) grants: Grants,
     principal: OnceLock<Principal>,
+    pub(super) sasl: OnceLock<Box<SaslState>>,
     is_broker: AtomicBool,
     is_paused: AtomicBool,
     /// The connection exceeds `max.connections` and has not yet proved to be a broker's.
@@ -71,6 +73,7 @@ impl ConnectionInfo {
             throttle: Throttle::default(),
             grants: Grants::default(),
             principal: OnceLock::new(),
+            sasl: OnceLock::new(),
             is_broker: AtomicBool::new(false),
             is_paused: AtomicBool::new(false),
             is_provisional: AtomicBool::new(false),

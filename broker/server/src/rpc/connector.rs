@@ -6,7 +6,7 @@
 use super::address_book::AddressBook;
 use super::handshake;
 use super::wire::Handshake;
-use ottla_client::{ClientOptions, ClientTls, Connection};
+use ottla_client::{ClientOptions, ClientTls, Connection, Login};
 use ottla_runtime::TcpStream;
 use ottla_types::BrokerId;
 use parking_lot::Mutex;
@@ -27,21 +27,23 @@ pub struct Connector {
     last_known: Mutex<BTreeMap<String, SocketAddr>>,
     head_start: Duration,
     tls: Option<ClientTls>,
+    login: Option<Login>,
 }
 
 impl Connector {
-    pub fn new(tls: Option<ClientTls>) -> Self {
+    pub fn new(tls: Option<ClientTls>, login: Option<Login>) -> Self {
         Self {
             book: AddressBook::default(),
             last_known: Mutex::default(),
             head_start: LOOKUP_HEAD_START,
             tls,
+            login,
         }
     }
 
     /// Adds the inter-broker listener's security to `options`. Every connection to a broker needs it.
     pub fn secure(&self, options: &ClientOptions) -> ClientOptions {
-        ClientOptions { tls: self.tls.clone(), ..options.clone() }
+        ClientOptions { tls: self.tls.clone(), sasl: self.login.clone(), ..options.clone() }
     }
 
     /// Connects to `peer` within `options.connect_timeout`, without negotiating API versions.
@@ -179,7 +181,7 @@ mod tests {
     }
 
     fn without_head_start() -> Connector {
-        Connector { head_start: Duration::ZERO, ..Connector::new(None) }
+        Connector { head_start: Duration::ZERO, ..Connector::new(None, None) }
     }
 
     async fn failed_lookup() -> io::Result<Vec<SocketAddr>> {

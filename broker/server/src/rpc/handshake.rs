@@ -43,10 +43,10 @@ pub async fn all(
     responses
 }
 
-/// An unreachable broker is expected during startup, but a TLS failure needs an administrator.
+/// An unreachable broker is expected during startup, but a TLS or SASL failure needs an administrator.
 fn warn_if_insecure(error: &ClientError) {
     static LIMIT: RepeatLimit = RepeatLimit::new();
-    if let ClientError::Tls { address, .. } = error
+    if let ClientError::Tls { address, .. } | ClientError::Authentication { address, .. } = error
         && LIMIT.pass(address).is_some()
     {
         tracing::warn!("cannot connect to another broker: {error}");

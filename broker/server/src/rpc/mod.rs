@@ -19,7 +19,7 @@ use address_book::AddressBook;
 use bytes::Bytes;
 use connector::Connector;
 use link::{Link, LinkOptions, NoResponse};
-use ottla_client::{ClientOptions, ClientTls, Connection};
+use ottla_client::{ClientOptions, ClientTls, Connection, Login};
 use ottla_core::metadata::{Image, NodeId};
 use ottla_protocol::ApiKey;
 use ottla_types::BrokerId;
@@ -71,13 +71,14 @@ impl Peers {
         me: BrokerId,
         listener: &str,
         tls: Option<ClientTls>,
+        login: Option<Login>,
     ) -> (Arc<Self>, mpsc::UnboundedReceiver<BrokerId>) {
         let (disconnects, receiver) = mpsc::unbounded_channel();
         let peers = Self {
             me,
             listener: listener.to_owned(),
             cluster_id: OnceLock::new(),
-            connector: Arc::new(Connector::new(tls)),
+            connector: Arc::new(Connector::new(tls, login)),
             quorum: Mutex::default(),
             own: Lane::default(),
             forwarded: Lane::default(),

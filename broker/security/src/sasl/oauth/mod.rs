@@ -21,6 +21,12 @@ pub(super) const SEPARATOR: &str = "\x01";
 /// The challenge that rejects a token, and later the message of the error.
 pub(super) const INVALID_TOKEN: &str = r#"{"status":"invalid_token"}"#;
 
+/// The path in a `file:` URL, which Kafka's OAuth settings accept in place of an endpoint.
+#[must_use]
+pub fn file_path(url: &str) -> Option<&str> {
+    url.strip_prefix("file://").or_else(|| url.strip_prefix("file:"))
+}
+
 pub(super) fn message(token: &Password) -> Vec<u8> {
     format!("n,,{SEPARATOR}auth=Bearer {}{SEPARATOR}{SEPARATOR}", token.expose()).into_bytes()
 }

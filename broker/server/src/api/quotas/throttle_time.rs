@@ -8,6 +8,8 @@ pub trait ThrottleTime {
 }
 
 impl ThrottleTime for DescribeQuorumResponse {}
+impl ThrottleTime for SaslAuthenticateResponse {}
+impl ThrottleTime for SaslHandshakeResponse {}
 
 macro_rules! with_field {
     ($($response:ty,)*) => {

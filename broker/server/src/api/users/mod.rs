@@ -2,3 +2,4 @@
 
 pub mod alter_user_scram_credentials;
 pub mod describe_user_scram_credentials;
+pub mod sasl;

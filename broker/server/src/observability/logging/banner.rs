@@ -23,8 +23,8 @@ pub fn banner(banner: &Banner<'_>) -> String {
         let _ = writeln!(out, "  {name:<12}{value}");
     };
     let addresses = config.advertised_listeners.iter().map(|endpoint| match endpoint.name.as_str() {
-        "PLAINTEXT" => address(&endpoint.host, endpoint.port),
-        name => format!("{} ({name})", address(&endpoint.host, endpoint.port)),
+        "PLAINTEXT" => endpoint.address(),
+        name => format!("{} ({name})", endpoint.address()),
     });
     row("clients", &addresses.collect::<Vec<_>>().join(", "));
     if let Some(http) = banner.http {
@@ -35,8 +35,10 @@ pub fn banner(banner: &Banner<'_>) -> String {
     row("cluster id", banner.cluster_id);
     row("broker id", &config.node_id.to_string());
     let is_open = |name| config.protocol_of(name) == SecurityProtocol::Plaintext;
-    if let Some(first) = config.advertised_listeners.iter().find(|endpoint| is_open(&endpoint.name)) {
-        let server = address(&first.host, first.port);
+    if let Some(hint) = &config.usage_hint {
+        let _ = write!(out, "\n{hint}");
+    } else if let Some(first) = config.advertised_listeners.iter().find(|endpoint| is_open(&endpoint.name)) {
+        let server = first.address();
         let _ = write!(
             out,
             "\nTry it, with kcat or any Kafka client:\n\n  echo hello | kcat -b {server} -P -t greetings\n  \
@@ -44,8 +46,4 @@ pub fn banner(banner: &Banner<'_>) -> String {
         );
     }
     out
-}
-
-fn address(host: &str, port: u16) -> String {
-    if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }

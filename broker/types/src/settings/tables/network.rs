@@ -17,11 +17,11 @@ pub const ROWS: &[Setting] = &[
     row("client.quota.callback.class", Kind::Class, NONE, ANY, Low, ReadOnly)
         .ignored("Java class that computes quotas."),
     row("connection.failed.authentication.delay.ms", Kind::Int, "100", at_least(0), Low, ReadOnly)
-        .not_implemented("Delay before closing a connection that failed to authenticate."),
+        .applied("Delay before closing a connection that failed to authenticate."),
     row("connections.max.idle.ms", Kind::Long, "600000", ANY, Medium, ReadOnly)
         .applied("Time without a request after which a connection is closed."),
     row("connections.max.reauth.ms", Kind::Long, "0", ANY, Medium, ReadOnly)
-        .not_implemented("Time after which a client must authenticate again; 0 means never."),
+        .applied("Time after which a client must authenticate again; 0 means never."),
     row("early.start.listeners", Kind::List, NONE, ANY, High, ReadOnly)
         .ignored("Listeners that accept connections before the broker is ready."),
     row("fetch.max.bytes", Kind::Int, "57671680", at_least(1024), Medium, ReadOnly)

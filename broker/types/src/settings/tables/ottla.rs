@@ -56,6 +56,8 @@ pub const ROWS: &[Setting] = &[
     ),
     row("ottla.network.slow.sender.ms", Kind::Long, "30000", between(100, 3_600_000), Medium, ReadOnly)
         .applied("Time without progress after which a partly received request times out."),
+    row("ottla.oauthbearer.any.audience", Kind::Boolean, "false", ANY, Medium, ReadOnly)
+        .applied("Whether OAUTHBEARER may run without sasl.oauthbearer.expected.audience."),
     row(
         "ottla.permit.single.replica",
         Kind::String,
@@ -76,6 +78,17 @@ pub const ROWS: &[Setting] = &[
     .applied("Whether compressed batches of fast, well-behaved producers are sampled or all decompressed."),
     row("ottla.rack.file", Kind::String, "", ANY, Medium, ReadOnly)
         .applied("File to read the rack from at startup if broker.rack is not set; the rack is persisted."),
+    row(
+        "ottla.sasl.authentication.timeout.ms",
+        Kind::Long,
+        "10000",
+        between(100, 3_600_000),
+        Medium,
+        ReadOnly,
+    )
+    .applied("Time within which a new connection must complete SASL authentication."),
+    row("ottla.scram.bootstrap.users.file", Kind::String, "", ANY, Medium, ReadOnly)
+        .applied("File of user=password lines, stored as SCRAM users at startup if the cluster has none."),
     row("ottla.shutdown.permit.timeout.ms", Kind::Long, "60000", between(0, 86_400_000), Medium, ReadOnly)
         .applied("Maximum time shutdown waits for a restart permit before it proceeds without one."),
     row("ottla.shutdown.timeout.ms", Kind::Long, "10000", between(0, 3_600_000), Medium, ReadOnly)

@@ -5,11 +5,11 @@ use crate::settings::Importance::{High, Low, Medium};
 use crate::settings::UpdateMode::{PerBroker, ReadOnly};
 use crate::settings::{Kind, Setting, Valid};
 
-const TOKENS: &str = "Configures delegation tokens.";
-const SASL: &str = "Configures SASL authentication.";
+const TOKENS: &str = "Configures delegation tokens, which Ottla does not support.";
+const PLUGIN: &str = "Only Kafka's own classes are accepted, because Ottla has their behaviour built in.";
 const KERBEROS: &str = "Configures Kerberos, which Ottla does not support.";
-const LOGIN: &str = "Configures the broker's own SASL login, which Ottla does not need.";
-const OAUTH: &str = "Configures OAuth bearer token authentication.";
+const LOGIN: &str = "Configures Java's login classes, which Ottla does not need.";
+const OAUTH: &str = "Configures how a client obtains OAuth tokens, which a broker does not do.";
 
 pub const ROWS: &[Setting] = &[
     row("allow.everyone.if.no.acl.found", Kind::Boolean, "false", ANY, Medium, ReadOnly)
@@ -24,11 +24,11 @@ pub const ROWS: &[Setting] = &[
     row("delegation.token.max.lifetime.ms", Kind::Long, "604800000", at_least(1), Medium, ReadOnly)
         .not_implemented(TOKENS),
     row("delegation.token.secret.key", Kind::Password, NONE, ANY, Medium, ReadOnly).not_implemented(TOKENS),
-    row("sasl.client.callback.handler.class", Kind::Class, NONE, ANY, Medium, ReadOnly).not_implemented(SASL),
+    row("sasl.client.callback.handler.class", Kind::Class, NONE, ANY, Medium, ReadOnly).ignored(LOGIN),
     row("sasl.enabled.mechanisms", Kind::List, "GSSAPI", ANY, Medium, PerBroker)
-        .not_implemented("SASL mechanisms that clients may use."),
+        .applied("SASL mechanisms that clients may use: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER."),
     row("sasl.jaas.config", Kind::Password, NONE, ANY, Medium, PerBroker)
-        .not_implemented("SASL login configuration in JAAS format."),
+        .applied("The users of PLAIN, and the login with which this broker connects to others."),
     row("sasl.kerberos.kinit.cmd", Kind::String, "/usr/bin/kinit", ANY, Medium, PerBroker).ignored(KERBEROS),
     row("sasl.kerberos.min.time.before.relogin", Kind::Long, "60000", ANY, Medium, PerBroker)
         .ignored(KERBEROS),
@@ -49,9 +49,9 @@ pub const ROWS: &[Setting] = &[
     row("sasl.login.retry.backoff.max.ms", Kind::Long, "10000", ANY, Low, ReadOnly).ignored(LOGIN),
     row("sasl.login.retry.backoff.ms", Kind::Long, "100", ANY, Low, ReadOnly).ignored(LOGIN),
     row("sasl.mechanism.controller.protocol", Kind::String, "GSSAPI", ANY, High, ReadOnly)
-        .not_implemented(SASL),
+        .ignored("Not used, because the metadata quorum runs on the inter-broker listener."),
     row("sasl.mechanism.inter.broker.protocol", Kind::String, "GSSAPI", ANY, Medium, PerBroker)
-        .not_implemented("SASL mechanism for inter-broker traffic."),
+        .applied("SASL mechanism between brokers: PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512."),
     row(
         "sasl.oauthbearer.assertion.algorithm",
         Kind::String,
@@ -60,41 +60,40 @@ pub const ROWS: &[Setting] = &[
         Medium,
         ReadOnly,
     )
-    .not_implemented(OAUTH),
-    row("sasl.oauthbearer.assertion.claim.aud", Kind::String, NONE, ANY, Medium, ReadOnly)
-        .not_implemented(OAUTH),
+    .ignored(OAUTH),
+    row("sasl.oauthbearer.assertion.claim.aud", Kind::String, NONE, ANY, Medium, ReadOnly).ignored(OAUTH),
     row("sasl.oauthbearer.assertion.claim.exp.seconds", Kind::Int, "300", between(0, 86400), Low, ReadOnly)
-        .not_implemented(OAUTH),
-    row("sasl.oauthbearer.assertion.claim.iss", Kind::String, NONE, ANY, Medium, ReadOnly)
-        .not_implemented(OAUTH),
+        .ignored(OAUTH),
+    row("sasl.oauthbearer.assertion.claim.iss", Kind::String, NONE, ANY, Medium, ReadOnly).ignored(OAUTH),
     row("sasl.oauthbearer.assertion.claim.jti.include", Kind::Boolean, "false", ANY, Medium, ReadOnly)
-        .not_implemented(OAUTH),
+        .ignored(OAUTH),
     row("sasl.oauthbearer.assertion.claim.nbf.seconds", Kind::Int, "60", between(0, 3600), Low, ReadOnly)
-        .not_implemented(OAUTH),
-    row("sasl.oauthbearer.assertion.claim.sub", Kind::String, NONE, ANY, Medium, ReadOnly)
-        .not_implemented(OAUTH),
-    row("sasl.oauthbearer.assertion.file", Kind::String, NONE, ANY, Medium, ReadOnly).not_implemented(OAUTH),
+        .ignored(OAUTH),
+    row("sasl.oauthbearer.assertion.claim.sub", Kind::String, NONE, ANY, Medium, ReadOnly).ignored(OAUTH),
+    row("sasl.oauthbearer.assertion.file", Kind::String, NONE, ANY, Medium, ReadOnly).ignored(OAUTH),
     row("sasl.oauthbearer.assertion.private.key.file", Kind::String, NONE, ANY, Medium, ReadOnly)
-        .not_implemented(OAUTH),
+        .ignored(OAUTH),
     row("sasl.oauthbearer.assertion.private.key.passphrase", Kind::Password, NONE, ANY, Medium, ReadOnly)
-        .not_implemented(OAUTH),
-    row("sasl.oauthbearer.assertion.template.file", Kind::String, NONE, ANY, Medium, ReadOnly)
-        .not_implemented(OAUTH),
+        .ignored(OAUTH),
+    row("sasl.oauthbearer.assertion.template.file", Kind::String, NONE, ANY, Medium, ReadOnly).ignored(OAUTH),
     row("sasl.oauthbearer.client.credentials.client.id", Kind::String, NONE, ANY, Medium, ReadOnly)
-        .not_implemented(OAUTH),
+        .ignored(OAUTH),
     row("sasl.oauthbearer.client.credentials.client.secret", Kind::Password, NONE, ANY, Medium, ReadOnly)
-        .not_implemented(OAUTH),
-    row("sasl.oauthbearer.clock.skew.seconds", Kind::Int, "30", ANY, Low, ReadOnly).not_implemented(OAUTH),
-    row("sasl.oauthbearer.expected.audience", Kind::List, "", ANY, High, ReadOnly).not_implemented(OAUTH),
-    row("sasl.oauthbearer.expected.issuer", Kind::String, NONE, ANY, High, ReadOnly).not_implemented(OAUTH),
+        .ignored(OAUTH),
+    row("sasl.oauthbearer.clock.skew.seconds", Kind::Int, "30", ANY, Low, ReadOnly)
+        .applied("Tolerance for the expiry and the start of validity of a token."),
+    row("sasl.oauthbearer.expected.audience", Kind::List, "", ANY, High, ReadOnly)
+        .applied("Audiences of which a token must name at least one."),
+    row("sasl.oauthbearer.expected.issuer", Kind::String, NONE, ANY, High, ReadOnly)
+        .applied("Issuer that a token must name."),
     row("sasl.oauthbearer.jwks.endpoint.refresh.ms", Kind::Long, "3600000", ANY, Low, ReadOnly)
-        .not_implemented(OAUTH),
+        .applied("Interval at which the signing keys are fetched again."),
     row("sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms", Kind::Long, "10000", ANY, Low, ReadOnly)
-        .not_implemented(OAUTH),
+        .applied("Longest pause between failed attempts to fetch the signing keys."),
     row("sasl.oauthbearer.jwks.endpoint.retry.backoff.ms", Kind::Long, "100", ANY, Low, ReadOnly)
-        .not_implemented(OAUTH),
+        .applied("First pause after a failed attempt to fetch the signing keys."),
     row("sasl.oauthbearer.jwks.endpoint.url", Kind::String, NONE, ANY, Medium, ReadOnly)
-        .not_implemented(OAUTH),
+        .applied("The https: or file: URL of the identity provider's signing keys."),
     row(
         "sasl.oauthbearer.jwt.retriever.class",
         Kind::Class,
@@ -103,7 +102,7 @@ pub const ROWS: &[Setting] = &[
         Medium,
         ReadOnly,
     )
-    .not_implemented(OAUTH),
+    .ignored(OAUTH),
     row(
         "sasl.oauthbearer.jwt.validator.class",
         Kind::Class,
@@ -112,15 +111,16 @@ pub const ROWS: &[Setting] = &[
         Medium,
         ReadOnly,
     )
-    .not_implemented(OAUTH),
-    row("sasl.oauthbearer.scope", Kind::String, NONE, ANY, Medium, ReadOnly).not_implemented(OAUTH),
+    .applied(PLUGIN),
+    row("sasl.oauthbearer.scope", Kind::String, NONE, ANY, Medium, ReadOnly).ignored(OAUTH),
     row("sasl.oauthbearer.scope.claim.name", Kind::String, "scope", ANY, Low, ReadOnly)
-        .not_implemented(OAUTH),
-    row("sasl.oauthbearer.sub.claim.name", Kind::String, "sub", ANY, Low, ReadOnly).not_implemented(OAUTH),
-    row("sasl.oauthbearer.token.endpoint.url", Kind::String, NONE, ANY, Medium, ReadOnly)
-        .not_implemented(OAUTH),
-    row("sasl.server.callback.handler.class", Kind::Class, NONE, ANY, Medium, ReadOnly).not_implemented(SASL),
-    row("sasl.server.max.receive.size", Kind::Int, "524288", ANY, Medium, ReadOnly).not_implemented(SASL),
+        .applied("Claim that holds the scopes of a token."),
+    row("sasl.oauthbearer.sub.claim.name", Kind::String, "sub", ANY, Low, ReadOnly)
+        .applied("Claim that holds the name of the principal."),
+    row("sasl.oauthbearer.token.endpoint.url", Kind::String, NONE, ANY, Medium, ReadOnly).ignored(OAUTH),
+    row("sasl.server.callback.handler.class", Kind::Class, NONE, ANY, Medium, ReadOnly).applied(PLUGIN),
+    row("sasl.server.max.receive.size", Kind::Int, "524288", ANY, Medium, ReadOnly)
+        .applied("Largest request of a client that has not authenticated yet."),
     row("super.users", Kind::String, "", ANY, High, ReadOnly)
         .applied("Principals that no ACL restricts, separated by semicolons; it must include the brokers."),
 ];

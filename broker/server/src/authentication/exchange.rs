@@ -1,0 +1,222 @@
+//! Answers SaslHandshake (key 17), SaslAuthenticate (key 36) and bare tokens during an authentication.
+//!
+//! The session has failed unless a method here advances it, and the connection then closes after the response.
+
+use super::Authenticator;
+use super::listener::{ListenerCredentials, SaslListener};
+use super::outcomes::{Attempt, Outcome};
+use crate::api::startup_gate::STARTUP_WAIT;
+use crate::network::{Request, Response, Retained};
+use bytes::Bytes;
+use kafka_protocol::messages::{SaslAuthenticateResponse, SaslHandshakeResponse};
+use kafka_protocol::protocol::Encodable;
+use ottla_core::diagnostics::quote;
+use ottla_protocol::{ApiKey, RequestBody, StrBytes, decode_request, encode_response};
+use ottla_security::sasl::{
+    Authenticated, Failure, FailureReason, Framing, Mechanism, ServerExchange, Session, Step,
+};
+use ottla_types::ErrorCode;
+use parking_lot::MutexGuard;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The longest lifetime of a session that was verified against metadata that may have been stale.
+const PROVISIONAL_LIFETIME: Duration = Duration::from_secs(60);
+
+/// One request of a connection that is not, or no longer, authenticated.
+pub(super) struct Turn {
+    authenticator: Arc<Authenticator>,
+    listener: Arc<SaslListener>,
+    request: Request,
+    /// The mechanism of the earlier authentication, if this is a re-authentication.
+    established: Option<Mechanism>,
+    /// The metadata had not caught up when the request arrived on the inter-broker listener.
+    is_provisional: bool,
+    _retained: Retained,
+}
+
+impl Turn {
+    pub fn new(authenticator: Arc<Authenticator>, listener: Arc<SaslListener>, request: Request) -> Self {
+        Self {
+            established: request.connection.session().and_then(|session| session.lock().established()),
+            is_provisional: listener.serves_brokers && !authenticator.is_current.initialized(),
+            _retained: Retained::of(&request),
+            authenticator,
+            listener,
+            request,
+        }
+    }
+
+    pub async fn handshake(self) -> Response {
+        let Some(RequestBody::SaslHandshake(body)) = self.decode() else { return self.refuse_malformed() };
+        let offered = self.listener.config.mechanisms.keys().copied();
+        let offered: Vec<_> =
+            offered.filter(|ours| self.established.is_none_or(|used| used == *ours)).collect();
+        let names = offered.iter().map(|mechanism| StrBytes::from_static_str(mechanism.name()));
+        let response = SaslHandshakeResponse::default().with_mechanisms(names.collect());
+        let Some(&mechanism) = offered.iter().find(|ours| ours.name() == body.mechanism.as_str()) else {
+            let reason = format!("the mechanism {} is not offered", quote(&body.mechanism));
+            self.record_failure(self.established, None, &reason);
+            return self
+                .delayed(self.reply(&response.with_error_code(ErrorCode::UnsupportedSaslMechanism.code())))
+                .await;
+        };
+        let framing =
+            if self.request.header.api_version == 0 { Framing::Bare } else { Framing::SaslAuthenticate };
+        self.session().expect_token(mechanism, framing, ServerExchange::new(mechanism));
+        self.reply(&response)
+    }
+
+    pub async fn evaluate(
+        self,
+        mechanism: Mechanism,
+        framing: Framing,
+        exchange: ServerExchange,
+    ) -> Response {
+        let token = match (framing, self.decode()) {
+            (Framing::Bare, _) => self.request.body.clone(),
+            (_, Some(RequestBody::SaslAuthenticate(body))) => body.auth_bytes,
+            _ => return self.refuse_malformed(),
+        };
+        let caught_up = tokio::time::timeout(STARTUP_WAIT, self.authenticator.is_current.wait());
+        if !self.is_provisional && caught_up.await.is_err() {
+            return Response::Close;
+        }
+        let mut step = self.step(exchange, &token).await;
+        loop {
+            step = match step {
+                Step::Expensive(check) => match self.run_off_thread(check).await {
+                    Some(step) => step,
+                    None => return Response::Close,
+                },
+                Step::Challenge(token, next) => {
+                    self.session().expect_token(mechanism, framing, next);
+                    return self.send_token(framing, token, None);
+                }
+                Step::Authenticated(done) if self.request.connection.authenticate_as(&done.principal) => {
+                    return self.open(mechanism, framing, done);
+                }
+                Step::Authenticated(done) => {
+                    Step::Failed(FailureReason::PrincipalChanged.of(done.principal.name()))
+                }
+                Step::Failed(failure) => return self.fail(mechanism, framing, &failure).await,
+            };
+        }
+    }
+
+    pub async fn refuse_unexpected(self) -> Response {
+        let key = self.request.header.api_key;
+        let reason = format!("unexpected {key} request; check security.protocol in the client");
+        self.record_failure(self.established, None, &reason);
+        if key != ApiKey::SaslHandshake {
+            return Response::Close;
+        }
+        let response = SaslHandshakeResponse::default().with_error_code(ErrorCode::IllegalSaslState.code());
+        self.delayed(self.reply(&response)).await
+    }
+
+    pub fn refuse_expired(self) -> Response {
+        let user = self.request.connection.principal().name();
+        self.attempt(self.established).failed(Outcome::Expired, Some(user), "the session has expired");
+        Response::Close
+    }
+
+    fn refuse_malformed(&self) -> Response {
+        self.record_failure(
+            self.established,
+            None,
+            &format!("malformed {} request", self.request.header.api_key),
+        );
+        Response::Close
+    }
+
+    async fn step(&self, exchange: ServerExchange, token: &[u8]) -> Step {
+        if let Some(jwks) = &self.listener.jwks
+            && let Some(key_id) = exchange.signing_key_id(token)
+        {
+            jwks.fetch_if_unknown(key_id).await;
+        }
+        let image = self.authenticator.metadata.get().map(|metadata| metadata.image());
+        let credentials = ListenerCredentials { listener: &self.listener, image };
+        exchange.step(token, &credentials, self.authenticator.clock.wall_ms())
+    }
+
+    /// Returns `None` if the runtime is shutting down.
+    async fn run_off_thread(&self, check: Box<dyn FnOnce() -> Step + Send>) -> Option<Step> {
+        let permit = self.authenticator.expensive_checks.clone().acquire_owned().await.ok()?;
+        // The permit moves with the work, which continues even if the client disconnects.
+        ottla_runtime::spawn_blocking(move || (check(), permit).0).await.ok()
+    }
+
+    /// The session lasts until the credential expires, or for `connections.max.reauth.ms` if that is shorter.
+    fn open(&self, mechanism: Mechanism, framing: Framing, done: Authenticated) -> Response {
+        let now = self.authenticator.clock.now();
+        let remaining = |end_ms: i64| Duration::from_millis((end_ms - now.wall_ms).try_into().unwrap_or(0));
+        let limits = [
+            self.listener.config.mechanisms[&mechanism],
+            done.expires_at_ms.map(remaining),
+            self.is_provisional.then_some(PROVISIONAL_LIFETIME),
+        ];
+        let lifetime_ms = limits.into_iter().flatten().min().map(|lifetime| lifetime.as_millis() as u64);
+        self.session().open(mechanism, lifetime_ms.map(|lifetime_ms| now.now_ms.saturating_add(lifetime_ms)));
+        let outcome =
+            if self.established.is_some() { Outcome::Reauthenticated } else { Outcome::Authenticated };
+        self.attempt(Some(mechanism)).succeeded(outcome);
+        self.send_token(framing, done.token, lifetime_ms)
+    }
+
+    async fn fail(&self, mechanism: Mechanism, framing: Framing, failure: &Failure) -> Response {
+        self.record_failure(Some(mechanism), failure.user.as_deref(), &failure.reason.to_string());
+        // Clients give up after an error, but retry a closed connection, as they should if the metadata is stale.
+        if framing == Framing::Bare || self.is_provisional {
+            return self.delayed(Response::Close).await;
+        }
+        let response = SaslAuthenticateResponse::default()
+            .with_error_code(ErrorCode::SaslAuthenticationFailed.code())
+            .with_error_message(Some(StrBytes::from_string(failure.client_message(mechanism))));
+        self.delayed(self.reply(&response)).await
+    }
+
+    /// Slows down password guessing (KIP-306).
+    async fn delayed(&self, response: Response) -> Response {
+        tokio::time::sleep(self.authenticator.failure_delay).await;
+        response
+    }
+
+    fn send_token(&self, framing: Framing, token: Vec<u8>, lifetime_ms: Option<u64>) -> Response {
+        if framing == Framing::Bare {
+            return Response::bytes(Bytes::from([&(token.len() as u32).to_be_bytes(), &token[..]].concat()));
+        }
+        let response = SaslAuthenticateResponse::default()
+            .with_error_message(None)
+            .with_auth_bytes(token.into())
+            .with_session_lifetime_ms(lifetime_ms.unwrap_or(0).try_into().unwrap_or(i64::MAX));
+        self.reply(&response)
+    }
+
+    fn decode(&self) -> Option<RequestBody> {
+        let Request { header, body, .. } = &self.request;
+        decode_request(header.api_key, header.api_version, body.clone()).ok()
+    }
+
+    fn reply(&self, body: &impl Encodable) -> Response {
+        let header = &self.request.header;
+        encode_response(header.api_key, header.api_version, header.correlation_id, body)
+            .map_or(Response::Close, Response::bytes)
+    }
+
+    fn session(&self) -> MutexGuard<'_, Session> {
+        self.request.connection.session().expect("only a connection with a session has a turn").lock()
+    }
+
+    fn attempt(&self, mechanism: Option<Mechanism>) -> Attempt<'_> {
+        let audit = &self.authenticator.authorization.audit;
+        Attempt { audit, listener: &self.listener, connection: &self.request.connection, mechanism }
+    }
+
+    fn record_failure(&self, mechanism: Option<Mechanism>, user: Option<&str>, reason: &str) {
+        let outcome =
+            if self.established.is_some() { Outcome::ReauthenticationFailed } else { Outcome::Failed };
+        self.attempt(mechanism).failed(outcome, user, reason);
+    }
+}

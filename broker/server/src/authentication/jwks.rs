@@ -1,0 +1,158 @@
+//! Keeps the identity provider's signing keys current (KIP-768).
+//!
+//! A failed fetch leaves the previous keys in use. An unreachable provider does not stop the broker from
+//! starting, because the other mechanisms and listeners work without it.
+
+use crate::config::{JwksEndpoint, OAuthConfig};
+use crate::network::RepeatLimit;
+use crate::process::clock::Clock;
+use arc_swap::ArcSwap;
+use bytes::Bytes;
+use http_body_util::{BodyExt, Empty, Limited};
+use hyper::Uri;
+use hyper_util::client::legacy::Client;
+use hyper_util::client::legacy::connect::{Connect, HttpConnector};
+use hyper_util::rt::TokioExecutor;
+use ottla_security::sasl::oauth::{JwtValidator, KeySet, UnknownKeys};
+use ottla_security::tls::ClientTls;
+use std::error::Error;
+use std::io::{self, Read};
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::Duration;
+use tokio::sync::Mutex;
+
+const DOCUMENT_BYTES: usize = 1 << 20;
+const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
+/// Reading a file is cheap, so a key that is removed from it is revoked sooner.
+const FILE_INTERVAL: Duration = Duration::from_secs(10);
+
+type FetchError = Box<dyn Error + Send + Sync>;
+
+pub(super) struct Jwks {
+    listener: String,
+    config: OAuthConfig,
+    clock: Clock,
+    keys: ArcSwap<KeySet>,
+    /// Held during a fetch, so that clients with the same new key wait for one request.
+    fetching: Mutex<UnknownKeys>,
+    failures: AtomicU64,
+}
+
+impl Jwks {
+    pub fn new(listener: &str, config: OAuthConfig, clock: Clock) -> io::Result<Arc<Self>> {
+        let keys = match &config.endpoint {
+            JwksEndpoint::File(path) => read_file(path),
+            JwksEndpoint::Https(_, tls) => {
+                ClientTls::load(tls).map(|_| KeySet::default()).map_err(Into::into)
+            }
+            JwksEndpoint::Loopback(_) => Ok(KeySet::default()),
+        };
+        let keys = keys.map_err(|error| {
+            io::Error::other(format!("sasl.oauthbearer.jwks.endpoint.url of listener {listener}: {error}"))
+        })?;
+        if config.rules.issuer.is_none() {
+            tracing::warn!(
+                listener,
+                "sasl.oauthbearer.expected.issuer is not set, so the issuer is not checked"
+            );
+        }
+        Ok(Arc::new(Self {
+            listener: listener.to_owned(),
+            config,
+            clock,
+            keys: ArcSwap::from_pointee(keys),
+            fetching: Mutex::default(),
+            failures: AtomicU64::new(0),
+        }))
+    }
+
+    pub fn validator(&self) -> JwtValidator {
+        JwtValidator { rules: self.config.rules.clone(), keys: self.keys.load_full() }
+    }
+
+    pub fn failures(&self) -> u64 {
+        self.failures.load(Relaxed)
+    }
+
+    pub async fn refresh_periodically(self: Arc<Self>) {
+        let OAuthConfig { refresh_interval, backoff: first_backoff, max_backoff, .. } = self.config;
+        let is_file = matches!(self.config.endpoint, JwksEndpoint::File(_));
+        let interval = if is_file { refresh_interval.min(FILE_INTERVAL) } else { refresh_interval };
+        let mut backoff = first_backoff;
+        loop {
+            let fetching = self.fetching.lock().await;
+            let succeeded = self.refresh().await;
+            drop(fetching);
+            tokio::time::sleep(if succeeded { interval } else { backoff }).await;
+            backoff = if succeeded { first_backoff } else { backoff.saturating_mul(2).min(max_backoff) };
+        }
+    }
+
+    /// Fetches the keys if the provider may have begun to sign with a new one.
+    pub async fn fetch_if_unknown(&self, key_id: String) {
+        if self.keys.load().contains(&key_id) {
+            return;
+        }
+        let mut fetching = self.fetching.lock().await;
+        if !self.keys.load().contains(&key_id) && fetching.should_fetch(&key_id, self.clock.now_ms()) {
+            self.refresh().await;
+        }
+    }
+
+    async fn refresh(&self) -> bool {
+        static LIMIT: RepeatLimit = RepeatLimit::new();
+        let fetched = tokio::time::timeout(FETCH_TIMEOUT, fetch(self.config.endpoint.clone())).await;
+        let error = match fetched.unwrap_or_else(|elapsed| Err(elapsed.into())) {
+            Ok(keys) => {
+                self.keys.store(Arc::new(keys));
+                return true;
+            }
+            Err(error) => error,
+        };
+        self.failures.fetch_add(1, Relaxed);
+        if let Some(suppressed) = LIMIT.pass(&self.listener) {
+            let (listener, error) = (&self.listener, &*error as &(dyn Error + 'static));
+            tracing::warn!(
+                listener,
+                error,
+                suppressed,
+                "cannot fetch the JWKS; the previous keys stay in use"
+            );
+        }
+        false
+    }
+}
+
+async fn fetch(endpoint: JwksEndpoint) -> Result<KeySet, FetchError> {
+    match endpoint {
+        JwksEndpoint::File(path) => ottla_runtime::spawn_blocking(move || read_file(&path)).await?,
+        JwksEndpoint::Loopback(uri) => get(HttpConnector::new(), uri).await,
+        JwksEndpoint::Https(uri, tls) => {
+            // The trust store is read each time, so that it can change without a restart.
+            let tls = ottla_runtime::spawn_blocking(move || ClientTls::load(&tls)).await??;
+            let connector =
+                hyper_rustls::HttpsConnectorBuilder::new().with_tls_config((*tls.config()).clone());
+            get(connector.https_only().enable_http1().build(), uri).await
+        }
+    }
+}
+
+/// Redirects are not followed, so that the endpoint cannot send the broker to other hosts.
+async fn get(
+    connector: impl Connect + Clone + Send + Sync + 'static,
+    uri: Uri,
+) -> Result<KeySet, FetchError> {
+    let response = Client::builder(TokioExecutor::new()).build::<_, Empty<Bytes>>(connector).get(uri).await?;
+    if !response.status().is_success() {
+        return Err(format!("the endpoint responded with {}", response.status()).into());
+    }
+    Ok(KeySet::parse(&Limited::new(response.into_body(), DOCUMENT_BYTES).collect().await?.to_bytes())?)
+}
+
+fn read_file(path: &Path) -> Result<KeySet, FetchError> {
+    let mut document = Vec::new();
+    std::fs::File::open(path)?.take(DOCUMENT_BYTES as u64).read_to_end(&mut document)?;
+    Ok(KeySet::parse(&document)?)
+}

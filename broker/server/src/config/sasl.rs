@@ -1,0 +1,205 @@
+//! The SASL settings of each listener and mechanism, and the login with which this broker connects to others.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_security::sasl::jaas::JaasConfig;
+use ottla_security::sasl::{Login, Mechanism, Password};
+use ottla_types::broker_key;
+use ottla_types::security::SecurityProtocol;
+use ottla_types::settings::broker::lookup_prefixed;
+
+use super::error::ConfigError;
+use super::listener_settings::{ListenerSettings, is_same_name};
+use super::oauth::OAuthConfig;
+use super::properties::parse_properties;
+use super::settings::RawSettings;
+use crate::network::SaslLimits;
+
+pub(super) const JAAS: &str = "sasl.jaas.config";
+const MECHANISMS: &str = "sasl.enabled.mechanisms";
+const INTER_BROKER_MECHANISM: &str = "sasl.mechanism.inter.broker.protocol";
+const BOOTSTRAP_USERS: &str = "ottla.scram.bootstrap.users.file";
+
+/// The Java classes whose behaviour is built in. Any other plugin would be skipped silently, so it is refused.
+const PLUGINS: [(&str, &[&str]); 3] = [
+    ("principal.builder.class", &["DefaultKafkaPrincipalBuilder"]),
+    (
+        "sasl.server.callback.handler.class",
+        &["PlainServerCallbackHandler", "ScramServerCallbackHandler", "OAuthBearerValidatorCallbackHandler"],
+    ),
+    ("sasl.oauthbearer.jwt.validator.class", &["DefaultJwtValidator", "BrokerJwtValidator"]),
+];
+
+#[derive(Debug, Clone)]
+pub struct SaslConfig {
+    /// The listeners that use SASL, by name.
+    pub listeners: BTreeMap<String, Arc<SaslListenerConfig>>,
+    /// The login for the inter-broker listener, which that listener also accepts.
+    pub inter_broker_login: Option<Login>,
+    /// The users that are created if the cluster has no SCRAM user.
+    pub bootstrap_users: BTreeMap<String, Password>,
+    pub failure_delay: Duration,
+}
+
+#[derive(Debug)]
+pub struct SaslListenerConfig {
+    /// The enabled mechanisms, each with its `connections.max.reauth.ms` if that is set. Never empty.
+    pub mechanisms: BTreeMap<Mechanism, Option<Duration>>,
+    pub plain_users: BTreeMap<String, Password>,
+    /// Present if OAUTHBEARER is enabled.
+    pub oauth: Option<OAuthConfig>,
+    pub limits: SaslLimits,
+}
+
+impl SaslConfig {
+    /// `has_peers` means that this broker connects to other brokers, so it needs a login if they use SASL.
+    pub(super) fn parse(
+        settings: &RawSettings,
+        protocols: &BTreeMap<String, SecurityProtocol>,
+        inter_broker_listener: &str,
+        has_peers: bool,
+    ) -> Result<Self, ConfigError> {
+        const TOKEN_KEY: &str = "delegation.token.secret.key";
+        if !settings.text(TOKEN_KEY).is_empty() {
+            return Err(settings.problem(TOKEN_KEY, "delegation tokens are not supported; use SCRAM users"));
+        }
+        check_mechanism_prefixes(settings, protocols)?;
+        let mut listeners = BTreeMap::new();
+        for (name, _) in protocols.iter().filter(|(_, protocol)| protocol.uses_sasl()) {
+            listeners.insert(name.clone(), Arc::new(listener(settings, name)?));
+        }
+        let login = listeners
+            .get(inter_broker_listener)
+            .map(|listener| inter_broker_login(&settings.for_listener(inter_broker_listener), listener));
+        Ok(Self {
+            inter_broker_login: if has_peers { login.transpose()? } else { login.and_then(Result::ok) },
+            listeners,
+            bootstrap_users: bootstrap_users(settings)?,
+            failure_delay: settings.get(broker_key!("connection.failed.authentication.delay.ms")),
+        })
+    }
+
+    pub(super) fn limits(&self) -> BTreeMap<String, SaslLimits> {
+        self.listeners.iter().map(|(name, listener)| (name.clone(), listener.limits)).collect()
+    }
+}
+
+/// Rejects a prefix with a misspelt mechanism, because its setting would silently have no effect.
+fn check_mechanism_prefixes(
+    settings: &RawSettings,
+    protocols: &BTreeMap<String, SecurityProtocol>,
+) -> Result<(), ConfigError> {
+    for (key, ..) in settings.explicit() {
+        let Some((scope, _)) = lookup_prefixed(key) else { continue };
+        let mechanism_after = |listener: &String| {
+            let (name, rest) = scope.split_at_checked(listener.len())?;
+            rest.strip_prefix('.').filter(|_| is_same_name(name, listener))
+        };
+        let is_known = |name: &str| Mechanism::ALL.iter().any(|known| is_same_name(known.name(), name));
+        let candidates: Vec<&str> = protocols.keys().filter_map(mechanism_after).collect();
+        if let Some(name) = candidates.first()
+            && !candidates.iter().copied().any(is_known)
+            && !protocols.keys().any(|listener| is_same_name(listener, scope))
+        {
+            return Err(settings.problem(key, format!("{name} is not a SASL mechanism that Ottla supports")));
+        }
+    }
+    Ok(())
+}
+
+fn listener(all: &RawSettings, name: &str) -> Result<SaslListenerConfig, ConfigError> {
+    let settings = all.for_listener(name);
+    let limits = SaslLimits {
+        max_frame_bytes: settings.get(broker_key!("sasl.server.max.receive.size")),
+        timeout: all.get(broker_key!("ottla.sasl.authentication.timeout.ms")),
+    };
+    let mut config =
+        SaslListenerConfig { mechanisms: BTreeMap::new(), plain_users: BTreeMap::new(), oauth: None, limits };
+    for enabled in settings.get::<Vec<String>>(broker_key!("sasl.enabled.mechanisms")) {
+        let mechanism = parse_mechanism(&settings, MECHANISMS, &enabled)?;
+        let settings = settings.for_mechanism(mechanism.name());
+        refuse_plugins(&settings)?;
+        let jaas = jaas(&settings, mechanism)?;
+        let lifetime: Duration = settings.get(broker_key!("connections.max.reauth.ms"));
+        config.mechanisms.insert(mechanism, Some(lifetime).filter(|lifetime| !lifetime.is_zero()));
+        match mechanism {
+            Mechanism::Plain => {
+                config.plain_users =
+                    jaas.users().map(|(user, password)| (user.into(), password.clone())).collect();
+            }
+            Mechanism::OAuthBearer => config.oauth = Some(OAuthConfig::parse(all, &settings, &jaas)?),
+            Mechanism::Scram(_) => {}
+        }
+    }
+    if config.mechanisms.is_empty() {
+        return Err(
+            settings.problem(MECHANISMS, format!("listener {name} needs at least one SASL mechanism"))
+        );
+    }
+    Ok(config)
+}
+
+fn parse_mechanism(settings: &ListenerSettings<'_>, key: &str, name: &str) -> Result<Mechanism, ConfigError> {
+    name.to_ascii_uppercase().parse::<Mechanism>().map_err(|error| settings.problem(key, error.to_string()))
+}
+
+fn refuse_plugins(settings: &ListenerSettings<'_>) -> Result<(), ConfigError> {
+    for (key, built_in) in PLUGINS {
+        let Some(class) = settings.explicit_value(key).filter(|class| !class.is_empty()) else { continue };
+        let name = class.strip_prefix("org.apache.kafka.").and_then(|path| path.rsplit('.').next());
+        if !name.is_some_and(|name| built_in.contains(&name)) {
+            return Err(settings.problem(key, "Ottla cannot load Java classes; remove the setting"));
+        }
+    }
+    Ok(())
+}
+
+/// A value without the mechanism's prefix applies only to the mechanisms of its login module.
+fn jaas(settings: &ListenerSettings<'_>, mechanism: Mechanism) -> Result<JaasConfig, ConfigError> {
+    let Some(text) = settings.explicit_value(JAAS) else { return Ok(JaasConfig::default()) };
+    let jaas = JaasConfig::parse(text).map_err(|error| settings.problem(JAAS, error.to_string()))?;
+    if !Mechanism::ALL.into_iter().any(|known| jaas.is_for(known)) {
+        let module = mechanism.login_module();
+        return Err(settings.problem(JAAS, format!("the login module is not supported; use {module}")));
+    }
+    Ok(if jaas.is_for(mechanism) { jaas } else { JaasConfig::default() })
+}
+
+fn inter_broker_login(
+    settings: &ListenerSettings<'_>,
+    listener: &SaslListenerConfig,
+) -> Result<Login, ConfigError> {
+    let name: String = settings.get(broker_key!("sasl.mechanism.inter.broker.protocol"));
+    let mechanism = parse_mechanism(settings, INTER_BROKER_MECHANISM, &name)?;
+    let problem = |reason: &str| Err(settings.problem(INTER_BROKER_MECHANISM, reason));
+    if mechanism == Mechanism::OAuthBearer {
+        return problem("brokers cannot obtain OAuth tokens; use SCRAM, PLAIN or TLS client certificates");
+    }
+    if !listener.mechanisms.contains_key(&mechanism) {
+        return problem("must be among the sasl.enabled.mechanisms of the inter-broker listener");
+    }
+    match Login::from_jaas(mechanism, &jaas(&settings.for_mechanism(mechanism.name()), mechanism)?) {
+        Some(login) if !login.user.is_empty() && !login.password.expose().is_empty() => Ok(login),
+        _ => problem(&format!(
+            "needs a username and a password in listener.name.<inter-broker listener>.{}.{JAAS}",
+            name.to_ascii_lowercase()
+        )),
+    }
+}
+
+fn bootstrap_users(settings: &RawSettings) -> Result<BTreeMap<String, Password>, ConfigError> {
+    let problem = |reason: String| settings.problem(BOOTSTRAP_USERS, reason);
+    let text = match settings.text(BOOTSTRAP_USERS) {
+        "" => return Ok(BTreeMap::new()),
+        path => std::fs::read_to_string(path)
+            .map_err(|error| problem(format!("cannot read the file: {error}")))?,
+    };
+    let users =
+        parse_properties(&text).map_err(|error| problem(format!("line {}: {}", error.line, error.reason)))?;
+    match users.iter().find(|user| user.key.is_empty() || user.value.is_empty()) {
+        Some(user) => Err(problem(format!("line {} is not of the form user=password", user.line))),
+        None => Ok(users.into_iter().map(|user| (user.key, Password::new(user.value))).collect()),
+    }
+}
