@@ -1,7 +1,9 @@
 //! Reads the security settings of `--command-config`, a file with the properties of Kafka's Java client.
 
 use anyhow::{Context, anyhow, bail};
-use ottla_client::{ClientOptions, ClientTls, TlsSettings};
+use ottla_client::{ClientOptions, ClientTls, Login, Mechanism, Password, TlsSettings};
+use ottla_security::sasl::jaas::JaasConfig;
+use ottla_security::sasl::oauth;
 use ottla_server::config::parse_properties;
 use ottla_types::security::SecurityProtocol;
 use ottla_types::settings::broker;
@@ -22,11 +24,9 @@ fn options(text: &str) -> anyhow::Result<ClientOptions> {
     let protocol = properties.get("security.protocol").map_or("PLAINTEXT", String::as_str);
     let protocol = SecurityProtocol::from_name(protocol)
         .ok_or_else(|| anyhow!("security.protocol must be PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL"))?;
-    if protocol.uses_sasl() {
-        bail!("security.protocol={} is not supported", protocol.name());
-    }
     let tls = protocol.uses_tls().then(|| tls(&properties)).transpose()?;
-    Ok(ClientOptions { tls, ..ClientOptions::default() })
+    let sasl = protocol.uses_sasl().then(|| login(&properties)).transpose()?;
+    Ok(ClientOptions { tls, sasl, ..ClientOptions::default() })
 }
 
 fn tls(properties: &Properties) -> anyhow::Result<ClientTls> {
@@ -35,6 +35,23 @@ fn tls(properties: &Properties) -> anyhow::Result<ClientTls> {
         bail!("{key} is not a property of Kafka's Java client; see docs/security/tls.md");
     }
     Ok(ClientTls::load(&TlsSettings::parse(&|key| properties.get(key).cloned())?)?)
+}
+
+fn login(properties: &Properties) -> anyhow::Result<Login> {
+    let required =
+        |key| properties.get(key).map(|value| value.trim()).with_context(|| format!("{key} must be set"));
+    let mechanism: Mechanism = required("sasl.mechanism")?.to_ascii_uppercase().parse()?;
+    if mechanism == Mechanism::OAuthBearer {
+        let path = oauth::file_path(required("sasl.oauthbearer.token.endpoint.url")?)
+            .context("sasl.oauthbearer.token.endpoint.url must be the file: URL of a token")?;
+        let token = std::fs::read_to_string(path).with_context(|| format!("cannot read {path}"))?;
+        return Ok(Login { mechanism, user: String::new(), password: Password::new(token.trim()) });
+    }
+    let jaas = JaasConfig::parse(required("sasl.jaas.config")?).context("sasl.jaas.config is invalid")?;
+    if jaas.option("tokenauth").is_some_and(|value| value.eq_ignore_ascii_case("true")) {
+        bail!("delegation tokens are not supported");
+    }
+    Login::from_jaas(mechanism, &jaas).context("sasl.jaas.config needs the options username and password")
 }
 
 #[cfg(test)]
@@ -50,6 +67,12 @@ mod tests {
             ("security.protocol=TLS", "security.protocol must be"),
             ("security.protocol=ssl\nssl.ca.location=/ca.crt", "ssl.ca.location is not a property"),
             ("security.protocol=SSL\nssl.truststore.location=/missing", "cannot read /missing"),
+            ("security.protocol=SASL_PLAINTEXT", "sasl.mechanism must be set"),
+            ("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=GSSAPI", "(Kerberos) is not supported"),
+            (
+                "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config=M required;",
+                "username",
+            ),
         ] {
             let error = options(text).unwrap_err().to_string();
             assert!(error.contains(reason), "{error}");

@@ -55,6 +55,9 @@ enum Command {
     /// List, set and remove client quotas.
     #[command(visible_alias = "quotas")]
     Quota(commands::quota::QuotaArgs),
+    /// Create, list and delete SCRAM users.
+    #[command(visible_alias = "users")]
+    User(commands::user::UserArgs),
     /// Inspect the log files in a data directory.
     Log(commands::log_dump::LogArgs),
     /// Inspect and administer the cluster.
@@ -80,6 +83,7 @@ fn main() -> ExitCode {
         Command::Produce(args) => client(commands::produce::run(args)),
         Command::Consume(args) => client(commands::consume::run(args)),
         Command::Group(args) => client(commands::group::run(args)),
+        Command::User(args) => client(commands::user::run(args)),
         Command::Soak(args) => block_on(commands::soak::run(args)),
         Command::Status(args) => client(commands::cluster::health::run(args)),
         Command::Cluster(args) => client(commands::cluster::run(args)),

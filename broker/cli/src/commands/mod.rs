@@ -12,3 +12,4 @@ pub(crate) mod produce;
 pub(crate) mod quota;
 pub(crate) mod soak;
 pub(crate) mod topic;
+pub(crate) mod user;

@@ -1,5 +1,7 @@
 //! `ottla broker` runs a broker until it receives a stop signal.
 
+mod secure;
+
 use clap::Args;
 use ottla_server::config::{BrokerConfig, Sources};
 use std::path::PathBuf;
@@ -7,6 +9,7 @@ use std::path::PathBuf;
 const EXAMPLES: &str = "\
 Examples:
   ottla broker                                        127.0.0.1:9092, data in ./ottla-data
+  ottla broker --secure                               the same with TLS, ACLs and a generated user
   ottla broker --listen 0.0.0.0:9092 --data-dir /var/lib/ottla
   ottla broker --config server.properties             read a Kafka configuration file
   ottla broker --set num.partitions=6 --set log.retention.hours=24
@@ -20,6 +23,9 @@ pub(crate) struct BrokerArgs {
     /// Configuration file in Kafka's server.properties format.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
+    /// Require TLS and SCRAM, enforce ACLs, and write an administrator's client files to the data directory.
+    #[arg(long)]
+    secure: bool,
     /// Override a broker setting. Can be repeated.
     #[arg(long = "set", value_name = "KEY=VALUE")]
     settings: Vec<String>,
@@ -44,18 +50,20 @@ pub(crate) struct BrokerArgs {
 }
 
 pub(crate) fn run(args: BrokerArgs) -> anyhow::Result<()> {
+    let is_secure = args.secure;
     let mut sources = Sources::of_process(args.config.clone(), flags(args));
     // This variable configures the client commands and is not a broker setting.
     sources.variables.retain(|(name, _)| name != "OTTLA_BOOTSTRAP");
-    ottla_server::run(BrokerConfig::load(&sources)?)?;
+    ottla_server::run(if is_secure { secure::configure(sources)? } else { BrokerConfig::load(&sources)? })?;
     Ok(())
 }
 
 /// Converts the flags to settings. The last value of a key wins, so `--set` overrides the shorthand flags.
 fn flags(args: BrokerArgs) -> Vec<String> {
+    let protocol = if args.secure { "SASL_SSL" } else { "PLAINTEXT" };
     let listeners = args.listen.map(|listen| {
         let named =
-            |one: &str| if one.contains("://") { one.to_owned() } else { format!("PLAINTEXT://{one}") };
+            |one: &str| if one.contains("://") { one.to_owned() } else { format!("{protocol}://{one}") };
         listen.split(',').map(|one| named(one.trim())).collect::<Vec<_>>().join(",")
     });
     let http = args.http.map(|http| if http == "none" { String::new() } else { http });

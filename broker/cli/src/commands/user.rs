@@ -1,0 +1,189 @@
+//! `ottla user` manages the SCRAM credentials with which users log in.
+
+use crate::args::{ConnectArgs, OutputArgs};
+use crate::output::{self, Table};
+use anyhow::{Context, bail, ensure};
+use clap::{Args, Subcommand};
+use ottla_client::{Admin, ClientError, Mechanism, Password, ScramChange};
+use ottla_types::scram::{DEFAULT_ITERATIONS, ScramMechanism};
+use serde_json::json;
+use std::path::{Path, PathBuf};
+
+const EXAMPLES: &str = "\
+Examples:
+  ottla user create alice                                 generate a password and print it
+  ottla user create alice --password-file alice.txt
+  printenv PASSWORD | ottla user set-password alice --password-file -
+  ottla user list
+
+Passwords are never given as arguments, which other users of the machine can see.";
+
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct UserArgs {
+    #[command(subcommand)]
+    command: UserCommand,
+}
+
+#[derive(Debug, Subcommand)]
+enum UserCommand {
+    /// Create a user with a password.
+    Create(PasswordArgs),
+    /// Replace the password of a user.
+    SetPassword(PasswordArgs),
+    /// List users with their mechanisms.
+    #[command(visible_alias = "ls")]
+    List(ListArgs),
+    /// Delete the credentials of users. Their ACLs, quotas and open connections remain.
+    #[command(visible_alias = "rm")]
+    Delete(DeleteArgs),
+}
+
+#[derive(Debug, Args)]
+struct PasswordArgs {
+    /// Name of the user, without the prefix `User:`.
+    user: String,
+    /// Read the password from this file, or from stdin if it is `-`. By default, one is generated and printed.
+    #[arg(long, value_name = "FILE")]
+    password_file: Option<PathBuf>,
+    /// SCRAM-SHA-256 or SCRAM-SHA-512. By default, both for a new user and the present ones otherwise.
+    #[arg(long, value_parser = scram_mechanism)]
+    mechanism: Option<ScramMechanism>,
+    /// Iterations of the password hash, from 4096 to 16384.
+    #[arg(long, default_value_t = DEFAULT_ITERATIONS, value_parser = iterations)]
+    iterations: u32,
+    #[command(flatten)]
+    connect: ConnectArgs,
+}
+
+#[derive(Debug, Args)]
+struct ListArgs {
+    #[command(flatten)]
+    output: OutputArgs,
+    #[command(flatten)]
+    connect: ConnectArgs,
+}
+
+#[derive(Debug, Args)]
+struct DeleteArgs {
+    /// Names of the users.
+    #[arg(required = true, value_name = "USER")]
+    users: Vec<String>,
+    /// Delete only the credential for SCRAM-SHA-256 or SCRAM-SHA-512.
+    #[arg(long, value_parser = scram_mechanism)]
+    mechanism: Option<ScramMechanism>,
+    #[command(flatten)]
+    connect: ConnectArgs,
+}
+
+pub(crate) async fn run(args: UserArgs) -> anyhow::Result<()> {
+    match args.command {
+        UserCommand::Create(args) => create(args).await,
+        UserCommand::SetPassword(args) => set_password(args).await,
+        UserCommand::List(args) => list(args).await,
+        UserCommand::Delete(args) => delete(args).await,
+    }
+}
+
+async fn create(args: PasswordArgs) -> anyhow::Result<()> {
+    let (admin, user) = (args.connect.admin_with_quorum().await?, &args.user);
+    let exists = !mechanisms_of(&admin, user).await?.is_empty();
+    ensure!(!exists, "user {user} already exists; use `ottla user set-password` to change the password");
+    store_password(&admin, &args, ScramMechanism::ALL.to_vec()).await?;
+    eprintln!("created user {user}");
+    Ok(())
+}
+
+async fn set_password(args: PasswordArgs) -> anyhow::Result<()> {
+    let (admin, user) = (args.connect.admin_with_quorum().await?, &args.user);
+    let present = mechanisms_of(&admin, user).await?;
+    ensure!(!present.is_empty(), "no such user: {user}; use `ottla user create`");
+    store_password(&admin, &args, present).await?;
+    eprintln!("changed the password of user {user}");
+    Ok(())
+}
+
+async fn store_password(
+    admin: &Admin,
+    args: &PasswordArgs,
+    default: Vec<ScramMechanism>,
+) -> anyhow::Result<()> {
+    let password = args.password_file.as_deref().map_or_else(|| Ok(Password::generate()), read_password)?;
+    for mechanism in args.mechanism.map_or(default, |only| vec![only]) {
+        let change = ScramChange::set(&args.user, mechanism, password.clone());
+        apply(admin, ScramChange { iterations: args.iterations, ..change }).await?;
+    }
+    if args.password_file.is_none() {
+        output::line(password.expose())?;
+    }
+    Ok(())
+}
+
+/// Drops the line break with which editors and `echo` end a file.
+fn read_password(path: &Path) -> anyhow::Result<Password> {
+    let text =
+        if path == "-" { std::io::read_to_string(std::io::stdin()) } else { std::fs::read_to_string(path) };
+    let text = text.with_context(|| format!("cannot read {}", path.display()))?;
+    match text.lines().collect::<Vec<_>>()[..] {
+        [password] if !password.is_empty() => Ok(Password::new(password)),
+        _ => bail!("the password must be a single line that is not empty"),
+    }
+}
+
+async fn list(args: ListArgs) -> anyhow::Result<()> {
+    let users = args.connect.admin().await?.describe_scram_users(&[]).await?;
+    let rows = users.iter().flat_map(|(user, credentials)| credentials.iter().map(move |info| (user, info)));
+    if args.output.is_json() {
+        let list = rows
+            .map(|(user, info)| json!({"user": user, "mechanism": info.mechanism.name(), "iterations": info.iterations}));
+        return Ok(output::json(&list.collect())?);
+    }
+    if users.is_empty() {
+        eprintln!("no users");
+        return Ok(());
+    }
+    let mut table = Table::new(&["USER", "MECHANISM", "ITERATIONS"]);
+    for (user, info) in rows {
+        table.row(vec![user.clone(), info.mechanism.to_string(), info.iterations.to_string()]);
+    }
+    Ok(table.print()?)
+}
+
+async fn delete(args: DeleteArgs) -> anyhow::Result<()> {
+    let admin = args.connect.admin_with_quorum().await?;
+    for user in &args.users {
+        let present = mechanisms_of(&admin, user).await?;
+        ensure!(!present.is_empty(), "no such user: {user}");
+        for mechanism in args.mechanism.map_or(present, |only| vec![only]) {
+            apply(&admin, ScramChange::delete(user, mechanism)).await?;
+            eprintln!("deleted the {mechanism} credential of user {user}");
+        }
+    }
+    Ok(())
+}
+
+async fn mechanisms_of(admin: &Admin, user: &str) -> Result<Vec<ScramMechanism>, ClientError> {
+    let described = admin.describe_scram_users(&[user]).await?;
+    Ok(described.into_values().flatten().map(|info| info.mechanism).collect())
+}
+
+async fn apply(admin: &Admin, change: ScramChange) -> Result<(), ClientError> {
+    let results = admin.alter_scram_credentials(vec![change]).await?;
+    results.into_iter().try_for_each(|(user, result)| {
+        result.map_err(|error| ClientError::refused(format!("cannot change user {user}"), error))
+    })
+}
+
+fn scram_mechanism(name: &str) -> Result<ScramMechanism, &'static str> {
+    match name.to_ascii_uppercase().parse() {
+        Ok(Mechanism::Scram(mechanism)) => Ok(mechanism),
+        _ => Err("must be SCRAM-SHA-256 or SCRAM-SHA-512"),
+    }
+}
+
+fn iterations(text: &str) -> Result<u32, &'static str> {
+    text.parse()
+        .ok()
+        .filter(|count| ottla_types::scram::ITERATIONS.contains(count))
+        .ok_or("must be from 4096 to 16384")
+}
