@@ -5,7 +5,7 @@ import os
 
 import pytest
 
-from harness import brokers
+from harness import brokers, secure_suite
 from harness.tools import KafkaTools
 from harness.waiting import eventually
 from harness.wire import create_topic as create
@@ -18,6 +18,8 @@ def pytest_configure(config):
     config.addinivalue_line("markers", "ottla_only(reason): about something Apache Kafka does otherwise")
     config.addinivalue_line("markers", "needs(*apis): runs only where the broker advertises these APIs")
     config.addinivalue_line("markers", "root: needs root (mounts)")
+    if os.environ.get("OTTLA_TEST_SECURITY") == "SASL_SSL":
+        config.add_cleanup(secure_suite.enable().cleanup)
 
 
 @pytest.fixture(scope="session")
@@ -115,6 +117,8 @@ def _conditions(request):
     """Skips tests that do not apply to the broker under test."""
     if request.node.get_closest_marker("ottla_only") and brokers.flavour().flavour != "ottla":
         pytest.skip("not about Apache Kafka")
+    if secure_suite.BROKER_SETTINGS and "security" in request.module.__name__:
+        pytest.skip("chooses its own security settings")
     if request.node.get_closest_marker("root") and os.geteuid() != 0:
         pytest.skip("needs root")
     mark = request.node.get_closest_marker("needs")

@@ -108,7 +108,7 @@ def test_a_reader_that_never_reads_is_bounded(broker, wire, make_topic):
     except (TimeoutError, OSError):
         pass
     assert fetch(wire, topic, 0)["ErrorCode"] == 0
-    assert deaf.socket.recv(1, socket.MSG_PEEK), "the broker has begun to answer"
+    assert deaf.socket.recv(1), "the broker has begun to answer"
     assert broker.resident_bytes() < before + 40 * MEBIBYTE, "two of the 300 answers would take that much"
     deaf.close()
 

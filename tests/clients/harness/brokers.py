@@ -15,7 +15,7 @@ import tempfile
 import time
 from pathlib import Path
 
-from . import schema
+from . import schema, secure_suite
 from .wire import Wire
 
 CLUSTER_ID = "MkU3OEVBNTcwNTJENDM2Qg"
@@ -83,7 +83,7 @@ class Broker:
         self.ports = free_ports(3)
         self.bootstrap = f"127.0.0.1:{self.ports[0]}"
         self.data_dirs = [Path(item) for item in (data_dirs or [self.folder / "data"])]
-        self.settings = dict(settings or {})
+        self.settings = {**secure_suite.BROKER_SETTINGS, **(settings or {})}
         self.environment = dict(environment or {})
         # The SSLContext with which `wire` connects, if the first listener uses TLS.
         self.tls = None

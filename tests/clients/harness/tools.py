@@ -61,6 +61,12 @@ def run(command, stdin=None, timeout=90, check=True):
     return output if check else (done.returncode, output + errors)
 
 
+def _command_config():
+    """The arguments with which a tool joins a secured suite; see `secure_suite`."""
+    path = os.environ.get("TEST_CLIENT_PROPERTIES")
+    return ["--command-config", path] if path else []
+
+
 class KafkaTools:
     """Kafka's tools against one broker: `tools("topics", "--list")`."""
 
@@ -71,9 +77,11 @@ class KafkaTools:
         """The command line of a tool, with the bootstrap server where it takes one."""
         servers = ["--bootstrap-server", self.bootstrap]
         if tool in ("dump-log", "producer-perf-test"):
-            servers = []
-        if tool == "replica-verification":
+            servers = _command_config() if tool == "producer-perf-test" else []
+        elif tool == "replica-verification":
             servers = ["--broker-list", self.bootstrap]
+        else:
+            servers += _command_config()
         return java_command(_CLASSES[tool], *servers, *arguments)
 
     def __call__(self, tool, *arguments, stdin=None, timeout=90, check=True):
@@ -83,9 +91,10 @@ class KafkaTools:
 
     def _with_subcommand(self, tool, arguments, timeout, check):
         if tool == "cluster":
-            command = java_command(_CLASSES[tool], arguments[0], "--bootstrap-server", self.bootstrap, *arguments[1:])
+            command = java_command(_CLASSES[tool], arguments[0], "--bootstrap-server", self.bootstrap,
+                                   *_command_config(), *arguments[1:])
         else:
-            command = java_command(_CLASSES[tool], "--bootstrap-server", self.bootstrap, *arguments)
+            command = java_command(_CLASSES[tool], "--bootstrap-server", self.bootstrap, *_command_config(), *arguments)
         return run(command, None, timeout, check)
 
     def popen(self, tool, *arguments):

@@ -3,10 +3,12 @@
 import contextlib
 import itertools
 import socket
+import ssl
 import struct
 import time
 
-from . import schema
+from . import sasl, schema
+from .security import Profile
 
 ERRORS = {
     "UNKNOWN_SERVER_ERROR": -1,
@@ -74,15 +76,18 @@ class Closed(ConnectionError):
 class Wire:
     """One connection. `call` sends a request and waits; `send` and `receive` allow pipelining."""
 
-    def __init__(self, address, timeout=15.0, client_id="ottla-tests", source=None, tls=None):
+    def __init__(self, address, timeout=15.0, client_id="ottla-tests", source=None, tls=None, profile=None):
         self.client_id = client_id
         host, port = address.rsplit(":", 1)
         self.socket = socket.create_connection((host, int(port)), timeout, source and (source, 0))
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        if tls:
+        profile = profile or Profile.of_suite()
+        if tls := tls or (profile.ca and ssl.create_default_context(cafile=profile.ca)):
             self.socket = tls.wrap_socket(self.socket, server_hostname=host)
         self.ids = itertools.count(1)
         self.versions = {}
+        if profile.mechanism:
+            assert sasl.log_in(self, profile.mechanism, profile.user, profile.password)["ErrorCode"] == 0
 
     def __enter__(self):
         return self

@@ -57,8 +57,7 @@ public final class ClientProbe {
     }
 
     private KafkaProducer<byte[], byte[]> producer(String codec) {
-        Properties settings = new Properties();
-        settings.put("bootstrap.servers", bootstrap);
+        Properties settings = Connect.to(bootstrap);
         settings.put("compression.type", codec);
         settings.put("enable.idempotence", "true");
         settings.put("linger.ms", "2");
@@ -66,8 +65,7 @@ public final class ClientProbe {
     }
 
     private KafkaConsumer<byte[], byte[]> consumer() {
-        Properties settings = new Properties();
-        settings.put("bootstrap.servers", bootstrap);
+        Properties settings = Connect.to(bootstrap);
         settings.put("enable.auto.commit", "false");
         settings.put("auto.offset.reset", "earliest");
         settings.put("max.poll.records", "700");
@@ -85,7 +83,7 @@ public final class ClientProbe {
     }
 
     private void create(int partitions, Map<String, String> settings) throws Exception {
-        try (Admin admin = Admin.create(Map.of("bootstrap.servers", bootstrap))) {
+        try (Admin admin = Admin.create(Connect.to(bootstrap))) {
             admin.createTopics(List.of(new NewTopic(topic, partitions, (short) 1).configs(settings))).all().get();
         }
     }
@@ -209,7 +207,7 @@ public final class ClientProbe {
                 producer.send(new ProducerRecord<>(topic, bytes("x"))).get();
             }
         }
-        try (Admin admin = Admin.create(Map.of("bootstrap.servers", bootstrap))) {
+        try (Admin admin = Admin.create(Connect.to(bootstrap))) {
             TopicDescription description = admin.describeTopics(List.of(topic)).allTopicNames().get().get(topic);
             check(description.partitions().size() == 1, description.toString());
             check(admin.listTopics().names().get().contains(topic), "list");
@@ -234,7 +232,7 @@ public final class ClientProbe {
     /** A topic deleted and created again under a running producer's feet: the client follows the new topic id. */
     private void recreate() throws Exception {
         create(1, Map.of());
-        try (Admin admin = Admin.create(Map.of("bootstrap.servers", bootstrap)); KafkaProducer<byte[], byte[]> producer = producer("none")) {
+        try (Admin admin = Admin.create(Connect.to(bootstrap)); KafkaProducer<byte[], byte[]> producer = producer("none")) {
             producer.send(new ProducerRecord<>(topic, bytes("old"))).get();
             admin.deleteTopics(List.of(topic)).all().get();
             create(1, Map.of());

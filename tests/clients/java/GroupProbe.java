@@ -62,8 +62,7 @@ public final class GroupProbe {
     }
 
     private KafkaConsumer<String, String> consumer(Map<String, String> more) {
-        Properties settings = new Properties();
-        settings.put("bootstrap.servers", bootstrap);
+        Properties settings = Connect.to(bootstrap);
         settings.put("group.id", name);
         settings.put("group.protocol", protocol);
         settings.put("auto.offset.reset", "earliest");
@@ -78,11 +77,11 @@ public final class GroupProbe {
 
     private void fill(int from, int count) throws Exception {
         if (from == 0) {
-            try (Admin admin = Admin.create(Map.of("bootstrap.servers", bootstrap))) {
+            try (Admin admin = Admin.create(Connect.to(bootstrap))) {
                 admin.createTopics(List.of(new NewTopic(name, PARTITIONS, (short) 1))).all().get();
             }
         }
-        try (KafkaProducer<String, String> producer = new KafkaProducer<>(Map.of("bootstrap.servers", bootstrap), new StringSerializer(), new StringSerializer())) {
+        try (KafkaProducer<String, String> producer = new KafkaProducer<>(Connect.to(bootstrap), new StringSerializer(), new StringSerializer())) {
             for (int i = from; i < from + count; i++) {
                 producer.send(new ProducerRecord<>(name, i % PARTITIONS, null, "" + i));
             }

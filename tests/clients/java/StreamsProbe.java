@@ -39,7 +39,7 @@ public final class StreamsProbe {
     /** One instance, then a second beside it, then the first alone again with the state it had. */
     public static void main(String[] arguments) throws Exception {
         StreamsProbe probe = new StreamsProbe(arguments[0], arguments[1]);
-        try (Admin admin = Admin.create(Map.of("bootstrap.servers", probe.bootstrap))) {
+        try (Admin admin = Admin.create(Connect.to(probe.bootstrap))) {
             admin.createTopics(List.of(new NewTopic(probe.name + "-in", PARTITIONS, (short) 1), new NewTopic(probe.name + "-out", PARTITIONS, (short) 1))).all().get();
         }
         Map<String, Long> written = new HashMap<>();
@@ -63,9 +63,8 @@ public final class StreamsProbe {
     }
 
     private KafkaStreams start(Path state) {
-        Properties settings = new Properties();
+        Properties settings = Connect.to(bootstrap);
         settings.put(StreamsConfig.APPLICATION_ID_CONFIG, name);
-        settings.put(StreamsConfig.BOOTSTRAP_SERVERS_CONFIG, bootstrap);
         settings.put(StreamsConfig.STATE_DIR_CONFIG, state.toString());
         settings.put(StreamsConfig.DEFAULT_KEY_SERDE_CLASS_CONFIG, Serdes.StringSerde.class.getName());
         settings.put(StreamsConfig.DEFAULT_VALUE_SERDE_CLASS_CONFIG, Serdes.StringSerde.class.getName());
@@ -88,7 +87,7 @@ public final class StreamsProbe {
     }
 
     private void write(Map<String, Long> written, int lines) {
-        try (KafkaProducer<String, String> producer = new KafkaProducer<>(Map.of("bootstrap.servers", bootstrap), new StringSerializer(), new StringSerializer())) {
+        try (KafkaProducer<String, String> producer = new KafkaProducer<>(Connect.to(bootstrap), new StringSerializer(), new StringSerializer())) {
             for (int i = 0; i < lines; i++) {
                 String one = WORDS[i % WORDS.length];
                 String two = WORDS[i * 5 % WORDS.length];
@@ -102,7 +101,8 @@ public final class StreamsProbe {
     /** The last count of each word is what was written. Nothing was counted twice: every instance stops in order. */
     private void await(Map<String, Long> written) throws Exception {
         Map<String, Long> counted = new HashMap<>();
-        Map<String, Object> settings = Map.of("bootstrap.servers", bootstrap, "auto.offset.reset", "earliest");
+        Properties settings = Connect.to(bootstrap);
+        settings.put("auto.offset.reset", "earliest");
         long end = System.nanoTime() + Duration.ofSeconds(90).toNanos();
         try (KafkaConsumer<String, Long> consumer = new KafkaConsumer<>(settings, new StringDeserializer(), new LongDeserializer())) {
             List<TopicPartition> all = new ArrayList<>();

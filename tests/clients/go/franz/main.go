@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"ottla.io/tests/clients/security"
 )
 
 var (
@@ -58,7 +59,7 @@ func fail(err error) {
 }
 
 func client(options ...kgo.Opt) (*kgo.Client, error) {
-	return kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(*bootstrap)}, options...)...)
+	return kgo.NewClient(security.FromEnvironment().Franz(*bootstrap, options...)...)
 }
 
 // roundtrip produces with each codec, idempotently, and reads everything back from the start.

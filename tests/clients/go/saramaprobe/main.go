@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/IBM/sarama"
+	"ottla.io/tests/clients/security"
 )
 
 var (
@@ -45,7 +46,7 @@ func fail(err error) {
 }
 
 func config() *sarama.Config {
-	config := sarama.NewConfig()
+	config := security.FromEnvironment().Sarama()
 	config.Version = sarama.V3_6_0_0
 	config.Producer.Return.Successes = true
 	config.Producer.RequiredAcks = sarama.WaitForAll
