@@ -123,12 +123,7 @@ impl Broker {
             topics_max: config.metrics_topics_max,
             partitions: config.partition_metrics,
         }));
-        let (peers, disconnects) = Peers::new(
-            config.node_id,
-            &config.inter_broker_listener,
-            tls.inter_broker(),
-            config.sasl.inter_broker_login.clone(),
-        );
+        let (peers, disconnects) = Peers::new(&config, tls.inter_broker());
         let registration = Arc::new(Registration::new(config.node_id));
         let replicas = Arc::new(Replicas::default());
         let founding = Arc::new(FoundingState::default());
@@ -141,8 +136,7 @@ impl Broker {
             authorization.clone(),
         );
         let mut tasks = JoinSet::new();
-        let authenticator =
-            Authenticator::start(&config, clock, &metrics, authorization.clone(), &mut tasks)?;
+        let authenticator = Authenticator::start(&config, clock, &metrics, &authorization, &mut tasks)?;
         let gate = StartupGate::new(authenticator.clone(), inter_broker.clone());
         let net = NetConfig { tls: tls.listeners(), ..config.net.clone() };
         let server = Server::start(net, listeners, gate.clone(), metrics.clone())?;

@@ -59,7 +59,7 @@ impl Authenticator {
         config: &BrokerConfig,
         clock: Clock,
         metrics: &Metrics,
-        authorization: Arc<Authorization>,
+        authorization: &Arc<Authorization>,
         tasks: &mut JoinSet<()>,
     ) -> io::Result<Arc<Self>> {
         let mut listeners = BTreeMap::new();
@@ -79,7 +79,7 @@ impl Authenticator {
             listeners,
             clock,
             failure_delay: config.sasl.failure_delay,
-            authorization,
+            authorization: authorization.clone(),
             metadata: OnceLock::new(),
             is_current: SetOnce::new(),
             expensive_checks: Arc::new(Semaphore::new(cpus.div_ceil(2))),

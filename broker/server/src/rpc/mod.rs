@@ -15,11 +15,12 @@ pub mod outage;
 pub mod progress;
 pub mod wire;
 
+use crate::config::BrokerConfig;
 use address_book::AddressBook;
 use bytes::Bytes;
 use connector::Connector;
 use link::{Link, LinkOptions, NoResponse};
-use ottla_client::{ClientOptions, ClientTls, Connection, Login};
+use ottla_client::{ClientOptions, ClientTls, Connection};
 use ottla_core::metadata::{Image, NodeId};
 use ottla_protocol::ApiKey;
 use ottla_types::BrokerId;
@@ -68,17 +69,15 @@ pub struct Peers {
 impl Peers {
     /// Must be called on a tokio runtime. The receiver yields a peer's id whenever a link to it breaks.
     pub fn new(
-        me: BrokerId,
-        listener: &str,
+        config: &BrokerConfig,
         tls: Option<ClientTls>,
-        login: Option<Login>,
     ) -> (Arc<Self>, mpsc::UnboundedReceiver<BrokerId>) {
         let (disconnects, receiver) = mpsc::unbounded_channel();
         let peers = Self {
-            me,
-            listener: listener.to_owned(),
+            me: config.node_id,
+            listener: config.inter_broker_listener.clone(),
             cluster_id: OnceLock::new(),
-            connector: Arc::new(Connector::new(tls, login)),
+            connector: Arc::new(Connector::new(tls, config.sasl.inter_broker_login.clone())),
             quorum: Mutex::default(),
             own: Lane::default(),
             forwarded: Lane::default(),
