@@ -186,7 +186,7 @@ fn a_listener_prefix_overrides_the_brokers_value_from_any_source() {
                 listener.name.sasl_ssl.ssl.keystore.location=/file\n\
                 listener.name.sasl_ssl.scram-sha-512.sasl.jaas.config=secret\n";
     let variables = [("KAFKA_LISTENER_NAME_SASL_SSL_SSL_KEYSTORE_LOCATION", "/variable")];
-    let config = load(file, &variables, &[]).unwrap();
+    let config = load(file, &variables, &["sasl.enabled.mechanisms=PLAIN"]).unwrap();
     let location = |name| config.settings.for_listener(name).explicit_value("ssl.keystore.location");
     assert_eq!([location("SASL_SSL"), location("SSL")], [Some("/variable"), Some("/all")]);
     assert!(config.protocol_of("SASL_SSL").uses_sasl());
@@ -211,7 +211,7 @@ fn the_inter_broker_listener_is_chosen_as_in_kafka() {
 #[test]
 fn a_sasl_listener_asks_for_certificates_only_with_its_prefix() {
     use ottla_security::tls::ClientAuth;
-    let file = "listeners=SSL://:1,SASL_SSL://:2\nssl.client.auth=required\n";
+    let file = "listeners=SSL://:1,SASL_SSL://:2\nssl.client.auth=required\nsasl.enabled.mechanisms=PLAIN";
     let client_auth = |flags: &[&str]| {
         let listeners = load(file, &[], flags).unwrap().tls.listeners;
         assert!(listeners["SASL_SSL"].principals.is_none());
