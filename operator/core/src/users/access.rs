@@ -106,7 +106,8 @@ impl Difference {
         self.changes.set_credential = wanted.zip(password);
         for mechanism in ScramMechanism::ALL {
             let (name, is_wanted) = (mechanism.name().to_owned(), wanted == Some(mechanism));
-            if !managed.contains(&name) && !(is_wanted && self.changes.set_credential.is_some()) {
+            let is_written = is_wanted && self.changes.set_credential.is_some();
+            if !is_written && !managed.contains(&name) {
                 continue;
             }
             self.during.credentials.push(name.clone());
