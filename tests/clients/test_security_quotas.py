@@ -11,7 +11,7 @@ from contextlib import ExitStack
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 
-from harness import brokers
+from harness import brokers, sasl
 from harness.batches import batch
 from harness.quotas import alter, describe, produce_request, set_quota
 from harness.tools import run
@@ -27,7 +27,13 @@ EXACT, DEFAULT, ANY = range(3)
 @pytest.fixture(scope="module")
 def broker():
     """A broker of their own, because other tests expect a cluster without quotas."""
-    with brokers.flavour()({"group.initial.rebalance.delay.ms": 0}) as item:
+    item = brokers.flavour()()
+    item.settings = {
+        **sasl.listener_settings(item, {"SASL": "SASL_PLAINTEXT"}, brokers.free_ports(1)),
+        "sasl.enabled.mechanisms": "PLAIN",
+        "listener.name.sasl.plain.sasl.jaas.config": sasl.jaas("PLAIN", user_alice="secret", user_bob="secret"),
+    }
+    with item:
         yield item
 
 
@@ -139,6 +145,17 @@ def test_a_producer_over_its_quota_is_answered_and_then_not_read(connect, wire, 
     assert wire.call("Produce", produce_request(topic, 200_000), 9)["ThrottleTimeMs"] == 0
 
 
+def test_the_connections_of_a_user_share_its_quota_whatever_their_client_id(broker, wire, topic):
+    def throttle_time(user, client_id):
+        with Wire(broker.addresses["SASL"], client_id=client_id) as connection:
+            assert sasl.log_in(connection, "PLAIN", user, "secret")["ErrorCode"] == 0
+            return connection.call("Produce", produce_request(topic, 60_000), 9)["ThrottleTimeMs"]
+
+    set_quota(wire, {"user": "alice"}, producer_byte_rate=10_000)
+    eventually(lambda: throttle_time("alice", os.urandom(8).hex()) > 0)
+    assert throttle_time("bob", "app") == 0
+
+
 def test_a_muted_connection_resumes_with_its_pipelined_requests(connect, topic):
     connection = connect(producer_byte_rate=100_000)
     pending = [connection.send("Produce", produce_request(topic, size), 9) for size in (500_000, 540_000, 10)]
@@ -238,19 +255,26 @@ def test_an_address_over_its_connection_rate_is_disconnected(broker, wire):
 
 
 @pytest.mark.ottla_only("reads Ottla's metrics")
-def test_the_connection_rate_of_a_broker_delays_connections_without_refusing_them(broker, wire):
-    def is_delayed():
+@pytest.mark.parametrize("key", ["max.connection.creation.rate", "listener.name.plaintext.max.connection.creation.rate"])
+def test_the_connection_rate_of_a_broker_delays_connections_without_refusing_them(broker, wire, key):
+    def delays_after_connecting():
         with broker.wire() as connection:
             assert connection.advertised()
-        metrics = urllib.request.urlopen(f"{broker.http}/metrics").read().decode()
-        return 'ottla_quota_throttles_total{quota="max.connection.creation.rate"} 0\n' not in metrics
+        lines = urllib.request.urlopen(f"{broker.http}/metrics").read().decode().splitlines()
+        return next(line for line in lines if line.startswith('ottla_quota_throttles_total{quota="max.conn'))
 
-    assert not is_delayed()
-    assert alter_config(wire, BROKER, "", {"max.connection.creation.rate": 1})["ErrorCode"] == 0
+    before = delays_after_connecting()
+    assert alter_config(wire, BROKER, "", {key: 1})["ErrorCode"] == 0
     try:
-        eventually(is_delayed, 60, pause=0)
+        eventually(lambda: delays_after_connecting() != before, 60, pause=0)
     finally:
-        alter_config(wire, BROKER, "", {"max.connection.creation.rate": None})
+        alter_config(wire, BROKER, "", {key: None})
+
+
+@pytest.mark.ottla_only("Kafka loads the class")
+def test_a_broker_with_a_quota_callback_does_not_start(start_broker):
+    with pytest.raises(brokers.StartFailed, match="cannot load Java classes"):
+        start_broker({"client.quota.callback.class": "com.example.Quotas"})
 
 
 def test_kafka_configs_manages_users_clients_and_addresses(tools, wire, name):
@@ -264,7 +288,7 @@ def test_kafka_configs_manages_users_clients_and_addresses(tools, wire, name):
     eventually(lambda: describe(wire, ("ip", EXACT, "10.1.2.3")) == {})
 
 
-@pytest.mark.ottla_only("Ottla's own command and audit log")
+@pytest.mark.ottla_only("Ottla's own command")
 def test_the_quota_command_sets_lists_and_removes_quotas_that_survive_a_restart(start_broker):
     broker = start_broker()
 
@@ -275,7 +299,6 @@ def test_the_quota_command_sets_lists_and_removes_quotas_that_survive_a_restart(
     quota("set", "--default-ip", "connection_creation_rate=1000")
     code, output = quota("set", "--user", "alice", "producer_byte_rate=0.5", check=False)
     assert code == 1 and "fractional" in output
-    assert 'user="alice", client-id=<default>: producer_byte_rate=1024, request_percentage=0.3' in broker.output(200)
     broker.kill()
     broker.restart()
     assert json.loads(quota("list", "--user", "alice", "-o", "json")) == [
@@ -283,3 +306,12 @@ def test_the_quota_command_sets_lists_and_removes_quotas_that_survive_a_restart(
     ]
     quota("remove", "--user", "alice", "--default-client-id")
     assert quota("list").split()[5:] == ["-", "-", "<default>", "connection_creation_rate", "1000"]
+
+
+@pytest.mark.ottla_only("Ottla's audit log")
+def test_a_change_is_audited_with_its_author(broker, name):
+    with Wire(broker.addresses["SASL"]) as connection:
+        assert sasl.log_in(connection, "PLAIN", "bob", "secret")["ErrorCode"] == 0
+        set_quota(connection, {"user": name, "client-id": None}, producer_byte_rate=1024)
+    parts = ["ottla::audit", "User:bob", name, "client-id=<default>: producer_byte_rate=1024"]
+    eventually(lambda: any(all(part in line for part in parts) for line in broker.output(200).splitlines()))
