@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import random
 import shutil
 import socket
 import ssl
@@ -100,7 +101,8 @@ def secured(pki):
     item.settings.update({"listeners": addresses, "advertised.listeners": addresses})
     with item:
         yield item
-        assert PASSWORD not in item.log_path.read_text()
+        log = item.log_path.read_text()
+        assert PASSWORD not in log and "panicked" not in log
 
 
 def is_served(address, context):
@@ -233,6 +235,50 @@ def test_stalled_and_malformed_handshakes_do_not_lock_out_clients(secured, pki):
         assert is_served(secured.at["SSL"], pki.ca.context())
         await_log(secured, "ottla.tls.handshakes.max was reached")
         await_log(secured, "handshake message is too large")
+
+
+def exchange_in_pieces(address, context, dice, is_damaged):
+    """Performs a handshake and a request, with random record and packet boundaries. Returns the response."""
+    incoming, outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
+    session = context.wrap_bio(incoming, outgoing, server_hostname="localhost")
+
+    def pieces(data, largest):
+        while data:
+            size = dice.randint(1, largest)
+            yield data[:size]
+            data = data[size:]
+
+    def drive(step, is_hello=False):
+        while True:
+            with contextlib.suppress(ssl.SSLWantReadError):
+                return step()
+            data = bytearray(outgoing.read())
+            if is_hello:
+                data = bytearray().join(data[:3] + len(part).to_bytes(2, "big") + part for part in pieces(data[5:], 99))
+            if data and is_damaged and dice.random() < 0.5:
+                data[dice.randrange(len(data))] ^= 1 << dice.randrange(8)
+                data += os.urandom(70_000)
+            for piece in pieces(data, 3000):
+                wire.send_raw(piece)
+            incoming.write(wire.socket.recv(1 << 16) or b"closed")
+            is_hello = False
+
+    with Wire(address) as wire:
+        drive(session.do_handshake, is_hello=True)
+        session.write(bytes.fromhex("0000000a 0012 0000 00000007 ffff"))
+        return drive(session.read)
+
+
+@pytest.mark.parametrize("version", [ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3], ids=["1.2", "1.3"])
+def test_fragmented_handshakes_succeed_and_damaged_ones_do_no_harm(secured, pki, version):
+    names = [f"DNS:name-{number}.example.com" for number in range(900)]
+    context = pki.ca.context(pki.ca.issue("/O=Example/CN=Larger than a record", names=names))
+    context.maximum_version = version
+    dice = random.Random(7)
+    for _ in range(int(os.environ.get("OTTLA_TEST_TLS_ROUNDS", 20))):
+        with contextlib.suppress(ssl.SSLError, ConnectionError):
+            exchange_in_pieces(secured.at["MTLS"], context, dice, is_damaged=True)
+        assert exchange_in_pieces(secured.at["MTLS"], context, dice, is_damaged=False)[4:8] == b"\0\0\0\7"
 
 
 def served_certificate(address, context):

@@ -31,7 +31,9 @@ fn secure(config: NetConfig, limits: HandshakeLimits) -> (NetConfig, ClientTls) 
 }
 
 fn connect(fixture: &Fixture, tls: &ClientTls) -> TlsClient {
-    let connection = ClientConnection::new(tls.config(), "localhost".try_into().unwrap()).unwrap();
+    let mut config = Arc::unwrap_or_clone(tls.config());
+    config.enable_secret_extraction = true;
+    let connection = ClientConnection::new(config.into(), "localhost".try_into().unwrap()).unwrap();
     let mut client = Client { stream: StreamOwned::new(connection, fixture.connect().stream) };
     client.request(0, b"hello");
     assert_eq!(client.response(), (0, b"hello".to_vec()));
@@ -118,4 +120,27 @@ async fn a_frame_that_only_seems_complete_counts_against_the_backlog() {
     let records = encrypt(&mut client, &frame(1, &[0; 19_000]), 10_000);
     client.stream.sock.write_all(&records[..records.len() - 1]).unwrap();
     fixture.closed_with(CloseReason::Memory).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_forged_record_after_a_handshake_fragment_is_answered_with_an_alert() {
+    use rustls::crypto::cipher::OutboundPlainMessage;
+    use rustls::{ConnectionTrafficSecrets, ContentType, ProtocolVersion};
+    let (config, tls) = secure(NetConfig::default(), LIMITS);
+    let fixture = Fixture::start(config);
+    let StreamOwned { conn, mut sock } = connect(&fixture, &tls).stream;
+    let suite = conn.negotiated_cipher_suite().unwrap().tls13().unwrap();
+    let (sequence, ConnectionTrafficSecrets::Aes256Gcm { key, iv }) =
+        conn.dangerous_extract_secrets().unwrap().tx
+    else {
+        panic!("AES-256 is the preferred cipher");
+    };
+    let start_of_key_update = OutboundPlainMessage {
+        typ: ContentType::Handshake,
+        version: ProtocolVersion::TLSv1_2,
+        payload: [24, 0, 0, 1][..].into(),
+    };
+    let record = suite.aead_alg.encrypter(key, iv).encrypt(start_of_key_update, sequence).unwrap().encode();
+    sock.write_all(&record.repeat(2)).unwrap();
+    assert!(sock.read(&mut [0; 64]).unwrap() > 0);
 }

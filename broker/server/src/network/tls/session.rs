@@ -41,8 +41,10 @@ pub(crate) struct Session {
     incomplete: Vec<u8>,
     unread: BytesMut,
     unsent: BytesMut,
-    /// The peer has sent `close_notify` or closed the socket.
+    /// The peer has sent `close_notify`, closed the socket or violated the protocol.
     is_at_end: bool,
+    /// After an error, rustls still refers to positions in discarded records, and must not be given others.
+    has_failed: bool,
 }
 
 impl Session {
@@ -53,6 +55,7 @@ impl Session {
             unread: BytesMut::new(),
             unsent: BytesMut::new(),
             is_at_end: false,
+            has_failed: false,
         })
     }
 
@@ -138,6 +141,7 @@ impl Session {
                 Ok(State::PeerClosed) => self.is_at_end = true,
                 Ok(_) => return Ok(processed),
                 Err(error) => {
+                    (self.has_failed, self.is_at_end) = (true, true);
                     self.enqueue_alert();
                     return Err(io::Error::other(error));
                 }
@@ -146,6 +150,7 @@ impl Session {
     }
 
     fn enqueue_alert(&mut self) {
+        // While it has output, rustls returns that without looking at its input.
         while self.connection.wants_write()
             && let Ok(State::EncodeTlsData(message)) = self.connection.process_tls_records(&mut []).state
         {
@@ -158,9 +163,12 @@ impl Session {
         self.send(socket, |traffic, records| traffic.encrypt(plaintext, records))
     }
 
-    /// Sends `close_notify` if the socket has room, so that the peer can tell the end from a truncation.
+    /// Sends `close_notify` or the alert for an error, if the socket has room.
     pub(crate) fn close(&mut self, socket: &TcpStream) {
         let _ = self.send(socket, |traffic, records| traffic.queue_close_notify(records));
+        if self.has_unsent() {
+            let _ = self.flush(socket);
+        }
     }
 
     fn send(
@@ -171,6 +179,9 @@ impl Session {
             &mut [u8],
         ) -> Result<usize, EncryptError>,
     ) -> io::Result<()> {
+        if self.has_failed {
+            return Err(ErrorKind::BrokenPipe.into());
+        }
         // All complete records are processed already, so this call only yields the right to write.
         let Ok(State::WriteTraffic(mut traffic)) =
             self.connection.process_tls_records(&mut self.incomplete).state
