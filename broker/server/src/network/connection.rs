@@ -14,26 +14,22 @@ use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use ottla_protocol::HeaderError;
 use ottla_runtime::TcpStream;
 use tokio::sync::Semaphore;
 
 use super::NetConfig;
 use super::budget::Charge;
+use super::disconnect::{Disconnect, linger};
 use super::frame_pool::FramePool;
-use super::log_limit::RepeatLimit;
 use super::observer::{CloseReason, Observer};
-use super::reader::{Advance, BadLength, FrameReader, Growth};
+use super::reader::{Advance, FrameReader, Growth};
 use super::registry::{MemoryUsage, Registration, Registry, Signal};
 use super::request::{BoxFuture, ConnectionInfo, Handler, Request, Response};
 use super::slot::{Slot, Timing};
 use super::throttle::UnmuteTimer;
-use super::tls::{HandshakeError, UNEXPECTED_MESSAGE_ALERT};
+use super::tls::HandshakeError;
 use super::transport::Transport;
-use super::writer::{ResponseWriter, WriteError};
-
-/// How long a graceful close waits for the peer to close its side.
-const LINGER: Duration = Duration::from_millis(200);
+use super::writer::ResponseWriter;
 
 /// The task yields after reading this many bytes in one poll.
 const YIELD_AFTER_BYTES: u64 = 1024 * 1024;
@@ -100,30 +96,6 @@ enum Timeout {
     Idle,
     SlowSender,
     SlowReceiver,
-}
-
-#[derive(Debug, thiserror::Error)]
-enum Disconnect {
-    #[error("peer closed the connection")]
-    PeerClosed,
-    #[error("{0}")]
-    Signalled(&'static str, CloseReason),
-    #[error("{0}")]
-    Length(#[from] BadLength),
-    #[error("{0}")]
-    Header(#[from] HeaderError),
-    #[error("{0}")]
-    Read(#[source] io::Error),
-    #[error("{0}")]
-    Write(#[from] WriteError),
-    #[error("{0}")]
-    Handshake(#[from] HandshakeError),
-    #[error("closed by the request handler")]
-    Handler,
-    #[error("max.connections is reached, and the remaining slots are reserved for brokers")]
-    TooMany,
-    #[error("drained")]
-    Drained,
 }
 
 impl Connection {
@@ -442,61 +414,4 @@ impl Connection {
             None => self.registration.entry.set_deadline(at, reason),
         }
     }
-}
-
-impl Disconnect {
-    fn reason(&self) -> CloseReason {
-        match self {
-            Self::PeerClosed | Self::Read(_) | Self::Write(WriteError::Socket(_)) => CloseReason::Peer,
-            Self::Signalled(_, reason) => *reason,
-            Self::Length(_) => CloseReason::BadLength,
-            Self::Header(_) => CloseReason::BadHeader,
-            Self::Write(_) => CloseReason::File,
-            Self::Handshake(error) => error.reason(),
-            Self::Handler => CloseReason::Handler,
-            Self::TooMany => CloseReason::TooMany,
-            Self::Drained => CloseReason::Shutdown,
-        }
-    }
-
-    /// The last bytes to send if the peer must receive everything before the close; `None` closes at once.
-    fn farewell(&self) -> Option<&'static [u8]> {
-        match self {
-            Self::Length(length) if length.is_tls_handshake() => Some(&UNEXPECTED_MESSAGE_ALERT),
-            Self::Drained | Self::Handler | Self::Handshake(HandshakeError::Io(_)) => Some(&[]),
-            _ => None,
-        }
-    }
-
-    fn log(&self, info: &ConnectionInfo) {
-        static LIMIT: RepeatLimit = RepeatLimit::new();
-        if let (Self::Handshake(error), CloseReason::TlsHandshake) = (self, self.reason()) {
-            return error.audit(info);
-        }
-        let (peer, listener) = (info.peer, &*info.listener);
-        match self.reason() {
-            CloseReason::Peer | CloseReason::Shutdown | CloseReason::Handler | CloseReason::Idle => {
-                tracing::debug!(%peer, listener, "connection ended: {self}");
-            }
-            CloseReason::File => tracing::error!(%peer, listener, "connection closed: {self}"),
-            reason => {
-                let cause = if let Self::Length(bad) = self { bad.likely_cause() } else { "" };
-                if let Some(suppressed) = LIMIT.pass((peer.ip(), reason as u8, cause)) {
-                    tracing::warn!(%peer, listener, suppressed, "connection closed: {self}");
-                }
-            }
-        }
-    }
-}
-
-/// Sends `farewell`, then discards input until the peer closes or [`LINGER`] expires.
-async fn linger(mut stream: TcpStream, farewell: &[u8]) {
-    use tokio::io::{AsyncReadExt, AsyncWriteExt};
-    let drain = async {
-        let mut rest = [0; 4096];
-        if stream.write_all(farewell).await.is_ok() && stream.shutdown().await.is_ok() {
-            while matches!(stream.read(&mut rest).await, Ok(bytes) if bytes > 0) {}
-        }
-    };
-    let _ = tokio::time::timeout(LINGER, drain).await;
 }

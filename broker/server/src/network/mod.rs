@@ -14,6 +14,7 @@
 mod budget;
 mod connection;
 mod descriptors;
+mod disconnect;
 mod frame_pool;
 mod listener;
 mod log_limit;
