@@ -1,7 +1,9 @@
 """Mutual TLS between brokers: rotation of certificates and CAs, and enabling it in a running cluster."""
 
+import contextlib
 import hashlib
 import ssl
+import struct
 
 import pytest
 
@@ -15,6 +17,8 @@ from test_cluster import finish, more, under_load
 from test_groups_metrics import scrape
 
 pytestmark = [pytest.mark.ottla_only("Kafka does not reload stores by itself"), pytest.mark.timeout(300)]
+
+PEER_HANDSHAKE = 10_000
 
 
 def stores(directory, listener):
@@ -38,6 +42,15 @@ def await_in_use(cluster, own, *authorities):
     expected = {hashlib.sha256(ssl.PEM_cert_to_DER_cert(path.read_text())).hexdigest() for path in paths}
     for broker in cluster.brokers.values():
         eventually(lambda: expected == {key.split('"')[-2] for key in scrape(broker) if "fingerprint=" in key}, 60)
+
+
+def answers_as_a_broker(address, context):
+    """Whether the broker answers the first request that other brokers send."""
+    request = struct.pack(">hhih", PEER_HANDSHAKE, 0, 1, -1) + b'{"from": 9, "wants_grant": false}'
+    with contextlib.suppress(OSError), Wire(address, tls=context) as wire:
+        wire.send_raw(struct.pack(">i", len(request)) + request)
+        return b"cluster_id" in wire.read_frame()
+    return False
 
 
 def roll(cluster, ledger, settings, numbers=(1, 2, 3)):
@@ -64,9 +77,14 @@ def test_certificates_and_the_ca_change_under_load(tmp_path):
             "inter.broker.listener.name": "INTERNAL",
             "controller.quorum.bootstrap.servers": ",".join(internal),
             "ssl.keystore.location": secret,
+            "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+            "super.users": "User:CN=broker;User:ANONYMOUS",
         })
         broker.tls = ssl.create_default_context(cafile=tmp_path / "both.crt")
     with cluster:
+        assert answers_as_a_broker(internal[0], old.context(first))
+        assert not answers_as_a_broker(internal[0], old.context(old.issue("client")))
+        assert not answers_as_a_broker(internal[0], old.context())
         cluster.create("t", 6)
         security = {"security.protocol": "SSL", "ssl.ca.location": str(tmp_path / "both.crt")}
         ledger = LedgerProducer(cluster.bootstrap, "t", 6, acks="all", **security).start()
