@@ -170,6 +170,7 @@ impl InterBrokerApi {
             self.peers.cluster_id() == Some(body.cluster_id.as_str()) && body.probes.len() <= MAX_PROBES
         });
         let Some(body) = body else { return Response::Close };
+        request.connection.mark_as_broker();
         let probed = lag::probe_local(&self.replicas, body.probes).await;
         reply(&request.header, &probed.into_iter().map(|(_, progress)| progress).collect::<Vec<_>>())
     }

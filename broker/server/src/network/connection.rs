@@ -325,10 +325,11 @@ impl Connection {
 
     /// Decides by its first request whether a provisional connection may stay.
     fn screen(&self, api_key: ApiKey) -> Result<(), Disconnect> {
-        let may_stay = api_key.is_inter_broker() || !self.shared.is_over_connection_limit();
+        let may_stay = !self.shared.is_over_connection_limit();
         self.info.set_provisional(!may_stay);
-        // Only the handler can distinguish a follower's fetch from a consumer's, which has no side effects.
-        if may_stay || api_key == ApiKey::Fetch { Ok(()) } else { Err(Disconnect::TooMany) }
+        // Only the handler can tell whether the sender is a broker. A consumer's fetch has no side effects.
+        let may_be_broker = api_key.is_inter_broker() || api_key == ApiKey::Fetch;
+        if may_stay || may_be_broker { Ok(()) } else { Err(Disconnect::TooMany) }
     }
 
     /// Moves completed responses to the writer, in request order.
