@@ -13,6 +13,7 @@ use ottla_protocol::StrBytes;
 use ottla_types::acl::{Operation, Resource};
 use ottla_types::{BrokerId, ErrorCode, TopicId, is_internal_topic};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// The first version that can request a topic by id.
 const TOPIC_IDS_FROM: i16 = 12;
@@ -23,11 +24,13 @@ pub async fn handle(context: &Context, mut request: MetadataRequest) -> Metadata
         topic.name = None;
     }
     context.broker.metadata.await_elections().await;
+    let mut image = context.image();
     let mut topics = match wanted_topics(&request, context.version) {
-        None => describe_all(context),
-        // Versions 0 to 3 lack the flag, and Kafka treats it as set.
+        None => describe_all(context, &image),
         Some(topics) => {
-            describe_each(context, topics, context.version < 4 || request.allow_auto_topic_creation).await
+            // Versions 0 to 3 lack the flag, and Kafka treats it as set.
+            let may_create = context.version < 4 || request.allow_auto_topic_creation;
+            describe_each(context, &mut image, topics, may_create).await
         }
     };
     let denied = ErrorCode::TopicAuthorizationFailed.code();
@@ -37,7 +40,6 @@ pub async fn handle(context: &Context, mut request: MetadataRequest) -> Metadata
                 .authorized_operations(request.include_topic_authorized_operations, Resource::topic(name));
         }
     }
-    let image = context.image();
     MetadataResponse::default()
         .with_brokers(brokers(&image, &context.listener))
         .with_cluster_id(Some(StrBytes::from_string(image.cluster_id().to_owned())))
@@ -56,19 +58,19 @@ fn wanted_topics(request: &MetadataRequest, version: i16) -> Option<&[MetadataRe
     }
 }
 
-fn describe_all(context: &Context) -> Vec<MetadataResponseTopic> {
-    let image = context.image();
+fn describe_all(context: &Context, image: &Image) -> Vec<MetadataResponseTopic> {
     let visible = image.topic_ids().iter().filter(|(name, _)| context.may_describe_topic(name));
-    visible.filter_map(|(_, &id)| image.topic(id)).map(|topic| describe(&image, topic)).collect()
+    visible.filter_map(|(_, &id)| image.topic(id)).map(|topic| describe(image, topic)).collect()
 }
 
+/// Replaces `image` if it creates topics, so that the whole response reflects one state.
 async fn describe_each(
     context: &Context,
+    image: &mut Arc<Image>,
     topics: &[MetadataRequestTopic],
     may_create: bool,
 ) -> Vec<MetadataResponseTopic> {
-    let mut image = context.image();
-    let authorized: Vec<_> = topics.iter().map(|topic| authorize(context, &image, topic)).collect();
+    let authorized: Vec<_> = topics.iter().map(|topic| authorize(context, image, topic)).collect();
     let mut failed = BTreeMap::new();
     if may_create && context.broker.config.auto_create_topics {
         let visible = topics.iter().zip(&authorized).filter(|(_, authorized)| authorized.is_ok());
@@ -77,11 +79,11 @@ async fn describe_each(
             names.filter(|name| image.topic_id(name).is_none()).map(|name| name.to_string()).collect();
         if !missing.is_empty() {
             failed = auto_create::topics(context, missing).await;
-            image = context.image();
+            *image = context.image();
         }
     }
     let described = topics.iter().zip(authorized).map(|(topic, authorized)| match authorized {
-        Ok(()) => describe_requested(&image, topic, &failed),
+        Ok(()) => describe_requested(image, topic, &failed),
         // Names are not nullable in the versions that cannot request a topic by id.
         Err(ErrorCode::InvalidRequest) => {
             refused(topic, ErrorCode::InvalidRequest).with_name(Some(TopicName::default()))
