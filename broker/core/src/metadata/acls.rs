@@ -4,13 +4,8 @@
 //!
 //! Invariant: both indexes hold the same ACLs, and have no empty lists.
 
-use super::error::ReplayError;
-use super::record::AccessControlEntry;
 use imbl::OrdMap;
-use ottla_types::acl::{
-    Acl, AclFilter, InvalidAcl, Operation, PatternFilter, PatternType, Permission, Resource, ResourceType,
-    WILDCARD,
-};
+use ottla_types::acl::{Acl, AclFilter, PatternFilter, PatternType, Resource, ResourceType, WILDCARD};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -187,36 +182,5 @@ impl FromIterator<Acl> for Acls {
         let mut all = Self::default();
         acls.into_iter().for_each(|acl| all.insert(acl));
         all
-    }
-}
-
-impl From<&Acl> for AccessControlEntry {
-    fn from(acl: &Acl) -> Self {
-        Self {
-            resource_type: acl.resource_type.code().into(),
-            resource_name: acl.resource_name.clone(),
-            pattern_type: acl.pattern_type.code().into(),
-            principal: acl.principal.clone(),
-            host: acl.host.clone(),
-            operation: acl.operation.code().into(),
-            permission_type: acl.permission.code().into(),
-        }
-    }
-}
-
-impl AccessControlEntry {
-    pub(super) fn parse(&self) -> Result<Acl, ReplayError> {
-        fn code<T>(code: i32, parse: fn(i8) -> Result<T, InvalidAcl>) -> Result<T, ReplayError> {
-            i8::try_from(code).ok().and_then(|code| parse(code).ok()).ok_or(ReplayError::UnknownAclCode(code))
-        }
-        Ok(Acl {
-            principal: self.principal.clone(),
-            resource_type: code(self.resource_type, ResourceType::from_code)?,
-            pattern_type: code(self.pattern_type, PatternType::from_code)?,
-            resource_name: self.resource_name.clone(),
-            host: self.host.clone(),
-            operation: code(self.operation, Operation::from_code)?,
-            permission: code(self.permission_type, Permission::from_code)?,
-        })
     }
 }

@@ -6,6 +6,7 @@
 //! Ids are plain integers, UUIDs are 16 bytes, and lists of UUIDs are concatenated. The types of the
 //! [image](super::Image) document the fields that they share with the records.
 
+pub use super::acl_record::{AccessControlEntry, RemoveAccessControlEntry};
 use super::error::ReplayError;
 pub use super::scram::{RemoveUserScramCredential, UserScramCredential};
 use bytes::Bytes;
@@ -321,32 +322,6 @@ pub struct VotePreference {
     pub broker_id: i32,
     #[prost(enumeration = "Preference", tag = "2")]
     pub preference: i32,
-}
-
-/// Creates an ACL. The enumerations have Kafka's wire codes. Requires metadata version 3.
-#[derive(Clone, PartialEq, prost::Message)]
-pub struct AccessControlEntry {
-    #[prost(int32, tag = "1")]
-    pub resource_type: i32,
-    #[prost(string, tag = "2")]
-    pub resource_name: String,
-    #[prost(int32, tag = "3")]
-    pub pattern_type: i32,
-    #[prost(string, tag = "4")]
-    pub principal: String,
-    #[prost(string, tag = "5")]
-    pub host: String,
-    #[prost(int32, tag = "6")]
-    pub operation: i32,
-    #[prost(int32, tag = "7")]
-    pub permission_type: i32,
-}
-
-/// Deletes an ACL. Requires metadata version 3.
-#[derive(Clone, PartialEq, prost::Message)]
-pub struct RemoveAccessControlEntry {
-    #[prost(message, required, tag = "1")]
-    pub entry: AccessControlEntry,
 }
 
 /// Whether a broker should vote.
