@@ -15,6 +15,7 @@ use ottla_core::authorizer::{Authorizer, Requester, Rule};
 use ottla_core::metadata::Acls;
 use ottla_protocol::ApiKey;
 use ottla_types::acl::{Operation, Resource, ResourceType, WILDCARD};
+use ottla_types::broker_key;
 use prometheus::{IntCounterVec, Opts};
 use std::sync::Arc;
 
@@ -51,6 +52,13 @@ pub struct Authorization {
 impl Authorization {
     /// Registers the metrics of authorization and of the audit log.
     pub fn new(config: &BrokerConfig, metrics: &Metrics) -> Arc<Self> {
+        if config.authorizer.is_none()
+            && !config.settings.get::<String>(broker_key!("super.users")).is_empty()
+        {
+            tracing::warn!(
+                "super.users is set, but every request is allowed because authorizer.class.name is not"
+            );
+        }
         let help = "Operations that the authorizer denied.";
         let denials = IntCounterVec::new(
             Opts::new("ottla_authorization_denials_total", help),
