@@ -60,7 +60,7 @@ impl Controller {
                 );
             }
             let candidates = existing.candidates(filter).inspect(|_| comparisons += 1);
-            let matching: Vec<&Acl> = candidates.filter(|acl| filter.matches(acl)).collect();
+            let matching: BTreeSet<&Acl> = candidates.filter(|acl| filter.matches(acl)).collect();
             if reported + matching.len() > ACLS_CHANGED_PER_REQUEST {
                 return too_many(format!(
                     "Cannot delete more than {ACLS_CHANGED_PER_REQUEST} ACLs in one request."

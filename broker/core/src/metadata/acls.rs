@@ -1,10 +1,10 @@
 //! The ACLs of a metadata image, indexed by resource pattern and by principal.
 //!
-//! Finding the ACLs that apply to a resource takes a few map lookups, however many ACLs there are.
+//! Finding the ACLs that apply to a resource takes a few hash lookups, however many ACLs there are.
 //!
 //! Invariant: both indexes hold the same ACLs, and have no empty lists.
 
-use imbl::OrdMap;
+use imbl::HashMap;
 use ottla_types::acl::{Acl, AclFilter, PatternFilter, PatternType, Resource, ResourceType, WILDCARD};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,47 +20,41 @@ pub struct Acls {
 
 /// Sorted lists of ACLs by a name. A list is copied when an image that shares it changes it.
 #[derive(Debug, Clone, Default, PartialEq)]
-struct Index(OrdMap<Arc<str>, Arc<Vec<Arc<Acl>>>>);
+struct Index {
+    lists: HashMap<Arc<str>, Arc<Vec<Arc<Acl>>>>,
+    /// The number of names of each length, so that a search for prefixes tries only the lengths in use.
+    lengths: BTreeMap<usize, usize>,
+}
 
 impl Index {
-    fn get(&self, key: &str) -> &[Arc<Acl>] {
-        self.0.get(key).map_or(&[], |list| list)
+    fn get(&self, name: &str) -> &[Arc<Acl>] {
+        self.lists.get(name).map_or(&[], |list| list)
     }
 
-    fn insert(&mut self, key: &str, acl: Arc<Acl>) {
-        match self.0.get_mut(key).map(Arc::make_mut) {
-            Some(list) => list.insert(list.partition_point(|other| *other < acl), acl),
-            None => drop(self.0.insert(key.into(), Arc::new(vec![acl]))),
+    fn insert(&mut self, name: &str, acl: Arc<Acl>) {
+        if let Some(list) = self.lists.get_mut(name).map(Arc::make_mut) {
+            return list.insert(list.partition_point(|other| *other < acl), acl);
         }
+        self.lists.insert(name.into(), Arc::new(vec![acl]));
+        *self.lengths.entry(name.len()).or_default() += 1;
     }
 
-    fn remove(&mut self, key: &str, acl: &Acl) {
-        let Some(list) = self.0.get_mut(key).map(Arc::make_mut) else { return };
+    fn remove(&mut self, name: &str, acl: &Acl) {
+        let Some(list) = self.lists.get_mut(name).map(Arc::make_mut) else { return };
         if let Some(position) = position(list, acl) {
             list.remove(position);
         }
         if list.is_empty() {
-            self.0.remove(key);
+            self.lists.remove(name);
+            self.lengths.entry(name.len()).and_modify(|count| *count -= 1);
+            self.lengths.retain(|_, count| *count > 0);
         }
     }
 
-    /// The lists whose key is a prefix of `name`, longest first.
-    ///
-    /// Every such key is also a prefix of the greatest key that is at most `name`, so each lookup either
-    /// finds one or shortens `name` to what the two have in common.
-    fn prefixes_of<'a>(&'a self, mut name: &str) -> impl Iterator<Item = &'a [Arc<Acl>]> {
-        std::iter::from_fn(move || {
-            while !name.is_empty() {
-                let (key, list) = self.0.get_prev(name)?;
-                let common = name.bytes().zip(key.bytes()).take_while(|(a, b)| a == b).count();
-                if common == key.len() {
-                    name = &name[..name.floor_char_boundary(common.saturating_sub(1))];
-                    return Some(list.as_slice());
-                }
-                name = &name[..name.floor_char_boundary(common)];
-            }
-            None
-        })
+    /// The lists whose name is a prefix of `name`.
+    fn prefixes_of<'a>(&'a self, name: &str) -> impl Iterator<Item = &'a [Arc<Acl>]> {
+        let lengths = self.lengths.keys().take_while(|length| **length <= name.len());
+        lengths.filter_map(|length| Some(self.lists.get(name.get(..*length)?)?.as_slice()))
     }
 }
 
@@ -72,7 +66,7 @@ impl Acls {
     /// The estimated memory of one ACL with its entries in both indexes.
     #[must_use]
     pub fn memory_bytes_of(acl: &Acl) -> usize {
-        const FIXED_BYTES: usize = 448;
+        const FIXED_BYTES: usize = 768;
         FIXED_BYTES + 2 * (acl.principal.len() + acl.resource_name.len()) + acl.host.len()
     }
 
@@ -121,12 +115,14 @@ impl Acls {
         if let Some(index) = self.by_pattern.get_mut(&(acl.resource_type, acl.pattern_type)) {
             index.remove(&acl.resource_name, acl);
         }
-        self.by_pattern.retain(|_, index| !index.0.is_empty());
+        self.by_pattern.retain(|_, index| !index.lists.is_empty());
     }
 
     /// All ACLs in ascending order.
     pub fn iter(&self) -> impl Iterator<Item = &Acl> {
-        self.by_principal.0.values().flat_map(|list| list.iter().map(|acl| &**acl))
+        let mut lists: Vec<_> = self.by_principal.lists.iter().collect();
+        lists.sort_unstable_by_key(|(principal, _)| *principal);
+        lists.into_iter().flat_map(|(_, list)| list.iter().map(|acl| &**acl))
     }
 
     /// The ACLs that name exactly this principal.
@@ -157,8 +153,8 @@ impl Acls {
         literals.filter(|list| !list.is_empty()).chain(self.of_prefixes(resource))
     }
 
-    /// A superset of the ACLs that `filter` selects. It is all of them unless the filter names a resource or
-    /// a principal.
+    /// A superset of the ACLs that `filter` selects, in no particular order. It is all of them unless the
+    /// filter names a resource or a principal.
     pub fn candidates<'a>(&'a self, filter: &AclFilter) -> impl Iterator<Item = &'a Acl> + use<'a> {
         let resource = filter.resource_type.zip(filter.resource_name.as_deref());
         let resource = resource.map(|(resource_type, name)| Resource { resource_type, name });
@@ -171,7 +167,7 @@ impl Acls {
                 .map(|pattern_type| self.of_pattern(*pattern_type, resource))
                 .collect(),
             (None, Some(principal)) => vec![self.of_principal(principal)],
-            (None, None) => self.by_principal.0.values().map(|list| list.as_slice()).collect(),
+            (None, None) => self.by_principal.lists.values().map(|list| list.as_slice()).collect(),
         };
         lists.into_iter().flatten().map(|acl| &**acl)
     }

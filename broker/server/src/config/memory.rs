@@ -64,7 +64,7 @@ impl MemoryBudget {
 
     /// The budget for the cluster's ACLs, of which every broker has a copy.
     pub fn acl_bytes(&self) -> usize {
-        self.part(16)
+        self.part(12)
     }
 
     /// The maximum number of producer state entries across all partitions.
