@@ -37,7 +37,7 @@ impl Context {
         if is_allowed { Ok(()) } else { Err(resource.resource_type.authorization_error()) }
     }
 
-    /// Checks a permission on the cluster that makes the checks of single resources unnecessary.
+    /// Checks a permission on the cluster that the client can do without, usually through one on a resource.
     pub fn has_cluster_permission(&self, operation: Operation) -> bool {
         self.decide(operation, Resource::CLUSTER, Intent::Alternative)
     }
@@ -164,9 +164,8 @@ impl PendingChanges<'_> {
 
 impl Drop for PendingChanges<'_> {
     fn drop(&mut self) {
-        let audit = &self.context.broker.authorization.audit;
-        for detail in &self.changes.details {
-            audit.unconfirmed_change(self.context.caller(), self.changes.action, detail);
+        if !self.changes.details.is_empty() {
+            self.context.broker.authorization.audit.unconfirmed_changes(self.context.caller(), &self.changes);
         }
     }
 }

@@ -8,6 +8,7 @@ use crate::config::BrokerConfig;
 use crate::network::ConnectionInfo;
 use crate::observability::metrics::Metrics;
 use ottla_core::authorizer::Rule;
+use ottla_core::diagnostics::Changes;
 use ottla_types::security::{AUDIT_TARGET, Principal};
 use parking_lot::Mutex;
 use prometheus::IntCounter;
@@ -142,10 +143,12 @@ impl AuditLog {
         }
     }
 
-    /// Records a change that may have taken effect, although no result is known.
-    pub fn unconfirmed_change(&self, caller: Caller<'_>, action: &'static str, detail: &str) {
-        let detail = shorten(detail, DETAIL_BYTES);
-        audit!(Level::INFO, caller, action, detail, "change requested, outcome unknown");
+    /// Records changes that may have taken effect, although no result is known. They share one line, because
+    /// the controller's limits have not applied to them.
+    pub fn unconfirmed_changes(&self, caller: Caller<'_>, changes: &Changes) {
+        let (action, items, details) = (changes.action, changes.details.len(), changes.details.join("; "));
+        let detail = shorten(&details, DETAIL_BYTES);
+        audit!(Level::INFO, caller, action, items, detail, "change requested, outcome unknown");
     }
 
     /// Returns the number of the client's lines that were suppressed since its last one, or `None` to suppress

@@ -77,13 +77,16 @@ fn delete(
     if target < 0 || target > leader.high_watermark() {
         return Err(ErrorCode::OffsetOutOfRange);
     }
+    let previous_start = log.log_start_offset();
     log.delete_records_before(target).map_err(|error| {
         tracing::error!(%error, "deleting records failed");
         error.code()
     })?;
     let start = log.log_start_offset();
     drop(log);
-    context.audit_change("delete records", &format!("{topic}-{partition} before offset {target}"));
+    if start > previous_start {
+        context.audit_change("delete records", &format!("{topic}-{partition} before offset {start}"));
+    }
     leader.handle_log_start_change(start);
     let low_watermark = leader.low_watermark();
     replica.run_effects(state);

@@ -60,9 +60,17 @@ fn authorize(context: &Context, request: AdminRequest) -> Result<AdminRequest, (
         | AdminRequest::Cordon { .. }
         | AdminRequest::Unregister { .. } => Operation::Alter,
     };
-    let principal = context.connection.principal();
-    let denied = |code| (code, format!("{principal} lacks the {operation} permission on the cluster"));
-    context.authorize(operation, Resource::CLUSTER).map(|()| request).map_err(denied)
+    let is_allowed = match request {
+        // The CLI sends this before every listing and continues without it, so a denial is not an incident.
+        AdminRequest::CheckMetadata {} => context.has_cluster_permission(operation),
+        _ => context.authorize(operation, Resource::CLUSTER).is_ok(),
+    };
+    if is_allowed {
+        return Ok(request);
+    }
+    let message =
+        format!("{} lacks the {operation} permission on the cluster", context.connection.principal());
+    Err((ErrorCode::ClusterAuthorizationFailed, message))
 }
 
 async fn describe_broker(context: &Context) -> BrokerReport {
