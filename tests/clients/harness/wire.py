@@ -2,6 +2,7 @@
 
 import contextlib
 import itertools
+import json
 import socket
 import ssl
 import struct
@@ -173,6 +174,13 @@ class Wire:
             return 3
         assert key in self.advertised(), f"{api} is not advertised"
         return min(self.advertised()[key][1], schema.valid_versions(key)[1])
+
+
+def call_private(wire, key, body):
+    """Calls one of Ottla's own APIs, whose bodies are JSON."""
+    frame = struct.pack(">hhih", key, 0, 1, -1) + json.dumps(body).encode()
+    wire.send_raw(struct.pack(">i", len(frame)) + frame)
+    return json.loads(wire.read_frame()[4:])
 
 
 def topic_id(wire, topic):
