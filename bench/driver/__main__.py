@@ -13,9 +13,9 @@ from pathlib import Path
 
 from harness import schema
 
-from . import clusters, group_scenarios, report, scenarios, tls_scenarios
+from . import acl_scenarios, clusters, group_scenarios, report, scenarios, tls_scenarios
 
-SCENARIOS = {**scenarios.SCENARIOS, **group_scenarios.SCENARIOS, **tls_scenarios.SCENARIOS}
+SCENARIOS = {**scenarios.SCENARIOS, **group_scenarios.SCENARIOS, **tls_scenarios.SCENARIOS, **acl_scenarios.SCENARIOS}
 ALL = {**SCENARIOS, **clusters.SCENARIOS}
 OURS_ALONE = scenarios.OURS_ALONE | clusters.OURS_ALONE
 
