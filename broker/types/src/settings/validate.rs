@@ -110,7 +110,8 @@ mod tests {
         for setting in topic::all() {
             assert_eq!(topic::lookup(setting.key), Some(setting));
         }
-        assert_eq!((broker::all().count(), topic::all().count()), (343, 33));
+        // Kafka's authorizer, not its broker, defines `super.users` and `allow.everyone.if.no.acl.found`.
+        assert_eq!((broker::all().count(), topic::all().count()), (343 + 2, 33));
         assert_eq!(broker::lookup("log.retention"), None);
     }
 
