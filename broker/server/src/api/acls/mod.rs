@@ -9,6 +9,8 @@ use ottla_core::controller::{ApiError, Reply, Request};
 use ottla_types::ErrorCode;
 use ottla_types::acl::InvalidAcl;
 
+type Results<R> = Vec<Result<R, ApiError>>;
+
 /// As in Kafka, a broker without an authorizer neither stores nor shows ACLs that it would not enforce.
 fn require_authorizer(context: &Context) -> Result<(), ApiError> {
     if context.has_authorizer() {
@@ -26,8 +28,8 @@ async fn submit_valid<T: Clone, R>(
     context: &Context,
     items: Vec<Result<T, InvalidAcl>>,
     request: fn(Vec<T>) -> Request,
-    results: fn(Reply) -> Option<Vec<Result<R, ApiError>>>,
-) -> Result<Vec<Result<R, ApiError>>, ApiError> {
+    results: fn(Reply) -> Option<Results<R>>,
+) -> Result<Results<R>, ApiError> {
     require_authorizer(context)?;
     let reply = context.submit(request(items.iter().flatten().cloned().collect())).await?;
     let mut results = results(reply).ok_or(ErrorCode::UnknownServerError)?.into_iter();
