@@ -92,4 +92,4 @@ def test_a_thousand_users_become_ready_and_do_not_outlive_their_cluster(secure):
     print(f"1,000 Users were ready {time.monotonic() - started:.0f} s after their cluster")
     namespace.delete("cluster", secure.name)
     eventually(lambda: not any(user["metadata"].get("finalizers") for user in namespace.get("ottlauser", selector=selector)), 240, pause=3)
-    namespace.run("delete", "--raw", f"/apis/ottla.dev/v1/namespaces/{namespace.name}/users?labelSelector={selector}", timeout=240)
+    namespace.delete_all("users", selector)
