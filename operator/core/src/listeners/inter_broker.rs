@@ -1,8 +1,8 @@
 //! Moves the inter-broker listener from plaintext to mutual TLS, one rolling restart per mode.
 //!
 //! The mode is read from the pods and their template, so it survives the loss of the status. A mode that
-//! depends on the other brokers waits until all are ready in the previous one. There is no way back to
-//! plaintext.
+//! depends on the other brokers waits until all are ready in the previous one. Once brokers connect with
+//! TLS, they never return to plaintext.
 
 use crate::cluster::{ClusterSpec, Listener, TlsMode};
 use crate::observed::Observed;
@@ -53,13 +53,13 @@ impl InterBroker {
         let has_reached = observed.pods.values().all(|pod| pod.is_ready && pod.inter_broker == current)
             && (0..replicas).all(|broker| observed.pods.contains_key(&broker));
         let mode = match current.mode {
-            // Accepting plaintext again cannot disconnect a broker.
-            TlsMode::Require => target,
+            // A target is at most one mode back, and accepting plaintext again cannot disconnect a broker.
+            mode if target <= mode => target,
             _ if has_reached && observed.pods.is_empty() => target,
             // Nor can accepting TLS in addition.
-            TlsMode::Disabled => TlsMode::Allow.min(target),
+            TlsMode::Disabled => TlsMode::Allow,
             _ if !has_reached => current.mode,
-            mode => MODES.into_iter().find(|next| *next > mode).unwrap_or(mode).min(target),
+            mode => MODES.into_iter().find(|next| *next > mode).unwrap_or(mode),
         };
         Self { mode, ..current }
     }
@@ -80,7 +80,7 @@ impl TlsMode {
     /// The mode in which a cluster that is in this mode ends up.
     #[must_use]
     pub fn target(self, spec: &ClusterSpec) -> Self {
-        if self == Self::Disabled && !spec.is_secured() {
+        if self <= Self::Allow && !spec.is_secured() {
             Self::Disabled
         } else if spec.client_listeners().iter().any(Listener::shares_inter_broker_port) {
             Self::Prefer

@@ -74,6 +74,18 @@ fn an_open_cluster_gets_its_authorizer_only_when_no_broker_connects_in_plaintext
 }
 
 #[test]
+fn an_upgrade_whose_first_broker_fails_to_start_can_be_reverted() {
+    let mut model = settled(json!({"image": "ottla:1"}));
+    let before = model.cluster.spec.clone();
+    model.broken_image = Some("old".to_owned());
+    model.cluster.spec = spec(json!({"image": "old", "tls": {}}));
+    run(&mut model, usize::MAX, |_, plan| assert_eq!(plan.listeners.inter_broker.mode, TlsMode::Allow));
+    model.cluster.spec = before;
+    model.settle();
+    assert_eq!(modes(&model), [TlsMode::Disabled; 3]);
+}
+
+#[test]
 fn a_certificate_is_renewed_after_two_thirds_of_its_lifetime_without_a_restart() {
     let mut model = secure();
     let (first, pods) = (secret(&model), uids(&model));
