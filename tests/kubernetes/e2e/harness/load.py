@@ -15,13 +15,14 @@ _COUNTER = itertools.count(1)
 class Load:
     """A pod that runs `ottla soak` on a dedicated topic."""
 
-    def __init__(self, cluster, image, rate=200, partitions=6, replication_factor=3, node=None):
+    def __init__(self, cluster, image, rate=200, partitions=6, replication_factor=3, node=None, secret=None, bootstrap=None):
+        """`secret` names a Secret whose `client.properties` secures the connections to `bootstrap`."""
         self.cluster = cluster
         self.namespace = cluster.namespace
         self.name = f"load-{os.getpid()}-{next(_COUNTER)}"
         self.topic = self.name
         self.verdict = None
-        args = ["soak", self.topic, f"--bootstrap={cluster.bootstrap}", f"--rate={rate}", "--output=json",
+        args = ["soak", self.topic, f"--bootstrap={bootstrap or cluster.bootstrap}", f"--rate={rate}", "--output=json",
                 f"--partitions={partitions}", f"--replication-factor={replication_factor}"]
         self.manifest = {
             "apiVersion": "v1", "kind": "Pod",
@@ -35,6 +36,10 @@ class Load:
                     "name": "load", "image": image, "imagePullPolicy": "IfNotPresent", "command": ["/ottla"], "args": args,
                     "securityContext": {"allowPrivilegeEscalation": False, "readOnlyRootFilesystem": True,
                                         "capabilities": {"drop": ["ALL"]}}}]}}
+        if secret:
+            args.append("--command-config=/client/client.properties")
+            self.manifest["spec"]["volumes"] = [{"name": "client", "secret": {"secretName": secret}}]
+            self.manifest["spec"]["containers"][0]["volumeMounts"] = [{"name": "client", "mountPath": "/client"}]
 
     def __enter__(self):
         return self.start()
