@@ -120,8 +120,8 @@ async fn apply_if_managed<K: Object>(
     outcome: &mut PlanOutcome,
 ) -> Result<Applied, ReconcileError> {
     let name = object.name_any();
-    let existing = context.api::<K>(cluster).get_opt(&name).await;
-    let Some(existing) = record(outcome, existing.map_err(Into::into))? else {
+    let existing = find::<K>(context, cluster, &name).await;
+    let Some(existing) = record(outcome, existing)? else {
         return Ok(Applied::Unavailable);
     };
     if existing.as_ref().is_some_and(|existing| !objects::is_managed(existing.meta(), cluster)) {
@@ -145,6 +145,15 @@ async fn apply_if_managed<K: Object>(
     })
 }
 
+/// Unlike `Api::get_opt`, this also returns `None` if the kind's CRD is not installed.
+async fn find<K: Object>(
+    context: &Context,
+    cluster: &Cluster,
+    name: &str,
+) -> Result<Option<K>, ReconcileError> {
+    ignore_not_found(context.api::<K>(cluster).get(name).await.map_err(Into::into))
+}
+
 /// With `uid`, the request fails if another object has taken the name since it was read.
 async fn apply<K: Object>(
     context: &Context,
@@ -163,7 +172,7 @@ async fn apply<K: Object>(
 async fn remove<K: Object>(context: &Context, cluster: &Cluster, name: &str) -> Result<(), ReconcileError> {
     let api = context.api::<K>(cluster);
     if let Some(object) =
-        api.get_opt(name).await?.filter(|object| objects::is_managed(object.meta(), cluster))
+        find::<K>(context, cluster, name).await?.filter(|object| objects::is_managed(object.meta(), cluster))
     {
         let params = DeleteParams::default()
             .preconditions(Preconditions { uid: object.uid(), resource_version: None });
