@@ -7,6 +7,7 @@ spec:
   replicas: 5
   storage:
     size: 500Gi
+    # To select a StorageClass:
     # class: fast-ssd
     retention:
       whenDeleted: Retain
@@ -27,6 +28,7 @@ spec:
     singleReplica: MoveAway
     maxMoves: 10
   podTemplate:
+    # To protect the brokers from preemption:
     # priorityClassName: data
     topologySpreadConstraints:
       - maxSkew: 1

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks comments and Markdown against the language rules of CONTRIBUTING.md. Arguments limit it to some paths."""
+"""Checks comments, names and Markdown against the language rules of CONTRIBUTING.md. Arguments limit it to some paths."""
 
 import ast
 import itertools
@@ -14,7 +14,9 @@ MIN_WORDS = 4
 MAX_COLUMNS = 110
 NO_SUBJECT = re.compile(r"(It|Its|Which|Who|Whose|What)\b")
 DIRECTIVE = re.compile(r"!/|noqa|type:|fmt:|shellcheck|syntax=|go:")
-MARKERS = dict.fromkeys([".rs", ".go", ".java", ".c", ".h"], r"//[/!]?") | dict.fromkeys([".py", ".sh", ".toml"], "#")
+BLOCK_COMMENTS = [".go", ".java", ".c", ".h", ".tpl"]
+MARKERS = dict.fromkeys([".rs", *BLOCK_COMMENTS], r"//[/!]?") | dict.fromkeys([".py", ".sh", ".toml", ".yaml"], "#")
+DEFINITION = re.compile(r"\b(?:fn|def|struct|enum|class|mod) (\w+)")
 
 
 def comments(path, text):
@@ -25,6 +27,9 @@ def comments(path, text):
         lines = [(number, match[2].strip()) for number, match in block if prefix and not DIRECTIVE.match(match[2].strip())]
         if lines:
             yield lines[0][0], " ".join(line for _, line in lines)
+    if path.suffix in BLOCK_COMMENTS:
+        for block in re.finditer(r"^[ {-]*/\*+(.*?)\*/", text, re.DOTALL | re.MULTILINE):
+            yield text.count("\n", 0, block.start()) + 1, block[1].replace("\n *", " ").strip()
     if path.suffix == ".py":
         for node in ast.walk(ast.parse(text)):
             if isinstance(node, (ast.Module, ast.ClassDef, ast.FunctionDef)) and ast.get_docstring(node):
@@ -37,6 +42,12 @@ def comment_problem(comment):
     if NO_SUBJECT.match(comment):
         return "the comment begins with a pronoun instead of its subject"
     return None
+
+
+def name_problems(text):
+    for definition in DEFINITION.finditer(text):
+        if word := VAGUE.search(re.sub(r"_|(?=[A-Z])", " ", definition[1])):
+            yield text.count("\n", 0, definition.start()) + 1, f'replace "{word[0]}" in the name by a precise term'
 
 
 def markdown_problems(path, text):
@@ -60,6 +71,7 @@ def main(paths):
         if path.suffix == ".md":
             problems += [(path, *problem) for problem in markdown_problems(path, text)]
         elif path.suffix in MARKERS or text.startswith("#!"):
+            problems += [(path, *problem) for problem in name_problems(text)]
             for number, comment in comments(path, text):
                 words += len(comment.split())
                 vague += [(path, number, f'replace "{word}" by a precise term') for word in VAGUE.findall(comment)]

@@ -56,8 +56,8 @@ def members(broker, command, groups, each, hold):
             with proc.Cost(broker.pid) as cost:
                 clients.stdin.write("\n")
                 clients.stdin.flush()
-                said = json.loads(clients.stdout.readline())
-            yield said, cost
+                result = json.loads(clients.stdout.readline())
+            yield result, cost
         finally:
             clients.kill()
 
@@ -69,8 +69,8 @@ def group_join(system, _):
         with running(system) as broker:
             make_topic(broker, "t", MEMBERS)
             make_coordinator(broker, ["bench-0"])
-            with members(broker, command, 1, MEMBERS, 10) as (said, cost):
-                out[f"{prefix}_stable_s"] = said["stable_s"]
+            with members(broker, command, 1, MEMBERS, 10) as (result, cost):
+                out[f"{prefix}_stable_s"] = result["stable_s"]
                 out[f"{prefix}_join_cpu_s"] = cost.cpu
                 with proc.Cost(broker.pid) as beating:
                     time.sleep(8)
@@ -84,10 +84,10 @@ def group_memory(system, _):
     with running(system, {**NO_DELAY, **more}) as broker:
         make_topic(broker, "t", 10)
         make_coordinator(broker, ["bench-0"])
-        with members(broker, "join", GROUPS, 10, 20) as (said, cost):
+        with members(broker, "join", GROUPS, 10, 20) as (result, cost):
             time.sleep(5)
             resident, _ = proc.memory(broker.pid)
-            return {"groups_1000_mb": resident, "groups_1000_stable_s": said["stable_s"], "groups_1000_cpu_s": cost.cpu}
+            return {"groups_1000_mb": resident, "groups_1000_stable_s": result["stable_s"], "groups_1000_cpu_s": cost.cpu}
 
 
 def commits(system, options):
@@ -101,9 +101,9 @@ def commits(system, options):
                 line = program(broker, "commit", "t", 100, 50, 20, per_request, seconds)
                 with proc.Cost(broker.pid) as cost:
                     done = subprocess.run(line, capture_output=True, text=True, timeout=120, check=True)
-            said = json.loads(done.stdout)
-            out[f"commits_{per_request}_per_s"] = said["commits_per_s"]
-            out[f"commits_{per_request}_cpu_s_per_million"] = cost.cpu / (said["commits"] / 1e6)
+            result = json.loads(done.stdout)
+            out[f"commits_{per_request}_per_s"] = result["commits_per_s"]
+            out[f"commits_{per_request}_cpu_s_per_million"] = cost.cpu / (result["commits"] / 1e6)
     return out
 
 

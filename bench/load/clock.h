@@ -1,4 +1,4 @@
-/* What the load programs measure with: seconds of wall time, and of this process's CPU. */
+/* Clocks of the load programs: wall time and process CPU time, in seconds. */
 #ifndef CLOCK_H
 #define CLOCK_H
 

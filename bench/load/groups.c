@@ -5,11 +5,10 @@
  *   groups next    HOST PORT TOPIC GROUPS MEMBERS HOLD_SECONDS    the same with the protocol of KIP-848
  *   groups commit  HOST PORT TOPIC PARTITIONS CONNECTIONS IN_FLIGHT PER_REQUEST SECONDS
  *
- * join and next print a line when every member has its part and nobody has to give anything back, then send heartbeats
- * for HOLD_SECONDS and end without leaving. commit keeps IN_FLIGHT requests under way on each connection, with
- * PER_REQUEST partitions each, and counts the offsets that were acknowledged; if SECONDS is negative it is the number of
- * requests on each connection instead. What is sent is written by hand: client
- * libraries need several threads for each member.
+ * join and next print a line when every member has its final assignment, then send heartbeats for HOLD_SECONDS and exit
+ * without leaving. commit keeps IN_FLIGHT requests of PER_REQUEST partitions outstanding on each connection, and counts
+ * the acknowledged offsets; a negative SECONDS is the number of requests on each connection instead. This program
+ * encodes the requests itself, because client libraries need several threads for each member.
  */
 #include <arpa/inet.h>
 #include <errno.h>
@@ -57,7 +56,7 @@ static void fail(const char *what, const char *why) {
     exit(1);
 }
 
-/* Writing. */
+/* The following functions encode requests. */
 
 static void put(Bytes *to, const void *data, size_t size) {
     if (to->used + size > to->room) {
@@ -98,7 +97,7 @@ static void end(Bytes *to, size_t at) {
     requests++;
 }
 
-/* Reading: no bounds are checked, the broker is ours. */
+/* The decoders check no bounds, because the benchmark trusts its broker. */
 
 static int64_t take(const char **at, int size) {
     int64_t value = (signed char)**at;
@@ -141,7 +140,7 @@ static void flush_out(Member *member) {
     epoll_ctl(epoll, EPOLL_CTL_MOD, member->fd, &event);
 }
 
-/* The classic protocol. */
+/* Members of the classic group protocol. */
 
 static void join(Member *member) {
     Bytes *to = &member->out;
@@ -154,7 +153,7 @@ static void join(Member *member) {
     flush_out(member);
 }
 
-/* The leader's answer names all members: each gets the partition of its number. */
+/* The leader assigns each member the partition with the member's index. */
 static void sync_group(Member *member, int count, const char *rows) {
     Bytes *to = &member->out;
     size_t at = begin(to, SYNC, 3, 0);
@@ -206,7 +205,7 @@ static void on_classic(Member *member, int api, const char *at) {
     }
 }
 
-/* KIP-848. */
+/* Members of the consumer group protocol (KIP-848). */
 
 static void beat_next(Member *member) {
     Bytes *to = &member->out;
@@ -256,7 +255,7 @@ static void on_next(Member *member, const char *at) {
     beat_next(member);
 }
 
-/* A balanced group: everybody has acknowledged the newest epoch, and has what is due to it. */
+/* A group is stable when every member has acknowledged the latest epoch and owns its target assignment. */
 static int all_stable(void) {
     for (int i = 0; i < member_count; i++) {
         Member *member = &members[i];
@@ -266,7 +265,7 @@ static int all_stable(void) {
     return 1;
 }
 
-/* Commits. */
+/* Connections that only commit offsets. */
 
 static void commit(Member *member, int partitions, int per_request) {
     Bytes *to = &member->out;
@@ -294,7 +293,7 @@ static int on_commit(const char *at) {
     return acknowledged;
 }
 
-/* Sockets. */
+/* One thread serves all sockets. */
 
 static void connect_to(Member *member, const char *host, int port) {
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons((uint16_t)port)};
@@ -309,7 +308,7 @@ static void connect_to(Member *member, const char *host, int port) {
     if (epoll_ctl(epoll, EPOLL_CTL_ADD, member->fd, &event)) fail("epoll", strerror(errno));
 }
 
-/* Reads what is there and hands each answer over; returns the offsets acknowledged. */
+/* Dispatches the buffered responses and returns the number of acknowledged offsets. */
 static int read_in(Member *member, int commits) {
     Bytes *in = &member->in;
     int acknowledged = 0;

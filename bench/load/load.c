@@ -5,7 +5,7 @@
  *   load consume  BROKERS TOPIC PARTITIONS COUNT      [key=value...]
  *   load latency  BROKERS TOPIC PARTITIONS SIZE RATE SECONDS [key=value...]
  *
- * key=value are librdkafka's settings; keys=N is our own: records have one of so many keys.
+ * key=value are librdkafka's settings; the additional keys=N gives each record one of N keys.
  * Payloads do not compress and are not copied.
  */
 #include <errno.h>

@@ -3,9 +3,9 @@
  *
  *   replay HOST:PORT TOPIC PARTITIONS SIZE COUNT
  *
- * What a producer spends on its records is left out, so that the broker is the limit and not the client: the same batches,
- * uncompressed, up to 1,000,000 bytes and 10,000 records of SIZE bytes, go round the partitions with acks=1, five requests
- * unanswered on one connection. COUNT is rounded up to whole batches.
+ * Encoding is excluded, so that the broker is the bottleneck. The same uncompressed batch, of up to 1,000,000 bytes and
+ * 10,000 records of SIZE bytes, is sent to each partition in turn with acks=1 and five requests in flight on one
+ * connection. COUNT is rounded up to whole batches.
  */
 #include <arpa/inet.h>
 #include <netdb.h>

@@ -10,13 +10,13 @@ def render(run):
     lines += [f"- {text}" for text in run.findings[:100]]
     if len(run.findings) > 100:
         lines.append(f"- and {len(run.findings) - 100} more")
-    lines += ["", f"Again: `{run.command}`", "", "## What was seen", ""]
+    lines += ["", f"To repeat: `{run.command}`", "", "## Results", ""]
     if history:
         lines += _counts(history) + _gaps(history, run.steps)
-    lines += ["", "## What was done", "", "| at | what |", "|---|---|"]
+    lines += ["", "## Faults", "", "| time | event |", "|---|---|"]
     lines += [f"| {at:.1f} s | {text.replace('|', '/')} |" for at, text in run.notes]
     if run.not_possible:
-        lines += ["", "## What could not be done here", ""] + [f"- {kind}: {why}" for kind, why in run.not_possible.items()]
+        lines += ["", "## Faults that this machine does not support", ""] + [f"- {kind}: {why}" for kind, why in run.not_possible.items()]
     return "\n".join(lines) + "\n"
 
 
@@ -31,7 +31,7 @@ def _counts(history):
     rows += ["", f"{stored} records stored in {len(history.log)} partitions.", ""]
     raised = {producer: sorted(epochs) for producer, epochs in sorted(history.epochs().items()) if len(epochs) > 1}
     if raised:
-        rows += [f"Producers that had to begin anew with another epoch: {', '.join(f'{producer} {epochs}' for producer, epochs in raised.items())}.", ""]
+        rows += [f"Producers whose epoch was bumped: {', '.join(f'{producer} {epochs}' for producer, epochs in raised.items())}.", ""]
     return rows
 
 

@@ -83,7 +83,7 @@ def test_a_record_that_failed_in_another_partition_may_be_there(story):
     assert not story.anomalies()
 
 
-def test_a_record_nobody_sent_is_found(story):
+def test_a_record_that_was_never_sent_is_found(story):
     story.log[0].append((3, "b.1:0"))
     assert story.anomalies() == {"never sent"}
 
@@ -146,7 +146,7 @@ def test_idempotent_producers_may_interleave():
     assert not story.anomalies()
 
 
-def test_the_order_of_one_partition_says_nothing_of_another():
+def test_order_is_checked_per_partition():
     story = Story().open().sent(1).sent(0, p=1).sent(3).sent(2, p=1)
     assert not story.anomalies()
 
@@ -173,7 +173,7 @@ def test_a_send_is_held_to_what_was_acknowledged_before_it_and_not_before_anothe
     assert "non-monotonic send" not in story.anomalies()
 
 
-def test_a_send_is_held_to_its_own_partition_when_it_goes_to_two(story):
+def test_a_record_sent_to_two_partitions_is_checked_in_each(story):
     story.open("b.1").send(0, "b.1", p=1).ack(0, 5, "b.1", p=1).send(9, p=1).send(9).ack(9, 3, p=1)
     assert "non-monotonic send" in story.anomalies()
 
@@ -191,7 +191,7 @@ def test_sends_that_overlap_may_be_stored_in_either_order(order):
     assert not story.anomalies()
 
 
-def test_offsets_of_one_partition_say_nothing_of_another(story):
+def test_offsets_are_checked_per_partition(story):
     story.sent(0, sender="b.1", p=1).sent(3).sent(1, sender="b.1", p=1)
     assert not story.anomalies()
 
@@ -222,7 +222,7 @@ def test_two_acknowledgements_for_one_offset_are_found(story):
     assert {"lost write", "inconsistent offset"} <= story.anomalies()
 
 
-def test_a_poll_that_goes_back_is_found(story):
+def test_a_poll_that_rewinds_is_found(story):
     story.reader().poll(*ALL).poll(ALL[1])
     assert story.anomalies() == {"non-monotonic poll"}
 
@@ -235,7 +235,7 @@ def test_the_same_offset_twice_is_found_between_polls_and_within_one(story):
     assert story.anomalies() == {"non-monotonic poll"}
 
 
-def test_a_poll_that_goes_back_within_itself_is_found(story):
+def test_a_rewind_within_one_poll_is_found(story):
     story.reader().poll(ALL[0], ALL[2], ALL[1])
     assert "non-monotonic poll" in story.anomalies()
 
@@ -256,12 +256,12 @@ def test_an_empty_poll_changes_nothing(story):
     assert story.anomalies() == {"non-monotonic poll"}
 
 
-def test_going_back_with_a_new_assignment_is_allowed(story):
+def test_a_rewind_after_a_new_assignment_is_allowed(story):
     story.reader().poll(*ALL).tell("r", "assigned", p=[0]).poll(ALL[1])
     assert not story.anomalies()
 
 
-def test_going_back_with_a_new_assignment_of_another_partition_is_found(story):
+def test_a_rewind_after_the_assignment_of_another_partition_is_found(story):
     story.reader().poll(*ALL).reader(p=1).poll(ALL[1])
     assert story.anomalies() == {"non-monotonic poll"}
 
@@ -272,7 +272,7 @@ def test_a_new_assignment_may_skip(story):
     assert not story.anomalies()
 
 
-def test_what_comes_after_a_revocation_is_not_held_to_what_came_before(story):
+def test_polls_are_not_compared_across_a_revocation(story):
     story.member().poll(*ALL, client="m1").revoked().poll(ALL[1], client="m1")
     assert not story.anomalies()
 
@@ -303,14 +303,14 @@ def test_an_offset_that_only_another_partition_has_may_be_skipped(story):
     assert "skipped poll" not in story.anomalies()
 
 
-def test_a_record_that_was_read_and_is_gone_is_found(story):
+def test_a_polled_record_that_vanished_is_found(story):
     story.reader().poll(*ALL, (3, "a.1:3"))
-    assert story.anomalies() == {"read and gone"}
+    assert story.anomalies() == {"vanished"}
 
 
-def test_a_record_that_was_read_and_is_only_in_another_partition_is_gone(story):
+def test_a_polled_record_that_is_only_in_another_partition_has_vanished(story):
     story.sent(3, p=1).reader().poll(*ALL).member(p=1).poll((0, "a.1:3"), (1, "a.1:4"), client="m1", p=1)
-    assert "read and gone" in story.anomalies()
+    assert "vanished" in story.anomalies()
 
 
 def test_a_tail_that_a_reader_never_saw_is_found(story):

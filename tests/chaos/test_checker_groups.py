@@ -17,12 +17,12 @@ def story():
     return story.member().poll(*ALL, client="m1")
 
 
-def test_a_committed_offset_that_goes_back_is_found(story):
+def test_a_committed_offset_that_decreases_is_found(story):
     story.commit(3).offsets({"0": 2})
     assert story.anomalies() == {"commit went back"}
 
 
-def test_a_committed_offset_that_is_gone_is_found(story):
+def test_a_lost_committed_offset_is_found(story):
     story.commit(3).offsets({})
     assert story.anomalies() == {"commit went back"}
 
@@ -32,43 +32,43 @@ def test_an_offset_below_one_that_was_only_seen_is_found(story):
     assert story.anomalies() == {"commit went back"}
 
 
-def test_a_refused_commit_is_no_excuse_for_going_back(story):
+def test_a_refused_commit_does_not_explain_a_lower_offset(story):
     story.commit(2, outcome="commit-refused").commit(3).offsets({"0": 2})
     assert story.anomalies() == {"commit went back"}
 
 
-def test_a_commit_that_began_later_is_no_excuse_for_going_back(story):
+def test_a_later_commit_does_not_explain_a_lower_offset(story):
     story.commit(3).offsets({"0": 2}).commit(2, outcome="commit-failed")
     assert story.anomalies() == {"commit went back"}
 
 
-def test_an_accepted_commit_is_no_excuse_for_going_back_to_it_later(story):
+def test_a_superseded_commit_does_not_explain_a_lower_offset(story):
     story.commit(2).commit(3).offsets({"0": 2})
     assert story.anomalies() == {"commit went back"}
 
 
-def test_an_answer_that_went_back_is_no_new_floor(story):
+def test_a_decreased_offset_does_not_lower_the_bound(story):
     story.commit(3).offsets({"0": 2}).offsets({"0": 2})
     assert len(list(groups.commit_went_back(story.history()))) == 2
 
 
-def test_an_offset_that_was_seen_is_no_excuse_for_going_back_to_it(story):
+def test_an_earlier_observation_does_not_explain_a_lower_offset(story):
     story.offsets({"0": 2}).commit(3).offsets({"0": 2})
     assert story.anomalies() == {"commit went back"}
 
 
-def test_an_accepted_commit_counts_even_if_nobody_saw_it_begin(story):
+def test_an_accepted_commit_counts_even_if_its_start_was_not_recorded(story):
     story.ended(3).offsets({"0": 2})
     assert story.anomalies() == {"commit went back"}
 
 
-def test_an_unknown_commit_of_another_partition_or_group_is_no_excuse(story):
+def test_an_indeterminate_commit_of_another_partition_or_group_explains_nothing(story):
     story.commit(2, outcome="commit-failed", p=1).commit(2, outcome="commit-failed", group="h", client="m9")
     story.commit(3).offsets({"0": 2})
     assert story.anomalies() == {"commit went back"}
 
 
-def test_what_one_partition_or_group_committed_says_nothing_of_another(story):
+def test_commits_are_checked_per_partition_and_group(story):
     story.commit(3).commit(1, p=1).commit(1, group="h", client="m9")
     story.offsets({"0": 3, "1": 1}).offsets({"0": 1}, group="h")
     assert not story.anomalies()
@@ -129,17 +129,17 @@ def test_a_lower_commit_is_the_new_floor(story):
     assert story.anomalies() == {"commit went back"}
 
 
-def test_after_a_lower_commit_what_had_been_before_is_no_floor_for_a_member_but_what_it_committed_is(story):
+def test_a_lower_commit_becomes_the_bound_for_a_members_start_offset(story):
     late_commit(story).commit(2, "m2").revoked("m2").assigned().poll(*ALL, client="m1")
     assert story.anomalies() == {"began below the commit"}
 
 
-def test_of_commits_on_their_way_together_either_may_be_the_later(story):
+def test_concurrent_commits_may_apply_in_either_order(story):
     story.began(2).began(4, "m2").ended(2).ended(4, "m2").offsets({"0": 2})
     assert "commit went back" not in story.anomalies()
 
 
-def test_of_commits_one_after_the_other_the_later_counts(story):
+def test_the_last_of_sequential_commits_applies(story):
     story.commit(2).began(4, "m2").ended(4, "m2").offsets({"0": 2})
     assert "commit went back" in story.anomalies()
 
@@ -168,7 +168,7 @@ def test_a_member_is_not_held_to_what_another_had_to_begin_at(story):
     assert not story.anomalies()
 
 
-def test_a_refused_commit_is_no_excuse_for_a_member(story):
+def test_a_refused_commit_does_not_explain_a_lower_start_offset(story):
     story.commit(2, outcome="commit-refused").commit(3).revoked().member("m2").poll(*ALL[2:], client="m2")
     assert story.anomalies() == {"began below the commit"}
 
@@ -262,7 +262,7 @@ def test_a_commit_that_began_before_the_next_owners_may_be_accepted_after_it(sto
     assert not story.anomalies()
 
 
-def test_a_partition_that_comes_back_may_be_committed_again(story):
+def test_a_partition_that_is_assigned_again_may_be_committed_again(story):
     story.revoked()
     former_owner(story).revoked("m2").assigned().commit(5)
     assert not story.anomalies()
@@ -344,6 +344,6 @@ def test_owners_of_different_partitions_are_not_owners_at_once(story):
     assert not story.anomalies()
 
 
-def test_a_partition_that_goes_to_and_fro_has_one_owner(story):
+def test_a_partition_that_alternates_between_members_has_one_owner(story):
     story.commit(1).revoked().member("m2").commit(2, "m2").revoked("m2").assigned().commit(3).revoked().assigned("m2").commit(4, "m2")
     assert not story.anomalies()

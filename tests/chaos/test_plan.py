@@ -14,17 +14,17 @@ def test_one_seed_is_one_plan():
     assert first != list(itertools.islice(plan(8), 50))
 
 
-def test_every_kind_comes_up_and_holds_as_long_as_it_may():
+def test_every_fault_is_scheduled_within_its_duration_bounds():
     steps = list(itertools.islice(plan(1), 2000))
     assert {step.kind for step in steps} == set(KINDS)
     assert all(KINDS[step.kind][0][0] <= step.hold <= KINDS[step.kind][0][1] for step in steps)
 
 
-def test_only_the_kinds_that_were_asked_for_come_up():
+def test_only_the_selected_faults_are_scheduled():
     assert {step.kind for step in itertools.islice(plan(1, ["kill", "cut"]), 50)} == {"kill", "cut"}
 
 
-def test_faults_come_together_only_where_one_is_around_the_other():
+def test_faults_overlap_only_when_nested():
     steps = [step for step in itertools.islice(plan(1), 500) if step.around]
     assert steps
     assert all(step.kind in TO_BROKERS and step.around in AROUND for step in steps)

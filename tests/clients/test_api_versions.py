@@ -256,13 +256,13 @@ def _assert_refused(wire: Wire, version):
         return
 
 
-def test_unknown_api_key_closes_the_connection_or_says_so(wire):
+def test_an_unknown_api_key_closes_the_connection_or_returns_an_error(wire):
     data = struct.pack(">hhih", 1999, 0, 1, 1) + b"x"
     wire.send_raw(struct.pack(">i", len(data)) + data)
     assert wire.is_closed_within(5)
 
 
-def test_answers_come_in_the_order_of_the_requests(wire, shared_topic):
+def test_responses_are_in_request_order(wire, shared_topic):
     topic, id_ = shared_topic
     pending = []
     for round_ in range(60):

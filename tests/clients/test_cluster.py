@@ -108,7 +108,7 @@ def test_a_controlled_restart_of_each_in_turn_fails_no_send(cluster):
     finish(cluster, ledger)
 
 
-def test_two_of_three_gone_refuses_acks_all_and_recovers(cluster):
+def test_acks_all_is_refused_while_two_of_three_brokers_are_down(cluster):
     cluster.create("t")
     leader = cluster.leader("t")
     others = [number for number in cluster.brokers if number != leader]
@@ -129,7 +129,7 @@ def test_two_of_three_gone_refuses_acks_all_and_recovers(cluster):
     eventually(is_taken, 60)
 
 
-def test_a_leader_that_is_stopped_for_a_while_is_replaced_and_comes_back(cluster):
+def test_a_suspended_leader_is_replaced_and_rejoins(cluster):
     ledger = under_load(cluster)
     victim = cluster.brokers[cluster.leader("t", 0)]
     victim.signal(signal.SIGSTOP)
@@ -148,7 +148,7 @@ def _leader_without(cluster, victim):
         return all(item["LeaderId"] not in (victim.node_id, -1) for item in row)
 
 
-def test_a_wiped_disk_is_filled_again(cluster):
+def test_a_wiped_disk_is_replicated_again(cluster):
     ledger = under_load(cluster)
     victim = cluster.brokers[cluster.leader("t", 0)]
     victim.kill()

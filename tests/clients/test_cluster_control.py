@@ -111,7 +111,7 @@ def test_an_old_registration_gets_no_permit(cluster):
     ottla(cluster, "permit", "ask", "1", "--epoch", str(epoch))
 
 
-def test_each_partition_that_suffers_is_named_and_force_is_loud(cluster):
+def test_a_refusal_names_each_affected_partition_and_force_is_logged(cluster):
     cluster.create("t", 2)
     cluster.brokers[3].kill()
     eventually(lambda: broker(cluster, 3)["fenced"], 30)
@@ -124,7 +124,7 @@ def test_each_partition_that_suffers_is_named_and_force_is_loud(cluster):
     assert broker(cluster, 1)["permit"]["forced"]
 
 
-def test_a_stop_waits_until_the_others_can_spare_the_broker(cluster):
+def test_shutdown_waits_for_a_restart_permit(cluster):
     cluster.create("t", 3)
     cluster.brokers[3].kill()
     eventually(lambda: broker(cluster, 3)["fenced"], 30)
@@ -166,7 +166,7 @@ def test_a_cluster_that_stops_as_a_whole_needs_no_majority(cluster):
     last = cluster.brokers[3]
     last.signal(signal.SIGTERM)
     code, text = ottla(cluster, "permit", "all", check=False)
-    assert code != 0, f"nobody has recorded it: {text}"
+    assert code != 0, f"no controller has recorded it: {text}"
     assert last.process.wait(10) == 0
     assert "full cluster shutdown without a controller" in last.output(400)
     for item in cluster.brokers.values():
@@ -174,7 +174,7 @@ def test_a_cluster_that_stops_as_a_whole_needs_no_majority(cluster):
     eventually(lambda: cluster.is_whole("t"), 60)
 
 
-def test_replicas_that_nobody_else_has_move_away_first(cluster):
+def test_sole_replicas_are_moved_away_first(cluster):
     cluster.create("single", 3, 1)
     holder = cluster.leader("single", 0)
     assert "may restart" in ottla(cluster, "can-restart", str(holder))
@@ -236,7 +236,7 @@ def test_voters_follow_the_brokers_up_and_down_without_an_edit():
         assert cluster.is_whole("t")
 
 
-def test_a_voter_with_a_new_disk_takes_the_place_of_its_old_self(cluster):
+def test_a_voter_with_a_new_disk_replaces_its_previous_directory_id(cluster):
     cluster.create("t")
     eventually(lambda: voters(cluster) == [1, 2, 3], 60)
     before = broker(cluster, 2)["directory_id"]
@@ -249,7 +249,7 @@ def test_a_voter_with_a_new_disk_takes_the_place_of_its_old_self(cluster):
     assert broker(cluster, 2)["directory_id"] != before
 
 
-def test_a_broker_that_was_away_for_long_is_brought_back_by_a_snapshot():
+def test_a_broker_that_is_far_behind_catches_up_from_a_snapshot():
     with Cluster(3, {"metadata.log.max.record.bytes.between.snapshots": 20_000}) as cluster:
         cluster.brokers[3].kill()
         for number in range(30):
@@ -326,7 +326,7 @@ def test_a_broker_is_ready_only_when_it_is_in_every_isr_and_alive_all_the_time(c
     eventually(lambda: cluster.is_whole("t") and broker(cluster, 3)["permit"] is None, 5)
 
 
-def test_a_minority_neither_elects_nor_says_how_the_cluster_is(cluster):
+def test_a_minority_neither_elects_a_controller_nor_reports_cluster_status(cluster):
     cluster.create("t")
     survivor = next(number for number in (1, 2, 3) if number != cluster.controller())
     for number in cluster.brokers:
@@ -358,7 +358,7 @@ def _registration(cluster, number, features, **more):
     }
 
 
-def test_brokers_of_an_older_and_of_a_next_version_are_understood_and_levels_keep_them_apart(cluster):
+def test_feature_levels_gate_the_registration_of_older_and_newer_brokers(cluster):
     identity = status(cluster)["cluster_id"]
     leader = cluster.brokers[cluster.controller()]
 
@@ -381,7 +381,7 @@ def test_brokers_of_an_older_and_of_a_next_version_are_understood_and_levels_kee
     assert sorted(status(cluster)["brokers"]) == [1, 2, 3, 8]
 
 
-def test_what_brokers_say_to_each_other_is_answered_on_their_listener_only(start_broker):
+def test_inter_broker_apis_are_served_only_on_the_inter_broker_listener(start_broker):
     item = start_broker(
         {"listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,INNER:PLAINTEXT", "inter.broker.listener.name": "INNER"},
         launch_only=True,
@@ -453,7 +453,7 @@ class Pods:
 
 
 @pytest.mark.root
-def test_pods_found_by_one_name_come_one_by_one_and_come_back_with_other_addresses(tmp_path):
+def test_brokers_behind_one_dns_name_join_in_turn_and_restart_with_new_addresses(tmp_path):
     pods = Pods(tmp_path)
     try:
         # A single broker must not found a cluster, even though the name resolves only to itself.

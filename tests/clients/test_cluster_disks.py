@@ -29,7 +29,7 @@ def cluster():
         yield item
 
 
-def test_a_leader_that_lost_one_log_is_filled_again_from_the_others(cluster):
+def test_a_leader_that_lost_one_log_replicates_it_again(cluster):
     ledger = under_load(cluster, partitions=3)
     victim = cluster.brokers[cluster.leader("t", 0)]
     victim.kill()
@@ -89,7 +89,7 @@ def test_the_last_copy_is_never_replaced_by_an_empty_one(cluster, tmp_path):
         eventually(lambda: list_offset(wire, "single", -1)["Offset"] == 1)
 
 
-def test_an_administrator_gives_the_last_copy_up(cluster):
+def test_an_unclean_election_abandons_the_last_copy(cluster):
     victim, folder = lose_the_only_copy(cluster)
     shutil.rmtree(folder)
     victim.restart()
@@ -133,7 +133,7 @@ def test_a_log_directory_that_fails_takes_only_its_own_replicas_out(tmp_path):
         ledger = under_load(cluster, partitions=6)
         on_bad = {int(item.name.rsplit("-", 1)[1]) for item in bad.glob("t-*")}
         assert 0 < len(on_bad) < 6
-        bad.rename(tmp_path / "gone")
+        bad.rename(tmp_path / "moved")
         more(ledger, 1000)
 
         def only_the_bad_are_out():
@@ -147,6 +147,6 @@ def test_a_log_directory_that_fails_takes_only_its_own_replicas_out(tmp_path):
         assert {row["logDir"]: bool(row["error"]) for row in rows} == {str(good): False, str(bad): True}
         # With its disk back, it is as before after a restart.
         cluster.brokers[2].kill()
-        (tmp_path / "gone").rename(bad)
+        (tmp_path / "moved").rename(bad)
         cluster.brokers[2].restart()
         finish(cluster, ledger)

@@ -47,7 +47,7 @@ def end_offset(cluster, topic="t"):
 
 def kill(cluster, number):
     cluster.brokers[number].kill()
-    cluster.wait_gone(number)
+    cluster.wait_unlisted(number)
 
 
 def kill_all(cluster):
@@ -73,7 +73,7 @@ def test_a_lower_minimum_does_not_let_a_replica_without_the_records_lead(cluster
     end = write(cluster, 3)
     cluster.brokers[1].kill()
     start(cluster, 2)
-    cluster.wait_gone(1)
+    cluster.wait_unlisted(1)
     assert cluster.leader("t") == -1
     start(cluster, 1)
     assert end_offset(cluster) == end
@@ -123,14 +123,14 @@ def test_after_a_power_outage_the_longest_log_leads(third_returns):
         assert write(cluster) == end + 1
 
 
-def test_a_replica_with_an_emptied_segment_does_not_lead_but_is_filled_again(cluster):
+def test_a_replica_with_an_emptied_segment_does_not_lead_and_is_replicated_again(cluster):
     create(cluster, [1, 2])
     end = write(cluster, 5)
     kill(cluster, 2)
     cluster.brokers[1].kill()
     os.truncate(cluster.brokers[2].segments("t")[0], 0)
     start(cluster, 2)
-    cluster.wait_gone(1)
+    cluster.wait_unlisted(1)
     assert cluster.leader("t") == -1
     start(cluster, 1)
     eventually(lambda: cluster.is_whole("t"), 60)

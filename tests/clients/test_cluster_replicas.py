@@ -131,7 +131,7 @@ def test_a_replica_moves_to_another_log_directory_under_load(tmp_path):
         finish(cluster, ledger)
 
 
-def test_replicas_are_the_same_says_the_verification_tool(cluster):
+def test_kafkas_verification_tool_finds_equal_replicas(cluster):
     cluster.create("t", 3)
     for index in range(3):
         with cluster.to_leaders("t")(index) as wire:
@@ -162,7 +162,7 @@ def fetch_as(wire, topic_id, replica, epoch, offset=0, version=17):
 
 
 @pytest.mark.ottla_only("Kafka asks for an authorizer to keep others away")
-def test_nobody_but_the_replicas_broker_says_what_it_has(cluster):
+def test_only_a_replicas_own_broker_can_report_its_fetch_offset(cluster):
     cluster.create("t")
     leader = cluster.leader("t")
     follower = ({1, 2, 3} - {leader}).pop()

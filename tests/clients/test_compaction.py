@@ -160,7 +160,7 @@ def test_every_client_reads_a_compacted_topic(compacting):
     assert table(read_all(compacting.bootstrap, **{"fetch.message.max.bytes": 2000})) == before
 
 
-def test_a_fetch_from_a_hole_goes_on_behind_it(compacting):
+def test_a_fetch_from_a_compacted_gap_returns_the_next_record(compacting):
     wire = with_topic(compacting)
     fill(compacting.bootstrap, 30, 100)
     roll(compacting.bootstrap)
@@ -178,15 +178,15 @@ def test_a_fetch_from_a_hole_goes_on_behind_it(compacting):
         assert list_offset(wire, "t", -2)["Offset"] == 0
 
 
-def test_a_tombstone_takes_its_key_away_and_goes_itself(compacting):
+def test_a_tombstone_deletes_its_key_and_is_then_removed(compacting):
     with_topic(compacting, {"delete.retention.ms": 1000}).close()
     before = fill(compacting.bootstrap, 15, 100)
-    gone = [b"key-%d" % key for key in range(50)]
-    delete(compacting.bootstrap, gone)
+    deleted = [b"key-%d" % key for key in range(50)]
+    delete(compacting.bootstrap, deleted)
     roll(compacting.bootstrap)
     wait_until_compacted(compacting, 250)
     rows = read_all(compacting.bootstrap)
-    assert table(rows) == {key: value for key, value in before.items() if key not in gone}
+    assert table(rows) == {key: value for key, value in before.items() if key not in deleted}
 
     def tombstones():
         # Adds dirty records, which triggers another cleaning pass.
@@ -246,7 +246,7 @@ def test_compact_and_delete_together(compacting):
         eventually(lambda: list_offset(wire, "t", -2)["Offset"] >= 3000, 60)
 
 
-def test_an_idempotent_producer_goes_on_after_its_batches_were_compacted(compacting):
+def test_an_idempotent_producer_continues_after_its_batches_were_compacted(compacting):
     with_topic(compacting).close()
     producer = Producer({"bootstrap.servers": compacting.bootstrap, "enable.idempotence": True, "linger.ms": 5})
     failed = []
@@ -358,8 +358,8 @@ def test_what_the_cleaner_does_is_seen_in_the_metrics(compacting):
     assert "log cleaned" in compacting.output(400)
 
 
-@pytest.mark.ottla_only("Apache Kafka is not told to look at such damage")
-def test_a_damaged_log_is_uncleanable_and_says_so(start_broker):
+@pytest.mark.ottla_only("Apache Kafka does not check for this damage")
+def test_a_damaged_log_is_reported_as_uncleanable(start_broker):
     broker = start_broker({**SETTINGS, "log.cleaner.backoff.ms": 3_600_000})
     with_topic(broker).close()
     fill(broker.bootstrap, 15, 100)

@@ -76,16 +76,16 @@ def test_kill_9_during_the_start_is_survived(start_broker):
 def test_topics_settings_and_deletions_survive_kill_9(start_broker):
     broker = start_broker()
     with with_topic(broker, "stays", 3, {"retention.ms": 4242}) as wire:
-        create_topic(wire, "goes")
-        wait_for_leader(wire, "goes")
-        wire.call("DeleteTopics", {"Topics": [{"Name": "goes"}], "TimeoutMs": 5000}, 6)
+        create_topic(wire, "deleted")
+        wait_for_leader(wire, "deleted")
+        wire.call("DeleteTopics", {"Topics": [{"Name": "deleted"}], "TimeoutMs": 5000}, 6)
     broker.kill()
     broker.restart()
     with broker.wire() as wire:
         wait_for_leader(wire, "stays")
         names = {item["Name"] for item in wire.call("Metadata", {"Topics": None}, 12)["Topics"]}
         assert "stays" in names
-        assert "goes" not in names
+        assert "deleted" not in names
         from harness.wire import describe_config
 
         assert describe_config(wire, 2, "stays")[1]["retention.ms"]["Value"] == "4242"
@@ -105,7 +105,7 @@ def test_log_start_offset_survives_a_clean_restart(start_broker):
 
 
 @pytest.mark.parametrize("way", ["stop", "kill"])
-def test_idempotent_producers_go_on_after_a_restart(start_broker, way):
+def test_idempotent_producers_continue_after_a_restart(start_broker, way):
     broker = start_broker()
     with with_topic(broker) as wire:
         id_, epoch = init_producer(wire)
@@ -218,7 +218,7 @@ def _flipped(start_broker, place, way, machine_restarted):
 
 @pytest.mark.ottla_only("Kafka cuts the log at the broken batch and loses what follows")
 @pytest.mark.parametrize("place", FLIPS)
-def test_a_flipped_bit_takes_that_log_out_and_the_others_serve(start_broker, place):
+def test_a_flipped_bit_takes_only_its_log_offline(start_broker, place):
     broker, path, data = _flipped(start_broker, place, "kill", True)
     with broker.wire() as wire:
         eventually(lambda: code(produce(wire, "t", batches.batch([b"y"]), partition=1)) == "NONE")
@@ -231,7 +231,7 @@ def test_a_flipped_bit_takes_that_log_out_and_the_others_serve(start_broker, pla
 @pytest.mark.ottla_only("Kafka cuts the log at the broken batch and loses what follows")
 @pytest.mark.parametrize("place", FLIPS)
 @pytest.mark.parametrize("way", ["stop", "kill"])
-def test_a_flipped_bit_that_is_not_looked_for_costs_no_other_record(start_broker, place, way):
+def test_an_undetected_flipped_bit_affects_no_other_record(start_broker, place, way):
     broker, path, data = _flipped(start_broker, place, way, False)
     with broker.wire() as wire:
         eventually(lambda: code(produce(wire, "t", batches.batch([b"y"]), partition=1)) == "NONE")

@@ -33,7 +33,7 @@ def test_an_offset_inside_a_batch_returns_the_whole_batch(wire, topic):
     assert [part.base_offset for part in parts] == [10, 20]
 
 
-def test_high_watermark_and_log_start_are_told(wire, topic):
+def test_fetch_returns_the_high_watermark_and_log_start_offset(wire, topic):
     fill(wire, topic, 3)
     answer = fetch(wire, topic, 0)
     assert (answer["HighWatermark"], answer["LastStableOffset"], answer["LogStartOffset"]) == (3, 3, 0)
@@ -169,7 +169,7 @@ def test_sessions_with_wrong_ids_and_epochs(wire, topic):
     assert code(session.fetch()) == "FETCH_SESSION_ID_NOT_FOUND"
 
 
-def test_a_session_over_a_deleted_topic_says_so(wire, make_topic):
+def test_a_session_reports_a_deleted_topic(wire, make_topic):
     topic, other = make_topic(), make_topic()
     session = Session(wire)
     session.fetch([wanted(wire, topic, {0: 0}), wanted(wire, other, {0: 0})])

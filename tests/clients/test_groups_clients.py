@@ -83,7 +83,7 @@ def test_librdkafka_cooperative(bootstrap, make_topic, name):
 
 
 @classic
-def test_kafka_python_goes_on_from_its_commit(bootstrap, topic, name):
+def test_kafka_python_resumes_from_its_commit(bootstrap, topic, name):
     producer = KafkaProducer(bootstrap_servers=bootstrap)
     for n in range(20):
         producer.send(topic, b"%d" % n)
@@ -194,7 +194,7 @@ def test_verifiable_consumer(tools, bootstrap, topic, name):
 
 @pytest.mark.parametrize("protocol", PROTOCOLS)
 @pytest.mark.timeout(240)
-def test_members_go_on_after_kill_9_of_the_broker(start_broker, protocol):
+def test_members_resume_after_kill_9_of_the_broker(start_broker, protocol):
     from conftest import wait_for_leader
     from harness.wire import create_topic
 

@@ -72,7 +72,7 @@ def reset(bootstrap, group, *arguments):
         (["--by-duration", "84h"], 7, 7),
     ],
 )
-def test_offsets_are_reset_only_when_told_to(bootstrap, wire, group, filled, mode, first, second):
+def test_offsets_are_reset_only_with_execute(bootstrap, wire, group, filled, mode, first, second):
     expected = {0: (6, first), 1: (None, second)}
     assert reset(bootstrap, group, "--topic", filled, *mode, "--dry-run") == expected
     assert committed(wire, group, filled)["CommittedOffset"] == 6

@@ -76,7 +76,7 @@ class Member(threading.Thread):
 
 @pytest.mark.parametrize("protocol", PROTOCOLS)
 @pytest.mark.timeout(280)
-def test_one_owner_and_no_commit_goes_backwards(start_broker, protocol):
+def test_partitions_have_one_owner_and_commits_never_decrease(start_broker, protocol):
     broker = start_broker({"group.initial.rebalance.delay.ms": 0})
     with broker.wire() as wire:
         create_topic(wire, "t", PARTITIONS)

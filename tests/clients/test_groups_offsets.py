@@ -34,7 +34,7 @@ def test_one_request_fetches_the_offsets_of_several_groups(wire, name, make_topi
     assert fetch(wire, groups, None, version=8) == {one: {topics[0]: index} for index, one in enumerate(groups)}
 
 
-def test_leader_epoch_and_metadata_come_back(wire, group, topic):  # noqa: F811
+def test_leader_epoch_and_metadata_round_trip(wire, group, topic):  # noqa: F811
     assert code(commit(wire, group, topic, 3, metadata="é" * 4096)) == "NONE"
     found = committed(wire, group, topic)
     assert (found["CommittedLeaderEpoch"], found["Metadata"]) == (0, "é" * 4096)
@@ -48,7 +48,7 @@ def test_members_of_a_consumer_group_commit_and_fetch_in_their_epoch_only(wire, 
     member = "AAAAAAAAAAAAAAAAAAAAAA"
     assert code(commit(wire, group, topic, 1, member, epoch)) == "NONE"
     assert error_name(commit(wire, group, topic, 2, member, epoch + 1)["ErrorCode"]) == "error 113"
-    assert code(commit(wire, group, topic, 2, "nobody", epoch)) == "UNKNOWN_MEMBER_ID"
+    assert code(commit(wire, group, topic, 2, "unknown", epoch)) == "UNKNOWN_MEMBER_ID"
     body = {"GroupId": group, "MemberId": member, "MemberEpoch": epoch + 1, "Topics": None}
     assert error_name(wire.call("OffsetFetch", {"Groups": [body]}, 9)["Groups"][0]["ErrorCode"]) == "error 113"
     body["MemberEpoch"] = epoch
@@ -56,15 +56,15 @@ def test_members_of_a_consumer_group_commit_and_fetch_in_their_epoch_only(wire, 
     assert committed(wire, group, topic)["CommittedOffset"] == 1
 
 
-def test_a_deleted_topic_takes_its_offsets_along(wire, group, make_topic):  # noqa: F811
-    goes, stays = make_topic(), make_topic()
-    for one in (goes, stays):
+def test_deleting_a_topic_deletes_its_offsets(wire, group, make_topic):  # noqa: F811
+    deleted, kept = make_topic(), make_topic()
+    for one in (deleted, kept):
         assert code(commit(wire, group, one, 5)) == "NONE"
-    wire.call("DeleteTopics", {"Topics": [{"Name": goes, "TopicId": uuid.UUID(int=0)}], "TimeoutMs": 10_000}, 6)
-    eventually(lambda: fetch(wire, [group], None)[group] == {stays: 5})
-    assert error_name(create_topic(wire, goes)["ErrorCode"]) == "NONE"
-    wait_for_leader(wire, goes)
-    assert committed(wire, group, goes)["CommittedOffset"] == -1
+    wire.call("DeleteTopics", {"Topics": [{"Name": deleted, "TopicId": uuid.UUID(int=0)}], "TimeoutMs": 10_000}, 6)
+    eventually(lambda: fetch(wire, [group], None)[group] == {kept: 5})
+    assert error_name(create_topic(wire, deleted)["ErrorCode"]) == "NONE"
+    wait_for_leader(wire, deleted)
+    assert committed(wire, group, deleted)["CommittedOffset"] == -1
 
 
 def test_old_commits_name_their_own_retention(start_broker):

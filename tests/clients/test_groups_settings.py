@@ -31,15 +31,15 @@ def alter(wire, group, **values):
     return error_name(answer["ErrorCode"]), answer["ErrorMessage"]
 
 
-def test_a_group_hears_its_own_heartbeat_interval_at_its_next_heartbeat(wire, group, topic):
+def test_a_groups_heartbeat_interval_applies_from_its_next_heartbeat(wire, group, topic):
     member = str(uuid.uuid4())
     first = enter(wire, group, topic, member)
     assert first["HeartbeatIntervalMs"] == 1000
     assert alter(wire, group, consumer_heartbeat_interval_ms=2500)[0] == "NONE"
-    told = lambda: beat(wire, group, member, first["MemberEpoch"])["HeartbeatIntervalMs"]  # noqa: E731
-    eventually(lambda: told() == 2500)
+    interval_ms = lambda: beat(wire, group, member, first["MemberEpoch"])["HeartbeatIntervalMs"]  # noqa: E731
+    eventually(lambda: interval_ms() == 2500)
     assert alter(wire, group, consumer_heartbeat_interval_ms=None)[0] == "NONE"
-    eventually(lambda: told() == 1000)
+    eventually(lambda: interval_ms() == 1000)
 
 
 def test_bounds_of_brokers_hold_for_groups(wire, group):
@@ -55,7 +55,7 @@ def test_bounds_of_brokers_hold_for_groups(wire, group):
     assert alter(wire, "", consumer_session_timeout_ms=50_000)[0] == "INVALID_REQUEST"
 
 
-def test_kafkas_tool_shows_where_a_value_comes_from(tools, wire, group):
+def test_kafka_configs_shows_the_source_of_a_value(tools, wire, group):
     of_group = ["--entity-type", "groups", "--entity-name", group]
     tools("configs", *of_group, "--alter", "--add-config", f"{SESSION}=50000")
     own = f"  {SESSION}=50000 sensitive=false synonyms={{DYNAMIC_GROUP_CONFIG:{SESSION}=50000, DEFAULT_CONFIG:group.{SESSION}=45000}}"
@@ -78,7 +78,7 @@ def _shows(text, line):
 
 
 @pytest.mark.needs("JoinGroup")
-def test_a_full_group_takes_nobody_else(start_broker):
+def test_a_full_group_refuses_new_members(start_broker):
     broker = start_broker({"group.max.size": 2, "group.consumer.max.size": 1, "group.initial.rebalance.delay.ms": 3000})
     from conftest import wait_for_leader
     from harness.wire import create_topic

@@ -24,7 +24,7 @@ def group(name, wire):
 
 def is_ready(wire, group):
     """Whether the coordinator has loaded the group's partition."""
-    return find(wire, group) == "NONE" and heartbeat(wire, group, "nobody", 1) == "UNKNOWN_MEMBER_ID"
+    return find(wire, group) == "NONE" and heartbeat(wire, group, "unknown", 1) == "UNKNOWN_MEMBER_ID"
 
 
 def find(wire, group):
@@ -121,7 +121,7 @@ def test_a_group_of_one_lives_and_ends(wire, group):
     member, generation = joined["MemberId"], joined["GenerationId"]
     assert heartbeat(wire, group, member, generation) == "NONE"
     assert heartbeat(wire, group, member, generation + 1) == "ILLEGAL_GENERATION"
-    assert heartbeat(wire, group, "nobody", generation) == "UNKNOWN_MEMBER_ID"
+    assert heartbeat(wire, group, "unknown", generation) == "UNKNOWN_MEMBER_ID"
     assert code(leave(wire, group, member)["Members"][0]) == "NONE"
     assert code(leave(wire, group, member)["Members"][0]) == "UNKNOWN_MEMBER_ID"
     assert heartbeat(wire, group, member, generation) == "UNKNOWN_MEMBER_ID"
@@ -212,7 +212,7 @@ def test_commits_are_fenced_by_generation_and_member(wire, group, topic):
     member, generation = joined["MemberId"], joined["GenerationId"]
     assert code(commit(wire, group, topic, 1, member, generation)) == "NONE"
     assert code(commit(wire, group, topic, 2, member, generation - 1)) == "ILLEGAL_GENERATION"
-    assert code(commit(wire, group, topic, 2, "nobody", generation)) == "UNKNOWN_MEMBER_ID"
+    assert code(commit(wire, group, topic, 2, "unknown", generation)) == "UNKNOWN_MEMBER_ID"
     assert code(commit(wire, group, topic, 2)) == "UNKNOWN_MEMBER_ID"
     assert committed(wire, group, topic)["CommittedOffset"] == 1
 
@@ -272,8 +272,8 @@ def test_one_member_gets_all_partitions(wire, group, make_topic):
     answer = enter(wire, group, topic, member)
     assert answer["MemberEpoch"] >= 1
     assert partitions_of(answer) == [0, 1, 2]
-    gone = beat(wire, group, member, -1)
-    assert (code(gone), gone["MemberEpoch"]) == ("NONE", -1)
+    left = beat(wire, group, member, -1)
+    assert (code(left), left["MemberEpoch"]) == ("NONE", -1)
 
 
 @consumer_protocol

@@ -85,7 +85,7 @@ def test_an_array_that_claims_two_billion_entries_is_refused(wire):
     assert wire.is_closed_within(10)
 
 
-def test_a_slow_sender_holds_up_nobody(broker, wire, topic):
+def test_a_slow_sender_does_not_delay_other_clients(broker, wire, topic):
     slow = broker.wire()
     slow.send_raw(struct.pack(">i", 1000) + b"\x00\x03")
     begin = time.monotonic()

@@ -156,7 +156,7 @@ def test_dump_log_reads_producer_snapshots(start_broker):
     assert re.search(r"lastSequence: 1\b", text)
 
 
-def test_a_tool_that_asks_for_what_is_not_there_says_so(tools, name):
+def test_a_tool_reports_an_unsupported_feature(tools, name):
     code, text = tools("topics", "--describe", "--topic", name, check=False)
     assert code != 0
     assert "does not exist" in text

@@ -37,6 +37,6 @@ def test_metadata_as_json(bootstrap, topic):
     assert metadata["topics"][0]["partitions"][0]["leader"] == 1
 
 
-def test_a_topic_comes_into_being_by_producing(bootstrap, name):
+def test_producing_creates_a_topic(bootstrap, name):
     kcat(bootstrap, "-P", "-t", name, stdin="first\n")
     assert kcat(bootstrap, "-C", "-t", name, "-o", "beginning", "-e", "-q") == "first\n"

@@ -120,7 +120,7 @@ def test_a_record_larger_than_the_topic_allows_is_reported(bootstrap, make_topic
     assert errors[0].code() == KafkaError.MSG_SIZE_TOO_LARGE
 
 
-def test_a_large_record_comes_through_small_fetches(bootstrap, make_topic):
+def test_a_record_larger_than_the_fetch_size_is_returned(bootstrap, make_topic):
     topic = make_topic(1, {"max.message.bytes": 20_000_000})
     producer = Producer({"bootstrap.servers": bootstrap, "message.max.bytes": 15_000_000})
     producer.produce(topic, b"y" * 10_000_000)

@@ -82,7 +82,7 @@ def test_describe_topic_partitions_of_an_unknown_topic(wire, name):
     assert code(answer["Topics"][0]) == "UNKNOWN_TOPIC_OR_PARTITION"
 
 
-def test_operations_are_told_to_those_who_ask(wire, topic, name):
+def test_authorized_operations_are_returned_on_request(wire, topic, name):
     cluster, of_topic, unasked = 8096, 3576, -(2**31)
     for asked in (True, False):
         asks = {"IncludeTopicAuthorizedOperations": asked, "IncludeClusterAuthorizedOperations": asked}

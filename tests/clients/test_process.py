@@ -58,7 +58,7 @@ def test_a_bad_setting_is_one_clear_line(start_broker, key, value):
 
 
 @ours
-def test_an_unreadable_config_file_is_said(tmp_path):
+def test_an_unreadable_config_file_is_reported(tmp_path):
     done = subprocess.run(
         [brokers.Ottla.binary(), "broker", "--config", str(tmp_path / "none")],
         capture_output=True,
@@ -78,7 +78,7 @@ def test_settings_come_from_the_environment_too(start_broker):
 
 
 @ours
-def test_the_first_screen_says_where_things_are(start_broker):
+def test_the_startup_banner_lists_addresses_and_directories(start_broker):
     broker = start_broker()
     eventually(lambda: broker.bootstrap in broker.output())
     text = broker.output()
@@ -223,7 +223,7 @@ def test_a_start_on_a_full_disk_works_and_reads_are_served(start_broker):
 
 @ours
 @pytest.mark.root
-def test_a_directory_that_became_read_only_is_out_alone(start_broker):
+def test_only_the_directory_that_became_read_only_is_taken_offline(start_broker):
     with small_disk(128) as bad, tempfile.TemporaryDirectory(prefix="ottla-good-") as good:
         broker = start_broker(data_dirs=[Path(good) / "data", bad / "data"])
         with broker.wire() as wire:
@@ -247,7 +247,7 @@ def test_a_directory_that_became_read_only_is_out_alone(start_broker):
 
 @ours
 @pytest.mark.root
-def test_a_read_only_directory_at_the_start_is_said(start_broker):
+def test_a_read_only_directory_is_reported_at_startup(start_broker):
     with small_disk(16) as folder:
         subprocess.run(["mount", "-o", "remount,ro", str(folder)], check=True)
         text = refused(start_broker, data_dirs=[folder / "data"])

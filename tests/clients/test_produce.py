@@ -37,7 +37,7 @@ def values(wire, topic, offset=0):
 
 
 @pytest.mark.parametrize("acks", [-1, 1])
-def test_offsets_are_consecutive_and_records_come_back(wire, topic, acks):
+def test_offsets_are_consecutive_and_records_round_trip(wire, topic, acks):
     first = produce(wire, topic, batches.batch([b"a", b"b", b"c"]), acks=acks)
     second = produce(wire, topic, batches.batch([b"d"]), acks=acks)
     assert (code(first), first["BaseOffset"], second["BaseOffset"]) == ("NONE", 0, 3)
@@ -51,7 +51,7 @@ def test_acks_0_is_not_answered_and_is_written(wire, topic):
     assert values(wire, topic) == [b"silent", b"next"]
 
 
-def test_bytes_come_back_as_sent_but_for_offset_and_leader_epoch(wire, topic):
+def test_only_the_offset_and_leader_epoch_of_a_batch_are_rewritten(wire, topic):
     sent = batches.batch([(b"k", b"v", [(b"h", b"1"), (b"h", None)]), (None, None)])
     produce(wire, topic, sent)
     stored = fetch(wire, topic, 0)["Records"]
@@ -134,7 +134,7 @@ def test_a_batch_larger_than_max_message_bytes_is_refused(wire, make_topic):
         time.sleep(0.05)
 
 
-def test_a_compacted_topic_wants_keys(wire, make_topic):
+def test_a_compacted_topic_requires_keys(wire, make_topic):
     topic = make_topic(1, {"cleanup.policy": "compact"})
     assert code(produce(wire, topic, batches.batch([b"x"]))) == "INVALID_RECORD"
     assert code(produce(wire, topic, batches.batch([(b"k", b"x")]))) == "NONE"
@@ -174,7 +174,7 @@ def test_an_unknown_codec_is_refused(wire, topic):
 
 
 @pytest.mark.parametrize(("setting", "codec"), [("gzip", 1), ("snappy", 2), ("lz4", 3), ("zstd", 4), ("uncompressed", 0)])
-def test_the_broker_compresses_as_the_topic_says(wire, make_topic, setting, codec):
+def test_the_broker_applies_the_topics_compression_type(wire, make_topic, setting, codec):
     topic = make_topic(1, {"compression.type": setting})
     plain = batches.batch([(b"k", b"value" * 100), (b"k", b"value" * 50)])
     body = gzip.compress(plain[batches.HEADER_BYTES :])

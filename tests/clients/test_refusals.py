@@ -51,12 +51,12 @@ def test_a_cursor_before_the_first_partition(wire, topic):
     assert [code(row) for row in wire.call("DescribeTopicPartitions", body)["Topics"]] == ["INVALID_REQUEST"]
 
 
-def test_no_keys_are_all_keys(wire, topic):
+def test_an_empty_key_list_describes_all_settings(wire, topic):
     resource = {"ResourceType": TOPIC, "ResourceName": topic, "ConfigurationKeys": []}
     assert wire.call("DescribeConfigs", {"Resources": [resource]})["Results"][0]["Configs"]
 
 
-def test_settings_of_what_is_no_topic_name(wire):
+def test_settings_of_an_invalid_topic_name(wire):
     setting = {"Name": "retention.ms", "ConfigOperation": 0, "Value": "1"}
     body = {"Resources": [{"ResourceType": TOPIC, "ResourceName": "b b", "Configs": [setting]}]}
     assert code(wire.call("IncrementalAlterConfigs", body)["Responses"][0]) == "INVALID_TOPIC_EXCEPTION"
@@ -77,7 +77,7 @@ def test_the_quorum_of_another_topic(wire):
 def test_an_offset_of_a_partition_that_is_not_there(wire, group, topic, name):  # noqa: F811
     rows = [{"PartitionIndex": index, "CommittedOffset": 5} for index in (99, 0, -1)]
     topics = [{"Name": topic, "Partitions": rows}, {"Name": f"{name}-none", "Partitions": rows[:1]}]
-    for member, expected in (("", "NONE"), ("nobody", "UNKNOWN_MEMBER_ID")):
+    for member, expected in (("", "NONE"), ("unknown", "UNKNOWN_MEMBER_ID")):
         generation = -1 if not member else 3
         body = {"GroupId": group, "GenerationIdOrMemberEpoch": generation, "MemberId": member, "Topics": topics}
         answer = wire.call("OffsetCommit", body, 9)["Topics"]

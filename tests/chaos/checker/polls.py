@@ -38,7 +38,7 @@ def skipped_poll(history):
             before = offset
 
 
-def read_and_gone(history):
+def vanished(history):
     """A consumed record is missing from the final log."""
     for event in history.of("poll"):
         for offset, name in event["r"]:
@@ -63,6 +63,6 @@ def unseen(history):
 ANOMALIES = {
     "non-monotonic poll": non_monotonic_poll,
     "skipped poll": skipped_poll,
-    "read and gone": read_and_gone,
+    "vanished": vanished,
     "unseen": unseen,
 }

@@ -27,9 +27,9 @@ import org.apache.kafka.common.serialization.StringSerializer;
 /**
  * The Java client's part of the load of tests/chaos: {@code ChaosLoad BOOTSTRAP TOPIC PARTITIONS JOURNAL}.
  *
- * <p>An idempotent producer, two members of a classic group and two of a KIP-848 group note what they do and see, one
- * JSON object a line. {@code up} is said after the first acknowledgement. A line on standard input ends the producer
- * (answered with {@code drained}), its end ends the rest.
+ * <p>An idempotent producer, two members of a classic group and two of a KIP-848 group record their operations as JSON
+ * lines. The program prints {@code up} after the first acknowledgement. A line on standard input stops the producer,
+ * which prints {@code drained}, and the end of the input stops the consumers.
  */
 public final class ChaosLoad {
     private static final String PADDING = ".".repeat(100);

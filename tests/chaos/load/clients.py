@@ -38,7 +38,7 @@ class Program:
             self.process.stdin.write(b"drain\n")
             self.process.stdin.flush()
 
-    def says(self, word, timeout):
+    def prints(self, word, timeout):
         """Whether the process prints the expected line before the timeout."""
         end = time.monotonic() + timeout
         while self.process.poll() is None and time.monotonic() < end:
@@ -77,7 +77,7 @@ class Load:
 
     def not_up(self, timeout):
         """Programs that got nothing acknowledged in time."""
-        return [item.name for item in self.programs if not item.says("up", timeout)]
+        return [item.name for item in self.programs if not item.prints("up", timeout)]
 
     def dead(self):
         """Returns the programs that exited prematurely."""
@@ -87,7 +87,7 @@ class Load:
         """Stops all producers; returns the programs whose producers did not end in time."""
         for item in self.programs:
             item.drain()
-        return [item.name for item in self.programs if not item.says("drained", timeout)]
+        return [item.name for item in self.programs if not item.prints("drained", timeout)]
 
     def stop(self):
         """Ends all; returns what went wrong."""

@@ -12,7 +12,7 @@ class Reassign(Fault):
     def begin(self):
         seen = self.world.cluster.metadata()
         if seen is None:
-            return "nothing: nobody answers"
+            return "skipped: no broker responds"
         members, topics = sorted(self.world.cluster.members), {}
         for (topic, index), row in seen[2].items():
             if topic == self.world.topic and self.dice.random() < 0.5:
@@ -20,10 +20,10 @@ class Reassign(Fault):
                 topics.setdefault(topic, []).append({"PartitionIndex": index, "Replicas": replicas})
         body = {"TimeoutMs": 5000, "Topics": [{"Name": name, "Partitions": rows} for name, rows in topics.items()]}
         answer = self.world.cluster.ask("AlterPartitionReassignments", body, 0, timeout=10) if topics else None
-        return f"{sum(map(len, topics.values()))} partitions to other replicas: {_told(answer)}"
+        return f"{sum(map(len, topics.values()))} partitions to other replicas: {_outcome(answer)}"
 
 
-def _told(answer):
+def _outcome(answer):
     return "no answer" if answer is None else f"error {answer['ErrorCode']}"
 
 
@@ -35,7 +35,7 @@ class Scale(Fault):
 
     @classmethod
     def refusal(cls, world):
-        return "" if world.spare else "no brokers to spare: all hosts belong to the cluster"
+        return "" if world.spare else "no spare brokers: all hosts belong to the cluster"
 
     def begin(self):
         cluster, new = self.world.cluster, list(self.world.spare)
@@ -52,7 +52,7 @@ class Scale(Fault):
         cluster = self.world.cluster
         missing = cluster.wait_whole(180)
         if missing:
-            raise AssertionError(f"more brokers are not whole: {missing}")
+            raise AssertionError(f"the cluster did not recover after scaling up: {missing}")
         self.world.ottla("cluster", "drain", *map(str, self.world.spare), "--execute")
         for number in self.world.spare:
             self.world.stop(number)
@@ -61,7 +61,7 @@ class Scale(Fault):
             cluster.brokers[number].disk.wipe()
         missing = cluster.wait_whole(180)
         if missing:
-            raise AssertionError(f"fewer brokers are not whole: {missing}")
+            raise AssertionError(f"the cluster did not recover after scaling down: {missing}")
 
 
 @fault("stranger")
@@ -78,5 +78,5 @@ class Stranger(Fault):
 
     def end(self):
         ended = not self.broker.is_running
-        self.world.note(f"the stranger {'ended by itself' if ended else 'was still there'}: {self.broker.output(1)}")
+        self.world.note(f"the foreign broker {'exited' if ended else 'was still running'}: {self.broker.output(1)}")
         self.broker.kill()

@@ -125,7 +125,7 @@ class Restart(Fault):
         self.number = self.members()[0]
         text = f"SIGTERM to {self.name(self.number)}"
         seconds = self.world.stop(self.number)
-        return f"{text}, gone after {seconds:.1f} s"
+        return f"{text}, exited after {seconds:.1f} s"
 
     def end(self):
         self.world.cluster.brokers[self.number].launch()
@@ -143,4 +143,4 @@ class Rolling(Fault):
             times.append(f"{self.world.stop(number):.1f} s")
             self.world.cluster.brokers[number].launch()
             self.world.cluster.wait_whole(120)
-        return f"SIGTERM to each in turn, gone after {', '.join(times)}"
+        return f"SIGTERM to each in turn, exited after {', '.join(times)}"

@@ -1,5 +1,5 @@
-/* Preloaded into a broker: its wall clock is off by as many nanoseconds as the file named by CHAOS_CLOCK says.
- * Monotonic clocks stay as they are, as with a real clock that is set. */
+/* Preloaded into a broker: its wall clock is offset by the nanoseconds in the file that CHAOS_CLOCK names.
+ * Monotonic clocks are unaffected, as when a real clock is stepped. */
 #define _GNU_SOURCE
 #include <fcntl.h>
 #include <stdint.h>

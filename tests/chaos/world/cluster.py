@@ -98,7 +98,7 @@ class Cluster:
         for number in sorted(self.members):
             missing = self._missing_for(number)
             if missing:
-                return f"broker {number} says: {missing}"
+                return f"broker {number} reports: {missing}"
         return ""
 
     def _missing_for(self, number):

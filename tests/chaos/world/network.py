@@ -59,7 +59,7 @@ class Network:
     def _tell(self):
         self.switch.stdin.write(json.dumps(links.encode(self.rules)) + "\n")
         self.switch.stdin.flush()
-        assert self.switch.stdout.readline() == "ok\n", "the switch is gone"
+        assert self.switch.stdout.readline() == "ok\n", "the switch has exited"
 
     def close(self):
         with contextlib.suppress(OSError):

@@ -127,7 +127,7 @@ class Cluster:
 
         return connect
 
-    def wait_gone(self, number, timeout=60):
+    def wait_unlisted(self, number, timeout=60):
         """Waits until the other brokers no longer list a broker."""
         end = time.monotonic() + timeout
         while time.monotonic() < end:

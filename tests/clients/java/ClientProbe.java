@@ -88,7 +88,7 @@ public final class ClientProbe {
         }
     }
 
-    /** Idempotent producers with every codec; keys, null values, headers and timestamps come back, in order. */
+    /** Idempotent producers with every codec; keys, null values, headers and timestamps round-trip in order. */
     private void roundtrip() throws Exception {
         create(4, Map.of("retention.ms", "-1"));
         for (String codec : CODECS) {
@@ -229,7 +229,7 @@ public final class ClientProbe {
         }
     }
 
-    /** A topic deleted and created again under a running producer's feet: the client follows the new topic id. */
+    /** A topic deleted and recreated while a producer runs: the client follows the new topic id. */
     private void recreate() throws Exception {
         create(1, Map.of());
         try (Admin admin = Admin.create(Connect.to(bootstrap)); KafkaProducer<byte[], byte[]> producer = producer("none")) {

@@ -88,7 +88,7 @@ public final class GroupProbe {
         }
     }
 
-    /** One owner per partition at a time, as the listeners see it, while members come and go; nothing is skipped. */
+    /** One owner per partition at a time, as the listeners see it, while members join and leave; nothing is skipped. */
     private void rebalance(Map<String, String> settings) throws Exception {
         fill(0, 600);
         Map<TopicPartition, String> owners = new ConcurrentHashMap<>();
@@ -205,7 +205,7 @@ public final class GroupProbe {
         return seen;
     }
 
-    /** Commits, sync and async, with metadata; a new member goes on from there; seek, pause and resume within a group. */
+    /** Commits, sync and async, with metadata; a new member resumes from them; seek, pause and resume within a group. */
     private void commits() throws Exception {
         fill(0, 60);
         TopicPartition first = new TopicPartition(name, 0);
@@ -233,7 +233,7 @@ public final class GroupProbe {
         }
     }
 
-    /** A static member that stops and comes back keeps its partitions; the other one notices nothing. */
+    /** A static member that restarts keeps its partitions, without a rebalance. */
     private void staticMember() throws Exception {
         fill(0, 60);
         Map<TopicPartition, String> owners = new ConcurrentHashMap<>();

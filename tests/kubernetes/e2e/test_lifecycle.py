@@ -57,8 +57,8 @@ def test_an_unwatched_namespace_can_be_deleted(release, cluster, name):
     """No finalizer may block the deletion of a namespace that no operator watches."""
     namespace = Namespace(name)
     namespace.create()
-    there = Cluster(namespace, "gone").create(replicas=1, storage={"ephemeral": True})
-    Topic(there, "gone").create(partitions=1, deletionPolicy="Delete")
+    there = Cluster(namespace, "doomed").create(replicas=1, storage={"ephemeral": True})
+    Topic(there, "doomed").create(partitions=1, deletionPolicy="Delete")
     namespace.destroy(120)
     assert not kubectl("get", "namespace", name, "--ignore-not-found")
 

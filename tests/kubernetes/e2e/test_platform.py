@@ -28,7 +28,7 @@ def test_pods_and_services_take_additions_that_leave_the_broker_alone(other_clus
     assert ".svc.cluster.local:9092" in mine.ottla("cluster", "info", "--bootstrap", "[::1]:9092")
 
 
-def test_every_program_obeys_a_stop_while_it_is_starting(release, image, name):
+def test_every_program_handles_sigterm_during_startup(release, image, name):
     """Each waits for a peer that never answers. A program that ignored SIGTERM would stay for the grace period."""
     commands = {
         "broker": ["/ottla", "broker", "--data-dir", "/data", "--set", "controller.quorum.bootstrap.servers=a.invalid:1,b.invalid:1"],

@@ -124,7 +124,7 @@ def test_a_thousand_topics(cluster, name):
     eventually(lambda: cluster.status()["partitions"]["total"] < 1000, 90)
 
 
-def test_a_topic_changes_hands_with_its_records_and_the_last_resource_deletes_it(cluster, topic, name):
+def test_a_topic_keeps_its_records_when_ownership_moves_and_the_last_resource_deletes_it(cluster, topic, name):
     topic.create(partitions=1, deletionPolicy="Delete").wait_ready()
     cluster.ottla("produce", topic.name, "payment")
     successor = Topic(cluster, f"a-{name}").create(topicName=topic.name, partitions=1, deletionPolicy="Delete")

@@ -87,10 +87,10 @@ func roundtrip(ctx context.Context) error {
 		for _, record := range fetches.Records() {
 			id := string(record.Key)
 			if !sent[id] {
-				return fmt.Errorf("%s came twice or was never sent", id)
+				return fmt.Errorf("%s was received twice or was never sent", id)
 			}
 			if len(record.Headers) != 1 || string(record.Headers[0].Value) != id || string(record.Value) != "value of "+id {
-				return fmt.Errorf("%s came back changed", id)
+				return fmt.Errorf("%s was received with different content", id)
 			}
 			delete(sent, id)
 		}

@@ -105,7 +105,8 @@ fn an_administrator_removes_a_static_member_by_its_name() {
     let mut harness = harness();
     let members = static_group(&mut harness);
     let instance = name(&members[1]);
-    let left = harness.leave("g", &[("", Some(&instance)), ("", Some("nobody")), ("wrong", Some(&instance))]);
+    let left =
+        harness.leave("g", &[("", Some(&instance)), ("", Some("unknown")), ("wrong", Some(&instance))]);
     ok(left[0].error);
     assert_eq!(left[1].error, ErrorCode::UnknownMemberId);
     assert_eq!(left[2].error, ErrorCode::UnknownMemberId);
