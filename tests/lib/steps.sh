@@ -86,6 +86,22 @@ run_pytest() { # arguments of pytest, in front of the caller's own
     "$PYTHON" -m pytest -p no:cacheprovider --durations=15 -n "${OTTLA_TEST_JOBS:-2}" --dist loadfile "$@" ${PYTEST_ARGS[@]+"${PYTEST_ARGS[@]}"})
 }
 
+# The process group of each step that runs in the background.
+declare -A BACKGROUND=()
+
+# Starts those of the steps that do not depend on timing, at the lowest priority.
+start_in_background() { # step...
+  local step
+  trap 'for group in "${BACKGROUND[@]}"; do kill -- "-$group" 2>/dev/null; done' EXIT
+  set -m
+  for step in "$@"; do
+    [ "$step" = seeds ] || [ "$step" = fuzz ] || continue
+    (renice -n 19 -p "$BASHPID" >/dev/null; "step_$step") >"$LOGS/$step.log" 2>&1 </dev/null &
+    BACKGROUND[$step]=$!
+  done
+  set +m
+}
+
 # The checks that a step skipped, a line each: "name: reason". Those of pytest are named after the step.
 skipped() { # step, log
   sed -nE "s/\x1b\[[0-9;]*m//g; s/^SKIPPED (\[[0-9]+\] )/$1: \1/p; s/^SKIPPED ([a-z-]+: )/\1/p" "$2"
