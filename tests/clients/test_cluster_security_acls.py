@@ -119,7 +119,7 @@ def cluster_id_of(cluster, broker):
         return call_private(admin, PEER_HANDSHAKE, HANDSHAKE)["cluster_id"]
 
 
-def test_a_broker_that_is_no_super_user_is_told_what_to_configure(tmp_path):
+def test_a_broker_that_is_no_super_user_logs_what_to_configure(tmp_path):
     with SecureCluster(tmp_path, "User:CN=admin") as cluster:
         broker = cluster.brokers[0].launch()
         cluster.brokers[1].launch()
