@@ -4,7 +4,7 @@
 
 use super::Authenticator;
 use super::listener::{ListenerCredentials, SaslListener};
-use super::outcomes::{Attempt, Outcome};
+use super::outcomes::{Attempt, AttemptResult};
 use crate::api::startup_gate::STARTUP_WAIT;
 use crate::network::{Request, Response, Retained};
 use bytes::Bytes;
@@ -24,7 +24,7 @@ use std::time::Duration;
 const PROVISIONAL_LIFETIME: Duration = Duration::from_secs(60);
 
 /// One request of a connection that is not, or no longer, authenticated.
-pub(super) struct Turn {
+pub(super) struct SaslRequest {
     authenticator: Arc<Authenticator>,
     listener: Arc<SaslListener>,
     request: Request,
@@ -35,7 +35,7 @@ pub(super) struct Turn {
     _retained: Retained,
 }
 
-impl Turn {
+impl SaslRequest {
     pub fn new(authenticator: Arc<Authenticator>, listener: Arc<SaslListener>, request: Request) -> Self {
         Self {
             established: request.connection.session().and_then(|session| session.lock().established()),
@@ -117,7 +117,7 @@ impl Turn {
 
     pub fn refuse_expired(self) -> Response {
         let user = self.request.connection.principal().name();
-        self.attempt(self.established).failed(Outcome::Expired, Some(user), "the session has expired");
+        self.attempt(self.established).failed(AttemptResult::Expired, Some(user), "the session has expired");
         Response::Close
     }
 
@@ -159,8 +159,11 @@ impl Turn {
         ];
         let lifetime_ms = limits.into_iter().flatten().min().map(|lifetime| lifetime.as_millis() as u64);
         self.session().open(mechanism, lifetime_ms.map(|lifetime_ms| now.now_ms.saturating_add(lifetime_ms)));
-        let outcome =
-            if self.established.is_some() { Outcome::Reauthenticated } else { Outcome::Authenticated };
+        let outcome = if self.established.is_some() {
+            AttemptResult::Reauthenticated
+        } else {
+            AttemptResult::Authenticated
+        };
         self.attempt(Some(mechanism)).succeeded(outcome);
         self.send_token(framing, done.token, lifetime_ms)
     }
@@ -206,7 +209,11 @@ impl Turn {
     }
 
     fn session(&self) -> MutexGuard<'_, Session> {
-        self.request.connection.session().expect("only a connection with a session has a turn").lock()
+        self.request
+            .connection
+            .session()
+            .expect("SASL requests are screened only on connections with a session")
+            .lock()
     }
 
     fn attempt(&self, mechanism: Option<Mechanism>) -> Attempt<'_> {
@@ -215,8 +222,11 @@ impl Turn {
     }
 
     fn record_failure(&self, mechanism: Option<Mechanism>, user: Option<&str>, reason: &str) {
-        let outcome =
-            if self.established.is_some() { Outcome::ReauthenticationFailed } else { Outcome::Failed };
+        let outcome = if self.established.is_some() {
+            AttemptResult::ReauthenticationFailed
+        } else {
+            AttemptResult::Failed
+        };
         self.attempt(mechanism).failed(outcome, user, reason);
     }
 }

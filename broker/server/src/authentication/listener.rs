@@ -1,7 +1,7 @@
 //! The credentials against which one listener verifies clients.
 
 use super::jwks::Jwks;
-use super::outcomes::Outcomes;
+use super::outcomes::AttemptCounters;
 use crate::config::{BrokerConfig, SaslListenerConfig};
 use crate::process::clock::Clock;
 use ottla_core::metadata::Image;
@@ -17,7 +17,7 @@ pub(super) struct SaslListener {
     /// True for the inter-broker listener of a cluster, which must authenticate while the broker starts.
     pub serves_brokers: bool,
     pub jwks: Option<Arc<Jwks>>,
-    pub outcomes: Outcomes,
+    pub outcomes: AttemptCounters,
     /// This broker's own login, with which brokers authenticate before any credential is stored.
     own_login: Option<Login>,
     own_credential: Option<ScramCredential>,
@@ -36,7 +36,7 @@ impl SaslListener {
             name: name.to_owned(),
             serves_brokers: broker.net.inter_broker_listener.as_deref() == Some(name),
             jwks: config.oauth.clone().map(|oauth| Jwks::new(name, oauth, clock)).transpose()?,
-            outcomes: Outcomes::new(config.mechanisms.keys().copied()),
+            outcomes: AttemptCounters::new(config.mechanisms.keys().copied()),
             config,
             own_login,
             own_credential,

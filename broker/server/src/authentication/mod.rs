@@ -20,7 +20,7 @@ use crate::metadata::Metadata;
 use crate::network::{BoxFuture, Request, Response};
 use crate::observability::metrics::Metrics;
 use crate::process::clock::Clock;
-use exchange::Turn;
+use exchange::SaslRequest;
 use listener::SaslListener;
 use ottla_protocol::{ApiKey, api};
 use ottla_security::sasl::{RequestKind, Verdict};
@@ -100,18 +100,18 @@ impl Authenticator {
     pub fn screen(self: &Arc<Self>, request: Request) -> Screened {
         let Some(session) = request.connection.session() else { return Screened::Passed(request) };
         let verdict = session.lock().admit(kind_of(&request), self.clock.now_ms());
-        let turn = |request: Request| {
+        let sasl = |request: Request| {
             let listener = self.listeners[request.listener()].clone();
-            Turn::new(self.clone(), listener, request)
+            SaslRequest::new(self.clone(), listener, request)
         };
         Screened::Answered(match verdict {
             Verdict::Pass => return Screened::Passed(request),
-            Verdict::Handshake => Box::pin(turn(request).handshake()),
+            Verdict::Handshake => Box::pin(sasl(request).handshake()),
             Verdict::Evaluate { mechanism, framing, exchange } => {
-                Box::pin(turn(request).evaluate(mechanism, framing, exchange))
+                Box::pin(sasl(request).evaluate(mechanism, framing, exchange))
             }
-            Verdict::Unexpected => Box::pin(turn(request).refuse_unexpected()),
-            Verdict::Expired => Box::pin(std::future::ready(turn(request).refuse_expired())),
+            Verdict::Unexpected => Box::pin(sasl(request).refuse_unexpected()),
+            Verdict::Expired => Box::pin(std::future::ready(sasl(request).refuse_expired())),
         })
     }
 }

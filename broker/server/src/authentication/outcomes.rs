@@ -17,7 +17,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 const USER_BYTES: usize = 200;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Outcome {
+pub(super) enum AttemptResult {
     Authenticated,
     Failed,
     Reauthenticated,
@@ -26,7 +26,7 @@ pub(super) enum Outcome {
     Expired,
 }
 
-impl Outcome {
+impl AttemptResult {
     const ALL: [Self; 5] = [
         Self::Authenticated,
         Self::Failed,
@@ -47,12 +47,13 @@ impl Outcome {
 }
 
 /// The counters of one listener. The mechanism is `None` for a failure outside of an exchange.
-pub(super) struct Outcomes(BTreeMap<(Option<Mechanism>, Outcome), AtomicU64>);
+pub(super) struct AttemptCounters(BTreeMap<(Option<Mechanism>, AttemptResult), AtomicU64>);
 
-impl Outcomes {
+impl AttemptCounters {
     pub fn new(mechanisms: impl Iterator<Item = Mechanism>) -> Self {
-        let keys = mechanisms.flat_map(|mechanism| Outcome::ALL.map(|outcome| (Some(mechanism), outcome)));
-        Self(keys.chain([(None, Outcome::Failed)]).map(|key| (key, AtomicU64::new(0))).collect())
+        let keys =
+            mechanisms.flat_map(|mechanism| AttemptResult::ALL.map(|outcome| (Some(mechanism), outcome)));
+        Self(keys.chain([(None, AttemptResult::Failed)]).map(|key| (key, AtomicU64::new(0))).collect())
     }
 }
 
@@ -65,7 +66,7 @@ pub(super) struct Attempt<'a> {
 }
 
 impl Attempt<'_> {
-    pub fn succeeded(&self, outcome: Outcome) {
+    pub fn succeeded(&self, outcome: AttemptResult) {
         static LIMIT: RepeatLimit = RepeatLimit::new();
         self.count(outcome);
         let (host, listener, mechanism) =
@@ -78,7 +79,7 @@ impl Attempt<'_> {
         }
     }
 
-    pub fn failed(&self, outcome: Outcome, user: Option<&str>, reason: &str) {
+    pub fn failed(&self, outcome: AttemptResult, user: Option<&str>, reason: &str) {
         self.count(outcome);
         let Some(suppressed) = self.audit.pass(self.connection, tracing::Level::INFO) else { return };
         tracing::info!(
@@ -93,7 +94,7 @@ impl Attempt<'_> {
         );
     }
 
-    fn count(&self, outcome: Outcome) {
+    fn count(&self, outcome: AttemptResult) {
         if let Some(counter) = self.listener.outcomes.0.get(&(self.mechanism, outcome)) {
             counter.fetch_add(1, Relaxed);
         }

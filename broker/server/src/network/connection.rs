@@ -142,11 +142,11 @@ impl Connection {
         self.shared.observer.connection_closed(&self.info.listener, end.reason());
         end.log(&self.info);
         let socket = self.stream.into_socket();
-        if let Some(farewell) = end.farewell() {
+        if let Some(final_bytes) = end.final_bytes() {
             // Closing with unread input sends a reset, which could discard the last responses. The future is
             // boxed so that idle connections do not carry its buffer and timer.
             drop((self.reader, self.charging));
-            Box::pin(linger(socket, farewell)).await;
+            Box::pin(linger(socket, final_bytes)).await;
         }
     }
 

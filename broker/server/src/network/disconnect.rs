@@ -56,7 +56,7 @@ impl Disconnect {
     }
 
     /// The last bytes to send if the peer must receive everything before the close; `None` closes at once.
-    pub(super) fn farewell(&self) -> Option<&'static [u8]> {
+    pub(super) fn final_bytes(&self) -> Option<&'static [u8]> {
         match self {
             Self::Length(length) if length.is_tls_handshake() => Some(&UNEXPECTED_MESSAGE_ALERT),
             Self::Drained | Self::Handler | Self::Handshake(HandshakeError::Io(_)) => Some(&[]),
@@ -85,12 +85,12 @@ impl Disconnect {
     }
 }
 
-/// Sends `farewell`, then discards input until the peer closes or [`LINGER`] expires.
-pub(super) async fn linger(mut stream: TcpStream, farewell: &[u8]) {
+/// Sends `final_bytes`, then discards input until the peer closes or [`LINGER`] expires.
+pub(super) async fn linger(mut stream: TcpStream, final_bytes: &[u8]) {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     let drain = async {
         let mut rest = [0; 4096];
-        if stream.write_all(farewell).await.is_ok() && stream.shutdown().await.is_ok() {
+        if stream.write_all(final_bytes).await.is_ok() && stream.shutdown().await.is_ok() {
             while matches!(stream.read(&mut rest).await, Ok(bytes) if bytes > 0) {}
         }
     };

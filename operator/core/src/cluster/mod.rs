@@ -18,7 +18,7 @@ pub use pods::{NetworkPolicySpec, PodTemplate};
 pub use security::{Authorization, CaSpec, IssuerRef, Tls};
 pub use services::{IpFamily, IpFamilyPolicy, ServiceTemplate, Services};
 pub use status::{
-    BrokerStatus, CaPhase, CaStatus, ClusterStatus, ListenerStatus, PartitionCounts, StepStatus, TlsMode,
+    BrokerPodStatus, CaPhase, CaStatus, ClusterStatus, ListenerStatus, PartitionCounts, StepStatus, TlsMode,
     TlsStatus,
 };
 pub use storage::{Retention, RetentionPolicy, Storage, UpdateStrategy};

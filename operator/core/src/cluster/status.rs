@@ -51,7 +51,7 @@ pub struct ClusterStatus {
     pub voters: Vec<i32>,
     /// State of each broker, ordered by id.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub brokers: Vec<BrokerStatus>,
+    pub brokers: Vec<BrokerPodStatus>,
     /// Partition counts across all topics.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub partitions: Option<PartitionCounts>,
@@ -155,7 +155,7 @@ pub enum CaPhase {
 /// Observed state of one broker.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
-pub struct BrokerStatus {
+pub struct BrokerPodStatus {
     /// Broker id, which equals the ordinal of the pod.
     pub id: i32,
     /// Name of the broker's pod.

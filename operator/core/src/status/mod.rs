@@ -3,7 +3,7 @@
 mod conditions;
 
 use crate::certificates::{self, CaKind};
-use crate::cluster::{BrokerStatus, ClusterStatus, PartitionCounts, StepStatus, TlsMode, TlsStatus};
+use crate::cluster::{BrokerPodStatus, ClusterStatus, PartitionCounts, StepStatus, TlsMode, TlsStatus};
 use crate::names;
 use crate::observed::{BrokersView, Observed, PodView};
 use crate::plan::{Operation, Plan, WaitReason};
@@ -160,12 +160,12 @@ fn voters(view: &BrokersView) -> Vec<i32> {
     view.brokers.iter().filter(|(_, broker)| broker.is_voter).map(|(id, _)| *id).collect()
 }
 
-fn brokers(observed: &Observed<'_>, plan: &Plan, before: &[BrokerStatus]) -> Vec<BrokerStatus> {
+fn brokers(observed: &Observed<'_>, plan: &Plan, before: &[BrokerPodStatus]) -> Vec<BrokerPodStatus> {
     let mut all: Vec<_> = observed.pods.iter().map(|(&id, pod)| broker(observed, plan, id, pod)).collect();
     if observed.pods.is_empty() || observed.cluster.spec.hibernate {
         // Stopped brokers stay in the status, which determines the size after hibernation.
         let stopped = before.iter().filter(|broker| !observed.pods.contains_key(&broker.id));
-        all.extend(stopped.map(|broker| BrokerStatus {
+        all.extend(stopped.map(|broker| BrokerPodStatus {
             ready: false,
             in_sync: false,
             leaders: 0,
@@ -178,10 +178,10 @@ fn brokers(observed: &Observed<'_>, plan: &Plan, before: &[BrokerStatus]) -> Vec
     all
 }
 
-fn broker(observed: &Observed<'_>, plan: &Plan, id: i32, pod: &PodView) -> BrokerStatus {
+fn broker(observed: &Observed<'_>, plan: &Plan, id: i32, pod: &PodView) -> BrokerPodStatus {
     let view = observed.brokers.as_ref().ok().and_then(|view| view.brokers.get(&id));
     let reason = plan.restarts.iter().find(|(broker, _)| *broker == id).map(|(_, reason)| reason.clone());
-    BrokerStatus {
+    BrokerPodStatus {
         id,
         pod: pod.name.clone(),
         directory_id: view.map(|view| view.directory_id.clone()),

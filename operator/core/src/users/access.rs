@@ -43,14 +43,14 @@ impl AccessChanges {
 
 /// The entries that a principal should have. The default is none at all.
 #[derive(Debug, Default)]
-pub(super) struct Wanted {
+pub(super) struct DesiredAccess {
     mechanism: Option<ScramMechanism>,
     acls: BTreeSet<Acl>,
     quotas: BTreeMap<QuotaKey, f64>,
 }
 
-impl Wanted {
-    pub(super) fn by(user: &User) -> Self {
+impl DesiredAccess {
+    pub(super) fn of(user: &User) -> Self {
         Self {
             mechanism: user.scram_mechanism(),
             acls: acls_of(&user.spec.acls, &user.principal()),
@@ -76,7 +76,7 @@ impl Difference {
     pub(super) fn new(
         principal: &Principal,
         managed: &Managed,
-        wanted: &Wanted,
+        wanted: &DesiredAccess,
         password: Option<Password>,
         view: &AccessView,
     ) -> Self {

@@ -1,7 +1,7 @@
 //! The contents of a User's Secret: single values, and complete settings for Java and librdkafka clients.
 
 use super::UsersView;
-use super::status::{Outcome, Reason};
+use super::status::{Reason, UserState};
 use crate::certificates::CA_CERTIFICATE;
 use crate::cluster::{AuthenticationType, Cluster, ListenerStatus};
 use crate::config::{self, Properties};
@@ -34,7 +34,10 @@ pub(super) enum Credential {
 type Values = BTreeMap<&'static str, String>;
 
 /// The listener that the Secret describes. A User without authentication does not need one.
-pub(super) fn listener<'a>(user: &User, cluster: &'a Cluster) -> Result<Option<&'a ListenerStatus>, Outcome> {
+pub(super) fn listener<'a>(
+    user: &User,
+    cluster: &'a Cluster,
+) -> Result<Option<&'a ListenerStatus>, UserState> {
     let accepted: &[_] = match user.method() {
         Some(Method::ScramSha256 | Method::ScramSha512) => {
             &[AuthenticationType::Scram, AuthenticationType::Plain]

@@ -1,8 +1,8 @@
 //! Plans the steps for one User.
 
-use super::access::{Difference, Wanted};
+use super::access::{DesiredAccess, Difference};
 use super::secret::{self, ClientSecret};
-use super::status::{Outcome, Reason};
+use super::status::{Reason, UserState};
 use super::{UserPlan, UsersView, validate};
 use crate::dependent::{ClusterState, Dependent};
 use crate::user::{DeletionPolicy, User, UserStatus};
@@ -57,7 +57,7 @@ pub(super) fn plan(
     }
 }
 
-fn check_owner(user: &User, other_owner: Option<&User>) -> Result<(), Outcome> {
+fn check_owner(user: &User, other_owner: Option<&User>) -> Result<(), UserState> {
     let Some(owner) = other_owner else { return Ok(()) };
     Err(Reason::Conflict.because(format!(
         "User {} manages the principal {}",
@@ -66,18 +66,19 @@ fn check_owner(user: &User, other_owner: Option<&User>) -> Result<(), Outcome> {
     )))
 }
 
-fn wait(user: &User, outcome: &Outcome) -> UserPlan {
+fn wait(user: &User, outcome: &UserState) -> UserPlan {
     UserPlan { status: outcome.report(user, user.status.clone().unwrap_or_default()), ..UserPlan::default() }
 }
 
-fn release(user: &User, outcome: &Outcome) -> UserPlan {
+fn release(user: &User, outcome: &UserState) -> UserPlan {
     UserPlan { remove_finalizer: user.has_finalizer(), ..wait(user, outcome) }
 }
 
 /// Removes everything that the User created for a principal that it gives up.
 fn revoke(user: &User, principal: &Principal, view: &UsersView) -> UserPlan {
     let status = UserStatus { password_revision: None, ..user.status.clone().unwrap_or_default() };
-    let difference = Difference::new(principal, &status.managed, &Wanted::default(), None, &view.access);
+    let difference =
+        Difference::new(principal, &status.managed, &DesiredAccess::default(), None, &view.access);
     let reason = if user.is_deleted() { Reason::Deleting } else { Reason::Changing };
     let outcome = if difference.needs_authorization {
         authorization_disabled()
@@ -103,7 +104,8 @@ fn grant(user: &User, before: UserStatus, view: &UsersView) -> UserPlan {
     if password.is_some() || user.scram_mechanism().is_none() {
         status.password_revision = None;
     }
-    let difference = Difference::new(&principal, &status.managed, &Wanted::by(user), password, &view.access);
+    let difference =
+        Difference::new(&principal, &status.managed, &DesiredAccess::of(user), password, &view.access);
     let problem = problem.or_else(|| difference.needs_authorization.then(authorization_disabled));
     let outcome = problem.unwrap_or_else(|| ready(difference.foreign_acls));
     let mut plan = change(user, status, difference, &outcome);
@@ -130,7 +132,7 @@ fn password_to_send(
     (!exists || !is_current).then(|| current.password.clone())
 }
 
-fn change(user: &User, status: UserStatus, difference: Difference, outcome: &Outcome) -> UserPlan {
+fn change(user: &User, status: UserStatus, difference: Difference, outcome: &UserState) -> UserPlan {
     let Difference { changes, during, after, .. } = difference;
     let intent = (!changes.is_empty()).then(|| {
         let intent = UserStatus { managed: during, ..status.clone() };
@@ -140,7 +142,7 @@ fn change(user: &User, status: UserStatus, difference: Difference, outcome: &Out
     UserPlan { intent, changes, status, ..UserPlan::default() }
 }
 
-fn ready(foreign_acls: usize) -> Outcome {
+fn ready(foreign_acls: usize) -> UserState {
     Reason::Ready.because(match foreign_acls {
         0 => String::new(),
         count => {
@@ -149,6 +151,6 @@ fn ready(foreign_acls: usize) -> Outcome {
     })
 }
 
-fn authorization_disabled() -> Outcome {
+fn authorization_disabled() -> UserState {
     Reason::AuthorizationDisabled.because("ACLs cannot be changed until the Cluster has spec.authorization")
 }

@@ -1,7 +1,7 @@
 //! Builds the Secret of a User, keeping the password and the certificate that it already has.
 
 use super::client_settings::{self, Credential};
-use super::status::{Outcome, Reason};
+use super::status::{Reason, UserState};
 use super::{UsersView, validate};
 use crate::certificates::{self, text};
 use crate::dependent::Dependent;
@@ -32,7 +32,7 @@ pub(super) struct ClientSecret {
     pub password: Option<RevisedPassword>,
     pub certificate_not_after: Option<Time>,
     /// Why the Secret lacks the settings of a listener.
-    pub problem: Option<Outcome>,
+    pub problem: Option<UserState>,
 }
 
 pub(super) struct RevisedPassword {
@@ -48,7 +48,7 @@ pub fn cluster_of_secret(secret: &ObjectMeta) -> Option<&str> {
     label(names::CLUSTER_LABEL).filter(|_| is_ours)
 }
 
-pub(super) fn build(user: &User, view: &UsersView) -> Result<ClientSecret, Outcome> {
+pub(super) fn build(user: &User, view: &UsersView) -> Result<ClientSecret, UserState> {
     let existing = own_secret(user, view)?;
     let credential = match (user.scram_mechanism(), user.method()) {
         (Some(mechanism), _) => Credential::Password(mechanism, password(user, existing, view)?),
@@ -75,7 +75,7 @@ pub(super) fn build(user: &User, view: &UsersView) -> Result<ClientSecret, Outco
 }
 
 /// The existing Secret, which may stem from an earlier User of the same name.
-fn own_secret<'a>(user: &User, view: &'a UsersView) -> Result<Option<&'a Secret>, Outcome> {
+fn own_secret<'a>(user: &User, view: &'a UsersView) -> Result<Option<&'a Secret>, UserState> {
     let name = user.secret_name();
     let is_own = |secret: &Secret| {
         cluster_of_secret(&secret.metadata) == Some(user.cluster_name())
@@ -109,7 +109,7 @@ fn with_values(user: &User, existing: Option<&Secret>, values: BTreeMap<&str, St
     secret
 }
 
-fn password(user: &User, existing: Option<&Secret>, view: &UsersView) -> Result<Password, Outcome> {
+fn password(user: &User, existing: Option<&Secret>, view: &UsersView) -> Result<Password, UserState> {
     let (source, found) = match user.password_from() {
         Some(SecretKeyRef { name, key }) => {
             let secret = view.secrets.get(name);
@@ -150,7 +150,7 @@ fn certificate(
     user: &User,
     existing: Option<&Secret>,
     view: &UsersView,
-) -> Result<IssuedCertificate, Outcome> {
+) -> Result<IssuedCertificate, UserState> {
     let unavailable = |why: &str| Reason::CertificateUnavailable.because(why);
     let ca = view
         .clients_ca

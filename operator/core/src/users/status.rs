@@ -24,18 +24,18 @@ pub enum Reason {
 
 /// A reason with the message for the administrator.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Outcome {
+pub(super) struct UserState {
     pub reason: Reason,
     pub message: String,
 }
 
 impl Reason {
-    pub(super) fn because(self, message: impl Into<String>) -> Outcome {
-        Outcome { reason: self, message: message.into() }
+    pub(super) fn because(self, message: impl Into<String>) -> UserState {
+        UserState { reason: self, message: message.into() }
     }
 }
 
-impl Outcome {
+impl UserState {
     /// Sets the condition of `status` for the current generation of `user`.
     pub(super) fn report(&self, user: &User, mut status: UserStatus) -> UserStatus {
         let (generation, reason) = (user.metadata.generation, format!("{:?}", self.reason));

@@ -1,6 +1,6 @@
 //! Rejects Users that are malformed or would gain a privileged identity.
 
-use super::status::{Outcome, Reason};
+use super::status::{Reason, UserState};
 use crate::cluster::Cluster;
 use crate::names;
 use crate::user::{AclRule, Method, User};
@@ -11,7 +11,7 @@ use std::net::IpAddr;
 /// The longest common name that X.509 allows.
 const COMMON_NAME_BYTES: usize = 64;
 
-pub(super) fn check(user: &User, cluster: &Cluster) -> Result<(), Outcome> {
+pub(super) fn check(user: &User, cluster: &Cluster) -> Result<(), UserState> {
     let principal = user.principal();
     check_principal(&principal, cluster).map_err(|why| Reason::ReservedPrincipal.because(why))?;
     check_name(user).map_err(|why| Reason::Invalid.because(format!("spec.userName: {why}")))?;

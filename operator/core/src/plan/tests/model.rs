@@ -3,7 +3,7 @@
 
 use super::model_security::Security;
 use super::{Disruption, Plan, Step};
-use crate::cluster::{BrokerStatus, Cluster, ClusterSpec, ClusterStatus, RetentionPolicy};
+use crate::cluster::{BrokerPodStatus, Cluster, ClusterSpec, ClusterStatus, RetentionPolicy};
 use crate::objects::StatefulSetShape;
 use crate::observed::{
     BrokerView, BrokersView, ClaimView, Observed, PartitionView, PermitScope, PodView, StatefulSetView,
@@ -457,7 +457,7 @@ impl Model {
         if seen.is_empty() || self.cluster.spec.hibernate {
             seen.extend(self.status().brokers.iter().map(|broker| broker.id));
         }
-        let recorded = seen.into_iter().map(|id| BrokerStatus { id, ..Default::default() });
+        let recorded = seen.into_iter().map(|id| BrokerPodStatus { id, ..Default::default() });
         self.status().brokers = recorded.collect();
     }
 
