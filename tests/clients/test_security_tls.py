@@ -316,6 +316,7 @@ def test_certificates_are_reloaded_and_bad_ones_are_not(secured, pki):
         expires = ssl.cert_time_to_seconds(openssl("x509", "-in", renewed[1].certificate, "-noout", "-enddate")[9:-1])
     series = 'ottla_tls_certificate_expiration_timestamp_seconds{listener="SECRET",store="keystore"'
     assert [int(value) for key, value in scrape(secured).items() if key.startswith(series)] == [expires]
+    assert any(key.startswith("ottla_tls_certificate_not_before_timestamp_seconds{") for key in scrape(secured))
     await_log(secured, "cannot reload", "does not belong to the certificate")
 
 

@@ -7,7 +7,7 @@ from confluent_kafka import KafkaException
 
 from conftest import SPEC
 from harness.cluster import Cluster, Topic
-from harness.kubectl import condition, is_ready
+from harness.kubectl import condition, is_ready, kubectl
 from harness.security import SCRAM, put_secret, secret, send
 from harness.waiting import eventually
 
@@ -38,7 +38,7 @@ def outcome(settings):
         return str(error)
 
 
-def test_a_user_is_created_before_its_cluster_changes_its_password_and_is_deleted(secure, tmp_path):
+def test_a_user_is_created_before_its_cluster_changes_its_password_and_is_deleted(secure, release, tmp_path):
     namespace = secure.namespace
 
     def settings(name):
@@ -52,6 +52,8 @@ def test_a_user_is_created_before_its_cluster_changes_its_password_and_is_delete
 
     namespace.apply([manifest(secure, "shop", quotas={"producerByteRate": 1_000_000}), manifest(secure, "app", "tls")])
     eventually(lambda: condition(namespace.get("ottlauser", "shop"), "Ready")[1] == "ClusterMissing")
+    pods = [f"/api/v1/namespaces/{pod['metadata']['namespace']}/pods/{pod['metadata']['name']}" for pod in release.operator_pods()]
+    eventually(lambda: any("ottla_operator_users_not_ready{" in kubectl("get", "--raw", f"{pod}:8080/proxy/metrics") for pod in pods))
     secure.create(**secure.spec)
     topic = Topic(secure, "user-orders").create()
     eventually(lambda: all(is_ready(namespace.get("ottlauser", name)) for name in ("shop", "app")), 240)
