@@ -43,7 +43,7 @@ impl Controller {
         match (preference, known) {
             (Preference::Barred, _) if !is_voter => Err(ApiError::new(
                 ErrorCode::VoterNotFound,
-                format!("Broker {id} with directory {directory} does not vote."),
+                format!("Broker {id} with directory {directory} is not a voter."),
             )),
             (Preference::Barred, _) if voters.len() == 1 => {
                 Err(ApiError::new(ErrorCode::InvalidRequest, "The last voter cannot be removed."))

@@ -53,7 +53,7 @@ pub(super) async fn change_voters(context: &Context, change: VoterChange) -> Res
     let should_vote = preference == Preference::Wanted;
     let applied = metadata.wait_until(|image| image.membership().voters.contains(&node) == should_vote);
     tokio::time::timeout(change.timeout.min(MAX_TIMEOUT), applied).await.map_err(|_| {
-        let what = if should_vote { "does not vote yet: it has to catch up" } else { "still votes" };
+        let what = if should_vote { "is not a voter yet: it has to catch up" } else { "is still a voter" };
         ApiError::new(
             ErrorCode::RequestTimedOut,
             format!("Broker {broker} {what}; the change remains pending."),
