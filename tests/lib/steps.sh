@@ -89,13 +89,13 @@ run_pytest() { # arguments of pytest, in front of the caller's own
 # The process group of each step that runs in the background.
 declare -A BACKGROUND=()
 
-# Starts those of the steps that do not depend on timing, at the lowest priority.
+# Starts those of the steps that do not depend on timing, at the lowest priority and at most once.
 start_in_background() { # step...
   local step
   trap 'for group in "${BACKGROUND[@]}"; do kill -- "-$group" 2>/dev/null; done' EXIT
   set -m
   for step in "$@"; do
-    [ "$step" = seeds ] || [ "$step" = fuzz ] || continue
+    [[ $step =~ ^(seeds|fuzz)$ && -z ${BACKGROUND[$step]:-} ]] || continue
     (renice -n 19 -p "$BASHPID" >/dev/null; "step_$step") >"$LOGS/$step.log" 2>&1 </dev/null &
     BACKGROUND[$step]=$!
   done
