@@ -12,14 +12,21 @@ from harness.wire import create_topic as create
 from harness.wire import list_offset
 
 _COUNTER = itertools.count(1)
+_IS_SECURE_SUITE = os.environ.get("OTTLA_TEST_SECURITY") == "SASL_SSL"
 
 
 def pytest_configure(config):
     config.addinivalue_line("markers", "ottla_only(reason): about something Apache Kafka does otherwise")
     config.addinivalue_line("markers", "needs(*apis): runs only where the broker advertises these APIs")
     config.addinivalue_line("markers", "root: needs root (mounts)")
-    if os.environ.get("OTTLA_TEST_SECURITY") == "SASL_SSL":
+    if _IS_SECURE_SUITE:
         config.add_cleanup(secure_suite.enable().cleanup)
+
+
+def pytest_collection_modifyitems(items):
+    """The tests of security configure their own listeners, so the secure suite leaves them out."""
+    if _IS_SECURE_SUITE:
+        items[:] = [item for item in items if "security" not in item.path.name]
 
 
 @pytest.fixture(scope="session")
