@@ -5,6 +5,7 @@
 
 pub mod authorizer;
 pub mod controller;
+pub mod coordinator;
 pub mod diagnostics;
 pub mod fail_point;
 pub mod fetch_session;
@@ -15,3 +16,4 @@ pub mod placement;
 pub mod quorum;
 pub mod quota;
 pub mod replication;
+pub mod transaction;

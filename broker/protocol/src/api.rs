@@ -104,11 +104,11 @@ apis! {
     DeleteRecords = 21, 0..=2, flexible 2, Served;
     InitProducerId = 22, 0..=5, flexible 2, Served;
     OffsetForLeaderEpoch = 23, 2..=4, flexible 4, Served;
-    AddPartitionsToTxn = 24, 0..=5, flexible 3, Planned;
-    AddOffsetsToTxn = 25, 0..=4, flexible 3, Planned;
-    EndTxn = 26, 0..=5, flexible 3, Planned;
-    WriteTxnMarkers = 27, 1..=2, flexible 1, Planned;
-    TxnOffsetCommit = 28, 0..=5, flexible 3, Planned;
+    AddPartitionsToTxn = 24, 0..=5, flexible 3, Served;
+    AddOffsetsToTxn = 25, 0..=4, flexible 3, Served;
+    EndTxn = 26, 0..=5, flexible 3, Served;
+    WriteTxnMarkers = 27, 1..=2, flexible 1, Served;
+    TxnOffsetCommit = 28, 0..=5, flexible 3, Served;
     DescribeAcls = 29, 1..=3, flexible 2, Served;
     CreateAcls = 30, 1..=3, flexible 2, Served;
     DeleteAcls = 31, 1..=3, flexible 2, Served;

@@ -316,6 +316,7 @@ impl Base {
             }),
             groups,
             group_metrics,
+            transactions: Arc::default(),
             levels,
             authorization,
             fetch_sessions: Mutex::new(Cache::new(limits, rand::random())),

@@ -15,6 +15,7 @@ mod bootstrap;
 mod broker;
 mod cleaner;
 pub mod config;
+mod coordinator;
 mod fetcher;
 mod groups;
 mod membership;
@@ -28,6 +29,7 @@ mod quotas;
 mod replicas;
 mod rpc;
 mod tls;
+mod transactions;
 
 pub use bootstrap::error::StartError;
 pub use broker::{Broker, run};

@@ -3,10 +3,13 @@
 /// The topic that stores consumer groups and their committed offsets.
 pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
+/// The topic that stores the state of each transactional id.
+pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
+
 /// Each internal topic with the prefix of the broker settings that configure it.
 pub const INTERNAL_TOPICS: [(&str, &str); 3] = [
     (OFFSETS_TOPIC, "offsets.topic"),
-    ("__transaction_state", "transaction.state.log"),
+    (TRANSACTIONS_TOPIC, "transaction.state.log"),
     ("__share_group_state", "share.coordinator.state.topic"),
 ];
 

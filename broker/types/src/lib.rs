@@ -13,14 +13,16 @@ pub mod random;
 pub mod scram;
 pub mod security;
 pub mod settings;
+mod transaction;
 
 pub use error_code::ErrorCode;
 pub use ids::{
     BrokerEpoch, BrokerId, DirectoryId, InvalidUuid, LeaderEpoch, PartitionEpoch, ProducerEpoch, ProducerId,
     TopicId, TopicIdPartition, TopicPartition, base64_uuid,
 };
-pub use internal_topics::{INTERNAL_TOPICS, OFFSETS_TOPIC, is_internal_topic};
+pub use internal_topics::{INTERNAL_TOPICS, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, is_internal_topic};
 pub use permit::SingleReplicaPolicy;
+pub use transaction::{ProducerIdAndEpoch, TransactionVersion};
 pub use uuid::Uuid;
 
 /// Milliseconds since the Unix epoch: record timestamps and wall-clock time handed to pure code.

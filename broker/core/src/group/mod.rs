@@ -33,16 +33,3 @@ pub use topics::{NoTopics, Topic, Topics};
 /// Invariant checks scan at most this many members, partitions or offsets, so that debug builds can still
 /// serve large groups. Beyond that size, only the constant-time assertions run.
 const MAX_CHECKED_ENTRIES: usize = 32;
-
-/// Maps a group to its partition of `__consumer_offsets` with Java's `String.hashCode`, as Kafka does.
-///
-/// # Panics
-/// Panics if `partitions` is not positive.
-#[must_use]
-pub fn partition_for(group_id: &str, partitions: i32) -> i32 {
-    assert!(partitions > 0, "__consumer_offsets has no partitions");
-    let hash =
-        group_id.encode_utf16().fold(0_i32, |hash, unit| hash.wrapping_mul(31).wrapping_add(i32::from(unit)));
-    // Kafka's `Utils.abs` maps `i32::MIN` to zero.
-    hash.checked_abs().unwrap_or(0) % partitions
-}

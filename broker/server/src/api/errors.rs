@@ -69,6 +69,7 @@ macro_rules! codes {
 }
 
 codes! {
+    AddOffsetsToTxnResponse: error_code;
     AddRaftVoterResponse: error_code;
     AlterClientQuotasResponse: [entries];
     AlterConfigsResponse: [responses];
@@ -96,6 +97,7 @@ codes! {
     DescribeTransactionsResponse: [transaction_states];
     DescribeUserScramCredentialsResponse: error_code [results];
     ElectLeadersResponse: error_code [replica_election_results / partition_result];
+    EndTxnResponse: error_code;
     FindCoordinatorResponse: error_code [coordinators];
     HeartbeatResponse: error_code;
     IncrementalAlterConfigsResponse: [responses];
@@ -117,8 +119,27 @@ codes! {
     SaslAuthenticateResponse: error_code;
     SaslHandshakeResponse: error_code;
     SyncGroupResponse: error_code;
+    TxnOffsetCommitResponse: [topics / partitions];
     UnregisterBrokerResponse: error_code;
     UpdateFeaturesResponse: error_code [results];
+}
+
+impl ErrorCodes for AddPartitionsToTxnResponse {
+    fn each_code(&self, visit: &mut dyn FnMut(i16)) {
+        visit(self.error_code);
+        let batched = self.results_by_transaction.iter().flat_map(|transaction| &transaction.topic_results);
+        let topics = batched.chain(&self.results_by_topic_v3_and_below);
+        topics
+            .flat_map(|topic| &topic.results_by_partition)
+            .for_each(|item| visit(item.partition_error_code));
+    }
+}
+
+impl ErrorCodes for WriteTxnMarkersResponse {
+    fn each_code(&self, visit: &mut dyn FnMut(i16)) {
+        let topics = self.markers.iter().flat_map(|marker| &marker.topics);
+        topics.flat_map(|topic| &topic.partitions).for_each(|item| visit(item.error_code));
+    }
 }
 
 #[cfg(test)]

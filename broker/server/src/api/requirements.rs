@@ -67,6 +67,11 @@ fn requirement(key: ApiKey) -> Option<Requirement> {
         | DescribeGroups
         | ConsumerGroupDescribe
         | DeleteGroups
+        | AddPartitionsToTxn
+        | AddOffsetsToTxn
+        | EndTxn
+        | WriteTxnMarkers
+        | TxnOffsetCommit
         | ListTransactions
         | DescribeTransactions => Requirement::PerResource,
         _ => return None,

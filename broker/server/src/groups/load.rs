@@ -1,72 +1,30 @@
-//! Loads a shard by replaying its partition of `__consumer_offsets`.
+//! Replays a partition of `__consumer_offsets` into its shard.
 
 use super::shard::Shard;
-use crate::network::LogLimit;
-use bytes::Bytes;
+use crate::coordinator::load::Replay;
+use crate::replicas::Partition;
 use ottla_core::group::records::{Decoded, Record};
-use ottla_records::{RecordBatch, split};
+use ottla_records::RecordBatch;
 use ottla_types::{Offset, ProducerId, limits};
 use std::sync::Arc;
-use std::time::Duration;
-use tokio::sync::Semaphore;
 
-const READ_BYTES: u64 = 4 << 20;
-/// Shards that load at a time; each needs a read buffer.
-pub(super) const CONCURRENT_LOADS: usize = 2;
+impl Replay for Shard {
+    const CONTENTS: &'static str = "groups";
 
-/// The pause before a failed load is tried again.
-const RETRY_BACKOFF: Duration = Duration::from_secs(1);
-
-/// Replays the log and opens the shard for requests. After a failed read the replay continues from there, for as long
-/// as this broker leads the partition; meanwhile its groups get `COORDINATOR_LOAD_IN_PROGRESS`.
-pub async fn load(shard: Arc<Shard>, loads: Arc<Semaphore>) {
-    let mut offset = 0;
-    while shard.is_current() {
-        let permit = loads.acquire().await;
-        let loading = shard.clone();
-        let attempt = ottla_runtime::spawn_blocking(move || {
-            let replayed = replay_from(&loading, &mut offset);
-            replayed.inspect(|_| loading.loaded()).map_err(|error| (error, offset))
-        });
-        match attempt.await {
-            Ok(Ok(records)) => return tracing::debug!(%shard, records, "groups loaded"),
-            Ok(Err((error, reached))) => {
-                static LIMIT: LogLimit = LogLimit::new();
-                if let Some(suppressed) = LIMIT.pass() {
-                    tracing::error!(%shard, error, suppressed, "cannot load groups; retrying");
-                }
-                offset = reached;
-            }
-            Err(_) => return,
-        }
-        drop(permit);
-        tokio::time::sleep(RETRY_BACKOFF).await;
+    fn replica(&self) -> &Partition {
+        self.replica()
     }
-}
 
-fn replay_from(shard: &Shard, position: &mut Offset) -> Result<u64, String> {
-    let mut records = 0;
-    loop {
-        let mut offset = *position;
-        let slice = {
-            let state = shard.replica().lock();
-            let mut log = state.log().map_err(|error| error.to_string())?;
-            let end = log.log_end_offset();
-            offset = offset.max(log.log_start_offset());
-            if offset >= end {
-                return Ok(records);
-            }
-            log.read(offset, READ_BYTES, true, end).map_err(|error| error.to_string())?
-        };
-        let bytes = Bytes::from(slice.read().map_err(|error| error.to_string())?);
-        for batch in split(bytes) {
-            let batch = batch.map_err(|error| error.to_string())?;
-            records += replay_batch(shard, &batch, offset)?;
-            *position = batch.header.next_offset();
-        }
-        if *position <= offset {
-            return Err(format!("nothing can be read at offset {offset}"));
-        }
+    fn is_current(&self) -> bool {
+        self.is_current()
+    }
+
+    fn replay_batch(&self, batch: &RecordBatch, from: Offset) -> Result<u64, String> {
+        replay_batch(self, batch, from)
+    }
+
+    fn finish_loading(self: &Arc<Self>) {
+        self.loaded();
     }
 }
 

@@ -15,18 +15,19 @@ pub use metrics::GroupMetrics;
 pub use shard::{RebalanceReply, Shard};
 
 use crate::config::BrokerConfig;
+use crate::coordinator::StateTopic;
+use crate::coordinator::load::{CONCURRENT_LOADS, load};
 use crate::membership::registration::Registration;
 use crate::metadata::Metadata;
 use crate::network::LogLimit;
 use crate::process::clock::Clock;
-use crate::replicas::Replicas;
+use crate::replicas::{Partition, Replicas};
 use arc_swap::ArcSwap;
-use ottla_core::controller::{CreateTopic, Reply, Request};
 use ottla_core::diagnostics::Message;
 use ottla_core::group::coordinator::{MemoryQuota, PROGRESS_INTERVAL_MS};
-use ottla_core::group::{Counters, GroupSettings, partition_for};
+use ottla_core::group::{Counters, GroupSettings};
 use ottla_core::metadata::Image;
-use ottla_types::{BrokerId, ErrorCode, LeaderEpoch, OFFSETS_TOPIC, TopicId, broker_key};
+use ottla_types::{ErrorCode, LeaderEpoch, TopicId, broker_key};
 use parking_lot::{Mutex, RwLock};
 use shard::ShardContext;
 use std::collections::BTreeMap;
@@ -79,7 +80,7 @@ impl GroupCoordinator {
             shards: RwLock::default(),
             retired: Mutex::default(),
             quota,
-            loads: Arc::new(Semaphore::new(load::CONCURRENT_LOADS)),
+            loads: Arc::new(Semaphore::new(CONCURRENT_LOADS)),
         })
     }
 
@@ -99,50 +100,12 @@ impl GroupCoordinator {
     /// `CoordinatorNotAvailable` until `__consumer_offsets` exists, `NotCoordinator` if the shard is on
     /// another broker.
     pub fn shard_of(&self, image: &Image, group_id: &str) -> Result<Arc<Shard>, ErrorCode> {
-        let index = partition_of(image, group_id).ok_or(ErrorCode::CoordinatorNotAvailable)?;
+        let index = StateTopic::GROUPS.partition_of(image, group_id)?;
         self.shards.read().get(&index).cloned().ok_or(ErrorCode::NotCoordinator)
     }
 
     pub fn shards(&self) -> Vec<Arc<Shard>> {
         self.shards.read().values().cloned().collect()
-    }
-
-    /// Finds the broker that coordinates a group, creating `__consumer_offsets` if necessary.
-    ///
-    /// # Errors
-    /// `CoordinatorNotAvailable` while the partition has no leader.
-    pub async fn coordinator_of(&self, group_id: &str) -> Result<BrokerId, ErrorCode> {
-        let mut image = self.context.metadata.image();
-        if image.topic_id(OFFSETS_TOPIC).is_none() {
-            self.create_topic().await?;
-            image = self.context.metadata.image();
-        }
-        let index = partition_of(&image, group_id).ok_or(ErrorCode::CoordinatorNotAvailable)?;
-        let topic = image.topic_by_name(OFFSETS_TOPIC).ok_or(ErrorCode::CoordinatorNotAvailable)?;
-        let leader = topic.partition(index).map_or(BrokerId::NONE, |partition| partition.leader);
-        if leader.is_none() { Err(ErrorCode::CoordinatorNotAvailable) } else { Ok(leader) }
-    }
-
-    async fn create_topic(&self) -> Result<(), ErrorCode> {
-        static LIMIT: LogLimit = LogLimit::new();
-        let topic = CreateTopic::with_defaults(OFFSETS_TOPIC);
-        match self
-            .context
-            .metadata
-            .submit(Request::CreateTopics { topics: vec![topic], validate_only: false })
-            .await
-        {
-            Ok(Reply::CreateTopics(results)) => match results.into_iter().next() {
-                Some((_, Err(error))) if error.code != ErrorCode::TopicAlreadyExists => {
-                    if LIMIT.pass().is_some() {
-                        tracing::warn!(%error, "{OFFSETS_TOPIC} cannot be created yet; see offsets.topic.replication.factor");
-                    }
-                    Err(ErrorCode::CoordinatorNotAvailable)
-                }
-                _ => Ok(()),
-            },
-            Ok(_) | Err(_) => Err(ErrorCode::CoordinatorNotAvailable),
-        }
     }
 
     /// Loads and unloads shards as the metadata changes, until the task is aborted.
@@ -157,8 +120,10 @@ impl GroupCoordinator {
             self.delete_topic_offsets(&seen, &image).await;
             seen.clone_from(&image);
             self.unload_stale_shards().await;
-            for (index, epoch) in self.led_here(&image) {
-                self.load_shard(index, epoch);
+            for (replica, epoch) in
+                StateTopic::GROUPS.led_by(self.context.config.node_id, &image, &self.replicas)
+            {
+                self.load_shard(replica, epoch);
             }
             if published.changed().await.is_err() {
                 return;
@@ -187,17 +152,6 @@ impl GroupCoordinator {
         }
     }
 
-    fn led_here(&self, image: &Image) -> BTreeMap<i32, LeaderEpoch> {
-        let Some(topic) = image.topic_by_name(OFFSETS_TOPIC) else { return BTreeMap::new() };
-        let led = topic
-            .partitions
-            .iter()
-            .enumerate()
-            .filter(|(_, partition)| partition.leader == self.context.config.node_id);
-        led.map(|(index, partition)| (i32::try_from(index).unwrap_or(i32::MAX), partition.leader_epoch))
-            .collect()
-    }
-
     async fn unload_stale_shards(&self) {
         for shard in self.shards().into_iter().filter(|shard| !shard.is_current()) {
             self.shards.write().remove(&shard.replica().id.partition);
@@ -208,21 +162,15 @@ impl GroupCoordinator {
         }
     }
 
-    fn load_shard(&self, index: i32, epoch: LeaderEpoch) {
+    fn load_shard(&self, replica: Arc<Partition>, epoch: LeaderEpoch) {
+        let index = replica.id.partition;
         if self.shards.read().contains_key(&index) {
             return;
         }
-        let Some(replica) = self.replicas.topic(OFFSETS_TOPIC).and_then(|topic| topic.partition(index))
-        else {
-            return;
-        };
-        // The replica may be ahead of the published image, which would then lack topics that the log has offsets for.
-        let since_epoch = replica.lock().leader().ok().map(|leader| leader.since_epoch());
-        let Some(epoch) = since_epoch.filter(|since| *since <= epoch) else { return };
         let machine = ottla_core::group::Shard::new(self.settings.load_full()).with_quota(self.quota.clone());
         let shard = Arc::new(Shard::new(replica, epoch, machine, self.context.clone()));
         self.shards.write().insert(index, shard.clone());
-        tokio::spawn(load::load(shard, self.loads.clone()));
+        tokio::spawn(load(shard, self.loads.clone()));
     }
 
     /// Fires the shards' timers until the task is aborted.
@@ -249,11 +197,4 @@ impl GroupCoordinator {
             let _ = tokio::time::timeout(sleep, moved).await;
         }
     }
-}
-
-/// The partition of `__consumer_offsets` that stores a group; `None` until the topic exists.
-pub fn partition_of(image: &Image, group_id: &str) -> Option<i32> {
-    let topic = image.topic_by_name(OFFSETS_TOPIC)?;
-    let partitions = i32::try_from(topic.partitions.len()).ok().filter(|count| *count > 0)?;
-    Some(partition_for(group_id, partitions))
 }

@@ -1,6 +1,6 @@
 //! GroupMetadataKey (type 2) and GroupMetadataValue (versions 0 to 4): a classic group between rebalances.
 
-use super::codec::{Reader, RecordError, Writer};
+use crate::coordinator::codec::{Reader, RecordError, Writer};
 use bytes::Bytes;
 use ottla_types::TimestampMs;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! The records of a consumer group (KIP-848, KIP-1101, KIP-1263): key types 3 to 8 and 16, values of version
 //! 0.
 
-use super::codec::{Reader, RecordError, Writer};
+use crate::coordinator::codec::{Reader, RecordError, Writer};
 use bytes::Bytes;
 use ottla_types::{TimestampMs, TopicId};
 use std::sync::Arc;

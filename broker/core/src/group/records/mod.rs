@@ -6,14 +6,13 @@
 //! decode as [`Decoded::Unknown`].
 
 mod classic;
-mod codec;
 mod consumer;
 mod offset;
 #[cfg(test)]
 pub(in crate::group) mod tests;
 
+pub use crate::coordinator::codec::{Reader, RecordError, Writer};
 pub use classic::{ClassicGroupValue, ClassicMemberValue};
-pub use codec::{Reader, RecordError, Writer};
 pub use consumer::{
     ClassicMetadata, CurrentValue, GroupValue, MemberValue, RegexValue, TargetValue, TopicNames,
     TopicPartitions,

@@ -1,6 +1,6 @@
 //! OffsetCommitKey (types 0 and 1) and OffsetCommitValue (versions 0 to 4).
 
-use super::codec::{Reader, RecordError, Writer};
+use crate::coordinator::codec::{Reader, RecordError, Writer};
 use bytes::Bytes;
 use ottla_types::{Offset, TimestampMs, TopicId};
 use std::sync::Arc;

@@ -1,6 +1,7 @@
-//! FindCoordinator (key 10): locates the coordinator of a group.
+//! FindCoordinator (key 10): locates the coordinator of a group or transactional id.
 
 use crate::api::Context;
+use crate::coordinator::StateTopic;
 use kafka_protocol::messages::find_coordinator_response::Coordinator;
 use kafka_protocol::messages::{BrokerId as WireBrokerId, FindCoordinatorRequest, FindCoordinatorResponse};
 use ottla_protocol::StrBytes;
@@ -18,7 +19,6 @@ struct CoordinatorEndpoint {
     port: i32,
 }
 
-/// Transactional producers receive a non-retriable error.
 pub async fn handle(context: &Context, request: &FindCoordinatorRequest) -> FindCoordinatorResponse {
     if context.version < BATCHED_FROM {
         return single(context, find(context, request.key_type, &request.key).await);
@@ -68,25 +68,18 @@ async fn find(
     key_type: i8,
     key: &str,
 ) -> Result<CoordinatorEndpoint, (ErrorCode, &'static str)> {
-    let authorize = |resource| context.authorize(Operation::Describe, resource);
-    match key_type {
-        GROUP => authorize(Resource::group(key)).map_err(|error| (error, "Group authorization failed."))?,
-        TRANSACTION => {
-            authorize(Resource::transactional_id(key))
-                .map_err(|error| (error, "Transactional Id authorization failed."))?;
-            return Err((
-                no_transactions(context),
-                "transactions are not supported by this broker; remove transactional.id",
-            ));
-        }
+    let (topic, resource, denial) = match key_type {
+        GROUP => (StateTopic::GROUPS, Resource::group(key), "Group authorization failed."),
+        TRANSACTION => (
+            StateTopic::TRANSACTIONS,
+            Resource::transactional_id(key),
+            "Transactional Id authorization failed.",
+        ),
         _ => return Err((ErrorCode::InvalidRequest, "unknown coordinator key type")),
-    }
-    let leader = context
-        .broker
-        .groups
-        .coordinator_of(key)
-        .await
-        .map_err(|error| (error, "the group's partition has no leader yet"))?;
+    };
+    context.authorize(Operation::Describe, resource).map_err(|error| (error, denial))?;
+    let leader = topic.find_coordinator(&context.broker.metadata, key).await;
+    let leader = leader.map_err(|error| (error, "the coordinator's partition has no leader yet"))?;
     let image = context.image();
     let endpoint = image.broker(leader).and_then(|broker| broker.endpoint(&context.listener));
     let endpoint = endpoint
@@ -96,16 +89,4 @@ async fn find(
         host: endpoint.host.clone(),
         port: i32::try_from(endpoint.port).unwrap_or_default(),
     })
-}
-
-/// Selects the error that makes this client fail immediately and show the message. librdkafka retries
-/// everything except an authorization failure, whereas the Java client drops the message of exactly that
-/// error.
-fn no_transactions(context: &Context) -> ErrorCode {
-    match context.connection.software.get() {
-        Some((name, _)) if name.contains("rdkafka") || name.starts_with("confluent-kafka") => {
-            ErrorCode::TransactionalIdAuthorizationFailed
-        }
-        _ => ErrorCode::UnsupportedVersion,
-    }
 }

@@ -10,6 +10,7 @@ pub trait ThrottleTime {
 impl ThrottleTime for DescribeQuorumResponse {}
 impl ThrottleTime for SaslAuthenticateResponse {}
 impl ThrottleTime for SaslHandshakeResponse {}
+impl ThrottleTime for WriteTxnMarkersResponse {}
 
 macro_rules! with_field {
     ($($response:ty,)*) => {
@@ -22,6 +23,8 @@ macro_rules! with_field {
 }
 
 with_field! {
+    AddOffsetsToTxnResponse,
+    AddPartitionsToTxnResponse,
     AddRaftVoterResponse,
     AlterClientQuotasResponse,
     AlterConfigsResponse,
@@ -48,6 +51,7 @@ with_field! {
     DescribeTransactionsResponse,
     DescribeUserScramCredentialsResponse,
     ElectLeadersResponse,
+    EndTxnResponse,
     FindCoordinatorResponse,
     HeartbeatResponse,
     IncrementalAlterConfigsResponse,
@@ -67,6 +71,7 @@ with_field! {
     ProduceResponse,
     RemoveRaftVoterResponse,
     SyncGroupResponse,
+    TxnOffsetCommitResponse,
     UnregisterBrokerResponse,
     UpdateFeaturesResponse,
 }

@@ -11,7 +11,7 @@ use kafka_protocol::messages::offset_commit_request::{
 use kafka_protocol::messages::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
 use kafka_protocol::messages::{OffsetCommitRequest, OffsetFetchRequest};
 use ottla_client::Connection;
-use ottla_core::group::partition_for;
+use ottla_core::coordinator::partition_for;
 use ottla_types::{ErrorCode, OFFSETS_TOPIC, Offset, TopicIdPartition};
 use rand::random_bool;
 use rand::seq::IteratorRandom;

@@ -7,7 +7,7 @@ use bytes::{BufMut, Bytes};
 use ottla_types::Uuid;
 use std::sync::Arc;
 
-/// A decoding error in a `__consumer_offsets` record or in the embedded consumer protocol.
+/// A decoding error in a coordinator's record or in the embedded consumer protocol.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {
     #[error("the record ends inside {field}")]

@@ -1,0 +1,5 @@
+//! The transaction coordinator.
+
+mod request;
+
+pub use request::{Marker, PartitionsRequest};

@@ -1,0 +1,89 @@
+//! Loads a coordinator's shard by replaying its partition.
+
+use crate::network::LogLimit;
+use crate::replicas::Partition;
+use bytes::Bytes;
+use ottla_records::{RecordBatch, split};
+use ottla_types::Offset;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::Semaphore;
+
+const READ_BYTES: u64 = 4 << 20;
+/// Shards of one coordinator that load at a time; each needs a read buffer.
+pub const CONCURRENT_LOADS: usize = 2;
+
+/// The pause before a failed load is tried again.
+const RETRY_BACKOFF: Duration = Duration::from_secs(1);
+
+/// A shard that is rebuilt from its log. The methods that change it run on a blocking thread.
+pub trait Replay: Send + Sync + 'static {
+    /// The shard's contents as log messages name them, such as "groups".
+    const CONTENTS: &'static str;
+
+    fn replica(&self) -> &Partition;
+
+    /// False once the leadership that the shard was created for has ended.
+    fn is_current(&self) -> bool;
+
+    /// Replays the records of `batch` at or after `from`, and returns their number.
+    fn replay_batch(&self, batch: &RecordBatch, from: Offset) -> Result<u64, String>;
+
+    /// Opens the shard for requests.
+    fn finish_loading(self: &Arc<Self>);
+}
+
+/// Replays the log and opens the shard for requests. After a failed read the replay continues from there, for as long
+/// as this broker leads the partition; meanwhile clients get `COORDINATOR_LOAD_IN_PROGRESS`.
+pub async fn load<S: Replay>(shard: Arc<S>, loads: Arc<Semaphore>) {
+    let mut offset = 0;
+    while shard.is_current() {
+        let permit = loads.acquire().await;
+        let loading = shard.clone();
+        let attempt = ottla_runtime::spawn_blocking(move || {
+            let replayed = replay_from(&*loading, &mut offset);
+            replayed.inspect(|_| loading.finish_loading()).map_err(|error| (error, offset))
+        });
+        match attempt.await {
+            Ok(Ok(records)) => {
+                return tracing::debug!(shard = %shard.replica(), records, "{} loaded", S::CONTENTS);
+            }
+            Ok(Err((error, reached))) => {
+                static LIMIT: LogLimit = LogLimit::new();
+                if let Some(suppressed) = LIMIT.pass() {
+                    tracing::error!(shard = %shard.replica(), error, suppressed, "cannot load {}; retrying", S::CONTENTS);
+                }
+                offset = reached;
+            }
+            Err(_) => return,
+        }
+        drop(permit);
+        tokio::time::sleep(RETRY_BACKOFF).await;
+    }
+}
+
+fn replay_from(shard: &impl Replay, position: &mut Offset) -> Result<u64, String> {
+    let mut records = 0;
+    loop {
+        let mut offset = *position;
+        let slice = {
+            let state = shard.replica().lock();
+            let mut log = state.log().map_err(|error| error.to_string())?;
+            let end = log.log_end_offset();
+            offset = offset.max(log.log_start_offset());
+            if offset >= end {
+                return Ok(records);
+            }
+            log.read(offset, READ_BYTES, true, end).map_err(|error| error.to_string())?
+        };
+        let bytes = Bytes::from(slice.read().map_err(|error| error.to_string())?);
+        for batch in split(bytes) {
+            let batch = batch.map_err(|error| error.to_string())?;
+            records += shard.replay_batch(&batch, offset)?;
+            *position = batch.header.next_offset();
+        }
+        if *position <= offset {
+            return Err(format!("nothing can be read at offset {offset}"));
+        }
+    }
+}

@@ -1,0 +1,83 @@
+//! The runtime that the group and transaction coordinators share: each stores its state in a compacted
+//! topic, and runs one shard for each partition of it that this broker leads.
+
+pub mod load;
+
+use crate::metadata::Metadata;
+use crate::network::RepeatLimit;
+use crate::replicas::{Partition, Replicas};
+use ottla_core::controller::{CreateTopic, Reply, Request};
+use ottla_core::coordinator::partition_for;
+use ottla_core::metadata::Image;
+use ottla_types::{BrokerId, ErrorCode, LeaderEpoch, OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use std::sync::Arc;
+
+/// The internal topic of a coordinator. Its keys are group ids or transactional ids.
+#[derive(Debug, Clone, Copy)]
+pub struct StateTopic {
+    name: &'static str,
+    replication_setting: &'static str,
+}
+
+impl StateTopic {
+    pub const GROUPS: Self =
+        Self { name: OFFSETS_TOPIC, replication_setting: "offsets.topic.replication.factor" };
+    pub const TRANSACTIONS: Self =
+        Self { name: TRANSACTIONS_TOPIC, replication_setting: "transaction.state.log.replication.factor" };
+
+    /// The partition that stores `key`, or `CoordinatorNotAvailable` until the topic exists.
+    pub fn partition_of(self, image: &Image, key: &str) -> Result<i32, ErrorCode> {
+        let partitions = image.topic_by_name(self.name).map_or(0, |topic| topic.partitions.len());
+        let partitions = i32::try_from(partitions).ok().filter(|count| *count > 0);
+        Ok(partition_for(key, partitions.ok_or(ErrorCode::CoordinatorNotAvailable)?))
+    }
+
+    /// The broker that coordinates `key`, or `CoordinatorNotAvailable` while there is none.
+    pub fn coordinator_of(self, image: &Image, key: &str) -> Result<BrokerId, ErrorCode> {
+        let index = self.partition_of(image, key)?;
+        let partition = image.topic_by_name(self.name).and_then(|topic| topic.partition(index));
+        let leader = partition.map(|partition| partition.leader).filter(|leader| !leader.is_none());
+        leader.ok_or(ErrorCode::CoordinatorNotAvailable)
+    }
+
+    /// Like [`Self::coordinator_of`], but first creates the topic if it is missing.
+    pub async fn find_coordinator(self, metadata: &Metadata, key: &str) -> Result<BrokerId, ErrorCode> {
+        if metadata.image().topic_id(self.name).is_none() {
+            self.create(metadata).await;
+        }
+        self.coordinator_of(&metadata.image(), key)
+    }
+
+    async fn create(self, metadata: &Metadata) {
+        static LIMIT: RepeatLimit = RepeatLimit::new();
+        let topics = vec![CreateTopic::with_defaults(self.name)];
+        let reply = metadata.submit(Request::CreateTopics { topics, validate_only: false }).await;
+        if let Ok(Reply::CreateTopics(results)) = reply
+            && let Some((_, Err(error))) = results.first()
+            && error.code != ErrorCode::TopicAlreadyExists
+            && LIMIT.pass(self.name).is_some()
+        {
+            tracing::warn!(%error, "{} cannot be created yet; see {}", self.name, self.replication_setting);
+        }
+    }
+
+    /// The replicas that `broker` leads, each with the first epoch of its uninterrupted leadership.
+    pub fn led_by(
+        self,
+        broker: BrokerId,
+        image: &Image,
+        replicas: &Replicas,
+    ) -> Vec<(Arc<Partition>, LeaderEpoch)> {
+        let (Some(topic), Some(local)) = (image.topic_by_name(self.name), replicas.topic(self.name)) else {
+            return Vec::new();
+        };
+        let led = (0..).zip(&topic.partitions).filter(|(_, partition)| partition.leader == broker);
+        led.filter_map(|(index, partition)| {
+            let replica = local.partition(index)?;
+            let since_epoch = replica.lock().leader().ok()?.since_epoch();
+            // The replica may be ahead of the published image, which would then lack topics that the log refers to.
+            (since_epoch <= partition.leader_epoch).then_some((replica, since_epoch))
+        })
+        .collect()
+    }
+}
