@@ -1,7 +1,7 @@
 //! Typed batch metadata for code that does not need the records.
 
 use crate::header::BatchHeader;
-use ottla_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TimestampMs};
+use ottla_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, ProducerIdAndEpoch, TimestampMs};
 
 /// The fields of a [`BatchHeader`] with deltas and attributes resolved. The producer id, epoch and sequences
 /// are -1 for a non-idempotent producer.
@@ -27,6 +27,11 @@ impl BatchSummary {
     #[must_use]
     pub const fn has_producer(&self) -> bool {
         self.producer_id.0 >= 0
+    }
+
+    #[must_use]
+    pub const fn producer(&self) -> ProducerIdAndEpoch {
+        ProducerIdAndEpoch { id: self.producer_id, epoch: self.producer_epoch }
     }
 
     #[must_use]

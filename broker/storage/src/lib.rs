@@ -31,8 +31,9 @@ pub use disk::{DirEntry, Disk, DiskFile, DiskLock, EmptyFile, FsDisk, read_full_
 pub use epoch_cache::LeaderEpochCache;
 pub use error::{AppendError, DiskError, LogError, OpenError, ReadError};
 pub use log::{
-    AbortedTransaction, AppendInfo, FlushPlan, Log, LogSlice, Recovery, RecoveryReport, TimestampOffset,
-    sync_through, sync_together,
+    AbortedTransaction, AppendInfo, AppendOrigin, FlushPlan, Log, LogSlice, Recovery, RecoveryReport,
+    TimestampOffset, sync_through, sync_together,
 };
 pub use log_dir::LogDir;
 pub use metadata_log::{Entry as MetadataEntry, MetadataLog, MetadataLogError, RecoveredMetadata};
+pub use producer_state::{TransactionMarker, Verification, VerificationGuard};

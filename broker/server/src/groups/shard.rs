@@ -7,7 +7,7 @@ use crate::membership::registration::Registration;
 use crate::metadata::Metadata;
 use crate::process::blocking;
 use crate::process::clock::Clock;
-use crate::replicas::{Partition, Wait};
+use crate::replicas::{AppendOptions, Partition, Wait};
 use ottla_core::diagnostics::GroupEvents;
 use ottla_core::fail_point;
 use ottla_core::group::classic::{JoinReply, SyncReply};
@@ -337,8 +337,10 @@ impl Shard {
             if !self.is_current() {
                 return Err(ErrorCode::NotLeaderOrFollower);
             }
-            let produced =
-                self.replica.produce(&Validated::internal(batch), -1, now).map_err(|e| e.code())?;
+            let produced = self
+                .replica
+                .produce(&Validated::internal(batch), AppendOptions::COORDINATOR, now)
+                .map_err(|e| e.code())?;
             let (done, remaining) = rest.split_at(taken);
             if let Some(machine) = &mut state.machine {
                 for (offset, record) in (produced.base_offset..).zip(done) {

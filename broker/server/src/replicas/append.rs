@@ -6,9 +6,24 @@ use ottla_core::group::Timestamps;
 use ottla_core::replication::{AckState, AppendRefused, Leader};
 use ottla_records::BatchHeader;
 use ottla_records::validate::{ProduceError, Validated};
-use ottla_storage::AppendError;
+use ottla_storage::{AppendError, AppendOrigin, Verification};
 use ottla_types::{ErrorCode, Offset, TimestampMs};
 use std::sync::Arc;
+
+/// The author of a batch and the conditions for appending it.
+#[derive(Debug, Clone, Copy)]
+pub struct AppendOptions {
+    pub acks: i16,
+    pub origin: AppendOrigin,
+    /// Applies only to transactional batches.
+    pub verification: Verification,
+}
+
+impl AppendOptions {
+    /// A coordinator's write to its own partition.
+    pub const COORDINATOR: Self =
+        Self { acks: -1, origin: AppendOrigin::Coordinator, verification: Verification::Required(None) };
+}
 
 /// A successful append, or the original append of a duplicate batch.
 #[derive(Debug)]
@@ -51,9 +66,17 @@ impl Partition {
     pub fn produce(
         self: &Arc<Self>,
         batch: &Validated,
-        acks: i16,
+        options: AppendOptions,
         now: Timestamps,
     ) -> Result<AppendInfo, ProduceFailed> {
+        let AppendOptions { acks, origin, verification } = options;
+        fail_point!(
+            "reuse-verification-guard",
+            let verification = match verification {
+                Verification::Required(Some(_)) => Verification::Skipped,
+                other => other,
+            }
+        );
         let mut guard = self.lock();
         let state = &mut *guard;
         let mut log = lock_log(&state.log).map_err(ProduceFailed::Refused)?;
@@ -66,7 +89,7 @@ impl Partition {
             }
         };
         let batches = std::slice::from_ref(batch.batch());
-        let appended = log.append_as_leader(batches, leader.leader_epoch(), now.wall_ms)?;
+        let appended = log.append(batches, origin, verification, leader.leader_epoch(), now.wall_ms)?;
         if !appended.duplicate {
             probe!(Appended {
                 id: self.id,
@@ -126,7 +149,7 @@ impl Partition {
     }
 }
 
-fn writable_leader(role: &mut Role, acks: i16) -> Result<&mut Leader, ErrorCode> {
+pub(super) fn writable_leader(role: &mut Role, acks: i16) -> Result<&mut Leader, ErrorCode> {
     let Role::Leader(leader) = role else { return Err(ErrorCode::NotLeaderOrFollower) };
     leader.check_append(acks).map_err(AppendRefused::code)?;
     Ok(leader)

@@ -15,9 +15,10 @@ pub mod ready;
 pub mod reporter;
 pub mod tasks;
 pub mod topic_settings;
+mod transactions;
 pub mod waiters;
 
-pub use append::{AppendInfo, ProduceFailed};
+pub use append::{AppendInfo, AppendOptions, ProduceFailed};
 pub use partition::{IsrProposal, Outbox, Partition, ReplicaLocation, Role, Wait, lock_log};
 
 use crate::observability::metrics::TopicMetrics;

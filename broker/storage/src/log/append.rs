@@ -2,11 +2,11 @@
 
 use super::Log;
 use crate::error::{AppendError, DiskError};
-use crate::producer_state::SequenceCheck;
+use crate::producer_state::{SequenceCheck, TransactionMarker, Verification};
 use crate::segment::Segment;
 use bytes::Bytes;
 use ottla_records::{BatchHeader, BatchSummary, RecordBatch, TimestampType, patch, split};
-use ottla_types::{ErrorCode, LeaderEpoch, Offset, TimestampMs};
+use ottla_types::{ErrorCode, LeaderEpoch, Offset, TimestampMs, TransactionVersion};
 use std::io::IoSlice;
 
 /// The result of an append (Kafka's `LogAppendInfo`).
@@ -20,6 +20,15 @@ pub struct AppendInfo {
     pub duplicate: bool,
 }
 
+/// The author of the batches that a leader appends (Kafka's `AppendOrigin`).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum AppendOrigin {
+    Client,
+    /// A coordinator writes on behalf of a producer without knowing its sequence, so its batches are neither
+    /// checked for order nor deduplicated.
+    Coordinator,
+}
+
 /// One vectored write of batches whose offsets are final.
 struct Write<'a, 'b> {
     slices: &'a [IoSlice<'b>],
@@ -28,19 +37,31 @@ struct Write<'a, 'b> {
 }
 
 impl Log {
-    /// Assigns offsets and the leader epoch to validated batches and appends them in one write, so together
-    /// they must fit into a segment. Record data is read only to recompute the CRC for `LogAppendTime`.
-    ///
-    /// A retried batch is acknowledged with its original offsets. On error no record is appended; after a
-    /// disk error the producer's later batches fail with the same code until the rejected one has been
-    /// retried.
+    /// Like [`Self::append`], for a client's batches whose transactions need no verification.
     pub fn append_as_leader(
         &mut self,
         batches: &[RecordBatch],
         leader_epoch: LeaderEpoch,
         now: TimestampMs,
     ) -> Result<AppendInfo, AppendError> {
-        let appended = self.append_in_order(batches, leader_epoch, now);
+        self.append(batches, AppendOrigin::Client, Verification::Skipped, leader_epoch, now)
+    }
+
+    /// Assigns offsets and the leader epoch to validated batches and appends them in one write, so together
+    /// they must fit into a segment. Record data is read only to recompute the CRC for `LogAppendTime`.
+    ///
+    /// A retried batch is acknowledged with its original offsets. On error no record is appended; after a
+    /// disk error the producer's later batches fail with the same code until the rejected one has been
+    /// retried.
+    pub fn append(
+        &mut self,
+        batches: &[RecordBatch],
+        origin: AppendOrigin,
+        verification: Verification,
+        leader_epoch: LeaderEpoch,
+        now: TimestampMs,
+    ) -> Result<AppendInfo, AppendError> {
+        let appended = self.append_in_order(batches, origin, verification, leader_epoch, now);
         match &appended {
             Ok(_) if self.rejected.is_empty() => {}
             Ok(_) => batches.iter().for_each(|batch| self.rejected.clear(&batch.summary())),
@@ -64,20 +85,38 @@ impl Log {
     fn append_in_order(
         &mut self,
         batches: &[RecordBatch],
+        origin: AppendOrigin,
+        verification: Verification,
         leader_epoch: LeaderEpoch,
         now: TimestampMs,
     ) -> Result<AppendInfo, AppendError> {
-        self.check_not_offline()?;
-        if let Some(latest) = self.epochs.latest()
-            && leader_epoch < latest
-        {
-            return Err(AppendError::StaleEpoch { epoch: leader_epoch, latest });
-        }
+        self.check_leader_append(leader_epoch)?;
         for batch in batches {
-            if let Some(duplicate) = self.check_batch(batch, now)? {
+            if let Some(duplicate) = self.check_batch(batch, origin, verification, now)? {
                 return Ok(duplicate);
             }
         }
+        let appended = self.assign_and_write(batches, leader_epoch, now)?;
+        for batch in batches.iter().filter(|batch| batch.header.is_transactional()) {
+            self.guards.revoke_through(batch.summary().producer());
+        }
+        Ok(appended)
+    }
+
+    pub(super) fn check_leader_append(&self, epoch: LeaderEpoch) -> Result<(), AppendError> {
+        self.check_not_offline()?;
+        match self.epochs.latest() {
+            Some(latest) if epoch < latest => Err(AppendError::StaleEpoch { epoch, latest }),
+            _ => Ok(()),
+        }
+    }
+
+    pub(super) fn assign_and_write(
+        &mut self,
+        batches: &[RecordBatch],
+        leader_epoch: LeaderEpoch,
+        now: TimestampMs,
+    ) -> Result<AppendInfo, AppendError> {
         self.check_space()?;
         let log_append_time = (self.config.timestamp_type == TimestampType::LogAppendTime).then_some(now);
         let base_offset = self.offsets.end();
@@ -166,7 +205,7 @@ impl Log {
     }
 
     /// The number of leading `batches` that fit into one segment, at least one.
-    fn count_fitting(&self, batches: &[RecordBatch]) -> usize {
+    pub(super) fn count_fitting(&self, batches: &[RecordBatch]) -> usize {
         let mut bytes = 0;
         let fits = |batch: &&RecordBatch| {
             bytes += batch.bytes.len() as u64;
@@ -200,22 +239,53 @@ impl Log {
     }
 
     /// Validates a batch against the producer state. Returns the original result if it is a duplicate.
-    fn check_batch(&self, batch: &RecordBatch, now: TimestampMs) -> Result<Option<AppendInfo>, AppendError> {
+    fn check_batch(
+        &self,
+        batch: &RecordBatch,
+        origin: AppendOrigin,
+        verification: Verification,
+        now: TimestampMs,
+    ) -> Result<Option<AppendInfo>, AppendError> {
         if !batch.header.has_producer() {
             return Ok(None);
         }
         let summary = batch.summary();
-        if let Some((_, coordinator_epoch)) = super::producers::marker_of(batch) {
-            self.producers.validate_marker(&summary, coordinator_epoch)?;
+        let producer = summary.producer();
+        if let Some((outcome, coordinator_epoch)) = super::producers::marker_of(batch) {
+            // A batch does not record its transaction version; `append_markers` applies the stricter rule.
+            let version = TransactionVersion::V0;
+            self.producers.validate_marker(&TransactionMarker {
+                producer,
+                outcome,
+                coordinator_epoch,
+                version,
+            })?;
             return Ok(None);
         }
+        if summary.is_transactional {
+            self.check_verified(&summary, verification)?;
+        }
+        match origin {
+            AppendOrigin::Client => self.check_sequence(&summary, now),
+            AppendOrigin::Coordinator => Ok(self.producers.validate_epoch(producer).map(|()| None)?),
+        }
+    }
+
+    fn check_sequence(
+        &self,
+        summary: &BatchSummary,
+        now: TimestampMs,
+    ) -> Result<Option<AppendInfo>, AppendError> {
         if !self.rejected.is_empty()
-            && let Some(code) = self.rejected.predecessor_error(&summary, now)
-            && self.producers.is_gap(&summary)
+            && let Some(code) = self.rejected.predecessor_error(summary, now)
+            && self.producers.is_gap(summary)
         {
             return Err(AppendError::PredecessorRejected(code));
         }
-        Ok(match self.producers.validate(&summary)? {
+        if summary.is_transactional && !self.producers.contains(summary.producer_id) {
+            self.guards.validate_first_sequence(summary)?;
+        }
+        Ok(match self.producers.validate(summary)? {
             SequenceCheck::Append => None,
             SequenceCheck::Duplicate { base_offset, last_offset, timestamp } => {
                 let stamped = self.config.timestamp_type == TimestampType::LogAppendTime;

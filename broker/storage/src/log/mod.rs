@@ -24,9 +24,10 @@ mod swap;
 #[cfg(test)]
 mod tests;
 mod timestamps;
+mod transactions;
 mod truncate;
 
-pub use append::AppendInfo;
+pub use append::{AppendInfo, AppendOrigin};
 pub(crate) use clean::{CleanPlan, SourceSegment};
 pub use cleanable::LogToClean;
 pub use flush::{FlushPlan, sync_through};
@@ -40,7 +41,7 @@ pub use timestamps::TimestampOffset;
 use crate::config::LogConfig;
 use crate::error::{DiskError, IoContext, LogError};
 use crate::log_dir::LogDir;
-use crate::producer_state::{ProducerStates, RejectedBatches};
+use crate::producer_state::{ProducerStates, RejectedBatches, VerificationGuards};
 use crate::segment::{Segment, SegmentDir};
 use ottla_types::{LeaderEpoch, Offset, TopicPartition};
 use parking_lot::Mutex;
@@ -68,6 +69,7 @@ pub struct Log {
     epochs: EpochFile,
     producers: ProducerStates,
     rejected: RejectedBatches,
+    guards: VerificationGuards,
     snapshots: ProducerSnapshots,
     deleted_files: DeletedFiles,
 }
@@ -193,6 +195,8 @@ impl Log {
     /// Starts `epoch` at the log end offset when this replica becomes leader. The checkpoint is written with
     /// the epoch's first batch: losing an empty epoch does not change where any other epoch ends.
     pub fn begin_epoch(&mut self, epoch: LeaderEpoch) -> Result<(), LogError> {
+        // Under another leader, a transaction may have ended without its marker revoking a guard here.
+        self.guards.revoke_all();
         self.check_online()?;
         self.epochs.begin(epoch, self.offsets.end());
         self.debug_check();

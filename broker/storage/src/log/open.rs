@@ -11,7 +11,7 @@ use crate::disk::{DirEntry, Disk, write_all_at};
 use crate::error::{DiskError, IoContext, LogError, OpenError, ReadError};
 use crate::log_dir::LogDir;
 use crate::names;
-use crate::producer_state::{ProducerStates, RejectedBatches};
+use crate::producer_state::{ProducerStates, RejectedBatches, VerificationGuards};
 use crate::segment::Segment;
 use crate::segment::index_file::IndexFile;
 use ottla_types::{Offset, TimestampMs, TopicId, TopicPartition};
@@ -165,6 +165,7 @@ impl Log {
             epochs: EpochFile::default(),
             producers: ProducerStates::default(),
             rejected: RejectedBatches::default(),
+            guards: VerificationGuards::default(),
             snapshots: ProducerSnapshots::default(),
             deleted_files: DeletedFiles::default(),
         }

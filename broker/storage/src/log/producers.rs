@@ -50,6 +50,7 @@ impl Log {
     /// Forgets producers that have been idle for `producer.id.expiration.ms`. Idle time counts from the first
     /// call after a producer's last append, so this must be called periodically.
     pub fn expire_producers(&mut self, now: TimestampMs) {
+        self.guards.expire(now);
         if !self.producers.is_empty() {
             self.producers.expire(now, self.config.producer_expiration_ms);
         }

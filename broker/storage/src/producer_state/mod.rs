@@ -4,14 +4,21 @@
 //! As in Kafka 4, an unknown producer may start at any sequence because its state may have expired, so
 //! `UNKNOWN_PRODUCER_ID` is never returned.
 
+mod error;
+mod marker;
 mod rejected;
 mod snapshot;
+mod verification;
 
+pub use error::ProducerStateError;
+pub use marker::TransactionMarker;
 pub(crate) use rejected::RejectedBatches;
 pub use snapshot::SnapshotError;
+pub(crate) use verification::VerificationGuards;
+pub use verification::{Verification, VerificationGuard};
 
 use ottla_records::BatchSummary;
-use ottla_types::{ErrorCode, Offset, ProducerEpoch, ProducerId, TimestampMs};
+use ottla_types::{Offset, ProducerEpoch, ProducerId, ProducerIdAndEpoch, TimestampMs};
 use std::collections::BTreeMap;
 
 /// The number of batches cached per producer, which is also its limit of in-flight batches.
@@ -28,37 +35,6 @@ pub enum SequenceCheck {
         last_offset: Offset,
         timestamp: TimestampMs,
     },
-}
-
-/// A batch conflicts with its producer's state.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum ProducerStateError {
-    #[error("producer {producer_id}: sequence {sequence} does not follow {last_sequence}")]
-    OutOfOrderSequence {
-        producer_id: ProducerId,
-        sequence: i32,
-        /// The last sequence in the log, or -1 if there is none.
-        last_sequence: i32,
-    },
-    /// The producer was fenced by a newer epoch.
-    #[error("producer {producer_id}: epoch {epoch} is older than {current}")]
-    InvalidEpoch { producer_id: ProducerId, epoch: ProducerEpoch, current: ProducerEpoch },
-    #[error("producer {producer_id}: a batch outside of its open transaction")]
-    InvalidTransactionState { producer_id: ProducerId },
-    #[error("producer {producer_id}: marker of coordinator epoch {epoch} after {current}")]
-    CoordinatorFenced { producer_id: ProducerId, epoch: i32, current: i32 },
-}
-
-impl ProducerStateError {
-    #[must_use]
-    pub fn code(&self) -> ErrorCode {
-        match self {
-            Self::OutOfOrderSequence { .. } => ErrorCode::OutOfOrderSequenceNumber,
-            Self::InvalidEpoch { .. } => ErrorCode::InvalidProducerEpoch,
-            Self::InvalidTransactionState { .. } => ErrorCode::InvalidTxnState,
-            Self::CoordinatorFenced { .. } => ErrorCode::TransactionCoordinatorFenced,
-        }
-    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -110,6 +86,14 @@ impl Producer {
 
     fn last_sequence(&self) -> i32 {
         self.batches.last().map_or(NO_SEQUENCE, |batch| batch.last_sequence)
+    }
+
+    fn validate_epoch(&self, claimed: ProducerIdAndEpoch) -> Result<(), ProducerStateError> {
+        let ProducerIdAndEpoch { id: producer_id, epoch } = claimed;
+        if epoch < self.epoch {
+            return Err(ProducerStateError::InvalidEpoch { producer_id, epoch, current: self.epoch });
+        }
+        Ok(())
     }
 
     fn raise_epoch(&mut self, epoch: ProducerEpoch) {
@@ -205,10 +189,7 @@ impl ProducerStates {
             return Ok(SequenceCheck::Append);
         };
         let producer_id = batch.producer_id;
-        if batch.producer_epoch < producer.epoch {
-            let (epoch, current) = (batch.producer_epoch, producer.epoch);
-            return Err(ProducerStateError::InvalidEpoch { producer_id, epoch, current });
-        }
+        producer.validate_epoch(batch.producer())?;
         if batch.is_control {
             return Ok(SequenceCheck::Append);
         }
@@ -238,23 +219,24 @@ impl ProducerStates {
     /// True if earlier batches of the producer are missing, or may be because the producer is unknown.
     pub(crate) fn is_gap(&self, batch: &BatchSummary) -> bool {
         match self.validate(batch) {
-            Ok(SequenceCheck::Append) => !self.producers.contains_key(&batch.producer_id),
+            Ok(SequenceCheck::Append) => !self.contains(batch.producer_id),
             Err(ProducerStateError::OutOfOrderSequence { .. }) => true,
             Ok(SequenceCheck::Duplicate { .. }) | Err(_) => false,
         }
     }
 
-    /// Validates a marker's producer epoch and its coordinator `epoch`.
-    pub fn validate_marker(&self, marker: &BatchSummary, epoch: i32) -> Result<(), ProducerStateError> {
-        self.validate(marker)?;
-        let producer_id = marker.producer_id;
-        match self.producers.get(&producer_id) {
-            Some(producer) if producer.coordinator_epoch > epoch => {
-                let current = producer.coordinator_epoch;
-                Err(ProducerStateError::CoordinatorFenced { producer_id, epoch, current })
-            }
-            _ => Ok(()),
-        }
+    /// Fails if a newer epoch has fenced `producer`.
+    pub(crate) fn validate_epoch(&self, producer: ProducerIdAndEpoch) -> Result<(), ProducerStateError> {
+        self.producers.get(&producer.id).map_or(Ok(()), |known| known.validate_epoch(producer))
+    }
+
+    pub(crate) fn contains(&self, id: ProducerId) -> bool {
+        self.producers.contains_key(&id)
+    }
+
+    pub(crate) fn has_open_transaction(&self, producer: ProducerIdAndEpoch) -> bool {
+        let known = self.producers.get(&producer.id);
+        known.is_some_and(|known| known.epoch == producer.epoch && known.transaction_start.is_some())
     }
 
     /// Applies an appended data batch. Use [`Self::apply_marker`] for markers.

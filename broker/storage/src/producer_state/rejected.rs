@@ -92,7 +92,7 @@ fn is_fresh(rejected: &Rejection, now: TimestampMs) -> bool {
 }
 
 /// Compares sequences with serial number arithmetic, because they wrap from `i32::MAX` to 0.
-fn precedes(one: i32, other: i32) -> bool {
+pub(super) fn precedes(one: i32, other: i32) -> bool {
     let distance = other.wrapping_sub(one) & i32::MAX;
     (1..=i32::MAX / 2).contains(&distance)
 }

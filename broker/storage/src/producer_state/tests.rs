@@ -1,5 +1,6 @@
 use super::*;
-use ottla_types::LeaderEpoch;
+use ottla_records::control::Marker;
+use ottla_types::{ErrorCode, LeaderEpoch, TransactionVersion};
 
 pub(super) fn batch(epoch: i16, base_sequence: i32, records: i32, base_offset: Offset) -> BatchSummary {
     BatchSummary {
@@ -109,11 +110,17 @@ fn an_open_transaction_holds_the_stable_offset_until_its_marker_is_replicated() 
 fn a_marker_of_an_old_coordinator_is_fenced() {
     let mut states = states(&[transactional(batch(0, 0, 5, 10))]);
     states.apply_marker(&marker(0, 15), false, 3);
+    let marker = |coordinator_epoch| TransactionMarker {
+        producer: ProducerIdAndEpoch::new(7, 0),
+        outcome: Marker::Commit,
+        coordinator_epoch,
+        version: TransactionVersion::V1,
+    };
     assert_eq!(
-        states.validate_marker(&marker(0, 16), 2).unwrap_err().code(),
+        states.validate_marker(&marker(2)).unwrap_err().code(),
         ErrorCode::TransactionCoordinatorFenced
     );
-    assert_eq!(states.validate_marker(&marker(0, 16), 3), Ok(()));
+    assert_eq!(states.validate_marker(&marker(3)), Ok(()));
 }
 
 #[test]

@@ -6,7 +6,7 @@ use crate::api::Context;
 use crate::api::admission::ELEMENT_BYTES;
 use crate::membership::isolation::Isolation;
 use crate::network::Response;
-use crate::replicas::{AppendInfo, Partition, ProduceFailed, Topic, Wait};
+use crate::replicas::{AppendInfo, AppendOptions, Partition, ProduceFailed, Topic, Wait};
 use bytes::Bytes;
 use kafka_protocol::messages::produce_response::{
     BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse, TopicProduceResponse,
@@ -16,7 +16,7 @@ use ottla_protocol::StrBytes;
 use ottla_protocol::produce_request::{PartitionRecords, ProduceRequest, TopicRecords};
 use ottla_records::Compression;
 use ottla_records::validate::{self, ProduceError};
-use ottla_storage::AppendError;
+use ottla_storage::{AppendError, AppendOrigin, Verification};
 use ottla_types::acl::{Operation, Resource};
 use ottla_types::{ErrorCode, TopicId, TopicIdPartition, is_internal_topic};
 use std::sync::Arc;
@@ -270,7 +270,9 @@ fn validate_and_append(
         topic.metrics.produce_conversions.fetch_add(1, Relaxed);
     }
     let record_count = u64::try_from(batch.header.record_count).unwrap_or(0);
-    Ok((replica.produce(&validated, acks, now)?, record_count))
+    let options =
+        AppendOptions { acks, origin: AppendOrigin::Client, verification: Verification::Required(None) };
+    Ok((replica.produce(&validated, options, now)?, record_count))
 }
 
 fn failed(index: i32, code: ErrorCode, error: Option<&ProduceFailed>) -> PartitionProduceResponse {

@@ -1,0 +1,77 @@
+//! A leader's part in transactions: verification guards and markers.
+
+use super::append::writable_leader;
+use super::partition::{Partition, ReplicaState, lock_log};
+use ottla_core::fail_point;
+use ottla_core::group::Timestamps;
+use ottla_storage::producer_state::ProducerStateError;
+use ottla_storage::{TransactionMarker, VerificationGuard};
+use ottla_types::{ErrorCode, Offset, ProducerIdAndEpoch, TransactionVersion};
+use std::sync::Arc;
+
+impl Partition {
+    /// Returns the guard to append with once the coordinator has confirmed the transaction, or `None` if the
+    /// transaction is already open here and needs no confirmation.
+    pub fn begin_verification(
+        &self,
+        producer: ProducerIdAndEpoch,
+        sequence: i32,
+        version: TransactionVersion,
+        now: Timestamps,
+    ) -> Result<Option<VerificationGuard>, ErrorCode> {
+        let state = self.lock();
+        let mut log = state.log()?;
+        state.leader()?;
+        log.begin_verification(producer, sequence, version, now.wall_ms).map_err(|error| error.code())
+    }
+
+    /// Appends `markers` as leader in one write, and returns the offset or error of each. The caller must wait
+    /// for the high watermark before it acknowledges them.
+    pub fn append_markers(
+        self: &Arc<Self>,
+        markers: &[TransactionMarker],
+        now: Timestamps,
+    ) -> Vec<Result<Offset, ErrorCode>> {
+        fail_point!(
+            "ignore-marker-epoch",
+            let markers = &markers
+                .iter()
+                .map(|marker| TransactionMarker { version: TransactionVersion::V0, ..*marker })
+                .collect::<Vec<_>>()[..]
+        );
+        let written = self.write_markers(&mut self.lock(), markers, now);
+        match written {
+            Ok(results) => results.into_iter().map(|result| result.map_err(|error| error.code())).collect(),
+            Err(code) => vec![Err(code); markers.len()],
+        }
+    }
+
+    fn write_markers(
+        self: &Arc<Self>,
+        state: &mut ReplicaState,
+        markers: &[TransactionMarker],
+        now: Timestamps,
+    ) -> Result<Vec<Result<Offset, ProducerStateError>>, ErrorCode> {
+        let mut log = lock_log(&state.log)?;
+        let leader = writable_leader(&mut state.role, -1)?;
+        let first_offset = log.log_end_offset();
+        let appended = log.append_markers(markers, leader.leader_epoch(), now.wall_ms);
+        #[cfg(feature = "simulation")]
+        for (marker, result) in markers.iter().zip(appended.iter().flatten()) {
+            if let (&Ok(base_offset), Ok(batch)) = (result, marker.to_batch(now.wall_ms)) {
+                probe!(Appended { id: self.id, epoch: leader.leader_epoch(), base_offset, batch: &batch });
+            }
+        }
+        // A write that spans segments can fail after it has appended some of the markers.
+        if log.log_end_offset() > first_offset {
+            leader.handle_append(now.now_ms, log.log_end_offset());
+            if log.reached_flush_messages() {
+                self.request_flush();
+            }
+            drop(log);
+            self.run_effects(state);
+            state.followers.records_available(self.id);
+        }
+        appended.map_err(|error| error.code())
+    }
+}
