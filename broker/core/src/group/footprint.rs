@@ -12,6 +12,8 @@ pub(super) const PARTITION_BYTES: usize = 200;
 /// A topic for which a group has offsets.
 pub(super) const OFFSET_TOPIC_BYTES: usize = 900;
 pub(super) const OFFSET_BYTES: usize = 160;
+/// An open transaction that has written offsets for a group.
+pub(super) const TRANSACTION_BYTES: usize = 1_024;
 
 /// Returns the estimated size of one protocol that a classic member supports.
 pub(super) fn protocol_bytes(name: &str, metadata: &[u8]) -> usize {

@@ -67,6 +67,8 @@ pub struct Harness {
     pub topics: FixedTopics,
     pub now_ms: u64,
     pub log: Vec<(Bytes, Option<Bytes>, ProducerId)>,
+    /// Transaction markers, each with the length of `log` when it was written and true for a commit.
+    pub markers: Vec<(usize, ProducerId, bool)>,
     pub joins: BTreeMap<Token, JoinReply>,
     pub syncs: BTreeMap<Token, SyncReply>,
     /// Appends fail while set.
@@ -91,6 +93,7 @@ impl Harness {
             topics: FixedTopics::default(),
             now_ms: 1_000,
             log: Vec::new(),
+            markers: Vec::new(),
             joins: BTreeMap::new(),
             syncs: BTreeMap::new(),
             append_error: None,
@@ -165,6 +168,11 @@ impl Harness {
         self.log.push((key, value, producer));
     }
 
+    pub fn end_transaction(&mut self, producer: ProducerId, is_commit: bool) {
+        self.shard.end_transaction(producer, is_commit);
+        self.markers.push((self.log.len(), producer, is_commit));
+    }
+
     fn collect(&mut self) {
         for effect in self.shard.drain_effects() {
             match effect {
@@ -200,8 +208,12 @@ impl Harness {
         }
         self.uncommitted.clear();
         for (offset, (key, value, producer)) in self.log.iter().enumerate() {
-            let Decoded::Known(record) = Record::decode(key, value.as_deref()).unwrap() else { continue };
-            self.shard.replay(&record, offset as i64, *producer);
+            if let Decoded::Known(record) = Record::decode(key, value.as_deref()).unwrap() {
+                self.shard.replay(&record, offset as i64, *producer);
+            }
+            for (_, producer, is_commit) in self.markers.iter().filter(|marker| marker.0 == offset + 1) {
+                self.shard.end_transaction(*producer, *is_commit);
+            }
         }
         self.call(|shard, call| shard.loaded(call));
     }

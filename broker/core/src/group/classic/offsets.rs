@@ -12,10 +12,7 @@ impl Group {
         if from.generation_id_or_member_epoch < 0 && self.state == State::Empty {
             return Ok(());
         }
-        let anonymous = from.generation_id_or_member_epoch < 0
-            && from.member_id.is_empty()
-            && from.group_instance_id.is_none();
-        if !anonymous {
+        if !from.is_anonymous() {
             self.validate_member(from.member_id, from.group_instance_id)?;
             fail_point!("ignore-generation", return Ok(()));
             if from.generation_id_or_member_epoch != self.generation_id {

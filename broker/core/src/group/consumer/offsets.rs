@@ -20,6 +20,10 @@ impl Group {
         if epoch < 0 && self.members.is_empty() {
             return Ok(());
         }
+        // Producers from before KIP-447 cannot name a member, and rely on their transactional id for fencing.
+        if from.transactional && from.is_anonymous() {
+            return Ok(());
+        }
         let member = self.members.get(from.member_id).ok_or(ErrorCode::UnknownMemberId)?;
         if !from.transactional && !member.is_classic() && !from.knows_member_epochs {
             return Err(ErrorCode::UnsupportedVersion);

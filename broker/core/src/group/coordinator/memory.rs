@@ -3,14 +3,18 @@
 //! A request reserves an estimate of what it adds before it is handled, and the shard's real size replaces
 //! the reservations shortly afterwards. New groups are refused first. A request that adds nothing is never
 //! refused, and neither is a load, so that working groups keep working.
+//!
+//! Pending offsets have a pool of their own, whose size is always exact. Every transactional commit adds to it
+//! for a short time, so it must have room even if the pool of committed offsets is full.
 
 use super::{Group, Shard};
 use crate::group::classic::{JoinRequest, SyncRequest};
 use crate::group::consumer::HeartbeatRequest;
 use crate::group::footprint::{
-    GROUP_BYTES, MEMBER_BYTES, NAME_BYTES, OFFSET_BYTES, OFFSET_TOPIC_BYTES, PARTITION_BYTES, protocol_bytes,
+    GROUP_BYTES, MEMBER_BYTES, NAME_BYTES, OFFSET_BYTES, OFFSET_TOPIC_BYTES, PARTITION_BYTES,
+    TRANSACTION_BYTES, protocol_bytes,
 };
-use crate::group::offsets::CommitRequest;
+use crate::group::offsets::{CommitRequest, CommitTopic};
 use crate::group::records::Record;
 use ottla_types::ErrorCode;
 use std::sync::Arc;
@@ -21,7 +25,12 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 enum Pool {
     Members,
     Offsets,
+    PendingOffsets,
 }
+
+const POOLS: usize = 3;
+/// The limit of pending offsets is this fraction of the limit of committed ones.
+const PENDING_DIVISOR: usize = 4;
 
 /// The percentage of a limit that each kind of growth may fill.
 #[derive(Debug, Clone, Copy)]
@@ -34,8 +43,8 @@ enum Claimant {
 /// The limits that all shards of a broker share.
 #[derive(Debug)]
 pub struct MemoryQuota {
-    limits: [usize; 2],
-    used: [AtomicUsize; 2],
+    limits: [usize; POOLS],
+    used: [AtomicUsize; POOLS],
     refusals: AtomicUsize,
 }
 
@@ -43,7 +52,8 @@ impl MemoryQuota {
     /// Limits in bytes, for members with their subscriptions and assignments, and for committed offsets.
     #[must_use]
     pub fn new(member_bytes: usize, offset_bytes: usize) -> Self {
-        Self { limits: [member_bytes, offset_bytes], used: Default::default(), refusals: AtomicUsize::new(0) }
+        let limits = [member_bytes, offset_bytes, offset_bytes / PENDING_DIVISOR];
+        Self { limits, used: Default::default(), refusals: AtomicUsize::new(0) }
     }
 
     /// The number of requests that were refused since the last call.
@@ -62,7 +72,7 @@ impl Default for MemoryQuota {
 #[derive(Debug, Default)]
 pub(super) struct Account {
     quota: Arc<MemoryQuota>,
-    charged: [usize; 2],
+    charged: [usize; POOLS],
     /// The shard has changed since it was last measured.
     pub(super) is_estimate: bool,
 }
@@ -81,6 +91,22 @@ impl Account {
     fn fits(&self, pool: Pool, claimant: Claimant, bytes: usize) -> bool {
         self.quota.used[pool as usize].load(Relaxed) + bytes
             <= self.quota.limits[pool as usize] / 100 * claimant as usize
+    }
+
+    pub(super) fn set_pending(&mut self, bytes: usize) {
+        if self.charged[Pool::PendingOffsets as usize] != bytes {
+            self.set(Pool::PendingOffsets, bytes);
+        }
+    }
+
+    fn refuse(&self, pool: Pool) -> ErrorCode {
+        self.quota.refusals.fetch_add(1, Relaxed);
+        match pool {
+            Pool::Members => ErrorCode::GroupMaxSizeReached,
+            Pool::Offsets => ErrorCode::InvalidCommitOffsetSize,
+            // Producers retry this error, and the pool empties as other transactions end.
+            Pool::PendingOffsets => ErrorCode::CoordinatorNotAvailable,
+        }
     }
 
     /// Accounts for what the coordinator itself derives from a subscription, which no request has reserved.
@@ -103,14 +129,24 @@ impl Drop for Account {
     fn drop(&mut self) {
         self.set(Pool::Members, 0);
         self.set(Pool::Offsets, 0);
+        self.set(Pool::PendingOffsets, 0);
     }
+}
+
+/// The most that a transactional commit adds to the pending offsets.
+fn pending_bytes(request: &CommitRequest<'_>) -> usize {
+    let topic_bytes = |topic: &CommitTopic<'_>| {
+        let offsets = topic.partitions.iter().map(|partition| OFFSET_BYTES + partition.metadata.len());
+        OFFSET_TOPIC_BYTES + topic.name.len() + offsets.sum::<usize>()
+    };
+    TRANSACTION_BYTES + request.group_id.len() + request.topics.iter().map(topic_bytes).sum::<usize>()
 }
 
 impl Shard {
     /// Attaches an empty shard to the quota of its broker.
     #[must_use]
     pub fn with_quota(mut self, quota: Arc<MemoryQuota>) -> Self {
-        self.memory = Account { quota, charged: [0; 2], is_estimate: true };
+        self.memory = Account { quota, charged: [0; POOLS], is_estimate: true };
         self
     }
 
@@ -156,11 +192,7 @@ impl Shard {
             self.memory.add(pool, bytes);
             return Ok(());
         }
-        self.memory.quota.refusals.fetch_add(1, Relaxed);
-        Err(match pool {
-            Pool::Members => ErrorCode::GroupMaxSizeReached,
-            Pool::Offsets => ErrorCode::InvalidCommitOffsetSize,
-        })
+        Err(self.memory.refuse(pool))
     }
 
     pub(super) fn reserve_commit(&mut self, request: &CommitRequest<'_>) -> Result<(), ErrorCode> {
@@ -174,6 +206,12 @@ impl Shard {
                     .and_then(|known| known.get(&partition.partition))
                     .map_or(0, |known| known.memory_bytes());
                 growth += (OFFSET_BYTES + partition.metadata.len()).saturating_sub(before);
+            }
+        }
+        if request.from.transactional {
+            let claimant = if growth == 0 { Claimant::KnownMember } else { Claimant::NewGroup };
+            if !self.memory.fits(Pool::PendingOffsets, claimant, pending_bytes(request)) {
+                return Err(self.memory.refuse(Pool::PendingOffsets));
             }
         }
         self.reserve(Pool::Offsets, request.group_id, None, growth)

@@ -3,7 +3,9 @@
 use super::{Group, RequestContext, Shard};
 use crate::group::Topics;
 use crate::group::context::{Completion, CoordinatorResult};
-use crate::group::offsets::{self, CommitReply, CommitRequest, DeleteRequest, FetchGroup, FetchedTopic};
+use crate::group::offsets::{
+    self, CommitReply, CommitRequest, Committed, DeleteRequest, FetchGroup, FetchedTopic,
+};
 use crate::group::records::{OffsetKey, Record};
 use crate::group::timers::{Key, Payload};
 use ottla_types::{ErrorCode, TopicId};
@@ -97,8 +99,9 @@ impl Shard {
             for (topic, partition) in state.offsets.all_keys(&group) {
                 let Some(&id) = deleted.get(&*topic) else { continue };
                 // Keep the offsets of a topic that was recreated under the same name.
-                let known = state.offsets.get(&group, &topic, partition).map(|known| known.value.topic_id);
-                if known.is_none_or(|known| known.is_zero() || known == id) {
+                let is_deleted =
+                    |known: &Committed| known.value.topic_id.is_zero() || known.value.topic_id == id;
+                if state.offsets.versions(&group, &topic, partition).all(is_deleted) {
                     let key = OffsetKey { group: Arc::clone(&group), topic, partition };
                     ctx.records.push(Record::Offset(key, None));
                 }

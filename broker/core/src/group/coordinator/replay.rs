@@ -54,6 +54,7 @@ impl Shard {
             self.groups.insert(Arc::clone(&key.group), Group::Classic(Box::new(group)));
         }
         self.offsets.replay(key, value, record_offset, producer);
+        self.memory.set_pending(self.offsets.pending_memory_bytes());
     }
 
     /// An active classic group is already ahead of its record, so the record only matters for loads and
@@ -75,8 +76,10 @@ impl Shard {
         self.check(Some(id));
     }
 
-    /// Replays the end of a transaction (a control batch).
-    pub fn end_transaction(&mut self, producer: ProducerId, committed: bool) {
-        self.offsets.end_transaction(producer, committed);
+    /// Replays a transaction marker, which commits or discards the producer's pending offsets. A repeated
+    /// marker changes nothing.
+    pub fn end_transaction(&mut self, producer: ProducerId, is_commit: bool) {
+        self.memory.is_estimate |= self.offsets.end_transaction(producer, is_commit);
+        self.memory.set_pending(self.offsets.pending_memory_bytes());
     }
 }

@@ -1,17 +1,21 @@
 //! Commits, fetches, deletes and expires consumer offsets.
 //!
 //! A commit is validated against the group's membership and produces one record per partition. Stored offsets
-//! change only when such records are replayed.
+//! change only when such records are replayed. The offsets of a transaction stay pending until its marker is
+//! replayed.
 //!
 //! Sources: Kafka's `OffsetMetadataManager`, KIP-211 (retention), KIP-447 (stable offsets) and KIP-709
 //! (batched fetches).
 
 mod expiry;
+mod pending;
 mod plan;
 mod request;
 mod store;
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod transaction_tests;
 
 pub use expiry::ExpiryBase;
 pub(in crate::group) use expiry::{GroupExpiry, Retention, expired};

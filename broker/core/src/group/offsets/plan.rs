@@ -120,8 +120,7 @@ pub fn delete(
         }
         let name = store.topic_name(request.group_id, topic.name);
         for partition in &topic.partitions {
-            let exists = store.get(request.group_id, topic.name, *partition).is_some();
-            if exists || store.is_pending(request.group_id, topic.name, *partition) {
+            if store.versions(request.group_id, topic.name, *partition).next().is_some() {
                 let group = Arc::from(request.group_id);
                 let key = OffsetKey { group, topic: Arc::clone(&name), partition: *partition };
                 ctx.records.push(Record::Offset(key, None));

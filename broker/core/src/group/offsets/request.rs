@@ -18,6 +18,16 @@ pub struct Committer<'a> {
     pub knows_member_epochs: bool,
 }
 
+impl Committer<'_> {
+    /// True if the request names no member, instance or generation.
+    #[must_use]
+    pub const fn is_anonymous(&self) -> bool {
+        self.generation_id_or_member_epoch < 0
+            && self.member_id.is_empty()
+            && self.group_instance_id.is_none()
+    }
+}
+
 /// An OffsetCommit (versions 2 to 10) or TxnOffsetCommit (0 to 5).
 #[derive(Debug, Clone)]
 pub struct CommitRequest<'a> {

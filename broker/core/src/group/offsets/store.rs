@@ -3,6 +3,7 @@
 //! The store changes only by replay, and keeps one copy of each name per group. A transactional offset
 //! replaces a committed one only if its record is later in the log.
 
+use super::pending::Pending;
 use crate::group::MAX_CHECKED_ENTRIES;
 use crate::group::footprint::{OFFSET_BYTES, OFFSET_TOPIC_BYTES};
 use crate::group::records::{OffsetKey, OffsetValue};
@@ -30,9 +31,12 @@ pub type Topics = BTreeMap<Arc<str>, BTreeMap<i32, Committed>>;
 #[derive(Debug, Default)]
 pub struct Store {
     groups: HashMap<Arc<str>, Topics>,
-    transactions: BTreeMap<ProducerId, BTreeMap<Arc<str>, Topics>>,
-    open_by_group: BTreeMap<Arc<str>, BTreeSet<ProducerId>>,
+    pending: Pending,
     count: usize,
+}
+
+fn lookup<'a>(topics: &'a Topics, topic: &str, partition: i32) -> Option<&'a Committed> {
+    topics.get(topic)?.get(&partition)
 }
 
 fn remove(topics: &mut Topics, topic: &str, partition: i32) -> bool {
@@ -60,6 +64,10 @@ impl Store {
             .sum()
     }
 
+    pub(in crate::group) const fn pending_memory_bytes(&self) -> usize {
+        self.pending.memory_bytes()
+    }
+
     #[must_use]
     pub fn group(&self, group: &str) -> Option<&Topics> {
         self.groups.get(group)
@@ -67,33 +75,36 @@ impl Store {
 
     #[must_use]
     pub fn get(&self, group: &str, topic: &str, partition: i32) -> Option<&Committed> {
-        self.groups.get(group)?.get(topic)?.get(&partition)
+        lookup(self.groups.get(group)?, topic, partition)
     }
 
+    /// True if an open transaction has written an offset for this group.
     #[must_use]
     pub fn has_open_transactions(&self, group: &str) -> bool {
-        self.open_by_group.contains_key(group)
+        self.pending.of_group(group).next().is_some()
     }
 
     /// True if an open transaction has written an offset for this partition.
     #[must_use]
     pub fn is_pending(&self, group: &str, topic: &str, partition: i32) -> bool {
-        let Some(producers) = self.open_by_group.get(group) else { return false };
-        let offset = |topics: &Topics| topics.get(topic).is_some_and(|known| known.contains_key(&partition));
-        let pending = |producer| self.transactions.get(producer).and_then(|groups| groups.get(group));
-        producers.iter().any(|producer| pending(producer).is_some_and(offset))
+        self.pending.of_group(group).any(|topics| lookup(topics, topic, partition).is_some())
+    }
+
+    /// The committed offset of a partition and its pending ones, all of which one tombstone deletes.
+    pub fn versions(&self, group: &str, topic: &str, partition: i32) -> impl Iterator<Item = &Committed> {
+        self.committed_and_pending(group).filter_map(move |topics| lookup(topics, topic, partition))
+    }
+
+    fn committed_and_pending(&self, group: &str) -> impl Iterator<Item = &Topics> {
+        self.groups.get(group).into_iter().chain(self.pending.of_group(group))
     }
 
     /// Every offset of the group, committed or pending, each once.
     #[must_use]
     pub fn all_keys(&self, group: &str) -> BTreeSet<(Arc<str>, i32)> {
-        let producers = self.open_by_group.get(group).into_iter().flatten();
-        let pending = producers.filter_map(|producer| self.transactions.get(producer)?.get(group));
         let mut keys = BTreeSet::new();
-        for topics in self.groups.get(group).into_iter().chain(pending) {
-            for (topic, partitions) in topics {
-                keys.extend(partitions.keys().map(|partition| (Arc::clone(topic), *partition)));
-            }
+        for (topic, partitions) in self.committed_and_pending(group).flatten() {
+            keys.extend(partitions.keys().map(|partition| (Arc::clone(topic), *partition)));
         }
         keys
     }
@@ -102,9 +113,8 @@ impl Store {
     #[must_use]
     pub fn groups_with_topics(&self, names: &BTreeMap<&str, TopicId>) -> BTreeSet<Arc<str>> {
         let concerned = |topics: &Topics| topics.keys().any(|topic| names.contains_key(&**topic));
-        let committed = self.groups.iter().filter(|(_, topics)| concerned(topics)).map(|(group, _)| group);
-        let pending = self.transactions.values().flatten().filter(|(_, topics)| concerned(topics));
-        committed.chain(pending.map(|(group, _)| group)).cloned().collect()
+        let all = self.groups.iter().chain(self.pending.iter());
+        all.filter(|(_, topics)| concerned(topics)).map(|(group, _)| Arc::clone(group)).collect()
     }
 
     /// True if an offset was committed for a topic that `cluster` no longer has.
@@ -129,17 +139,9 @@ impl Store {
         record_offset: Offset,
         producer: ProducerId,
     ) {
-        match value {
-            Some(value) if producer.is_none() => {
-                self.put(key, Committed { value: value.clone(), record_offset });
-            }
-            Some(value) => {
-                let pending = self.transactions.entry(producer).or_default();
-                let topics = pending.entry(Arc::clone(&key.group)).or_default();
-                let partitions = topics.entry(Arc::clone(&key.topic)).or_default();
-                partitions.insert(key.partition, Committed { value: value.clone(), record_offset });
-                self.open_by_group.entry(Arc::clone(&key.group)).or_default().insert(producer);
-            }
+        match value.map(|value| Committed { value: value.clone(), record_offset }) {
+            Some(offset) if producer.is_none() => self.put(key, offset),
+            Some(offset) => self.pending.insert(producer, key, offset),
             None => self.delete(key),
         }
         self.check(&key.group);
@@ -154,13 +156,7 @@ impl Store {
             let has_empty_topic = topics.values().take(MAX_CHECKED_ENTRIES).any(BTreeMap::is_empty);
             assert!(!topics.is_empty() && !has_empty_topic, "{group}: an empty map of offsets was leaked");
         }
-        if let Some(producers) = self.open_by_group.get(group) {
-            let is_open = |id| self.transactions.get(id).is_some_and(|groups| groups.contains_key(group));
-            assert!(
-                !producers.is_empty() && producers.iter().all(is_open),
-                "{group}: a finished transaction is still listed as open"
-            );
-        }
+        self.pending.check();
         assert!(self.groups.len() <= self.count, "the offset count is below the number of groups");
         if self.count <= MAX_CHECKED_ENTRIES {
             let stored: usize = self.groups.values().flat_map(BTreeMap::values).map(BTreeMap::len).sum();
@@ -187,41 +183,37 @@ impl Store {
                 self.groups.remove(&key.group);
             }
         }
-        for producer in self.open_by_group.get(&key.group).into_iter().flatten() {
-            let pending = self.transactions.get_mut(producer);
-            if let Some(topics) = pending.and_then(|groups| groups.get_mut(&key.group)) {
-                remove(topics, &key.topic, key.partition);
-            }
-        }
+        self.pending.remove(key);
     }
 
-    /// Replays the end of a producer's transaction.
-    pub(in crate::group) fn end_transaction(&mut self, producer: ProducerId, committed: bool) {
-        for (group, topics) in self.transactions.remove(&producer).unwrap_or_default() {
-            if let Some(open) = self.open_by_group.get_mut(&group) {
-                open.remove(&producer);
-                if open.is_empty() {
-                    self.open_by_group.remove(&group);
-                }
-            }
-            if committed {
-                self.commit_pending(&group, topics);
+    /// Replays the end of a producer's transaction. Returns true if committed offsets were added or changed
+    /// their size.
+    pub(in crate::group) fn end_transaction(&mut self, producer: ProducerId, is_commit: bool) -> bool {
+        let mut is_resized = false;
+        for (group, topics) in self.pending.take(producer) {
+            if is_commit {
+                is_resized |= self.commit_pending(&group, topics);
             }
             self.check(&group);
         }
+        is_resized
     }
 
-    fn commit_pending(&mut self, group: &Arc<str>, topics: Topics) {
+    fn commit_pending(&mut self, group: &Arc<str>, topics: Topics) -> bool {
+        let mut is_resized = false;
         for (topic, partitions) in topics {
             for (partition, pending) in partitions {
-                let later = |known: &Committed| known.record_offset >= pending.record_offset;
-                if self.get(group, &topic, partition).is_some_and(later) {
+                let known = self.get(group, &topic, partition);
+                // Compaction keeps the last record of a key, so the order of the markers must not decide.
+                if known.is_some_and(|known| known.record_offset >= pending.record_offset) {
                     continue;
                 }
+                is_resized |= known.map(Committed::memory_bytes) != Some(pending.memory_bytes());
                 let key = OffsetKey { group: Arc::clone(group), topic: Arc::clone(&topic), partition };
                 self.put(&key, pending);
             }
         }
+        is_resized
     }
 }
 

@@ -6,13 +6,13 @@ use crate::group::harness::{Harness, joiner};
 use ottla_types::{ErrorCode, ProducerId, TopicId, Uuid};
 use std::collections::BTreeMap;
 
-const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
+pub(super) const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
 fn harness() -> Harness {
     Harness::new(|_| {})
 }
 
-fn anonymous() -> Committer<'static> {
+pub(super) fn anonymous() -> Committer<'static> {
     Committer {
         member_id: "",
         group_instance_id: None,
@@ -22,11 +22,11 @@ fn anonymous() -> Committer<'static> {
     }
 }
 
-fn groups(harness: &Harness) -> usize {
+pub(super) fn groups(harness: &Harness) -> usize {
     harness.shard.list_groups(&ListFilter::default()).unwrap().len()
 }
 
-fn fetch(harness: &Harness, group: &str, require_stable: bool) -> (i64, ErrorCode) {
+pub(super) fn fetch(harness: &Harness, group: &str, require_stable: bool) -> (i64, ErrorCode) {
     let topics = Some(vec![FetchTopic { name: "topic", partitions: vec![0] }]);
     let request = FetchGroup { group_id: group, member_id: None, member_epoch: -1, topics, require_stable };
     let partition =
@@ -115,33 +115,6 @@ fn a_commit_that_cannot_be_appended_changes_nothing() {
     harness.append_error = Some(ErrorCode::NotEnoughReplicas);
     assert_eq!(harness.commit("g", "", -1, 2), ErrorCode::NotEnoughReplicas);
     assert_eq!(harness.committed("g"), 1);
-}
-
-#[test]
-fn a_transactions_offsets_are_unstable_until_it_ends() {
-    let mut harness = harness();
-    let producer = ProducerId(7);
-    harness.commit("g", "", -1, 1);
-    let from = Committer { transactional: true, ..anonymous() };
-    assert_eq!(harness.commit_as("g", from, ("topic", 0, 5), producer), ErrorCode::None);
-    assert_eq!(fetch(&harness, "g", false), (1, ErrorCode::None));
-    assert_eq!(fetch(&harness, "g", true), (-1, ErrorCode::UnstableOffsetCommit));
-    harness.shard.end_transaction(producer, false);
-    assert_eq!(fetch(&harness, "g", true), (1, ErrorCode::None));
-    harness.commit_as("g", from, ("topic", 0, 6), producer);
-    harness.shard.end_transaction(producer, true);
-    assert_eq!(fetch(&harness, "g", true), (6, ErrorCode::None));
-}
-
-#[test]
-fn a_transaction_does_not_undo_a_later_commit() {
-    let mut harness = harness();
-    let producer = ProducerId(7);
-    let from = Committer { transactional: true, ..anonymous() };
-    harness.commit_as("g", from, ("topic", 0, 5), producer);
-    harness.commit("g", "", -1, 9);
-    harness.shard.end_transaction(producer, true);
-    assert_eq!(harness.committed("g"), 9);
 }
 
 #[test]
