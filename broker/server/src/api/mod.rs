@@ -40,6 +40,7 @@ use self::configs::{alter_configs, describe_configs, incremental_alter_configs, 
 use self::groups::{
     consumer_group_describe, consumer_group_heartbeat, delete_groups, describe_groups, find_coordinator,
     heartbeat, join_group, leave_group, list_groups, offset_commit, offset_delete, offset_fetch, sync_group,
+    txn_offset_commit,
 };
 use self::partitions::{
     alter_partition_reassignments, alter_replica_log_dirs, describe_log_dirs, elect_leaders,
@@ -133,6 +134,9 @@ async fn handle_body(context: &Context, body: RequestBody) -> Response {
             context.reply(&find_coordinator::handle(context, &request).await)
         }
         RequestBody::OffsetCommit(request) => context.reply(&offset_commit::handle(context, request).await),
+        RequestBody::TxnOffsetCommit(request) => {
+            context.reply(&txn_offset_commit::handle(context, request).await)
+        }
         RequestBody::OffsetFetch(request) => context.reply(&offset_fetch::handle(context, request).await),
         RequestBody::JoinGroup(request) => context.reply(&join_group::handle(context, request).await),
         RequestBody::Heartbeat(request) => context.reply(&heartbeat::handle(context, request).await),

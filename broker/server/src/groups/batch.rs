@@ -3,20 +3,26 @@
 use bytes::Bytes;
 use ottla_core::group::records::Record;
 use ottla_records::{BuilderOptions, RecordBatch, RecordBatchBuilder};
-use ottla_types::{ErrorCode, TimestampMs};
+use ottla_types::{ErrorCode, ProducerIdAndEpoch, TimestampMs};
 
 /// The target batch size for records that need not be appended atomically.
 const BATCH_BYTES: usize = 512 << 10;
 
 /// Builds one batch from a prefix of `records`, or from all of them if `atomic`, and returns it with their
-/// number.
+/// number. With a `producer`, the batch is part of its transaction.
 pub(super) fn build(
     records: &[Record],
     atomic: bool,
+    producer: Option<ProducerIdAndEpoch>,
     max_bytes: usize,
     now: TimestampMs,
 ) -> Result<(RecordBatch, usize), ErrorCode> {
-    let mut builder = RecordBatchBuilder::new(BuilderOptions::default());
+    let mut builder = RecordBatchBuilder::new(BuilderOptions {
+        // As in Kafka, a coordinator's batches all have sequence 0, which the log does not check.
+        producer: producer.map(|producer| (producer.id.0, producer.epoch.0, 0)),
+        transactional: producer.is_some(),
+        ..BuilderOptions::default()
+    });
     let mut bytes = 0;
     let mut taken = 0;
     for record in records {

@@ -6,13 +6,12 @@
 
 mod batch;
 pub mod lag;
-mod load;
 mod metrics;
 mod settings;
 mod shard;
 
 pub use metrics::GroupMetrics;
-pub use shard::{RebalanceReply, Shard};
+pub use shard::{RebalanceReply, Shard, TransactionalWrite};
 
 use crate::config::BrokerConfig;
 use crate::coordinator::StateTopic;
@@ -27,7 +26,8 @@ use ottla_core::diagnostics::Message;
 use ottla_core::group::coordinator::{MemoryQuota, PROGRESS_INTERVAL_MS};
 use ottla_core::group::{Counters, GroupSettings};
 use ottla_core::metadata::Image;
-use ottla_types::{ErrorCode, LeaderEpoch, TopicId, broker_key};
+use ottla_storage::TransactionMarker;
+use ottla_types::{ErrorCode, LeaderEpoch, Offset, TopicId, broker_key};
 use parking_lot::{Mutex, RwLock};
 use shard::ShardContext;
 use std::collections::BTreeMap;
@@ -102,6 +102,20 @@ impl GroupCoordinator {
     pub fn shard_of(&self, image: &Image, group_id: &str) -> Result<Arc<Shard>, ErrorCode> {
         let index = StateTopic::GROUPS.partition_of(image, group_id)?;
         self.shards.read().get(&index).cloned().ok_or(ErrorCode::NotCoordinator)
+    }
+
+    /// Appends transaction markers to a partition of `__consumer_offsets`, like [`Partition::append_markers`].
+    /// Every later request finds the offsets of these transactions committed or discarded.
+    pub fn append_markers(
+        &self,
+        partition: i32,
+        markers: &[TransactionMarker],
+    ) -> Vec<Result<Offset, ErrorCode>> {
+        let shard = self.shards.read().get(&partition).cloned();
+        shard.map_or_else(
+            || vec![Err(ErrorCode::NotLeaderOrFollower); markers.len()],
+            |shard| shard.append_markers(markers),
+        )
     }
 
     pub fn shards(&self) -> Vec<Arc<Shard>> {

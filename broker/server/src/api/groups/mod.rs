@@ -1,5 +1,6 @@
 //! Handlers for consumer groups and their committed offsets.
 
+mod commit_topics;
 pub mod consumer_group_describe;
 pub mod consumer_group_heartbeat;
 pub mod delete_groups;
@@ -13,3 +14,4 @@ pub mod offset_commit;
 pub mod offset_delete;
 pub mod offset_fetch;
 pub mod sync_group;
+pub mod txn_offset_commit;
