@@ -106,7 +106,6 @@ impl Log {
             return Ok(None);
         }
         let mut sources = Vec::new();
-        let mut aborted = Vec::new();
         for index in 0..self.segments.len() - 1 {
             let end_offset = self.segment_end(index);
             if end_offset > cleanable.end_offset {
@@ -121,11 +120,8 @@ impl Log {
                 index_bytes: segment.offsets.len_bytes().max(segment.times.len_bytes()),
                 modified_ms: segment.modified_ms,
             });
-            if segment.aborted.exists() {
-                let entries = segment.with_aborted(dir, IndexFile::all);
-                aborted.extend(self.report_disk_error(entries)?);
-            }
         }
+        let aborted = self.aborted_before(cleanable.end_offset)?;
         Ok(Some(CleanPlan {
             disk: Arc::clone(self.log_dir.disk()),
             dir: self.dir.clone(),
@@ -136,6 +132,25 @@ impl Log {
             aborted,
             truncations: self.sync.truncations(),
         }))
+    }
+
+    /// The aborted transactions that begin before `end`. Each is indexed in the segment of its marker, which
+    /// may be a later one than the pass cleans.
+    fn aborted_before(&mut self, end: Offset) -> Result<Vec<AbortedEntry>, LogError> {
+        let mut aborted = Vec::new();
+        for index in 0..self.segments.len() {
+            let (dir, segment) = self.segment(index);
+            if !segment.aborted.exists() {
+                continue;
+            }
+            let entries = segment.with_aborted(dir, IndexFile::all);
+            let entries = self.report_disk_error(entries)?;
+            aborted.extend(entries.iter().filter(|entry| entry.first_offset < end));
+            if entries.last().is_some_and(|entry| entry.last_stable_offset >= end) {
+                break;
+            }
+        }
+        Ok(aborted)
     }
 
     /// Replaces `group` with a segment whose `.cleaned` files are already synced. The caller must sync the

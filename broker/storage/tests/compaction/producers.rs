@@ -94,6 +94,17 @@ fn aborted_records_are_removed_and_supersede_nothing() {
 }
 
 #[test]
+fn aborted_records_supersede_nothing_while_their_marker_is_in_the_active_segment() {
+    let log = open(&new_disk());
+    append(&log, &[("a", Some("committed"))]);
+    append_batch(&log, transactional(&[("a", Some("aborted"))], 7, 0));
+    roll(&log);
+    end(&log, Marker::Abort, 7);
+    clean_now(&log, &options(NOW)).unwrap().unwrap();
+    assert_eq!(data(&log), [(0, "committed".to_owned())]);
+}
+
+#[test]
 fn an_open_transaction_blocks_cleaning_of_later_records() {
     let log = open(&new_disk());
     append(&log, &[("a", Some("1"))]);
