@@ -245,6 +245,7 @@ pub fn generated_version(key: ApiKey, version: i16) -> i16 {
         ApiKey::ListOffsets => version.min(10),
         ApiKey::DescribeLogDirs => version.min(4),
         ApiKey::AddRaftVoter => version.min(0),
+        ApiKey::WriteTxnMarkers => version.min(1),
         _ => version,
     }
 }

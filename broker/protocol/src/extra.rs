@@ -201,7 +201,7 @@ pub fn encode_describe_log_dirs(
     Ok(frame.freeze())
 }
 
-fn put_string(out: &mut BytesMut, text: Option<&StrBytes>) {
+pub(crate) fn put_string(out: &mut BytesMut, text: Option<&StrBytes>) {
     match text {
         None => put_unsigned_varint(out, 0),
         Some(text) => {

@@ -1,7 +1,7 @@
 //! Kafka's wire protocol: frames, headers, API versions, and request and response bodies.
 //!
-//! Bodies use the codecs of the `kafka-protocol` crate, except for the versions it lacks ([`extra`]) and on
-//! the zero-copy paths ([`produce_request`], [`fetch_response`]).
+//! Bodies use the codecs of the `kafka-protocol` crate, except for the versions it lacks ([`extra`],
+//! [`write_txn_markers`]) and on the zero-copy paths ([`produce_request`], [`fetch_response`]).
 //!
 //! Invariant: no input makes a decoder panic or allocate more than a small multiple of the frame's length.
 
@@ -17,6 +17,7 @@ pub mod request;
 pub mod response;
 mod schema;
 pub mod wire;
+pub mod write_txn_markers;
 
 pub use api::{Api, ApiKey, Stage};
 pub use header::{HeaderError, RequestHeader};

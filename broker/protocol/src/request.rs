@@ -4,6 +4,7 @@ use crate::api::{ApiKey, generated_version};
 use crate::extra;
 use crate::produce_request::ProduceRequest;
 use crate::wire::WireError;
+use crate::write_txn_markers::WriteTxnMarkersRequest;
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages as m;
 use kafka_protocol::protocol::{Decodable, Encodable};
@@ -44,6 +45,7 @@ macro_rules! bodies {
         #[allow(clippy::large_enum_variant, reason = "matched and taken apart at once, never stored")]
         pub enum RequestBody {
             Produce(ProduceRequest),
+            WriteTxnMarkers(WriteTxnMarkersRequest),
             $($name(m::$type),)*
         }
 
@@ -58,6 +60,7 @@ macro_rules! bodies {
             pub fn key(&self) -> ApiKey {
                 match self {
                     RequestBody::Produce(_) => ApiKey::Produce,
+                    RequestBody::WriteTxnMarkers(_) => ApiKey::WriteTxnMarkers,
                     $(RequestBody::$name(_) => ApiKey::$name,)*
                 }
             }
@@ -78,7 +81,11 @@ macro_rules! bodies {
                     request.encode(out, version);
                     Ok(())
                 }
-                $(RequestBody::$name(request) => request.encode(out, version).map_err(|error| error.to_string()),)*
+                RequestBody::WriteTxnMarkers(request) => {
+                    request.encode(out, version);
+                    Ok(())
+                }
+                $(RequestBody::$name(request) => request.encode(out, generated_version(body.key(), version)).map_err(|error| error.to_string()),)*
             }
         }
 
@@ -117,7 +124,6 @@ bodies! {
     AddPartitionsToTxn(AddPartitionsToTxnRequest);
     AddOffsetsToTxn(AddOffsetsToTxnRequest);
     EndTxn(EndTxnRequest);
-    WriteTxnMarkers(WriteTxnMarkersRequest);
     TxnOffsetCommit(TxnOffsetCommitRequest);
     DescribeAcls(DescribeAclsRequest);
     CreateAcls(CreateAclsRequest);
@@ -178,6 +184,9 @@ pub fn decode_request(key: ApiKey, version: i16, mut body: Bytes) -> Result<Requ
         (ApiKey::Produce, _) => {
             ProduceRequest::decode(body, version).map(RequestBody::Produce).map_err(refused)
         }
+        (ApiKey::WriteTxnMarkers, _) => {
+            WriteTxnMarkersRequest::decode(body, version).map(RequestBody::WriteTxnMarkers).map_err(refused)
+        }
         (ApiKey::OffsetCommit, 10..) => {
             extra::decode_offset_commit(body).map(RequestBody::OffsetCommit).map_err(refused)
         }
@@ -206,14 +215,14 @@ pub fn encode_request(
         (RequestBody::OffsetCommit(request), 10..) => extra::encode_offset_commit(request, out).map_err(fail),
         (RequestBody::OffsetFetch(request), 10..) => extra::encode_offset_fetch(request, out).map_err(fail),
         (RequestBody::AddRaftVoter(request), 1..) => extra::encode_add_raft_voter(request, out).map_err(fail),
-        _ => encode_generated(body, generated_version(key, version), out).map_err(fail),
+        _ => encode_generated(body, version, out).map_err(fail),
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::{Stage, TABLE};
+    use crate::api::TABLE;
     use proptest::prelude::*;
 
     /// APIs that `extra` extends beyond the generated codec, with the highest version it covers.
@@ -224,18 +233,14 @@ mod tests {
         (ApiKey::DescribeLogDirs, 5),
         (ApiKey::AddRaftVoter, 1),
     ];
-    /// APIs that cannot be advertised until their codec covers the whole version range.
-    const INCOMPLETE: &[ApiKey] = &[ApiKey::WriteTxnMarkers];
 
     #[test]
-    fn every_version_of_every_api_can_be_read_or_is_known_to_be_lacking() {
+    fn every_version_of_every_api_can_be_read() {
         for api in TABLE {
             let Some((min, max)) = generated_versions(api.key) else { continue };
             let widened = EXTENDED.iter().find(|(key, _)| *key == api.key).map_or(max, |(_, to)| *to);
             assert!(min <= api.min, "{} from {min}, must be {}", api.name, api.min);
-            let lacking = INCOMPLETE.contains(&api.key);
-            assert_eq!(widened < api.max, lacking, "{} to {widened}, must be {}", api.name, api.max);
-            assert!(!lacking || api.stage != Stage::Served, "{} is advertised and lacking", api.name);
+            assert!(widened >= api.max, "{} to {widened}, must be {}", api.name, api.max);
         }
     }
 
