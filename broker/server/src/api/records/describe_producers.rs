@@ -1,4 +1,5 @@
-//! DescribeProducers (key 61, KIP-664): the producer state of partitions.
+//! DescribeProducers (key 61, KIP-664): the producer state of partitions. Followers respond too, because
+//! `kafka-transactions find-hanging --broker-id` asks one broker about all of its replicas.
 
 use crate::api::Context;
 use kafka_protocol::messages::describe_producers_response::{
@@ -29,7 +30,6 @@ pub fn handle(context: &Context, request: &DescribeProducersRequest) -> Describe
 fn producers(context: &Context, topic: &str, index: i32) -> Result<Vec<ProducerState>, ErrorCode> {
     let replica = context.replica(topic, index)?;
     let state = replica.lock();
-    state.leader()?;
     let log = state.log()?;
     let known = log.producers();
     let described = known.into_iter().map(|producer| {
