@@ -41,6 +41,7 @@ use crate::replicas::move_dirs::DirMover;
 use crate::replicas::reporter::ReplicaReporter;
 use crate::rpc::Peers;
 use crate::tls::Tls;
+use crate::transactions::MarkerWriter;
 use ottla_core::diagnostics::ClusterEvents;
 use ottla_core::fetch_session::{self, Cache};
 use ottla_storage::{DirsError, DirsOptions, LogDirs};
@@ -286,6 +287,13 @@ impl Base {
             registration.clone(),
             replicas.clone(),
         );
+        let markers = Arc::new(MarkerWriter {
+            clock,
+            metadata: metadata.clone(),
+            registration: registration.clone(),
+            replicas: replicas.clone(),
+            groups: groups.clone(),
+        });
         let lag =
             LagMeter { clock, metadata: metadata.clone(), replicas: replicas.clone(), peers: peers.clone() };
         let group_metrics = GroupMetrics::new(config.clone(), metadata.clone(), groups.clone(), lag);
@@ -316,6 +324,7 @@ impl Base {
             }),
             groups,
             group_metrics,
+            markers,
             transactions: Arc::default(),
             levels,
             authorization,

@@ -203,6 +203,7 @@ impl ErrorCode {
                 | ErrorCode::NotEnoughReplicas
                 | ErrorCode::NotEnoughReplicasAfterAppend
                 | ErrorCode::NotController
+                | ErrorCode::ConcurrentTransactions
                 | ErrorCode::KafkaStorageError
                 | ErrorCode::FetchSessionIdNotFound
                 | ErrorCode::InvalidFetchSessionEpoch

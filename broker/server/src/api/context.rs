@@ -96,15 +96,7 @@ impl Context {
     /// # Errors
     /// `UnknownTopicOrPartition`, or `NotLeaderOrFollower` if only other brokers host it.
     pub fn replica(&self, topic: &str, partition: i32) -> Result<Arc<Partition>, ErrorCode> {
-        if let Some(replica) = self.broker.replicas.topic(topic).and_then(|topic| topic.partition(partition))
-        {
-            return Ok(replica);
-        }
-        let image = self.image();
-        match image.topic_by_name(topic).and_then(|topic| topic.partition(partition)) {
-            Some(_) => Err(ErrorCode::NotLeaderOrFollower),
-            None => Err(ErrorCode::UnknownTopicOrPartition),
-        }
+        self.broker.replicas.find(&self.broker.metadata, topic, partition)
     }
 
     /// Like [`Context::replica`], but by topic id. An unknown topic is `UnknownTopicId`.

@@ -25,6 +25,7 @@ mod requirements;
 pub mod services;
 pub mod startup_gate;
 pub mod topics;
+mod transactions;
 mod unconfigured;
 mod users;
 
@@ -201,6 +202,9 @@ async fn handle_body(context: &Context, body: RequestBody) -> Response {
         }
         RequestBody::DescribeProducers(request) => {
             context.reply(&describe_producers::handle(context, &request))
+        }
+        RequestBody::WriteTxnMarkers(request) => {
+            context.reply(&transactions::write_txn_markers::handle(context, &request).await)
         }
         RequestBody::DescribeTopicPartitions(request) => {
             context.reply(&describe_topic_partitions::handle(context, &request))

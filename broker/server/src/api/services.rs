@@ -16,7 +16,7 @@ use crate::process::clock::Clock;
 use crate::quotas::ClientUsage;
 use crate::replicas::Replicas;
 use crate::replicas::move_dirs::DirMover;
-use crate::transactions::TransactionCoordinator;
+use crate::transactions::{MarkerWriter, TransactionCoordinator};
 use ottla_core::fetch_session;
 use ottla_storage::LogDirs;
 use ottla_types::BrokerId;
@@ -38,6 +38,7 @@ pub struct Services {
     pub dir_mover: Arc<DirMover>,
     pub groups: Arc<GroupCoordinator>,
     pub group_metrics: Arc<GroupMetrics>,
+    pub markers: Arc<MarkerWriter>,
     pub transactions: Arc<TransactionCoordinator>,
     pub metrics: Arc<Metrics>,
     pub diagnostics: Arc<Diagnostics>,

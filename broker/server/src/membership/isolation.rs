@@ -4,6 +4,7 @@
 //! that can never be replicated, long after it was replaced. So once no heartbeat has been acknowledged for
 //! `broker.session.timeout.ms`, producers get an error that makes them refresh their metadata.
 
+use crate::replicas::Partition;
 use ottla_types::ErrorCode;
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -53,8 +54,13 @@ impl Isolation {
         self.isolated.load(Ordering::Acquire)
     }
 
-    /// The error for produce requests to partitions that may have a new leader.
-    pub const REFUSAL: ErrorCode = ErrorCode::NotLeaderOrFollower;
+    /// Refuses a write to a partition that may have a new leader.
+    pub fn check_append(&self, replica: &Partition) -> Result<(), ErrorCode> {
+        if self.is_isolated() && replica.has_other_isr_members() {
+            return Err(ErrorCode::NotLeaderOrFollower);
+        }
+        Ok(())
+    }
 }
 
 #[cfg(test)]

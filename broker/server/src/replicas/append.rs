@@ -6,9 +6,11 @@ use ottla_core::group::Timestamps;
 use ottla_core::replication::{AckState, AppendRefused, Leader};
 use ottla_records::BatchHeader;
 use ottla_records::validate::{ProduceError, Validated};
+use ottla_storage::producer_state::ProducerStateError;
 use ottla_storage::{AppendError, AppendOrigin, Verification};
 use ottla_types::{ErrorCode, Offset, TimestampMs};
 use std::sync::Arc;
+use tokio::time::Instant;
 
 /// The author of a batch and the conditions for appending it.
 #[derive(Debug, Clone, Copy)]
@@ -45,6 +47,9 @@ pub enum ProduceFailed {
     /// A client tried to write to a coordinator's log.
     #[error("Cannot append to internal topic {0}: only its coordinator writes to it.")]
     InternalTopic(String),
+    /// The batch would open a transaction that its coordinator has not confirmed.
+    #[error("Unable to verify that the partition is part of the transaction: {cause}")]
+    Unverified { code: ErrorCode, cause: ErrorCode },
     /// The replica cannot accept appends in its current state.
     #[error("{0}")]
     Refused(ErrorCode),
@@ -56,8 +61,13 @@ impl ProduceFailed {
             Self::Invalid(error) => error.code(),
             Self::Append(error) => error.code(),
             Self::InternalTopic(_) => ErrorCode::InvalidTopicException,
-            Self::Refused(code) => *code,
+            Self::Refused(code) | Self::Unverified { code, .. } => *code,
         }
+    }
+
+    /// Whether the batch would open a transaction and lacks a valid verification guard.
+    pub fn needs_verification(&self) -> bool {
+        matches!(self, Self::Append(AppendError::Producer(ProducerStateError::Unverified { .. })))
     }
 }
 
@@ -118,6 +128,26 @@ impl Partition {
             log.record_rejected(batch, code, now.wall_ms);
         }
         ProduceFailed::Refused(code)
+    }
+
+    /// Completes when an append can be acknowledged, or fails with `REQUEST_TIMED_OUT` at `deadline`.
+    pub async fn complete(&self, wait: Wait, deadline: Instant) -> Result<(), ErrorCode> {
+        let (receiver, ack) = match wait {
+            Wait::Nothing => return Ok(()),
+            Wait::Failed(error) => return Err(error),
+            Wait::Flushed(receiver) => (receiver, None),
+            Wait::Committed(receiver, ack) => (receiver, Some(ack)),
+        };
+        let received =
+            tokio::time::timeout_at(deadline, receiver).await.map_err(|_| ErrorCode::RequestTimedOut)?;
+        // The sender is dropped with its replica.
+        received.unwrap_or(Err(ErrorCode::NotLeaderOrFollower))?;
+        ack.map_or(Ok(()), |ack| self.check_ack(ack))
+    }
+
+    /// Whether the log's directory rejects appends for lack of space.
+    pub fn is_on_full_disk(&self) -> bool {
+        self.lock().log().is_ok_and(|log| log.log_dir().is_full())
     }
 
     fn wait_for(

@@ -21,10 +21,11 @@ pub mod waiters;
 pub use append::{AppendInfo, AppendOptions, ProduceFailed};
 pub use partition::{IsrProposal, Outbox, Partition, ReplicaLocation, Role, Wait, lock_log};
 
+use crate::metadata::Metadata;
 use crate::observability::metrics::TopicMetrics;
 use crate::replicas::topic_settings::TopicSettings;
 use arc_swap::ArcSwap;
-use ottla_types::{BrokerId, TopicId, TopicIdPartition};
+use ottla_types::{BrokerId, ErrorCode, TopicId, TopicIdPartition};
 use parking_lot::{Mutex, RwLock};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -90,6 +91,22 @@ impl Replicas {
 
     pub fn get(&self, id: TopicIdPartition) -> Option<Arc<Partition>> {
         self.topic_by_id(id.topic_id)?.partition(id.partition)
+    }
+
+    /// Looks up a replica by topic name. Fails with `UnknownTopicOrPartition`, or with `NotLeaderOrFollower` if
+    /// only other brokers host the partition.
+    pub fn find(
+        &self,
+        metadata: &Metadata,
+        topic: &str,
+        partition: i32,
+    ) -> Result<Arc<Partition>, ErrorCode> {
+        self.topic(topic).and_then(|topic| topic.partition(partition)).ok_or_else(|| {
+            match metadata.image().topic_by_name(topic).and_then(|topic| topic.partition(partition)) {
+                Some(_) => ErrorCode::NotLeaderOrFollower,
+                None => ErrorCode::UnknownTopicOrPartition,
+            }
+        })
     }
 
     /// The hosted topics, sorted by name.

@@ -1,5 +1,9 @@
 //! The transaction coordinator's runtime.
 
+mod marker_writer;
+
+pub use marker_writer::MarkerWriter;
+
 use ottla_core::transaction::PartitionsRequest;
 use ottla_types::ErrorCode;
 

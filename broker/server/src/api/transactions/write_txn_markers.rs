@@ -1,0 +1,82 @@
+//! WriteTxnMarkers (key 27): ends transactions in the partitions that this broker leads. Coordinators send it,
+//! and so do administrators who abort a hanging transaction (KIP-664).
+
+use crate::api::Context;
+use kafka_protocol::messages::write_txn_markers_response::{
+    WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
+};
+use kafka_protocol::messages::{ProducerId as WireProducerId, WriteTxnMarkersResponse};
+use ottla_core::transaction::Marker;
+use ottla_protocol::write_txn_markers::{WritableMarker, WriteTxnMarkersRequest};
+use ottla_types::acl::{Operation, Resource};
+use ottla_types::{ErrorCode, TopicPartition};
+use std::iter;
+
+pub async fn handle(context: &Context, request: &WriteTxnMarkersRequest) -> WriteTxnMarkersResponse {
+    let results = match authorize(context) {
+        Ok(()) => {
+            let codes = write(context, request).await;
+            request.markers.iter().zip(codes).map(|(marker, codes)| result(marker, codes)).collect()
+        }
+        Err(error) => request.markers.iter().map(|marker| result(marker, iter::repeat(error))).collect(),
+    };
+    WriteTxnMarkersResponse::default().with_markers(results)
+}
+
+fn authorize(context: &Context) -> Result<(), ErrorCode> {
+    if context.has_cluster_permission(Operation::Alter) {
+        return Ok(());
+    }
+    context.authorize(Operation::ClusterAction, Resource::CLUSTER)
+}
+
+async fn write(context: &Context, request: &WriteTxnMarkersRequest) -> Vec<Vec<ErrorCode>> {
+    let markers: Vec<_> = request.markers.iter().map(marker_of).collect();
+    // The markers of coordinators are routine, and only those of administrators are audited.
+    let audit = (!context.connection.is_broker())
+        .then(|| context.begin_audit_of("write transaction markers", || describe(&markers)));
+    let codes = context.broker.markers.write(&markers).await;
+    // A marker that timed out is in the log and may yet be committed, so it is audited as unconfirmed.
+    let has = |code| codes.iter().any(|codes| codes.contains(&code));
+    if let Some(audit) = audit.filter(|_| !has(ErrorCode::RequestTimedOut)) {
+        audit.conclude(has(ErrorCode::None));
+    }
+    codes
+}
+
+fn describe(markers: &[Marker]) -> String {
+    const LISTED: usize = 10;
+    let each = markers.iter().flat_map(|marker| {
+        let outcome = if marker.is_commit { "commit" } else { "abort" };
+        marker.partitions.iter().map(move |it| format!("{outcome} producer {} in {it}", marker.producer.id))
+    });
+    let total: usize = markers.iter().map(|marker| marker.partitions.len()).sum();
+    let more = (total > LISTED).then(|| format!("{} more", total - LISTED));
+    each.take(LISTED).chain(more).collect::<Vec<_>>().join(", ")
+}
+
+fn marker_of(marker: &WritableMarker) -> Marker {
+    let WritableMarker { producer, is_commit, coordinator_epoch, version, .. } = *marker;
+    let partitions = marker.topics.iter().flat_map(|topic| {
+        topic.partition_indexes.iter().map(|&index| TopicPartition::new(topic.name.as_str(), index))
+    });
+    Marker { producer, is_commit, coordinator_epoch, version, partitions: partitions.collect() }
+}
+
+/// Pairs the partitions of `marker` with `codes`, in order.
+fn result(marker: &WritableMarker, codes: impl IntoIterator<Item = ErrorCode>) -> WritableTxnMarkerResult {
+    let mut codes = codes.into_iter();
+    let topics = marker.topics.iter().map(|topic| {
+        let partitions = topic.partition_indexes.iter().zip(&mut codes).map(|(&index, code)| {
+            WritableTxnMarkerPartitionResult::default()
+                .with_partition_index(index)
+                .with_error_code(code.code())
+        });
+        WritableTxnMarkerTopicResult::default()
+            .with_name(topic.name.clone())
+            .with_partitions(partitions.collect())
+    });
+    WritableTxnMarkerResult::default()
+        .with_producer_id(WireProducerId(marker.producer.id.0))
+        .with_topics(topics.collect())
+}
