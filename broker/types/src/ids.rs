@@ -155,6 +155,19 @@ impl TopicPartition {
     pub fn new(topic: impl Into<String>, partition: i32) -> Self {
         Self { topic: topic.into(), partition }
     }
+
+    /// Expands a topic and its partition indexes, as requests list them. Each partition copies the name, so an
+    /// oversized one is replaced by the empty name, which no topic has either.
+    pub fn of_topic(topic: &str, indexes: &[i32]) -> impl Iterator<Item = Self> {
+        let topic = if topic.len() <= crate::limits::TOPIC_NAME_CHARS { topic } else { "" };
+        indexes.iter().map(move |index| Self::new(topic, *index))
+    }
+
+    /// Groups the indexes of adjacent partitions of the same topic, and so preserves their order.
+    pub fn by_topic(partitions: &[Self]) -> impl Iterator<Item = (&str, Vec<i32>)> {
+        let chunks = partitions.chunk_by(|a, b| a.topic == b.topic);
+        chunks.map(|chunk| (chunk[0].topic.as_str(), chunk.iter().map(|it| it.partition).collect()))
+    }
 }
 
 impl fmt::Display for TopicPartition {

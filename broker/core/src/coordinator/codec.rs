@@ -17,6 +17,8 @@ pub enum RecordError {
     Length { field: &'static str, length: i64 },
     #[error("{field} is not UTF-8")]
     Text { field: &'static str },
+    #[error("{value} is not a valid {field}")]
+    Value { field: &'static str, value: i64 },
     /// The value has an unsupported version.
     #[error("version {version} of {record} is not known")]
     Version {
@@ -193,6 +195,10 @@ impl Writer {
         self.bytes.put_i8(value);
     }
 
+    pub fn i16(&mut self, value: i16) {
+        self.bytes.put_i16(value);
+    }
+
     pub fn i32(&mut self, value: i32) {
         self.bytes.put_i32(value);
     }
@@ -251,6 +257,10 @@ impl Writer {
         }
     }
 
+    pub fn null_list(&mut self) {
+        if self.flexible { self.bytes.push(0) } else { self.bytes.put_i32(-1) }
+    }
+
     /// Writes an empty set of tagged fields if the encoding is flexible.
     pub fn no_tags(&mut self) {
         if self.flexible {
@@ -258,14 +268,24 @@ impl Writer {
         }
     }
 
-    /// Writes zero or one tagged field. None of these records has more.
+    /// Writes zero or one tagged field.
     pub fn tag(&mut self, tag: u32, body: Option<impl FnOnce(&mut Self)>) {
         let Some(body) = body else { return self.no_tags() };
         let mut inner = Self { bytes: Vec::new(), flexible: true };
         body(&mut inner);
-        self.unsigned_varint(1);
-        self.unsigned_varint(tag);
-        self.unsigned_varint(inner.bytes.len() as u32);
-        self.bytes.append(&mut inner.bytes);
+        self.tags([(tag, &inner.bytes[..])].into_iter());
+    }
+
+    /// Writes encoded tagged fields, in ascending order of their tags, if the encoding is flexible.
+    pub fn tags<'a>(&mut self, fields: impl Iterator<Item = (u32, &'a [u8])> + Clone) {
+        if !self.flexible {
+            return;
+        }
+        self.unsigned_varint(fields.clone().count() as u32);
+        for (tag, body) in fields {
+            self.unsigned_varint(tag);
+            self.unsigned_varint(body.len() as u32);
+            self.bytes.put_slice(body);
+        }
     }
 }

@@ -1,6 +1,7 @@
 //! The parts that the group and transaction coordinators share.
 
 pub mod codec;
+pub(crate) mod re2;
 
 /// Maps a group id or transactional id to its partition of the coordinator's topic with Java's
 /// `String.hashCode`, as Kafka does.

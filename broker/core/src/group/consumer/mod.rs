@@ -20,7 +20,6 @@ mod leave;
 mod member;
 mod migrate;
 mod offsets;
-mod re2;
 mod reconcile;
 mod request;
 mod state;

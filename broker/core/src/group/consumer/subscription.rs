@@ -3,36 +3,25 @@
 use super::draft::Draft;
 use super::request::TopicFilter;
 use super::state::Group;
+use crate::coordinator::re2::{self, Alphabet, MAX_PATTERN_BYTES};
 use crate::group::context::{HandlerContext, Refusal};
 use crate::group::records::{Record, RegexValue};
 use crate::group::topics::Topics;
 use ottla_types::{ErrorCode, TimestampMs};
-use regex::{Regex, RegexBuilder};
+use regex::Regex;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The minimum interval between re-evaluations of expressions after topics have changed.
 const REGEX_MIN_REFRESH_MS: TimestampMs = 10_000;
-/// The memory limit of one compiled expression.
-const REGEX_MAX_BYTES: usize = 1 << 20;
-const REGEX_MAX_LENGTH: usize = 4_096;
 
 /// Compiles an RE2 expression that matches entire topic names, or fails with `INVALID_REGULAR_EXPRESSION`.
 pub(super) fn compile(regex: &str) -> Result<Regex, Refusal> {
     let refuse = |message: String| Refusal::new(ErrorCode::InvalidRegularExpression, message);
-    if regex.len() > REGEX_MAX_LENGTH {
-        return Err(refuse(format!("SubscribedTopicRegex is longer than {REGEX_MAX_LENGTH} bytes.")));
+    if regex.len() > MAX_PATTERN_BYTES {
+        return Err(refuse(format!("SubscribedTopicRegex is longer than {MAX_PATTERN_BYTES} bytes.")));
     }
-    let compiled = super::re2::translate(regex).map_err(str::to_owned).and_then(|translated| {
-        let mut builder = RegexBuilder::new(&format!("^(?:{translated})$"));
-        builder
-            .octal(true)
-            .size_limit(REGEX_MAX_BYTES)
-            .dfa_size_limit(REGEX_MAX_BYTES)
-            .build()
-            .map_err(|error| error.to_string())
-    });
-    compiled.map_err(|error| {
+    re2::compile(regex, Alphabet::Ascii).map_err(|error| {
         refuse(format!("SubscribedTopicRegex `{regex}` is not a valid regular expression: {error}."))
     })
 }

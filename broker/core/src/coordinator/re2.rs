@@ -1,17 +1,38 @@
-//! Translates RE2 syntax, which KIP-848 prescribes for subscriptions, into the syntax of the `regex` crate.
+//! Compiles RE2 syntax, which KIP-848 and KIP-1152 prescribe, by translating it for the `regex` crate.
 //!
 //! The two differ in quoting (`\Q…\E`), literal braces, set operations in classes, and in what they refuse.
-//! Topic names are ASCII, so `.` and the Perl classes become ASCII classes, which compile to far smaller
-//! automata.
+//! The Perl classes are ASCII classes in RE2.
+
+use regex::{Regex, RegexBuilder};
 
 /// The largest count of a repetition in RE2.
 const MAX_REPEAT: u32 = 1_000;
+/// The memory limit of one compiled expression.
+const MAX_COMPILED_BYTES: usize = 1 << 20;
+pub const MAX_PATTERN_BYTES: usize = 4_096;
 
 type Translated<T> = Result<T, &'static str>;
 
-/// Returns the equivalent expression, or the reason why RE2 refuses `pattern`.
-pub(super) fn translate(pattern: &str) -> Translated<String> {
-    let mut translator = Translator { rest: pattern, out: String::new(), depth: 0 };
+/// The characters that `.` has to match.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Alphabet {
+    /// Sufficient for topic names, and compiled to far smaller automata.
+    Ascii,
+    Unicode,
+}
+
+/// Compiles an expression that matches entire names, or returns the reason why it is invalid.
+pub fn compile(pattern: &str, alphabet: Alphabet) -> Result<Regex, String> {
+    if pattern.len() > MAX_PATTERN_BYTES {
+        return Err(format!("longer than {MAX_PATTERN_BYTES} bytes"));
+    }
+    let mut builder = RegexBuilder::new(&format!("^(?:{})$", translate(pattern, alphabet)?));
+    builder.octal(true).size_limit(MAX_COMPILED_BYTES).dfa_size_limit(MAX_COMPILED_BYTES);
+    builder.build().map_err(|error| error.to_string())
+}
+
+fn translate(pattern: &str, alphabet: Alphabet) -> Translated<String> {
+    let mut translator = Translator { rest: pattern, out: String::new(), depth: 0, alphabet };
     while !translator.rest.is_empty() {
         translator.atom()?;
         if translator.repetition()? && translator.repetition()? {
@@ -25,6 +46,7 @@ struct Translator<'a> {
     rest: &'a str,
     out: String,
     depth: usize,
+    alphabet: Alphabet,
 }
 
 impl Translator<'_> {
@@ -69,7 +91,8 @@ impl Translator<'_> {
                 self.depth = self.depth.checked_sub(1).ok_or("unexpected )")?;
                 self.out.push(')');
             }
-            '.' => self.out.push_str("[[:ascii:]]"),
+            '.' if self.alphabet == Alphabet::Ascii => self.out.push_str("[[:ascii:]]"),
+            '.' => self.out.push('.'),
             operator @ ('|' | '^' | '$') => self.out.push(operator),
             literal => self.literal(literal),
         }
@@ -182,7 +205,7 @@ impl Translator<'_> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::subscription::compile;
+    use super::*;
 
     #[test]
     fn expressions_match_as_in_re2() {
@@ -201,7 +224,7 @@ mod tests {
             (r"\<a.b", &[]),
         ];
         for (pattern, expected) in cases {
-            let compiled = compile(pattern).unwrap();
+            let compiled = compile(pattern, Alphabet::Ascii).unwrap();
             assert_eq!(
                 names.into_iter().filter(|name| compiled.is_match(name)).collect::<Vec<_>>(),
                 expected,
@@ -226,7 +249,7 @@ mod tests {
             "*",
             "\\",
         ] {
-            assert!(compile(pattern).is_err(), "{pattern}");
+            assert!(compile(pattern, Alphabet::Ascii).is_err(), "{pattern}");
         }
     }
 }

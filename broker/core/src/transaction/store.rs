@@ -1,0 +1,200 @@
+//! The transactional ids of one shard, and the changes to them that the log does not have yet.
+//!
+//! A change is visible to the next request at once, so that several decisions can share one append. If that
+//! append fails, the changes are rolled back.
+//!
+//! Invariants:
+//! - Replaying the log and then `unwritten` yields `entries`.
+//! - `deadlines` has exactly the ongoing transactions, and `prepared` the prepared ones.
+
+use super::memory::{MemoryQuota, footprint};
+use super::record::{self, EncodedRecord};
+use super::state::{State, Transaction};
+use ottla_types::TransactionVersion;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+
+/// The target size of one record batch.
+const BATCH_BYTES: usize = 512 << 10;
+
+/// Numbers the changes of a shard in the order of its log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
+pub struct Sequence(u64);
+
+impl Sequence {
+    /// Stands for all records that were in the log when the shard was loaded.
+    pub const LOADED: Self = Self(1);
+}
+
+/// Records to be appended as one batch.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Batch {
+    pub records: Vec<EncodedRecord>,
+    /// The sequence of the last record.
+    pub sequence: Sequence,
+}
+
+#[derive(Debug, Clone)]
+pub(super) struct Entry {
+    pub transaction: Transaction,
+    /// The change that must be committed before this state is disclosed.
+    pub sequence: Sequence,
+    /// The monotonic time at which an ongoing transaction times out, or a prepared one counts as stalled.
+    pub deadline_ms: u64,
+}
+
+#[derive(Debug)]
+struct Change {
+    id: Arc<str>,
+    sequence: Sequence,
+    record: EncodedRecord,
+    undo: Undo,
+}
+
+#[derive(Debug)]
+enum Undo {
+    Restore(Option<Entry>),
+    /// A completion follows from a committed record, so it stays valid and is appended later.
+    Keep,
+}
+
+#[derive(Debug)]
+pub(super) struct Store {
+    entries: BTreeMap<Arc<str>, Entry>,
+    deadlines: BTreeSet<(u64, Arc<str>)>,
+    prepared: BTreeSet<Arc<str>>,
+    unwritten: VecDeque<Change>,
+    /// The latest change that was decided.
+    latest: Sequence,
+    /// The latest change that the log has.
+    appended: Sequence,
+    /// The finalized `transaction.version`, which selects the record format.
+    pub level: TransactionVersion,
+    quota: Arc<MemoryQuota>,
+    bytes: usize,
+}
+
+impl Store {
+    pub fn new(quota: Arc<MemoryQuota>) -> Self {
+        Self {
+            entries: BTreeMap::new(),
+            deadlines: BTreeSet::new(),
+            prepared: BTreeSet::new(),
+            unwritten: VecDeque::new(),
+            latest: Sequence::LOADED,
+            appended: Sequence::LOADED,
+            level: TransactionVersion::V0,
+            quota,
+            bytes: 0,
+        }
+    }
+
+    pub fn get(&self, id: &str) -> Option<&Entry> {
+        self.entries.get(id)
+    }
+
+    pub fn entries(&self) -> impl ExactSizeIterator<Item = (&Arc<str>, &Entry)> {
+        self.entries.iter()
+    }
+
+    /// The ongoing transactions with their deadlines, earliest first.
+    pub const fn deadlines(&self) -> &BTreeSet<(u64, Arc<str>)> {
+        &self.deadlines
+    }
+
+    pub const fn prepared(&self) -> &BTreeSet<Arc<str>> {
+        &self.prepared
+    }
+
+    pub fn quota(&self) -> &MemoryQuota {
+        &self.quota
+    }
+
+    /// Replaces the state of `id` without a record, and returns the former state.
+    pub fn set(&mut self, id: &Arc<str>, entry: Option<Entry>) -> Option<Entry> {
+        let added = entry.as_ref().map(|entry| (entry.transaction.state, entry.deadline_ms));
+        let new_bytes = footprint(id, entry.as_ref().map(|entry| &entry.transaction));
+        let old = match entry {
+            Some(entry) => self.entries.insert(id.clone(), entry),
+            None => self.entries.remove(id),
+        };
+        match old.as_ref().map(|old| (old.transaction.state, old.deadline_ms)) {
+            Some((State::Ongoing, deadline_ms)) => _ = self.deadlines.remove(&(deadline_ms, id.clone())),
+            Some((state, _)) if state.is_prepared() => _ = self.prepared.remove(id),
+            _ => {}
+        }
+        match added {
+            Some((State::Ongoing, deadline_ms)) => _ = self.deadlines.insert((deadline_ms, id.clone())),
+            Some((state, _)) if state.is_prepared() => _ = self.prepared.insert(id.clone()),
+            _ => {}
+        }
+        let old_bytes = footprint(id, old.as_ref().map(|old| &old.transaction));
+        self.quota.replace(old_bytes, new_bytes);
+        self.bytes = self.bytes + new_bytes - old_bytes;
+        old
+    }
+
+    /// Applies a decision, or the expiry of the id, and queues its record.
+    pub fn write(&mut self, id: &Arc<str>, next: Option<Transaction>, deadline_ms: u64) -> Sequence {
+        let sequence = self.next_sequence();
+        let record = record::encode(id, next.as_ref(), self.level);
+        let old = self.set(id, next.map(|transaction| Entry { transaction, sequence, deadline_ms }));
+        self.unwritten.push_back(Change { id: id.clone(), sequence, record, undo: Undo::Restore(old) });
+        sequence
+    }
+
+    /// Applies a completion and queues its record. No reply waits for that record, because a new coordinator
+    /// would complete the transaction in the same way.
+    pub fn write_completion(&mut self, id: &Arc<str>, completed: Entry) {
+        let sequence = self.next_sequence();
+        let record = record::encode(id, Some(&completed.transaction), self.level);
+        self.set(id, Some(completed));
+        self.unwritten.push_back(Change { id: id.clone(), sequence, record, undo: Undo::Keep });
+    }
+
+    const fn next_sequence(&mut self) -> Sequence {
+        self.latest.0 += 1;
+        self.latest
+    }
+
+    pub fn has_unwritten(&self) -> bool {
+        !self.unwritten.is_empty()
+    }
+
+    /// The oldest unwritten records. They remain queued until [`Self::appended`].
+    pub fn next_batch(&self) -> Option<Batch> {
+        let mut batch = Batch { records: Vec::new(), sequence: self.unwritten.front()?.sequence };
+        let mut bytes = 0;
+        for Change { record, sequence, .. } in &self.unwritten {
+            bytes += record.0.len() + record.1.as_ref().map_or(0, bytes::Bytes::len);
+            if bytes > BATCH_BYTES && !batch.records.is_empty() {
+                break;
+            }
+            batch.records.push(record.clone());
+            batch.sequence = *sequence;
+        }
+        Some(batch)
+    }
+
+    pub fn appended(&mut self, sequence: Sequence) {
+        self.appended = sequence;
+        while self.unwritten.pop_front_if(|change| change.sequence <= sequence).is_some() {}
+    }
+
+    /// Reverts the unwritten decisions, and returns the latest change that the log has.
+    pub fn roll_back(&mut self) -> Sequence {
+        for change in std::mem::take(&mut self.unwritten).into_iter().rev() {
+            match change.undo {
+                Undo::Restore(entry) => _ = self.set(&change.id, entry),
+                Undo::Keep => self.unwritten.push_front(change),
+            }
+        }
+        self.appended
+    }
+}
+
+impl Drop for Store {
+    fn drop(&mut self) {
+        self.quota.replace(self.bytes, 0);
+    }
+}
