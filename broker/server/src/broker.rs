@@ -41,7 +41,7 @@ use crate::replicas::move_dirs::DirMover;
 use crate::replicas::reporter::ReplicaReporter;
 use crate::rpc::Peers;
 use crate::tls::Tls;
-use crate::transactions::MarkerWriter;
+use crate::transactions::{Dependencies, MarkerWriter, TransactionCoordinator};
 use ottla_core::diagnostics::ClusterEvents;
 use ottla_core::fetch_session::{self, Cache};
 use ottla_storage::{DirsError, DirsOptions, LogDirs};
@@ -294,6 +294,17 @@ impl Base {
             replicas: replicas.clone(),
             groups: groups.clone(),
         });
+        let transactions = TransactionCoordinator::new(Dependencies {
+            config: config.clone(),
+            clock,
+            metadata: metadata.clone(),
+            registration: registration.clone(),
+            replicas: replicas.clone(),
+            peers: peers.clone(),
+            markers: markers.clone(),
+        });
+        let scraped = transactions.clone();
+        metrics.add_source(move |out| scraped.write_metrics(out));
         let lag =
             LagMeter { clock, metadata: metadata.clone(), replicas: replicas.clone(), peers: peers.clone() };
         let group_metrics = GroupMetrics::new(config.clone(), metadata.clone(), groups.clone(), lag);
@@ -325,7 +336,7 @@ impl Base {
             groups,
             group_metrics,
             markers,
-            transactions: Arc::default(),
+            transactions,
             levels,
             authorization,
             fetch_sessions: Mutex::new(Cache::new(limits, rand::random())),
@@ -377,6 +388,7 @@ impl Base {
 
         tasks.spawn(services.groups.clone().follow_metadata());
         tasks.spawn(services.groups.clone().run_timers());
+        tasks.spawn(services.transactions.clone().run());
         tasks.spawn(services.diagnostics.clone().run());
         tasks.spawn(services.quorum_monitor.clone().run());
         Background { cleaner, maintenance, tasks }

@@ -80,9 +80,9 @@ pub fn resolve(spec: &ClusterSpec, inputs: ConfigInputs<'_>) -> ClusterConfig {
         }
     }
     config.file = config.restart.clone();
-    // Brokers warn about settings without effect. These stay in `restart`, because a new hash would restart
-    // every broker.
-    config.file.retain(|key, _| !key.starts_with("transaction.") || spec.config.contains_key(key));
+    // A broker would store this default in the topic, where it could not follow the size of the cluster. It stays
+    // in `restart`, because a new hash would restart every broker.
+    config.file.retain(|key, _| key != "transaction.state.log.min.isr" || spec.config.contains_key(key));
     config.file.extend(managed_settings(spec, inputs));
     config.files.insert(names::CONFIG_FILE.to_owned(), config.file.clone());
     config

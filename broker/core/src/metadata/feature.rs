@@ -1,4 +1,6 @@
-//! Feature levels (KIP-584), which gate the records that may be written to the metadata log.
+//! Feature levels (KIP-584), which gate the record formats and protocols that a cluster uses.
+
+use super::record::FeatureRange;
 
 /// The version of the metadata records. A broker can register only if it supports the finalized level, so
 /// every broker can read every record.
@@ -17,14 +19,22 @@ pub const SECURITY_RECORDS: i32 = 3;
 /// The first level that supports vote preferences.
 pub const VOTE_PREFERENCES: i32 = 2;
 
-use super::record::FeatureRange;
+/// The newest transaction protocol that clients may choose; see [`ottla_types::TransactionVersion`]. Brokers
+/// serve both protocols at every level, so the level can change while producers run.
+pub const TRANSACTION_VERSION: &str = "transaction.version";
 
-/// The feature ranges that this broker reports when it registers.
+/// The highest supported level of [`TRANSACTION_VERSION`].
+pub const TRANSACTION_VERSION_MAX: i32 = 2;
+
+/// The feature ranges that this broker reports when it registers. A new cluster starts at their highest levels.
 #[must_use]
 pub fn supported() -> Vec<FeatureRange> {
-    vec![FeatureRange {
-        name: METADATA_VERSION.to_owned(),
-        min: METADATA_VERSION_MIN,
-        max: METADATA_VERSION_MAX,
-    }]
+    vec![
+        FeatureRange {
+            name: METADATA_VERSION.to_owned(),
+            min: METADATA_VERSION_MIN,
+            max: METADATA_VERSION_MAX,
+        },
+        FeatureRange { name: TRANSACTION_VERSION.to_owned(), min: 0, max: TRANSACTION_VERSION_MAX },
+    ]
 }

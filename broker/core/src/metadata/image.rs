@@ -13,7 +13,7 @@ use crate::quota::ClientQuotas;
 use imbl::{OrdMap, OrdSet, Vector};
 use ottla_types::{
     BrokerEpoch, BrokerId, DirectoryId, LeaderEpoch, PartitionEpoch, ProducerId, TopicId, TopicIdPartition,
-    Uuid,
+    TopicPartition, Uuid,
 };
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -235,6 +235,11 @@ impl Image {
     #[must_use]
     pub fn partition(&self, partition: TopicIdPartition) -> Option<&Arc<PartitionImage>> {
         self.topics.get(&partition.topic_id)?.partition(partition.partition)
+    }
+
+    #[must_use]
+    pub fn partition_by_name(&self, partition: &TopicPartition) -> Option<&Arc<PartitionImage>> {
+        self.topic_by_name(&partition.topic)?.partition(partition.partition)
     }
 
     /// The total number of partitions in all topics.

@@ -10,6 +10,8 @@ use ottla_protocol::{ApiKey, RequestBody, StrBytes, api_versions_response, decod
 use ottla_types::ErrorCode;
 
 const FEATURES_FROM: i16 = 3;
+/// Earlier Java clients fail on a supported feature whose lowest level is 0 (KAFKA-17492).
+const LEVEL_ZERO_FROM: i16 = 4;
 /// Bounds the client's software name and version, which are stored for the connection's lifetime.
 const BODY_BYTES: usize = 1024;
 
@@ -53,6 +55,7 @@ fn add_features(context: &Context, response: &mut ApiVersionsResponse) {
     let level = |value: i32| i16::try_from(value).unwrap_or(i16::MAX);
     response.supported_features = feature::supported()
         .into_iter()
+        .filter(|range| range.min > 0 || context.version >= LEVEL_ZERO_FROM)
         .map(|range| {
             SupportedFeatureKey::default()
                 .with_name(StrBytes::from_string(range.name))

@@ -21,6 +21,9 @@ pub(super) fn remove(body: &mut RequestBody) {
         }),
         RequestBody::DescribeGroups(request) => keep_first(&mut request.groups, Clone::clone),
         RequestBody::ConsumerGroupDescribe(request) => keep_first(&mut request.group_ids, Clone::clone),
+        RequestBody::DescribeTransactions(request) => {
+            keep_first(&mut request.transactional_ids, Clone::clone)
+        }
         RequestBody::FindCoordinator(request) => keep_first(&mut request.coordinator_keys, Clone::clone),
         RequestBody::ListGroups(request) => {
             keep_first(&mut request.states_filter, Clone::clone);

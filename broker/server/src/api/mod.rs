@@ -26,7 +26,6 @@ pub mod services;
 pub mod startup_gate;
 pub mod topics;
 mod transactions;
-mod unconfigured;
 mod users;
 
 pub use admission::Admission;
@@ -49,10 +48,13 @@ use self::partitions::{
 };
 use self::quotas::{alter_client_quotas, describe_client_quotas};
 use self::records::{
-    delete_records, describe_producers, fetch, init_producer_id, list_offsets, offset_for_leader_epoch,
-    produce,
+    delete_records, describe_producers, fetch, list_offsets, offset_for_leader_epoch, produce,
 };
 use self::topics::{create_partitions, create_topics, delete_topics, describe_topic_partitions, metadata};
+use self::transactions::{
+    add_offsets_to_txn, add_partitions_to_txn, describe_transactions, end_txn, init_producer_id,
+    list_transactions,
+};
 use self::users::{alter_user_scram_credentials, describe_user_scram_credentials, sasl};
 use crate::api::services::Services;
 use crate::network::{self, Acceptance, BoxFuture, Request, Response};
@@ -226,9 +228,18 @@ async fn handle_body(context: &Context, body: RequestBody) -> Response {
         }
         RequestBody::SaslHandshake(_) => context.reply(&sasl::handshake()),
         RequestBody::SaslAuthenticate(_) => context.reply(&sasl::authenticate()),
-        RequestBody::ListTransactions(_) => context.reply(&unconfigured::list_transactions()),
+        RequestBody::AddPartitionsToTxn(request) => {
+            context.reply(&add_partitions_to_txn::handle(context, &request).await)
+        }
+        RequestBody::AddOffsetsToTxn(request) => {
+            context.reply(&add_offsets_to_txn::handle(context, &request).await)
+        }
+        RequestBody::EndTxn(request) => context.reply(&end_txn::handle(context, &request).await),
+        RequestBody::ListTransactions(request) => {
+            context.reply(&list_transactions::handle(context, &request))
+        }
         RequestBody::DescribeTransactions(request) => {
-            context.reply(&unconfigured::describe_transactions(context, request))
+            context.reply(&describe_transactions::handle(context, request))
         }
         other => {
             tracing::error!(

@@ -1,7 +1,7 @@
 //! The components that request handlers use.
 
 use super::Admission;
-use super::records::producer_ids::ProducerIds;
+use super::transactions::producer_ids::ProducerIds;
 use crate::authorization::Authorization;
 use crate::config::BrokerConfig;
 use crate::groups::{GroupCoordinator, GroupMetrics};

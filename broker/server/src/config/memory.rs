@@ -57,6 +57,11 @@ impl MemoryBudget {
         self.part(6)
     }
 
+    /// The budget for the transactional ids that this broker coordinates.
+    pub fn transaction_bytes(&self) -> usize {
+        self.part(6)
+    }
+
     /// The maximum sum of a broker's replicas and the cluster's topics.
     pub fn replicas(&self) -> usize {
         self.part(12 << 10)

@@ -42,14 +42,16 @@ impl StateTopic {
 
     /// Like [`Self::coordinator_of`], but first creates the topic if it is missing.
     pub async fn find_coordinator(self, metadata: &Metadata, key: &str) -> Result<BrokerId, ErrorCode> {
-        if metadata.image().topic_id(self.name).is_none() {
-            self.create(metadata).await;
-        }
+        self.create_if_missing(metadata).await;
         self.coordinator_of(&metadata.image(), key)
     }
 
-    async fn create(self, metadata: &Metadata) {
+    /// A failure is logged, and leaves the topic missing.
+    pub async fn create_if_missing(self, metadata: &Metadata) {
         static LIMIT: RepeatLimit = RepeatLimit::new();
+        if metadata.image().topic_id(self.name).is_some() {
+            return;
+        }
         let topics = vec![CreateTopic::with_defaults(self.name)];
         let reply = metadata.submit(Request::CreateTopics { topics, validate_only: false }).await;
         if let Ok(Reply::CreateTopics(results)) = reply

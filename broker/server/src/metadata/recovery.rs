@@ -38,13 +38,12 @@ pub fn recovered(
 /// The metadata of a new cluster, before any broker has registered.
 fn first_image(cluster_id: &str) -> Image {
     let mut image = Image::default();
-    let records = [
-        Cluster { cluster_id: cluster_id.to_owned() }.into(),
-        FeatureLevel { name: feature::METADATA_VERSION.to_owned(), level: feature::METADATA_VERSION_MAX }
-            .into(),
-    ];
-    for record in &records {
-        if let Err(error) = image.replay(record) {
+    let cluster = Cluster { cluster_id: cluster_id.to_owned() }.into();
+    let levels = feature::supported()
+        .into_iter()
+        .map(|range| FeatureLevel { name: range.name, level: range.max }.into());
+    for record in std::iter::once(cluster).chain(levels) {
+        if let Err(error) = image.replay(&record) {
             unreachable!("the first records fit an empty image: {error}");
         }
     }

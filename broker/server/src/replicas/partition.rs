@@ -163,6 +163,11 @@ impl Partition {
         }
     }
 
+    /// False once another broker may have written to the partition. A new epoch of the same leader changes nothing.
+    pub fn leads_since(&self, since_epoch: LeaderEpoch) -> bool {
+        self.lock().leader().is_ok_and(|leader| leader.since_epoch() == since_epoch)
+    }
+
     /// Returns a wait for everything appended so far to be committed. Fails unless this replica has led
     /// without interruption since `since_epoch`.
     pub fn wait_committed(&self, since_epoch: LeaderEpoch) -> Wait {

@@ -36,6 +36,7 @@ pub struct NoResponse;
 #[derive(Debug)]
 struct Message {
     key: ApiKey,
+    version: i16,
     body: Bytes,
     response: Option<ResponseSender>,
 }
@@ -71,14 +72,16 @@ impl Link {
 
     /// Sends a one-way message on a best-effort basis.
     pub fn send(&self, key: ApiKey, body: Bytes) {
-        let _ = self.queue.try_send(Message { key, body, response: None });
+        let _ = self.queue.try_send(Message { key, version: 0, body, response: None });
     }
 
     /// Sends a request and waits without a time limit. Cancelling it leaves the connection open, so that a slow
     /// controller is not suspected of being dead.
-    pub async fn request(&self, key: ApiKey, body: Bytes) -> Result<Bytes, NoResponse> {
+    pub async fn request(&self, key: ApiKey, version: i16, body: Bytes) -> Result<Bytes, NoResponse> {
         let (sender, receiver) = oneshot::channel();
-        self.queue.try_send(Message { key, body, response: Some(sender) }).map_err(|_| NoResponse)?;
+        self.queue
+            .try_send(Message { key, version, body, response: Some(sender) })
+            .map_err(|_| NoResponse)?;
         receiver.await.ok().and_then(Result::ok).ok_or(NoResponse)
     }
 }
@@ -121,8 +124,8 @@ async fn run(link: LinkOptions, mut queue: mpsc::Receiver<Message>, is_down: Arc
 
 /// Passes messages to the connection until all handles of the link are dropped.
 async fn forward(queue: &mut mpsc::Receiver<Message>, connection: &Connection) {
-    while let Some(Message { key, body, response }) = queue.recv().await {
+    while let Some(Message { key, version, body, response }) = queue.recv().await {
         // A failure reaches the requester through its channel.
-        let _ = connection.enqueue_raw(key, 0, &body, response).await;
+        let _ = connection.enqueue_raw(key, version, &body, response).await;
     }
 }

@@ -5,6 +5,8 @@
 //! - Raft messages;
 //! - this broker's own controller requests, such as heartbeats;
 //! - requests on behalf of clients, which may take seconds;
+//! - transaction markers;
+//! - the verification of transactions, which may wait for markers;
 //! - replica fetches.
 
 pub mod address_book;
@@ -17,12 +19,12 @@ pub mod wire;
 
 use crate::config::BrokerConfig;
 use address_book::AddressBook;
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use connector::Connector;
 use link::{Link, LinkOptions, NoResponse};
 use ottla_client::{ClientOptions, ClientTls, Connection};
 use ottla_core::metadata::{Image, NodeId};
-use ottla_protocol::ApiKey;
+use ottla_protocol::{ApiKey, RequestBody, encode_request};
 use ottla_types::BrokerId;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -60,6 +62,8 @@ pub struct Peers {
     quorum: Mutex<BTreeMap<BrokerId, Link>>,
     own: Lane,
     forwarded: Lane,
+    markers: Mutex<BTreeMap<BrokerId, Link>>,
+    verification: Mutex<BTreeMap<BrokerId, Link>>,
     /// The brokers whose connection broke recently, with the time of the break.
     suspects: Mutex<BTreeMap<BrokerId, Instant>>,
     disconnects: mpsc::UnboundedSender<BrokerId>,
@@ -81,6 +85,8 @@ impl Peers {
             quorum: Mutex::default(),
             own: Lane::default(),
             forwarded: Lane::default(),
+            markers: Mutex::default(),
+            verification: Mutex::default(),
             suspects: Mutex::default(),
             disconnects,
             runtime: tokio::runtime::Handle::current(),
@@ -129,7 +135,8 @@ impl Peers {
     pub fn update_addresses(&self, image: &Image) {
         self.connector.book.update(image, &self.listener);
         let known = self.connector.book.all();
-        for links in [&self.quorum, &self.own.links, &self.forwarded.links] {
+        for links in [&self.quorum, &self.own.links, &self.forwarded.links, &self.markers, &self.verification]
+        {
             links.lock().retain(|peer, _| known.contains_key(peer));
         }
         self.connector.retain(|address| known.values().any(|known| known == address));
@@ -185,6 +192,20 @@ impl Peers {
         self.exchange(lane, peer, ApiKey::PeerForward, &ForwardedRequest { cluster_id, call }, timeout).await
     }
 
+    /// Sends WriteTxnMarkers or AddPartitionsToTxn, and returns the response's body. The caller limits the time
+    /// and the number of requests.
+    pub async fn request(
+        &self,
+        peer: BrokerId,
+        body: &RequestBody,
+        version: i16,
+    ) -> Result<Bytes, NoResponse> {
+        let mut encoded = BytesMut::new();
+        encode_request(body, version, &mut encoded).map_err(|_| NoResponse)?;
+        let links = if body.key() == ApiKey::WriteTxnMarkers { &self.markers } else { &self.verification };
+        self.link(links, peer).request(body.key(), version, encoded.freeze()).await
+    }
+
     async fn exchange<A: serde::de::DeserializeOwned>(
         &self,
         lane: &Lane,
@@ -197,7 +218,7 @@ impl Peers {
         let exchange = async {
             let _permit = lane.in_flight.acquire().await.map_err(|_| NoResponse)?;
             let link = self.link(&lane.links, peer);
-            link.request(key, body).await
+            link.request(key, 0, body).await
         };
         let response = tokio::time::timeout(timeout, exchange).await.map_err(|_| NoResponse)??;
         wire::from_json(&response).map_err(|error| {

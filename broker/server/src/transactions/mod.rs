@@ -1,24 +1,166 @@
-//! The transaction coordinator's runtime.
+//! The transaction coordinator: one shard for each partition of `__transaction_state` that this broker leads.
+//!
+//! The state machine is [`ottla_core::transaction`]. This module is its runtime: it loads and unloads shards
+//! as leaderships move, appends their records, sends their markers, and carries the verification requests of
+//! this broker's partitions to whichever broker coordinates the transaction.
 
+mod batcher;
+mod marker_sender;
 mod marker_writer;
+mod metrics;
+mod shard;
+mod verification;
 
 pub use marker_writer::MarkerWriter;
+pub use shard::Shard;
 
-use ottla_core::transaction::PartitionsRequest;
-use ottla_types::ErrorCode;
+use crate::config::BrokerConfig;
+use crate::coordinator::StateTopic;
+use crate::coordinator::load::{CONCURRENT_LOADS, Replay};
+use crate::membership::registration::Registration;
+use crate::metadata::Metadata;
+use crate::process::clock::Clock;
+use crate::replicas::Replicas;
+use crate::rpc::Peers;
+use batcher::{Batcher, PeerClient};
+use marker_sender::MarkerSender;
+use metrics::TransactionMetrics;
+use ottla_core::metadata::{Image, feature};
+use ottla_core::transaction::{self as machine, Config, MemoryQuota};
+use ottla_types::{ErrorCode, TransactionVersion, broker_key};
+use parking_lot::RwLock;
+use shard::ShardContext;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use tokio::sync::Semaphore;
+use tokio::task::JoinSet;
+use verification::RemoteCoordinator;
+
+/// The components that the transaction coordinator uses.
+#[derive(Debug)]
+pub struct Dependencies {
+    pub config: Arc<BrokerConfig>,
+    pub clock: Clock,
+    pub metadata: Arc<Metadata>,
+    pub registration: Arc<Registration>,
+    pub replicas: Arc<Replicas>,
+    pub peers: Arc<Peers>,
+    pub markers: Arc<MarkerWriter>,
+}
 
 /// Owns the shards on this broker and routes transactional ids to them.
-#[derive(Debug, Default)]
-pub struct TransactionCoordinator {}
+#[derive(Debug)]
+pub struct TransactionCoordinator {
+    config: Arc<BrokerConfig>,
+    metadata: Arc<Metadata>,
+    replicas: Arc<Replicas>,
+    context: Arc<ShardContext>,
+    shards: RwLock<BTreeMap<i32, Arc<Shard>>>,
+    quota: Arc<MemoryQuota>,
+    remote: Arc<Batcher<RemoteCoordinator>>,
+}
 
 impl TransactionCoordinator {
-    /// Asks the coordinator of a transaction, on any broker, and returns one code per partition.
-    pub async fn add_or_verify(&self, request: PartitionsRequest) -> Vec<ErrorCode> {
-        vec![ErrorCode::CoordinatorNotAvailable; request.partitions.len()]
+    pub fn new(dependencies: Dependencies) -> Arc<Self> {
+        let Dependencies { config, clock, metadata, registration, replicas, peers, markers } = dependencies;
+        let client = PeerClient { metadata: metadata.clone(), peers };
+        let context = ShardContext {
+            clock,
+            registration,
+            markers: MarkerSender::new(client.clone(), markers),
+            loads: Arc::new(Semaphore::new(CONCURRENT_LOADS)),
+            metrics: TransactionMetrics::default(),
+        };
+        Arc::new(Self {
+            quota: Arc::new(MemoryQuota::new(config.memory.transaction_bytes())),
+            config,
+            metadata,
+            replicas,
+            context: Arc::new(context),
+            shards: RwLock::default(),
+            remote: Batcher::new(RemoteCoordinator(client)),
+        })
+    }
+
+    /// The local shard that owns a transactional id, or `NotCoordinator`.
+    pub fn shard_of(&self, image: &Image, transactional_id: &str) -> Result<Arc<Shard>, ErrorCode> {
+        let index = StateTopic::TRANSACTIONS.partition_of(image, transactional_id).ok();
+        index.and_then(|index| self.shards.read().get(&index).cloned()).ok_or(ErrorCode::NotCoordinator)
+    }
+
+    /// The shards of all partitions that this broker leads, or `CoordinatorLoadInProgress` if one is missing.
+    pub fn led_shards(&self, image: &Image) -> Result<Vec<Arc<Shard>>, ErrorCode> {
+        let led = StateTopic::TRANSACTIONS.led_by(self.config.node_id, image, &self.replicas);
+        let shards = self.shards.read();
+        let shards = led.iter().map(|(replica, _)| shards.get(&replica.id.partition).cloned());
+        shards.collect::<Option<_>>().ok_or(ErrorCode::CoordinatorLoadInProgress)
+    }
+
+    fn shards(&self) -> Vec<Arc<Shard>> {
+        self.shards.read().values().cloned().collect()
     }
 
     /// The current value of `transaction.partition.verification.enable`.
     pub fn verifies_partitions(&self) -> bool {
-        true
+        let key = broker_key!("transaction.partition.verification.enable");
+        self.metadata.image().broker_config(key, self.config.node_id, &self.config.static_settings)
+    }
+
+    /// Loads and unloads shards as the metadata changes. Aborting this task stops all of them.
+    pub async fn run(self: Arc<Self>) {
+        let mut published = self.metadata.watch_published();
+        let mut tasks = JoinSet::new();
+        loop {
+            self.apply(&self.metadata.image(), &mut tasks);
+            while tasks.try_join_next().is_some() {}
+            if published.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    fn apply(&self, image: &Image, tasks: &mut JoinSet<()>) {
+        for shard in self.shards().into_iter().filter(|shard| !shard.is_current()) {
+            self.shards.write().remove(&shard.replica().id.partition);
+            shard.unload();
+        }
+        let level = TransactionVersion::from_level(image.feature(feature::TRANSACTION_VERSION));
+        for (replica, epoch) in StateTopic::TRANSACTIONS.led_by(self.config.node_id, image, &self.replicas) {
+            let mut shards = self.shards.write();
+            let shard = shards
+                .entry(replica.id.partition)
+                .or_insert_with(|| {
+                    let machine =
+                        machine::Shard::new(machine_config(&self.config), epoch, self.quota.clone());
+                    let shard = Arc::new(Shard::new(replica, epoch, machine, self.context.clone()));
+                    tasks.spawn(shard.clone().run());
+                    shard
+                })
+                .clone();
+            drop(shards);
+            shard.set_level(level);
+        }
+    }
+}
+
+fn machine_config(config: &BrokerConfig) -> Config {
+    let settings = &config.settings;
+    Config {
+        max_timeout_ms: settings.get(broker_key!("transaction.max.timeout.ms")),
+        id_expiration_ms: settings.get(broker_key!("transactional.id.expiration.ms")),
+        expiration_interval_ms: settings
+            .get(broker_key!("transaction.remove.expired.transaction.cleanup.interval.ms")),
+        completion_wait_ms: settings.get(broker_key!("add.partitions.to.txn.retry.backoff.max.ms")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::Sources;
+
+    #[test]
+    fn the_setting_tables_agree_with_the_coordinators_defaults() {
+        assert_eq!(machine_config(&BrokerConfig::load(&Sources::default()).unwrap()), Config::default());
     }
 }

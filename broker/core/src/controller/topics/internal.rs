@@ -9,7 +9,9 @@ use crate::controller::draft::Draft;
 use crate::controller::{ApiError, Controller};
 use crate::metadata::TopicImage;
 use crate::placement::{self, Availability};
-use ottla_types::{BrokerId, ErrorCode, INTERNAL_TOPICS, TopicPartition, is_internal_topic};
+use ottla_types::{
+    BrokerId, ErrorCode, INTERNAL_TOPICS, TRANSACTIONS_TOPIC, TopicPartition, is_internal_topic,
+};
 
 /// How long a new controller waits for the configured brokers before it creates an internal topic without
 /// them.
@@ -56,23 +58,38 @@ impl Controller {
         for (_, policy) in topic.configs.iter().filter(|(key, _)| key == CLEANUP_POLICY) {
             check_cleanup_policy(&topic.name, policy.as_deref())?;
         }
-        let defaults = [
-            (CLEANUP_POLICY, Some("compact".to_owned())),
-            ("compression.type", Some("producer".to_owned())),
-            ("segment.bytes", self.internal_setting(prefix, "segment.bytes")),
-        ];
-        for (key, value) in defaults {
-            if value.is_some() && topic.configs.iter().all(|(given, _)| given != key) {
-                topic.configs.push((key.to_owned(), value));
-            }
-        }
         if topic.assignments.is_empty() && topic.partitions == -1 {
             topic.partitions = self.internal_setting(prefix, "num.partitions").unwrap_or(-1);
         }
         if topic.assignments.is_empty() && topic.replication_factor == -1 {
             topic.replication_factor = self.initial_replication_factor(now_ms, prefix);
         }
+        for (key, value) in self.internal_configs(topic, prefix) {
+            if value.is_some() && topic.configs.iter().all(|(given, _)| given != key) {
+                topic.configs.push((key.to_owned(), value));
+            }
+        }
         Ok(())
+    }
+
+    fn internal_configs(&self, topic: &CreateTopic, prefix: &str) -> Vec<(&'static str, Option<String>)> {
+        let is_transactions = topic.name == TRANSACTIONS_TOPIC;
+        let mut configs = vec![
+            (CLEANUP_POLICY, Some("compact".to_owned())),
+            ("compression.type", Some(if is_transactions { "uncompressed" } else { "producer" }.to_owned())),
+            ("segment.bytes", self.internal_setting(prefix, "segment.bytes")),
+        ];
+        if is_transactions {
+            // The default of 2 would stop all transactions whenever one of two replicas restarts.
+            let has_min_isr =
+                topic.replication_factor > 2 || self.config.file.contains_key(&format!("{prefix}.min.isr"));
+            configs.push((
+                "min.insync.replicas",
+                self.internal_setting(prefix, "min.isr").filter(|_| has_min_isr),
+            ));
+            configs.push(("unclean.leader.election.enable", Some("false".to_owned())));
+        }
+        configs
     }
 
     /// Creation fails, and is retried by the client, while fewer brokers than this are registered.

@@ -1,3 +1,11 @@
-//! The APIs of transactional producers and their coordinators.
+//! The APIs of idempotent and transactional producers.
 
+pub mod add_offsets_to_txn;
+pub mod add_partitions_to_txn;
+mod coordinator;
+pub mod describe_transactions;
+pub mod end_txn;
+pub mod init_producer_id;
+pub mod list_transactions;
+pub mod producer_ids;
 pub mod write_txn_markers;

@@ -57,9 +57,10 @@ fn describe(markers: &[Marker]) -> String {
 
 fn marker_of(marker: &WritableMarker) -> Marker {
     let WritableMarker { producer, is_commit, coordinator_epoch, version, .. } = *marker;
-    let partitions = marker.topics.iter().flat_map(|topic| {
-        topic.partition_indexes.iter().map(|&index| TopicPartition::new(topic.name.as_str(), index))
-    });
+    let partitions = marker
+        .topics
+        .iter()
+        .flat_map(|topic| TopicPartition::of_topic(&topic.name, &topic.partition_indexes));
     Marker { producer, is_commit, coordinator_epoch, version, partitions: partitions.collect() }
 }
 

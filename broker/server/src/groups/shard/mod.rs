@@ -83,7 +83,7 @@ impl Shard {
 
     /// False once another broker may have written to the partition. A new epoch of the same leader changes nothing.
     pub fn is_current(&self) -> bool {
-        self.replica.lock().leader().is_ok_and(|leader| leader.since_epoch() == self.since_epoch)
+        self.replica.leads_since(self.since_epoch)
     }
 
     /// Waiters are served in order. Yielding to the scheduler before queueing could reorder a client's commits.

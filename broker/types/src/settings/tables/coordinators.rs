@@ -8,13 +8,12 @@ use crate::settings::{Kind, Setting, Valid};
 const SHARE: &str = "Configures share groups.";
 const STREAMS: &str = "Configures streams groups.";
 const SHARE_COORDINATOR: &str = "Configures the share coordinator.";
-const TRANSACTIONS: &str = "Configures the transaction coordinator.";
 
 pub const ROWS: &[Setting] = &[
     row("add.partitions.to.txn.retry.backoff.max.ms", Kind::Int, "100", at_least(0), High, ReadOnly)
-        .not_implemented("Maximum retry backoff for adding a partition to a transaction."),
+        .applied("How long a request waits at the coordinator for the previous transaction to complete."),
     row("add.partitions.to.txn.retry.backoff.ms", Kind::Int, "20", at_least(1), High, ReadOnly)
-        .not_implemented("Initial retry backoff for adding a partition to a transaction."),
+        .ignored("Interval of polling for the previous transaction; Ottla waits at the coordinator instead."),
     row("group.consumer.assignment.interval.ms", Kind::Int, "1000", at_least(0), Medium, ClusterWide)
         .applied("Minimum interval between assignment computations for a consumer group."),
     row("group.consumer.assignors", Kind::List, "uniform,range", ANY, Medium, ReadOnly)
@@ -211,11 +210,11 @@ pub const ROWS: &[Setting] = &[
         Low,
         ReadOnly,
     )
-    .not_implemented(TRANSACTIONS),
+    .ignored("Interval of the search for timed-out transactions; Ottla aborts each at its timeout."),
     row("transaction.max.timeout.ms", Kind::Int, "900000", at_least(1), High, ReadOnly)
-        .not_implemented("Maximum timeout a transaction may request."),
+        .applied("Maximum timeout a transaction may request."),
     row("transaction.partition.verification.enable", Kind::Boolean, "true", ANY, Low, ClusterWide)
-        .not_implemented(TRANSACTIONS),
+        .applied("Whether leaders check with the coordinator that a partition is part of a transaction."),
     row(
         "transaction.remove.expired.transaction.cleanup.interval.ms",
         Kind::Int,
@@ -224,19 +223,19 @@ pub const ROWS: &[Setting] = &[
         Low,
         ReadOnly,
     )
-    .not_implemented(TRANSACTIONS),
+    .applied("Interval of the search for expired transactional ids."),
     row("transaction.state.log.load.buffer.size", Kind::Int, "5242880", at_least(1), High, ReadOnly)
-        .not_implemented(TRANSACTIONS),
+        .ignored("Size of the reads that load the transaction state topic; Ottla reads 4 MiB at a time."),
     row("transaction.state.log.min.isr", Kind::Int, "2", at_least(1), High, ReadOnly)
-        .not_implemented(TRANSACTIONS),
+        .applied("The min.insync.replicas of the transaction state topic, set when it is created."),
     row("transaction.state.log.num.partitions", Kind::Int, "50", at_least(1), High, ReadOnly)
-        .not_implemented("Partition count of the transaction state topic."),
+        .applied("Partition count of the transaction state topic."),
     row("transaction.state.log.replication.factor", Kind::Short, "3", at_least(1), High, ReadOnly)
-        .not_implemented("Replication factor of the transaction state topic."),
+        .applied("Replication factor of the transaction state topic."),
     row("transaction.state.log.segment.bytes", Kind::Int, "104857600", at_least(1), High, ReadOnly)
-        .not_implemented(TRANSACTIONS),
+        .applied("Segment size of the transaction state topic."),
     row("transaction.two.phase.commit.enable", Kind::Boolean, "false", ANY, Low, ReadOnly)
-        .not_implemented(TRANSACTIONS),
+        .not_implemented("Allows participation in two-phase commits (KIP-939)."),
     row("transactional.id.expiration.ms", Kind::Int, "604800000", at_least(1), High, ReadOnly)
-        .not_implemented("How long an unused transactional id is retained."),
+        .applied("How long an unused transactional id is retained."),
 ];

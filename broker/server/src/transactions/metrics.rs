@@ -1,0 +1,99 @@
+//! The metrics of the transaction coordinator. Counters outlive the shards, so they never decrease.
+
+use super::TransactionCoordinator;
+use crate::network::LogLimit;
+use crate::observability::metrics::Exposition;
+use ottla_core::transaction::{Counters, Stats};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+#[derive(Debug, Default)]
+pub(super) struct TransactionMetrics {
+    commits: AtomicU64,
+    aborts: AtomicU64,
+    timeouts: AtomicU64,
+    memory_refusals: AtomicU64,
+}
+
+impl TransactionMetrics {
+    pub fn add(&self, counters: Counters) {
+        static LIMIT: LogLimit = LogLimit::new();
+        if counters == Counters::default() {
+            return;
+        }
+        self.commits.fetch_add(counters.commits, Relaxed);
+        self.aborts.fetch_add(counters.aborts, Relaxed);
+        self.memory_refusals.fetch_add(counters.memory_refusals, Relaxed);
+        if counters.memory_refusals > 0 && LIMIT.pass().is_some() {
+            tracing::warn!(
+                "transactional ids exceed the memory limit; lower transactional.id.expiration.ms or give the \
+                 broker more memory"
+            );
+        }
+    }
+
+    pub fn count_timeout(&self) {
+        self.timeouts.fetch_add(1, Relaxed);
+    }
+}
+
+impl TransactionCoordinator {
+    pub fn write_metrics(&self, out: &mut Exposition) {
+        let now_ms = self.context.clock.now_ms();
+        let shards = self.shards();
+        let stats: Vec<_> =
+            shards.iter().flat_map(|shard| shard.inspect(|machine| machine.stats(now_ms))).collect();
+        let sum = |read: fn(&Stats) -> usize| stats.iter().map(read).sum::<usize>();
+        let gauges = [
+            ("ottla_transactional_ids", "Transactional ids that this broker coordinates.", sum(|it| it.ids)),
+            (
+                "ottla_transactions_ongoing",
+                "Transactions that have begun and are undecided.",
+                sum(|it| it.ongoing),
+            ),
+            (
+                "ottla_transactions_prepared",
+                "Transactions whose markers are being written.",
+                sum(|it| it.prepared),
+            ),
+            ("ottla_transactions_stalled", "Transactions prepared for over a second.", sum(|it| it.stalled)),
+            (
+                "ottla_transaction_shards_loading",
+                "Coordinator partitions being loaded.",
+                shards.len() - stats.len(),
+            ),
+            (
+                "ottla_transaction_memory_bytes",
+                "Estimated memory of the transactional ids.",
+                self.quota.used_bytes(),
+            ),
+            (
+                "ottla_transaction_memory_limit_bytes",
+                "Memory limit of the transactional ids.",
+                self.quota.limit_bytes(),
+            ),
+        ];
+        for (name, help, value) in gauges {
+            out.family(name, "gauge", help);
+            out.sample(name, &[], value);
+        }
+        let metrics = &self.context.metrics;
+        let counters = [
+            ("ottla_transactions_committed_total", "Completed commits.", &metrics.commits),
+            ("ottla_transactions_aborted_total", "Completed aborts.", &metrics.aborts),
+            (
+                "ottla_transactions_timed_out_total",
+                "Aborts begun by transaction.timeout.ms.",
+                &metrics.timeouts,
+            ),
+            (
+                "ottla_transaction_memory_refusals_total",
+                "Requests beyond the memory limit.",
+                &metrics.memory_refusals,
+            ),
+        ];
+        for (name, help, value) in counters {
+            out.family(name, "counter", help);
+            out.sample(name, &[], value.load(Relaxed));
+        }
+    }
+}

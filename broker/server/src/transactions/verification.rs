@@ -1,0 +1,124 @@
+//! Adds partitions to transactions, or verifies them, on behalf of partition leaders (KIP-890, Kafka's
+//! `AddPartitionsToTxnManager`).
+
+use super::TransactionCoordinator;
+use super::batcher::{Exchange, PeerClient};
+use crate::coordinator::StateTopic;
+use kafka_protocol::messages::add_partitions_to_txn_request::{
+    AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,
+};
+use kafka_protocol::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, TopicName};
+use ottla_core::metadata::Image;
+use ottla_core::transaction::{Operation, PartitionsRequest, Reply, Request};
+use ottla_protocol::StrBytes;
+use ottla_types::{BrokerId, ErrorCode, TopicPartition, TransactionVersion};
+use std::time::Duration;
+
+/// The longest wait for another broker, including the time in the queue.
+const REMOTE_TIMEOUT: Duration = Duration::from_secs(6);
+
+impl TransactionCoordinator {
+    /// Asks the coordinator of a transaction, on any broker, and returns one code per partition. A fenced
+    /// producer gets `InvalidProducerEpoch`, and a partition outside the transaction `TransactionAbortable`.
+    pub async fn add_or_verify(&self, request: PartitionsRequest) -> Vec<ErrorCode> {
+        let (image, count) = (self.metadata.image(), request.partitions.len());
+        let codes = match StateTopic::TRANSACTIONS.coordinator_of(&image, &request.transactional_id) {
+            Err(error) => vec![error; count],
+            Ok(_) if request.transactional_id.len() > i16::MAX as usize => {
+                vec![ErrorCode::InvalidRequest; count]
+            }
+            Ok(broker) if broker == self.config.node_id => {
+                self.add_or_verify_here(&image, request, TransactionVersion::V2).await
+            }
+            Ok(broker) => {
+                drop(image);
+                let response =
+                    tokio::time::timeout(REMOTE_TIMEOUT, self.remote.submit(broker, request)).await;
+                response
+                    .ok()
+                    .and_then(Result::ok)
+                    .unwrap_or_else(|| vec![ErrorCode::CoordinatorNotAvailable; count])
+            }
+        };
+        let for_leader =
+            |code| if code == ErrorCode::ProducerFenced { ErrorCode::InvalidProducerEpoch } else { code };
+        codes.into_iter().map(for_leader).collect()
+    }
+
+    /// Passes the request to a local shard before it returns. If a partition is unknown, none is added.
+    pub fn add_or_verify_here(
+        &self,
+        image: &Image,
+        request: PartitionsRequest,
+        version: TransactionVersion,
+    ) -> impl Future<Output = Vec<ErrorCode>> + use<> {
+        let PartitionsRequest { transactional_id, producer, verify_only, partitions } = request;
+        let count = partitions.len();
+        let is_unknown = |partition: &TopicPartition| image.partition_by_name(partition).is_none();
+        let submitted = if partitions.iter().any(is_unknown) {
+            let code = |it| {
+                if is_unknown(it) {
+                    ErrorCode::UnknownTopicOrPartition
+                } else {
+                    ErrorCode::OperationNotAttempted
+                }
+            };
+            Err(partitions.iter().map(code).collect())
+        } else {
+            let operation = if verify_only {
+                Operation::Verify { partitions }
+            } else {
+                Operation::Add { partitions, version }
+            };
+            let shard = self.shard_of(image, &transactional_id).map_err(|error| vec![error; count]);
+            shard.map(|shard| {
+                shard.submit(Request { transactional_id, producer, operation, new_producer_id: None })
+            })
+        };
+        async move {
+            let code = |is_added| if is_added { ErrorCode::None } else { ErrorCode::TransactionAbortable };
+            match submitted {
+                Err(codes) => codes,
+                Ok(response) => match response.await {
+                    Ok(Reply::Verified(added)) => added.into_iter().map(code).collect(),
+                    other => vec![other.err().unwrap_or(ErrorCode::None); count],
+                },
+            }
+        }
+    }
+}
+
+/// Sends AddPartitionsToTxn to the coordinators on other brokers.
+#[derive(Debug)]
+pub(super) struct RemoteCoordinator(pub PeerClient);
+
+impl Exchange for RemoteCoordinator {
+    type Item = PartitionsRequest;
+
+    fn partition_count(request: &PartitionsRequest) -> usize {
+        request.partitions.len()
+    }
+
+    async fn send(&self, to: BrokerId, requests: Vec<PartitionsRequest>) -> Option<Vec<ErrorCode>> {
+        let request =
+            AddPartitionsToTxnRequest::default().with_transactions(requests.iter().map(to_wire).collect());
+        let response: AddPartitionsToTxnResponse = self.0.request(to, &request.into()).await?;
+        let topics = response.results_by_transaction.iter().flat_map(|result| &result.topic_results);
+        let partitions = topics.flat_map(|topic| &topic.results_by_partition);
+        Some(partitions.map(|partition| ErrorCode::from_code(partition.partition_error_code)).collect())
+    }
+}
+
+fn to_wire(request: &PartitionsRequest) -> AddPartitionsToTxnTransaction {
+    let topics = TopicPartition::by_topic(&request.partitions).map(|(topic, indexes)| {
+        AddPartitionsToTxnTopic::default()
+            .with_name(TopicName(StrBytes::from_string(topic.to_owned())))
+            .with_partitions(indexes)
+    });
+    AddPartitionsToTxnTransaction::default()
+        .with_transactional_id(StrBytes::from_string(request.transactional_id.to_string()).into())
+        .with_producer_id(request.producer.id.0.into())
+        .with_producer_epoch(request.producer.epoch.0)
+        .with_verify_only(request.verify_only)
+        .with_topics(topics.collect())
+}
