@@ -36,4 +36,4 @@ pub use log::{
 };
 pub use log_dir::LogDir;
 pub use metadata_log::{Entry as MetadataEntry, MetadataLog, MetadataLogError, RecoveredMetadata};
-pub use producer_state::{TransactionMarker, Verification, VerificationGuard};
+pub use producer_state::{OpenTransaction, TransactionMarker, Verification, VerificationGuard};

@@ -134,8 +134,7 @@ impl LogDirs {
         while each / 2 >= KEPT_PER_LOG && total_with(each) > max {
             each /= 2;
         }
-        logs.iter().for_each(|log| log.lock().keep_recent_producers(each));
-        total_with(usize::MAX) - total_with(each)
+        logs.iter().map(|log| log.lock().keep_recent_producers(each)).sum()
     }
 
     /// The checkpointed high watermarks of all directories.

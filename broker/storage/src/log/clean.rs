@@ -10,7 +10,6 @@ use crate::names;
 use crate::producer_state::LastBatch;
 use crate::segment::Segment;
 use crate::segment::index::AbortedEntry;
-use crate::segment::index_file::IndexFile;
 use ottla_types::{Offset, ProducerId, TimestampMs};
 use std::collections::BTreeMap;
 use std::io;
@@ -121,7 +120,8 @@ impl Log {
                 modified_ms: segment.modified_ms,
             });
         }
-        let aborted = self.aborted_before(cleanable.end_offset)?;
+        // An abort marker may be in a later segment than the pass cleans.
+        let aborted = self.aborted_entries(0..cleanable.end_offset)?;
         Ok(Some(CleanPlan {
             disk: Arc::clone(self.log_dir.disk()),
             dir: self.dir.clone(),
@@ -132,25 +132,6 @@ impl Log {
             aborted,
             truncations: self.sync.truncations(),
         }))
-    }
-
-    /// The aborted transactions that begin before `end`. Each is indexed in the segment of its marker, which
-    /// may be a later one than the pass cleans.
-    fn aborted_before(&mut self, end: Offset) -> Result<Vec<AbortedEntry>, LogError> {
-        let mut aborted = Vec::new();
-        for index in 0..self.segments.len() {
-            let (dir, segment) = self.segment(index);
-            if !segment.aborted.exists() {
-                continue;
-            }
-            let entries = segment.with_aborted(dir, IndexFile::all);
-            let entries = self.report_disk_error(entries)?;
-            aborted.extend(entries.iter().filter(|entry| entry.first_offset < end));
-            if entries.last().is_some_and(|entry| entry.last_stable_offset >= end) {
-                break;
-            }
-        }
-        Ok(aborted)
     }
 
     /// Replaces `group` with a segment whose `.cleaned` files are already synced. The caller must sync the

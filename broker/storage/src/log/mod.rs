@@ -8,6 +8,7 @@
 //! - a failed write is rolled back, or takes the log directory offline;
 //! - everything below the recovery point is durable, and its checkpoint never runs ahead of it.
 
+mod aborted;
 mod append;
 mod clean;
 mod cleanable;
@@ -27,13 +28,13 @@ mod timestamps;
 mod transactions;
 mod truncate;
 
+pub use aborted::AbortedTransaction;
 pub use append::{AppendInfo, AppendOrigin};
 pub(crate) use clean::{CleanPlan, SourceSegment};
 pub use cleanable::LogToClean;
 pub use flush::{FlushPlan, sync_through};
 pub use group_sync::sync_together;
 pub use open::{Recovery, RecoveryReport};
-pub use producers::AbortedTransaction;
 pub(crate) use producers::marker_of;
 pub use read::LogSlice;
 pub use timestamps::TimestampOffset;
@@ -195,8 +196,10 @@ impl Log {
     /// Starts `epoch` at the log end offset when this replica becomes leader. The checkpoint is written with
     /// the epoch's first batch: losing an empty epoch does not change where any other epoch ends.
     pub fn begin_epoch(&mut self, epoch: LeaderEpoch) -> Result<(), LogError> {
-        // Under another leader, a transaction may have ended without its marker revoking a guard here.
-        self.guards.revoke_all();
+        if self.epochs.latest() != Some(epoch) {
+            // Under another leader, a transaction may have ended without its marker revoking a guard here.
+            self.guards.revoke_all();
+        }
         self.check_online()?;
         self.epochs.begin(epoch, self.offsets.end());
         self.debug_check();

@@ -4,25 +4,19 @@
 use super::Log;
 use crate::error::{DiskError, LogError, ReadError};
 use crate::names;
-use crate::producer_state::{ActiveProducer, ProducerStateError, ProducerStates, SequenceCheck};
+use crate::producer_state::{
+    ActiveProducer, OpenTransaction, ProducerStateError, ProducerStates, SequenceCheck,
+};
 use crate::segment::index::AbortedEntry;
-use crate::segment::index_file::IndexFile;
 use crate::segment::lookup::next_batch;
 use crate::segment::scan::BatchScan;
 use crate::segment::{BatchPosition, SegmentDir};
 use ottla_records::control::{ControlRecord, Marker, parse};
 use ottla_records::{BatchHeader, BatchSummary, RecordBatch};
-use ottla_types::{Offset, ProducerId, TimestampMs};
+use ottla_types::{Offset, TimestampMs};
 
 /// A control batch that decompresses to more than this is not a transaction marker.
 const MARKER_BYTES: usize = 4_096;
-
-/// An aborted transaction as listed in a fetch response.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct AbortedTransaction {
-    pub producer_id: ProducerId,
-    pub first_offset: Offset,
-}
 
 /// The transaction marker in a control batch, with its coordinator epoch.
 pub(crate) fn marker_of(batch: &RecordBatch) -> Option<(Marker, i32)> {
@@ -60,43 +54,27 @@ impl Log {
         self.producers.len()
     }
 
-    pub(crate) fn keep_recent_producers(&mut self, count: usize) {
+    /// Returns the number of producers that were evicted.
+    pub(crate) fn keep_recent_producers(&mut self, count: usize) -> usize {
+        let before = self.producers.len();
         self.producers.keep_recent(count);
+        before - self.producers.len()
     }
 
-    /// The exclusive upper bound for `read_committed` consumers.
+    /// The exclusive upper bound for `read_committed` consumers. The log also forgets the transactions that
+    /// are stable, so every replica must call this periodically.
     pub fn last_stable_offset(&mut self, high_watermark: Offset) -> Offset {
         match self.producers.first_unstable_offset(high_watermark) {
-            Some(offset) => offset.min(high_watermark),
+            // Retention and DeleteRecords may have removed the beginning of an open transaction.
+            Some(offset) => offset.max(self.offsets.start()).min(high_watermark),
             None => high_watermark,
         }
     }
 
-    /// The aborted transactions that overlap `start..end`.
-    pub fn aborted_transactions(
-        &mut self,
-        start: Offset,
-        end: Offset,
-    ) -> Result<Vec<AbortedTransaction>, ReadError> {
-        let mut found = Vec::new();
-        for index in self.segments.indexes_from(start) {
-            if !self.segments[index].aborted.exists() {
-                continue;
-            }
-            let (dir, segment) = self.segment(index);
-            let entries = segment.with_aborted(dir, IndexFile::all);
-            let entries = self.report_disk_error(entries)?;
-            for entry in &entries {
-                if entry.last_offset >= start && entry.first_offset < end {
-                    let AbortedEntry { producer_id, first_offset, .. } = *entry;
-                    found.push(AbortedTransaction { producer_id, first_offset });
-                }
-            }
-            if entries.last().is_some_and(|entry| entry.last_stable_offset >= end) {
-                break;
-            }
-        }
-        Ok(found)
+    /// The open transaction that began first. As for expiration, idle time counts from the first call after
+    /// the producer's last append.
+    pub fn oldest_transaction(&mut self, now: TimestampMs) -> Option<OpenTransaction> {
+        self.producers.oldest_transaction(now)
     }
 
     /// Applies an appended batch. The assigned offsets are in `summary`, not in `batch`.
@@ -146,6 +124,8 @@ impl Log {
     /// Snapshots the producer state at the log end offset.
     pub(super) fn take_snapshot(&mut self) -> Result<(), DiskError> {
         let dir = SegmentDir::new(self.log_dir.disk(), &self.dir);
+        // Recovery does not replay the markers below a snapshot, so their index entries must be written first.
+        self.segments.iter_mut().try_for_each(|segment| segment.flush_aborted(dir))?;
         self.snapshots.take(dir, self.offsets.end(), &self.producers, &self.segments)
     }
 
@@ -158,10 +138,13 @@ impl Log {
     pub(super) fn load_producers(&mut self, limit: Offset) -> Result<u64, ReadError> {
         let end = self.offsets.end();
         self.retain_snapshots(|offset| offset <= end);
-        let newest = self.snapshots.load(self.segment_dir(), limit);
+        // The replay must begin at the snapshot even below the log start offset, or it could miss a marker and
+        // leave that transaction open forever.
+        let first_offset = self.segments[0].base_offset;
+        let newest = self.snapshots.load(self.segment_dir(), limit).filter(|(at, _)| *at >= first_offset);
         let (start, states) = newest.unwrap_or((self.offsets.start(), ProducerStates::default()));
         self.producers = states;
-        self.replay_batches(start.max(self.offsets.start()))
+        self.replay_batches(start)
     }
 
     /// Replays the batches from `start` into the producer state and the leader epochs.
@@ -180,7 +163,9 @@ impl Log {
             let mut scan = BatchScan::new(&*file, found.position, size_bytes, segment.base_offset);
             while let Some(BatchPosition { position, header }) = next_batch(&mut scan, &path)? {
                 self.snapshots.count_batches(1);
-                self.epochs.record_replay(header.leader_epoch.into(), header.base_offset);
+                if header.last_offset() >= self.offsets.start() {
+                    self.epochs.record_replay(header.leader_epoch.into(), header.base_offset);
+                }
                 if header.has_producer() {
                     self.replay_batch(index, position, &header)?;
                 }

@@ -71,7 +71,9 @@ impl Log {
         }
         let (dir, segment) = self.segment(index);
         segment.with_aborted(dir, |aborted, at| {
-            let keep = aborted.all(at)?.iter().take_while(|entry| entry.last_offset < end_offset).count();
+            let keep = aborted
+                .last_where(at, |entry| entry.last_offset < end_offset)?
+                .map_or(0, |(last, _)| last + 1);
             if keep < aborted.len() { aborted.truncate(at, keep) } else { Ok(()) }
         })?;
         self.offsets.truncate_to(end_offset);

@@ -8,18 +8,22 @@ mod error;
 mod marker;
 mod rejected;
 mod snapshot;
+mod transactions;
+mod unreplicated;
 mod verification;
 
 pub use error::ProducerStateError;
 pub use marker::TransactionMarker;
 pub(crate) use rejected::RejectedBatches;
 pub use snapshot::SnapshotError;
+pub use transactions::OpenTransaction;
 pub(crate) use verification::VerificationGuards;
 pub use verification::{Verification, VerificationGuard};
 
 use ottla_records::BatchSummary;
 use ottla_types::{Offset, ProducerEpoch, ProducerId, ProducerIdAndEpoch, TimestampMs};
 use std::collections::BTreeMap;
+use unreplicated::UnreplicatedTransactions;
 
 /// The number of batches cached per producer, which is also its limit of in-flight batches.
 const BATCHES_KEPT: usize = 5;
@@ -63,6 +67,9 @@ struct Producer {
     last_timestamp: TimestampMs,
     /// The broker's clock at the first expiration check after its last batch; `None` before that check.
     idle_since: Option<TimestampMs>,
+    /// The offset of its last batch or marker, which orders producers for eviction. Snapshots omit that of a
+    /// marker.
+    last_offset: Offset,
     transaction_start: Option<Offset>,
     /// Oldest first, at most [`BATCHES_KEPT`].
     batches: Vec<ProducerBatch>,
@@ -75,6 +82,7 @@ impl Producer {
             coordinator_epoch: -1,
             last_timestamp: -1,
             idle_since: None,
+            last_offset: -1,
             transaction_start: None,
             batches: Vec::new(),
         }
@@ -140,8 +148,7 @@ pub struct ProducerStates {
     producers: BTreeMap<ProducerId, Producer>,
     /// The open transactions, keyed by first offset.
     ongoing: BTreeMap<Offset, ProducerId>,
-    /// First and last offsets of completed transactions whose marker may still be above the high watermark.
-    unreplicated: BTreeMap<Offset, Offset>,
+    unreplicated: UnreplicatedTransactions,
 }
 
 impl ProducerStates {
@@ -234,11 +241,6 @@ impl ProducerStates {
         self.producers.contains_key(&id)
     }
 
-    pub(crate) fn has_open_transaction(&self, producer: ProducerIdAndEpoch) -> bool {
-        let known = self.producers.get(&producer.id);
-        known.is_some_and(|known| known.epoch == producer.epoch && known.transaction_start.is_some())
-    }
-
     /// Applies an appended data batch. Use [`Self::apply_marker`] for markers.
     pub fn apply(&mut self, batch: &BatchSummary) {
         if !batch.has_producer() || batch.is_control {
@@ -257,6 +259,7 @@ impl ProducerStates {
             timestamp: batch.max_timestamp,
         });
         producer.last_timestamp = batch.max_timestamp;
+        producer.last_offset = batch.last_offset;
         producer.idle_since = None;
         if batch.is_transactional && producer.transaction_start.is_none() {
             producer.transaction_start = Some(batch.base_offset);
@@ -277,32 +280,14 @@ impl ProducerStates {
         producer.raise_epoch(batch.producer_epoch);
         producer.coordinator_epoch = coordinator_epoch;
         producer.last_timestamp = batch.max_timestamp;
+        producer.last_offset = batch.last_offset;
         producer.idle_since = None;
         let first_offset = producer.transaction_start.take()?;
         self.ongoing.remove(&first_offset);
         let last_offset = batch.last_offset;
-        self.unreplicated.insert(first_offset, last_offset);
+        self.unreplicated.push(first_offset, last_offset);
         self.debug_check_producer(batch.producer_id);
         Some(CompletedTransaction { producer_id: batch.producer_id, first_offset, last_offset, aborted })
-    }
-
-    /// The first offset of the oldest transaction that is open or whose marker is not below `high_watermark`.
-    pub fn first_unstable_offset(&mut self, high_watermark: Offset) -> Option<Offset> {
-        if !self.unreplicated.is_empty() {
-            self.unreplicated.retain(|_, last_offset| *last_offset >= high_watermark);
-        }
-        let open = self.first_open_offset();
-        let ended = self.unreplicated.keys().next().copied();
-        match (open, ended) {
-            (Some(open), Some(ended)) => Some(open.min(ended)),
-            (open, ended) => open.or(ended),
-        }
-    }
-
-    /// The first offset of the oldest open transaction.
-    #[must_use]
-    pub fn first_open_offset(&self) -> Option<Offset> {
-        self.ongoing.keys().next().copied()
     }
 
     /// Removes producers that have been idle for `expiration_ms` and have no open transaction.
@@ -317,11 +302,10 @@ impl ProducerStates {
     /// Retains only the `count` most recent producers and those with an open transaction.
     pub(crate) fn keep_recent(&mut self, count: usize) {
         let Some(excess) = self.producers.len().checked_sub(count + 1) else { return };
-        let last_offset = |producer: &Producer| producer.batches.last().map(|batch| batch.last_offset);
-        let mut offsets: Vec<_> = self.producers.values().map(last_offset).collect();
+        let mut offsets: Vec<_> = self.producers.values().map(|producer| producer.last_offset).collect();
         let newest_forgotten = *offsets.select_nth_unstable(excess).1;
         self.producers.retain(|_, producer| {
-            producer.transaction_start.is_some() || last_offset(producer) > newest_forgotten
+            producer.transaction_start.is_some() || producer.last_offset > newest_forgotten
         });
         self.debug_check();
     }

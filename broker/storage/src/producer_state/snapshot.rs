@@ -1,9 +1,10 @@
 //! Version 1 of Kafka's producer snapshot: version (i16), CRC-32C of the remainder (u32), entries.
 //!
 //! Kafka stores only each producer's last batch and cannot deduplicate earlier ones after a restart. Ottla
-//! appends two sections that Kafka ignores, each a marker followed by one item per entry:
-//! 1. a count (u8) and that many earlier batches, oldest first;
-//! 2. the broker time since which the producer has been idle (i64, -1 if unknown).
+//! appends sections that Kafka ignores, each introduced by a marker:
+//! 1. for each entry, a count (u8) and that many earlier batches, oldest first;
+//! 2. for each entry, the broker time since which the producer has been idle (i64, -1 if unknown);
+//! 3. up to the end, the first offset and marker offset (i64) of each transaction that may be unreplicated.
 
 use super::{BATCHES_KEPT, Producer, ProducerBatch, ProducerStates};
 use bytes::{Buf, BufMut};
@@ -17,6 +18,8 @@ const ENTRY_BYTES: usize = 46;
 const OLDER_BATCHES_MARKER: u32 = 0x6D6F_7201;
 /// The ASCII text "idl" and version 1.
 const IDLE_MARKER: u32 = 0x6964_6C01;
+/// The ASCII text "unr" and version 1.
+const UNREPLICATED_MARKER: u32 = 0x756E_7201;
 const BATCH_BYTES: usize = 24;
 
 /// A producer snapshot could not be decoded.
@@ -56,6 +59,13 @@ impl ProducerStates {
             out.put_u32(IDLE_MARKER);
             self.producers.values().for_each(|producer| out.put_i64(producer.idle_since.unwrap_or(-1)));
         }
+        if self.unreplicated.iter().len() > 0 && !self.producers.is_empty() {
+            out.put_u32(UNREPLICATED_MARKER);
+            for (first_offset, marker_offset) in self.unreplicated.iter() {
+                out.put_i64(first_offset);
+                out.put_i64(marker_offset);
+            }
+        }
         let crc = crc32c(&out[ENTRIES_AT..]);
         out[2..ENTRIES_AT].copy_from_slice(&crc.to_be_bytes());
         out
@@ -89,21 +99,31 @@ impl ProducerStates {
         let open =
             states.producers.iter().filter_map(|(&id, producer)| Some((producer.transaction_start?, id)));
         states.ongoing = open.collect();
+        states.decode_sections(&ids, rest)?;
+        states.debug_check();
+        Ok(states)
+    }
+
+    fn decode_sections(&mut self, ids: &[ProducerId], mut rest: &[u8]) -> Result<(), SnapshotError> {
         if rest.len() >= 4 && rest.get_u32() == OLDER_BATCHES_MARKER {
             for id in ids {
                 let older = decode_older(&mut rest).ok_or(SnapshotError::Truncated)?;
-                if let Some(producer) = states.producers.get_mut(&id) {
+                if let Some(producer) = self.producers.get_mut(id) {
                     producer.batches.splice(0..0, older);
                 }
             }
         }
-        if rest.len() >= 4 + 8 * count && rest.get_u32() == IDLE_MARKER {
-            for producer in states.producers.values_mut() {
+        if rest.len() >= 4 + 8 * ids.len() && rest.get_u32() == IDLE_MARKER {
+            for producer in self.producers.values_mut() {
                 producer.idle_since = Some(rest.get_i64()).filter(|since| *since >= 0);
             }
         }
-        states.debug_check();
-        Ok(states)
+        if rest.len() >= 4 && rest.get_u32() == UNREPLICATED_MARKER {
+            while rest.len() >= 16 {
+                self.unreplicated.push(rest.get_i64(), rest.get_i64());
+            }
+        }
+        Ok(())
     }
 
     fn decode_entry(&mut self, rest: &mut &[u8]) -> ProducerId {
@@ -116,6 +136,7 @@ impl ProducerStates {
         producer.coordinator_epoch = rest.get_i32();
         let transaction_start = rest.get_i64();
         producer.last_timestamp = timestamp;
+        producer.last_offset = last_offset;
         if last_offset >= 0 {
             producer.batches.push(ProducerBatch { last_sequence, last_offset, offset_delta, timestamp });
         }

@@ -6,11 +6,12 @@
 
 use crate::disk::{Disk, DiskFile, read_full_at, write_all_at};
 use std::io;
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
 /// The number of entries per buffered write and per block read.
-const BLOCK_ENTRIES: usize = 64;
+pub(crate) const BLOCK_ENTRIES: usize = 64;
 const MAX_ENTRY_BYTES: usize = 34;
 
 /// An index entry with a fixed-size encoding.
@@ -35,13 +36,23 @@ pub(crate) struct IndexFile<E> {
     /// True if the file was written since the last sync.
     dirty: bool,
     tail: Vec<E>,
+    /// The last entry, once it has been pushed or read.
+    last: Option<E>,
     used: bool,
 }
 
 impl<E: IndexEntry> IndexFile<E> {
     /// An empty index whose file is created on first use.
     pub(crate) fn new() -> Self {
-        Self { file: None, persisted: 0, exists: false, dirty: false, tail: Vec::new(), used: false }
+        Self {
+            file: None,
+            persisted: 0,
+            exists: false,
+            dirty: false,
+            tail: Vec::new(),
+            last: None,
+            used: false,
+        }
     }
 
     /// An index backed by a file of `len_bytes`. A partial entry at the end is ignored.
@@ -68,6 +79,7 @@ impl<E: IndexEntry> IndexFile<E> {
             self.tail.reserve_exact(BLOCK_ENTRIES);
         }
         self.tail.push(entry);
+        self.last = Some(entry);
         self.tail.len() >= BLOCK_ENTRIES
     }
 
@@ -102,10 +114,10 @@ impl<E: IndexEntry> IndexFile<E> {
     }
 
     pub(crate) fn last(&mut self, at: IndexPath<'_>) -> io::Result<Option<E>> {
-        match self.len() {
-            0 => Ok(None),
-            len => self.get(at, len - 1).map(Some),
+        if self.last.is_none() && self.len() > 0 {
+            self.last = Some(self.get(at, self.len() - 1)?);
         }
+        Ok(self.last)
     }
 
     /// The last entry that satisfies `is_before`, and its index. The predicate must partition the entries.
@@ -135,13 +147,25 @@ impl<E: IndexEntry> IndexFile<E> {
         Ok(entries.take_while(is_before).enumerate().last().map(|(index, entry)| (low + index, entry)))
     }
 
-    /// Reads every entry separately, so it suits only small indexes.
+    /// The entries in `range`, which must not exceed [`Self::len`], with at most one read.
+    pub(crate) fn read(&mut self, at: IndexPath<'_>, range: Range<usize>) -> io::Result<Vec<E>> {
+        let persisted = self.persisted as usize;
+        let mut bytes = vec![0; range.end.min(persisted).saturating_sub(range.start) * E::BYTES];
+        let position = (range.start * E::BYTES) as u64;
+        if !bytes.is_empty() && read_full_at(&*self.file(at)?, &mut bytes, position)? < bytes.len() {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+        let buffered = &self.tail[range.start.saturating_sub(persisted)..range.end.saturating_sub(persisted)];
+        Ok(bytes.chunks_exact(E::BYTES).map(E::decode).chain(buffered.iter().copied()).collect())
+    }
+
     pub(crate) fn all(&mut self, at: IndexPath<'_>) -> io::Result<Vec<E>> {
-        (0..self.len()).map(|index| self.get(at, index)).collect()
+        self.read(at, 0..self.len())
     }
 
     /// Keeps the first `len` entries.
     pub(crate) fn truncate(&mut self, at: IndexPath<'_>, len: usize) -> io::Result<()> {
+        self.last = None;
         if let Some(in_tail) = len.checked_sub(self.persisted as usize) {
             self.tail.truncate(in_tail);
         } else {

@@ -204,6 +204,11 @@ impl Segment {
             .map_err(|(path, error)| DiskError::new("write", path, error))
     }
 
+    /// Writes the transaction index entries that a full disk has left in memory.
+    pub(crate) fn flush_aborted(&mut self, dir: SegmentDir<'_>) -> Result<(), DiskError> {
+        if self.aborted.has_buffered() { self.with_aborted(dir, IndexFile::flush) } else { Ok(()) }
+    }
+
     pub(crate) fn with_offsets<T>(
         &mut self,
         dir: SegmentDir<'_>,

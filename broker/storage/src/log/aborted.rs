@@ -1,0 +1,73 @@
+//! Searches the transaction indexes, which list each aborted transaction in the segment of its marker.
+
+use super::Log;
+use crate::error::{DiskError, ReadError};
+use crate::segment::index::AbortedEntry;
+use crate::segment::index_file::{BLOCK_ENTRIES, IndexFile, IndexPath};
+use ottla_types::{Offset, ProducerId};
+use std::io;
+use std::ops::{ControlFlow, Range};
+
+/// An aborted transaction as listed in a fetch response.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct AbortedTransaction {
+    pub producer_id: ProducerId,
+    pub first_offset: Offset,
+}
+
+impl Log {
+    /// The aborted transactions that overlap `start..end`, in the order of their markers.
+    pub fn aborted_transactions(
+        &mut self,
+        start: Offset,
+        end: Offset,
+    ) -> Result<Vec<AbortedTransaction>, ReadError> {
+        let entries = self.aborted_entries(start..end)?;
+        let listed =
+            |AbortedEntry { producer_id, first_offset, .. }| AbortedTransaction { producer_id, first_offset };
+        Ok(entries.into_iter().map(listed).collect())
+    }
+
+    /// The index entries of the transactions that overlap `offsets`.
+    pub(super) fn aborted_entries(&mut self, offsets: Range<Offset>) -> Result<Vec<AbortedEntry>, DiskError> {
+        let mut found = Vec::new();
+        for index in self.segments.indexes_from(offsets.start) {
+            let (dir, segment) = self.segment(index);
+            if segment.aborted.len() == 0 {
+                continue;
+            }
+            let searched = segment.with_aborted(dir, |aborted, at| search(aborted, at, &offsets, &mut found));
+            if self.report_disk_error(searched)?.is_break() {
+                break;
+            }
+        }
+        Ok(found)
+    }
+}
+
+/// Adds the entries of one index that overlap `offsets`, and breaks once no later entry can.
+fn search(
+    index: &mut IndexFile<AbortedEntry>,
+    at: IndexPath<'_>,
+    offsets: &Range<Offset>,
+    found: &mut Vec<AbortedEntry>,
+) -> io::Result<ControlFlow<()>> {
+    let ended_before = |entry: &AbortedEntry| entry.last_offset < offsets.start;
+    // The last entry is cached, so a consumer that has passed it causes no disk read.
+    if index.last(at)?.as_ref().is_none_or(ended_before) {
+        return Ok(ControlFlow::Continue(()));
+    }
+    let first = index.last_where(at, ended_before)?.map_or(0, |(position, _)| position + 1);
+    for block in (first..index.len()).step_by(BLOCK_ENTRIES) {
+        for entry in index.read(at, block..index.len().min(block + BLOCK_ENTRIES))? {
+            if entry.first_offset < offsets.end {
+                found.push(entry);
+            }
+            // Every transaction that began below this offset had ended by then.
+            if entry.last_stable_offset >= offsets.end {
+                return Ok(ControlFlow::Break(()));
+            }
+        }
+    }
+    Ok(ControlFlow::Continue(()))
+}
