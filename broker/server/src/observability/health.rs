@@ -71,17 +71,19 @@ impl PartitionSource for BrokerHealth {
                     replicas: u32::try_from(leader.replicas().len()).unwrap_or(0),
                     in_sync_replicas: u32::try_from(leader.isr().len()).unwrap_or(0),
                     min_insync_replicas: u32::try_from(leader.required_in_sync()).unwrap_or(0),
+                    late_transaction: state.late_transaction,
                 }),
                 Role::Follower { .. } => None,
             };
             let high_watermark = state.high_watermark();
-            let Ok(log) = state.log() else { continue };
+            let Ok(mut log) = state.log() else { continue };
             show(&PartitionSample {
                 topic: &replica.topic,
                 partition: replica.id.partition,
                 log_start_offset: log.log_start_offset(),
                 log_end_offset: log.log_end_offset(),
                 high_watermark,
+                last_stable_offset: log.last_stable_offset(high_watermark),
                 size_bytes: log.size_bytes(),
                 segments: log.segment_count() as u64,
                 leader,

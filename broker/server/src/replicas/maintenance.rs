@@ -75,8 +75,9 @@ impl Maintenance {
 
     fn tick(&self) {
         let now = self.clock.now();
+        let max_transaction_timeout_ms = self.config.settings.get(broker_key!("transaction.max.timeout.ms"));
         for replica in self.replicas.partitions() {
-            replica.tick(now);
+            replica.tick(now, max_transaction_timeout_ms);
         }
         if let forgotten @ 1.. = self.dirs.limit_producers(self.config.memory.producers()) {
             tracing::warn!(

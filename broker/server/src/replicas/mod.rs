@@ -14,6 +14,8 @@ pub mod read;
 pub mod ready;
 pub mod reporter;
 pub mod tasks;
+#[cfg(test)]
+pub mod test_leader;
 pub mod topic_settings;
 mod transactions;
 pub mod waiters;

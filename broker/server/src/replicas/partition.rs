@@ -13,7 +13,7 @@ use ottla_core::controller::LeaderAndIsr;
 use ottla_core::metadata::LOST_DIRECTORY;
 use ottla_core::replication::{Ack, AckState, AlterPartition, Effect, Leader};
 use ottla_protocol::fetch_response::Replicated;
-use ottla_storage::{Log, LogHandle};
+use ottla_storage::{Log, LogHandle, OpenTransaction};
 use ottla_types::{BrokerId, DirectoryId, ErrorCode, LeaderEpoch, Offset, TopicIdPartition};
 use parking_lot::{Mutex, MutexGuard};
 use std::sync::Arc;
@@ -51,6 +51,8 @@ pub struct ReplicaState {
     pub data: DataWaiters,
     /// Followers to notify of new records and high watermarks.
     pub followers: Subscribers,
+    /// The oldest open transaction, if its coordinator should have ended it long ago (KIP-664).
+    pub late_transaction: Option<OpenTransaction>,
 }
 
 /// An ISR change that a leader proposes to the controller.
@@ -129,6 +131,7 @@ impl Partition {
             low_watermark: OffsetWaiters::default(),
             data: DataWaiters::default(),
             followers: Subscribers::default(),
+            late_transaction: None,
         };
         Arc::new(Self { id, topic, state: Mutex::new(state), outbox })
     }

@@ -6,7 +6,7 @@ use ottla_core::replication::{
     EpochEnd, FollowerFetch, FollowerProgress, Leader, check_leader_epoch, diverging,
 };
 use ottla_protocol::fetch_response::Replicated;
-use ottla_storage::{Log, LogSlice, ReadError};
+use ottla_storage::{AbortedTransaction, Log, LogSlice, ReadError};
 use ottla_types::{BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Offset};
 use std::sync::Arc;
 
@@ -52,6 +52,8 @@ pub struct ReadResult {
     pub log_start_offset: Offset,
     /// The file range to send, or `None` if there are no records.
     pub slice: Option<LogSlice>,
+    /// The aborted transactions in `slice` by first offset, for a `read_committed` consumer to skip.
+    pub aborted: Vec<AbortedTransaction>,
     /// Records are available, but the first batch exceeds `max_bytes`.
     pub batch_exceeds_limit: bool,
     /// The point at which the fetcher's log diverges from this one.
@@ -70,6 +72,7 @@ impl ReadResult {
             last_stable_offset: -1,
             log_start_offset: -1,
             slice: None,
+            aborted: Vec::new(),
             batch_exceeds_limit: false,
             diverging: None,
             replicated: None,
@@ -183,22 +186,40 @@ fn read_visible(log: &mut Log, request: &ReadRequest, high_watermark: Offset) ->
     if request.fetch_offset >= end || (request.max_bytes == 0 && !request.min_one_batch) {
         return Ok(read_result(log, high_watermark, None, None));
     }
-    let (offset, max_bytes, min_one) = (request.fetch_offset, request.max_bytes, request.min_one_batch);
-    let found = match request.reader {
-        Reader::Follower { .. } => log.read(offset, max_bytes, min_one, end),
-        Reader::Consumer | Reader::CommittedConsumer => log.read_records(offset, max_bytes, min_one, end),
-    };
-    match found {
-        Ok(slice) if slice.bytes == 0 => {
-            Ok(ReadResult { batch_exceeds_limit: !min_one, ..read_result(log, high_watermark, None, None) })
+    match read_slice(log, request, end) {
+        Ok((slice, _)) if slice.is_empty() => {
+            let batch_exceeds_limit = !request.min_one_batch;
+            Ok(ReadResult { batch_exceeds_limit, ..read_result(log, high_watermark, None, None) })
         }
-        Ok(slice) => Ok(read_result(log, high_watermark, Some(slice), None)),
+        Ok((slice, aborted)) => {
+            Ok(ReadResult { aborted, ..read_result(log, high_watermark, Some(slice), None) })
+        }
         Err(ReadError::OffsetOutOfRange { .. }) => Err(out_of_range),
         Err(error) => {
             tracing::error!(%error, "cannot read from the log");
             Err(error.code().into())
         }
     }
+}
+
+fn read_slice(
+    log: &mut Log,
+    request: &ReadRequest,
+    end: Offset,
+) -> Result<(LogSlice, Vec<AbortedTransaction>), ReadError> {
+    let (offset, max_bytes, min_one) = (request.fetch_offset, request.max_bytes, request.min_one_batch);
+    let slice = match request.reader {
+        Reader::Follower { .. } => log.read(offset, max_bytes, min_one, end)?,
+        Reader::Consumer | Reader::CommittedConsumer => log.read_records(offset, max_bytes, min_one, end)?,
+    };
+    let mut aborted = match request.reader {
+        Reader::CommittedConsumer if !slice.is_empty() => {
+            log.aborted_transactions(slice.start, slice.next_offset)?
+        }
+        _ => Vec::new(),
+    };
+    aborted.sort_unstable_by_key(|transaction| transaction.first_offset);
+    Ok((slice, aborted))
 }
 
 fn divergence(log: &Log, request: &ReadRequest) -> Result<Option<EpochEnd>, ErrorCode> {
@@ -223,6 +244,7 @@ fn read_result(
         last_stable_offset: log.last_stable_offset(high_watermark),
         log_start_offset: log.log_start_offset(),
         slice,
+        aborted: Vec::new(),
         batch_exceeds_limit: false,
         diverging,
         replicated: None,

@@ -29,10 +29,10 @@ impl Partition {
         self.run_effects(state);
     }
 
-    /// Shrinks the ISR or retries a proposal, takes a corrupt log offline, and enforces `flush.ms`. The
-    /// checks share one lock acquisition, because there may be thousands of replicas and usually nothing is
-    /// due.
-    pub fn tick(self: &Arc<Self>, now: Timestamps) {
+    /// Shrinks the ISR or retries a proposal, takes a corrupt log offline, enforces `flush.ms` and looks for a
+    /// late transaction. The checks share one lock acquisition, because there may be thousands of replicas and
+    /// usually nothing is due.
+    pub fn tick(self: &Arc<Self>, now: Timestamps, max_transaction_timeout_ms: i64) {
         let mut guard = self.lock();
         let state = &mut *guard;
         if let Role::Leader(leader) = &mut state.role
@@ -41,6 +41,7 @@ impl Partition {
             leader.tick(now.now_ms);
             self.run_effects(state);
         }
+        self.check_transactions(state, now, max_transaction_timeout_ms);
         let Ok(log) = lock_log(&state.log) else { return };
         let (damage, flush_due) = (log.damage().map(str::to_owned), log.is_flush_due(now.wall_ms));
         drop(log);

@@ -13,7 +13,7 @@ use crate::replicas::{Partition, Replicas, Wait};
 use ottla_core::transaction::Marker;
 use ottla_records::control;
 use ottla_storage::TransactionMarker;
-use ottla_types::{ErrorCode, OFFSETS_TOPIC, TopicPartition};
+use ottla_types::{ErrorCode, OFFSETS_TOPIC, Offset, TopicPartition};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -78,22 +78,27 @@ impl MarkerWriter {
     ) -> Result<PendingMarkers, ErrorCode> {
         let replica = self.replicas.find(&self.metadata, &partition.topic, partition.partition)?;
         self.registration.isolation.check_append(&replica)?;
-        let since_epoch = replica.lock().leader()?.since_epoch();
-        let appended = if partition.topic == OFFSETS_TOPIC {
-            self.groups.append_markers(partition.partition, markers)
-        } else {
-            replica.append_markers(markers, self.clock.now())
-        };
-        let codes: Vec<_> = appended.iter().map(|result| result.err().unwrap_or(ErrorCode::None)).collect();
-        if codes.contains(&ErrorCode::KafkaStorageError) && replica.is_on_full_disk() {
+        let pending = PendingMarkers::append(replica, |replica| match partition.topic.as_str() {
+            OFFSETS_TOPIC => self.groups.append_markers(partition.partition, markers),
+            _ => replica.append_markers(markers, self.clock.now()),
+        })?;
+        if pending.codes.contains(&ErrorCode::KafkaStorageError) && pending.replica.is_on_full_disk() {
             self.registration.report_disk_full();
         }
-        let commit = replica.wait_committed(since_epoch);
-        Ok(PendingMarkers { replica, codes, commit })
+        Ok(pending)
     }
 }
 
 impl PendingMarkers {
+    fn append(
+        replica: Arc<Partition>,
+        append: impl FnOnce(&Arc<Partition>) -> Vec<Result<Offset, ErrorCode>>,
+    ) -> Result<Self, ErrorCode> {
+        let since_epoch = replica.lock().leader()?.since_epoch();
+        let codes = append(&replica).iter().map(|result| result.err().unwrap_or(ErrorCode::None)).collect();
+        Ok(Self { commit: replica.wait_committed(since_epoch), replica, codes })
+    }
+
     async fn committed(mut self, deadline: Instant) -> Vec<ErrorCode> {
         let is_final = |code: &ErrorCode| matches!(code, ErrorCode::None | ErrorCode::InvalidProducerEpoch);
         if self.codes.iter().any(is_final)
@@ -121,4 +126,58 @@ fn by_partition(markers: &[Marker]) -> BTreeMap<&TopicPartition, PartitionMarker
         }
     }
     groups
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::replicas::test_leader::{NOW, PRODUCER, TestLeader, marker};
+    use ottla_types::{ProducerIdAndEpoch, TransactionVersion};
+
+    fn commit(leader: &TestLeader, epochs: &[i16]) -> PendingMarkers {
+        let markers: Vec<_> = epochs.iter().map(|&epoch| marker(epoch, control::Marker::Commit)).collect();
+        PendingMarkers::append(leader.replica.clone(), |replica| replica.append_markers(&markers, NOW))
+            .unwrap()
+    }
+
+    #[tokio::test]
+    async fn a_repeated_or_fenced_marker_is_not_final_before_the_log_is_replicated() {
+        let leader = TestLeader::new(&[1, 2]);
+        leader.open_transaction(PRODUCER);
+        for epoch in [1, 1, 0] {
+            assert_eq!(
+                commit(&leader, &[epoch]).committed(Instant::now()).await,
+                [ErrorCode::RequestTimedOut]
+            );
+        }
+        let pending = commit(&leader, &[1, 0]);
+        leader.replicate();
+        assert_eq!(
+            pending.committed(Instant::now()).await,
+            [ErrorCode::None, ErrorCode::InvalidProducerEpoch]
+        );
+    }
+
+    #[tokio::test]
+    async fn a_marker_fails_if_leadership_ends_before_its_commit() {
+        let leader = TestLeader::new(&[1, 2]);
+        let pending = commit(&leader, &[1]);
+        leader.replica.lock().fail_waiters(leader.replica.id, ErrorCode::NotLeaderOrFollower);
+        assert_eq!(pending.committed(Instant::now()).await, [ErrorCode::NotLeaderOrFollower]);
+    }
+
+    #[test]
+    fn markers_are_grouped_by_partition_in_their_order() {
+        let marker = |producer, indexes: &[i32]| Marker {
+            producer,
+            is_commit: true,
+            coordinator_epoch: 0,
+            version: TransactionVersion::V2,
+            partitions: indexes.iter().map(|&index| TopicPartition::new("t", index)).collect(),
+        };
+        let markers =
+            [marker(PRODUCER, &[1, 0]), marker(ProducerIdAndEpoch::NONE, &[0]), marker(PRODUCER, &[0])];
+        let positions: Vec<_> = by_partition(&markers).into_values().map(|group| group.positions).collect();
+        assert_eq!(positions, [vec![(0, 1), (2, 0)], vec![(0, 0)]]);
+    }
 }

@@ -1,6 +1,6 @@
 //! A streaming writer for the Prometheus text format.
 //!
-//! The `prometheus` crate allocates a metric and its labels for every series before encoding. With up to nine
+//! The `prometheus` crate allocates a metric and its labels for every series before encoding. With up to ten
 //! series per partition, this writer appends to one buffer instead.
 
 use std::fmt::{Display, Write};

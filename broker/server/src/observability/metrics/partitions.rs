@@ -1,6 +1,11 @@
 //! Partition metrics, sampled from the local replicas on each scrape.
 
 use super::exposition::Exposition;
+use ottla_storage::OpenTransaction;
+use ottla_types::TopicPartition;
+
+/// The number of late transactions that a scrape names. All of them are counted.
+const LATE_TRANSACTIONS_LISTED: usize = 100;
 
 /// One replica on this broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -10,6 +15,7 @@ pub struct PartitionSample<'a> {
     pub log_start_offset: i64,
     pub log_end_offset: i64,
     pub high_watermark: i64,
+    pub last_stable_offset: i64,
     /// The total size of all segments.
     pub size_bytes: u64,
     pub segments: u64,
@@ -17,12 +23,13 @@ pub struct PartitionSample<'a> {
     pub leader: Option<LeaderSample>,
 }
 
-/// The replica counts of a partition that this broker leads.
+/// The state of a partition that this broker leads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LeaderSample {
     pub replicas: u32,
     pub in_sync_replicas: u32,
     pub min_insync_replicas: u32,
+    pub late_transaction: Option<OpenTransaction>,
 }
 
 /// Provides samples of the replicas on this broker.
@@ -33,7 +40,7 @@ pub trait PartitionSource: Send + Sync {
 
 type Row = (&'static str, &'static str, fn(&OwnedSample) -> i64);
 
-const ROWS: [Row; 5] = [
+const ROWS: [Row; 6] = [
     ("ottla_partition_log_start_offset", "First offset of the replica.", |sample| sample.log_start_offset),
     ("ottla_partition_log_end_offset", "Offset after the replica's last record.", |sample| {
         sample.log_end_offset
@@ -41,6 +48,11 @@ const ROWS: [Row; 5] = [
     ("ottla_partition_high_watermark", "Offset up to which consumers may read.", |sample| {
         sample.high_watermark
     }),
+    (
+        "ottla_partition_last_stable_offset_lag",
+        "Offsets that transactions withhold from read_committed.",
+        |sample| sample.high_watermark - sample.last_stable_offset,
+    ),
     ("ottla_partition_size_bytes", "Bytes of the replica's segments.", |sample| sample.size_bytes as i64),
     ("ottla_partition_segments", "Segments of the replica.", |sample| sample.segments as i64),
 ];
@@ -71,6 +83,7 @@ struct OwnedSample {
     log_start_offset: i64,
     log_end_offset: i64,
     high_watermark: i64,
+    last_stable_offset: i64,
     size_bytes: u64,
     segments: u64,
     leader: Option<LeaderSample>,
@@ -84,6 +97,7 @@ struct Totals {
     under_replicated: u64,
     at_min_isr: u64,
     under_min_isr: u64,
+    late_transaction: u64,
 }
 
 impl Totals {
@@ -95,6 +109,7 @@ impl Totals {
             self.under_replicated += u64::from(isr < leader.replicas);
             self.at_min_isr += u64::from(isr == min);
             self.under_min_isr += u64::from(isr < min);
+            self.late_transaction += u64::from(leader.late_transaction.is_some());
         }
     }
 
@@ -109,6 +124,7 @@ impl Totals {
             ),
             ("ottla_at_min_isr", "Partitions led here whose ISR is at the minimum.", self.at_min_isr),
             ("ottla_under_min_isr", "Partitions led here that reject acks=all.", self.under_min_isr),
+            ("ottla_late_transaction", "Partitions led here with a late transaction.", self.late_transaction),
         ] {
             let name = format!("{name}_partitions");
             out.family(&name, "gauge", help);
@@ -122,8 +138,14 @@ pub(super) fn write(source: &dyn PartitionSource, per_partition: bool, out: &mut
     let mut totals = Totals::default();
     let mut topics: Vec<String> = Vec::new();
     let mut samples = Vec::new();
+    let mut late = Vec::new();
     source.visit(&mut |sample| {
         totals.add(sample);
+        if let Some(transaction) = sample.leader.and_then(|leader| leader.late_transaction)
+            && late.len() < LATE_TRANSACTIONS_LISTED
+        {
+            late.push((TopicPartition::new(sample.topic, sample.partition), transaction));
+        }
         if !per_partition {
             return;
         }
@@ -136,14 +158,30 @@ pub(super) fn write(source: &dyn PartitionSource, per_partition: bool, out: &mut
             log_start_offset: sample.log_start_offset,
             log_end_offset: sample.log_end_offset,
             high_watermark: sample.high_watermark,
+            last_stable_offset: sample.last_stable_offset,
             size_bytes: sample.size_bytes,
             segments: sample.segments,
             leader: sample.leader,
         });
     });
     totals.write(out);
+    write_late_transactions(&late, out);
     if per_partition {
         write_per_partition(&topics, &samples, out);
+    }
+}
+
+fn write_late_transactions(late: &[(TopicPartition, OpenTransaction)], out: &mut Exposition) {
+    const NAME: &str = "ottla_late_transaction_idle_seconds";
+    out.family(NAME, "gauge", "Time since the last batch of a late transaction in a partition led here.");
+    for (partition, transaction) in late {
+        let labels = [
+            ("topic", &*partition.topic),
+            ("partition", &partition.partition.to_string()),
+            ("producer_id", &transaction.producer.id.to_string()),
+            ("start_offset", &transaction.first_offset.to_string()),
+        ];
+        out.sample(NAME, &labels, transaction.idle_ms / 1_000);
     }
 }
 

@@ -78,13 +78,18 @@ struct TwoPartitions;
 
 impl PartitionSource for TwoPartitions {
     fn visit(&self, visitor: &mut dyn FnMut(&PartitionSample<'_>)) {
-        let leader = LeaderSample { replicas: 3, in_sync_replicas: 1, min_insync_replicas: 2 };
+        let producer = ottla_types::ProducerIdAndEpoch::new(7, 0);
+        let late_transaction =
+            Some(ottla_storage::OpenTransaction { producer, first_offset: 5, idle_ms: 1_300_000 });
+        let leader =
+            LeaderSample { replicas: 3, in_sync_replicas: 1, min_insync_replicas: 2, late_transaction };
         let mut sample = PartitionSample {
             topic: "t",
             partition: 0,
             log_start_offset: 1,
             log_end_offset: 9,
             high_watermark: 8,
+            last_stable_offset: 5,
             size_bytes: 1000,
             segments: 2,
             leader: Some(leader),
@@ -113,6 +118,20 @@ fn partitions_are_read_at_the_scrape_and_can_be_switched_off() {
     assert_line(&text, "ottla_replica_partitions 2");
     assert_line(&text, "ottla_leader_partitions 1");
     assert_line(&text, "ottla_under_min_isr_partitions 1");
+}
+
+#[test]
+fn a_late_transaction_is_named_even_without_partition_metrics() {
+    let render = |partitions| {
+        let metrics = Metrics::new(MetricsOptions { partitions, ..MetricsOptions::default() });
+        metrics.set_partition_source(Arc::new(TwoPartitions));
+        metrics.render()
+    };
+    assert_line(&render(true), r#"ottla_partition_last_stable_offset_lag{topic="t",partition="0"} 3"#);
+    let text = render(false);
+    assert_line(&text, "ottla_late_transaction_partitions 1");
+    let labels = r#"{topic="t",partition="0",producer_id="7",start_offset="5"}"#;
+    assert_line(&text, &format!("ottla_late_transaction_idle_seconds{labels} 1300"));
 }
 
 #[test]

@@ -17,7 +17,8 @@ use ottla_core::metadata::Image;
 use ottla_protocol::StrBytes;
 use ottla_protocol::fetch_response;
 use ottla_protocol::fetch_response::{
-    EpochEnd, FetchResponse, LeaderAndEpoch, NodeEndpoint, PartitionData, Records, TopicData, encode,
+    AbortedTransaction, EpochEnd, FetchResponse, LeaderAndEpoch, NodeEndpoint, PartitionData, Records,
+    TopicData, encode,
 };
 use ottla_storage::LogSlice;
 use ottla_types::limits::TOPIC_NAME_CHARS;
@@ -266,11 +267,15 @@ fn partition_data(
     result: &ReadResult,
 ) -> PartitionData {
     let bytes = result.bytes();
+    let aborted = result.aborted.iter().map(|aborted| AbortedTransaction {
+        producer_id: aborted.producer_id.0,
+        first_offset: aborted.first_offset,
+    });
     PartitionData {
         high_watermark: result.high_watermark,
         last_stable_offset: result.last_stable_offset,
         log_start_offset: result.log_start_offset,
-        aborted_transactions: (reader == Reader::CommittedConsumer).then(Vec::new),
+        aborted_transactions: (reader == Reader::CommittedConsumer).then(|| aborted.collect()),
         diverging_epoch: result
             .diverging
             .map(|end| EpochEnd { epoch: end.epoch.0, end_offset: end.end_offset }),

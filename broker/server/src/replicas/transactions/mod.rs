@@ -1,13 +1,17 @@
-//! A leader's part in transactions: verification guards and markers.
+//! A leader's part in transactions: verification guards, markers, and the detection of hanging transactions.
 
 use super::append::writable_leader;
 use super::partition::{Partition, ReplicaState, lock_log};
+use crate::network::RepeatLimit;
 use ottla_core::fail_point;
 use ottla_core::group::Timestamps;
 use ottla_storage::producer_state::ProducerStateError;
-use ottla_storage::{TransactionMarker, VerificationGuard};
+use ottla_storage::{OpenTransaction, TransactionMarker, VerificationGuard};
 use ottla_types::{ErrorCode, Offset, ProducerIdAndEpoch, TransactionVersion};
 use std::sync::Arc;
+
+/// The time beyond `transaction.max.timeout.ms` after which an open transaction is late, as in Kafka.
+const LATE_TRANSACTION_BUFFER_MS: i64 = 300_000;
 
 impl Partition {
     /// Returns the guard to append with once the coordinator has confirmed the transaction, or `None` if the
@@ -41,9 +45,19 @@ impl Partition {
         );
         let written = self.write_markers(&mut self.lock(), markers, now);
         match written {
-            Ok(results) => results.into_iter().map(|result| result.map_err(|error| error.code())).collect(),
+            Ok(results) => {
+                results.into_iter().map(|result| result.map_err(|error| self.refuse_marker(&error))).collect()
+            }
             Err(code) => vec![Err(code); markers.len()],
         }
+    }
+
+    fn refuse_marker(&self, error: &ProducerStateError) -> ErrorCode {
+        static LIMIT: RepeatLimit = RepeatLimit::new();
+        if let Some(suppressed) = LIMIT.pass(self.id) {
+            tracing::warn!(replica = %self, suppressed, "refused a transaction marker: {error}");
+        }
+        error.code()
     }
 
     fn write_markers(
@@ -74,4 +88,39 @@ impl Partition {
         }
         appended.map_err(|error| error.code())
     }
+
+    /// Updates [`ReplicaState::late_transaction`]. Followers do so too, so that a leader change does not restart
+    /// the measurement.
+    pub(super) fn check_transactions(&self, state: &mut ReplicaState, now: Timestamps, max_timeout_ms: i64) {
+        let high_watermark = state.high_watermark();
+        let oldest = lock_log(&state.log).ok().and_then(|mut log| {
+            // Without this call, a replica that serves no fetches would never forget its ended transactions.
+            log.last_stable_offset(high_watermark);
+            log.oldest_transaction(now.wall_ms)
+        });
+        state.late_transaction =
+            oldest.filter(|oldest| oldest.idle_ms > max_timeout_ms + LATE_TRANSACTION_BUFFER_MS);
+        if let Some(late) = state.late_transaction.filter(|_| state.leader().is_ok()) {
+            self.warn_of(late);
+        }
+    }
+
+    fn warn_of(&self, late: OpenTransaction) {
+        static LIMIT: RepeatLimit = RepeatLimit::new();
+        if LIMIT.pass(self.id).is_none() {
+            return;
+        }
+        let (topic, partition, start) = (&self.topic, self.id.partition, late.first_offset);
+        tracing::warn!(
+            "late transaction in {self}: producer {} (epoch {}) has been idle for {} s and blocks read_committed \
+             consumers at offset {start}; if `ottla transaction find-hanging` lists it, end it with \
+             `ottla transaction abort --topic {topic} --partition {partition} --start-offset {start}`",
+            late.producer.id,
+            late.producer.epoch,
+            late.idle_ms / 1_000,
+        );
+    }
 }
+
+#[cfg(test)]
+mod tests;
