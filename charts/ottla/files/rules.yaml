@@ -92,6 +92,16 @@ groups:
         annotations:
           runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlarebalancestuck
           summary: 'Group {{ $labels.group }} of cluster {{ $labels.cluster }} does not finish rebalancing'
+      - alert: OttlaTransactionHangs
+        expr: max by (namespace, cluster, topic, partition, producer_id, start_offset) (ottla_late_transaction_idle_seconds)
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlatransactionhangs
+          summary: >-
+            A transaction of producer {{ $labels.producer_id }} blocks {{ $labels.topic }}-{{ $labels.partition }}
+            of cluster {{ $labels.cluster }} at offset {{ $labels.start_offset }}
+          description: Consumers with isolation.level=read_committed cannot pass it, and neither can compaction.
       - alert: OttlaNoController
         expr: sum by (namespace, cluster) (ottla_active_controller) != 1
         for: 1m

@@ -96,6 +96,7 @@ def counter(minute):
     return minute
 
 
+TRANSACTION = {"topic": "invoices", "partition": "3", "producer_id": "7", "start_offset": "120"}
 DISK = {"broker": "1", "dir": "/d"}
 # The alert, the minutes after which it fires, the series that differ from a healthy day, its further labels, and its summary.
 INCIDENTS = [
@@ -113,6 +114,8 @@ INCIDENTS = [
     ("ConsumerLag", 5, {series("ottla_group_lag_seconds", group="billing"): 900}, {"group": "billing"}, "Group billing of cluster prod is 15m 0s behind"),
     ("RebalanceStuck", 10, {series("ottla_group_state", group="billing", state="PreparingRebalance"): 1}, {"group": "billing"},
      "Group billing of cluster prod does not finish rebalancing"),
+    ("TransactionHangs", 1, {series("ottla_late_transaction_idle_seconds", **TRANSACTION): 1300}, TRANSACTION,
+     "A transaction of producer 7 blocks invoices-3 of cluster prod at offset 120"),
     ("NoController", 1, {series("ottla_active_controller", broker=0): 0}, {}, "Cluster prod has 0 active controllers"),
     ("NoController", 1, {series("ottla_active_controller", broker=1): 1}, {}, "Cluster prod has 2 active controllers"),
     ("BrokerUnreachable", 3, {series("up", broker=1): 0}, {"broker": "1"}, "Broker 1 of cluster prod does not answer Prometheus"),
