@@ -1,7 +1,7 @@
 //! The replication factor of internal topics, and the changes that they refuse.
 
 use super::*;
-use ottla_types::{ErrorCode, INTERNAL_TOPICS, OFFSETS_TOPIC};
+use ottla_types::{ErrorCode, INTERNAL_TOPICS, OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 
 fn create_with_defaults(
     controller: &mut Controller,
@@ -62,4 +62,22 @@ fn a_cordoned_broker_gets_no_replica() {
     let keys = create(&mut controller, OFFSETS_TOPIC, &[&[1]], &[]);
     controller.handle(0, Request::BrokerHeartbeat(heartbeat(&controller, 1)));
     assert_eq!(partition(&controller, keys[0]).replicas, ids(&[1, 2]));
+}
+
+#[test]
+fn the_transaction_log_requires_two_in_sync_replicas_only_if_it_can_spare_one() {
+    for (brokers, configured, expected) in
+        [(3, None, Some("2")), (2, None, None), (1, None, None), (2, Some("2"), Some("2"))]
+    {
+        let mut controller = cluster(brokers);
+        controller
+            .config
+            .file
+            .extend(configured.map(|value| ("transaction.state.log.min.isr".into(), value.into())));
+        create_with_defaults(&mut controller, 0, TRANSACTIONS_TOPIC).unwrap();
+        let configs =
+            controller.image().config(&crate::metadata::ConfigResource::topic(TRANSACTIONS_TOPIC)).unwrap();
+        assert_eq!(configs.get("min.insync.replicas").map(|value| &**value), expected, "{brokers} brokers");
+        assert_eq!(configs.get("unclean.leader.election.enable").map(|value| &**value), Some("false"));
+    }
 }
