@@ -1,5 +1,5 @@
-//! Fuzzes `__consumer_offsets` records and consumer protocol payloads. Every record that decodes must
-//! round-trip and replay into a shard.
+//! Fuzzes the records of `__consumer_offsets` and `__transaction_state`, and consumer protocol payloads. Every
+//! record that decodes must replay into a shard, and group records must round-trip.
 //!
 //! Each input record is a key length and a value length (little-endian u16, 0xffff for a tombstone), followed
 //! by the key and the value.
@@ -9,7 +9,8 @@
 use libfuzzer_sys::fuzz_target;
 use ottla_core::group::records::{Decoded, Record};
 use ottla_core::group::{RequestContext, GroupSettings, Timestamps, NoTopics, Shard, consumer_protocol};
-use ottla_types::ProducerId;
+use ottla_core::transaction::{self, Config, MemoryQuota, Sequence};
+use ottla_types::{LeaderEpoch, ProducerId};
 
 const TOMBSTONE: u16 = u16::MAX;
 
@@ -17,6 +18,7 @@ fuzz_target!(|data: &[u8]| {
     let _ = consumer_protocol::subscribed_topics(data);
     let _ = consumer_protocol::decode_assignment(data);
     let mut shard = Shard::new(GroupSettings::default().into());
+    let mut transactions = Vec::new();
     let mut rest = data;
     let mut offset = 0;
     while let &[key_low, key_high, value_low, value_high, ref more @ ..] = rest {
@@ -27,6 +29,7 @@ fuzz_target!(|data: &[u8]| {
             (Some(value), more)
         };
         rest = more;
+        transactions.extend(transaction::Record::decode(key, value).ok().flatten());
         let Ok(Decoded::Known(record)) = Record::decode(key, value) else { continue };
         let (key, value) = record.encode();
         let again = Record::decode(&key, value.as_deref());
@@ -35,6 +38,7 @@ fuzz_target!(|data: &[u8]| {
         offset += 1;
     }
     let at = Timestamps { now_ms: 1_000, wall_ms: 1_700_000_000_000 };
+    end_transactions(transactions, at);
     let call = RequestContext { at, topics: &NoTopics };
     let _ = shard.loaded(call);
     let _ = shard.stats();
@@ -47,6 +51,25 @@ fuzz_target!(|data: &[u8]| {
         }
     }
 });
+
+/// Every transaction that a coordinator can load must end once its timeout has passed.
+fn end_transactions(records: Vec<transaction::Record>, at: Timestamps) {
+    let quota = MemoryQuota::new(usize::MAX).into();
+    let mut shard = transaction::Shard::<()>::new(Config::default(), LeaderEpoch(1), quota);
+    records.into_iter().for_each(|record| shard.replay(record, at));
+    shard.loaded(at);
+    let at = Timestamps { now_ms: at.now_ms + (1 << 32), ..at };
+    shard.handle_timeout(at);
+    let mut committed = Sequence::LOADED;
+    while let Some(batch) = shard.next_batch(at.now_ms) {
+        shard.appended(batch.sequence);
+        committed = batch.sequence;
+    }
+    for (id, _) in shard.committed(committed, at) {
+        shard.markers_written(&id, at);
+    }
+    assert!(shard.list().unwrap().all(|(_, transaction)| !transaction.state.is_open()));
+}
 
 fn take(bytes: &[u8], length: u16) -> (&[u8], &[u8]) {
     bytes.split_at(usize::from(length).min(bytes.len()))
