@@ -10,30 +10,18 @@
  * the acknowledged offsets; a negative SECONDS is the number of requests on each connection instead. This program
  * encodes the requests itself, because client libraries need several threads for each member.
  */
-#include <arpa/inet.h>
-#include <errno.h>
 #include <fcntl.h>
-#include <netinet/tcp.h>
-#include <stdarg.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/epoll.h>
-#include <sys/socket.h>
 #include <unistd.h>
 
+#define PROGRAM "groups"
 #include "clock.h"
+#include "wire.h"
 
 enum { OFFSET_COMMIT = 8, JOIN = 11, HEARTBEAT = 12, SYNC = 14, NEXT_HEARTBEAT = 68 };
 enum { NONE = 0, LOADING = 14, UNAVAILABLE = 15, NOT_COORDINATOR = 16, ILLEGAL_GENERATION = 22, UNKNOWN_MEMBER = 25,
        REBALANCING = 27, ID_REQUIRED = 79 };
 #define HEARTBEAT_S 3.0
-
-typedef struct {
-    char *data;
-    size_t used, room;
-} Bytes;
 
 typedef struct {
     int fd, group, generation, wanted, joined_as, stable, owns, must_ack;
@@ -49,78 +37,7 @@ static Member *members;
 static int member_count, epoll, next_protocol;
 static const char *topic;
 static int *newest; /* generation of each group */
-static long requests, errors;
-
-static void fail(const char *what, const char *why) {
-    fprintf(stderr, "groups: %s: %s\n", what, why);
-    exit(1);
-}
-
-/* The following functions encode requests. */
-
-static void put(Bytes *to, const void *data, size_t size) {
-    if (to->used + size > to->room) {
-        to->room = (to->used + size) * 2;
-        to->data = realloc(to->data, to->room);
-        if (!to->data) fail("memory", "none left");
-    }
-    if (size) memcpy(to->data + to->used, data, size);
-    to->used += size;
-}
-
-static void number(Bytes *to, int64_t value, int size) {
-    char bytes[8];
-    for (int i = 0; i < size; i++) bytes[i] = (char)(value >> (8 * (size - 1 - i)));
-    put(to, bytes, size);
-}
-
-static void text(Bytes *to, const char *value) {
-    number(to, value ? (int64_t)strlen(value) : -1, 2);
-    if (value) put(to, value, strlen(value));
-}
-
-static void compact(Bytes *to, const char *value) {
-    number(to, value ? (int64_t)strlen(value) + 1 : 0, 1);
-    if (value) put(to, value, strlen(value));
-}
-
-static size_t begin(Bytes *to, int api, int version, int flexible) {
-    size_t at = to->used;
-    number(to, 0, 4), number(to, api, 2), number(to, version, 2), number(to, api, 4), text(to, "groups");
-    if (flexible) number(to, 0, 1);
-    return at;
-}
-
-static void end(Bytes *to, size_t at) {
-    uint32_t size = htonl((uint32_t)(to->used - at - 4));
-    memcpy(to->data + at, &size, 4);
-    requests++;
-}
-
-/* The decoders check no bounds, because the benchmark trusts its broker. */
-
-static int64_t take(const char **at, int size) {
-    int64_t value = (signed char)**at;
-    for (int i = 1; i < size; i++) value = value << 8 | (unsigned char)(*at)[i];
-    *at += size;
-    return value;
-}
-
-static uint32_t take_varint(const char **at) {
-    uint32_t value = 0;
-    for (int shift = 0;; shift += 7) {
-        unsigned char byte = (unsigned char)*(*at)++;
-        value |= (uint32_t)(byte & 127) << shift;
-        if (byte < 128) return value;
-    }
-}
-
-static void take_text(const char **at, char *out, size_t room) {
-    int64_t size = take(at, 2);
-    if (size < 0) size = 0;
-    if (out) snprintf(out, room, "%.*s", (int)size, *at);
-    *at += size;
-}
+static long errors;
 
 static const char *group_name(const Member *member) {
     static char name[32];
@@ -296,13 +213,7 @@ static int on_commit(const char *at) {
 /* One thread serves all sockets. */
 
 static void connect_to(Member *member, const char *host, int port) {
-    struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons((uint16_t)port)};
-    int one = 1;
-    inet_pton(AF_INET, host, &address.sin_addr);
-    member->fd = socket(AF_INET, SOCK_STREAM, 0);
-    if (member->fd < 0) fail("socket", strerror(errno));
-    if (connect(member->fd, (struct sockaddr *)&address, sizeof address)) fail("connect", strerror(errno));
-    setsockopt(member->fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof one);
+    member->fd = dial(host, port);
     fcntl(member->fd, F_SETFL, O_NONBLOCK);
     struct epoll_event event = {.events = EPOLLIN, .data.ptr = member};
     if (epoll_ctl(epoll, EPOLL_CTL_ADD, member->fd, &event)) fail("epoll", strerror(errno));

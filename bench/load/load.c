@@ -20,6 +20,7 @@
 #include <unistd.h>
 
 #include "clock.h"
+#include "quantile.h"
 
 #define BATCH 1000
 #define PAYLOADS 4096
@@ -173,16 +174,6 @@ static void *poll_forever(void *rk) {
     return NULL;
 }
 
-static int ascending(const void *a, const void *b) {
-    double x = *(const double *)a, y = *(const double *)b;
-    return (x > y) - (x < y);
-}
-
-static double quantile(long count, double q) {
-    long index = (long)(q * count);
-    return samples[index < count ? index : count - 1] * 1e6;
-}
-
 static int latency(int argc, char **argv) {
     if (argc < 8) fail("usage", "latency BROKERS TOPIC PARTITIONS SIZE RATE SECONDS");
     int partitions = atoi(argv[4]);
@@ -215,11 +206,11 @@ static int latency(int argc, char **argv) {
     atomic_store(&stopping, 1);
     pthread_join(poller, NULL);
     long count = atomic_load(&taken) < room ? atomic_load(&taken) : room;
-    qsort(samples, count, sizeof *samples, ascending);
+    sort_samples(samples, count);
     printf("{\"command\":\"latency\",\"messages\":%ld,\"seconds\":%.3f,\"p50_us\":%.0f,\"p99_us\":%.0f,\"p999_us\":%.0f,"
            "\"max_us\":%.0f,\"client_cpu_s\":%.3f,\"failed\":%ld}\n",
-           count, seconds, quantile(count, 0.5), quantile(count, 0.99), quantile(count, 0.999), quantile(count, 1),
-           own_cpu() - cpu, atomic_load(&failed));
+           count, seconds, quantile_us(samples, count, 0.5), quantile_us(samples, count, 0.99),
+           quantile_us(samples, count, 0.999), quantile_us(samples, count, 1), own_cpu() - cpu, atomic_load(&failed));
     return atomic_load(&failed) != 0;
 }
 

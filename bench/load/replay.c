@@ -19,6 +19,7 @@
 #include <unistd.h>
 
 #include "clock.h"
+#include "crc32c.h"
 
 #define MAX_BATCH 1000000
 #define MAX_RECORDS 10000
@@ -50,15 +51,6 @@ static void put_varint(uint8_t **at, int64_t value) {
     uint64_t zigzag = ((uint64_t)value << 1) ^ (uint64_t)(value >> 63);
     for (; zigzag > 127; zigzag >>= 7) *(*at)++ = zigzag | 128;
     *(*at)++ = zigzag;
-}
-
-static uint32_t crc32c(const uint8_t *bytes, size_t count) {
-    uint32_t crc = ~0u;
-    for (size_t i = 0; i < count; i++) {
-        crc ^= bytes[i];
-        for (int bit = 0; bit < 8; bit++) crc = crc >> 1 ^ (0x82f63b78u & -(crc & 1));
-    }
-    return ~crc;
 }
 
 /* A record batch of format 2 without a producer id. */
