@@ -13,10 +13,17 @@ from pathlib import Path
 
 from harness import schema
 
-from . import acl_scenarios, clusters, group_scenarios, report, scenarios, tls_scenarios
+from . import acl_scenarios, clusters, group_scenarios, report, scenarios, tls_scenarios, transaction_scenarios
 
-SCENARIOS = {**scenarios.SCENARIOS, **group_scenarios.SCENARIOS, **tls_scenarios.SCENARIOS, **acl_scenarios.SCENARIOS}
-ALL = {**SCENARIOS, **clusters.SCENARIOS}
+SCENARIOS = {
+    **scenarios.SCENARIOS,
+    **group_scenarios.SCENARIOS,
+    **transaction_scenarios.SCENARIOS,
+    **tls_scenarios.SCENARIOS,
+    **acl_scenarios.SCENARIOS,
+}
+CLUSTER_SCENARIOS = {**clusters.SCENARIOS, **transaction_scenarios.CLUSTER_SCENARIOS}
+ALL = {**SCENARIOS, **CLUSTER_SCENARIOS}
 OURS_ALONE = scenarios.OURS_ALONE | clusters.OURS_ALONE
 
 
@@ -33,6 +40,12 @@ def arguments():
     parser.add_argument("--latency-seconds", type=int, default=20)
     parser.add_argument("--recovery-gigabytes", type=float, default=5.0)
     parser.add_argument("--commit-seconds", type=int, default=10)
+    parser.add_argument("--transaction-producers", type=int, nargs="+", default=[1000, 100], help="a run for each number")
+    parser.add_argument("--transaction-warmup-seconds", type=float, default=45.0, help="of the first run; later ones take a tenth")
+    parser.add_argument("--transaction-seconds", type=float, default=15.0, help="measured in each run")
+    parser.add_argument("--transaction-pairs", type=int, default=7, help="of a plain and a transactional slice of throughput")
+    parser.add_argument("--transaction-slice-seconds", type=int, default=3)
+    parser.add_argument("--transactional-ids", type=int, default=1_000_000, help="created before the restart")
     parser.add_argument("--tls-connections", type=int, default=5000)
     parser.add_argument("--idle-seconds", type=float, default=5.0)
     parser.add_argument("--kafka-everywhere", action="store_true", help="also the scenarios that are ours alone")
@@ -42,7 +55,7 @@ def arguments():
 def plan(options):
     """Lists (round, scenario, system) in measurement order. The systems alternate, and so does the first one."""
     for number in range(options.rounds):
-        for name in options.only or (clusters.SCENARIOS if options.cluster else SCENARIOS):
+        for name in options.only or (CLUSTER_SCENARIOS if options.cluster else SCENARIOS):
             systems = options.systems if number % 2 == 0 else options.systems[::-1]
             for system in systems:
                 if system == "kafka" and number > 0 and name in scenarios.ONCE:

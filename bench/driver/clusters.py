@@ -22,22 +22,21 @@ SETTINGS = {"min.insync.replicas": 2, "broker.session.timeout.ms": 9000, "replic
 
 
 @contextlib.contextmanager
-def running(system):
+def running(system, settings=None):
     """Yields three running brokers and destroys them afterwards."""
-    cluster = new(system)
+    cluster = new(system, settings)
     with cluster:
         yield cluster
 
 
-def new(system):
+def new(system, settings=None):
     """Three brokers that are not started yet."""
     kind, folder = systems.KINDS[system], systems.new_folder(system)
 
-    def make(settings, node_id):
-        settings = {**settings, "log.retention.check.interval.ms": 300_000}
-        return kind(settings, folder=f"{folder}/{node_id}", node_id=node_id)
+    def make(shared, node_id):
+        return kind({**shared, "log.retention.check.interval.ms": 300_000}, folder=f"{folder}/{node_id}", node_id=node_id)
 
-    return Cluster(3, SETTINGS, make)
+    return Cluster(3, {**SETTINGS, **(settings or {})}, make)
 
 
 def pids(cluster):

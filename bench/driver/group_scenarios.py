@@ -10,7 +10,7 @@ from harness.wire import Wire
 
 from . import proc
 from .scenarios import make_topic, running
-from .systems import start_and_time
+from .systems import next_report, start_and_time, started
 
 MEMBERS, GROUPS, OFFSETS = 1000, 1000, 100_000
 NO_DELAY = {"group.initial.rebalance.delay.ms": 0}
@@ -49,17 +49,12 @@ def wait_loaded(wire, groups, timeout=60):
 @contextlib.contextmanager
 def members(broker, command, groups, each, hold):
     """Joins members until all groups are stable; returns the load generator's report and the broker's cost."""
-    line = program(broker, command, "t", groups, each, hold)
-    with subprocess.Popen(line, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as clients:
-        try:
-            clients.stdout.readline()
-            with proc.Cost(broker.pid) as cost:
-                clients.stdin.write("\n")
-                clients.stdin.flush()
-                result = json.loads(clients.stdout.readline())
-            yield result, cost
-        finally:
-            clients.kill()
+    with started("OTTLA_BENCH_GROUPS", command, *broker.bootstrap.split(":"), "t", groups, each, hold) as clients:
+        next_report(clients)
+        with proc.Cost(broker.pid) as cost:
+            clients.stdin.write("\n")
+            result = next_report(clients)
+        yield result, cost
 
 
 def group_join(system, _):

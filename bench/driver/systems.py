@@ -1,6 +1,7 @@
 """The systems under comparison, each fresh for every measurement."""
 
 import atexit
+import contextlib
 import json
 import os
 import shutil
@@ -35,6 +36,24 @@ def _run(program, *arguments, timeout=900):
     if done.returncode != 0 or not done.stdout.strip():
         raise RuntimeError(f"{os.environ[program]} {' '.join(map(str, arguments))}: {done.stderr.strip()}")
     return json.loads(done.stdout.splitlines()[-1])
+
+
+@contextlib.contextmanager
+def started(program, *arguments):
+    """Starts a load program that prints several lines; yields its process and kills it afterwards."""
+    line = [os.environ[program], *map(str, arguments)]
+    with subprocess.Popen(line, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, bufsize=1) as process:
+        try:
+            yield process
+        finally:
+            process.kill()
+
+
+def next_report(process):
+    """Waits for the next line of JSON of a started load program."""
+    if line := process.stdout.readline():
+        return json.loads(line)
+    raise RuntimeError(f"{' '.join(process.args)}: exit code {process.wait()}")
 
 
 def back_pages(count):

@@ -48,6 +48,26 @@ class Target:
 
 
 THIRD, HALF, QUARTER, EIGHTH, TENTH = 1 / 3, 1 / 2, 1 / 4, 1 / 8, 1 / 10
+
+
+def transaction_targets(scenario, prefix, setup):
+    """The rows of producers that commit every 100 ms, which are the same for one broker and for three."""
+    return [
+        Target(scenario, f"{prefix}_{producers}_{key}", f"{producers:,} transactional producers{setup}: {title}", unit, **limits)
+        for producers in (100, 1000)
+        for key, title, unit, limits in (
+            ("commits_per_s", f"commits, of {10 * producers:,} offered", "/s", {"better": "higher"}),
+            ("cpu_s", "CPU", "s", {}),
+            ("commits_per_cpu_s", "commits per CPU second", "", {"better": "higher", "to_kafka": 3}),
+            ("commit_p50_us", "commit p50", "us", {}),
+            ("commit_p99_us", "commit p99", "us", {"to_kafka": HALF}),
+            ("transaction_p50_us", "whole transaction p50", "us", {}),
+            ("transaction_p99_us", "whole transaction p99", "us", {}),
+            ("errors", "errors", "", {"limit": 0}),
+        )
+    ]
+
+
 SINGLE = [
     Target("start", "start_ms", "start to first answered Metadata", "ms", limit=50),
     Target("start", "idle_mb", "memory idle", "MB", limit=12),
@@ -83,6 +103,15 @@ SINGLE = [
     Target("group-memory", "groups_1000_mb", "memory with 1,000 groups of 10 members", "MB", limit=100),
     Target("group-load", "offsets_load_s", "100,000 offsets after kill -9: start to fetched", "s", limit=1),
     Target("group-load", "offsets_lost", "offsets lost by it", "", limit=0),
+    *transaction_targets("transactions", "txn", ""),
+    Target("transaction-throughput", "txn_plain_mb_per_s", "idempotent producer: throughput", "MB/s", "higher"),
+    Target("transaction-throughput", "txn_transactional_mb_per_s", "transactions of 1 s: throughput", "MB/s", "higher"),
+    Target("transaction-throughput", "txn_throughput_share", "transactions of 1 s: throughput to idempotent", "", "higher", 0.95),
+    Target("transaction-throughput", "txn_plain_cpu_s_per_gb", "idempotent producer: CPU s per GB", "s"),
+    Target("transaction-throughput", "txn_transactional_cpu_s_per_gb", "transactions of 1 s: CPU s per GB", "s"),
+    Target("transaction-load", "txn_ids_load_s", "a million transactional ids after kill -9: start to loaded", "s", limit=5),
+    Target("transaction-load", "txn_ids_mb", "memory with a million transactional ids", "MB"),
+    Target("transaction-load", "txn_ids_lost", "transactional ids lost by it, of a sample", "", limit=0),
     Target("compaction", "compaction_mb_per_s", "compaction: throughput", "MB/s", "higher", to_kafka=2),
     Target("compaction", "compaction_cpu_s_per_gb", "compaction: CPU s per GB", "s"),
     Target("compaction", "compaction_max_mb", "compaction: most memory", "MB", to_kafka=1 / 4),
@@ -111,6 +140,7 @@ CLUSTER = [
     Target("cluster-latency", "cluster_latency_p99_us", "acks=all at 1,000/s: p99", "us", to_kafka=TENTH),
     Target("cluster-latency", "cluster_latency_p999_us", "acks=all at 1,000/s: p99.9", "us", to_kafka=TENTH),
     Target("cluster-latency", "cluster_latency_cpu_pct", "acks=all at 1,000/s: CPU of three", "%"),
+    *transaction_targets("cluster-transactions", "cluster_txn", ", RF 3"),
     Target("cluster-kill", "cluster_kill_gap_s", "kill -9 of a leader: longest pause", "s", limit=1),
     Target("cluster-kill", "cluster_kill_lost", "records lost by it", "", limit=0),
     Target("cluster-restart", "cluster_restart_gap_ms", "controlled restart of each: longest pause", "ms", limit=300),

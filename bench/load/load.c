@@ -4,6 +4,11 @@
  *   load produce  BROKERS TOPIC PARTITIONS SIZE COUNT [key=value...]
  *   load consume  BROKERS TOPIC PARTITIONS COUNT      [key=value...]
  *   load latency  BROKERS TOPIC PARTITIONS SIZE RATE SECONDS [key=value...]
+ *   load sustain  BROKERS TOPIC PARTITIONS SIZE SECONDS [key=value...]
+ *   load digest   BROKERS TOPIC PARTITIONS [key=value...]
+ *
+ * sustain connects, prints an additional line, waits for a line on standard input, and produces for SECONDS. With a
+ * transactional.id it commits every second. digest reads to the end and sums the first 8 bytes of the values.
  *
  * key=value are librdkafka's settings; the additional keys=N gives each record one of N keys.
  * Payloads do not compress and are not copied.
@@ -83,61 +88,145 @@ static void result(const char *name, long messages, double bytes, double seconds
            name, messages, bytes, seconds, bytes / 1e6 / seconds, messages / seconds, cpu, atomic_load(&failed));
 }
 
-static int produce(int argc, char **argv) {
-    if (argc < 7) fail("usage", "produce BROKERS TOPIC PARTITIONS SIZE COUNT");
-    int partitions = atoi(argv[4]);
-    size_t size = atol(argv[5]);
-    long count = atol(argv[6]);
+/* A producer of records of one size that reports only failed deliveries. */
+typedef struct {
+    rd_kafka_t *rk;
+    rd_kafka_topic_t *topic;
+    int partitions;
+    size_t size;
+    char *pool;
+    long sent;
+} Producer;
+
+/* The arguments are BROKERS TOPIC PARTITIONS SIZE from index 2, and the settings from index 7. */
+static Producer new_producer(int argc, char **argv) {
     rd_kafka_conf_t *conf = settings(argv[2], argc - 7, argv + 7);
     char error[512];
     rd_kafka_conf_set(conf, "delivery.report.only.error", "true", error, sizeof error);
     rd_kafka_conf_set_dr_msg_cb(conf, on_delivery);
-    rd_kafka_t *rk = client(RD_KAFKA_PRODUCER, conf);
-    rd_kafka_topic_t *topic = rd_kafka_topic_new(rk, argv[3], NULL);
-    char *pool = random_bytes(PAYLOADS + size + 8);
-    rd_kafka_message_t *batch = calloc(BATCH, sizeof *batch);
-    char (*names)[32] = calloc(BATCH, sizeof *names);
-    double begin = now(), cpu = own_cpu();
-    for (long sent = 0; sent < count;) {
-        int wanted = count - sent < BATCH ? (int)(count - sent) : BATCH;
-        for (int i = 0; i < wanted; i++) {
-            batch[i].payload = pool + ((sent + i) * 16) % PAYLOADS;
-            batch[i].len = size;
-            if (keys) {
-                unsigned long number = (unsigned long)(sent + i) * 11400714819323198485ul;
-                batch[i].key = names[i];
-                batch[i].key_len = snprintf(names[i], sizeof names[i], "key-%012lu", (number >> 20) % keys);
-            }
+    Producer producer = {.rk = client(RD_KAFKA_PRODUCER, conf), .partitions = atoi(argv[4]), .size = atol(argv[5])};
+    producer.topic = rd_kafka_topic_new(producer.rk, argv[3], NULL);
+    producer.pool = random_bytes(PAYLOADS + producer.size + 8);
+    return producer;
+}
+
+/* Enqueues up to BATCH records for the next partition, and waits while the queue is full. */
+static void enqueue(Producer *producer, int wanted) {
+    static rd_kafka_message_t batch[BATCH];
+    static char names[BATCH][32];
+    long sent = producer->sent;
+    for (int i = 0; i < wanted; i++) {
+        batch[i].payload = producer->pool + ((sent + i) * 16) % PAYLOADS;
+        batch[i].len = producer->size;
+        if (keys) {
+            unsigned long number = (unsigned long)(sent + i) * 11400714819323198485ul;
+            batch[i].key = names[i];
+            batch[i].key_len = snprintf(names[i], sizeof names[i], "key-%012lu", (number >> 20) % keys);
         }
-        int done = 0, partition = (int)(sent / BATCH % partitions);
-        while (done < wanted) {
-            int some = rd_kafka_produce_batch(topic, partition, 0, batch + done, wanted - done);
-            if (some == 0) rd_kafka_poll(rk, 5);
-            done += some;
-        }
-        sent += wanted;
-        rd_kafka_poll(rk, 0);
     }
-    if (rd_kafka_flush(rk, 300000)) fail("flush", "records were left after five minutes");
-    double seconds = now() - begin;
-    result("produce", count, (double)count * size, seconds, own_cpu() - cpu);
-    rd_kafka_topic_destroy(topic);
-    rd_kafka_destroy(rk);
+    int done = 0, partition = (int)(sent / BATCH % producer->partitions);
+    while (done < wanted) {
+        int some = rd_kafka_produce_batch(producer->topic, partition, 0, batch + done, wanted - done);
+        if (some == 0 && batch[done].err != RD_KAFKA_RESP_ERR__QUEUE_FULL) fail("produce", rd_kafka_err2str(batch[done].err));
+        if (some == 0) rd_kafka_poll(producer->rk, 5);
+        done += some;
+    }
+    producer->sent += wanted;
+    rd_kafka_poll(producer->rk, 0);
+}
+
+static void flush(Producer *producer) {
+    if (rd_kafka_flush(producer->rk, 300000)) fail("flush", "records were left after five minutes");
+}
+
+/* Prints the result since a wall time and a CPU time, and returns the exit code. */
+static int finish(Producer *producer, const char *name, double begin, double cpu) {
+    result(name, producer->sent, (double)producer->sent * producer->size, now() - begin, own_cpu() - cpu);
+    rd_kafka_topic_destroy(producer->topic);
+    rd_kafka_destroy(producer->rk);
     return atomic_load(&failed) != 0;
+}
+
+static int produce(int argc, char **argv) {
+    if (argc < 7) fail("usage", "produce BROKERS TOPIC PARTITIONS SIZE COUNT");
+    Producer producer = new_producer(argc, argv);
+    long count = atol(argv[6]);
+    double begin = now(), cpu = own_cpu();
+    while (producer.sent < count) enqueue(&producer, count - producer.sent < BATCH ? (int)(count - producer.sent) : BATCH);
+    flush(&producer);
+    return finish(&producer, "produce", begin, cpu);
+}
+
+static void check(const char *what, rd_kafka_error_t *error) {
+    if (error) fail(what, rd_kafka_error_string(error));
+}
+
+/* Produces to each partition in turn until a deadline, in one transaction if the producer is transactional. */
+static void produce_until(Producer *producer, double deadline, int is_transactional) {
+    if (is_transactional) check("begin", rd_kafka_begin_transaction(producer->rk));
+    do {
+        for (int i = 0; i < producer->partitions; i++) enqueue(producer, BATCH);
+    } while (now() < deadline);
+    if (is_transactional) check("commit", rd_kafka_commit_transaction(producer->rk, -1));
+}
+
+static int sustain(int argc, char **argv) {
+    if (argc < 7) fail("usage", "sustain BROKERS TOPIC PARTITIONS SIZE SECONDS");
+    Producer producer = new_producer(argc, argv);
+    size_t id_size = 0;
+    rd_kafka_conf_get(rd_kafka_conf(producer.rk), "transactional.id", NULL, &id_size);
+    int is_transactional = id_size > 1;
+    if (is_transactional) check("init", rd_kafka_init_transactions(producer.rk, 120000));
+    /* The two kinds of producer take different times to get a producer id, which the measurement must exclude. */
+    produce_until(&producer, 0, is_transactional), flush(&producer);
+    printf("{\"warmup_messages\":%ld}\n", producer.sent), fflush(stdout);
+    if (getchar() == EOF) return 1;
+    producer.sent = 0;
+    double begin = now(), cpu = own_cpu();
+    for (int second = 1; second <= atoi(argv[6]); second++) produce_until(&producer, begin + second, is_transactional);
+    flush(&producer);
+    return finish(&producer, "sustain", begin, cpu);
+}
+
+/* Returns a queue that receives all partitions of a topic from the beginning. */
+static rd_kafka_queue_t *consume_all(rd_kafka_conf_t *conf, const char *name, int partitions) {
+    rd_kafka_t *rk = client(RD_KAFKA_CONSUMER, conf);
+    rd_kafka_topic_t *topic = rd_kafka_topic_new(rk, name, NULL);
+    rd_kafka_queue_t *queue = rd_kafka_queue_new(rk);
+    for (int i = 0; i < partitions; i++) {
+        if (rd_kafka_consume_start_queue(topic, i, RD_KAFKA_OFFSET_BEGINNING, queue)) fail("consume", "start");
+    }
+    return queue;
+}
+
+static int digest(int argc, char **argv) {
+    if (argc < 5) fail("usage", "digest BROKERS TOPIC PARTITIONS");
+    int unfinished = atoi(argv[4]);
+    rd_kafka_conf_t *conf = settings(argv[2], argc - 5, argv + 5);
+    char error[512];
+    rd_kafka_conf_set(conf, "enable.partition.eof", "true", error, sizeof error);
+    rd_kafka_queue_t *queue = consume_all(conf, argv[3], unfinished);
+    unsigned long long sum = 0, head;
+    long seen = 0;
+    while (unfinished) {
+        rd_kafka_message_t *message = rd_kafka_consume_queue(queue, 30000);
+        if (!message) fail("digest", "no records for 30 s");
+        if (message->err == RD_KAFKA_RESP_ERR__PARTITION_EOF) unfinished--;
+        else if (message->err) fail("digest", rd_kafka_message_errstr(message));
+        else if (message->len < sizeof head) fail("digest", "a value is shorter than 8 bytes");
+        else memcpy(&head, message->payload, sizeof head), sum += head, seen++;
+        rd_kafka_message_destroy(message);
+    }
+    printf("{\"messages\":%ld,\"digest\":\"%016llx\"}\n", seen, sum), fflush(stdout);
+    _exit(0);
 }
 
 static int consume(int argc, char **argv) {
     if (argc < 6) fail("usage", "consume BROKERS TOPIC PARTITIONS COUNT");
-    int partitions = atoi(argv[4]);
     long count = atol(argv[5]), seen = 0;
-    rd_kafka_t *rk = client(RD_KAFKA_CONSUMER, settings(argv[2], argc - 6, argv + 6));
-    rd_kafka_topic_t *topic = rd_kafka_topic_new(rk, argv[3], NULL);
-    rd_kafka_queue_t *queue = rd_kafka_queue_new(rk);
+    rd_kafka_queue_t *queue = consume_all(settings(argv[2], argc - 6, argv + 6), argv[3], atoi(argv[4]));
     rd_kafka_message_t **batch = calloc(BATCH, sizeof *batch);
     double begin = now(), cpu = own_cpu(), bytes = 0, last = begin;
-    for (int i = 0; i < partitions; i++) {
-        if (rd_kafka_consume_start_queue(topic, i, RD_KAFKA_OFFSET_BEGINNING, queue)) fail("consume", "start");
-    }
     while (seen < count) {
         ssize_t some = rd_kafka_consume_batch_queue(queue, 1000, batch, BATCH);
         for (ssize_t i = 0; i < some; i++) {
@@ -218,6 +307,8 @@ int main(int argc, char **argv) {
     if (argc > 1 && !strcmp(argv[1], "produce")) return produce(argc, argv);
     if (argc > 1 && !strcmp(argv[1], "consume")) return consume(argc, argv);
     if (argc > 1 && !strcmp(argv[1], "latency")) return latency(argc, argv);
-    fprintf(stderr, "usage: load produce|consume|latency ...\n");
+    if (argc > 1 && !strcmp(argv[1], "sustain")) return sustain(argc, argv);
+    if (argc > 1 && !strcmp(argv[1], "digest")) return digest(argc, argv);
+    fprintf(stderr, "usage: load produce|consume|latency|sustain|digest ...\n");
     return 2;
 }
