@@ -5,8 +5,11 @@ import os
 
 import pytest
 
+pytest.register_assert_rewrite("harness.transactions")
+
 from harness import brokers, secure_suite
 from harness.tools import KafkaTools
+from harness.transactions import TV1, TV2, Client
 from harness.waiting import eventually
 from harness.wire import create_topic as create
 from harness.wire import list_offset
@@ -15,7 +18,12 @@ _COUNTER = itertools.count(1)
 _IS_SECURE_SUITE = os.environ.get("OTTLA_TEST_SECURITY") == "SASL_SSL"
 
 
+def pytest_addoption(parser):
+    parser.addoption("--all", action="store_true", help="also the tests that take long")
+
+
 def pytest_configure(config):
+    config.addinivalue_line("markers", "long: takes long; runs only with --all")
     config.addinivalue_line("markers", "ottla_only(reason): about something Apache Kafka does otherwise")
     config.addinivalue_line("markers", "needs(*apis): runs only where the broker advertises these APIs")
     config.addinivalue_line("markers", "root: needs root (mounts)")
@@ -23,21 +31,25 @@ def pytest_configure(config):
         config.add_cleanup(secure_suite.enable().cleanup)
 
 
-def pytest_collection_modifyitems(items):
-    """The tests of security configure their own listeners, so the secure suite leaves them out."""
+def pytest_collection_modifyitems(config, items):
+    if not config.getoption("--all"):
+        items[:] = [item for item in items if not item.get_closest_marker("long")]
+    # The tests of security configure their own listeners, so the secure suite leaves them out.
     if _IS_SECURE_SUITE:
         items[:] = [item for item in items if "security" not in item.path.name]
 
 
 @pytest.fixture(scope="session")
 def broker():
-    """The broker that most tests share, with short checks so that retention can be watched."""
+    """The broker that most tests share, with short checks so that retention and timeouts can be watched."""
     settings = {
         "log.retention.check.interval.ms": 500,
         "num.partitions": 3,
         "group.initial.rebalance.delay.ms": 0,
         "group.consumer.heartbeat.interval.ms": 1000,
         "group.consumer.min.heartbeat.interval.ms": 1000,
+        "transaction.state.log.num.partitions": 3,
+        "transaction.abort.timed.out.transaction.cleanup.interval.ms": 100,
     }
     with brokers.flavour()(settings) as item:
         yield item
@@ -69,6 +81,19 @@ def wire(broker):
     """A raw protocol connection to the shared broker."""
     with broker.wire() as connection:
         yield connection
+
+
+@pytest.fixture
+def client(broker):
+    """A raw protocol client for transactions on the shared broker."""
+    with Client(broker.bootstrap) as item:
+        yield item
+
+
+@pytest.fixture(params=[TV1, TV2], ids=["TV1", "TV2"])
+def protocol(request):
+    """Runs a test with each transaction protocol."""
+    return request.param
 
 
 @pytest.fixture

@@ -54,12 +54,21 @@ OTHERS = {
     "AddRaftVoter": (0, 1),
     "RemoveRaftVoter": (0, 0),
 }
+TRANSACTIONS = {
+    "AddPartitionsToTxn": (0, 5),
+    "AddOffsetsToTxn": (0, 4),
+    "EndTxn": (0, 5),
+    "WriteTxnMarkers": (1, 2),
+    "TxnOffsetCommit": (0, 5),
+    "DescribeTransactions": (0, 0),
+    "ListTransactions": (0, 2),
+}
 VERSIONS = [(api, version) for api, (low, high) in SINGLE_BROKER.items() for version in range(low, high + 1)]
 
 
-@pytest.mark.parametrize("api", SINGLE_BROKER)
+@pytest.mark.parametrize("api", SINGLE_BROKER | TRANSACTIONS)
 def test_api_is_advertised_with_kafkas_range(wire, api):
-    assert wire.advertised().get(schema.key_of(api)) == SINGLE_BROKER[api]
+    assert wire.advertised().get(schema.key_of(api)) == (SINGLE_BROKER | TRANSACTIONS)[api]
 
 
 def test_nothing_beyond_kafkas_ranges_is_advertised(wire):
@@ -84,6 +93,17 @@ def test_api_versions_shows_the_finalized_metadata_version(wire):
     assert answer["ErrorCode"] == 0
     for kind in ("SupportedFeatures", "FinalizedFeatures"):
         assert any(item["Name"].endswith("metadata.version") for item in answer[kind]), kind
+
+
+def test_transaction_version_2_is_finalized_and_its_range_is_hidden_from_old_clients(wire):
+    def feature(version, kind):
+        answer = wire.call("ApiVersions", version=version, ClientSoftwareName="a", ClientSoftwareVersion="1")
+        return next((item for item in answer[kind] if item["Name"] == "transaction.version"), None)
+
+    assert [feature(version, "FinalizedFeatures")["MaxVersionLevel"] for version in (3, 4)] == [2, 2]
+    assert feature(4, "SupportedFeatures") == {"Name": "transaction.version", "MinVersion": 0, "MaxVersion": 2}
+    # Java clients before 3.9 fail on a minimum of 0 (KAFKA-17492).
+    assert feature(3, "SupportedFeatures") is None
 
 
 def test_api_versions_refuses_a_bad_client_name(wire):

@@ -5,7 +5,6 @@ import time
 import uuid
 
 import pytest
-from confluent_kafka import KafkaException, Producer
 
 from harness import batches
 from harness.wire import list_offset, produce, topic_id
@@ -41,16 +40,10 @@ def test_an_administrator_removes_a_member_of_the_consumer_protocol(wire, group,
     assert wire.call("ConsumerGroupDescribe", {"GroupIds": [group]})["Groups"][0]["Members"] == []
 
 
-def test_tools_can_list_what_is_not_configured(wire):
+def test_tools_can_list_what_is_not_configured(start_broker):
+    wire = start_broker().wire()
     any_acl = {"ResourceTypeFilter": 1, "PatternTypeFilter": 1, "Operation": 1, "PermissionType": 1}
     assert wire.call("DescribeAcls", any_acl)["ErrorCode"] == 54
     assert wire.call("DescribeClientQuotas", {})["Entries"] == []
     assert wire.call("DescribeUserScramCredentials", {})["Results"] == []
     assert wire.call("ListTransactions", {})["TransactionStates"] == []
-
-
-@pytest.mark.ottla_only("Kafka has transactions")
-def test_a_transactional_producer_fails_with_the_reason(bootstrap):
-    with pytest.raises(KafkaException, match="transactions are not supported") as raised:
-        Producer({"bootstrap.servers": bootstrap, "transactional.id": "t"}).init_transactions(30)
-    assert raised.value.args[0].fatal()

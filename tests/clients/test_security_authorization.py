@@ -12,11 +12,13 @@ from harness.acls import (
     GROUP_DENIED, IDEMPOTENT_WRITE, PREFIXED, READ, TOPIC, TOPIC_DENIED, TRANSACTIONAL_ID, TRANSACTIONAL_ID_DENIED,
     WRITE, Acl,
 )
-from harness.batches import batch
+from harness.batches import TRANSACTIONAL, batch
+from harness.transactions import ABORT, Client
 from harness.waiting import eventually
-from harness.wire import alter_config, create_topic, describe_config, list_offset, produce, topic_id
+from harness.wire import ERRORS, alter_config, create_topic, describe_config, list_offset, produce, topic_id
 
 DENIALS = {TOPIC_DENIED, GROUP_DENIED, CLUSTER_DENIED, TRANSACTIONAL_ID_DENIED}
+NOT_ATTEMPTED = ERRORS["OPERATION_NOT_ATTEMPTED"]
 OPEN_APIS = {"ApiVersions", "SaslHandshake", "SaslAuthenticate", "DescribeCluster"}
 LISTING_APIS = {"ListGroups", "ListTransactions"}
 
@@ -24,7 +26,7 @@ LISTING_APIS = {"ListGroups", "ListTransactions"}
 @pytest.fixture(scope="module")
 def broker():
     """Has the topics `t` and `u` with one record each, on which the groups `g` and `h` have committed."""
-    settings = {"offsets.topic.num.partitions": 1, "group.initial.rebalance.delay.ms": 0}
+    settings = {"offsets.topic.num.partitions": 1, "transaction.state.log.num.partitions": 1, "group.initial.rebalance.delay.ms": 0}
     with acls.guard(brokers.flavour()(settings)) as item, item.wire() as admin:
         for topic in "tu":
             assert create_topic(admin, topic)["ErrorCode"] == 0
@@ -49,7 +51,7 @@ def codes(answer) -> set[int]:
         return set().union(*map(codes, answer))
     if not isinstance(answer, dict):
         return set()
-    return codes(list(answer.values())) | ({answer["ErrorCode"]} if "ErrorCode" in answer else set())
+    return codes(list(answer.values())) | {answer[key] for key in ("ErrorCode", "PartitionErrorCode") if key in answer}
 
 
 def commit(group, *topics, offset=0):
@@ -75,6 +77,10 @@ def on_group(operation, name="g"):
     return Acl(operation, GROUP, name)
 
 
+def on_transaction(operation, name="x"):
+    return Acl(operation, TRANSACTIONAL_ID, name)
+
+
 class Case(NamedTuple):
     """A request that fails with `error` if the principal has every permission but the `needed` ones."""
 
@@ -97,7 +103,15 @@ def cases(known_id):
     member = {"GroupId": "g", "MemberId": "unknown"}
     protocol = {"ProtocolType": "consumer", "SessionTimeoutMs": 10_000, "Protocols": [{"Name": "range"}]}
     voter = {"ClusterId": brokers.CLUSTER_ID, "VoterId": 9, "VoterDirectoryId": uuid.uuid4()}
-    transaction = [Acl(WRITE, TRANSACTIONAL_ID, "x")]
+    producer = {"TransactionalId": "x", "ProducerId": 1, "ProducerEpoch": 0}
+    added = [{**name, "Partitions": [0]}]
+    add_as_client = {"V3AndBelowTransactionalId": "x", "V3AndBelowTopics": added}
+    in_transaction = batch([b"y"], producer=(1, 0, 0), attributes=TRANSACTIONAL)
+    transactional_records = {**records, "TransactionalId": "x", "TopicData": [{**both, "PartitionData": [{"Records": in_transaction}]}]}
+    marker = {"Markers": [{"ProducerId": 1, "Topics": [{**name, "PartitionIndexes": [0]}]}]}
+
+    def transaction(api, body, *versions):
+        return [Case(api, body, TRANSACTIONAL_ID_DENIED, [on_transaction(WRITE)], version) for version in versions]
 
     def topic(api, body, operation, *versions, **options):
         return [Case(api, body, TOPIC_DENIED, [on_topic(operation)], version, **options) for version in versions or [None]]
@@ -161,10 +175,22 @@ def cases(known_id):
         *group("ConsumerGroupDescribe", {"GroupIds": ["g"]}, DESCRIBE),
         *group("DeleteGroups", {"GroupsNames": ["g"]}, DELETE, is_repeatable=False),
         Case("InitProducerId", {"TransactionalId": None}, CLUSTER_DENIED, [Acl(IDEMPOTENT_WRITE), on_topic(WRITE, "*")], 4),
-        Case("InitProducerId", {"TransactionalId": "x"}, TRANSACTIONAL_ID_DENIED, transaction, 4),
+        *transaction("InitProducerId", {"TransactionalId": "x"}, 0, 4),
         Case("FindCoordinator", {"KeyType": 1, "CoordinatorKeys": ["x"]}, TRANSACTIONAL_ID_DENIED,
-             [Acl(DESCRIBE, TRANSACTIONAL_ID, "x")], is_repeatable=False),
-        Case("DescribeTransactions", {"TransactionalIds": ["x"]}, TRANSACTIONAL_ID_DENIED, [Acl(DESCRIBE, TRANSACTIONAL_ID, "x")]),
+             [on_transaction(DESCRIBE)], is_repeatable=False),
+        Case("DescribeTransactions", {"TransactionalIds": ["x"]}, TRANSACTIONAL_ID_DENIED, [on_transaction(DESCRIBE)]),
+        *transaction("Produce", transactional_records, 3, 11, 13),
+        *topic("Produce", transactional_records, WRITE, 11, 13),
+        *transaction("AddPartitionsToTxn", add_as_client, 0, 3),
+        *topic("AddPartitionsToTxn", add_as_client, WRITE, 0, 3),
+        *cluster("AddPartitionsToTxn", {"Transactions": [{**producer, "Topics": added}]}, CLUSTER_ACTION, 4, 5),
+        *transaction("AddOffsetsToTxn", {**producer, "GroupId": "g"}, 0, 4),
+        *group("AddOffsetsToTxn", {**producer, "GroupId": "g"}, READ, 0, 4),
+        *transaction("TxnOffsetCommit", {**producer, **commit("g", "t")}, 0, 5),
+        *group("TxnOffsetCommit", {**producer, **commit("g", "t")}, READ, 0, 5),
+        *topic("TxnOffsetCommit", {**producer, **commit("g", "t")}, READ, 0, 5),
+        *transaction("EndTxn", producer, 0, 5),
+        *[Case("WriteTxnMarkers", marker, CLUSTER_DENIED, [Acl(ALTER), Acl(CLUSTER_ACTION)], version) for version in (1, 2)],
         *cluster("DescribeAcls", acls.EVERY_ACL.filter(), DESCRIBE),
         *cluster("CreateAcls", {"Creations": [Acl(ALL, principal="User:bob").creation()]}, ALTER),
         *cluster("DeleteAcls", {"Filters": [acls.EVERY_ACL._replace(permission=DENY).filter()]}, ALTER),
@@ -196,6 +222,7 @@ def state(admin):
         [describe_config(admin, kind, name)[1] for kind, name in resources],
         admin.call("OffsetFetch", GroupId="g", Topics=None, version=7),
         admin.call("ListGroups"),
+        admin.call("ListTransactions"),
         admin.call("DescribeUserScramCredentials", Users=None),
         admin.call("DescribeClientQuotas"),
     )
@@ -266,6 +293,20 @@ def test_the_allowed_part_of_a_request_succeeds(wire, alice):
     assert (mine["TopicConfigErrorCode"], mine["Configs"] or [], mine["NumPartitions"]) == (TOPIC_DENIED, [], -1)
 
 
+def test_transactions_show_and_accept_only_what_is_allowed(broker, wire, alice):
+    acls.replace(wire, [on_transaction(WRITE, "mine"), on_topic(WRITE)])
+    with Client(broker.bootstrap) as admin:
+        admin.producer("theirs")
+        mine = admin.producer("mine")
+        assert codes(alice.call("AddPartitionsToTxn", mine.add_request(("t", 0), ("u", 0)), 3)) == {TOPIC_DENIED, NOT_ATTEMPTED}
+        assert mine.describe()["TransactionState"] == "Empty"
+        assert set(mine.add(("t", 0), ("u", 0)).values()) == {"NONE"}
+        assert [row["TransactionalId"] for row in alice.call("ListTransactions")["TransactionStates"]] == ["mine"]
+        described = alice.call("DescribeTransactions", TransactionalIds=["mine"])["TransactionStates"][0]
+        assert [topic["Topic"] for topic in described["Topics"]] == ["t"]
+        mine.finish(ABORT)
+
+
 def test_a_fetch_session_loses_a_revoked_topic(wire, alice):
     acls.replace(wire, [on_topic(READ)])
     first = alice.call("Fetch", fetch_request({"Topic": "t"}, SessionEpoch=0), 12)
@@ -332,8 +373,9 @@ def test_each_needed_permission_suffices(broker, wire, alice):
     """Runs last, because its requests take effect."""
     wrong = []
     for case in (case for case in cases(broker.topic_id) if case.is_repeatable):
-        # The requests about offsets need one permission on the group and one on the topic.
-        other = {TOPIC_DENIED: [on_group(ALL)], GROUP_DENIED: [on_topic(ALL)]}.get(case.error, [])
+        # The requests about offsets and transactions need permissions on several resources.
+        resources = {TOPIC_DENIED: on_topic(ALL), GROUP_DENIED: on_group(ALL), TRANSACTIONAL_ID_DENIED: on_transaction(ALL)}
+        other = [acl for error, acl in resources.items() if case.error in resources and error != case.error]
         for acl in case.needed:
             acls.replace(wire, [acl, *other])
             if codes(answer := alice.call(case.api, case.body, case.version)) & DENIALS:

@@ -7,6 +7,7 @@ import crc32c
 
 HEADER_BYTES = 61
 GZIP, SNAPPY, LZ4, ZSTD = 1, 2, 3, 4
+TRANSACTIONAL, CONTROL = 0x10, 0x20
 
 
 def varint(value):

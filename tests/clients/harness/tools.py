@@ -1,5 +1,6 @@
 """Kafka's own command line tools, kcat, and the small Go and Java programs, as subprocesses."""
 
+import contextlib
 import os
 import subprocess
 from pathlib import Path
@@ -27,6 +28,7 @@ _CLASSES = {
     "reassign-partitions": "org.apache.kafka.tools.reassign.ReassignPartitionsCommand",
     "replica-verification": "org.apache.kafka.tools.ReplicaVerificationTool",
     "topics": "org.apache.kafka.tools.TopicCommand",
+    "transactions": "org.apache.kafka.tools.TransactionsCommand",
     "verifiable-consumer": "org.apache.kafka.tools.VerifiableConsumer",
     "verifiable-producer": "org.apache.kafka.tools.VerifiableProducer",
 }
@@ -130,3 +132,16 @@ def java_program(name, *arguments, timeout=180, check=True):
     """One of the Java programs below tests/clients/java."""
     command = java_command(name, *arguments, classes=os.environ["OTTLA_TEST_JAVA"])
     return run(command, None, timeout, check)
+
+
+@contextlib.contextmanager
+def java_service(log, main, *arguments):
+    """Runs a Java program, which appends its output to `log`, and kills it when the block ends."""
+    command = java_command(main, *arguments, classes=os.environ["OTTLA_TEST_JAVA"])
+    with open(log, "ab") as output:
+        process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=subprocess.STDOUT)
+    try:
+        yield process
+    finally:
+        process.kill()
+        process.wait()

@@ -19,13 +19,16 @@ ERRORS = {
     "UNKNOWN_TOPIC_OR_PARTITION": 3,
     "LEADER_NOT_AVAILABLE": 5,
     "NOT_LEADER_OR_FOLLOWER": 6,
+    "REQUEST_TIMED_OUT": 7,
     "MESSAGE_TOO_LARGE": 10,
+    "OFFSET_METADATA_TOO_LARGE": 12,
     "COORDINATOR_LOAD_IN_PROGRESS": 14,
     "COORDINATOR_NOT_AVAILABLE": 15,
     "NOT_COORDINATOR": 16,
     "INVALID_TOPIC_EXCEPTION": 17,
     "RECORD_LIST_TOO_LARGE": 18,
     "NOT_ENOUGH_REPLICAS": 19,
+    "NOT_ENOUGH_REPLICAS_AFTER_APPEND": 20,
     "INVALID_REQUIRED_ACKS": 21,
     "ILLEGAL_GENERATION": 22,
     "UNKNOWN_MEMBER_ID": 25,
@@ -43,6 +46,13 @@ ERRORS = {
     "OUT_OF_ORDER_SEQUENCE_NUMBER": 45,
     "DUPLICATE_SEQUENCE_NUMBER": 46,
     "INVALID_PRODUCER_EPOCH": 47,
+    "INVALID_TXN_STATE": 48,
+    "INVALID_PRODUCER_ID_MAPPING": 49,
+    "INVALID_TRANSACTION_TIMEOUT": 50,
+    "CONCURRENT_TRANSACTIONS": 51,
+    "TRANSACTION_COORDINATOR_FENCED": 52,
+    "TRANSACTIONAL_ID_AUTHORIZATION_FAILED": 53,
+    "OPERATION_NOT_ATTEMPTED": 55,
     "KAFKA_STORAGE_ERROR": 56,
     "UNKNOWN_PRODUCER_ID": 59,
     "NON_EMPTY_GROUP": 68,
@@ -56,11 +66,16 @@ ERRORS = {
     "MEMBER_ID_REQUIRED": 79,
     "FENCED_INSTANCE_ID": 82,
     "INVALID_RECORD": 87,
+    "UNSTABLE_OFFSET_COMMIT": 88,
+    "PRODUCER_FENCED": 90,
     "UNKNOWN_TOPIC_ID": 100,
     "INCONSISTENT_TOPIC_ID": 103,
+    "TRANSACTIONAL_ID_NOT_FOUND": 105,
     "FENCED_MEMBER_EPOCH": 110,
     "UNRELEASED_INSTANCE_ID": 111,
     "UNSUPPORTED_ASSIGNOR": 112,
+    "TRANSACTION_ABORTABLE": 120,
+    "INVALID_REGULAR_EXPRESSION": 128,
 }
 NAMES = {code: name for name, code in ERRORS.items()}
 
@@ -213,6 +228,7 @@ def fetch(wire, topic, offset, partition=0, version=12, max_wait_ms=500, **optio
         "MaxWaitMs": max_wait_ms,
         "MinBytes": options.get("min_bytes", 1),
         "MaxBytes": options.get("max_bytes", 50 << 20),
+        "IsolationLevel": options.get("isolation_level", 0),
         "Topics": [
             {
                 **named,
@@ -233,11 +249,12 @@ def fetch(wire, topic, offset, partition=0, version=12, max_wait_ms=500, **optio
     return answer["Responses"][0]["Partitions"][0]
 
 
-def list_offset(wire, topic, timestamp, partition=0, version=None):
+def list_offset(wire, topic, timestamp, partition=0, version=None, isolation_level=0):
     """ListOffsets of one partition: the partition's answer."""
     version = wire.best("ListOffsets") if version is None else version
     body = {
         "ReplicaId": -1,
+        "IsolationLevel": isolation_level,
         "Topics": [{"Name": topic, "Partitions": [{"PartitionIndex": partition, "Timestamp": timestamp}]}],
     }
     return wire.call("ListOffsets", body, version)["Topics"][0]["Partitions"][0]
