@@ -26,7 +26,7 @@ var (
 
 func main() {
 	if len(os.Args) < 2 {
-		fail(errors.New("usage: franz roundtrip|admin|group|group-next [flags]"))
+		fail(errors.New("usage: franz roundtrip|admin|group|group-next|transactions [flags]"))
 	}
 	command := os.Args[1]
 	if err := flag.CommandLine.Parse(os.Args[2:]); err != nil {
@@ -44,6 +44,8 @@ func main() {
 		err = consumeAsGroup(ctx, false)
 	case "group-next":
 		err = consumeAsGroup(ctx, true)
+	case "transactions":
+		err = transactions(ctx)
 	default:
 		err = fmt.Errorf("no such command: %s", command)
 	}

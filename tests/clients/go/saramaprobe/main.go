@@ -23,13 +23,13 @@ var (
 
 func main() {
 	if len(os.Args) < 2 {
-		fail(errors.New("usage: saramaprobe roundtrip|admin|group [flags]"))
+		fail(errors.New("usage: saramaprobe roundtrip|admin|group|transactions [flags]"))
 	}
 	command := os.Args[1]
 	if err := flag.CommandLine.Parse(os.Args[2:]); err != nil {
 		fail(err)
 	}
-	commands := map[string]func() error{"roundtrip": roundtrip, "admin": admin, "group": consumeAsGroup}
+	commands := map[string]func() error{"roundtrip": roundtrip, "admin": admin, "group": consumeAsGroup, "transactions": transactions}
 	run, known := commands[command]
 	if !known {
 		fail(fmt.Errorf("no such command: %s", command))
