@@ -22,7 +22,7 @@ class Member(brokers.Ottla):
         return super().wire(profile=self.profile, **options)
 
 
-def secured_cluster(directory, mechanism, uses_tls):
+def secured_cluster(directory, mechanism, uses_tls, overrides=None):
     """The only listener uses SASL, and its sessions are short, so that brokers re-authenticate."""
     (directory / "users").write_text("admin=admin-cluster-secret\n")
     settings = {
@@ -34,6 +34,7 @@ def secured_cluster(directory, mechanism, uses_tls):
         "ottla.scram.bootstrap.users.file": directory / "users",
         "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
         "super.users": "User:broker;User:admin",
+        **(overrides or {}),
     }
     authority = Authority(directory)
     cluster = Cluster(settings=settings | (authority.broker_settings(authority.issue("broker")) if uses_tls else {}), make=Member)
