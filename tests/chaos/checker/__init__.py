@@ -4,12 +4,14 @@ from .groups import ANOMALIES as _GROUPS
 from .history import Finding, History
 from .polls import ANOMALIES as _POLLS
 from .sends import ANOMALIES as _SENDS
+from .transaction_history import TransactionHistory
+from .transactions import ANOMALIES as TRANSACTION_ANOMALIES
 
 ANOMALIES = {**_SENDS, **_POLLS, **_GROUPS}
 
-__all__ = ["ANOMALIES", "Finding", "History", "check"]
+__all__ = ["ANOMALIES", "TRANSACTION_ANOMALIES", "Finding", "History", "TransactionHistory", "check"]
 
 
-def check(history):
+def check(history, anomalies=ANOMALIES):
     """All findings, by anomaly."""
-    return [Finding(name, text) for name, find in ANOMALIES.items() for text in find(history)]
+    return [Finding(name, text) for name, find in anomalies.items() for text in find(history)]
