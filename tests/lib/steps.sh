@@ -68,7 +68,7 @@ step_cluster() { run_pytest $(cd tests/clients && echo test_cluster*.py); }
 # Real brokers under real faults for a short time, the same faults each time; set OTTLA_CHAOS_SECONDS and
 # OTTLA_CHAOS_SEED for others. The checker is tested first, by histories made by hand.
 step_chaos() {
-  install_python || return
+  install_python && install_kafka || return
   (cd tests/chaos && PYTHONDONTWRITEBYTECODE=1 "$PYTHON" -m pytest -q -p no:cacheprovider) || return
   local status=0
   tests/chaos/run --seconds "${OTTLA_CHAOS_SECONDS:-20}" --seed "${OTTLA_CHAOS_SEED:-2995}" --out "$LOGS/chaos" || status=$?

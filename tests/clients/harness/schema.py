@@ -210,6 +210,11 @@ class _Reader(_Struct):
                 return value
             shift += 7
 
+    def skip_tagged_fields(self):
+        for _ in range(self.uvarint()):
+            self.uvarint()
+            self.take(self.uvarint())
+
     def struct(self, fields):
         out, tagged = {}, {}
         for field in fields:
@@ -275,6 +280,17 @@ def encode_request(key, version, body, correlation_id, client_id="ottla-tests"):
     return header + _Writer(schema, version, flexible).struct(schema["fields"], body)
 
 
+def decode_request(data):
+    """Version and body of a request frame."""
+    key, version, _, client_id_length = struct.unpack_from(">hhih", data)
+    schema = request_schema(key)
+    reader = _Reader(schema, version, is_flexible(schema, version), data)
+    reader.take(10 + max(client_id_length, 0))
+    if reader.flexible:
+        reader.skip_tagged_fields()
+    return version, reader.struct(schema["fields"])
+
+
 def decode_response(key, version, data):
     """Correlation id and body of a response frame; bytes left over are an error."""
     schema = response_schema(key)
@@ -282,9 +298,7 @@ def decode_response(key, version, data):
     reader = _Reader(schema, version, flexible, data)
     correlation_id = struct.unpack(">i", reader.take(4))[0]
     if flexible and key != 18:
-        for _ in range(reader.uvarint()):
-            reader.uvarint()
-            reader.take(reader.uvarint())
+        reader.skip_tagged_fields()
     body = reader.struct(schema["fields"])
     if reader.at != len(data):
         raise ValueError(f"{len(data) - reader.at} bytes left after {schema['name']} v{version}")
