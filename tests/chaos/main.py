@@ -20,7 +20,9 @@ from nemesis import changes as _changes
 from nemesis import machine as _machine
 from nemesis import network as _network
 from nemesis.faults import FAULTS
+from nemesis.plan import CLIENT_KINDS, PROXY_KINDS
 from report import render
+from transactions import Transactions
 from world import tls
 from world.logs import compare_disks, read_all
 from world.world import HOSTS, STRANGER, World
@@ -28,6 +30,9 @@ from world.world import HOSTS, STRANGER, World
 # The timeout is generous, because slowness on a busy machine must not fail a run.
 BACK_TIMEOUT = 240
 assert _changes and _machine and _network and set(KINDS) == set(FAULTS), "each kind has a fault"
+ALL_KINDS = [*KINDS, *CLIENT_KINDS, *PROXY_KINDS]
+# Transactions meet their own faults on a healthy cluster for this many seconds before the brokers' faults begin.
+HEAD_START = 10
 
 
 def arguments():
@@ -35,14 +40,15 @@ def arguments():
     parser.add_argument("--seconds", type=float, default=300, help="how long faults go on (300)")
     parser.add_argument("--seed", type=int, default=None, help="which faults, when; chosen if not given")
     parser.add_argument("--brokers", type=int, choices=(3, 5), default=3, help="size of the cluster (3)")
-    parser.add_argument("--faults", default="", help=f"only these, with commas between: {', '.join(KINDS)}")
+    parser.add_argument("--faults", default="", help=f"only these, with commas between: {', '.join(ALL_KINDS)}")
     parser.add_argument("--length", type=float, default=1.0, help="stretches the times of all faults (1)")
     parser.add_argument("--acks", choices=("all", "1"), default="all", help="1: one producer asks the leader only, so that lost writes are found")
+    parser.add_argument("--late-tv1", action="store_true", help="deliver late requests into TV1 transactions too, so that anomalies are found")
     parser.add_argument("--tls", action="store_true", help="mutual TLS between brokers and for all clients")
     parser.add_argument("--out", type=Path, required=True, help="folder for report, journals and logs")
     options = parser.parse_args()
     options.kinds = [kind for kind in options.faults.split(",") if kind]
-    unknown = set(options.kinds) - set(KINDS)
+    unknown = set(options.kinds) - set(ALL_KINDS)
     if unknown:
         parser.error(f"no such fault: {', '.join(sorted(unknown))}")
     if options.seed is None:
@@ -56,9 +62,10 @@ class Run:
     def __init__(self, options):
         self.options, self.begin, self.seconds = options, time.time(), 0.0
         self.notes, self.steps, self.findings, self.not_possible = [], [], [], {}
-        self.history = self.world = None
+        self.history = self.world = self.transactions = None
         chosen = f" --faults {options.faults}" if options.faults else ""
         chosen += " --acks 1" if options.acks == "1" else ""
+        chosen += " --late-tv1" if options.late_tv1 else ""
         chosen += " --tls" if options.tls else ""
         self.command = f"tests/chaos/run --seconds {options.seconds:g} --seed {options.seed} --brokers {options.brokers}{chosen}"
 
@@ -77,12 +84,16 @@ class Run:
             self.world.start()
             self.note("brokers are up")
             load = Load(self.world.cluster.bootstrap, self.world.topic, self.world.partitions, options.out, options.acks)
+            self.transactions = Transactions(self.world, options, BACK_TIMEOUT)
             if late := load.not_up(BACK_TIMEOUT):
                 raise AssertionError(f"nothing of {late} was acknowledged")
+            self.transactions.await_commits()
             self.note("clients are up")
-            time.sleep(2)
-            self._faults()
+            with self.transactions.faults():
+                time.sleep(HEAD_START)
+                self._faults()
             self._recover(load)
+            self.findings += self.transactions.finish()
             self.findings += load.stop()
             self._read()
         finally:
@@ -104,6 +115,7 @@ class Run:
                     raise AssertionError(f"none of the faults is possible here: {self.not_possible}")
                 continue
             self._step(step)
+        time.sleep(max(0.0, end - time.monotonic()))
 
     def _step(self, step):
         world = self.world

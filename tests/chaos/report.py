@@ -1,5 +1,8 @@
 """The report of a run, in Markdown."""
 
+from collections import Counter
+from math import inf
+
 from checker import measure
 
 
@@ -13,6 +16,8 @@ def render(run):
     lines += ["", f"To repeat: `{run.command}`", "", "## Results", ""]
     if history:
         lines += _counts(history) + _gaps(history, run.steps)
+    if run.transactions and run.transactions.history:
+        lines += ["", "## Transactions", "", *_transactions(run.transactions.history), "", *_requests(run.transactions.history)]
     lines += ["", "## Faults", "", "| time | event |", "|---|---|"]
     lines += [f"| {at:.1f} s | {text.replace('|', '/')} |" for at, text in run.notes]
     if run.not_possible:
@@ -33,6 +38,24 @@ def _counts(history):
     if raised:
         rows += [f"Producers whose epoch was bumped: {', '.join(f'{producer} {epochs}' for producer, epochs in raised.items())}.", ""]
     return rows
+
+
+def _transactions(history):
+    rows = ["| group | acknowledged | unknown, committed | unknown, aborted | aborted | records processed |", "|---|---|---|---|---|---|"]
+    for group in sorted({one.group for one in history.transactions}):
+        own = [one for one in history.transactions if one.group == group]
+        unknown = [one.is_committed for one in own if one.commit_requested < inf and not one.is_acknowledged]
+        counts = [sum(one.is_acknowledged for one in own), unknown.count(True), unknown.count(False)]
+        counts += [len(own) - sum(counts), sum(len(one.reads) for one in own if one.is_committed)]
+        rows.append(f"| {group} | {' | '.join(map(str, counts))} |")
+    return rows
+
+
+def _requests(history):
+    counts = Counter((event["api"], event["action"]) for event in history.of("request"))
+    apis, actions = (sorted(set(column)) for column in zip(*counts))
+    rows = [f"| proxy | {' | '.join(actions)} |", "|---" * (len(actions) + 1) + "|"]
+    return rows + [f"| {api} | {' | '.join(str(counts[api, action]) for action in actions)} |" for api in apis]
 
 
 def _gaps(history, steps):

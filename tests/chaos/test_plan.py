@@ -4,7 +4,7 @@ import itertools
 import random
 
 from nemesis import KINDS, plan
-from nemesis.plan import AROUND, TO_BROKERS
+from nemesis.plan import AROUND, PROXY_KINDS, TO_BROKERS
 from world import links
 
 
@@ -22,6 +22,12 @@ def test_every_fault_is_scheduled_within_its_duration_bounds():
 
 def test_only_the_selected_faults_are_scheduled():
     assert {step.kind for step in itertools.islice(plan(1, ["kill", "cut"]), 50)} == {"kill", "cut"}
+
+
+def test_each_plan_takes_the_selected_faults_of_its_own_table():
+    steps = itertools.islice(plan(1, ["kill", "hold-requests"], table=PROXY_KINDS), 50)
+    assert {step.kind for step in steps} == {"hold-requests"}
+    assert not list(plan(1, ["hold-requests"]))
 
 
 def test_faults_overlap_only_when_nested():

@@ -1,9 +1,6 @@
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
-import java.io.PrintWriter;
 import java.nio.charset.StandardCharsets;
-import java.nio.file.Files;
-import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Collection;
@@ -37,7 +34,7 @@ public final class ChaosLoad {
     private final String bootstrap;
     private final String topic;
     private final int partitions;
-    private final PrintWriter journal;
+    private final Journal journal;
     private volatile boolean draining;
     private volatile boolean stopping;
     private final AtomicBoolean up = new AtomicBoolean();
@@ -46,7 +43,7 @@ public final class ChaosLoad {
         bootstrap = arguments[0];
         topic = arguments[1];
         partitions = Integer.parseInt(arguments[2]);
-        journal = new PrintWriter(Files.newBufferedWriter(Path.of(arguments[3]), StandardCharsets.UTF_8), true);
+        journal = new Journal(arguments[3]);
     }
 
     /** Adds the TLS settings of a run with {@code --tls}. */
@@ -87,24 +84,12 @@ public final class ChaosLoad {
         for (Thread member : members) {
             member.join();
         }
-        journal.close();
     }
 
     private static Thread start(Runnable work) {
         Thread thread = new Thread(work);
         thread.start();
         return thread;
-    }
-
-    private void note(String client, String op, String fields) {
-        String time = String.format("%.4f", System.currentTimeMillis() / 1000.0);
-        synchronized (journal) {
-            journal.println("{\"t\":" + time + ",\"client\":\"" + client + "\",\"op\":\"" + op + "\"" + fields + "}");
-        }
-    }
-
-    private static String error(Exception error) {
-        return ",\"e\":\"" + error.toString().replaceAll("[\"\\\\\\n\\t]", " ") + "\"";
     }
 
     private static void pause(long milliseconds) {
@@ -118,27 +103,27 @@ public final class ChaosLoad {
     private void produce() {
         String client = "java-idempotent";
         String sender = client + ".1";
-        note(client, "open", ",\"sender\":\"" + sender + "\",\"idempotent\":true");
+        journal.note(client, "open", ",\"sender\":\"" + sender + "\",\"idempotent\":true");
         Map<String, Object> settings =
                 Map.of("bootstrap.servers", bootstrap, "acks", "all", "linger.ms", 2, "delivery.timeout.ms", 120_000, "max.block.ms", 1000);
         try (KafkaProducer<String, String> producer = new KafkaProducer<>(secured(settings), new StringSerializer(), new StringSerializer())) {
             for (int number = 0; !draining; number++) {
                 int partition = number % partitions;
                 String fields = ",\"s\":\"" + sender + "\",\"n\":" + number + ",\"p\":" + partition;
-                note(client, "send", fields);
+                journal.note(client, "send", fields);
                 try {
                     producer.send(new ProducerRecord<>(topic, partition, null, sender + ":" + number + ":" + PADDING), (placed, failure) -> {
                         if (failure == null) {
-                            note(client, "ack", fields + ",\"o\":" + placed.offset());
+                            journal.note(client, "ack", fields + ",\"o\":" + placed.offset());
                             if (!up.getAndSet(true)) {
                                 System.out.println("up");
                             }
                         } else {
-                            note(client, "unknown", fields + error(failure));
+                            journal.note(client, "unknown", fields + Journal.error(failure));
                         }
                     });
                 } catch (RuntimeException failure) {
-                    note(client, "fail", fields + error(failure));
+                    journal.note(client, "fail", fields + Journal.error(failure));
                 }
                 pause(20);
             }
@@ -167,7 +152,7 @@ public final class ChaosLoad {
 
         @Override
         public void run() {
-            note(name, "member", ",\"group\":\"" + group + "\"");
+            journal.note(name, "member", ",\"group\":\"" + group + "\"");
             consumer.subscribe(List.of(topic), this);
             for (int turn = 1; !stopping; turn++) {
                 try {
@@ -176,14 +161,14 @@ public final class ChaosLoad {
                         commit();
                     }
                 } catch (RuntimeException failure) {
-                    note(name, "trouble", error(failure));
+                    journal.note(name, "trouble", Journal.error(failure));
                     pause(100);
                 }
             }
             try {
                 consumer.close();
             } catch (RuntimeException failure) {
-                note(name, "trouble", error(failure));
+                journal.note(name, "trouble", Journal.error(failure));
             }
         }
 
@@ -193,7 +178,7 @@ public final class ChaosLoad {
                 String list = rows.stream()
                         .map(row -> "[" + row.offset() + ",\"" + row.value().substring(0, row.value().lastIndexOf(':')) + "\"]")
                         .collect(Collectors.joining(","));
-                note(name, "poll", ",\"p\":" + partition.partition() + ",\"r\":[" + list + "]");
+                journal.note(name, "poll", ",\"p\":" + partition.partition() + ",\"r\":[" + list + "]");
                 positions.put(partition, new OffsetAndMetadata(rows.get(rows.size() - 1).offset() + 1));
             }
         }
@@ -208,14 +193,14 @@ public final class ChaosLoad {
                             .collect(Collectors.joining(",")) + "}";
             Map<TopicPartition, OffsetAndMetadata> offsets = Map.copyOf(positions);
             positions.clear();
-            note(name, "commit", at);
+            journal.note(name, "commit", at);
             try {
                 consumer.commitSync(offsets);
-                note(name, "committed", at);
+                journal.note(name, "committed", at);
             } catch (CommitFailedException failure) {
-                note(name, "commit-refused", at + error(failure));
+                journal.note(name, "commit-refused", at + Journal.error(failure));
             } catch (RuntimeException failure) {
-                note(name, "commit-failed", at + error(failure));
+                journal.note(name, "commit-failed", at + Journal.error(failure));
             }
         }
 
@@ -226,19 +211,19 @@ public final class ChaosLoad {
 
         @Override
         public void onPartitionsAssigned(Collection<TopicPartition> partitions) {
-            note(name, "assigned", parts(partitions));
+            journal.note(name, "assigned", parts(partitions));
         }
 
         @Override
         public void onPartitionsRevoked(Collection<TopicPartition> partitions) {
             commit();
-            note(name, "revoked", parts(partitions));
+            journal.note(name, "revoked", parts(partitions));
         }
 
         @Override
         public void onPartitionsLost(Collection<TopicPartition> partitions) {
             positions.clear();
-            note(name, "revoked", parts(partitions) + ",\"lost\":true");
+            journal.note(name, "revoked", parts(partitions) + ",\"lost\":true");
         }
     }
 }

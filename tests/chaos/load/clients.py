@@ -20,7 +20,8 @@ class Program:
     def __init__(self, name, command, folder):
         self.name, self.answers = name, queue.Queue()
         self.log = open(Path(folder) / f"{name}.log", "wb")
-        self.process = subprocess.Popen(command, cwd=HERE, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=self.log)
+        # Linux shares the CPU between sessions, so without its own session a client starves beside the brokers.
+        self.process = subprocess.Popen(command, cwd=HERE, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=self.log, start_new_session=True)
         threading.Thread(target=self._read, daemon=True).start()
 
     def _read(self):

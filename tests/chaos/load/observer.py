@@ -4,10 +4,9 @@ import struct
 import threading
 import time
 
-from world import tls
+from world.groups import connect_to_coordinator, fetch_offsets
 
 CLASSIC, CONSUMER = ("rd", "java-classic"), ("java-consumer",)
-TIMEOUT = 5
 
 
 class Observing(threading.Thread):
@@ -29,21 +28,14 @@ class Observing(threading.Thread):
                     self.job.journal.note(self.name, "trouble", e=repr(error))
 
     def _look(self, address, group):
-        with tls.connect(address, timeout=TIMEOUT) as wire:
-            found = wire.call("FindCoordinator", {"CoordinatorKeys": [group]}, 6)["Coordinators"][0]
-            assert found["ErrorCode"] == 0, found
-        with tls.connect(f"{found['Host']}:{found['Port']}", timeout=TIMEOUT) as wire:
+        with connect_to_coordinator(address, group) as wire:
             self._offsets(wire, group)
             self._owners(wire, group)
 
     def _offsets(self, wire, group):
         since = time.time()
-        body = {"Groups": [{"GroupId": group, "Topics": None}], "RequireStable": True}
-        answer = wire.call("OffsetFetch", body, 8)["Groups"][0]
-        assert answer["ErrorCode"] == 0, answer
-        rows = [row for topic in answer["Topics"] for row in topic["Partitions"]]
-        if all(row["ErrorCode"] == 0 for row in rows):
-            at = {row["PartitionIndex"]: row["CommittedOffset"] for row in rows}
+        at = fetch_offsets(wire, group)
+        if None not in at.values():
             self.job.journal.note(self.name, "offsets", group=group, since=since, at=at)
 
     def _owners(self, wire, group):

@@ -7,7 +7,7 @@ STRANGER = 9
 
 @fault("reassign")
 class Reassign(Fault):
-    """Partitions get other replicas, in another order; with three brokers it is their order that changes."""
+    """Partitions of all topics get other replicas, in another order; with three brokers it is their order that changes."""
 
     def begin(self):
         seen = self.world.cluster.metadata()
@@ -15,7 +15,7 @@ class Reassign(Fault):
             return "skipped: no broker responds"
         members, topics = sorted(self.world.cluster.members), {}
         for (topic, index), row in seen[2].items():
-            if topic == self.world.topic and self.dice.random() < 0.5:
+            if self.dice.random() < 0.5:
                 replicas = self.dice.sample(members, len(row["ReplicaNodes"]))
                 topics.setdefault(topic, []).append({"PartitionIndex": index, "Replicas": replicas})
         body = {"TimeoutMs": 5000, "Topics": [{"Name": name, "Partitions": rows} for name, rows in topics.items()]}

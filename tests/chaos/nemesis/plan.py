@@ -28,6 +28,10 @@ KINDS = {
     "stranger": ((5, 8), 0.5),
 }
 
+# The faults of the transactional load follow two plans of their own, which run concurrently with the main plan.
+CLIENT_KINDS = {"kill-client": ((0, 2), 1), "pause-client": ((1, 8), 1), "zombie-client": ((2, 8), 1)}
+PROXY_KINDS = {"hold-requests": ((2, 6), 2), "repeat-requests": ((2, 4), 1), "drop-requests": ((2, 4), 1)}
+
 # These faults may overlap. Faults that need a healthy cluster always run alone.
 TO_BROKERS = ("kill", "kill-two", "kill-all", "pause", "clock", "restart", "reassign")
 AROUND = ("cut", "cut-one-way", "cut-controller", "cut-clients", "halves", "delay", "loss", "disk-full", "disk-slow")
@@ -45,14 +49,16 @@ class Step:
     around: str | None = None
 
 
-def plan(seed, kinds=None, length=1.0):
-    """Steps without end. Kinds that are named are equally frequent; `length` stretches all times."""
+def plan(seed, kinds=None, length=1.0, table=KINDS):
+    """Steps of a table without end, or none if `kinds` has none of the table.
+
+    Kinds that are named are equally frequent; `length` stretches all times."""
     dice = random.Random(seed)
-    names = list(kinds or KINDS)
-    weights = [1.0] * len(names) if kinds else [KINDS[name][1] for name in names]
-    while True:
+    names = [name for name in kinds or table if name in table]
+    weights = [1.0] * len(names) if kinds else [table[name][1] for name in names]
+    while names:
         kind = dice.choices(names, weights)[0]
-        low, high = KINDS[kind][0]
+        low, high = table[kind][0]
         yield Step(
             kind,
             hold=dice.uniform(low, high) * length,

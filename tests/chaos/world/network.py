@@ -2,14 +2,16 @@
 
 import contextlib
 import json
+import socket
 import subprocess
 import sys
 from pathlib import Path
 
 from . import links
-from .switch import PREFIX
+from .switch import PREFIX, entered
 
 CLIENTS = 100
+PROXIED = 101
 _PLACE = Path("/run/netns")
 
 
@@ -44,6 +46,17 @@ class Network:
     def inside(host):
         """The command prefix that runs a program on a host."""
         return ["nsenter", f"--net={_PLACE}/host{host}"]
+
+    @staticmethod
+    def intercept(addresses):
+        """Creates the host `PROXIED`, on which the given addresses are local, and maps a listener to each of them.
+
+        Clients on that host reach the listeners by the brokers' advertised addresses, so a proxy rewrites no response."""
+        subprocess.run(["ip", "netns", "add", f"host{PROXIED}"], check=True)
+        with entered(f"{_PLACE}/host{PROXIED}"):
+            subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+            subprocess.run(["ip", "route", "add", "local", f"{PREFIX}0/24", "dev", "lo"], check=True)
+            return {socket.create_server(item): item for item in addresses}
 
     def impose(self, rules):
         """Sets the rules of directed pairs of hosts, beside those that are there."""

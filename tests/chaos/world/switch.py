@@ -5,6 +5,7 @@ devices (netem is often not built in). Rules come as JSON lines on standard inpu
 of the input ends the process. Hosts are numbers: 10.77.0.N.
 """
 
+import contextlib
 import ctypes
 import fcntl
 import heapq
@@ -30,11 +31,22 @@ def _enter(descriptor):
         raise OSError(ctypes.get_errno(), "setns")
 
 
-def open_tun(host, namespace):
-    """A TUN device in a namespace, up and with the host's address; returns its descriptor."""
+@contextlib.contextmanager
+def entered(namespace):
+    """Moves the calling thread into a network namespace. Sockets and devices that it opens there stay there."""
     own, target = os.open("/proc/thread-self/ns/net", os.O_RDONLY), os.open(namespace, os.O_RDONLY)
     try:
         _enter(target)
+        yield
+    finally:
+        _enter(own)
+        os.close(own)
+        os.close(target)
+
+
+def open_tun(host, namespace):
+    """A TUN device in a namespace, up and with the host's address; returns its descriptor."""
+    with entered(namespace):
         tun = os.open("/dev/net/tun", os.O_RDWR | os.O_NONBLOCK)
         fcntl.ioctl(tun, _TUNSETIFF, struct.pack("16sH", b"chaos0", _IFF_TUN | _IFF_NO_PI))
         for command in (
@@ -44,10 +56,6 @@ def open_tun(host, namespace):
         ):
             subprocess.run(command.split(), check=True)
         return tun
-    finally:
-        _enter(own)
-        os.close(own)
-        os.close(target)
 
 
 class Switch:

@@ -43,7 +43,11 @@ class World:
         missing = self.cluster.wait_whole(90)
         if missing:
             raise AssertionError(f"the cluster did not come up: {missing}")
-        topic = {"Name": self.topic, "NumPartitions": self.partitions, "ReplicationFactor": 3, "Configs": [], "Assignments": []}
+        self.create_topic(self.topic, self.partitions)
+
+    def create_topic(self, name, partitions):
+        """Creates a topic with three replicas and waits until they are in sync."""
+        topic = {"Name": name, "NumPartitions": partitions, "ReplicationFactor": 3, "Configs": [], "Assignments": []}
         answer = self.cluster.ask("CreateTopics", {"Topics": [topic], "timeoutMs": 15_000}, timeout=30)
         assert answer and answer["Topics"][0]["ErrorCode"] == 0, answer
         missing = self.cluster.wait_whole(60)
