@@ -3,6 +3,7 @@
 //! The coordinator knows the committed offsets, but only a partition's leader knows its high watermark and
 //! timestamps. So the coordinator reads its local replicas and queries the other leaders, [`MAX_PROBES`]
 //! partitions per request. The age of a lag is that of the batch with the first unread record.
+//! Transaction markers and aborted records count as lag, as in Kafka's tools, but have no age.
 
 use crate::metadata::Metadata;
 use crate::process::clock::Clock;

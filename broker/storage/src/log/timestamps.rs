@@ -3,11 +3,13 @@
 use super::Log;
 use crate::error::ReadError;
 use crate::segment::BatchPosition;
-use ottla_records::{RecordBatch, TimestampType};
+use ottla_records::{BatchHeader, RecordBatch, TimestampType};
 use ottla_types::{LeaderEpoch, Offset, TimestampMs};
 
 /// Batches that decompress to more than this are not searched; the lookup returns their first offset.
 const MAX_DECOMPRESSED_BYTES: usize = 16 << 20;
+/// Bounds the reads for which [`Log::batch_time_at`] holds the log.
+const MAX_SKIPPED_BATCHES: usize = 32;
 
 /// The record that a timestamp lookup found.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -60,22 +62,46 @@ impl Log {
         Ok(None)
     }
 
-    /// The first timestamp (or the append time) of the first batch that ends at or after `offset`. Only the
-    /// batch header is read.
+    /// The first timestamp (or the append time) of the first batch that ends at or after `offset`. Skips a limited
+    /// number of markers and aborted batches, which consumers never process. Only batch headers
+    /// are read.
     pub fn batch_time_at(&mut self, offset: Offset) -> Result<Option<TimestampMs>, ReadError> {
         self.check_readable()?;
-        let offset = offset.max(self.offsets.start());
+        let mut found = self.header_at(offset.max(self.offsets.start()))?;
+        for _ in 0..MAX_SKIPPED_BATCHES {
+            match found {
+                Some(header) if header.is_control() || self.is_aborted(&header)? => {
+                    found = self.header_at(header.next_offset())?;
+                }
+                _ => break,
+            }
+        }
+        Ok(found.map(|header| {
+            let is_base =
+                header.timestamp_type() == TimestampType::CreateTime && header.delete_horizon_ms().is_none();
+            if is_base { header.base_timestamp } else { header.max_timestamp }
+        }))
+    }
+
+    /// The header of the first batch that ends at or after `offset`.
+    fn header_at(&mut self, offset: Offset) -> Result<Option<BatchHeader>, ReadError> {
         let interval_bytes = self.config.index_interval_bytes;
         for index in self.segments.indexes_from(offset) {
             let (dir, segment) = self.segment(index);
             let found = segment.find(dir, offset, interval_bytes);
             if let Some(BatchPosition { header, .. }) = self.report_read_error(found)? {
-                let is_base = header.timestamp_type() == TimestampType::CreateTime
-                    && header.delete_horizon_ms().is_none();
-                return Ok(Some(if is_base { header.base_timestamp } else { header.max_timestamp }));
+                return Ok(Some(header));
             }
         }
         Ok(None)
+    }
+
+    fn is_aborted(&mut self, header: &BatchHeader) -> Result<bool, ReadError> {
+        if !header.is_transactional() {
+            return Ok(false);
+        }
+        let aborted = self.aborted_transactions(header.base_offset, header.next_offset())?;
+        Ok(aborted.iter().any(|transaction| transaction.producer_id.0 == header.producer_id))
     }
 
     /// The first record with the largest timestamp, for `ListOffsets` with `MAX_TIMESTAMP` (KIP-734).
