@@ -296,6 +296,55 @@ def test_offsets_survive_the_compaction_of_their_topic(start_broker):
         consumer.close()
 
 
+@pytest.mark.needs("TxnOffsetCommit")
+def test_transactional_offsets_survive_compaction_and_a_reload(start_broker):
+    settings = {
+        **SETTINGS,
+        "offsets.topic.num.partitions": 1,
+        "offsets.topic.segment.bytes": 1 << 20,
+        "transaction.state.log.num.partitions": 1,
+        "log.cleaner.min.cleanable.ratio": "0.01",
+    }
+    broker = start_broker(settings)
+    wire = with_topic(broker, {"cleanup.policy": "delete"})
+    producer = Producer({"bootstrap.servers": broker.bootstrap, "transactional.id": "id", "transaction.timeout.ms": 600_000})
+    producer.init_transactions(60)
+
+    def send(group, offset):
+        consumer = Consumer({"bootstrap.servers": broker.bootstrap, "group.id": group})
+        producer.send_offsets_to_transaction([TopicPartition("t", 0, offset)], consumer.consumer_group_metadata(), 60)
+        consumer.close()
+
+    def fetched(group, require_stable):
+        body = {"GroupId": group, "Topics": [{"Name": "t", "PartitionIndexes": [0]}], "RequireStable": require_stable}
+        with broker.wire() as connection:
+            topics = connection.call("OffsetFetch", body, 7)["Topics"]
+        return [(code(row), row["CommittedOffset"]) for topic in topics for row in topic["Partitions"]]
+
+    producer.begin_transaction()
+    send("aborted", 1)
+    send("open", 2)
+    producer.commit_transaction(60)
+    producer.begin_transaction()
+    send("aborted", 3)
+    # The segment rolls within the transaction, so that the cleaner sees the aborted offset but not its marker.
+    rows = [{"PartitionIndex": 0, "CommittedOffset": 0, "CommittedMetadata": "m" * 4000}] * 100
+    filler = {"GroupId": "filler", "GenerationIdOrMemberEpoch": -1, "Topics": [{"Name": "t", "Partitions": rows}]}
+    for _ in range(3):
+        assert code(wire.call("OffsetCommit", filler, 9)["Topics"][0]["Partitions"][0]) == "NONE"
+    wire.close()
+    producer.abort_transaction(60)
+    producer.begin_transaction()
+    send("open", 4)
+    eventually(lambda: bytes_on_disk(broker, "__consumer_offsets") < 600_000, 60)
+    broker.kill()
+    broker.restart()
+    assert eventually(lambda: fetched("aborted", True), 60) == [("NONE", 1)]
+    assert (fetched("open", False), fetched("open", True)) == ([("NONE", 2)], [("UNSTABLE_OFFSET_COMMIT", -1)])
+    producer.commit_transaction(60)
+    eventually(lambda: fetched("open", True) == [("NONE", 4)], 60)
+
+
 def kills():
     return 2 if os.environ.get("OTTLA_TEST_BROKER") == "kafka" else 8
 

@@ -105,7 +105,8 @@ async fn verify(
             verify_only,
             partitions,
         };
-        let codes = context.connection.in_order(transactions.add_or_verify(request)).await;
+        // Boxing keeps the future small, which all APIs share.
+        let codes = context.connection.in_order(Box::pin(transactions.add_or_verify(request))).await;
         if let Some(error) = codes.into_iter().find(|code| !code.is_none()) {
             return Err(verification_error(error));
         }
