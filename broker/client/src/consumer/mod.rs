@@ -83,6 +83,7 @@ pub struct Fetched {
     pub topic: String,
     pub partition: i32,
     pub high_watermark: i64,
+    /// Empty if the position has only passed markers, aborted records or compacted batches.
     pub records: Vec<FetchedRecord>,
 }
 
@@ -285,7 +286,7 @@ impl Consumer {
                     position.offset = next_offset;
                     position.end = Some(end);
                     position.failing_since = None;
-                    if !fetched.records.is_empty() {
+                    if next_offset > requested {
                         self.ready.push_back(fetched);
                     }
                     continue;

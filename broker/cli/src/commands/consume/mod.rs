@@ -37,8 +37,8 @@ pub(crate) struct ConsumeArgs {
     /// Read only these partitions (comma-separated).
     #[arg(short, long, value_delimiter = ',')]
     partition: Vec<i32>,
-    /// Start position: `beginning`, `end`, an offset, -N for the last N records of each partition, or @TIME
-    /// (Unix milliseconds or 2026-11-22T20:15:00Z).
+    /// Start position: `beginning`, `end`, an offset, -N for the last N offsets of each partition (transaction
+    /// markers count too), or @TIME (Unix milliseconds or 2026-11-22T20:15:00Z).
     #[arg(long, value_name = "POSITION", default_value = "end", value_parser = from, allow_hyphen_values = true)]
     from: StartPosition,
     /// Start at the earliest available offset.
