@@ -6,6 +6,7 @@ use crate::time;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use ottla_records::control::{self, ControlRecord};
 use ottla_records::{BatchHeader, HEADER_BYTES, Record, RecordBatch, TimestampType};
 use ottla_types::limits::DECODED_RECORD_BYTES;
 use serde_json::{Value, json};
@@ -201,10 +202,19 @@ fn control(record: &Record) -> String {
     }
 }
 
+/// The coordinator epoch of a control record that is a transaction marker.
+fn coordinator_epoch(record: &Record) -> Option<i32> {
+    match control::parse(record).ok()? {
+        ControlRecord::EndTransaction { coordinator_epoch, .. } => Some(coordinator_epoch),
+        ControlRecord::Other { .. } => None,
+    }
+}
+
 fn record_text(record: &Record, control: Option<&str>) -> String {
     let mut line = format!("  {}  {}", record.offset, time::format(record.timestamp));
     if let Some(control) = control {
-        return format!("{line}  {control}");
+        let epoch = coordinator_epoch(record).map(|epoch| format!("  coordinator epoch {epoch}"));
+        return format!("{line}  {control}{}", epoch.unwrap_or_default());
     }
     line.push_str(&format!("  key {}  value {}", shown(record.key.as_ref()), shown(record.value.as_ref())));
     for header in &record.headers {
@@ -237,5 +247,6 @@ fn record_json(record: &Record, control: Option<&str>, header: &BatchHeader) -> 
         .collect();
     json!({"offset": record.offset, "timestamp": record.timestamp, "key": field(record.key.as_ref()),
         "value": field(record.value.as_ref()), "headers": headers, "control": control,
+        "coordinator_epoch": control.and_then(|_| coordinator_epoch(record)),
         "leader_epoch": header.leader_epoch, "producer_id": header.producer_id})
 }
