@@ -10,7 +10,10 @@
 mod report;
 
 pub use ottla_types::SingleReplicaPolicy;
-pub use report::{AwaitedMember, BrokerReport, FollowerReport, GroupReport, MetadataState, SLOW_FOLLOWER_MS};
+pub use report::{
+    AwaitedMember, BrokerReport, FollowerReport, GroupReport, LateTransaction, MetadataState,
+    SLOW_FOLLOWER_MS,
+};
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -29,7 +32,7 @@ pub enum AdminRequest {
     DescribeCluster {},
     /// Checks whether the receiving broker's metadata is current. Works without a controller.
     CheckMetadata {},
-    /// Reports the receiving broker's disks, followers and groups.
+    /// Reports the receiving broker's disks, followers, groups and late transactions.
     DescribeBroker {},
     /// Requests or renews a restart permit.
     AskPermit(PermitRequest),

@@ -31,6 +31,19 @@ pub struct BrokerReport {
     pub groups: Vec<GroupReport>,
     /// The members that rebalances of its groups have been waiting for unusually long.
     pub awaited_members: Vec<AwaitedMember>,
+    /// The late transactions of the partitions that it leads, up to a limit.
+    pub late_transactions: Vec<LateTransaction>,
+}
+
+/// A transaction that has been open in a partition for longer than any coordinator would allow.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LateTransaction {
+    pub topic: String,
+    pub partition: i32,
+    /// The offset at which `read_committed` consumers are blocked.
+    pub start_offset: i64,
+    /// The time since the transaction's last batch, in milliseconds.
+    pub idle_ms: i64,
 }
 
 /// A follower as one of its leaders sees it.

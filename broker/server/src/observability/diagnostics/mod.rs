@@ -12,7 +12,9 @@ use crate::network::RepeatLimit;
 use crate::process::clock::Clock;
 use crate::replicas::Replicas;
 use ottla_core::diagnostics::{ClusterEvents, FollowerLags, Lag, Message};
-use ottla_protocol::cluster_admin::{BrokerReport, FollowerReport, GroupReport, SLOW_FOLLOWER_MS};
+use ottla_protocol::cluster_admin::{
+    BrokerReport, FollowerReport, GroupReport, LateTransaction, SLOW_FOLLOWER_MS,
+};
 use ottla_storage::LogDirs;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -21,6 +23,8 @@ use std::time::Duration;
 
 /// The interval at which events are logged and followers are sampled.
 const INTERVAL_MS: u64 = 500;
+/// Limits the late transactions in one report.
+const MAX_LATE_TRANSACTIONS: usize = 100;
 
 /// Collects the events of other components and periodically logs them.
 #[derive(Debug)]
@@ -143,6 +147,21 @@ impl Diagnostics {
                 .collect(),
             groups,
             awaited_members: self.awaited.lock().overdue(self.clock.now_ms()),
+            late_transactions: self.late_transactions(),
         }
+    }
+
+    fn late_transactions(&self) -> Vec<LateTransaction> {
+        let late = self.replicas.partitions().into_iter().filter_map(|replica| {
+            let state = replica.lock();
+            let transaction = state.late_transaction.filter(|_| state.leader().is_ok())?;
+            Some(LateTransaction {
+                topic: replica.topic.to_string(),
+                partition: replica.id.partition,
+                start_offset: transaction.first_offset,
+                idle_ms: transaction.idle_ms,
+            })
+        });
+        late.take(MAX_LATE_TRANSACTIONS).collect()
     }
 }

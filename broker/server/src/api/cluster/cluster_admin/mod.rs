@@ -79,6 +79,7 @@ async fn describe_broker(context: &Context) -> BrokerReport {
     let is_visible = |group: &str| context.may(Operation::Describe, Resource::group(group));
     report.groups.retain(|group| is_visible(&group.group));
     report.awaited_members.retain(|member| is_visible(&member.group));
+    report.late_transactions.retain(|late| context.may_describe_topic(&late.topic));
     report
 }
 
