@@ -54,11 +54,14 @@ fn default_message(code: ErrorCode) -> &'static str {
         ErrorCode::NotController => "this broker is not the controller",
         ErrorCode::TopicAuthorizationFailed
         | ErrorCode::GroupAuthorizationFailed
+        | ErrorCode::TransactionalIdAuthorizationFailed
         | ErrorCode::ClusterAuthorizationFailed => "not authorized",
         ErrorCode::KafkaStorageError => "the broker's disk failed",
         ErrorCode::UnsupportedVersion => "the broker does not support this request",
         ErrorCode::NonEmptyGroup => "the group has members; stop them first",
         ErrorCode::GroupIdNotFound => "no such group",
+        ErrorCode::TransactionalIdNotFound => "no such transactional id",
+        ErrorCode::ConcurrentTransactions => "the previous transaction is still being completed",
         ErrorCode::CoordinatorNotAvailable | ErrorCode::CoordinatorLoadInProgress => {
             "the coordinator is not ready yet"
         }

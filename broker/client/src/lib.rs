@@ -19,16 +19,19 @@ pub use admin::{
     PartitionDescription, PartitionGrowth, QuorumDescription, QuorumReplica, Reassignment, ReplicaSize,
     ResolvedOffset, ResourceKind, ScramChange, ScramCredentialInfo, TopicDescription,
 };
-pub use admin::{ClientQuotas, QuotaChange};
+pub use admin::{ClientQuotas, Feature, QuotaChange};
+pub use admin::{
+    OpenTransaction, ProducerState, TransactionDescription, TransactionFilter, TransactionListing,
+};
 pub use client::Client;
 pub use connection::{Connection, ResponseSender};
 pub use consumer::{Consumer, ConsumerOptions, Fetched, FetchedRecord, Isolation, Start};
 pub use error::{ApiError, ClientError};
 pub use options::{ClientOptions, DelayListener};
 pub use ottla_protocol::cluster_admin::{
-    AwaitedMember, BrokerReport, BrokerStatus, ClusterStatus, GroupReport, HeldPermit, MetadataState,
-    PartitionCounts, PermitDecision, PermitRequest, Reason, ReasonKind, Reasons, SLOW_FOLLOWER_MS,
-    SingleReplicaPolicy,
+    AwaitedMember, BrokerReport, BrokerStatus, ClusterStatus, GroupReport, HeldPermit, LateTransaction,
+    MetadataState, PartitionCounts, PermitDecision, PermitRequest, Reason, ReasonKind, Reasons,
+    SLOW_FOLLOWER_MS, SingleReplicaPolicy,
 };
 pub use ottla_security::sasl::{Login, Mechanism, Password};
 pub use ottla_security::tls::{ClientTls, TlsSettings};

@@ -2,8 +2,8 @@
 //!
 //! Requests are sent to the group's coordinator and retried while it moves or loads.
 
+use super::coordinator::CoordinatorKey::Group;
 use super::{Admin, check_error, missing, text};
-use crate::client::Backoff;
 use crate::connection::Connection;
 use crate::error::{ApiError, ClientError};
 use bytes::Bytes;
@@ -15,14 +15,13 @@ use kafka_protocol::messages::offset_delete_request::{
 };
 use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
 use kafka_protocol::messages::{
-    ConsumerGroupDescribeRequest, DeleteGroupsRequest, DescribeGroupsRequest, FindCoordinatorRequest,
-    GroupId, ListGroupsRequest, OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest, TopicName,
+    ConsumerGroupDescribeRequest, DeleteGroupsRequest, DescribeGroupsRequest, GroupId, ListGroupsRequest,
+    OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest, TopicName,
 };
 use ottla_protocol::ApiKey;
 use ottla_protocol::wire::{Reader, WireError};
 use ottla_types::{ErrorCode, TopicPartition};
 use std::collections::BTreeMap;
-use std::time::Instant;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupListing {
@@ -91,7 +90,7 @@ impl Admin {
 
     /// Describes a group of either type. Fails with `GROUP_ID_NOT_FOUND` if it does not exist.
     pub async fn describe_group(&self, group: &str) -> Result<GroupDescription, ClientError> {
-        self.with_coordinator(group, async |connection, broker| {
+        self.with_coordinator(Group(group), async |connection, broker| {
             if connection.offered(ApiKey::ConsumerGroupDescribe).is_some() {
                 match describe_consumer(&connection, broker, group).await {
                     Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => {}
@@ -109,7 +108,7 @@ impl Admin {
         group: &str,
     ) -> Result<BTreeMap<TopicPartition, CommittedOffset>, ClientError> {
         let what = || format!("offsets of group {group:?}");
-        self.with_coordinator(group, async |connection, _| {
+        self.with_coordinator(Group(group), async |connection, _| {
             let requested =
                 OffsetFetchRequestGroup::default().with_group_id(GroupId(text(group))).with_topics(None);
             let request = OffsetFetchRequest::default().with_groups(vec![requested]);
@@ -146,7 +145,7 @@ impl Admin {
         offsets: &BTreeMap<TopicPartition, i64>,
     ) -> Result<(), ClientError> {
         let what = || format!("committing offsets of group {group:?}");
-        self.with_coordinator(group, async |connection, _| {
+        self.with_coordinator(Group(group), async |connection, _| {
             let mut topics: BTreeMap<&str, Vec<OffsetCommitRequestPartition>> = BTreeMap::new();
             for (at, offset) in offsets {
                 let partition = OffsetCommitRequestPartition::default()
@@ -178,7 +177,7 @@ impl Admin {
         partitions: &[TopicPartition],
     ) -> Result<(), ClientError> {
         let what = || format!("deleting offsets of group {group:?}");
-        self.with_coordinator(group, async |connection, _| {
+        self.with_coordinator(Group(group), async |connection, _| {
             let mut topics: BTreeMap<&str, Vec<OffsetDeleteRequestPartition>> = BTreeMap::new();
             for at in partitions {
                 let partition = OffsetDeleteRequestPartition::default().with_partition_index(at.partition);
@@ -204,48 +203,13 @@ impl Admin {
     /// Deletes a group and its offsets. Fails if the group has members or does not exist.
     pub async fn delete_group(&self, group: &str) -> Result<(), ClientError> {
         let what = || format!("deleting group {group:?}");
-        self.with_coordinator(group, async |connection, _| {
+        self.with_coordinator(Group(group), async |connection, _| {
             let request = DeleteGroupsRequest::default().with_groups_names(vec![GroupId(text(group))]);
             let response = connection.send(request).await?;
             let result = response.results.first().ok_or_else(|| missing(&what()))?;
             ApiError::check_code(result.error_code).map_err(|error| ClientError::refused(what(), error))
         })
         .await
-    }
-
-    /// Runs `call` against the group's coordinator, retrying while it moves or loads.
-    async fn with_coordinator<T>(
-        &self,
-        group: &str,
-        call: impl AsyncFn(Connection, i32) -> Result<T, ClientError>,
-    ) -> Result<T, ClientError> {
-        let deadline = Instant::now() + self.client.options().retry_timeout;
-        let mut backoff = Backoff::default();
-        loop {
-            let requested = match self.coordinator(group).await {
-                Ok(broker) => match self.client.broker(broker).await {
-                    Ok(connection) => call(connection, broker).await,
-                    Err(error) => Err(error),
-                },
-                Err(error) => Err(error),
-            };
-            match requested {
-                Err(error) if error.is_retriable() && Instant::now() < deadline => {
-                    backoff.wait(&self.client, error).await
-                }
-                done => return done,
-            }
-        }
-    }
-
-    async fn coordinator(&self, group: &str) -> Result<i32, ClientError> {
-        let request = FindCoordinatorRequest::default().with_coordinator_keys(vec![text(group)]);
-        let response = self.client.any().await?.send(request).await?;
-        let what = || format!("the coordinator of group {group:?}");
-        let found = response.coordinators.first().ok_or_else(|| missing(&what()))?;
-        check_error(found.error_code, found.error_message.as_ref())
-            .map_err(|error| ClientError::refused(what(), error))?;
-        Ok(*found.node_id)
     }
 }
 

@@ -1,15 +1,20 @@
-//! The admin client: topics, configuration, groups, offsets and log directories.
+//! The admin client: topics, configuration, groups, transactions, offsets and log directories.
 
 mod acls;
 mod batch;
 mod cluster;
 mod configs;
 mod control;
+mod coordinator;
+mod features;
 mod groups;
+mod hanging;
 mod offsets;
 mod placement;
+mod producers;
 mod quotas;
 mod topics;
+mod transactions;
 mod users;
 
 pub use batch::PartitionGrowth;
@@ -17,11 +22,15 @@ pub use cluster::{
     ClusterDescription, LogDir, NodeDescription, QuorumDescription, QuorumReplica, ReplicaSize,
 };
 pub use configs::{AlterOp, ConfigEntry, ConfigResource, ConfigSynonym, ResourceKind};
+pub use features::Feature;
 pub use groups::{CommittedOffset, GroupDescription, GroupListing, GroupMember};
+pub use hanging::OpenTransaction;
 pub use offsets::{OffsetSpec, ResolvedOffset};
 pub use placement::Reassignment;
+pub use producers::ProducerState;
 pub use quotas::{ClientQuotas, QuotaChange};
 pub use topics::{CreatedTopic, NewTopic, PartitionDescription, TopicDescription};
+pub use transactions::{TransactionDescription, TransactionFilter, TransactionListing};
 pub use users::{ScramChange, ScramCredentialInfo};
 
 use crate::client::{Backoff, Client};

@@ -1,7 +1,7 @@
 //! Looks up partition offsets and deletes records.
 
 use super::{Admin, missing, text};
-use crate::client::Backoff;
+use crate::client::{Backoff, Leader};
 use crate::consumer::Isolation;
 use crate::error::{ApiError, ClientError};
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
@@ -105,21 +105,30 @@ impl Admin {
         self.with_leader_retries(call).await
     }
 
-    async fn leader_of(
+    pub(super) async fn leader_of(
         &self,
         topic: &str,
         partition: i32,
         is_retry: bool,
     ) -> Result<(crate::Connection, i32), ClientError> {
-        let Some(leader) = self.client.leader(topic, partition, is_retry).await? else {
-            let error = ApiError { code: ErrorCode::LeaderNotAvailable, message: None };
-            return Err(ClientError::refused(format!("partition {topic}-{partition}"), error));
-        };
+        let leader = self.known_leader(topic, partition, is_retry).await?;
         Ok((self.client.broker(leader.broker).await?, leader.epoch))
     }
 
+    pub(super) async fn known_leader(
+        &self,
+        topic: &str,
+        partition: i32,
+        is_retry: bool,
+    ) -> Result<Leader, ClientError> {
+        self.client.leader(topic, partition, is_retry).await?.ok_or_else(|| {
+            let error = ApiError { code: ErrorCode::LeaderNotAvailable, message: None };
+            ClientError::refused(format!("partition {topic}-{partition}"), error)
+        })
+    }
+
     /// Retries `call` on retriable errors, passing `true` so that it refreshes the metadata first.
-    async fn with_leader_retries<T>(
+    pub(super) async fn with_leader_retries<T>(
         &self,
         call: impl AsyncFn(bool) -> Result<T, ClientError>,
     ) -> Result<T, ClientError> {

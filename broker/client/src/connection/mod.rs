@@ -17,7 +17,10 @@ use bytes::{BufMut, Bytes};
 use in_flight::InFlight;
 use kafka_protocol::protocol::{Decodable, Request};
 use ottla_protocol::frame;
-use ottla_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse, ProduceResponse};
+use ottla_protocol::messages::{
+    ApiVersionsRequest, ApiVersionsResponse, ProduceResponse, WriteTxnMarkersResponse,
+};
+use ottla_protocol::write_txn_markers::WriteTxnMarkersRequest;
 use ottla_protocol::{ApiKey, ProduceRequest, RequestBody, RequestHeader, StrBytes, api, encode_request};
 use ottla_runtime::TcpStream;
 use ottla_runtime::WriteHalf;
@@ -124,16 +127,22 @@ impl Connection {
 
     /// Fetches the broker's API versions, from which [`Connection::send`] chooses.
     pub async fn negotiate(mut self) -> Result<Self, ClientError> {
-        let request = ApiVersionsRequest::default()
-            .with_client_software_name("ottla".into())
-            .with_client_software_version(env!("CARGO_PKG_VERSION").into());
-        let mut response = self.api_versions(request, 4).await.map_err(|error| self.explain_close(error))?;
-        if response.error_code == ErrorCode::UnsupportedVersion.code() {
-            response = self.api_versions(ApiVersionsRequest::default(), 0).await?;
-        }
+        let response = self.latest_api_versions().await?;
         let ranges = response.api_keys.iter().map(|api| (api.api_key, (api.min_version, api.max_version)));
         self.versions = Arc::new(ranges.collect());
         Ok(self)
+    }
+
+    /// Sends ApiVersions in the latest version, and in version 0 if the broker rejects that.
+    pub(crate) async fn latest_api_versions(&self) -> Result<ApiVersionsResponse, ClientError> {
+        let request = ApiVersionsRequest::default()
+            .with_client_software_name("ottla".into())
+            .with_client_software_version(env!("CARGO_PKG_VERSION").into());
+        let response = self.api_versions(request, 4).await.map_err(|error| self.explain_close(error))?;
+        if response.error_code == ErrorCode::UnsupportedVersion.code() {
+            return self.api_versions(ApiVersionsRequest::default(), 0).await;
+        }
+        Ok(response)
     }
 
     /// A TLS listener closes a plaintext connection at its first request.
@@ -229,6 +238,19 @@ impl Connection {
         ProduceResponse::decode(&mut response, version)
             .map(Some)
             .map_err(|error| self.in_flight.malformed(ApiKey::Produce, error))
+    }
+
+    /// Sends transaction markers, whose request has a type of its own in `ottla_protocol`.
+    pub(crate) async fn write_txn_markers(
+        &self,
+        request: WriteTxnMarkersRequest,
+    ) -> Result<WriteTxnMarkersResponse, ClientError> {
+        let key = ApiKey::WriteTxnMarkers;
+        let version = self.version(key, i16::MAX)?;
+        let body = RequestBody::WriteTxnMarkers(request);
+        let mut response = self.exchange(&body, version, self.request_timeout).await?;
+        WriteTxnMarkersResponse::decode(&mut response, version)
+            .map_err(|error| self.in_flight.malformed(key, error))
     }
 
     /// Sends a request in an explicit version and returns the undecoded response body.

@@ -1,0 +1,71 @@
+//! Sends requests to the coordinator of a group or a transactional id, and retries while it moves or loads.
+
+use super::{Admin, check_error, missing, text};
+use crate::client::Backoff;
+use crate::connection::Connection;
+use crate::error::ClientError;
+use kafka_protocol::messages::FindCoordinatorRequest;
+use std::fmt;
+use std::time::Instant;
+
+#[derive(Debug, Clone, Copy)]
+pub(super) enum CoordinatorKey<'a> {
+    Group(&'a str),
+    Transaction(&'a str),
+}
+
+impl fmt::Display for CoordinatorKey<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Group(id) => write!(f, "group {id:?}"),
+            Self::Transaction(id) => write!(f, "transactional id {id:?}"),
+        }
+    }
+}
+
+impl Admin {
+    /// Runs `call` with a connection to the coordinator and its broker id.
+    pub(super) async fn with_coordinator<T>(
+        &self,
+        key: CoordinatorKey<'_>,
+        call: impl AsyncFn(Connection, i32) -> Result<T, ClientError>,
+    ) -> Result<T, ClientError> {
+        self.with_retries(async || {
+            let broker = self.coordinator(key).await?;
+            call(self.client.broker(broker).await?, broker).await
+        })
+        .await
+    }
+
+    /// Repeats `call` after retriable errors, until the retry timeout.
+    pub(super) async fn with_retries<T>(
+        &self,
+        call: impl AsyncFn() -> Result<T, ClientError>,
+    ) -> Result<T, ClientError> {
+        let deadline = Instant::now() + self.client.options().retry_timeout;
+        let mut backoff = Backoff::default();
+        loop {
+            match call().await {
+                Err(error) if error.is_retriable() && Instant::now() < deadline => {
+                    backoff.wait(&self.client, error).await
+                }
+                done => return done,
+            }
+        }
+    }
+
+    async fn coordinator(&self, key: CoordinatorKey<'_>) -> Result<i32, ClientError> {
+        let (key_type, id) = match key {
+            CoordinatorKey::Group(id) => (0, id),
+            CoordinatorKey::Transaction(id) => (1, id),
+        };
+        let request =
+            FindCoordinatorRequest::default().with_key_type(key_type).with_coordinator_keys(vec![text(id)]);
+        let response = self.client.any().await?.send(request).await?;
+        let what = || format!("the coordinator of {key}");
+        let found = response.coordinators.first().ok_or_else(|| missing(&what()))?;
+        check_error(found.error_code, found.error_message.as_ref())
+            .map_err(|error| ClientError::refused(what(), error))?;
+        Ok(*found.node_id)
+    }
+}
