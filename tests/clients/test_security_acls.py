@@ -7,11 +7,12 @@ import random
 import urllib.request
 
 import pytest
+from confluent_kafka import Producer
 
 from harness import acls, brokers, sasl
 from harness.acls import (
     ALL, ALLOW, ALTER, ANY, CLUSTER, CLUSTER_DENIED, DENY, DESCRIBE, EVERY_ACL, GROUP, IDEMPOTENT_WRITE, LITERAL, MATCH,
-    PREFIXED, READ, TOPIC, TOPIC_DENIED, WRITE, Acl,
+    PREFIXED, READ, TOPIC, TOPIC_DENIED, TRANSACTIONAL_ID, WRITE, Acl,
 )
 from harness.tools import java_command, kcat, run
 from harness.waiting import eventually
@@ -157,6 +158,27 @@ def test_ottla_acl_adds_lists_explains_and_removes(broker, wire):
     assert acl("remove", "--principal", "User:alice", "--all").count("removed") == 3
     acl("remove", "--principal", "User:*", "--deny", "--operation", "read", "--topic", "logs.secret")
     assert not acls.describe(wire)
+
+
+@pytest.mark.ottla_only("Ottla's command")
+def test_find_hanging_does_not_mistake_a_hidden_transaction_for_a_hanging_one(broker, wire, topic, name, tmp_path):
+    producer = Producer({"bootstrap.servers": broker.bootstrap, "transactional.id": name})
+    producer.init_transactions(60)
+    producer.begin_transaction()
+    producer.produce(topic, b"open")
+    assert producer.flush(30) == 0
+    login = sasl.jaas("PLAIN", username="alice", password=acls.PASSWORD)
+    config = tmp_path / "alice.properties"
+    config.write_text(f"security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config={login}\n")
+    command = [broker.binary(), "transaction", "find-hanging", "--topic", topic, "-o", "json"]
+    command += ["-b", broker.addresses["USERS"], "--command-config", config]
+    on_topics = [Acl(READ, TOPIC, topic), Acl(DESCRIBE, TOPIC, "__transaction_state")]
+    acls.replace(wire, on_topics)
+    code, output = run(command, check=False)
+    assert code == 1 and "Describe on all transactional ids" in output
+    acls.replace(wire, [*on_topics, Acl(DESCRIBE, TRANSACTIONAL_ID, "*")])
+    assert json.loads(run(command)) == []
+    producer.abort_transaction(30)
 
 
 @pytest.mark.ottla_only("Ottla's API")

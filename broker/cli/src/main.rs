@@ -47,6 +47,9 @@ enum Command {
     /// Inspect consumer groups, and reset or delete their offsets.
     #[command(visible_alias = "groups")]
     Group(commands::group::GroupArgs),
+    /// Inspect transactions, and find and abort hanging ones.
+    #[command(visible_alias = "transactions")]
+    Transaction(commands::transaction::TransactionArgs),
     /// View and change the settings of topics, brokers and groups.
     Config(commands::config::ConfigArgs),
     /// List, add, remove and check ACLs.
@@ -83,6 +86,7 @@ fn main() -> ExitCode {
         Command::Produce(args) => client(commands::produce::run(args)),
         Command::Consume(args) => client(commands::consume::run(args)),
         Command::Group(args) => client(commands::group::run(args)),
+        Command::Transaction(args) => client(commands::transaction::run(args)),
         Command::User(args) => client(commands::user::run(args)),
         Command::Soak(args) => block_on(commands::soak::run(args)),
         Command::Status(args) => client(commands::cluster::health::run(args)),

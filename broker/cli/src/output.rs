@@ -69,6 +69,18 @@ pub(crate) fn ids(ids: &[i32]) -> String {
     if ids.is_empty() { "-".to_owned() } else { ids.iter().map(i32::to_string).collect::<Vec<_>>().join(",") }
 }
 
+/// Formats a value, or `-` if there is none.
+pub(crate) fn or_dash(value: Option<impl ToString>) -> String {
+    value.map_or_else(|| "-".to_owned(), |value| value.to_string())
+}
+
+/// Returns `id` for use in a suggested command, or `placeholder` if it needs quoting. Any client can choose an
+/// id, and the command may be pasted into a shell.
+pub(crate) fn shell_word<'a>(id: &'a str, placeholder: &'a str) -> &'a str {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "._-:/".contains(c);
+    if id.chars().all(is_plain) && !id.starts_with('-') { id } else { placeholder }
+}
+
 /// Formats a count with its noun, such as `1 topic` or `3 topics`.
 pub(crate) fn count(number: usize, thing: &str) -> String {
     if number == 1 { format!("1 {thing}") } else { format!("{number} {thing}s") }

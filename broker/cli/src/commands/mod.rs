@@ -12,4 +12,5 @@ pub(crate) mod produce;
 pub(crate) mod quota;
 pub(crate) mod soak;
 pub(crate) mod topic;
+pub(crate) mod transaction;
 pub(crate) mod user;

@@ -1,13 +1,13 @@
 //! `ottla cluster health` lists the cluster's problems, each with a suggested next step.
 
 use crate::args::{ConnectArgs, OutputArgs};
-use crate::output::{self, count};
+use crate::output::{self, count, shell_word};
 use crate::time;
 use anyhow::ensure;
 use clap::Args;
 use ottla_client::{
-    Admin, BrokerReport, BrokerStatus, ClientError, ClusterStatus, DelayListener, MetadataState,
-    SLOW_FOLLOWER_MS,
+    Admin, BrokerReport, BrokerStatus, ClientError, ClusterStatus, DelayListener, LateTransaction,
+    MetadataState, SLOW_FOLLOWER_MS,
 };
 use ottla_core::diagnostics::{Examples, quote};
 use serde_json::json;
@@ -117,6 +117,7 @@ async fn check(args: &HealthArgs) -> Result<Vec<Problem>, ClientError> {
     problems.extend(partitions(&status));
     problems.extend(status.brokers.iter().filter_map(|broker| slow_follower(broker, &reports)));
     problems.extend(reports.values().flat_map(|report| groups(report, args.max_lag)));
+    problems.extend(reports.values().flat_map(|report| &report.late_transactions).map(late_transaction));
     Ok(problems)
 }
 
@@ -208,7 +209,7 @@ fn groups(report: &BrokerReport, max_lag_seconds: u32) -> impl Iterator<Item = P
             format!("it has waited {seconds} s for member {names}"),
             format!(
                 "check that this client is polling; `ottla group describe {} --members`",
-                shell_word(group)
+                shell_word(group, "GROUP")
             ),
         )
     });
@@ -217,13 +218,22 @@ fn groups(report: &BrokerReport, max_lag_seconds: u32) -> impl Iterator<Item = P
         Some(problem(
             format!("group {} is lagging", quote(&group.group)),
             format!("{} records and {seconds} s behind, with {}", group.lag?, count(group.members, "member")),
-            format!("`ottla group describe {}`", shell_word(&group.group)),
+            format!("`ottla group describe {}`", shell_word(&group.group, "GROUP")),
         ))
     }))
 }
 
-/// Any client can choose a group id, and the suggested command may be pasted into a shell.
-fn shell_word(group: &str) -> &str {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "._-:/".contains(c);
-    if group.chars().all(is_plain) && !group.starts_with('-') { group } else { "GROUP" }
+fn late_transaction(late: &LateTransaction) -> Problem {
+    let LateTransaction { topic, partition, start_offset, idle_ms } = late;
+    problem(
+        format!("partition {topic}-{partition} has a late transaction"),
+        format!(
+            "it has been idle for {} s and blocks read_committed at offset {start_offset}",
+            idle_ms / 1000
+        ),
+        format!(
+            "`ottla transaction find-hanging --topic {} --partition {partition}`",
+            shell_word(topic, "TOPIC")
+        ),
+    )
 }

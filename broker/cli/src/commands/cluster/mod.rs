@@ -1,6 +1,7 @@
 //! `ottla cluster` inspects and administers brokers, the quorum and replica placement.
 
 mod control;
+mod features;
 pub(crate) mod health;
 pub(crate) mod moves;
 mod throttle;
@@ -77,6 +78,8 @@ enum ClusterCommand {
         #[command(flatten)]
         output: OutputArgs,
     },
+    /// Show or change the levels of cluster features, such as transaction.version.
+    Features(features::FeaturesArgs),
     /// Balance replicas and leaders with as few moves as possible. Only prints the plan unless --execute is
     /// set.
     Rebalance {
@@ -145,6 +148,7 @@ pub(crate) async fn run(args: ClusterArgs) -> anyhow::Result<()> {
             control::unregister(broker, force, &connect).await
         }
         ClusterCommand::Quorum { connect, output } => quorum(&connect.admin().await?, &output).await,
+        ClusterCommand::Features(args) => features::run(args).await,
         ClusterCommand::Rebalance { topics, args } => moves::rebalance(topics, args).await,
         ClusterCommand::Drain { brokers, args } => moves::drain(brokers, args).await,
         ClusterCommand::Moves { cancel, output, connect } => moves::moves(cancel, output, connect).await,

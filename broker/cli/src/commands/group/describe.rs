@@ -59,11 +59,10 @@ pub(super) async fn run(args: DescribeArgs) -> anyhow::Result<()> {
     heading(&group)?;
     output::line(&format!("Lag          {lag}"))?;
     output::line("")?;
-    let number = |number: Option<i64>| number.map_or("-".to_owned(), |number| number.to_string());
     let mut table = Table::new(&["TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "MEMBER"]);
     for row in rows {
-        let (committed, end, lag) = (number(row.committed), number(row.end), number(row.lag()));
-        let member = row.member.unwrap_or_else(|| "-".to_owned());
+        let [committed, end, lag] = [row.committed, row.end, row.lag()].map(output::or_dash);
+        let member = output::or_dash(row.member);
         table.row(vec![row.at.topic, row.at.partition.to_string(), committed, end, lag, member]);
     }
     Ok(table.print()?)

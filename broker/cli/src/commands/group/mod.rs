@@ -110,8 +110,7 @@ async fn list(args: ListArgs) -> anyhow::Result<()> {
     let mut table =
         Table::new(&["GROUP", "TYPE", "STATE", "COORDINATOR", "MEMBERS", "LAG", "SECONDS BEHIND"]);
     for group in groups {
-        let [members, lag, seconds] =
-            stats_of(&group.id).map(|figure| figure.map_or("-".to_owned(), |figure| figure.to_string()));
+        let [members, lag, seconds] = stats_of(&group.id).map(output::or_dash);
         table.row(vec![
             group.id,
             group.kind,
