@@ -4,7 +4,7 @@
 //! persistence in `ottla_storage`.
 //!
 //! A connection's requests run in arrival order only up to their first suspension, so a handler must append
-//! before it awaits anything.
+//! before it awaits anything, or pause the connection with `ConnectionInfo::in_order`.
 
 mod acls;
 mod admission;

@@ -1,5 +1,5 @@
 //! Confirms with the coordinator that a partition is part of a transaction before the transaction's first batch
-//! is appended to it (KIP-890). Later batches of an open transaction never reach this module's requests.
+//! is appended to it (KIP-890). Later batches of the transaction are appended without asking.
 
 use super::append::{Appends, UnverifiedBatch};
 use crate::api::Context;
