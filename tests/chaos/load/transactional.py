@@ -51,6 +51,11 @@ class TransactionalLoad:
         own = [self.folder / f"{name}.jsonl", name, group_of(client), self.id_prefixes[client]]
         self.programs[client] = Program(name, [*self.prefix, *_command(client), *map(str, [*self.arguments, *own])], self.folder)
 
+    def has_committed(self, client):
+        """Whether the current process of a client has committed a transaction."""
+        journal = self.folder / f"{self.programs[client].name}.jsonl"
+        return journal.exists() and b'"committed"' in journal.read_bytes()
+
     def kill(self, program):
         """Kills a process, whose reader then need not reach the end of the topic."""
         self._end(program)

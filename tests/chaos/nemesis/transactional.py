@@ -13,9 +13,14 @@ from proxy import Action, Tampering
 ZOMBIE_SECONDS = 2
 
 
-def _choose(dice):
+def _victim(run, dice):
+    """Prefers clients that are working, because on a slow machine a JVM would otherwise never finish starting."""
+    return max(dice.sample(CLIENTS, len(CLIENTS)), key=run.load.has_committed)
+
+
+def _choose(run, dice):
     keeps_ids = dice.random() < 0.5
-    return dice.choice(CLIENTS), keeps_ids, f"a successor with {'the same' if keeps_ids else 'new'} transactional ids"
+    return _victim(run, dice), keeps_ids, f"a successor with {'the same' if keeps_ids else 'new'} transactional ids"
 
 
 @contextlib.contextmanager
@@ -28,7 +33,7 @@ def _suspended(program):
 @contextlib.contextmanager
 def kill_client(run, dice):
     """Kills a client process and later starts its successor."""
-    client, keeps_ids, successor = _choose(dice)
+    client, keeps_ids, successor = _choose(run, dice)
     program = run.load.programs[client]
     run.load.kill(program)
     yield f"kill -9 of {program.name}, then {successor}"
@@ -38,7 +43,7 @@ def kill_client(run, dice):
 @contextlib.contextmanager
 def pause_client(run, dice):
     """Suspends a client process, at times beyond its session and transaction timeouts."""
-    program = run.load.programs[dice.choice(CLIENTS)]
+    program = run.load.programs[_victim(run, dice)]
     with _suspended(program):
         yield f"SIGSTOP of {program.name}"
 
@@ -46,7 +51,7 @@ def pause_client(run, dice):
 @contextlib.contextmanager
 def zombie_client(run, dice):
     """Replaces a suspended process and then resumes it. The producer epoch or the group generation must fence it."""
-    client, keeps_ids, successor = _choose(dice)
+    client, keeps_ids, successor = _choose(run, dice)
     zombie = run.load.programs[client]
     with _suspended(zombie):
         run.load.start(client, keeps_ids)

@@ -20,7 +20,6 @@ SETTINGS = {
     "group.consumer.min.heartbeat.interval.ms": 1000,
     "group.min.session.timeout.ms": 3000,
     "transaction.state.log.num.partitions": 4,
-    "transaction.abort.timed.out.transaction.cleanup.interval.ms": 1000,
     "ottla.log.level": "info",
 }
 
