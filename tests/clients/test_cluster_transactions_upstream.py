@@ -45,8 +45,7 @@ def go_test(module, package, *arguments, **environment):
 def test_franz_go():
     with Cluster() as cluster:
         records = os.environ.get("KGO_TEST_RECORDS", "50000")
-        passed = go_test("github.com/twmb/franz-go", "./pkg/kgo", "-run=^TestTxn", KGO_SEEDS=cluster.bootstrap,
-                         KGO_TEST_RECORDS=records, KGO_LOG_LEVEL="warn")
+        passed = go_test("github.com/twmb/franz-go", "./pkg/kgo", "-run=^TestTxn", KGO_SEEDS=cluster.bootstrap, KGO_TEST_RECORDS=records)
     assert {"TestTxnEtl/range", "TestTxnEtl/sticky/848/static"} <= set(passed)
 
 
@@ -87,9 +86,13 @@ def test_kafka_python(start_broker, tmp_path):
     execute([sys.executable, "-m", "pip", "download", "--quiet", "--no-deps", "--no-binary=kafka-python", release], tmp_path)
     with tarfile.open(next(tmp_path.glob("*.tar.gz"))) as archive:
         archive.extractall(tmp_path)
+    tests = next(tmp_path.glob("*/test"))
+    # The archive omits these two files. The second one launches brokers, which KAFKA_URI makes unnecessary.
+    (tests / "__init__.py").touch()
+    (tests / "service.py").write_text("from unittest.mock import Mock as ExternalService, Mock as SpawnedService\n")
     broker = start_broker({"num.partitions": 4})
     execute([sys.executable, "-m", "pytest", "-v", "test/integration/test_producer_integration.py", "-k", "transactional"],
-            next(tmp_path.glob("*/test")).parent, KAFKA_URI=f"kafka://{broker.bootstrap}", KAFKA_VERSION=KAFKA_VERSION)
+            tests.parent, KAFKA_URI=f"kafka://{broker.bootstrap}", KAFKA_ROOT=str(tmp_path), KAFKA_VERSION=KAFKA_VERSION)
 
 
 def test_librdkafka():
@@ -101,6 +104,6 @@ def test_librdkafka():
         execute(["sh", "-c", "./configure --disable-optimization --disable-curl && make libs && make -C tests build"], source)
     with Cluster(settings={"num.partitions": 4}) as cluster:
         (source / "tests" / "test.conf").write_text(f"bootstrap.servers={cluster.bootstrap}\ntest.timeout.multiplier=5\n")
-        output = execute(["./test-runner", "-L", "-p1", "-V", KAFKA_VERSION], source / "tests", TESTS="0103",
+        output = execute(["./test-runner", "-L", "-p1"], source / "tests", TESTS="0103", KAFKA_VERSION=KAFKA_VERSION,
                          LD_LIBRARY_PATH=f"{source}/src:{source}/src-cpp")
     assert re.search(r"0103_transactions +\| +PASSED", output)
