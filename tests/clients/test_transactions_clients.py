@@ -13,7 +13,7 @@ import pytest
 from conftest import wait_for_leader
 from harness import batches
 from harness.tools import go_program, java_program
-from harness.transactions import ABORT, COMMIT, READ_UNCOMMITTED
+from harness.transactions import ABORT, COMMIT, READ_UNCOMMITTED, Producer
 from harness.waiting import eventually
 from harness.wire import create_topic, produce
 
@@ -132,6 +132,9 @@ def test_librdkafka_cannot_commit_a_transaction_that_timed_out(bootstrap, client
     producer.begin_transaction()
     producer.produce(output, "late", partition=0)
     producer.flush(60)
+    # On a busy machine the record can expire in the client, which then never begins the transaction.
+    described = client.describe(name)
+    Producer(client, name).copy(id=described["ProducerId"], epoch=0).add((output, 0))
     eventually(lambda: client.describe(name)["TransactionState"] == "CompleteAbort", 60)
     with pytest.raises(confluent_kafka.KafkaException):
         producer.commit_transaction(60)

@@ -7,7 +7,7 @@ import struct
 import pytest
 
 from conftest import wait_for_leader
-from harness import schema
+from harness import batches, schema
 from harness.disks import fill, small_disk
 from harness.tools import java_command, run
 from harness.transactions import ABORT, COMMIT, RETRIABLE, STATE_TOPIC, TV1, TV2, Client, Producer, code
@@ -21,6 +21,7 @@ SETTINGS = {
 }
 # A client never receives 32767, so that the coordinator can always fence it.
 LAST_EPOCH = 32766
+resumes_markers = pytest.mark.ottla_only("a restarting Kafka 4.3.1 can take a partition for deleted and skip its marker")
 
 
 def with_topic(broker):
@@ -69,6 +70,7 @@ def test_a_restart_keeps_open_and_completed_transactions(start_broker, stop):
         assert client.read("t", 1) == [f"resumed {name}" for name in committed]
 
 
+@resumes_markers
 def test_a_kill_directly_after_the_decision_does_not_change_it(start_broker, protocol):
     broker = start_broker(SETTINGS)
     with with_topic(broker) as client:
@@ -86,6 +88,7 @@ def test_a_kill_directly_after_the_decision_does_not_change_it(start_broker, pro
         assert (client.read("t", 0), client.read("t", 1), client.committed("g", "t")) == ([str(COMMIT)], [str(COMMIT)], 0)
 
 
+@resumes_markers
 def test_the_timeout_of_a_transaction_survives_a_restart(start_broker):
     broker = start_broker(SETTINGS)
     with with_topic(broker) as client:
@@ -143,6 +146,36 @@ def test_a_full_disk_delays_transactions_and_loses_none(start_broker):
             broker.restart()
             assert (client.read("t"), client.committed("g", "t")) == (["a"], 1)
         broker.kill()
+
+
+def make_unreadable(broker, topic):
+    """Overwrites the value of the first record, and gives its batch a valid checksum."""
+    (segment,) = broker.segments(topic)
+    first, *others = batches.parse(segment.read_bytes())
+    ((_, _, key, value),) = first.records()
+    damaged = batches.batch([(key, value[:2].ljust(len(value), b"\xff"))], leader_epoch=first.leader_epoch)
+    segment.write_bytes(b"".join([damaged, *(batch.data for batch in others)]))
+
+
+@pytest.mark.ottla_only("Kafka serves a partition that it could not load")
+def test_a_coordinator_with_an_unreadable_record_keeps_responding_that_it_loads(start_broker):
+    broker = start_broker(SETTINGS)
+    with with_topic(broker) as client:
+        producer = client.producer("x", TV1)
+        producer.add(("t", 0))
+        broker.stop()
+        make_unreadable(broker, STATE_TOPIC)
+        broker.restart()
+        eventually(lambda: "ERROR" in broker.output() and client.end_offset("t") == 0, 60)
+        loading = "COORDINATOR_LOAD_IN_PROGRESS"
+        assert Producer(client, "x").init(retry=False) == producer.end(COMMIT, retry=False) == loading
+        assert producer.add(("t", 0), retry=False) == {("t", 0): loading}
+        assert code(client.coordinator("x").call("ListTransactions")) == loading
+        assert producer.produce("t", "a", retry=False) == "NOT_ENOUGH_REPLICAS"
+        # Clients of TxnOffsetCommit v0 and v1 do not retry while a coordinator loads (KAFKA-7296).
+        assert client.committed("g", "t") == -1
+        senders = [producer.copy(protocol=TV1._replace(offset_commit=version)) for version in (1, 2)]
+        assert [sender.commit_offset("g", "t", 1, retry=False) for sender in senders] == ["COORDINATOR_NOT_AVAILABLE", loading]
 
 
 def test_kafkas_dump_tool_decodes_the_state_log(start_broker):

@@ -147,6 +147,18 @@ def test_batches_behind_an_unverified_first_batch_keep_their_order(broker, clien
     assert client.read(topic) == list("01234") * 3
 
 
+def test_a_later_batch_cannot_overtake_a_first_batch_that_failed_verification(client, name, topic):
+    """The retry of the first batch would otherwise be out of order for ever (KAFKA-14904)."""
+    producer = client.producer(name, TV1)
+    assert producer.produce(topic, "first") == "TRANSACTION_ABORTABLE"
+    producer.add((topic, 0))
+    assert producer.copy().produce(topic, "second", sequence=1) == "OUT_OF_ORDER_SEQUENCE_NUMBER"
+    for value in ("first", "second"):
+        producer.write(topic, value)
+    producer.finish(COMMIT)
+    assert client.read(topic) == ["first", "second"]
+
+
 def test_one_request_begins_the_transaction_in_several_partitions(client, wire, name, make_topic, protocol):
     topics, producer = [make_topic(), make_topic()], client.producer(name, protocol)
     if not protocol.is_tv2:

@@ -60,7 +60,7 @@ _LIBC = ctypes.CDLL(None)
 _PR_SET_PDEATHSIG = 1
 
 
-def _die_with_parent():
+def die_with_parent():
     """Makes the child exit with the thread that started it, so that a killed run leaves no brokers."""
     _LIBC.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
 
@@ -134,7 +134,7 @@ class Broker:
                 cwd=self.folder,
                 env={**clean_environment(), **self.environment},
                 start_new_session=True,
-                preexec_fn=_die_with_parent,
+                preexec_fn=die_with_parent,
             )
         return self
 

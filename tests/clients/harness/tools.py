@@ -5,6 +5,7 @@ import os
 import subprocess
 from pathlib import Path
 
+from .brokers import die_with_parent
 from .schema import libs_dir
 
 _CLASSES = {
@@ -139,7 +140,7 @@ def java_service(log, main, *arguments):
     """Runs a Java program, which appends its output to `log`, and kills it when the block ends."""
     command = java_command(main, *arguments, classes=os.environ["OTTLA_TEST_JAVA"])
     with open(log, "ab") as output:
-        process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=subprocess.STDOUT)
+        process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=subprocess.STDOUT, preexec_fn=die_with_parent)
     try:
         yield process
     finally:
