@@ -26,6 +26,9 @@ from world.network import PROXIED, Network, address
 
 TOPIC, PARTITIONS = "chaos-transactions", 4
 GROUPS = [group_of(client) for client in CLIENTS]
+# A process that is stuck for this many seconds is killed. Workers replace their clients after every timeout, so this
+# covers hangs inside client libraries and cannot hide a broker that keeps refusing a transactional id or a group.
+STUCK_TIMEOUT = 60
 
 
 class Transactions:
@@ -79,8 +82,9 @@ class Transactions:
 
     def finish(self):
         """Lets the load recover on a healthy cluster, stops it, and returns all findings."""
-        findings = [f"{group} committed nothing after all faults" for group in self._await_progress()]
-        findings += [f"the workers of {name} did not stop" for name in self.load.drain(self.timeout)]
+        findings = [f"{client} committed no transaction after all faults" for client in self._await_progress()]
+        for client in self.load.drain(STUCK_TIMEOUT):
+            self.world.note(f"the workers of {client} did not stop and were killed")
         self.world.note("transactional workers are done")
         findings += self._await_final_state()
         findings += self.load.stop() + self.proxy.errors
@@ -93,15 +97,24 @@ class Transactions:
         return TransactionHistory(load_events(self.folder.glob("*.jsonl")), final)
 
     def _await_progress(self):
-        """Returns the groups that do not consume and commit in time."""
+        """Returns the clients that do not consume and commit in time."""
 
         def stalled():
             recent = [one for one in self._history(FinalState()).transactions if one.began > self.calm_since]
-            return sorted(set(GROUPS) - {one.group for one in recent if one.is_acknowledged and one.reads})
+            working = {one.group for one in recent if one.is_acknowledged and one.reads}
+            return [client for client in CLIENTS if group_of(client) not in working]
 
-        with contextlib.suppress(AssertionError):
-            eventually(lambda: not stalled(), self.timeout, 0.5)
-        return stalled()
+        deadline = time.monotonic() + self.timeout
+        while True:
+            with contextlib.suppress(AssertionError):
+                eventually(lambda: not stalled(), STUCK_TIMEOUT, 0.5)
+            clients = stalled()
+            if not clients or time.monotonic() >= deadline:
+                return clients
+            for client in clients:
+                self.world.note(f"{client} commits no transaction and is restarted")
+                self.load.kill(self.load.programs[client])
+                self.load.start(client, keeps_ids=True)
 
     def _await_final_state(self):
         """Reads the brokers until nothing is open, unread or unreplicated, and returns the differences between disks.

@@ -68,10 +68,13 @@ class TransactionalLoad:
         program.process.wait()
 
     def drain(self, timeout):
-        """Stops all workers; returns the programs whose workers did not end in time."""
+        """Stops all workers; returns the clients whose workers did not end in time, and which were killed instead."""
         for program in self.programs.values():
             program.drain()
-        return [program.name for program in self.programs.values() if not program.prints("drained", timeout)]
+        stuck = [client for client, program in self.programs.items() if not program.prints("drained", timeout)]
+        for client in stuck:
+            self.kill(self.programs.pop(client))
+        return stuck
 
     def stop(self):
         """Kills all processes; returns the findings about those that had exited prematurely."""

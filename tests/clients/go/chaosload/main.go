@@ -112,8 +112,8 @@ func (w *worker) proceeds() bool {
 }
 
 func (w *worker) session() error {
-	// Cancelling the client's context also interrupts the calls that take no context.
 	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
 	watchdog := time.AfterFunc(2*timeout, cancel)
 	session := must(kgo.NewGroupTransactSession(w.options(
 		kgo.WithContext(ctx),
@@ -128,7 +128,10 @@ func (w *worker) session() error {
 		kgo.HeartbeatInterval(500*time.Millisecond),
 		kgo.RebalanceTimeout(2*timeout),
 	)...))
-	defer session.Close()
+	// The cancellation interrupts requests, but only Close fails the records for which ProduceSync waits.
+	closeSession := sync.OnceFunc(session.Close)
+	context.AfterFunc(ctx, closeSession)
+	defer closeSession()
 	for ctx.Err() == nil && w.proceeds() {
 		watchdog.Reset(2 * timeout)
 		if err := w.transact(ctx, session); err != nil {
