@@ -43,9 +43,12 @@ pub(super) struct Batcher<E: Exchange> {
     queues: Mutex<BTreeMap<BrokerId, Queue<E::Item>>>,
 }
 
+/// An item with the channel for its codes.
+type Submitted<I> = (I, oneshot::Sender<Vec<ErrorCode>>);
+
 #[derive(Debug)]
 struct Queue<I> {
-    waiting: VecDeque<(I, oneshot::Sender<Vec<ErrorCode>>)>,
+    waiting: VecDeque<Submitted<I>>,
     /// The tasks that send requests, of which each has at most one in flight.
     senders: usize,
 }
@@ -85,7 +88,7 @@ impl<E: Exchange> Batcher<E> {
     }
 
     /// Returns `None`, and retires the calling task, if nothing is waiting.
-    fn next_batch(&self, to: BrokerId) -> Option<Vec<(E::Item, oneshot::Sender<Vec<ErrorCode>>)>> {
+    fn next_batch(&self, to: BrokerId) -> Option<Vec<Submitted<E::Item>>> {
         let mut queues = self.queues.lock();
         let queue = queues.get_mut(&to)?;
         let (mut batch, mut partitions) = (Vec::new(), 0);

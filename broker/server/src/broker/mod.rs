@@ -6,7 +6,8 @@
 //! 3. Logs are loaded before the metadata that assigns their roles is applied.
 //! 4. Clients are served only after the controller has unfenced the broker.
 
-use crate::api::Admission;
+mod components;
+
 use crate::api::inter_broker::InterBrokerApi;
 use crate::api::services::Services;
 use crate::api::startup_gate::StartupGate;
@@ -15,46 +16,28 @@ use crate::authorization::Authorization;
 use crate::bootstrap::discovery::{self, BootstrapMode, FoundingState};
 use crate::bootstrap::error::StartError;
 use crate::bootstrap::{quorum, rack};
-use crate::cleaner::Cleaner;
 use crate::config::BrokerConfig;
 use crate::fetcher::ReplicaFetcherManager;
-use crate::groups::lag::LagMeter;
-use crate::groups::{GroupCoordinator, GroupMetrics};
 use crate::membership::identity::Identity;
 use crate::membership::lifecycle::Lifecycle;
 use crate::membership::registration::Registration;
-use crate::metadata::Metadata;
 use crate::network::{BindError, BoundListener, NetConfig, Server};
-use crate::observability::diagnostics::Diagnostics;
-use crate::observability::diagnostics::quorum::QuorumMonitor;
-use crate::observability::health::BrokerHealth;
 use crate::observability::http::{HttpServer, HttpState};
 use crate::observability::logging::{self, Banner, Levels};
 use crate::observability::metrics::{Metrics, MetricsOptions};
-use crate::process::clock::Clock;
 use crate::process::signals::StopSignals;
 use crate::process::{Host, memory};
-use crate::quotas::ClientUsage;
 use crate::replicas::Replicas;
-use crate::replicas::maintenance::{self, Inbox, Maintenance};
-use crate::replicas::move_dirs::DirMover;
-use crate::replicas::reporter::ReplicaReporter;
+use crate::replicas::maintenance;
 use crate::rpc::Peers;
 use crate::tls::Tls;
-use crate::transactions::{Dependencies, MarkerWriter, TransactionCoordinator};
-use ottla_core::diagnostics::ClusterEvents;
-use ottla_core::fetch_session::{self, Cache};
+use components::{Background, Base};
 use ottla_storage::{DirsError, DirsOptions, LogDirs};
-use ottla_types::broker_key;
-use parking_lot::Mutex;
 use std::io::Write;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
-
-/// A fetch session that has been idle for this long may be evicted by any new one.
-const SESSION_EVICTION_MS: u64 = 120_000;
 
 /// Runs a broker as this process, blocking until a stop signal or a fatal error.
 pub fn run(mut config: BrokerConfig) -> Result<(), StartError> {
@@ -249,149 +232,6 @@ impl Broker {
         };
         // A closed stdout is no reason to stop.
         let _ = std::io::stdout().write_all(format!("{}\n", logging::banner(&banner)).as_bytes());
-    }
-}
-
-/// The components that work without being asked by a request.
-struct Background {
-    cleaner: Arc<Cleaner>,
-    maintenance: Arc<Maintenance>,
-    tasks: JoinSet<()>,
-}
-
-/// The components that exist once the metadata node runs, from which the remaining ones are built.
-struct Base {
-    config: Arc<BrokerConfig>,
-    clock: Clock,
-    metrics: Arc<Metrics>,
-    peers: Arc<Peers>,
-    registration: Arc<Registration>,
-    replicas: Arc<Replicas>,
-    dirs: Arc<LogDirs>,
-    metadata: Arc<Metadata>,
-}
-
-impl Base {
-    fn services(
-        &self,
-        levels: Levels,
-        events: Arc<Mutex<ClusterEvents>>,
-        authorization: Arc<Authorization>,
-    ) -> Arc<Services> {
-        let Self { config, metrics, peers, registration, replicas, dirs, metadata, .. } = self;
-        let clock = self.clock;
-        let groups = GroupCoordinator::new(
-            config.clone(),
-            clock,
-            metadata.clone(),
-            registration.clone(),
-            replicas.clone(),
-        );
-        let markers = Arc::new(MarkerWriter {
-            clock,
-            metadata: metadata.clone(),
-            registration: registration.clone(),
-            replicas: replicas.clone(),
-            groups: groups.clone(),
-        });
-        let transactions = TransactionCoordinator::new(Dependencies {
-            config: config.clone(),
-            clock,
-            metadata: metadata.clone(),
-            registration: registration.clone(),
-            replicas: replicas.clone(),
-            peers: peers.clone(),
-            markers: markers.clone(),
-        });
-        let scraped = transactions.clone();
-        metrics.add_source(move |out| scraped.write_metrics(out));
-        let lag =
-            LagMeter { clock, metadata: metadata.clone(), replicas: replicas.clone(), peers: peers.clone() };
-        let group_metrics = GroupMetrics::new(config.clone(), metadata.clone(), groups.clone(), lag);
-        group_metrics.register(metrics);
-        let scraped = metadata.clone();
-        metrics.add_gauge("ottla_acls", "ACLs in the cluster.", move || scraped.image().acls().len() as f64);
-        let limits = fetch_session::CacheLimits {
-            slots: config.settings.get(broker_key!("max.incremental.fetch.session.cache.slots")),
-            partitions: config.memory.elements(),
-            eviction_ms: SESSION_EVICTION_MS,
-        };
-        Arc::new(Services {
-            config: config.clone(),
-            clock,
-            metadata: metadata.clone(),
-            registration: registration.clone(),
-            shutdown_clearance: Default::default(),
-            replicas: replicas.clone(),
-            dirs: dirs.clone(),
-            dir_mover: Arc::new(DirMover { clock, dirs: dirs.clone(), replicas: replicas.clone() }),
-            metrics: metrics.clone(),
-            diagnostics: Diagnostics::new(clock, metadata.clone(), replicas.clone(), groups.clone(), events),
-            quorum_monitor: Arc::new(QuorumMonitor {
-                config: config.clone(),
-                metadata: metadata.clone(),
-                peers: peers.clone(),
-                registration: registration.clone(),
-            }),
-            groups,
-            group_metrics,
-            markers,
-            transactions,
-            levels,
-            authorization,
-            fetch_sessions: Mutex::new(Cache::new(limits, rand::random())),
-            usage: ClientUsage::new(config.clone(), clock, metadata.clone(), metrics),
-            admission: Admission::new(&config.memory),
-            producer_ids: Default::default(),
-        })
-    }
-
-    fn health(&self, diagnostics: Arc<Diagnostics>) -> Arc<BrokerHealth> {
-        let health = Arc::new(BrokerHealth {
-            config: self.config.clone(),
-            metadata: self.metadata.clone(),
-            registration: self.registration.clone(),
-            replicas: self.replicas.clone(),
-            dirs: self.dirs.clone(),
-            diagnostics,
-        });
-        self.metrics.set_partition_source(health.clone());
-        let scraped = health.clone();
-        self.metrics.set_cluster_source(move || scraped.cluster_sample());
-        health
-    }
-
-    fn start_background(&self, services: &Services, inbox: Inbox, mut tasks: JoinSet<()>) -> Background {
-        let Self { config, registration, replicas, dirs, metadata, .. } = self;
-        let clock = self.clock;
-        let maintenance = Arc::new(Maintenance {
-            config: config.clone(),
-            clock,
-            replicas: replicas.clone(),
-            dirs: dirs.clone(),
-        });
-        maintenance.schedule(&mut tasks);
-        tasks.spawn(maintenance.clone().flush_on_demand(inbox.flush));
-
-        let reporter = Arc::new(ReplicaReporter {
-            clock,
-            metadata: metadata.clone(),
-            registration: registration.clone(),
-        });
-        tasks.spawn(reporter.clone().send_isr_changes(inbox.proposals));
-        tasks.spawn(reporter.send_assignments(inbox.locations, inbox.unconfirmed_locations));
-
-        let cleaner = Cleaner::new(config.clone(), clock, metadata.clone(), replicas.clone());
-        let scraped = cleaner.clone();
-        self.metrics.add_source(move |out| scraped.write_metrics(out));
-        tasks.spawn(cleaner.clone().run());
-
-        tasks.spawn(services.groups.clone().follow_metadata());
-        tasks.spawn(services.groups.clone().run_timers());
-        tasks.spawn(services.transactions.clone().run());
-        tasks.spawn(services.diagnostics.clone().run());
-        tasks.spawn(services.quorum_monitor.clone().run());
-        Background { cleaner, maintenance, tasks }
     }
 }
 

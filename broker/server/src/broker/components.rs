@@ -1,0 +1,187 @@
+//! Builds the components that depend on the metadata node, and starts their background tasks.
+
+use crate::api::Admission;
+use crate::api::services::Services;
+use crate::authorization::Authorization;
+use crate::cleaner::Cleaner;
+use crate::config::BrokerConfig;
+use crate::groups::lag::LagMeter;
+use crate::groups::{GroupCoordinator, GroupMetrics};
+use crate::membership::registration::Registration;
+use crate::metadata::Metadata;
+use crate::observability::diagnostics::Diagnostics;
+use crate::observability::diagnostics::quorum::QuorumMonitor;
+use crate::observability::health::BrokerHealth;
+use crate::observability::logging::Levels;
+use crate::observability::metrics::Metrics;
+use crate::process::clock::Clock;
+use crate::quotas::ClientUsage;
+use crate::replicas::Replicas;
+use crate::replicas::maintenance::{Inbox, Maintenance};
+use crate::replicas::move_dirs::DirMover;
+use crate::replicas::reporter::ReplicaReporter;
+use crate::rpc::Peers;
+use crate::transactions::{Dependencies, MarkerWriter, TransactionCoordinator};
+use ottla_core::diagnostics::ClusterEvents;
+use ottla_core::fetch_session::{self, Cache};
+use ottla_storage::LogDirs;
+use ottla_types::broker_key;
+use parking_lot::Mutex;
+use std::sync::Arc;
+use tokio::task::JoinSet;
+
+/// A fetch session that has been idle for this long may be evicted by any new one.
+const SESSION_EVICTION_MS: u64 = 120_000;
+
+/// The components that work without being asked by a request.
+pub(super) struct Background {
+    pub cleaner: Arc<Cleaner>,
+    pub maintenance: Arc<Maintenance>,
+    pub tasks: JoinSet<()>,
+}
+
+/// The components that exist once the metadata node runs, from which the remaining ones are built.
+pub(super) struct Base {
+    pub config: Arc<BrokerConfig>,
+    pub clock: Clock,
+    pub metrics: Arc<Metrics>,
+    pub peers: Arc<Peers>,
+    pub registration: Arc<Registration>,
+    pub replicas: Arc<Replicas>,
+    pub dirs: Arc<LogDirs>,
+    pub metadata: Arc<Metadata>,
+}
+
+impl Base {
+    pub fn services(
+        &self,
+        levels: Levels,
+        events: Arc<Mutex<ClusterEvents>>,
+        authorization: Arc<Authorization>,
+    ) -> Arc<Services> {
+        let Self { config, metrics, peers, registration, replicas, dirs, metadata, .. } = self;
+        let clock = self.clock;
+        let groups = GroupCoordinator::new(
+            config.clone(),
+            clock,
+            metadata.clone(),
+            registration.clone(),
+            replicas.clone(),
+        );
+        let (markers, transactions) = self.transactions(groups.clone());
+        let lag =
+            LagMeter { clock, metadata: metadata.clone(), replicas: replicas.clone(), peers: peers.clone() };
+        let group_metrics = GroupMetrics::new(config.clone(), metadata.clone(), groups.clone(), lag);
+        group_metrics.register(metrics);
+        let scraped = metadata.clone();
+        metrics.add_gauge("ottla_acls", "ACLs in the cluster.", move || scraped.image().acls().len() as f64);
+        let limits = fetch_session::CacheLimits {
+            slots: config.settings.get(broker_key!("max.incremental.fetch.session.cache.slots")),
+            partitions: config.memory.elements(),
+            eviction_ms: SESSION_EVICTION_MS,
+        };
+        Arc::new(Services {
+            config: config.clone(),
+            clock,
+            metadata: metadata.clone(),
+            registration: registration.clone(),
+            shutdown_clearance: Default::default(),
+            replicas: replicas.clone(),
+            dirs: dirs.clone(),
+            dir_mover: Arc::new(DirMover { clock, dirs: dirs.clone(), replicas: replicas.clone() }),
+            metrics: metrics.clone(),
+            diagnostics: Diagnostics::new(clock, metadata.clone(), replicas.clone(), groups.clone(), events),
+            quorum_monitor: Arc::new(QuorumMonitor {
+                config: config.clone(),
+                metadata: metadata.clone(),
+                peers: peers.clone(),
+                registration: registration.clone(),
+            }),
+            groups,
+            group_metrics,
+            markers,
+            transactions,
+            levels,
+            authorization,
+            fetch_sessions: Mutex::new(Cache::new(limits, rand::random())),
+            usage: ClientUsage::new(config.clone(), clock, metadata.clone(), metrics),
+            admission: Admission::new(&config.memory),
+            producer_ids: Default::default(),
+        })
+    }
+
+    fn transactions(
+        &self,
+        groups: Arc<GroupCoordinator>,
+    ) -> (Arc<MarkerWriter>, Arc<TransactionCoordinator>) {
+        let Self { config, metrics, peers, registration, replicas, metadata, .. } = self;
+        let clock = self.clock;
+        let markers = Arc::new(MarkerWriter {
+            clock,
+            metadata: metadata.clone(),
+            registration: registration.clone(),
+            replicas: replicas.clone(),
+            groups,
+        });
+        let transactions = TransactionCoordinator::new(Dependencies {
+            config: config.clone(),
+            clock,
+            metadata: metadata.clone(),
+            registration: registration.clone(),
+            replicas: replicas.clone(),
+            peers: peers.clone(),
+            markers: markers.clone(),
+        });
+        let scraped = transactions.clone();
+        metrics.add_source(move |out| scraped.write_metrics(out));
+        (markers, transactions)
+    }
+
+    pub fn health(&self, diagnostics: Arc<Diagnostics>) -> Arc<BrokerHealth> {
+        let health = Arc::new(BrokerHealth {
+            config: self.config.clone(),
+            metadata: self.metadata.clone(),
+            registration: self.registration.clone(),
+            replicas: self.replicas.clone(),
+            dirs: self.dirs.clone(),
+            diagnostics,
+        });
+        self.metrics.set_partition_source(health.clone());
+        let scraped = health.clone();
+        self.metrics.set_cluster_source(move || scraped.cluster_sample());
+        health
+    }
+
+    pub fn start_background(&self, services: &Services, inbox: Inbox, mut tasks: JoinSet<()>) -> Background {
+        let Self { config, registration, replicas, dirs, metadata, .. } = self;
+        let clock = self.clock;
+        let maintenance = Arc::new(Maintenance {
+            config: config.clone(),
+            clock,
+            replicas: replicas.clone(),
+            dirs: dirs.clone(),
+        });
+        maintenance.schedule(&mut tasks);
+        tasks.spawn(maintenance.clone().flush_on_demand(inbox.flush));
+
+        let reporter = Arc::new(ReplicaReporter {
+            clock,
+            metadata: metadata.clone(),
+            registration: registration.clone(),
+        });
+        tasks.spawn(reporter.clone().send_isr_changes(inbox.proposals));
+        tasks.spawn(reporter.send_assignments(inbox.locations, inbox.unconfirmed_locations));
+
+        let cleaner = Cleaner::new(config.clone(), clock, metadata.clone(), replicas.clone());
+        let scraped = cleaner.clone();
+        self.metrics.add_source(move |out| scraped.write_metrics(out));
+        tasks.spawn(cleaner.clone().run());
+
+        tasks.spawn(services.groups.clone().follow_metadata());
+        tasks.spawn(services.groups.clone().run_timers());
+        tasks.spawn(services.transactions.clone().run());
+        tasks.spawn(services.diagnostics.clone().run());
+        tasks.spawn(services.quorum_monitor.clone().run());
+        Background { cleaner, maintenance, tasks }
+    }
+}
