@@ -38,7 +38,7 @@ def test_leader_epoch_and_metadata_round_trip(wire, group, topic):  # noqa: F811
     assert code(commit(wire, group, topic, 3, metadata="é" * 4096)) == "NONE"
     found = committed(wire, group, topic)
     assert (found["CommittedLeaderEpoch"], found["Metadata"]) == (0, "é" * 4096)
-    assert error_name(commit(wire, group, topic, 4, metadata="é" * 4097)["ErrorCode"]) == "error 12"
+    assert error_name(commit(wire, group, topic, 4, metadata="é" * 4097)["ErrorCode"]) == "OFFSET_METADATA_TOO_LARGE"
     assert committed(wire, group, topic)["CommittedOffset"] == 3
 
 

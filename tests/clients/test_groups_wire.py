@@ -218,7 +218,7 @@ def test_commits_are_fenced_by_generation_and_member(wire, group, topic):
 
 
 def test_large_metadata_and_unknown_topics_are_refused(wire, group, topic, name):
-    assert error_name(commit(wire, group, topic, 1, metadata="x" * 5000)["ErrorCode"]) == "error 12"
+    assert error_name(commit(wire, group, topic, 1, metadata="x" * 5000)["ErrorCode"]) == "OFFSET_METADATA_TOO_LARGE"
     assert code(commit(wire, group, f"{name}-none", 1)) == "UNKNOWN_TOPIC_OR_PARTITION"
 
 
@@ -345,7 +345,7 @@ def test_a_regular_expression_subscribes(wire, group, make_topic, name):
     bad = beat(
         wire, f"{group}-x", str(uuid.uuid4()), 0, SubscribedTopicRegex="(", TopicPartitions=[], RebalanceTimeoutMs=10_000
     )
-    assert error_name(bad["ErrorCode"]) == "error 128"
+    assert error_name(bad["ErrorCode"]) == "INVALID_REGULAR_EXPRESSION"
 
 
 @pytest.mark.timeout(120)
