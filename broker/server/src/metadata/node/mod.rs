@@ -423,7 +423,9 @@ impl Running {
             return;
         }
         let now = self.node.clock.now_ms();
-        self.controller = Some(Controller::new(self.node.image.clone(), now, self.node.rules.clone()));
+        // With the seed of an earlier term, a new topic would get the id of one that was deleted since.
+        let config = ControllerConfig { seed: rand::random(), ..self.node.rules.clone() };
+        self.controller = Some(Controller::new(self.node.image.clone(), now, config));
         self.node.leader.send_modify(|leader| leader.is_local = true);
         self.plan_due = true;
         let down = self.node.image.brokers().keys().filter(|id| self.node.transport.is_down(**id));
