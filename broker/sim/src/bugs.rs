@@ -36,4 +36,10 @@ pub const BUGS: &[(&str, Profile)] = &[
     ("respond-to-group-before-replication", Groups),
     ("ignore-generation", Groups),
     ("produce-keeps-budget", Overload),
+    ("ignore-marker-epoch", Transactions),
+    ("reuse-verification-guard", Transactions),
+    ("respond-to-transaction-before-replication", Transactions),
+    ("send-markers-before-replication", Transactions),
+    ("skip-markers-at-group-load", Transactions),
+    ("skip-markers-at-transaction-load", Transactions),
 ];

@@ -1,5 +1,8 @@
 //! The history of a run, recorded outside of the brokers so that no fault can erase it.
 
+use crate::invariants::transactions::atomicity::Transactions;
+use crate::invariants::transactions::coordinator::Decisions;
+use crate::invariants::transactions::isolation::PartitionTransactions;
 use crate::records::{Record, RecordId};
 use ottla_core::metadata::{Image, StaticSettings};
 use ottla_storage::LogHandle;
@@ -25,6 +28,8 @@ pub struct History {
     pub decommissioned: Vec<BrokerId>,
     /// The leader and the follower of the latest open proposal to expand an ISR.
     pub isr_expansion: Option<(BrokerId, BrokerId)>,
+    pub transactions: Transactions,
+    pub decisions: Decisions,
     pub consumed_records: u64,
     pub offset_commits: u64,
 }
@@ -46,6 +51,7 @@ pub struct PartitionHistory {
     pub weakly_acked: Vec<(Offset, RecordId)>,
     /// After a blackout, the log end offset that the next leader must have.
     pub must_survive: Option<Offset>,
+    pub transactions: PartitionTransactions,
 }
 
 #[derive(Debug, Default)]

@@ -1,5 +1,6 @@
 //! Derives the cluster, the workload and the faults of a run from its seed.
 
+use crate::system::now_ms;
 use clap::ValueEnum;
 use rand::{random_bool, random_range};
 use std::ops::Range;
@@ -11,12 +12,23 @@ pub const WORKLOAD_END_MS: u64 = 35_000;
 /// The cluster must have recovered by this time.
 pub const DEADLINE_MS: u64 = 70_000;
 
+/// Whether clients and brokers may still misbehave.
+pub fn is_before_recovery() -> bool {
+    now_ms() < FAULT_PHASE_MS.end
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fault {
     /// The process is killed and the page cache survives.
     Kill,
     KillLeader,
     KillController,
+    /// The next transaction coordinator that commits a decision is killed before it can complete it.
+    KillCoordinator,
+    /// As `KillCoordinator`, but the broker is separated from the others and keeps running.
+    IsolateCoordinator,
+    /// As `KillCoordinator`, but the broker only stops receiving metadata, and so misses its replacement.
+    DelayCoordinatorMetadata,
     /// The process is killed in the middle of one of its next disk operations.
     KillDuringWrite,
     /// A controlled shutdown under a restart permit.
@@ -54,6 +66,8 @@ pub enum Fault {
     Isolate,
     DelayMetadata,
     DelayControllerRequests,
+    /// Verifications and markers overtake each other.
+    DelayTransactionRequests,
     Jitter,
     JitterAndResets,
     /// The wall clock jumps forward or back by up to two hours.
@@ -71,6 +85,9 @@ pub enum Operation {
     ElectPreferredLeaders,
     ChangeMinInsyncReplicas,
     ToggleFlush,
+    ChangeTransactionVersion,
+    /// Hands a partition of `__transaction_state` to another of its replicas.
+    MoveTransactionCoordinator,
     Drain,
     /// Drains and removes the last broker, down to three.
     Decommission,
@@ -96,6 +113,7 @@ pub enum Profile {
     Overload,
     LargeTopics,
     Latency,
+    Transactions,
 }
 
 impl Profile {
@@ -138,6 +156,12 @@ impl Profile {
             Self::Overload => (vec![PartitionFromLeader], 2_000..6_000),
             Self::LargeTopics => (vec![], seldom),
             Self::Latency => (vec![Jitter], seldom),
+            Self::Transactions => ([
+                vec![KillCoordinator, DelayTransactionRequests, DelayTransactionRequests],
+                subset(&[IsolateCoordinator], 0.5),
+                vec![DelayCoordinatorMetadata; 3],
+                subset(&mixed, 0.1),
+            ].concat(), seldom),
         }
     }
 
@@ -157,6 +181,7 @@ impl Profile {
             }
             Self::LargeTopics => vec![CreateLargeTopic, ToggleFlush],
             Self::Latency => vec![ToggleFlush, Reassign, ElectPreferredLeaders],
+            Self::Transactions => [subset(&routine, 0.3), vec![MoveTransactionCoordinator; 2]].concat(),
             Self::Power | Self::Network | Self::Groups | Self::Disks | Self::Blackout | Self::Overload => {
                 vec![]
             }
@@ -175,6 +200,9 @@ impl Profile {
         if self == Self::Overload {
             let large = |acks| ProducerConfig { record_bytes: 50_000, max_pause_ms: 3_000, ..plain(acks) };
             return vec![large(-1), large(-1), large(1)];
+        }
+        if self == Self::Transactions {
+            return vec![ProducerConfig { is_idempotent: true, ..plain(-1) }];
         }
         // A blackout may lose committed records, which leaves gaps in a producer's sequence.
         let safe = ProducerConfig { is_idempotent: self != Self::Blackout, ..plain(-1) };
@@ -215,6 +243,8 @@ pub struct Scenario {
     pub has_consumers: bool,
     /// Whether a classic group and a KIP-848 group consume the main topic.
     pub has_groups: bool,
+    /// Whether transactional members consume and produce, and `read_committed` consumers read their output.
+    pub has_transactions: bool,
     pub operations: Vec<Operation>,
     pub faults: Vec<Fault>,
     pub fault_interval_ms: Range<u64>,
@@ -224,6 +254,12 @@ impl Scenario {
     pub fn random(profile: Profile) -> Self {
         use Profile::*;
         let (faults, fault_interval_ms) = profile.faults();
+        // Transactions are not atomic if a blackout loses committed records.
+        let has_transactions = profile == Transactions
+            || !matches!(profile, Blackout | Overload | LargeTopics) && random_bool(0.25);
+        let mut operations = profile.operations();
+        operations
+            .extend((has_transactions && random_bool(0.5)).then_some(Operation::ChangeTransactionVersion));
         Self {
             profile,
             brokers: if profile == Scaling || random_bool(0.25) { 5 } else { 3 },
@@ -232,6 +268,7 @@ impl Scenario {
                 Overload => 1,
                 // The flush journal is used only if several logs are flushed together.
                 Power => random_range(4..12),
+                _ if has_transactions => random_range(2..5),
                 _ => random_range(1..5),
             },
             min_insync_replicas: if profile == Blackout { random_range(1..4) } else { 2 },
@@ -240,7 +277,8 @@ impl Scenario {
             producers: profile.producers(),
             has_consumers: profile != Blackout,
             has_groups: profile == Groups || !matches!(profile, Blackout | Overload) && random_bool(0.3),
-            operations: profile.operations(),
+            has_transactions,
+            operations,
             faults,
             fault_interval_ms,
         }

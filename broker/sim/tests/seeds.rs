@@ -23,25 +23,29 @@ fn the_first_seeds_pass() {
     let (report, _) = simulate(&format!("--seeds {count}"));
     assert!(report.lines().all(|line| field(line, "consumed") != Some(0) || line.contains("Blackout")));
     assert!(report.lines().any(|line| field(line, "commits") > Some(0)));
+    let has_both_outcomes = |line| {
+        field(line, "committed_transactions") > Some(0) && field(line, "aborted_transactions") > Some(0)
+    };
+    assert!(report.lines().filter(|line| line.contains("=Transactions")).all(has_both_outcomes), "{report}");
 }
 
 #[test]
 #[ignore = "needs --profile sim"]
 fn new_seeds_pass() {
     let first = std::env::var("OTTLA_TEST_SEED").unwrap_or_else(|_| rand::random::<u32>().to_string());
-    simulate(&format!("--seeds 15 --from {first}"));
+    simulate(&format!("--seeds 16 --from {first}"));
 }
 
 #[test]
 #[ignore = "needs --profile sim"]
 fn the_same_seed_gives_the_same_trace_at_any_log_level() {
-    for seed in [2, 3, 6] {
+    for seed in [2, 3, 6, 15] {
         let [first, second] = [(); 2].map(|()| simulate(&format!("--seed {seed} --log debug")));
         assert!(first.1.len() > 10_000, "the log has only {} bytes", first.1.len());
         assert!(first == second, "seed {seed} gives two traces");
         assert_eq!(first.0, simulate(&format!("--seed {seed} --log off")).0);
     }
-    let [first, second] = [3, 18].map(|seed| simulate(&format!("--seed {seed}")).0);
+    let [first, second] = [3, 19].map(|seed| simulate(&format!("--seed {seed}")).0);
     assert_ne!(first.split("trace=").last(), second.split("trace=").last());
 }
 

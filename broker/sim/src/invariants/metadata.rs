@@ -11,6 +11,14 @@ pub fn one_controller_per_term(history: &mut History, leadership: &Leadership) {
     assert_eq!(first, controller, "two controllers were elected in term {term}");
 }
 
+/// A broker that missed the deletion would take the old topic's logs for those of the new one.
+pub fn topic_ids_are_new(history: &History, after: &Image) {
+    for topic in after.topics().values().filter(|topic| history.image.topic(topic.id).is_none()) {
+        let is_reused = history.images.range(..after.offset()).any(|(_, old)| old.topic(topic.id).is_some());
+        assert!(!is_reused, "{} has the id of a deleted topic", topic.name);
+    }
+}
+
 pub fn snapshot_reproduces(image: &Image) {
     let restored = Image::from_snapshot(image.to_snapshot());
     assert!(

@@ -11,9 +11,10 @@ mod leadership;
 mod metadata;
 mod permits;
 pub mod recovery;
+pub mod transactions;
 
 use crate::history::History;
-use crate::records;
+use crate::records::{self, RecordId};
 use crate::scenario::Profile;
 use ottla_core::metadata::Image;
 use ottla_server::probe::Event;
@@ -31,18 +32,24 @@ pub fn observe(history: &mut History, profile: Profile, broker: BrokerId, event:
         Event::ReplicaLog { id, log: Some(log) } => _ = state.logs.insert(id, log.clone()),
         Event::ReplicaLog { id, log: None } => _ = state.logs.remove(&id),
         Event::Appended { id, epoch, base_offset, batch } => {
-            let records = (base_offset..).zip(records::parse_batch(batch));
-            history
-                .partition(id)
-                .appended
-                .extend(records.map(|(offset, record)| ((epoch, offset), record.id)));
+            for (offset, record) in (base_offset..).zip(records::parse_batch(batch)) {
+                history.partition(id).appended.insert((epoch, offset), record.id);
+                if let RecordId::Marker { producer, outcome, .. } = record.id {
+                    history.decisions.is_replicated(producer, outcome, "a marker");
+                }
+            }
         }
         Event::LeaderUpdated { id, leader } => {
             if let Some(joining) = leader.maximal_isr().nth(leader.isr().len()) {
                 history.isr_expansion = Some((broker, joining));
             }
+            let known = history.partition(id).committed.len();
             if leadership::observe(history, broker, id, leader) {
                 copies::electable_replicas_are_complete(history, id);
+                for index in known..history.partition(id).committed.len() {
+                    let (record, _) = history.partition(id).committed[index];
+                    transactions::observe_committed(history, broker, id, record);
+                }
             }
         }
         Event::FollowerFetched { fetch_epoch, leader } => {
@@ -62,6 +69,7 @@ fn observe_image(history: &mut History, profile: Profile, image: &Image) {
     metadata::snapshot_reproduces(image);
     metadata::isr_is_consistent(image);
     if image.offset() > history.image.offset() {
+        metadata::topic_ids_are_new(history, image);
         let before = std::mem::replace(&mut history.image, image.clone());
         metadata::changes_are_valid(&before, image);
         permits::check(&before, image);

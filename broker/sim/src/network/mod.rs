@@ -43,11 +43,16 @@ pub struct NetworkFaults {
     pub resets: u64,
     /// Controller requests and responses are delayed past their timeouts.
     pub controller_delays: u64,
+    /// Some AddPartitionsToTxn and WriteTxnMarkers requests and responses are delayed.
+    pub transaction_delays: u64,
 }
 
 impl NetworkFaults {
     fn delivery_ms(&self, to: HostId, api_key: Option<i16>) -> u64 {
         let now = now_ms();
+        let is_of_transaction = [ApiKey::AddPartitionsToTxn, ApiKey::WriteTxnMarkers]
+            .iter()
+            .any(|key| api_key == Some(key.code()));
         if api_key == Some(ApiKey::PeerQuorum.code())
             && let Some(&until) = self.metadata_delays.get(&to)
         {
@@ -57,7 +62,9 @@ impl NetworkFaults {
             && random_bool(0.4)
         {
             now + random_range(1..3_000)
-        } else if now < self.jitter && random_bool(0.05) {
+        } else if now < self.jitter && random_bool(0.05)
+            || now < self.transaction_delays && is_of_transaction && random_bool(0.3)
+        {
             now + random_range(1..300)
         } else {
             now + random_range(1..3)

@@ -2,19 +2,18 @@
 //!
 //! Requests may fail or time out at any point. Each decision is therefore based on the committed metadata.
 
-use super::session::{MAIN_TOPIC, client_options, sleep_ms};
+use super::session::{LARGE_TOPIC_PREFIX, MAIN_TOPIC, client_options, sleep_ms};
 use crate::history::{SharedHistory, topic_setting};
 use crate::network::address;
 use crate::scenario::{FAULT_PHASE_MS, Operation, Scenario};
 use crate::system::now_ms;
 use ottla_client::{Admin, AlterOp, Client, ConfigResource, NewTopic, PermitRequest, ResourceKind};
+use ottla_core::metadata::feature::TRANSACTION_VERSION;
 use ottla_core::metadata::{Image, MIN_INSYNC_REPLICAS};
-use ottla_types::{BrokerId, TopicPartition};
+use ottla_types::{BrokerId, TRANSACTIONS_TOPIC, TopicPartition};
 use rand::seq::{IndexedRandom, IteratorRandom, SliceRandom};
 use rand::{random_bool, random_range, rng};
 
-/// Topics with this prefix have many partitions and no clients.
-pub const LARGE_TOPIC_PREFIX: &str = "large";
 const TEMPORARY_TOPIC_PREFIX: &str = "temporary";
 const MAX_PARTITIONS: usize = 6;
 
@@ -78,6 +77,15 @@ impl Administrator {
             Operation::ToggleFlush => {
                 let value = (topic_setting(&image, MAIN_TOPIC, "flush.messages") != 1).then_some(1);
                 configure(&admin, ConfigResource::topic(MAIN_TOPIC), "flush.messages", value).await;
+            }
+            Operation::ChangeTransactionVersion => {
+                let level = if random_bool(0.5) { 2 } else { random_range(0..2) };
+                let is_downgrade = i32::from(level) < image.feature(TRANSACTION_VERSION);
+                admin.update_features(&[(TRANSACTION_VERSION.to_owned(), level)], is_downgrade).await.ok()?;
+            }
+            Operation::MoveTransactionCoordinator => {
+                admin.reassign(&[next_preferred_leader(&image, TRANSACTIONS_TOPIC)?]).await.ok()?;
+                _ = admin.elect_leaders(None, false).await;
             }
             Operation::Drain => {
                 self.drain(broker).await;
@@ -201,6 +209,13 @@ fn random_reassignment(image: &Image, replicas: usize) -> Option<Move> {
     let target = brokers.get(..replicas)?.to_vec();
     let is_cancelled = partition.is_reassigning() && random_bool(0.4);
     Some((TopicPartition::new(&*topic.name, index), (!is_cancelled).then_some(target)))
+}
+
+fn next_preferred_leader(image: &Image, topic: &str) -> Option<Move> {
+    let (index, partition) = (0..).zip(&image.topic_by_name(topic)?.partitions).choose(&mut rng())?;
+    let mut replicas: Vec<i32> = partition.replicas.iter().map(|replica| replica.0).collect();
+    replicas.rotate_left(1);
+    (!partition.is_reassigning()).then(|| (TopicPartition::new(topic, index), Some(replicas)))
 }
 
 fn moves_off(image: &Image, broker: BrokerId) -> Vec<Move> {

@@ -5,15 +5,18 @@ mod consumer;
 mod group;
 mod producer;
 mod session;
+mod transactions;
 
 use crate::history::SharedHistory;
-use crate::scenario::{DEADLINE_MS, Scenario, WORKLOAD_END_MS};
+use crate::scenario::{DEADLINE_MS, Scenario, WORKLOAD_END_MS, is_before_recovery};
 use crate::system::now_ms;
-use admin::{Administrator, LARGE_TOPIC_PREFIX};
-use ottla_types::{TopicIdPartition, is_internal_topic};
+use admin::Administrator;
+use consumer::Isolation;
+use ottla_types::TopicIdPartition;
+use rand::{random_bool, random_range};
 use session::{MAIN_TOPIC, Session, Target, sleep_ms};
 use std::collections::BTreeMap;
-use tokio::task::JoinSet;
+use tokio::task::{AbortHandle, JoinSet};
 
 /// Runs until every record is acknowledged, consumed and committed by each group.
 pub async fn run(scenario: Scenario, history: SharedHistory) {
@@ -25,23 +28,28 @@ pub async fn run(scenario: Scenario, history: SharedHistory) {
     }
     let administrator = tokio::spawn(administrator.run());
     let groups = if scenario.has_groups { group::start(&session) } else { Vec::new() };
+    let members =
+        scenario.has_transactions.then(|| tokio::spawn(transactions::run(session.fork())).abort_handle());
 
     let mut partitions: BTreeMap<TopicIdPartition, JoinSet<()>> = BTreeMap::new();
     loop {
         let image = history.lock().image.clone();
         // Dropping its set aborts the clients of a deleted partition.
         partitions.retain(|id, _| image.partition(*id).is_some());
-        let topics = image
-            .topics()
-            .values()
-            .filter(|topic| !is_internal_topic(&topic.name) && !topic.name.starts_with(LARGE_TOPIC_PREFIX));
-        for target in topics.flat_map(|topic| Target::all_of(topic)) {
-            let tasks = partitions
-                .entry(target.id)
-                .or_insert_with(|| JoinSet::from_iter([exercise(scenario.clone(), session.fork(), target)]));
+        for target in Target::all(&image) {
+            let tasks = partitions.entry(target.id).or_insert_with(|| {
+                let mut tasks =
+                    JoinSet::from_iter([exercise(scenario.clone(), session.fork(), target.clone())]);
+                if let Some(members) = &members {
+                    tasks.spawn(read_committed(session.fork(), target, members.clone()));
+                }
+                tasks
+            });
             tasks.try_join_next();
         }
-        let unfinished = if let Some((id, _)) = partitions.iter().find(|(_, tasks)| !tasks.is_empty()) {
+        let unfinished = if members.as_ref().is_some_and(|members| !members.is_finished()) {
+            "a transactional member".to_owned()
+        } else if let Some((id, _)) = partitions.iter().find(|(_, tasks)| !tasks.is_empty()) {
             format!("the clients of {}", history.lock().name(*id))
         } else if let Some(group) = groups.iter().find(|group| !group.is_caught_up(&mut history.lock())) {
             format!("group {}", group.id)
@@ -64,9 +72,22 @@ async fn exercise(scenario: Scenario, mut session: Session, target: Target) {
     while scenario.has_consumers
         && (!producers.is_empty() || position < session.history.lock().partition(target.id).committed_end())
     {
-        consumer::fetch(&mut session, &target, &mut position, 500).await;
-        sleep_ms(rand::random_range(1..100)).await;
+        consumer::fetch(&mut session, &target, &mut position, Isolation::ReadUncommitted, 500).await;
+        sleep_ms(random_range(1..100)).await;
         while producers.try_join_next().is_some() {}
     }
     producers.join_all().await;
+}
+
+/// Reads one partition until the transactional `members` have finished and all its records are stable.
+async fn read_committed(mut session: Session, target: Target, members: AbortHandle) {
+    let mut position = 0;
+    while !members.is_finished() || position < session.history.lock().partition(target.id).committed_end() {
+        // Reading again exercises the transaction indexes of older segments and of new leaders.
+        if is_before_recovery() && random_bool(0.03) {
+            position -= random_range(0..=position.min(300));
+        }
+        consumer::fetch(&mut session, &target, &mut position, Isolation::ReadCommitted, 500).await;
+        sleep_ms(random_range(1..200)).await;
+    }
 }

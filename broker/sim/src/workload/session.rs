@@ -1,17 +1,22 @@
-//! The connections of one client, and the leaders that it has learned from Metadata responses.
+//! The connections of one client, and the leaders and coordinators that it has found.
 
 use crate::history::SharedHistory;
 use crate::network::address;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
-use kafka_protocol::messages::{MetadataRequest, TopicName};
+use kafka_protocol::messages::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
+use kafka_protocol::messages::{FindCoordinatorRequest, MetadataRequest, OffsetFetchRequest, TopicName};
+use kafka_protocol::protocol::StrBytes;
 use ottla_client::{ClientOptions, Connection};
-use ottla_core::metadata::TopicImage;
-use ottla_types::TopicIdPartition;
+use ottla_core::coordinator::partition_for;
+use ottla_core::metadata::{Image, TopicImage};
+use ottla_types::{ErrorCode, OFFSETS_TOPIC, Offset, TopicIdPartition, is_internal_topic};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The topic that exists throughout a run.
 pub const MAIN_TOPIC: &str = "main";
+/// Topics with this prefix have many partitions and no clients.
+pub const LARGE_TOPIC_PREFIX: &str = "large";
 
 pub async fn sleep_ms(ms: u64) {
     tokio::time::sleep(Duration::from_millis(ms)).await;
@@ -27,6 +32,21 @@ pub fn client_options() -> ClientOptions {
     }
 }
 
+pub fn check(error_code: i16) -> Result<(), ErrorCode> {
+    if error_code == 0 { Ok(()) } else { Err(ErrorCode::from_code(error_code)) }
+}
+
+pub fn disconnected(_: ottla_client::ClientError) -> ErrorCode {
+    ErrorCode::NetworkException
+}
+
+/// The key type of a FindCoordinator request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum CoordinatorType {
+    Group = 0,
+    Transaction = 1,
+}
+
 /// A partition that clients use.
 #[derive(Debug, Clone)]
 pub struct Target {
@@ -35,11 +55,52 @@ pub struct Target {
 }
 
 impl Target {
-    pub fn all_of(topic: &TopicImage) -> Vec<Self> {
+    pub fn all(image: &Image) -> Vec<Self> {
+        let has_clients = |name: &str| !is_internal_topic(name) && !name.starts_with(LARGE_TOPIC_PREFIX);
+        let topics = image.topics().values().filter(|topic| has_clients(&topic.name));
+        topics.flat_map(|topic| Self::all_of(topic)).collect()
+    }
+
+    pub fn main(image: &Image) -> Vec<Self> {
+        Self::all_of(image.topic_by_name(MAIN_TOPIC).expect("the main topic is never deleted"))
+    }
+
+    fn all_of(topic: &TopicImage) -> Vec<Self> {
         let name = TopicName(topic.name.to_string().into());
         let ids = (0..topic.partitions.len() as i32)
             .map(|partition| TopicIdPartition { topic_id: topic.id, partition });
         ids.map(|id| Self { id, topic: name.clone() }).collect()
+    }
+
+    /// Groups the entries of a request by topic. Each group comes with one of its targets.
+    pub fn by_topic<'a, T>(
+        entries: impl Iterator<Item = (&'a Self, T)>,
+    ) -> impl Iterator<Item = (&'a Self, Vec<T>)> {
+        let mut topics = BTreeMap::new();
+        for (target, entry) in entries {
+            topics.entry(&target.topic).or_insert((target, Vec::new())).1.push(entry);
+        }
+        topics.into_values()
+    }
+
+    /// Returns the group's committed offset, or -1 if it has none.
+    pub async fn fetch_offset(
+        &self,
+        coordinator: &Connection,
+        group: StrBytes,
+        require_stable: bool,
+    ) -> Result<Offset, ErrorCode> {
+        let topic = OffsetFetchRequestTopics::default()
+            .with_name(self.topic.clone())
+            .with_partition_indexes(vec![self.id.partition]);
+        let group =
+            OffsetFetchRequestGroup::default().with_group_id(group.into()).with_topics(Some(vec![topic]));
+        let request =
+            OffsetFetchRequest::default().with_groups(vec![group]).with_require_stable(require_stable);
+        let response = coordinator.send(request).await.map_err(disconnected)?;
+        check(response.groups[0].error_code)?;
+        let fetched = &response.groups[0].topics[0].partitions[0];
+        check(fetched.error_code).map(|()| fetched.committed_offset)
     }
 }
 
@@ -50,6 +111,8 @@ pub struct Session {
     leaders: BTreeMap<TopicIdPartition, i32>,
     /// The newest leader epoch of each partition. Older metadata is ignored (KIP-320).
     epochs: BTreeMap<TopicIdPartition, i32>,
+    /// A client has at most one group and one transactional id.
+    coordinators: BTreeMap<CoordinatorType, i32>,
 }
 
 impl Session {
@@ -60,6 +123,7 @@ impl Session {
             connections: BTreeMap::new(),
             leaders: BTreeMap::new(),
             epochs: BTreeMap::new(),
+            coordinators: BTreeMap::new(),
         }
     }
 
@@ -91,8 +155,54 @@ impl Session {
         Some((connection, self.epochs[&target.id]))
     }
 
+    /// Ignores leaders that are too old to have the records below a committed `offset`. Real consumers commit
+    /// the leader epoch together with the offset for this purpose (KIP-320).
+    pub fn resume_at(&mut self, target: &Target, offset: Offset) {
+        let mut history = self.history.lock();
+        let consumed = history.partition(target.id).committed.iter().take(offset as usize).next_back();
+        let (needed, known) =
+            (consumed.map_or(0, |(last, _)| last.epoch.0), self.epochs.entry(target.id).or_default());
+        if *known < needed {
+            *known = needed;
+            self.leaders.remove(&target.id);
+        }
+    }
+
     pub fn forget_leader(&mut self, target: &Target) {
         self.leaders.remove(&target.id);
+    }
+
+    /// Makes one attempt to reach the coordinator of `key`.
+    pub async fn coordinator(&mut self, key_type: CoordinatorType, key: &StrBytes) -> Option<Connection> {
+        match self.coordinators.get(&key_type) {
+            Some(&coordinator) => self.broker(coordinator).await,
+            None => self.find_coordinator(key_type, key.clone()).await,
+        }
+    }
+
+    pub fn forget_coordinator(&mut self, key_type: CoordinatorType) {
+        self.coordinators.remove(&key_type);
+    }
+
+    pub async fn find_coordinator(&mut self, key_type: CoordinatorType, key: StrBytes) -> Option<Connection> {
+        let request =
+            FindCoordinatorRequest::default().with_key_type(key_type as i8).with_coordinator_keys(vec![key]);
+        let mut response = self.any_broker().await?.send(request).await.ok()?;
+        let coordinator = response.coordinators.pop().filter(|found| found.error_code == 0)?.node_id.0;
+        self.coordinators.insert(key_type, coordinator);
+        self.broker(coordinator).await
+    }
+
+    /// Whether `coordinator` has begun the newest leader epoch of the group's partition.
+    pub fn is_current_group_coordinator(&self, coordinator: &Connection, group: &str) -> bool {
+        let mut history = self.history.lock();
+        let topic = history.image.topic_by_name(OFFSETS_TOPIC).expect("the group has a coordinator");
+        let id = TopicIdPartition {
+            topic_id: topic.id,
+            partition: partition_for(group, topic.partitions.len() as i32),
+        };
+        let newest = history.partition(id).leaders.values().last();
+        newest.is_some_and(|leader| address(leader.0).to_string() == coordinator.address())
     }
 
     async fn find_leader(&mut self, target: &Target) -> Option<i32> {

@@ -5,7 +5,7 @@ use super::{Trigger, World};
 use crate::history::History;
 use crate::network::CLIENTS;
 use crate::process::{FAST_DISK_US, Volume};
-use crate::scenario::{FAULT_PHASE_MS, Fault};
+use crate::scenario::{Fault, is_before_recovery};
 use crate::system::now_ms;
 use ottla_storage::sim_disk::SimDisk;
 use ottla_storage::{Disk, Log, Recovery};
@@ -50,6 +50,9 @@ impl World {
             Fault::Kill => self.kill(broker, ms),
             Fault::KillLeader => self.kill(self.random_leader()?, ms),
             Fault::KillController => self.kill(self.controller()?, ms),
+            Fault::KillCoordinator => self.at_next_decision(Self::kill, ms),
+            Fault::IsolateCoordinator => self.at_next_decision(Self::isolate, ms * 3 / 2),
+            Fault::DelayCoordinatorMetadata => self.at_next_decision(Self::delay_metadata, ms),
             Fault::KillDuringWrite => host.kill_during_write(),
             Fault::Restart => host.terminate(),
             Fault::Pause => host.paused_until_ms = until_ms + ms,
@@ -81,11 +84,10 @@ impl World {
             }
             Fault::PartitionFromLeader => self.partition(self.random_leader()?, broker, false, ms * 3 / 2),
             Fault::StallJoiningFollower => self.stall_joining_follower(),
-            Fault::Isolate => {
-                self.hosts.keys().for_each(|other| self.partition(broker, *other, true, ms * 3 / 2))
-            }
-            Fault::DelayMetadata => _ = self.network.lock().faults.metadata_delays.insert(broker.0, until_ms),
+            Fault::Isolate => self.isolate(broker, ms * 3 / 2),
+            Fault::DelayMetadata => self.delay_metadata(broker, ms),
             Fault::DelayControllerRequests => self.network.lock().faults.controller_delays = until_ms,
+            Fault::DelayTransactionRequests => self.network.lock().faults.transaction_delays = until_ms + ms,
             Fault::Jitter => self.network.lock().faults.jitter = until_ms,
             Fault::JitterAndResets => {
                 let faults = &mut self.network.lock().faults;
@@ -118,6 +120,14 @@ impl World {
                 self.network.lock().partition(to.0, from.0, ms);
             }
         }
+    }
+
+    fn isolate(&mut self, broker: BrokerId, ms: u64) {
+        self.hosts.keys().for_each(|other| self.partition(broker, *other, true, ms));
+    }
+
+    fn delay_metadata(&mut self, broker: BrokerId, ms: u64) {
+        self.network.lock().faults.metadata_delays.insert(broker.0, now_ms() + ms);
     }
 
     fn impair_disk(&mut self, broker: BrokerId, ms: u64, switch: fn(&SimDisk, bool)) {
@@ -184,13 +194,26 @@ impl World {
         );
     }
 
+    fn at_next_decision(&mut self, fault: fn(&mut Self, BrokerId, u64), ms: u64) {
+        self.history.lock().decisions.last_coordinator = None;
+        self.when(
+            |history| history.decisions.last_coordinator.is_some(),
+            move |world| {
+                let Some(coordinator) = world.history.lock().decisions.last_coordinator.take() else {
+                    return;
+                };
+                fault(world, coordinator, ms);
+            },
+        );
+    }
+
     /// Injects `fault` in the first millisecond of the fault phase in which `condition` holds.
     fn when(
         &mut self,
         condition: impl Fn(&History) -> bool + 'static,
         fault: impl FnOnce(&mut Self) + 'static,
     ) {
-        let is_due = move |world: &Self| now_ms() < FAULT_PHASE_MS.end && condition(&world.history.lock());
+        let is_due = move |world: &Self| is_before_recovery() && condition(&world.history.lock());
         self.triggers.push(Trigger { is_due: Box::new(is_due), action: Box::new(fault) });
     }
 

@@ -29,6 +29,7 @@ const SETTINGS: &[&str] = &[
     "log.cleaner.enable=false",
     "min.insync.replicas=2",
     "offsets.topic.num.partitions=2",
+    "transaction.state.log.num.partitions=2",
     "group.min.session.timeout.ms=1000",
     "group.initial.rebalance.delay.ms=200",
     "group.consumer.min.session.timeout.ms=1000",

@@ -4,13 +4,14 @@ mod faults;
 mod host;
 
 use crate::history::SharedHistory;
-use crate::invariants::{self, availability, clients, recovery};
+use crate::invariants::{self, availability, clients, recovery, transactions};
 use crate::network::{CLIENTS, NetworkFaults, SharedNetwork};
 use crate::process::{Process, Volume};
 use crate::scenario::{DEADLINE_MS, FAULT_PHASE_MS, Profile, Scenario};
 use crate::system::{self, HostClock, now_ms};
 use crate::workload;
 use host::Host;
+use ottla_records::control::Marker;
 use ottla_server::observability::logging::Levels;
 use ottla_types::BrokerId;
 use rand::random_range;
@@ -79,7 +80,9 @@ impl World {
         while self.clients.is_some() {
             self.advance(100);
         }
-        while let Err(reason) = self.check_health() {
+        while let Err(reason) =
+            self.check_health().and_then(|()| transactions::check_ended(&self.history.lock()))
+        {
             assert!(now_ms() < DEADLINE_MS, "the cluster did not recover: {reason}");
             self.advance(100);
         }
@@ -153,6 +156,7 @@ impl World {
     fn check_records(&self) {
         let history = self.history.lock();
         recovery::logs_hold_committed_records(&history);
+        history.transactions.committed_are_whole(|id| history.image.partition(id).is_some());
         assert!(
             history.partitions.values().any(|partition| !partition.acked.is_empty()),
             "nothing was acknowledged"
@@ -171,7 +175,8 @@ impl World {
     fn summary(&self) -> String {
         let history = self.history.lock();
         format!(
-            "profile={:?} brokers={} simulated_ms={} faults={} acked={} consumed={} commits={} trace={:016x}",
+            "profile={:?} brokers={} simulated_ms={} faults={} acked={} consumed={} commits={} \
+             committed_transactions={} aborted_transactions={} trace={:016x}",
             self.scenario.profile,
             self.scenario.brokers,
             now_ms(),
@@ -179,6 +184,8 @@ impl World {
             history.partitions.values().map(|partition| partition.acked.len()).sum::<usize>(),
             history.consumed_records,
             history.offset_commits,
+            history.transactions.count(Marker::Commit),
+            history.transactions.count(Marker::Abort),
             self.network.lock().trace_hash(),
         )
     }

@@ -5,12 +5,12 @@ mod classic;
 mod consumer;
 mod offsets;
 
-use super::session::{MAIN_TOPIC, Session, Target, sleep_ms};
+use super::session::{CoordinatorType, Session, Target, check, disconnected, sleep_ms};
 use crate::history::History;
 use crate::invariants::groups::GroupPartition;
-use crate::scenario::FAULT_PHASE_MS;
+use crate::scenario::is_before_recovery;
 use crate::system::now_ms;
-use kafka_protocol::messages::{FindCoordinatorRequest, GroupId};
+use kafka_protocol::messages::GroupId;
 use kafka_protocol::protocol::StrBytes;
 use ottla_client::Connection;
 use ottla_types::{ErrorCode, Offset};
@@ -57,13 +57,13 @@ impl Group {
 }
 
 fn targets(history: &History) -> Vec<Target> {
-    Target::all_of(history.image.topic_by_name(MAIN_TOPIC).expect("the main topic is never deleted"))
+    Target::main(&history.image)
 }
 
 /// Restarts a member again and again. A mortal one may die permanently while its coordinator is unreachable,
 /// so that only the session timeout of the next coordinator can remove it.
 async fn run_member(group: Arc<Group>, session: Session, is_mortal: bool) {
-    let with_probability = |probability| now_ms() < FAULT_PHASE_MS.end && random_bool(probability);
+    let with_probability = |probability| is_before_recovery() && random_bool(probability);
     loop {
         let mut member = Member::new(group.clone(), session.fork());
         while !with_probability(0.02) {
@@ -116,7 +116,11 @@ impl Member {
     async fn poll(&mut self) -> Result<(), ErrorCode> {
         let coordinator = match self.coordinator.take() {
             Some(coordinator) => coordinator,
-            None => self.find_coordinator().await.ok_or(ErrorCode::CoordinatorNotAvailable)?,
+            None => self
+                .session
+                .find_coordinator(CoordinatorType::Group, self.group.id.into())
+                .await
+                .ok_or(ErrorCode::CoordinatorNotAvailable)?,
         };
         let result = if self.group.is_classic {
             self.heartbeat_classic(&coordinator).await
@@ -138,14 +142,6 @@ impl Member {
         Ok(())
     }
 
-    async fn find_coordinator(&mut self) -> Option<Connection> {
-        let request = FindCoordinatorRequest::default().with_coordinator_keys(vec![self.group.id.into()]);
-        let mut response = self.session.any_broker().await?.send(request).await.ok()?;
-        self.session
-            .broker(response.coordinators.pop().filter(|found| found.error_code == 0)?.node_id.0)
-            .await
-    }
-
     fn owned_partitions(&self) -> Vec<i32> {
         self.owned.keys().copied().collect()
     }
@@ -165,14 +161,6 @@ impl Member {
         self.assign(&[], now_ms());
         self.epoch = 0;
     }
-}
-
-fn check(error_code: i16) -> Result<(), ErrorCode> {
-    if error_code == 0 { Ok(()) } else { Err(ErrorCode::from_code(error_code)) }
-}
-
-fn disconnected(_: ottla_client::ClientError) -> ErrorCode {
-    ErrorCode::NetworkException
 }
 
 /// Whether the error proves that the coordinator did not apply the request.

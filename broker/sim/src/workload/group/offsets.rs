@@ -1,18 +1,15 @@
 //! How a member fetches and commits the offsets of its partitions.
 
 use super::{Member, check, disconnected, is_refusal, targets};
-use crate::network::address;
 use crate::system::now_ms;
-use crate::workload::consumer::fetch;
+use crate::workload::consumer::{Isolation, fetch};
 use crate::workload::session::Target;
+use kafka_protocol::messages::OffsetCommitRequest;
 use kafka_protocol::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
-use kafka_protocol::messages::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
-use kafka_protocol::messages::{OffsetCommitRequest, OffsetFetchRequest};
 use ottla_client::Connection;
-use ottla_core::coordinator::partition_for;
-use ottla_types::{ErrorCode, OFFSETS_TOPIC, Offset, TopicIdPartition};
+use ottla_types::{ErrorCode, Offset};
 use rand::random_bool;
 use rand::seq::IteratorRandom;
 
@@ -23,7 +20,8 @@ impl Member {
         // Reading the offset before every commit reveals a lost commit before the next one replaces it.
         let committed = self.fetch_offset(coordinator, &target).await?;
         let mut position = position.unwrap_or(committed.max(0));
-        fetch(&mut self.session, &target, &mut position, 0).await;
+        self.session.resume_at(&target, position);
+        fetch(&mut self.session, &target, &mut position, Isolation::ReadUncommitted, 0).await;
         self.owned.insert(index, Some(position));
 
         // A delayed thread commits in the previous generation. In a KIP-848 group that can be valid.
@@ -46,38 +44,14 @@ impl Member {
     }
 
     async fn fetch_offset(&self, coordinator: &Connection, target: &Target) -> Result<Offset, ErrorCode> {
-        let topic = OffsetFetchRequestTopics::default()
-            .with_name(target.topic.clone())
-            .with_partition_indexes(vec![target.id.partition]);
-        let group = OffsetFetchRequestGroup::default()
-            .with_group_id(self.group.wire_id())
-            .with_topics(Some(vec![topic]));
-        let (sent_ms, is_current) = (now_ms(), self.is_current(coordinator));
-        let response = coordinator
-            .send(OffsetFetchRequest::default().with_groups(vec![group]))
-            .await
-            .map_err(disconnected)?;
-        check(response.groups[0].error_code)?;
-        let fetched = &response.groups[0].topics[0].partitions[0];
-        check(fetched.error_code)?;
+        let (sent_ms, is_current) =
+            (now_ms(), self.session.is_current_group_coordinator(coordinator, self.group.id));
+        let offset = target.fetch_offset(coordinator, self.group.id.into(), false).await?;
         // As in Kafka, a coordinator that has not yet learned of its successor serves its own last offsets.
         let not_before_ms = if is_current { sent_ms } else { 0 };
-        self.group.with_partition(target.id.partition, |partition| {
-            partition.check_fetched(fetched.committed_offset, not_before_ms)
-        });
-        Ok(fetched.committed_offset)
-    }
-
-    /// Whether `coordinator` has begun the newest leader epoch of the group's partition.
-    fn is_current(&self, coordinator: &Connection) -> bool {
-        let mut history = self.session.history.lock();
-        let topic = history.image.topic_by_name(OFFSETS_TOPIC).expect("the group has a coordinator");
-        let id = TopicIdPartition {
-            topic_id: topic.id,
-            partition: partition_for(self.group.id, topic.partitions.len() as i32),
-        };
-        let newest = history.partition(id).leaders.values().last();
-        newest.is_some_and(|leader| address(leader.0).to_string() == coordinator.address())
+        self.group
+            .with_partition(target.id.partition, |partition| partition.check_fetched(offset, not_before_ms));
+        Ok(offset)
     }
 
     async fn commit(
