@@ -44,7 +44,7 @@ struct Member {
     offset: Offset,
 }
 
-/// What the transactional producers have requested, and what has become of it.
+/// The requests of the transactional producers, and their outcomes.
 #[derive(Debug, Default)]
 pub struct Transactions {
     all: Vec<Transaction>,

@@ -11,7 +11,7 @@ pub struct Protocol {
 }
 
 impl Protocol {
-    /// librdkafka 2.
+    /// The versions of librdkafka 2.
     pub const OLD_V1: Self =
         Self { init_producer_id: 4, produce: 10, txn_offset_commit: 3, end_txn: 1, add_to_txn: Some(0) };
     /// Java 4 and franz-go while `transaction.version` is below 2.
