@@ -341,14 +341,17 @@ def test_a_minority_neither_elects_a_controller_nor_reports_cluster_status(clust
     eventually(lambda: cluster.is_whole("t"), 90)
 
 
-def _registration(cluster, number, features, **more):
+def _registration(cluster, number, features, transaction_version=2, **more):
     directory = str(uuid.uuid4())
     return {
         "broker_id": number,
         "cluster_id": status(cluster)["cluster_id"],
         "incarnation_id": str(uuid.uuid4()),
         "endpoints": [{"listener": "PLAINTEXT", "host": "127.0.0.1", "port": 1, "security_protocol": 0}],
-        "features": [{"name": "ottla.metadata.version", "min": features[0], "max": features[1]}],
+        "features": [
+            {"name": "ottla.metadata.version", "min": features[0], "max": features[1]},
+            {"name": "transaction.version", "min": 0, "max": transaction_version},
+        ],
         "rack": None,
         "directories": [directory],
         "metadata_directory": directory,
@@ -370,6 +373,7 @@ def test_feature_levels_gate_the_registration_of_older_and_newer_brokers(cluster
     assert "Ok" in register(8, (1, 4), software_version="9.9", mood="good")
     # This level's records are unknown to a version that ends at level 1.
     assert register(9, (1, 1))["Err"]["code"] == CODES["UNSUPPORTED_VERSION"]
+    assert register(9, (1, 4), transaction_version=1)["Err"]["code"] == CODES["UNSUPPORTED_VERSION"]
     asked = ask_as_broker(leader, {"Control": {"MakeCoffee": {"cups": 2}}}, identity)
     assert asked["said"] == {"Failed": CODES["UNSUPPORTED_VERSION"]}
     assert ask_as_broker(leader, "QuorumStatus", "another-cluster")["said"] == {"Failed": 104}
