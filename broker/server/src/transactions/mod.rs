@@ -120,7 +120,7 @@ impl TransactionCoordinator {
     }
 
     fn apply(&self, image: &Image, tasks: &mut JoinSet<()>) {
-        for shard in self.shards().into_iter().filter(|shard| !shard.is_current()) {
+        for shard in self.shards().into_iter().filter(|shard| shard.is_stale()) {
             self.shards.write().remove(&shard.replica().id.partition);
             shard.unload();
         }

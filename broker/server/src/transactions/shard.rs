@@ -83,6 +83,12 @@ impl Shard {
         drop(machine);
     }
 
+    /// Whether the shard must be replaced. A replica whose log was offline can lead again in the same epoch,
+    /// after its shard has unloaded itself.
+    pub(super) fn is_stale(&self) -> bool {
+        !self.is_current() || self.machine.lock().is_none()
+    }
+
     pub(super) fn set_level(&self, level: TransactionVersion) {
         self.machine.lock().iter_mut().for_each(|machine| machine.set_level(level));
     }
