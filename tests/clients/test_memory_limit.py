@@ -10,6 +10,7 @@ import pytest
 
 from harness import batches
 from harness.memory import MB, Limited, frame
+from harness.transactions import Client
 from harness.waiting import eventually
 from harness.wire import create_topic, produce
 from test_groups_wire import code, commit, is_ready, stable
@@ -46,6 +47,8 @@ LARGE = {
     "DescribeConfigs": (4, lambda: {"Resources": [{"ResourceType": 32, "ResourceName": name} for name in names(30_000)], "IncludeSynonyms": True}),
     "DescribeLogDirs": (4, lambda: {"Topics": [{"Topic": LONG, "Partitions": list(range(30_000))}]}),
     "OffsetCommit": (8, lambda: {"GroupId": LONG, "Topics": [{"Name": "t", "Partitions": [{"PartitionIndex": 0}] * 30_000}]}),
+    "AddPartitionsToTxn": (3, lambda: {"V3AndBelowTransactionalId": "a", "V3AndBelowTopics": [{"Name": LONG, "Partitions": list(range(30_000))}]}),
+    "WriteTxnMarkers": (1, lambda: {"Markers": [{"ProducerId": 1, "Topics": [{"Name": LONG, "PartitionIndexes": list(range(30_000))}]}]}),
     "Fetch": (12, lambda: {"SessionEpoch": 0, "Topics": [{"Topic": "t", "Partitions": [{"Partition": n} for n in range(30_000)]}]}),
     "Produce": (9, lambda: {"Acks": 1, "TopicData": [{"Name": "t", "PartitionData": [{"Index": 0}] * 30_000}]}),
 }
@@ -54,8 +57,10 @@ LARGE = {
 @pytest.mark.parametrize("api", LARGE)
 def test_large_requests_at_once_are_answered_or_refused(pod, api):
     version, body = LARGE[api]
-    data = frame(api, body(), version)
+    send_at_once(pod, frame(api, body(), version))
 
+
+def send_at_once(pod, data):
     def ask(_):
         with pod.wire(timeout=120) as wire, contextlib.suppress(ConnectionError):
             wire.send_raw(data)
@@ -83,6 +88,18 @@ def test_abandoned_offsets_leave_room_for_working_groups(pod):
         assert any(answer["Topics"][0]["Partitions"][0]["ErrorCode"] == 28 for answer in answers)
         member = stable(wire, "g")
         assert code(commit(wire, "g", "t", 2, member["MemberId"], member["GenerationId"])) == "NONE"
+
+
+def test_abandoned_transactional_ids_leave_room_for_working_producers_and_can_be_listed(pod):
+    with Client(pod.bootstrap) as client, pod.wire(timeout=60) as wire:
+        working = client.producer("working")
+        eventually(lambda: code(wire.call("ListTransactions", {}, 0)) == "NONE", 60)
+        bodies = ({"TransactionalId": name + LONG, "TransactionTimeoutMs": 60_000} for name in names(5_000))
+        assert any(code(wire.call("InitProducerId", body, 4)) == "COORDINATOR_NOT_AVAILABLE" for body in bodies)
+        send_at_once(pod, frame("ListTransactions", {}, 0))
+        working.write("t", "committed")
+        working.finish(True)
+        eventually(lambda: client.read("t") == ["committed"], 60)
 
 
 def test_more_partitions_than_fit_are_refused(pod):

@@ -100,6 +100,12 @@ impl Admission {
         handler.await
     }
 
+    /// Runs `work` in turn with the largest requests, for a small request whose response can be large.
+    pub(super) async fn run_heavy<R>(&self, work: impl FnOnce() -> R) -> R {
+        let _permit = self.heavy.acquire().await;
+        blocking::run_if(true, work)
+    }
+
     /// Runs one large decompression at a time, off the network threads; `None` if too many are waiting.
     pub(super) fn decompress<R>(&self, work: impl FnOnce() -> R) -> Option<R> {
         let _waiter = self.decompression_waiters.try_acquire().ok()?;

@@ -235,9 +235,7 @@ async fn handle_body(context: &Context, body: RequestBody) -> Response {
             context.reply(&add_offsets_to_txn::handle(context, &request).await)
         }
         RequestBody::EndTxn(request) => context.reply(&end_txn::handle(context, &request).await),
-        RequestBody::ListTransactions(request) => {
-            context.reply(&list_transactions::handle(context, &request))
-        }
+        RequestBody::ListTransactions(request) => list_transactions::handle(context, &request).await,
         RequestBody::DescribeTransactions(request) => {
             context.reply(&describe_transactions::handle(context, request))
         }

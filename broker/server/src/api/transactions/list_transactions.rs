@@ -1,7 +1,7 @@
 //! ListTransactions (key 66): the transactional ids that this broker coordinates (KIP-664).
 
 use crate::api::Context;
-use crate::process::blocking;
+use crate::network::Response;
 use kafka_protocol::messages::list_transactions_response::TransactionState;
 use kafka_protocol::messages::{ListTransactionsRequest, ListTransactionsResponse};
 use ottla_core::transaction::{ListFilter, Transaction};
@@ -9,9 +9,10 @@ use ottla_protocol::StrBytes;
 use ottla_types::acl::{Operation, Resource};
 use ottla_types::{ErrorCode, ProducerId};
 
-pub fn handle(context: &Context, request: &ListTransactionsRequest) -> ListTransactionsResponse {
+/// Builds one listing at a time, because each may copy most of the ids.
+pub async fn handle(context: &Context, request: &ListTransactionsRequest) -> Response {
     let failed = |error: ErrorCode| ListTransactionsResponse::default().with_error_code(error.code());
-    blocking::run_if(true, || list(context, request)).unwrap_or_else(failed)
+    context.broker.admission.run_heavy(|| context.reply(&list(context, request).unwrap_or_else(failed))).await
 }
 
 fn list(context: &Context, request: &ListTransactionsRequest) -> Result<ListTransactionsResponse, ErrorCode> {
