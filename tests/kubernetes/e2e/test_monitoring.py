@@ -28,6 +28,8 @@ scrape_configs:
 RARE = re.compile(r"ottla_operator_roll_waiting|ottla_request_errors|failed_produce|unhealthy_partitions")
 # Series that an open cluster lacks. The tests of TLS and of Users check them.
 SECURE_ONLY = re.compile(r"ottla_tls_|ottla_operator_users_")
+# A series that appears only after a transaction has hung for minutes. A unit test of the broker checks it.
+LATE_ONLY = re.compile(r"ottla_late_transaction_idle_seconds")
 # Alerts that this trouble begins to raise.
 TROUBLE = {"OttlaProduceFails", "OttlaBrokersFenced"}
 
@@ -151,7 +153,7 @@ def test_alerts_are_evaluated_and_every_dashboard_query_returns_data(prometheus,
     assert [rule["name"] for rule in all_rules if rule["health"] != "ok"] == []
     assert [rule["name"] for rule in all_rules if rule["state"] == "firing"] == []
     # An alert whose series is missing could never fire.
-    assert empty(prometheus, cluster, lambda query: not RARE.search(query) and not SECURE_ONLY.search(query)) == []
+    assert empty(prometheus, cluster, lambda query: not any(it.search(query) for it in (RARE, SECURE_ONLY, LATE_ONLY))) == []
     with trouble(cluster, name):
         def seen():
             assert "MESSAGE_TOO_LARGE" in refusal(cluster, name)
