@@ -132,16 +132,21 @@ impl Partition {
 
     /// Completes when an append can be acknowledged, or fails with `REQUEST_TIMED_OUT` at `deadline`.
     pub async fn complete(&self, wait: Wait, deadline: Instant) -> Result<(), ErrorCode> {
+        tokio::time::timeout_at(deadline, self.until_complete(wait))
+            .await
+            .unwrap_or(Err(ErrorCode::RequestTimedOut))
+    }
+
+    /// Like [`Self::complete`], without a time limit.
+    pub async fn until_complete(&self, wait: Wait) -> Result<(), ErrorCode> {
         let (receiver, ack) = match wait {
             Wait::Nothing => return Ok(()),
             Wait::Failed(error) => return Err(error),
             Wait::Flushed(receiver) => (receiver, None),
             Wait::Committed(receiver, ack) => (receiver, Some(ack)),
         };
-        let received =
-            tokio::time::timeout_at(deadline, receiver).await.map_err(|_| ErrorCode::RequestTimedOut)?;
         // The sender is dropped with its replica.
-        received.unwrap_or(Err(ErrorCode::NotLeaderOrFollower))?;
+        receiver.await.unwrap_or(Err(ErrorCode::NotLeaderOrFollower))?;
         ack.map_or(Ok(()), |ack| self.check_ack(ack))
     }
 

@@ -9,6 +9,7 @@ use ottla_core::group::{self as machine, CoordinatorResult, append_error};
 use ottla_records::validate::Validated;
 use ottla_types::{ErrorCode, ProducerId};
 use std::sync::Arc;
+use tokio::time::Instant;
 
 impl Shard {
     /// Appends and replays an operation's records, and completes the parked requests that it has resolved.
@@ -90,19 +91,8 @@ impl Shard {
         if matches!(commit, Wait::Nothing) {
             return Ok(());
         }
-        let timeout = self.context.config.offsets_commit_timeout;
-        let committed = tokio::time::timeout(timeout, self.committed(commit)).await;
-        committed.unwrap_or(Err(append_error(ErrorCode::RequestTimedOut)))
-    }
-
-    async fn committed(&self, commit: Wait) -> Result<(), ErrorCode> {
-        let (receiver, ack) = match commit {
-            Wait::Committed(receiver, ack) => (receiver, ack),
-            Wait::Failed(error) => return Err(append_error(error)),
-            Wait::Nothing | Wait::Flushed(_) => return Ok(()),
-        };
-        let done = receiver.await.unwrap_or(Err(ErrorCode::NotLeaderOrFollower));
-        done.and_then(|()| self.replica.check_ack(ack)).map_err(append_error)
+        let deadline = Instant::now() + self.context.config.offsets_commit_timeout;
+        self.replica.complete(commit, deadline).await.map_err(append_error)
     }
 
     /// Reports the result of `append` to the state machine as soon as `commit` resolves.
@@ -113,7 +103,7 @@ impl Shard {
             pending => {
                 let shard = self.clone();
                 tokio::spawn(async move {
-                    let stored = shard.committed(pending).await;
+                    let stored = shard.replica.until_complete(pending).await.map_err(append_error);
                     shard
                         .step(&mut *shard.lock().await, |machine, call| machine.stored(call, append, stored));
                 });
