@@ -138,8 +138,9 @@ def transaction_load(system, options):
 
 
 def _state_partition(name):
-    """Kafka takes Java's String.hashCode without its sign bit."""
-    return (functools.reduce(lambda total, char: 31 * total + ord(char), name, 0) & 0x7FFFFFFF) % STATE_PARTITIONS
+    """Kafka takes the absolute value of Java's String.hashCode, and 0 for the lowest integer."""
+    unsigned = functools.reduce(lambda total, char: 31 * total + ord(char), name, 0) & 0xFFFFFFFF
+    return (min(unsigned, (1 << 32) - unsigned) & 0x7FFFFFFF) % STATE_PARTITIONS
 
 
 def _describe(wire, names):
