@@ -12,6 +12,8 @@ use ottla_types::{Offset, TimestampMs};
 
 /// The limit on uncompressed record data, which keeps the batch length within an `i32`.
 const MAX_BODY_BYTES: usize = 1 << 30;
+/// A marker or a coordinator's few records fit into this without growing the buffer.
+const INITIAL_BYTES: usize = 320;
 
 /// The header fields and compression of a new batch.
 #[derive(Debug, Clone, Copy, Default)]
@@ -44,9 +46,11 @@ pub struct RecordBatchBuilder {
 impl RecordBatchBuilder {
     #[must_use]
     pub fn new(options: BuilderOptions) -> Self {
+        let mut buffer = Vec::with_capacity(INITIAL_BYTES);
+        buffer.resize(HEADER_BYTES, 0);
         Self {
             options,
-            buffer: vec![0; HEADER_BYTES],
+            buffer,
             base_timestamp: -1,
             max_timestamp: -1,
             last_offset_delta: -1,
