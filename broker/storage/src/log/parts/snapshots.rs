@@ -1,7 +1,7 @@
 //! The producer snapshot files of a log.
 //!
-//! Snapshots are frequent, so that a restart replays only a few hundred batch headers. They are never synced
-//! because the state can be rebuilt from the log.
+//! Snapshots are frequent, so that a restart replays only a few batch headers per producer. They are never
+//! synced because the state can be rebuilt from the log.
 
 use super::segments::Segments;
 use crate::disk::write_all_at;
@@ -12,6 +12,8 @@ use crate::segment::SegmentDir;
 use ottla_types::Offset;
 
 const MIN_BATCHES_PER_SNAPSHOT: usize = 256;
+/// A snapshot has up to 150 bytes per producer, which at this interval is a fraction of the batches themselves.
+const BATCHES_PER_PRODUCER: usize = 16;
 
 #[derive(Debug, Default)]
 pub(crate) struct ProducerSnapshots {
@@ -40,7 +42,7 @@ impl ProducerSnapshots {
 
     /// The interval grows with the number of producers, which keeps the cost per batch constant.
     pub fn is_due(&self, producers: &ProducerStates) -> bool {
-        self.batches_since_latest >= MIN_BATCHES_PER_SNAPSHOT.max(producers.len())
+        self.batches_since_latest >= MIN_BATCHES_PER_SNAPSHOT.max(BATCHES_PER_PRODUCER * producers.len())
     }
 
     /// Writes a snapshot at `offset`, then removes all but the two newest and those at segment boundaries.
