@@ -34,8 +34,9 @@ pub trait Replay: Send + Sync + 'static {
 }
 
 /// Replays the log and opens the shard for requests. After a failed read the replay continues from there, for as long
-/// as this broker leads the partition; meanwhile clients get `COORDINATOR_LOAD_IN_PROGRESS`.
-pub async fn load<S: Replay>(shard: Arc<S>, loads: Arc<Semaphore>) {
+/// as this broker leads the partition; meanwhile clients get `COORDINATOR_LOAD_IN_PROGRESS`. Returns whether
+/// the shard was opened.
+pub async fn load<S: Replay>(shard: Arc<S>, loads: Arc<Semaphore>) -> bool {
     let mut offset = 0;
     while shard.is_current() {
         let permit = loads.acquire().await;
@@ -46,7 +47,8 @@ pub async fn load<S: Replay>(shard: Arc<S>, loads: Arc<Semaphore>) {
         });
         match attempt.await {
             Ok(Ok(records)) => {
-                return tracing::debug!(shard = %shard.replica(), records, "{} loaded", S::CONTENTS);
+                tracing::debug!(shard = %shard.replica(), records, "{} loaded", S::CONTENTS);
+                return true;
             }
             Ok(Err((error, reached))) => {
                 static LIMIT: LogLimit = LogLimit::new();
@@ -55,11 +57,12 @@ pub async fn load<S: Replay>(shard: Arc<S>, loads: Arc<Semaphore>) {
                 }
                 offset = reached;
             }
-            Err(_) => return,
+            Err(_) => return false,
         }
         drop(permit);
         tokio::time::sleep(RETRY_BACKOFF).await;
     }
+    false
 }
 
 fn replay_from(shard: &impl Replay, position: &mut Offset) -> Result<u64, String> {

@@ -14,7 +14,6 @@ use parking_lot::Mutex;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::oneshot;
 
 /// More requests would shorten the queue, but make each of them smaller.
 const MAX_IN_FLIGHT: usize = 4;
@@ -29,12 +28,15 @@ pub(super) trait Exchange: Send + Sync + 'static {
 
     fn partition_count(item: &Self::Item) -> usize;
 
+    /// Whether nobody needs the item's result any more, so that it is not sent. It must not take a lock.
+    fn is_withdrawn(item: &Self::Item) -> bool;
+
     /// Returns the codes of all partitions of all items in their order, or `None` without a response.
-    fn send(
-        &self,
-        to: BrokerId,
-        items: Vec<Self::Item>,
-    ) -> impl Future<Output = Option<Vec<ErrorCode>>> + Send;
+    fn send(&self, to: BrokerId, items: &[Self::Item])
+    -> impl Future<Output = Option<Vec<ErrorCode>>> + Send;
+
+    /// Receives the codes of one item, or `None` if the broker did not respond.
+    fn complete(item: Self::Item, codes: Option<&[ErrorCode]>);
 }
 
 #[derive(Debug)]
@@ -43,12 +45,9 @@ pub(super) struct Batcher<E: Exchange> {
     queues: Mutex<BTreeMap<BrokerId, Queue<E::Item>>>,
 }
 
-/// An item with the channel for its codes.
-type Submitted<I> = (I, oneshot::Sender<Vec<ErrorCode>>);
-
 #[derive(Debug)]
 struct Queue<I> {
-    waiting: VecDeque<Submitted<I>>,
+    waiting: VecDeque<I>,
     /// The tasks that send requests, of which each has at most one in flight.
     senders: usize,
 }
@@ -58,9 +57,8 @@ impl<E: Exchange> Batcher<E> {
         Arc::new(Self { exchange, queues: Mutex::default() })
     }
 
-    /// Queues an item. The receiver fails if the broker does not respond; dropping it withdraws the item.
-    pub fn submit(self: &Arc<Self>, to: BrokerId, item: E::Item) -> oneshot::Receiver<Vec<ErrorCode>> {
-        let (sender, receiver) = oneshot::channel();
+    /// Queues an item. It is completed on another task, so the caller may hold locks.
+    pub fn submit(self: &Arc<Self>, to: BrokerId, item: E::Item) {
         let mut queues = self.queues.lock();
         let queue = queues.entry(to).or_insert_with(|| Queue { waiting: VecDeque::new(), senders: 0 });
         // Items that are already waiting have a task that will take this one along.
@@ -68,34 +66,33 @@ impl<E: Exchange> Batcher<E> {
             queue.senders += 1;
             tokio::spawn(self.clone().drain(to));
         }
-        queue.waiting.push_back((item, sender));
-        receiver
+        queue.waiting.push_back(item);
     }
 
     async fn drain(self: Arc<Self>, to: BrokerId) {
-        while let Some(batch) = self.next_batch(to) {
-            let counts: Vec<_> = batch.iter().map(|(item, _)| E::partition_count(item)).collect();
-            let (items, senders): (Vec<_>, Vec<_>) = batch.into_iter().unzip();
-            let codes = self.exchange.send(to, items).await;
-            let Some(codes) = codes.filter(|codes| codes.len() == counts.iter().sum::<usize>()) else {
-                continue;
-            };
-            let mut codes = codes.into_iter();
-            for (sender, count) in senders.into_iter().zip(counts) {
-                let _ = sender.send(codes.by_ref().take(count).collect());
+        loop {
+            // The tasks that are ready to run go first and add their items, so batches grow with the load.
+            tokio::task::yield_now().await;
+            let Some(items) = self.next_batch(to) else { return };
+            let expected: usize = items.iter().map(E::partition_count).sum();
+            let codes = self.exchange.send(to, &items).await;
+            let mut rest = codes.as_deref().filter(|codes| codes.len() == expected);
+            for item in items {
+                let codes = rest.as_mut().and_then(|rest| rest.split_off(..E::partition_count(&item)));
+                E::complete(item, codes);
             }
         }
     }
 
     /// Returns `None`, and retires the calling task, if nothing is waiting.
-    fn next_batch(&self, to: BrokerId) -> Option<Vec<Submitted<E::Item>>> {
+    fn next_batch(&self, to: BrokerId) -> Option<Vec<E::Item>> {
         let mut queues = self.queues.lock();
         let queue = queues.get_mut(&to)?;
         let (mut batch, mut partitions) = (Vec::new(), 0);
-        while let Some((item, sender)) = queue.waiting.pop_front_if(|_| partitions < MAX_PARTITIONS) {
-            if !sender.is_closed() {
+        while let Some(item) = queue.waiting.pop_front_if(|_| partitions < MAX_PARTITIONS) {
+            if !E::is_withdrawn(&item) {
                 partitions += E::partition_count(&item);
-                batch.push((item, sender));
+                batch.push(item);
             }
         }
         queue.senders -= usize::from(batch.is_empty());

@@ -4,8 +4,8 @@
 //! A partition is identified by name, as in the transaction's record. A topic that was re-created meanwhile
 //! also gets the marker, because the producer may have written to it in the same transaction.
 
-use super::MarkerWriter;
 use super::batcher::{Batcher, Exchange, PeerClient};
+use super::{MarkerWriter, Shard};
 use crate::metadata::Metadata;
 use crate::network::RepeatLimit;
 use kafka_protocol::messages::WriteTxnMarkersResponse;
@@ -14,7 +14,7 @@ use ottla_core::transaction::{Marker, MarkerOutcome};
 use ottla_protocol::write_txn_markers::{WritableMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest};
 use ottla_protocol::{RequestBody, StrBytes};
 use ottla_types::{BrokerId, ErrorCode, TopicPartition};
-use std::collections::BTreeMap;
+use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -38,64 +38,95 @@ impl MarkerSender {
         })
     }
 
-    /// Retries until each partition has replicated the marker or no longer exists, and then returns `id`.
-    pub async fn write(self: Arc<Self>, id: Arc<str>, mut marker: Marker) -> Arc<str> {
-        static LIMIT: RepeatLimit = RepeatLimit::new();
-        let (started, mut backoff) = (Instant::now(), MIN_BACKOFF);
-        loop {
-            let failures = self.attempt(&id, &marker).await;
-            let Some((partition, error)) = failures.first() else { return id };
-            if let Some(suppressed) =
-                (started.elapsed() > REPORT_AFTER).then(|| LIMIT.pass(partition)).flatten()
-            {
-                tracing::warn!(
-                    %partition, %error, suppressed,
-                    "cannot complete the transaction of {} until this partition accepts its marker; retrying",
-                    quote(&id)
-                );
-            }
-            marker.partitions = failures.into_iter().map(|(partition, _)| partition).collect();
-            tokio::time::sleep(backoff).await;
-            backoff = MAX_BACKOFF.min(backoff * 2);
-        }
-    }
-
-    /// Sends the marker to all leaders at once, and returns the partitions that need another attempt.
-    async fn attempt(&self, id: &str, marker: &Marker) -> Vec<(TopicPartition, ErrorCode)> {
-        let submit = |(leader, partitions): (BrokerId, Vec<TopicPartition>)| {
-            let part = Marker { partitions: partitions.clone(), ..*marker };
-            (partitions, (!leader.is_none()).then(|| self.batcher.submit(leader, part)))
+    /// Retries until each partition has replicated the marker or no longer exists, and then tells `shard`. It
+    /// gives up only when the shard is unloaded.
+    pub fn write(self: &Arc<Self>, shard: Arc<Shard>, id: Arc<str>, marker: Marker) {
+        let delivery = Delivery {
+            sender: self.clone(),
+            shard,
+            id,
+            started: Instant::now(),
+            backoff: MIN_BACKOFF,
+            failures: Mutex::default(),
         };
-        let requests: Vec<_> = self.by_leader(&marker.partitions).into_iter().map(submit).collect();
-        let mut failures = Vec::new();
-        for (partitions, receiver) in requests {
-            let codes = match receiver {
-                Some(receiver) => {
-                    receiver.await.unwrap_or_else(|_| vec![ErrorCode::NetworkException; partitions.len()])
-                }
-                None => vec![ErrorCode::LeaderNotAvailable; partitions.len()],
-            };
-            for (partition, code) in partitions.into_iter().zip(codes) {
-                match MarkerOutcome::of(code) {
-                    MarkerOutcome::Written => {}
-                    MarkerOutcome::Superseded => report_superseded(id, &partition),
-                    MarkerOutcome::Retry => failures.push((partition, code)),
-                }
-            }
-        }
-        failures
+        self.attempt(delivery, marker);
     }
 
-    /// Leaves out deleted partitions. The image is at least as new as the one in which they were added.
-    fn by_leader(&self, partitions: &[TopicPartition]) -> BTreeMap<BrokerId, Vec<TopicPartition>> {
-        let image = self.metadata.image();
-        let mut by_leader = BTreeMap::<_, Vec<_>>::new();
-        for partition in partitions {
-            if let Some(found) = image.partition_by_name(partition) {
-                by_leader.entry(found.leader).or_default().push(partition.clone());
-            }
+    /// Sends the marker to all leaders at once.
+    fn attempt(&self, delivery: Delivery, marker: Marker) {
+        let parts = self.split_by_leader(marker);
+        // The parts hold all references, so the one that completes last owns the delivery.
+        let deliveries = std::iter::repeat_n(Arc::new(delivery), parts.len());
+        for ((leader, marker), delivery) in parts.into_iter().zip(deliveries) {
+            self.batcher.submit(leader, Part { leader, marker, delivery });
         }
-        by_leader
+    }
+
+    /// Returns at least one part, and leaves out deleted partitions. The image is at least as new as the one in
+    /// which they were added.
+    fn split_by_leader(&self, marker: Marker) -> Vec<(BrokerId, Marker)> {
+        let image = self.metadata.image();
+        let empty = Marker { partitions: Vec::new(), ..marker };
+        let mut parts = Vec::<(_, Marker)>::new();
+        for partition in marker.partitions {
+            let Some(leader) = image.partition_by_name(&partition).map(|found| found.leader) else {
+                continue;
+            };
+            let index = parts.iter().position(|(known, _)| *known == leader).unwrap_or_else(|| {
+                parts.push((leader, empty.clone()));
+                parts.len() - 1
+            });
+            parts[index].1.partitions.push(partition);
+        }
+        if parts.is_empty() {
+            parts.push((BrokerId::NONE, empty));
+        }
+        parts
+    }
+}
+
+/// The markers of one transaction on their way.
+#[derive(Debug)]
+struct Delivery {
+    sender: Arc<MarkerSender>,
+    shard: Arc<Shard>,
+    id: Arc<str>,
+    started: Instant,
+    /// The pause before the next attempt.
+    backoff: Duration,
+    /// The partitions that need another attempt.
+    failures: Mutex<Vec<(TopicPartition, ErrorCode)>>,
+}
+
+/// The share of one leader in an attempt.
+#[derive(Debug)]
+struct Part {
+    leader: BrokerId,
+    marker: Marker,
+    delivery: Arc<Delivery>,
+}
+
+impl Delivery {
+    /// Completes the transaction, or schedules an attempt to write `marker` to the partitions that failed.
+    fn end_attempt(mut self, mut marker: Marker) {
+        static LIMIT: RepeatLimit = RepeatLimit::new();
+        let failures = std::mem::take(self.failures.get_mut());
+        let Some((partition, error)) = failures.first() else { return self.shard.markers_written(&self.id) };
+        if let Some(suppressed) =
+            (self.started.elapsed() > REPORT_AFTER).then(|| LIMIT.pass(partition)).flatten()
+        {
+            tracing::warn!(
+                %partition, %error, suppressed,
+                "cannot complete the transaction of {} until this partition accepts its marker; retrying",
+                quote(&self.id)
+            );
+        }
+        marker.partitions = failures.into_iter().map(|(partition, _)| partition).collect();
+        tokio::spawn(async move {
+            tokio::time::sleep(self.backoff).await;
+            self.backoff = MAX_BACKOFF.min(self.backoff * 2);
+            self.sender.clone().attempt(self, marker);
+        });
     }
 }
 
@@ -118,19 +149,39 @@ struct PartitionLeader {
 }
 
 impl Exchange for PartitionLeader {
-    type Item = Marker;
+    type Item = Part;
 
-    fn partition_count(marker: &Marker) -> usize {
-        marker.partitions.len()
+    fn partition_count(part: &Part) -> usize {
+        part.marker.partitions.len()
     }
 
-    async fn send(&self, to: BrokerId, markers: Vec<Marker>) -> Option<Vec<ErrorCode>> {
-        if to == self.client.peers.broker_id() {
-            return Some(self.local.write(&markers).await.concat());
+    fn is_withdrawn(part: &Part) -> bool {
+        part.delivery.shard.is_unloaded()
+    }
+
+    fn complete(Part { leader, mut marker, delivery }: Part, codes: Option<&[ErrorCode]>) {
+        let unanswered =
+            if leader.is_none() { ErrorCode::LeaderNotAvailable } else { ErrorCode::NetworkException };
+        for (index, partition) in marker.partitions.drain(..).enumerate() {
+            let code = codes.map_or(unanswered, |codes| codes[index]);
+            match MarkerOutcome::of(code) {
+                MarkerOutcome::Written => {}
+                MarkerOutcome::Superseded => report_superseded(&delivery.id, &partition),
+                MarkerOutcome::Retry => delivery.failures.lock().push((partition, code)),
+            }
         }
-        let request = RequestBody::WriteTxnMarkers(WriteTxnMarkersRequest {
-            markers: markers.iter().map(to_wire).collect(),
-        });
+        if let Some(delivery) = Arc::into_inner(delivery) {
+            delivery.end_attempt(marker);
+        }
+    }
+
+    async fn send(&self, to: BrokerId, parts: &[Part]) -> Option<Vec<ErrorCode>> {
+        let markers = parts.iter().map(|part| &part.marker);
+        if to == self.client.peers.broker_id() {
+            return Some(self.local.write(markers).await);
+        }
+        let request =
+            RequestBody::WriteTxnMarkers(WriteTxnMarkersRequest { markers: markers.map(to_wire).collect() });
         let response: WriteTxnMarkersResponse = self.client.request(to, &request).await?;
         let partitions =
             response.markers.iter().flat_map(|marker| &marker.topics).flat_map(|topic| &topic.partitions);

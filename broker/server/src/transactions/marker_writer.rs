@@ -35,8 +35,8 @@ pub struct MarkerWriter {
 #[derive(Debug, Default)]
 struct PartitionMarkers {
     markers: Vec<TransactionMarker>,
-    /// For each of `markers`, its index in the call and the index of the partition in that marker.
-    positions: Vec<(usize, usize)>,
+    /// For each of `markers`, the index of its code in the result of the call.
+    positions: Vec<usize>,
 }
 
 /// An append to one partition whose results hold once `commit` has completed.
@@ -48,11 +48,14 @@ struct PendingMarkers {
 
 impl MarkerWriter {
     /// Appends `markers` before it returns, with one write per partition. The future waits for the replicas and
-    /// yields one code for each marker and each of its partitions.
-    pub fn write(&self, markers: &[Marker]) -> impl Future<Output = Vec<Vec<ErrorCode>>> + Send + use<> {
+    /// yields the codes of all partitions of all markers in their order.
+    pub fn write<'a, M>(&self, markers: M) -> impl Future<Output = Vec<ErrorCode>> + Send + use<M>
+    where
+        M: Iterator<Item = &'a Marker> + Clone,
+    {
         let deadline = Instant::now() + COMMIT_TIMEOUT;
-        let mut results: Vec<_> =
-            markers.iter().map(|marker| vec![ErrorCode::InvalidRequest; marker.partitions.len()]).collect();
+        let mut results =
+            vec![ErrorCode::InvalidRequest; markers.clone().map(|marker| marker.partitions.len()).sum()];
         let appends: Vec<_> = by_partition(markers)
             .into_iter()
             .map(|(partition, group)| (self.append(partition, &group.markers), group.positions))
@@ -63,8 +66,8 @@ impl MarkerWriter {
                     Ok(pending) => pending.committed(deadline).await,
                     Err(code) => vec![code; positions.len()],
                 };
-                for ((marker, partition), code) in positions.into_iter().zip(codes) {
-                    results[marker][partition] = code;
+                for (position, code) in positions.into_iter().zip(codes) {
+                    results[position] = code;
                 }
             }
             results
@@ -111,19 +114,21 @@ impl PendingMarkers {
 }
 
 /// Groups markers by partition, in their order. Markers without a valid producer are left out.
-fn by_partition(markers: &[Marker]) -> BTreeMap<&TopicPartition, PartitionMarkers> {
+fn by_partition<'a>(
+    markers: impl Iterator<Item = &'a Marker>,
+) -> BTreeMap<&'a TopicPartition, PartitionMarkers> {
     let mut groups: BTreeMap<_, PartitionMarkers> = BTreeMap::new();
-    for (index, marker) in markers.iter().enumerate() {
+    let entries =
+        markers.flat_map(|marker| marker.partitions.iter().map(move |partition| (marker, partition)));
+    for (position, (marker, partition)) in entries.enumerate() {
         let Marker { producer, is_commit, coordinator_epoch, version, .. } = *marker;
         if producer.id.is_none() || producer.epoch.is_none() {
             continue;
         }
         let outcome = if is_commit { control::Marker::Commit } else { control::Marker::Abort };
-        for (position, partition) in marker.partitions.iter().enumerate() {
-            let group = groups.entry(partition).or_default();
-            group.markers.push(TransactionMarker { producer, outcome, coordinator_epoch, version });
-            group.positions.push((index, position));
-        }
+        let group = groups.entry(partition).or_default();
+        group.markers.push(TransactionMarker { producer, outcome, coordinator_epoch, version });
+        group.positions.push(position);
     }
     groups
 }
@@ -177,7 +182,8 @@ mod tests {
         };
         let markers =
             [marker(PRODUCER, &[1, 0]), marker(ProducerIdAndEpoch::NONE, &[0]), marker(PRODUCER, &[0])];
-        let positions: Vec<_> = by_partition(&markers).into_values().map(|group| group.positions).collect();
-        assert_eq!(positions, [vec![(0, 1), (2, 0)], vec![(0, 0)]]);
+        let positions: Vec<_> =
+            by_partition(markers.iter()).into_values().map(|group| group.positions).collect();
+        assert_eq!(positions, [vec![1, 3], vec![0]]);
     }
 }

@@ -1,5 +1,8 @@
-//! The runtime of one shard. Requests are decided on their own tasks. The shard's task appends whatever was
-//! decided since its last turn as one batch, follows the high watermark, and runs the timers and markers.
+//! The runtime of one shard.
+//!
+//! A request is decided on its own task, which also appends the record if the shard is idle. While an append
+//! awaits replication, the shard's task appends whatever was decided since its last turn as one batch. That task
+//! also follows the high watermark and runs the timers.
 
 use super::marker_sender::MarkerSender;
 use super::metrics::TransactionMetrics;
@@ -17,11 +20,14 @@ use ottla_records::{BuilderOptions, RecordBatch, RecordBatchBuilder};
 use ottla_types::{ErrorCode, LeaderEpoch, Offset, TransactionVersion, limits};
 use parking_lot::Mutex;
 use std::collections::VecDeque;
+use std::future::poll_fn;
+use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
-use tokio::sync::{Notify, Semaphore, oneshot};
-use tokio::task::JoinSet;
-use tokio::time::Instant;
+use tokio::sync::{Semaphore, oneshot};
+use tokio::time::{Instant, Sleep};
 
 /// The longest sleep of a shard's task, which keeps its deadline representable.
 const MAX_SLEEP_MS: u64 = 3_600_000;
@@ -45,26 +51,24 @@ pub struct Shard {
     replica: Arc<Partition>,
     since_epoch: LeaderEpoch,
     /// `None` once the shard was unloaded. This lock is acquired before that of the replica.
-    machine: Mutex<Option<Machine>>,
-    /// Wakes the shard's task when a request has left work for it.
-    wake: Notify,
+    state: Mutex<Option<State>>,
+    is_unloaded: AtomicBool,
     context: Arc<ShardContext>,
 }
 
-/// The work that a shard's task has begun.
-#[derive(Default)]
-struct InFlight {
+#[derive(Debug)]
+struct State {
+    machine: Machine,
     /// The appends that await the high watermark, oldest first.
     commits: VecDeque<(Sequence, Wait)>,
-    /// One task per prepared transaction, which yields its id when all markers are written.
-    markers: JoinSet<Arc<str>>,
+    /// Wakes the shard's task, once that has loaded the log.
+    task: Option<Waker>,
+    /// The time at which the shard's task takes its next turn at the latest.
+    next_turn_ms: u64,
 }
 
-enum Event {
-    Committed(Sequence),
-    MarkersWritten(Arc<str>),
-    Woken,
-}
+/// The replica no longer leads in the shard's epoch.
+struct LeadershipEnded;
 
 impl Shard {
     pub(super) fn new(
@@ -73,92 +77,109 @@ impl Shard {
         machine: Machine,
         context: Arc<ShardContext>,
     ) -> Self {
-        Self { replica, since_epoch, machine: Mutex::new(Some(machine)), wake: Notify::new(), context }
+        let state = State { machine, commits: VecDeque::new(), task: None, next_turn_ms: 0 };
+        Self { replica, since_epoch, state: Mutex::new(Some(state)), is_unloaded: false.into(), context }
     }
 
     /// Drops the state machine, which fails the waiting requests with `NotCoordinator`.
     pub(super) fn unload(&self) {
-        let machine = self.machine.lock().take();
-        self.wake.notify_one();
-        drop(machine);
+        self.is_unloaded.store(true, Ordering::Relaxed);
+        let state = self.state.lock().take();
+        if let Some(task) = state.and_then(|state| state.task) {
+            task.wake();
+        }
+    }
+
+    pub(super) fn is_unloaded(&self) -> bool {
+        self.is_unloaded.load(Ordering::Relaxed)
     }
 
     /// Whether the shard must be replaced. A replica whose log was offline can lead again in the same epoch,
     /// after its shard has unloaded itself.
     pub(super) fn is_stale(&self) -> bool {
-        !self.is_current() || self.machine.lock().is_none()
+        !self.is_current() || self.is_unloaded()
     }
 
     pub(super) fn set_level(&self, level: TransactionVersion) {
-        self.machine.lock().iter_mut().for_each(|machine| machine.set_level(level));
+        self.state.lock().iter_mut().for_each(|state| state.machine.set_level(level));
     }
 
     /// Reads the state machine, including uncommitted changes. Fails with `NotCoordinator` once unloaded.
     pub fn inspect<R>(&self, inspect: impl FnOnce(&Machine) -> Result<R, ErrorCode>) -> Result<R, ErrorCode> {
-        inspect(self.machine.lock().as_ref().ok_or(ErrorCode::NotCoordinator)?)
+        inspect(&self.state.lock().as_ref().ok_or(ErrorCode::NotCoordinator)?.machine)
     }
 
     /// Passes a request to the state machine before it returns. The future ends within seconds.
-    pub fn submit(&self, request: Request) -> impl Future<Output = Response> + use<> {
+    pub fn submit(self: &Arc<Self>, request: Request) -> impl Future<Output = Response> + use<> {
         let (sender, receiver) = oneshot::channel();
         // An isolated broker may have been replaced, and must not confirm a transaction that has ended since.
-        let is_deposed = self.context.registration.isolation.check_append(&self.replica).is_err();
-        if let Some(machine) = self.machine.lock().as_mut().filter(|_| !is_deposed) {
-            let due_ms = machine.poll_timeout();
-            machine.handle(sender, request, self.context.clock.now());
-            self.respond(machine);
-            if machine.poll_timeout() < due_ms {
-                self.wake.notify_one();
-            }
+        if self.context.registration.isolation.check_append(&self.replica).is_ok() {
+            self.update(|machine, now| machine.handle(sender, request, now));
         }
         async { receiver.await.unwrap_or(Err(ErrorCode::NotCoordinator)) }
     }
 
+    /// Completes the prepared transaction of `id`.
+    pub(super) fn markers_written(self: &Arc<Self>, id: &Arc<str>) {
+        self.update(|machine, now| machine.markers_written(id, now));
+    }
+
+    /// Applies an event on the caller's task, and wakes the shard's task only for what is left to do.
+    fn update(self: &Arc<Self>, event: impl FnOnce(&mut Machine, Timestamps)) {
+        let mut guard = self.state.lock();
+        let Some(state) = guard.as_mut() else { return };
+        let now = self.context.clock.now();
+        event(&mut state.machine, now);
+        let has_ended = state.commits.is_empty() && self.advance(state, now).is_err();
+        self.respond(&mut state.machine);
+        if has_ended || state.machine.poll_timeout() < state.next_turn_ms {
+            state.next_turn_ms = 0;
+            state.task.iter().for_each(Waker::wake_by_ref);
+        }
+    }
+
     /// Loads the shard and drives it until it is unloaded or the leadership ends.
     pub(super) async fn run(self: Arc<Self>) {
-        load(self.clone(), self.context.loads.clone()).await;
-        let mut in_flight = InFlight::default();
-        in_flight.commits.push_back((Sequence::LOADED, self.wait_committed()));
-        let mut timer = std::pin::pin!(tokio::time::sleep(Duration::ZERO));
-        let mut event = Event::Woken;
-        while let Some(sleep) = self.turn(event, &mut in_flight) {
-            // An early wake-up is harmless, and cheaper than moving the timer after every turn.
-            if timer.is_elapsed() || Instant::now() + sleep < timer.deadline() {
-                timer.as_mut().reset(Instant::now() + sleep);
-            }
-            event = tokio::select! {
-                biased;
-                committed = self.next_commit(&mut in_flight.commits) => match committed {
-                    Some(sequence) => Event::Committed(sequence),
-                    None => break,
-                },
-                Some(Ok(id)) = in_flight.markers.join_next() => Event::MarkersWritten(id),
-                () = self.wake.notified() => Event::Woken,
-                () = timer.as_mut() => Event::Woken,
-            };
+        if load(self.clone(), self.context.loads.clone()).await {
+            let mut timer = std::pin::pin!(tokio::time::sleep(Duration::ZERO));
+            poll_fn(|cx| self.poll_turn(timer.as_mut(), cx)).await;
         }
         self.unload();
     }
 
-    /// Applies an event and performs its effects. Returns the time until the next deadline.
-    fn turn(&self, event: Event, in_flight: &mut InFlight) -> Option<Duration> {
-        let mut guard = self.machine.lock();
-        let (machine, now) = (guard.as_mut()?, self.context.clock.now());
-        match event {
-            Event::Committed(sequence) => {
-                for (id, marker) in machine.committed(sequence, now) {
-                    in_flight.markers.spawn(self.context.markers.clone().write(id, marker));
-                }
-            }
-            Event::MarkersWritten(id) => machine.markers_written(&id, now),
-            Event::Woken => {}
-        }
-        let timed_out = machine.handle_timeout(now);
-        if self.append_due(machine, now, &mut in_flight.commits) {
+    fn poll_turn(self: &Arc<Self>, mut timer: Pin<&mut Sleep>, cx: &mut Context<'_>) -> Poll<()> {
+        let mut guard = self.state.lock();
+        let Some(state) = guard.as_mut() else { return Poll::Ready(()) };
+        let now = self.context.clock.now();
+        state.task = Some(cx.waker().clone());
+        let timed_out = state.machine.handle_timeout(now);
+        if self.append_due(state, now) {
             timed_out.iter().for_each(|id| self.report_timeout(id));
         }
-        self.respond(machine);
-        Some(Duration::from_millis(machine.poll_timeout().saturating_sub(now.now_ms).min(MAX_SLEEP_MS)))
+        let advanced = self.advance(state, now);
+        self.respond(&mut state.machine);
+        let sleep_ms = state.machine.poll_timeout().saturating_sub(now.now_ms).min(MAX_SLEEP_MS);
+        let deadline = Instant::now() + Duration::from_millis(sleep_ms);
+        // An early turn is harmless, and cheaper than moving the timer after every turn.
+        if timer.is_elapsed() || deadline < timer.deadline() {
+            timer.as_mut().reset(deadline);
+        }
+        state.next_turn_ms = now.now_ms + sleep_ms;
+        if timer.poll(cx).is_ready() {
+            cx.waker().wake_by_ref();
+        }
+        if advanced.is_ok() { Poll::Pending } else { Poll::Ready(()) }
+    }
+
+    /// Appends the records that are due and acts on the commits, until the rest has to wait for replication.
+    fn advance(self: &Arc<Self>, state: &mut State, now: Timestamps) -> Result<(), LeadershipEnded> {
+        loop {
+            self.append_due(state, now);
+            let Some(sequence) = self.take_commit(state)? else { return Ok(()) };
+            for (id, marker) in state.machine.committed(sequence, now) {
+                self.context.markers.write(self.clone(), id, marker);
+            }
+        }
     }
 
     fn respond(&self, machine: &mut Machine) {
@@ -168,12 +189,7 @@ impl Shard {
     }
 
     /// Returns false if an append failed.
-    fn append_due(
-        &self,
-        machine: &mut Machine,
-        now: Timestamps,
-        commits: &mut VecDeque<(Sequence, Wait)>,
-    ) -> bool {
+    fn append_due(&self, State { machine, commits, .. }: &mut State, now: Timestamps) -> bool {
         while let Some(batch) = machine.next_batch(now.now_ms) {
             if let Err(error) = self.append(&batch, now) {
                 static LIMIT: LogLimit = LogLimit::new();
@@ -206,18 +222,21 @@ impl Shard {
         self.replica.wait_committed(self.since_epoch)
     }
 
-    /// Waits for the oldest append, also below `min.insync.replicas`. Returns `None` if the leadership ends.
-    async fn next_commit(&self, commits: &mut VecDeque<(Sequence, Wait)>) -> Option<Sequence> {
-        loop {
-            let Some((_, wait)) = commits.front_mut() else { return std::future::pending().await };
+    /// Removes the oldest append if it is committed, also below `min.insync.replicas`. Otherwise its commit will
+    /// wake the shard's task, whichever task calls this.
+    fn take_commit(&self, state: &mut State) -> Result<Option<Sequence>, LeadershipEnded> {
+        let mut cx = Context::from_waker(state.task.as_ref().unwrap_or(Waker::noop()));
+        while let Some((_, wait)) = state.commits.front_mut() {
             match wait {
-                Wait::Failed(_) => return None,
+                Wait::Failed(_) => return Err(LeadershipEnded),
+                Wait::Nothing => return Ok(state.commits.pop_front().map(|(sequence, _)| sequence)),
                 Wait::Committed(receiver, _) | Wait::Flushed(receiver) => {
-                    *wait = if receiver.await == Ok(Ok(())) { Wait::Nothing } else { self.wait_committed() };
+                    let Poll::Ready(result) = Pin::new(receiver).poll(&mut cx) else { break };
+                    *wait = if result == Ok(Ok(())) { Wait::Nothing } else { self.wait_committed() };
                 }
-                Wait::Nothing => return commits.pop_front().map(|(sequence, _)| sequence),
             }
         }
+        Ok(None)
     }
 
     fn report_timeout(&self, id: &str) {
@@ -246,8 +265,9 @@ impl Replay for Shard {
 
     /// An unreadable record keeps the shard closed, because skipping it could abort a committed transaction.
     fn replay_batch(&self, batch: &RecordBatch, from: Offset) -> Result<u64, String> {
-        let mut guard = self.machine.lock();
-        let (machine, now) = (guard.as_mut().ok_or("the shard was unloaded")?, self.context.clock.now());
+        let mut guard = self.state.lock();
+        let machine = &mut guard.as_mut().ok_or("the shard was unloaded")?.machine;
+        let now = self.context.clock.now();
         let mut replayed = 0;
         for record in batch.records(limits::DECODED_RECORD_BYTES).map_err(|error| error.to_string())? {
             let record = record.map_err(|error| error.to_string())?;
@@ -262,6 +282,9 @@ impl Replay for Shard {
     }
 
     fn finish_loading(self: &Arc<Self>) {
-        self.machine.lock().iter_mut().for_each(|machine| machine.loaded(self.context.clock.now()));
+        if let Some(state) = self.state.lock().as_mut() {
+            state.machine.loaded(self.context.clock.now());
+            state.commits.push_back((Sequence::LOADED, self.wait_committed()));
+        }
     }
 }

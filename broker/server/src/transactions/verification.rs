@@ -13,6 +13,7 @@ use ottla_core::transaction::{Operation, PartitionsRequest, Reply, Request};
 use ottla_protocol::StrBytes;
 use ottla_types::{BrokerId, ErrorCode, TopicPartition, TransactionVersion};
 use std::time::Duration;
+use tokio::sync::oneshot;
 
 /// The longest wait for another broker, including the time in the queue.
 const REMOTE_TIMEOUT: Duration = Duration::from_secs(6);
@@ -32,8 +33,9 @@ impl TransactionCoordinator {
             }
             Ok(broker) => {
                 drop(image);
-                let response =
-                    tokio::time::timeout(REMOTE_TIMEOUT, self.remote.submit(broker, request)).await;
+                let (sender, receiver) = oneshot::channel();
+                self.remote.submit(broker, (request, sender));
+                let response = tokio::time::timeout(REMOTE_TIMEOUT, receiver).await;
                 response
                     .ok()
                     .and_then(Result::ok)
@@ -93,15 +95,25 @@ impl TransactionCoordinator {
 pub(super) struct RemoteCoordinator(pub PeerClient);
 
 impl Exchange for RemoteCoordinator {
-    type Item = PartitionsRequest;
+    type Item = (PartitionsRequest, oneshot::Sender<Vec<ErrorCode>>);
 
-    fn partition_count(request: &PartitionsRequest) -> usize {
+    fn partition_count((request, _): &Self::Item) -> usize {
         request.partitions.len()
     }
 
-    async fn send(&self, to: BrokerId, requests: Vec<PartitionsRequest>) -> Option<Vec<ErrorCode>> {
-        let request =
-            AddPartitionsToTxnRequest::default().with_transactions(requests.iter().map(to_wire).collect());
+    fn is_withdrawn((_, sender): &Self::Item) -> bool {
+        sender.is_closed()
+    }
+
+    fn complete((_, sender): Self::Item, codes: Option<&[ErrorCode]>) {
+        if let Some(codes) = codes {
+            let _ = sender.send(codes.to_vec());
+        }
+    }
+
+    async fn send(&self, to: BrokerId, items: &[Self::Item]) -> Option<Vec<ErrorCode>> {
+        let transactions = items.iter().map(|(request, _)| to_wire(request));
+        let request = AddPartitionsToTxnRequest::default().with_transactions(transactions.collect());
         let response: AddPartitionsToTxnResponse = self.0.request(to, &request.into()).await?;
         let topics = response.results_by_transaction.iter().flat_map(|result| &result.topic_results);
         let partitions = topics.flat_map(|topic| &topic.results_by_partition);

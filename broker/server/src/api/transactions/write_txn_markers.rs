@@ -15,8 +15,8 @@ use std::iter;
 pub async fn handle(context: &Context, request: &WriteTxnMarkersRequest) -> WriteTxnMarkersResponse {
     let results = match authorize(context) {
         Ok(()) => {
-            let codes = write(context, request).await;
-            request.markers.iter().zip(codes).map(|(marker, codes)| result(marker, codes)).collect()
+            let mut codes = write(context, request).await.into_iter();
+            request.markers.iter().map(|marker| result(marker, &mut codes)).collect()
         }
         Err(error) => request.markers.iter().map(|marker| result(marker, iter::repeat(error))).collect(),
     };
@@ -30,16 +30,15 @@ fn authorize(context: &Context) -> Result<(), ErrorCode> {
     context.authorize(Operation::ClusterAction, Resource::CLUSTER)
 }
 
-async fn write(context: &Context, request: &WriteTxnMarkersRequest) -> Vec<Vec<ErrorCode>> {
+async fn write(context: &Context, request: &WriteTxnMarkersRequest) -> Vec<ErrorCode> {
     let markers: Vec<_> = request.markers.iter().map(marker_of).collect();
     // The markers of coordinators are routine, and only those of administrators are audited.
     let audit = (!context.connection.is_broker())
         .then(|| context.begin_audit_of("write transaction markers", || describe(&markers)));
-    let codes = context.broker.markers.write(&markers).await;
+    let codes = context.broker.markers.write(markers.iter()).await;
     // A marker that timed out is in the log and may yet be committed, so it is audited as unconfirmed.
-    let has = |code| codes.iter().any(|codes| codes.contains(&code));
-    if let Some(audit) = audit.filter(|_| !has(ErrorCode::RequestTimedOut)) {
-        audit.conclude(has(ErrorCode::None));
+    if let Some(audit) = audit.filter(|_| !codes.contains(&ErrorCode::RequestTimedOut)) {
+        audit.conclude(codes.contains(&ErrorCode::None));
     }
     codes
 }
