@@ -112,6 +112,16 @@ pub enum AppendError {
 }
 
 impl AppendError {
+    /// Whether the batch was valid, and may succeed if the producer sends it again.
+    pub(crate) fn is_temporary_refusal(&self) -> bool {
+        matches!(
+            self,
+            Self::DiskFull { .. }
+                | Self::Disk(_)
+                | Self::Producer(ProducerStateError::TooManyTransactions { .. })
+        )
+    }
+
     #[must_use]
     pub fn code(&self) -> ErrorCode {
         match self {

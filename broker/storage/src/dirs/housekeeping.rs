@@ -122,19 +122,32 @@ impl LogDirs {
 
     /// Bounds the total number of producers by evicting the least recent ones from the logs that have the
     /// most. Returns the number evicted. Retries from an evicted producer are no longer deduplicated.
+    ///
+    /// The same limit applies separately to open transactions and to producers with a pending batch.
     pub fn limit_producers(&self, max: usize) -> usize {
         const KEPT_PER_LOG: usize = 256;
         let logs = self.handles();
-        let counts: Vec<usize> = logs.iter().map(|log| log.lock().producer_count()).collect();
-        let total_with = |each: usize| counts.iter().map(|count| each.min(*count)).sum::<usize>();
-        if total_with(usize::MAX) <= max {
-            return 0;
+        let counts: Vec<_> = logs.iter().map(|log| log.lock().producer_counts()).collect();
+        self.limit_transactions(counts.iter().map(|it| it.in_transaction).sum(), max);
+        if let Some(each) = fair_share(counts.iter().map(|it| it.pending), max, 1) {
+            logs.iter().for_each(|log| log.lock().keep_recent_pending(each));
         }
-        let mut each = (max / 2).max(KEPT_PER_LOG);
-        while each / 2 >= KEPT_PER_LOG && total_with(each) > max {
-            each /= 2;
-        }
+        let Some(each) = fair_share(counts.iter().map(|it| it.known), max, KEPT_PER_LOG) else { return 0 };
         logs.iter().map(|log| log.lock().keep_recent_producers(each)).sum()
+    }
+
+    fn limit_transactions(&self, open: usize, max: usize) {
+        let (refuses, mut did_refuse) = (open > max, false);
+        for dir in &self.dirs {
+            did_refuse |= dir.log_dir.set_refuses_transactions(refuses);
+        }
+        if refuses && !did_refuse {
+            tracing::warn!(
+                open,
+                max,
+                "open transactions exceed their share of the memory limit; partitions refuse new ones until some end"
+            );
+        }
     }
 
     /// The checkpointed high watermarks of all directories.
@@ -249,4 +262,17 @@ impl Dir {
             future: Vec::new(),
         }
     }
+}
+
+/// The limit per log, at least `min`, that brings the total of `counts` down to `max`; `None` if it is there.
+fn fair_share(counts: impl Iterator<Item = usize> + Clone, max: usize, min: usize) -> Option<usize> {
+    let total_with = |each: usize| counts.clone().map(|count| each.min(count)).sum::<usize>();
+    if total_with(usize::MAX) <= max {
+        return None;
+    }
+    let mut each = (max / 2).max(min);
+    while each / 2 >= min && total_with(each) > max {
+        each /= 2;
+    }
+    Some(each)
 }

@@ -51,8 +51,8 @@ impl Log {
     /// they must fit into a segment. Record data is read only to recompute the CRC for `LogAppendTime`.
     ///
     /// A retried batch is acknowledged with its original offsets. On error no record is appended; after a
-    /// disk error the producer's later batches fail with the same code until the rejected one has been
-    /// retried.
+    /// disk error or at a limit, the producer's later batches fail with the same code until the rejected one has
+    /// been retried.
     pub fn append(
         &mut self,
         batches: &[RecordBatch],
@@ -65,7 +65,7 @@ impl Log {
         match &appended {
             Ok(_) if self.rejected.is_empty() => {}
             Ok(_) => batches.iter().for_each(|batch| self.rejected.clear(&batch.summary())),
-            Err(error @ (AppendError::DiskFull { .. } | AppendError::Disk(_))) => {
+            Err(error) if error.is_temporary_refusal() => {
                 batches.iter().for_each(|batch| self.record_rejected(&batch.header, error.code(), now));
             }
             Err(_) => {}
@@ -264,6 +264,9 @@ impl Log {
         }
         if summary.is_transactional {
             self.check_verified(&summary, verification)?;
+            if origin == AppendOrigin::Client {
+                self.check_transaction_limit(producer)?;
+            }
         }
         match origin {
             AppendOrigin::Client => self.check_sequence(&summary, now),

@@ -18,6 +18,15 @@ use ottla_types::{Offset, TimestampMs};
 /// A control batch that decompresses to more than this is not a transaction marker.
 const MARKER_BYTES: usize = 4_096;
 
+/// The numbers of producers for which a log holds memory.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct ProducerCounts {
+    pub known: usize,
+    pub in_transaction: usize,
+    /// Producers whose batch awaits verification or a retry. A client needs no valid producer id for that.
+    pub pending: usize,
+}
+
 /// The transaction marker in a control batch, with its coordinator epoch.
 pub(crate) fn marker_of(batch: &RecordBatch) -> Option<(Marker, i32)> {
     if !batch.header.is_control() || !batch.header.has_producer() {
@@ -50,8 +59,18 @@ impl Log {
         }
     }
 
-    pub(crate) fn producer_count(&self) -> usize {
-        self.producers.len()
+    pub(crate) fn producer_counts(&self) -> ProducerCounts {
+        ProducerCounts {
+            known: self.producers.len(),
+            in_transaction: self.producers.open_transaction_count(),
+            pending: self.guards.len().max(self.rejected.len()),
+        }
+    }
+
+    /// Limits the verification guards and the rejected batches to `count` each.
+    pub(crate) fn keep_recent_pending(&mut self, count: usize) {
+        self.guards.keep_recent(count);
+        self.rejected.keep_recent(count);
     }
 
     /// Returns the number of producers that were evicted.

@@ -21,6 +21,17 @@ impl Log {
         Ok((!is_open).then(|| self.guards.begin(producer, sequence, version, now)))
     }
 
+    /// Open transactions cannot be evicted, so their number is limited by refusing new ones.
+    pub(super) fn check_transaction_limit(
+        &self,
+        producer: ProducerIdAndEpoch,
+    ) -> Result<(), ProducerStateError> {
+        if self.log_dir.refuses_transactions() && !self.producers.has_open_transaction(producer) {
+            return Err(ProducerStateError::TooManyTransactions { producer_id: producer.id });
+        }
+        Ok(())
+    }
+
     pub(super) fn check_verified(
         &self,
         batch: &BatchSummary,

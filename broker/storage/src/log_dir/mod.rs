@@ -31,6 +31,7 @@ pub struct LogDir {
     /// Set once, to the error that took the directory offline.
     offline: OnceLock<String>,
     full: AtomicBool,
+    refuses_transactions: AtomicBool,
     had_io_error: bool,
     unflushed_bytes: AtomicU64,
     /// Set when a call fails for lack of file descriptors, and cleared by the next maintenance pass.
@@ -77,6 +78,7 @@ impl LogDir {
             journal: FlushJournal::default(),
             offline: OnceLock::new(),
             full: AtomicBool::new(false),
+            refuses_transactions: AtomicBool::new(false),
             had_io_error,
             unflushed_bytes: AtomicU64::new(0),
             lacks_descriptors: AtomicBool::new(false),
@@ -107,6 +109,15 @@ impl LogDir {
 
     pub(crate) fn set_full(&self, full: bool) -> bool {
         self.full.swap(full, Ordering::Relaxed)
+    }
+
+    /// True while the open transactions of all logs exceed the memory limit.
+    pub(crate) fn refuses_transactions(&self) -> bool {
+        self.refuses_transactions.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_refuses_transactions(&self, refuses: bool) -> bool {
+        self.refuses_transactions.swap(refuses, Ordering::Relaxed)
     }
 
     /// Accepts appends again if a full volume has regained space. Call this every few seconds.

@@ -25,6 +25,9 @@ pub enum ProducerStateError {
     /// The batch would open a transaction and has no valid verification guard. A retry is verified again.
     #[error("producer {producer_id}: the transaction has not been verified with its coordinator")]
     Unverified { producer_id: ProducerId },
+    /// The batch would open a transaction while those that are open exceed the broker's memory limit.
+    #[error("producer {producer_id}: the broker has too many open transactions for its memory limit")]
+    TooManyTransactions { producer_id: ProducerId },
 }
 
 impl ProducerStateError {
@@ -36,6 +39,8 @@ impl ProducerStateError {
             Self::InvalidTransactionState { .. } => ErrorCode::InvalidTxnState,
             Self::CoordinatorFenced { .. } => ErrorCode::TransactionCoordinatorFenced,
             Self::Unverified { .. } => ErrorCode::ConcurrentTransactions,
+            // This is the one error that every client retries, and without refreshing its metadata.
+            Self::TooManyTransactions { .. } => ErrorCode::NotEnoughReplicas,
         }
     }
 }

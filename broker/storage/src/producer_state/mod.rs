@@ -5,6 +5,7 @@
 //! `UNKNOWN_PRODUCER_ID` is never returned.
 
 mod error;
+mod eviction;
 mod marker;
 mod rejected;
 mod snapshot;
@@ -301,12 +302,8 @@ impl ProducerStates {
 
     /// Retains only the `count` most recent producers and those with an open transaction.
     pub(crate) fn keep_recent(&mut self, count: usize) {
-        let Some(excess) = self.producers.len().checked_sub(count + 1) else { return };
-        let mut offsets: Vec<_> = self.producers.values().map(|producer| producer.last_offset).collect();
-        let newest_forgotten = *offsets.select_nth_unstable(excess).1;
-        self.producers.retain(|_, producer| {
-            producer.transaction_start.is_some() || producer.last_offset > newest_forgotten
-        });
+        let is_open = |producer: &Producer| producer.transaction_start.is_some();
+        eviction::keep_recent(&mut self.producers, count, |_, producer| producer.last_offset, is_open);
         self.debug_check();
     }
 

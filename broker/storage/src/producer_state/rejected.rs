@@ -9,6 +9,7 @@
 //!
 //! The state is not persisted.
 
+use super::eviction;
 use ottla_records::BatchSummary;
 use ottla_types::{ErrorCode, ProducerEpoch, ProducerId, TimestampMs};
 use std::collections::BTreeMap;
@@ -36,6 +37,14 @@ impl RejectedBatches {
     #[inline]
     pub(crate) fn is_empty(&self) -> bool {
         self.producers.is_empty()
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.producers.len()
+    }
+
+    pub(crate) fn keep_recent(&mut self, count: usize) {
+        eviction::keep_recent(&mut self.producers, count, |id, rejected| (rejected.at, *id), |_| false);
     }
 
     /// Records that `batch` was rejected with the retriable error `code`.

@@ -18,6 +18,10 @@ impl ProducerStates {
         known.is_some_and(|known| known.epoch == producer.epoch && known.transaction_start.is_some())
     }
 
+    pub(crate) fn open_transaction_count(&self) -> usize {
+        self.ongoing.len()
+    }
+
     /// The first offset of the oldest transaction that is open or whose marker is not below `high_watermark`.
     pub fn first_unstable_offset(&mut self, high_watermark: Offset) -> Option<Offset> {
         self.unreplicated.advance(high_watermark).into_iter().chain(self.first_open_offset()).min()

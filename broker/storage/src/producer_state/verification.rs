@@ -9,7 +9,7 @@
 //! persisted.
 
 use super::rejected::precedes;
-use super::{NO_SEQUENCE, ProducerStateError};
+use super::{NO_SEQUENCE, ProducerStateError, eviction};
 use ottla_records::BatchSummary;
 use ottla_types::{ProducerEpoch, ProducerIdAndEpoch, TimestampMs, TransactionVersion};
 use std::collections::BTreeMap;
@@ -62,7 +62,9 @@ impl VerificationGuards {
         version: TransactionVersion,
         now: TimestampMs,
     ) -> VerificationGuard {
-        self.evict_if_full();
+        if self.len() >= GUARDS_KEPT {
+            self.keep_recent(GUARDS_KEPT / 2);
+        }
         // A transaction with an epoch of its own starts at sequence 0 in every partition.
         let lowest_sequence = if version.bumps_epoch() { 0 } else { sequence };
         let pending = self.pending.entry(producer).or_insert_with(|| Pending {
@@ -77,12 +79,12 @@ impl VerificationGuards {
         pending.guard
     }
 
-    fn evict_if_full(&mut self) {
-        if self.pending.len() >= GUARDS_KEPT {
-            let mut guards: Vec<_> = self.pending.values().map(|pending| pending.guard).collect();
-            let median = *guards.select_nth_unstable(GUARDS_KEPT / 2).1;
-            self.pending.retain(|_, pending| pending.guard >= median);
-        }
+    pub(crate) fn len(&self) -> usize {
+        self.pending.len()
+    }
+
+    pub(crate) fn keep_recent(&mut self, count: usize) {
+        eviction::keep_recent(&mut self.pending, count, |_, pending| pending.guard, |_| false);
     }
 
     pub(crate) fn is_valid(&self, producer: ProducerIdAndEpoch, guard: Option<VerificationGuard>) -> bool {

@@ -1,7 +1,9 @@
 //! The leader's rules for transactional batches and markers, and what `read_committed` consumers are shown.
 #![allow(clippy::unwrap_used, reason = "test helpers fail by panicking")]
 
+#[path = "../common/mod.rs"]
 mod common;
+mod limits;
 
 use common::{Machine, partition};
 use ottla_records::control::Marker::{self, Abort, Commit};
@@ -356,17 +358,4 @@ fn an_abort_that_a_full_disk_kept_out_of_the_index_is_not_forgotten() {
     log.machine.disk.set_capacity(CAPACITY);
     log.snapshot();
     assert_eq!(log.kill_and_restart().aborted(0, 2), [0]);
-}
-
-#[test]
-fn eviction_keeps_open_transactions_and_counts_a_marker_as_activity() {
-    let log = fixture();
-    log.write(producer(0), 0);
-    for id in 0..600 {
-        log.write(other(id), 0);
-        log.end(ProducerIdAndEpoch::new(100 + id, 1), Commit, V2).unwrap();
-    }
-    assert_eq!(log.dirs.limit_producers(300), 344);
-    let kept: Vec<_> = log.with(|log| log.producers().map(|producer| producer.producer_id.0).collect());
-    assert_eq!(kept, [7].into_iter().chain(444..700).collect::<Vec<_>>());
 }

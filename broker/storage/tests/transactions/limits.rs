@@ -1,0 +1,46 @@
+//! The broker-wide limits on the memory that logs hold for transactional producers.
+
+use super::*;
+
+#[test]
+fn eviction_keeps_open_transactions_and_counts_a_marker_as_activity() {
+    let log = fixture();
+    log.write(producer(0), 0);
+    for id in 0..600 {
+        log.write(other(id), 0);
+        log.end(ProducerIdAndEpoch::new(100 + id, 1), Commit, V2).unwrap();
+    }
+    assert_eq!(log.dirs.limit_producers(300), 344);
+    let kept: Vec<_> = log.with(|log| log.producers().map(|producer| producer.producer_id.0).collect());
+    assert_eq!(kept, [7].into_iter().chain(444..700).collect::<Vec<_>>());
+}
+
+#[test]
+fn beyond_the_limit_open_transactions_continue_and_new_ones_wait_in_order() {
+    let log = fixture();
+    let write =
+        |id, sequence| log.append(batch(other(id), sequence), AppendOrigin::Client, Verification::Skipped);
+    (0..4).for_each(|id| _ = write(id, 0).unwrap());
+    log.dirs.limit_producers(3);
+    assert_eq!([write(0, 1), write(4, 0)], [Ok(4), Err(NotEnoughReplicas)]);
+    log.end(other(0), Commit, V1).unwrap();
+    log.dirs.limit_producers(3);
+    assert_eq!([write(4, 1), write(4, 0), write(4, 1)], [Err(NotEnoughReplicas), Ok(6), Ok(7)]);
+}
+
+#[test]
+fn guards_and_rejections_of_forged_producers_count_against_the_limit() {
+    let log = fixture();
+    let guard = |id| log.with(|log| log.begin_verification(other(id), 0, V2, NOW)).unwrap();
+    let guards: Vec<_> = (0..900).map(guard).collect();
+    for id in 1_000..1_900 {
+        log.with(|log| log.record_rejected(&batch(other(id), 0).header, NotEnoughReplicas, NOW + id));
+    }
+    log.dirs.limit_producers(100);
+    let verified = |id: usize| {
+        log.append(batch(other(id as i64), 0), AppendOrigin::Client, Verification::Required(guards[id]))
+    };
+    assert_eq!([849, 850].map(verified), [Err(ConcurrentTransactions), Ok(0)]);
+    let overtaking = |id| log.append(batch(other(id), 1), AppendOrigin::Client, Verification::Skipped);
+    assert_eq!([1_849, 1_850].map(overtaking), [Ok(1), Err(NotEnoughReplicas)]);
+}
