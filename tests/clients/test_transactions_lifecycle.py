@@ -127,20 +127,24 @@ def test_an_idle_transactional_id_expires_and_can_be_initialized_again(start_bro
 
 @pytest.mark.root
 @pytest.mark.ottla_only("Kafka stops when its only disk is full")
-def test_a_full_disk_delays_transactions_and_loses_none(start_broker):
+def test_a_full_disk_ends_transactions_from_its_reserve_and_then_delays_them(start_broker):
     with small_disk(64) as folder:
         broker = start_broker(SETTINGS, data_dirs=[folder / "data"])
         with with_topic(broker) as client:
-            producer = client.producer("x")
+            producer, early, filler = (client.producer(name) for name in ("x", "early", "filler"))
             producer.write("t", "a")
             producer.send_offset("g", "t", 1)
+            early.write("t", "b", partition=1)
+            early.send_offset("h", "t", 2)
             ballast = fill(folder)
-            # The last page of the state log has room for a few more records.
-            errors = (Producer(client, f"filler-{number}").init(retry=False) for number in range(1000))
-            assert next(error for error in errors if error != "NONE") in RETRIABLE
+            assert filler.produce("t", "c" * 10_000, partition=1, retry=False) == "KAFKA_STORAGE_ERROR"
+            early.finish(COMMIT)
+            assert (client.read("t", 1), client.committed("h", "t")) == (["b"], 2)
+            ballast.rename(folder / "first")
+            fill(folder)
             assert producer.end(COMMIT, retry=False) in RETRIABLE
             assert client.read("t") == []
-            ballast.unlink()
+            (folder / "first").unlink()
             producer.finish(COMMIT)
             broker.kill()
             broker.restart()

@@ -2,11 +2,12 @@
 
 use super::Log;
 use crate::error::{AppendError, DiskError};
-use crate::producer_state::{SequenceCheck, TransactionMarker, Verification};
+use crate::log_dir::SpaceClaim;
+use crate::producer_state::Verification;
 use crate::segment::Segment;
 use bytes::Bytes;
 use ottla_records::{BatchHeader, BatchSummary, RecordBatch, TimestampType, patch, split};
-use ottla_types::{ErrorCode, LeaderEpoch, Offset, TimestampMs, TransactionVersion};
+use ottla_types::{ErrorCode, LeaderEpoch, Offset, TRANSACTIONS_TOPIC, TimestampMs};
 use std::io::IoSlice;
 
 /// The result of an append (Kafka's `LogAppendInfo`).
@@ -34,6 +35,7 @@ struct Write<'a, 'b> {
     slices: &'a [IoSlice<'b>],
     bytes: u64,
     batches: &'a [BatchHeader],
+    claim: SpaceClaim,
 }
 
 impl Log {
@@ -117,7 +119,8 @@ impl Log {
         leader_epoch: LeaderEpoch,
         now: TimestampMs,
     ) -> Result<AppendInfo, AppendError> {
-        self.check_space()?;
+        let claim = self.space_claim(batches);
+        self.check_space(claim)?;
         let log_append_time = (self.config.timestamp_type == TimestampType::LogAppendTime).then_some(now);
         let base_offset = self.offsets.end();
         let mut heads = Vec::with_capacity(batches.len());
@@ -140,7 +143,7 @@ impl Log {
         if bytes > self.config.segment_bytes {
             return Err(AppendError::TooLarge { bytes, segment_bytes: self.config.segment_bytes });
         }
-        self.write(Write { slices: &slices, bytes, batches: &headers }, now)?;
+        self.write(Write { slices: &slices, bytes, batches: &headers, claim }, now)?;
         self.track_appended(batches, &headers, now);
         Ok(AppendInfo { base_offset, last_offset: next_offset - 1, log_append_time, duplicate: false })
     }
@@ -155,7 +158,7 @@ impl Log {
         now: TimestampMs,
     ) -> Result<Option<AppendInfo>, AppendError> {
         self.check_not_offline()?;
-        self.check_space()?;
+        self.check_space(self.claim)?;
         let mut batches = Vec::new();
         let mut next_offset = self.offsets.end();
         for batch in split(bytes) {
@@ -219,7 +222,7 @@ impl Log {
         let headers: Vec<BatchHeader> = batches.iter().map(|batch| batch.header).collect();
         let slices: Vec<IoSlice<'_>> = batches.iter().map(|batch| IoSlice::new(&batch.bytes)).collect();
         let bytes = batches.iter().map(|batch| batch.bytes.len() as u64).sum();
-        self.write(Write { slices: &slices, bytes, batches: &headers }, now)?;
+        self.write(Write { slices: &slices, bytes, batches: &headers, claim: self.claim }, now)?;
         self.track_appended(batches, &headers, now);
         Ok(())
     }
@@ -231,71 +234,18 @@ impl Log {
         }
     }
 
-    fn check_space(&self) -> Result<(), AppendError> {
-        if self.log_dir.is_full() && !self.uses_reserve {
+    /// Ending a transaction may use the reserve, so that a full disk does not block `read_committed` consumers.
+    fn space_claim(&self, batches: &[RecordBatch]) -> SpaceClaim {
+        let is_markers = batches.iter().all(|batch| batch.header.is_control());
+        let is_transactions = is_markers || self.partition.topic == TRANSACTIONS_TOPIC;
+        if is_transactions { self.claim.max(SpaceClaim::HalfOfReserve) } else { self.claim }
+    }
+
+    fn check_space(&self, claim: SpaceClaim) -> Result<(), AppendError> {
+        if !self.log_dir.admits(claim) {
             return Err(AppendError::DiskFull { dir: self.log_dir.path().to_owned() });
         }
         Ok(())
-    }
-
-    /// Validates a batch against the producer state. Returns the original result if it is a duplicate.
-    fn check_batch(
-        &self,
-        batch: &RecordBatch,
-        origin: AppendOrigin,
-        verification: Verification,
-        now: TimestampMs,
-    ) -> Result<Option<AppendInfo>, AppendError> {
-        if !batch.header.has_producer() {
-            return Ok(None);
-        }
-        let summary = batch.summary();
-        let producer = summary.producer();
-        if let Some((outcome, coordinator_epoch)) = super::producers::marker_of(batch) {
-            // A batch does not record its transaction version; `append_markers` applies the stricter rule.
-            let version = TransactionVersion::V0;
-            self.producers.validate_marker(&TransactionMarker {
-                producer,
-                outcome,
-                coordinator_epoch,
-                version,
-            })?;
-            return Ok(None);
-        }
-        if summary.is_transactional {
-            self.check_verified(&summary, verification)?;
-            if origin == AppendOrigin::Client {
-                self.check_transaction_limit(producer)?;
-            }
-        }
-        match origin {
-            AppendOrigin::Client => self.check_sequence(&summary, now),
-            AppendOrigin::Coordinator => Ok(self.producers.validate_epoch(producer).map(|()| None)?),
-        }
-    }
-
-    fn check_sequence(
-        &self,
-        summary: &BatchSummary,
-        now: TimestampMs,
-    ) -> Result<Option<AppendInfo>, AppendError> {
-        if !self.rejected.is_empty()
-            && let Some(code) = self.rejected.predecessor_error(summary, now)
-            && self.producers.is_gap(summary)
-        {
-            return Err(AppendError::PredecessorRejected(code));
-        }
-        if summary.is_transactional && !self.producers.contains(summary.producer_id) {
-            self.guards.validate_first_sequence(summary)?;
-        }
-        Ok(match self.producers.validate(summary)? {
-            SequenceCheck::Append => None,
-            SequenceCheck::Duplicate { base_offset, last_offset, timestamp } => {
-                let stamped = self.config.timestamp_type == TimestampType::LogAppendTime;
-                let log_append_time = stamped.then_some(timestamp);
-                Some(AppendInfo { base_offset, last_offset, log_append_time, duplicate: true })
-            }
-        })
     }
 
     /// Writes to the active segment, rolling first if necessary.
@@ -309,7 +259,7 @@ impl Log {
             self.report_disk_error(rolled).map_err(|error| self.append_error(error))?;
         }
         let mut written = self.write_active(&write, now);
-        if self.uses_reserve && written.as_ref().is_err_and(DiskError::is_full) {
+        if written.as_ref().is_err_and(DiskError::is_full) && self.log_dir.admits(write.claim) {
             // Reporting the first failure released the directory's reserved space.
             written = self.write_active(&write, now);
         }

@@ -9,6 +9,7 @@
 //! - everything below the recovery point is durable, and its checkpoint never runs ahead of it.
 
 mod aborted;
+mod admission;
 mod append;
 mod clean;
 mod cleanable;
@@ -41,7 +42,7 @@ pub use timestamps::TimestampOffset;
 
 use crate::config::LogConfig;
 use crate::error::{DiskError, IoContext, LogError};
-use crate::log_dir::LogDir;
+use crate::log_dir::{LogDir, SpaceClaim};
 use crate::producer_state::{ProducerStates, RejectedBatches, VerificationGuards};
 use crate::segment::{Segment, SegmentDir};
 use ottla_types::{LeaderEpoch, Offset, TopicPartition};
@@ -59,7 +60,7 @@ pub struct Log {
     dir: PathBuf,
     partition: TopicPartition,
     config: Arc<LogConfig>,
-    uses_reserve: bool,
+    claim: SpaceClaim,
     state: LogState,
     segments: Segments,
     offsets: Offsets,
@@ -208,7 +209,7 @@ impl Log {
 
     /// Allows appends while the log directory is marked full. Only the metadata log uses this.
     pub(crate) fn use_reserve(&mut self) {
-        self.uses_reserve = true;
+        self.claim = SpaceClaim::Reserve;
     }
 
     /// The reason why this log or its log directory is out of service.

@@ -9,7 +9,7 @@ use crate::checkpoint::{format_partition_metadata, parse_partition_metadata, rea
 use crate::config::LogConfig;
 use crate::disk::{DirEntry, Disk, write_all_at};
 use crate::error::{DiskError, IoContext, LogError, OpenError, ReadError};
-use crate::log_dir::LogDir;
+use crate::log_dir::{LogDir, SpaceClaim};
 use crate::names;
 use crate::producer_state::{ProducerStates, RejectedBatches, VerificationGuards};
 use crate::segment::Segment;
@@ -155,7 +155,7 @@ impl Log {
             dir,
             partition,
             config,
-            uses_reserve: false,
+            claim: SpaceClaim::Ordinary,
             state: LogState::Open,
             segments: Segments::default(),
             offsets: Offsets::default(),

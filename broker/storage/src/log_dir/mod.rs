@@ -23,6 +23,15 @@ use std::sync::{Arc, OnceLock};
 /// Space preallocated in each log directory and released for essential writes when the volume fills up.
 const RESERVE_BYTES: u64 = 8 << 20;
 
+/// How much of a full volume's reserve a write may use.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum SpaceClaim {
+    Ordinary,
+    /// The other half remains for the metadata log, checkpoints and deletions.
+    HalfOfReserve,
+    Reserve,
+}
+
 /// One of the directories in `log.dirs`.
 #[derive(Debug)]
 pub struct LogDir {
@@ -105,6 +114,17 @@ impl LogDir {
     #[must_use]
     pub fn is_full(&self) -> bool {
         self.full.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn admits(&self, claim: SpaceClaim) -> bool {
+        match claim {
+            _ if !self.is_full() => true,
+            SpaceClaim::Ordinary => false,
+            SpaceClaim::HalfOfReserve => {
+                self.disk.space_bytes(&self.path).is_ok_and(|(free, _)| free > RESERVE_BYTES / 2)
+            }
+            SpaceClaim::Reserve => true,
+        }
     }
 
     pub(crate) fn set_full(&self, full: bool) -> bool {
