@@ -52,6 +52,12 @@ struct Queue<I> {
     senders: usize,
 }
 
+impl<I> Default for Queue<I> {
+    fn default() -> Self {
+        Self { waiting: VecDeque::new(), senders: 0 }
+    }
+}
+
 impl<E: Exchange> Batcher<E> {
     pub fn new(exchange: E) -> Arc<Self> {
         Arc::new(Self { exchange, queues: Mutex::default() })
@@ -60,7 +66,7 @@ impl<E: Exchange> Batcher<E> {
     /// Queues an item. It is completed on another task, so the caller may hold locks.
     pub fn submit(self: &Arc<Self>, to: BrokerId, item: E::Item) {
         let mut queues = self.queues.lock();
-        let queue = queues.entry(to).or_insert_with(|| Queue { waiting: VecDeque::new(), senders: 0 });
+        let queue = queues.entry(to).or_default();
         // Items that are already waiting have a task that will take this one along.
         if queue.waiting.is_empty() && queue.senders < MAX_IN_FLIGHT {
             queue.senders += 1;
@@ -73,30 +79,45 @@ impl<E: Exchange> Batcher<E> {
         loop {
             // The tasks that are ready to run go first and add their items, so batches grow with the load.
             tokio::task::yield_now().await;
-            let Some(items) = self.next_batch(to) else { return };
-            let expected: usize = items.iter().map(E::partition_count).sum();
-            let codes = self.exchange.send(to, &items).await;
-            let mut rest = codes.as_deref().filter(|codes| codes.len() == expected);
-            for item in items {
-                let codes = rest.as_mut().and_then(|rest| rest.split_off(..E::partition_count(&item)));
-                E::complete(item, codes);
+            let items = self.next_batch(to);
+            if !items.is_empty() {
+                self.send(to, items).await;
+            }
+            if self.try_retire(to) {
+                return;
             }
         }
     }
 
-    /// Returns `None`, and retires the calling task, if nothing is waiting.
-    fn next_batch(&self, to: BrokerId) -> Option<Vec<E::Item>> {
+    fn next_batch(&self, to: BrokerId) -> Vec<E::Item> {
         let mut queues = self.queues.lock();
-        let queue = queues.get_mut(&to)?;
-        let (mut batch, mut partitions) = (Vec::new(), 0);
-        while let Some(item) = queue.waiting.pop_front_if(|_| partitions < MAX_PARTITIONS) {
+        let (waiting, mut batch, mut partitions) =
+            (&mut queues.entry(to).or_default().waiting, Vec::new(), 0);
+        while let Some(item) = waiting.pop_front_if(|_| partitions < MAX_PARTITIONS) {
             if !E::is_withdrawn(&item) {
                 partitions += E::partition_count(&item);
                 batch.push(item);
             }
         }
-        queue.senders -= usize::from(batch.is_empty());
-        Some(batch).filter(|batch| !batch.is_empty())
+        batch
+    }
+
+    async fn send(&self, to: BrokerId, items: Vec<E::Item>) {
+        let expected: usize = items.iter().map(E::partition_count).sum();
+        let codes = self.exchange.send(to, &items).await;
+        let mut rest = codes.as_deref().filter(|codes| codes.len() == expected);
+        for item in items {
+            let codes = rest.as_mut().and_then(|rest| rest.split_off(..E::partition_count(&item)));
+            E::complete(item, codes);
+        }
+    }
+
+    /// Gives up the calling task's place as a sender, unless items are waiting.
+    fn try_retire(&self, to: BrokerId) -> bool {
+        let mut queues = self.queues.lock();
+        let queue = queues.entry(to).or_default();
+        queue.senders -= usize::from(queue.waiting.is_empty());
+        queue.waiting.is_empty()
     }
 }
 
@@ -129,4 +150,87 @@ fn serves_transactions(image: &Image, id: BrokerId) -> bool {
     let broker = image.broker(id).filter(|broker| !broker.fenced);
     broker
         .is_some_and(|broker| broker.features.iter().any(|range| range.name == feature::TRANSACTION_VERSION))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::sync::{Semaphore, oneshot};
+
+    /// Responds with the codes that the items carry, one request per permit.
+    #[derive(Debug)]
+    struct Echo {
+        permits: Semaphore,
+        requests: Mutex<Vec<usize>>,
+    }
+
+    impl Exchange for Echo {
+        type Item = (Vec<ErrorCode>, oneshot::Sender<Option<Vec<ErrorCode>>>);
+
+        fn partition_count((codes, _): &Self::Item) -> usize {
+            codes.len()
+        }
+
+        fn is_withdrawn((_, sender): &Self::Item) -> bool {
+            sender.is_closed()
+        }
+
+        async fn send(&self, _: BrokerId, items: &[Self::Item]) -> Option<Vec<ErrorCode>> {
+            self.requests.lock().push(items.len());
+            self.permits.acquire().await.ok()?.forget();
+            Some(items.iter().flat_map(|(codes, _)| codes.clone()).collect())
+        }
+
+        fn complete((_, sender): Self::Item, codes: Option<&[ErrorCode]>) {
+            let _ = sender.send(codes.map(<[_]>::to_vec));
+        }
+    }
+
+    fn batcher(permits: usize) -> Arc<Batcher<Echo>> {
+        Batcher::new(Echo { permits: Semaphore::new(permits), requests: Mutex::default() })
+    }
+
+    fn submit(
+        batcher: &Arc<Batcher<Echo>>,
+        codes: &[ErrorCode],
+    ) -> oneshot::Receiver<Option<Vec<ErrorCode>>> {
+        let (sender, receiver) = oneshot::channel();
+        batcher.submit(BrokerId(1), (codes.to_vec(), sender));
+        receiver
+    }
+
+    #[tokio::test]
+    async fn the_items_of_all_runnable_tasks_share_a_request_and_get_their_own_codes() {
+        let batcher = batcher(1);
+        let items: [&[_]; 3] =
+            [&[ErrorCode::None, ErrorCode::RequestTimedOut], &[], &[ErrorCode::InvalidRequest]];
+        let first = submit(&batcher, items[0]);
+        drop(submit(&batcher, items[0]));
+        let later = [items[1], items[2]].map(|codes| {
+            let batcher = batcher.clone();
+            tokio::spawn(async move { submit(&batcher, codes).await })
+        });
+        assert_eq!(first.await.unwrap().unwrap(), items[0]);
+        for (task, codes) in later.into_iter().zip(&items[1..]) {
+            assert_eq!(task.await.unwrap().unwrap().unwrap(), *codes);
+        }
+        assert_eq!(*batcher.exchange.requests.lock(), [3]);
+    }
+
+    #[tokio::test]
+    async fn items_beyond_the_requests_in_flight_accumulate_and_all_learn_of_a_failure() {
+        let batcher = batcher(0);
+        let mut receivers = Vec::new();
+        for _ in 0..MAX_IN_FLIGHT + 3 {
+            receivers.push(submit(&batcher, &[ErrorCode::None]));
+            while batcher.exchange.requests.lock().len() < receivers.len().min(MAX_IN_FLIGHT) {
+                tokio::task::yield_now().await;
+            }
+        }
+        batcher.exchange.permits.close();
+        for receiver in receivers {
+            assert_eq!(receiver.await, Ok(None));
+        }
+        assert_eq!(*batcher.exchange.requests.lock(), [1, 1, 1, 1, 3]);
+    }
 }
