@@ -21,8 +21,12 @@ use std::sync::Arc;
 
 /// The longest wait of a response for replication, after which the client retries.
 const COMMIT_TIMEOUT_MS: u64 = 5_000;
-/// A completion waits this long for a decision with which it can share an append.
-const COMPLETION_LINGER_MS: u64 = 50;
+/// A completion waits this long for a decision with which it can share an append. This is the default commit
+/// interval of Kafka Streams.
+const COMPLETION_LINGER_MS: u64 = 100;
+/// That wait is rounded up, so that the timers of several shards fire together. All of them at once would delay
+/// requests noticeably.
+const LINGER_ROUNDING_MS: u64 = 10;
 /// After a failed append, the shard's own writes pause for this long.
 const RETRY_BACKOFF_MS: u64 = 250;
 /// Requests do not wait for a transaction that has been prepared for this long, because they would delay the
@@ -272,7 +276,8 @@ impl<T> Shard<T> {
         };
         *counter += 1;
         self.store.write_completion(id, Entry { transaction, ..*entry });
-        self.append_at_ms.get_or_insert(at.now_ms + COMPLETION_LINGER_MS);
+        self.append_at_ms
+            .get_or_insert((at.now_ms + COMPLETION_LINGER_MS).next_multiple_of(LINGER_ROUNDING_MS));
         self.resume(id, at);
     }
 

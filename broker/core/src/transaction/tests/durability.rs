@@ -47,8 +47,9 @@ fn a_completion_is_appended_shortly_afterwards_if_nothing_else_is() {
     let producer = driver.begin(V2);
     driver.call(producer, commit(V2)).unwrap();
     assert_eq!(driver.shard.next_batch(driver.at.now_ms), None);
-    assert_eq!(driver.shard.poll_timeout(), driver.at.now_ms + 50);
-    assert!(driver.shard.next_batch(driver.at.now_ms + 50).is_some());
+    let due_ms = driver.shard.poll_timeout();
+    assert!((100..110).contains(&(due_ms - driver.at.now_ms)));
+    assert!(driver.shard.next_batch(due_ms).is_some());
 }
 
 #[test]
