@@ -8,6 +8,7 @@ use crate::producer_state::{
     ActiveProducer, OpenTransaction, ProducerStateError, ProducerStates, SequenceCheck,
 };
 use crate::segment::index::AbortedEntry;
+use crate::segment::index_file::IndexFile;
 use crate::segment::lookup::next_batch;
 use crate::segment::scan::BatchScan;
 use crate::segment::{BatchPosition, SegmentDir};
@@ -102,34 +103,40 @@ impl Log {
             return;
         }
         if let Some((marker, coordinator_epoch)) = marker_of(batch) {
-            self.apply_marker(summary, marker, coordinator_epoch);
+            if let Some(entry) = self.apply_marker(summary, marker, coordinator_epoch) {
+                self.index_aborted(self.segments.len() - 1, entry);
+            }
         } else {
             self.producers.apply(summary);
         }
     }
 
-    fn apply_marker(&mut self, summary: &BatchSummary, marker: Marker, coordinator_epoch: i32) {
-        let aborted = marker == Marker::Abort;
-        let Some(ended) = self.producers.apply_marker(summary, aborted, coordinator_epoch) else { return };
-        if !ended.aborted {
-            return;
-        }
-        let entry = AbortedEntry {
+    /// Returns the transaction index entry if the marker aborts an open transaction.
+    fn apply_marker(
+        &mut self,
+        summary: &BatchSummary,
+        marker: Marker,
+        coordinator_epoch: i32,
+    ) -> Option<AbortedEntry> {
+        let ended = self.producers.apply_marker(summary, marker == Marker::Abort, coordinator_epoch)?;
+        ended.aborted.then(|| AbortedEntry {
             producer_id: ended.producer_id,
             first_offset: ended.first_offset,
             last_offset: ended.last_offset,
             last_stable_offset: self.producers.first_open_offset().unwrap_or(ended.last_offset + 1),
-        };
-        let Some(index) = self.segments.index_of(ended.last_offset) else { return };
+        })
+    }
+
+    /// Adds `entry` to the segment at `index`. If it cannot be written, it is served from memory until the next
+    /// snapshot writes it.
+    fn index_aborted(&mut self, index: usize, entry: AbortedEntry) {
         let (dir, segment) = self.segment(index);
-        let written = segment.with_aborted(dir, |aborted, at| {
-            // A replay during recovery may find the entry already indexed.
-            if aborted.last(at)?.is_none_or(|last| last.last_offset < entry.last_offset) {
-                aborted.push(entry);
-            }
-            aborted.flush(at)
-        });
-        let _ = self.report_disk_error(written);
+        segment.aborted.push(entry);
+        let written = segment.flush_aborted(dir);
+        if self.report_disk_error(written).is_err() {
+            // A replay can precede existing snapshots, from which the next recovery would skip this marker.
+            self.retain_snapshots(|offset| offset <= entry.last_offset);
+        }
     }
 
     pub(super) fn count_for_snapshot(&mut self, batches: usize) {
@@ -201,8 +208,13 @@ impl Log {
         }
         let (dir, segment) = self.segment(index);
         let batch = segment.read_batch(dir, position, header)?;
-        if let Some((marker, coordinator_epoch)) = batch.as_ref().and_then(marker_of) {
-            self.apply_marker(&summary, marker, coordinator_epoch);
+        let Some((marker, coordinator_epoch)) = batch.as_ref().and_then(marker_of) else { return Ok(()) };
+        let Some(entry) = self.apply_marker(&summary, marker, coordinator_epoch) else { return Ok(()) };
+        let (dir, segment) = self.segment(index);
+        // The entry may have been written before the restart or truncation.
+        if segment.with_aborted(dir, IndexFile::last)?.is_none_or(|last| last.last_offset < entry.last_offset)
+        {
+            self.index_aborted(index, entry);
         }
         Ok(())
     }

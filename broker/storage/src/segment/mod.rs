@@ -204,7 +204,7 @@ impl Segment {
             .map_err(|(path, error)| DiskError::new("write", path, error))
     }
 
-    /// Writes the transaction index entries that a full disk has left in memory.
+    /// Writes the transaction index entries that are only in memory.
     pub(crate) fn flush_aborted(&mut self, dir: SegmentDir<'_>) -> Result<(), DiskError> {
         if self.aborted.has_buffered() { self.with_aborted(dir, IndexFile::flush) } else { Ok(()) }
     }

@@ -1,0 +1,97 @@
+//! The transaction index must list every aborted transaction that can be read, whatever fails.
+#![allow(clippy::unwrap_used, reason = "test helpers fail by panicking")]
+
+mod common;
+
+use ottla_records::control::Marker::{self, Abort, Commit};
+use ottla_records::{BuilderOptions, RecordBatch, RecordBatchBuilder};
+use ottla_storage::sim_disk::SimDisk;
+use ottla_storage::{Disk, Log, LogConfig, OpenError, Recovery};
+use ottla_types::{LeaderEpoch, Offset};
+use std::path::Path;
+use std::sync::Arc;
+
+const NOW: i64 = 1_000;
+const DIR: &str = "/d/t-0";
+
+fn create(seed: u64) -> (SimDisk, Log) {
+    let disk = SimDisk::new(seed);
+    disk.create_dir_all(Path::new(DIR)).unwrap();
+    let log = restart(&disk);
+    (disk, log)
+}
+
+fn open(disk: &SimDisk, recovery: Recovery) -> Result<Log, OpenError> {
+    let config = Arc::new(LogConfig::default());
+    Ok(Log::open(Arc::new(disk.clone()), Path::new(DIR), config, recovery, NOW)?.0)
+}
+
+/// Opens the log after a process crash.
+fn restart(disk: &SimDisk) -> Log {
+    disk.crash_process();
+    open(disk, Recovery { trust_written: true, ..Recovery::default() }).unwrap()
+}
+
+/// Appends the producer's next transactional record and returns its offset.
+fn write(log: &mut Log, producer_id: i64) -> Offset {
+    let known = log.producers().find(|producer| producer.producer_id.0 == producer_id);
+    let producer = Some((producer_id, 0, known.map_or(0, |known| known.last_sequence + 1)));
+    let mut builder =
+        RecordBatchBuilder::new(BuilderOptions { producer, transactional: true, ..Default::default() });
+    builder.append(NOW, None, Some(b"value"), &[]).unwrap();
+    let batch = RecordBatch::new(&builder.build()).unwrap();
+    log.append_as_leader(&[batch], LeaderEpoch(0), NOW).unwrap().base_offset
+}
+
+fn end(log: &mut Log, producer_id: i64, marker: Marker) {
+    log.append_as_leader(&[common::marker(producer_id, marker, NOW)], LeaderEpoch(0), NOW).unwrap();
+}
+
+/// Appends a transaction of one record and returns its first offset.
+fn transaction(log: &mut Log, marker: Marker) -> Offset {
+    let first_offset = write(log, 7);
+    end(log, 7, marker);
+    first_offset
+}
+
+fn checkpoint(log: &mut Log) {
+    let plan = log.checkpoint_plan().unwrap().unwrap();
+    plan.sync().unwrap();
+    log.flushed(&plan);
+}
+
+/// The first offset of each aborted transaction in the log.
+fn aborted(log: &mut Log) -> Vec<Offset> {
+    let listed = log.aborted_transactions(log.log_start_offset(), log.log_end_offset()).unwrap();
+    listed.iter().map(|transaction| transaction.first_offset).collect()
+}
+
+#[test]
+fn an_abort_without_a_free_file_descriptor_is_not_forgotten() {
+    for earlier in [Abort, Commit] {
+        let (disk, mut log) = create(1);
+        transaction(&mut log, earlier);
+        checkpoint(&mut log);
+        let mut log = restart(&disk);
+        write(&mut log, 7);
+        disk.exhaust_descriptors(true);
+        end(&mut log, 7, Abort);
+        disk.exhaust_descriptors(false);
+        let expected = if earlier == Abort { vec![0, 2] } else { vec![2] };
+        assert_eq!(aborted(&mut log), expected);
+        checkpoint(&mut log);
+        assert_eq!(aborted(&mut restart(&disk)), expected);
+    }
+}
+
+#[test]
+fn an_abort_that_recovery_cannot_write_to_a_full_disk_is_not_forgotten() {
+    let (disk, mut log) = create(1);
+    transaction(&mut log, Abort);
+    checkpoint(&mut log);
+    disk.crash_process();
+    disk.set_capacity(0);
+    assert_eq!(aborted(&mut open(&disk, Recovery::default()).unwrap()), [0]);
+    disk.set_capacity(1 << 30);
+    assert_eq!(aborted(&mut restart(&disk)), [0]);
+}
