@@ -6,8 +6,8 @@ pub const LOG: &str = ".log";
 pub const INDEX: &str = ".index";
 pub const TIME_INDEX: &str = ".timeindex";
 pub const TXN_INDEX: &str = ".txnindex";
-/// The files of a segment in the order in which they are renamed or deleted. The `.log` file is last because
-/// its name decides whether the segment exists after a crash.
+/// The files of a segment in the order in which a swap renames or deletes them. The `.log` file is last
+/// because its name decides whether the segment exists after a crash.
 pub(crate) const SEGMENT_SUFFIXES: [&str; 4] = [INDEX, TIME_INDEX, TXN_INDEX, LOG];
 /// The suffix of a producer state snapshot.
 pub const SNAPSHOT: &str = ".snapshot";

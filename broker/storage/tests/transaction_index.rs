@@ -95,3 +95,33 @@ fn an_abort_that_recovery_cannot_write_to_a_full_disk_is_not_forgotten() {
     disk.set_capacity(1 << 30);
     assert_eq!(aborted(&mut restart(&disk)), [0]);
 }
+
+/// The names of the log's files that contain `part`.
+fn files(disk: &SimDisk, part: &str) -> Vec<String> {
+    let names = disk.list(Path::new(DIR)).unwrap().into_iter().map(|entry| entry.name);
+    names.filter(|name| name.contains(part)).collect()
+}
+
+#[test]
+fn a_segment_that_outlives_an_interrupted_deletion_keeps_its_index() {
+    common::for_each_crash_point(0, 1, |at| {
+        let (disk, mut log) = create(1);
+        for _ in 0..3 {
+            transaction(&mut log, Abort);
+            log.roll(NOW).unwrap();
+        }
+        log.delete_records_before(4).unwrap();
+        disk.crash_at(at);
+        let _ = log.apply_retention(6, NOW);
+        let stopped = disk.has_stopped();
+        let mut log = restart(&disk);
+        let expected: Vec<_> = (log.log_start_offset()..6).step_by(2).collect();
+        assert_eq!(aborted(&mut log), expected, "operation {at}");
+        for deleted in (0..log.log_start_offset()).step_by(2) {
+            let mut left = files(&disk, &format!("{deleted:020}"));
+            left.retain(|name| !name.ends_with(".snapshot"));
+            assert!(left.is_empty(), "operation {at}: {left:?}");
+        }
+        stopped
+    });
+}

@@ -181,7 +181,8 @@ impl Log {
         now: TimestampMs,
     ) -> Result<(), DiskError> {
         for segment in replaced.iter().rev() {
-            self.delete_segment_later(segment, now)?;
+            // Recovery finds the replaced segments by their `.log` files, so those must outlast the indexes.
+            self.delete_segment_later(segment.base_offset, segment.suffixes_log_last(), now)?;
         }
         let cleaned = &self.segments[cleaned_index];
         for suffix in cleaned.suffixes_log_last() {

@@ -12,8 +12,8 @@ use crate::error::{DiskError, IoContext, LogError, OpenError, ReadError};
 use crate::log_dir::{LogDir, SpaceClaim};
 use crate::names;
 use crate::producer_state::{ProducerStates, RejectedBatches, VerificationGuards};
-use crate::segment::Segment;
 use crate::segment::index_file::IndexFile;
+use crate::segment::{Segment, remove_if_exists};
 use ottla_types::{Offset, TimestampMs, TopicId, TopicPartition};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -87,7 +87,7 @@ impl Log {
     ) -> Result<(Self, RecoveryReport), OpenError> {
         let mut log = Self::empty(log_dir, dir, partition, config);
         let entries = finish_swaps(log.segment_dir())?;
-        log.load_files(&entries)?;
+        let orphans = log.load_files(&entries)?;
         if log.segments.is_empty() {
             if recovery.has_segments {
                 let reason = "its segments are missing".to_owned();
@@ -107,6 +107,10 @@ impl Log {
         let report = log.recover(Recovery { min_end_offset: log.expected_end(recovery), ..recovery })?;
         if log.offsets.end() < start {
             log.truncate_fully_and_start_at(start, now).map_err(open_error)?;
+        }
+        // A log that fails to open keeps these indexes, because its missing segments may yet be restored.
+        for path in orphans {
+            remove_if_exists(&**log.log_dir.disk(), &path)?;
         }
         log.debug_check();
         // A broker may open more logs than it has file descriptors, and most of them are idle.
@@ -172,7 +176,8 @@ impl Log {
     }
 
     /// Registers the segments and snapshots in a directory listing, and removes leftover temporary files.
-    fn load_files(&mut self, entries: &[DirEntry]) -> Result<(), DiskError> {
+    /// Returns the indexes that have no `.log` file, which an interrupted deletion leaves behind.
+    fn load_files(&mut self, entries: &[DirEntry]) -> Result<Vec<PathBuf>, DiskError> {
         let mut segments = Vec::new();
         let mut snapshots = Vec::new();
         let mut indexes = BTreeMap::new();
@@ -197,18 +202,19 @@ impl Log {
         self.snapshots = ProducerSnapshots::new(snapshots);
         for segment in self.segments.iter_mut() {
             segment.unindexed = segment.size_bytes > 0;
-            if let Some(&len) = indexes.get(&(segment.base_offset, names::INDEX)) {
+            if let Some(len) = indexes.remove(&(segment.base_offset, names::INDEX)) {
                 segment.offsets = IndexFile::existing(len);
                 segment.unindexed = false;
             }
-            if let Some(&len) = indexes.get(&(segment.base_offset, names::TIME_INDEX)) {
+            if let Some(len) = indexes.remove(&(segment.base_offset, names::TIME_INDEX)) {
                 segment.times = IndexFile::existing(len);
             }
-            if let Some(&len) = indexes.get(&(segment.base_offset, names::TXN_INDEX)) {
+            if let Some(len) = indexes.remove(&(segment.base_offset, names::TXN_INDEX)) {
                 segment.aborted = IndexFile::existing(len);
             }
         }
-        Ok(())
+        let dir = self.segment_dir();
+        Ok(indexes.into_keys().map(|(base_offset, suffix)| dir.file(base_offset, suffix)).collect())
     }
 
     /// Reads the topic id from `partition.metadata`; `None` if the file is missing or malformed.

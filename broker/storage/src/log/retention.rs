@@ -135,7 +135,8 @@ impl Log {
                 partition = %self.partition, base_offset = segment.base_offset, bytes = segment.size_bytes,
                 "deleting a segment"
             );
-            self.delete_segment_later(segment, now)?;
+            // The `.log` file is first, or a crash could leave its records without their transaction index.
+            self.delete_segment_later(segment.base_offset, segment.suffixes(), now)?;
         }
         self.epochs.truncate_from_start(self.offsets.start());
         self.save_epochs_if_dirty();

@@ -167,14 +167,16 @@ impl Log {
             .try_for_each(|suffix| remove_if_exists(dir.disk, &dir.file(segment.base_offset, suffix)))
     }
 
-    /// Deletes a segment, leaving its files to in-flight reads for `file.delete.delay.ms`.
+    /// Deletes a segment, leaving its files to in-flight reads for `file.delete.delay.ms`. The files are
+    /// renamed in the order of `suffixes`.
     pub(super) fn delete_segment_later(
         &mut self,
-        segment: &Segment,
+        base_offset: Offset,
+        suffixes: impl Iterator<Item = &'static str>,
         now: TimestampMs,
     ) -> Result<(), DiskError> {
         self.sync.record_dir_change();
         let due = now + self.config.file_delete_delay_ms;
-        self.deleted_files.add(SegmentDir::new(self.log_dir.disk(), &self.dir), segment, due)
+        self.deleted_files.add(SegmentDir::new(self.log_dir.disk(), &self.dir), base_offset, suffixes, due)
     }
 }

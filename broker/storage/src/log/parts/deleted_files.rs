@@ -3,8 +3,8 @@
 use crate::disk::Disk;
 use crate::error::{DiskError, IoContext};
 use crate::names;
-use crate::segment::{Segment, SegmentDir};
-use ottla_types::TimestampMs;
+use crate::segment::SegmentDir;
+use ottla_types::{Offset, TimestampMs};
 use std::io;
 use std::path::PathBuf;
 
@@ -13,11 +13,17 @@ use std::path::PathBuf;
 pub(crate) struct DeletedFiles(Vec<(PathBuf, TimestampMs)>);
 
 impl DeletedFiles {
-    /// Renames the files of `segment` and schedules their removal for `due`.
-    pub fn add(&mut self, dir: SegmentDir<'_>, segment: &Segment, due: TimestampMs) -> Result<(), DiskError> {
-        for suffix in segment.suffixes_log_last() {
-            let path = dir.file(segment.base_offset, suffix);
-            let renamed = dir.with_suffix(names::DELETED).file(segment.base_offset, suffix);
+    /// Renames the files of a segment in the order of `suffixes`, and schedules their removal for `due`.
+    pub fn add(
+        &mut self,
+        dir: SegmentDir<'_>,
+        base_offset: Offset,
+        suffixes: impl Iterator<Item = &'static str>,
+        due: TimestampMs,
+    ) -> Result<(), DiskError> {
+        for suffix in suffixes {
+            let path = dir.file(base_offset, suffix);
+            let renamed = dir.with_suffix(names::DELETED).file(base_offset, suffix);
             // Compaction reuses base offsets, so the rename can replace a file that is still scheduled.
             self.0.retain(|(scheduled, _)| *scheduled != renamed);
             match dir.disk.rename(&path, &renamed) {
