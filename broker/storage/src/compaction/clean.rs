@@ -101,6 +101,7 @@ impl Pass<'_> {
             horizon: self.options.now.saturating_add(self.plan.config.delete_retention_ms),
             counts: RecordCounts::default(),
             aborted: Vec::new(),
+            last_removed_marker: None,
         };
         let sources = &self.plan.sources;
         let count = sources.iter().take_while(|source| source.base_offset < map.next_offset()).count();
@@ -110,7 +111,8 @@ impl Pass<'_> {
             let group = &sources[range];
             self.check_space(group)?;
             let cleaned = self.rewrite(group, &mut filter, &mut report)?;
-            self.log.lock().replace_segments(self.plan, group, cleaned, self.options.now)?;
+            let removed_marker = filter.last_removed_marker.take();
+            self.log.lock().replace_segments(self.plan, group, cleaned, removed_marker, self.options.now)?;
             self.plan.sync_dir()?;
             report.segments_before += group.len();
             report.segments_after += 1;

@@ -10,7 +10,7 @@ use ottla_records::control::Marker;
 use ottla_records::{
     BatchError, BatchHeader, Compression, HEADER_BYTES, RecordBatch, RecordRef, RecordRefs, rewrite,
 };
-use ottla_types::TimestampMs;
+use ottla_types::{Offset, TimestampMs};
 use std::borrow::Cow;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -28,6 +28,8 @@ pub(super) struct Filter<'a> {
     pub(super) counts: RecordCounts,
     /// Entries for the transaction index of the current output segment.
     pub(super) aborted: Vec<AbortedEntry>,
+    /// The offset of the last transaction marker that was removed.
+    pub(super) last_removed_marker: Option<Offset>,
 }
 
 impl Filter<'_> {
@@ -68,6 +70,9 @@ impl Filter<'_> {
         }
         self.counts.kept += kept.len() as u64;
         if kept.is_empty() {
+            if header.is_control() && is_obsolete {
+                self.last_removed_marker = Some(header.last_offset());
+            }
             let retain = retain_empty || self.policy.is_last_of_producer(header);
             return Ok(retain.then(|| rewrite::append_empty(header, out)));
         }

@@ -14,6 +14,7 @@
 //! - the last batch of an output segment and of each producer is retained, even if empty;
 //! - tombstones and markers are retained until their delete horizon (KIP-534) has passed and all replicas
 //!   have them;
+//! - the producer snapshots that precede a marker are removed before the marker is;
 //! - a new segment is synced before it is renamed, and renamed before its sources are deleted.
 
 mod clean;

@@ -8,8 +8,8 @@ use crate::disk::Disk;
 use crate::error::{CleanError, DiskError, LogError};
 use crate::names;
 use crate::producer_state::LastBatch;
-use crate::segment::Segment;
 use crate::segment::index::AbortedEntry;
+use crate::segment::{Segment, SegmentDir};
 use ottla_types::{Offset, ProducerId, TimestampMs};
 use std::collections::BTreeMap;
 use std::io;
@@ -141,6 +141,7 @@ impl Log {
         plan: &CleanPlan,
         group: &[SourceSegment],
         cleaned: Segment,
+        last_removed_marker: Option<Offset>,
         now: TimestampMs,
     ) -> Result<(), CleanError> {
         self.check_online()?;
@@ -156,6 +157,10 @@ impl Log {
         let Some(at) = at.filter(|_| plan.truncations == self.sync.truncations()) else {
             return Err(CleanError::Changed);
         };
+        if let Some(offset) = last_removed_marker {
+            // An earlier snapshot may list the transaction as open, and a replay from it would never end it.
+            self.snapshots.remove_through(SegmentDir::new(self.log_dir.disk(), &self.dir), offset)?;
+        }
         // The cleaned segment reuses the name of the first source.
         self.log_dir.release_from_journal(&self.segment_dir().file(base_offset, names::LOG))?;
         for suffix in cleaned.suffixes_log_last() {

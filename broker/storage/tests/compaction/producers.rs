@@ -154,3 +154,39 @@ fn aborted_transactions_are_still_listed_while_their_records_may_be_read() {
     let log = open(&disk);
     assert_eq!(log.lock().aborted_transactions(0, 10).unwrap(), listed);
 }
+
+/// Appends a record that survives compaction and keeps its segment from being merged, and rolls.
+fn fill_segment(log: &Mutex<Log>) {
+    let key = log.lock().log_end_offset().to_string();
+    append(log, &[(&key, Some(&"v".repeat(800)))]);
+    roll(log);
+}
+
+#[test]
+fn a_snapshot_does_not_reopen_a_transaction_whose_marker_was_removed() {
+    for ending in [Marker::Commit, Marker::Abort] {
+        let disk = new_disk();
+        let log = open(&disk);
+        append_batch(&log, transactional(&[("a", Some("1"))], 7, 0));
+        fill_segment(&log);
+        let marker_offset = end(&log, ending, 7);
+        // Compaction retains the last batch of a producer, and with it the marker, until the producer expires.
+        [0, i64::MAX].into_iter().for_each(|now| log.lock().expire_producers(now));
+        append_batch(&log, batch(&[("a", Some("2"))], Compression::None, Some((8, 0, 0))));
+        for now in [NOW, NOW, NOW + 5_000] {
+            fill_segment(&log);
+            clean_now(&log, &options(now)).unwrap().unwrap();
+            let is_kept = disk.exists(&Path::new(DIR).join(format!("{marker_offset:020}.snapshot")));
+            assert!(is_kept || now > NOW, "the snapshot is valid while the marker exists");
+        }
+        assert!(!markers(&log).contains(&marker_offset));
+        let end_offset = log.lock().log_end_offset();
+        for recovery_point in 0..=end_offset {
+            let recovery = Recovery { recovery_point, ..Recovery::default() };
+            let opened = Log::open(Arc::new(disk.copy()), Path::new(DIR), Arc::new(config()), recovery, NOW);
+            let mut log = opened.unwrap().0;
+            assert_eq!(log.last_stable_offset(end_offset), end_offset, "recovery point {recovery_point}");
+            assert_eq!(log.producers().map(|producer| producer.producer_id.0).collect::<Vec<_>>(), [8]);
+        }
+    }
+}

@@ -8,7 +8,7 @@ use crate::disk::write_all_at;
 use crate::error::{DiskError, IoContext};
 use crate::names;
 use crate::producer_state::ProducerStates;
-use crate::segment::SegmentDir;
+use crate::segment::{SegmentDir, remove_if_exists};
 use ottla_types::Offset;
 
 const MIN_BATCHES_PER_SNAPSHOT: usize = 256;
@@ -74,6 +74,15 @@ impl ProducerSnapshots {
                 tracing::warn!(path = %path.display(), %error, "cannot remove an old producer snapshot");
             }
         }
+    }
+
+    /// Removes the snapshots at or below `last_offset`. Unlike [`Self::retain`], this fails if one remains.
+    pub fn remove_through(&mut self, dir: SegmentDir<'_>, last_offset: Offset) -> Result<(), DiskError> {
+        for &offset in self.offsets.iter().take_while(|&&offset| offset <= last_offset) {
+            remove_if_exists(dir.disk, &dir.file(offset, names::SNAPSHOT))?;
+        }
+        self.offsets.retain(|&offset| offset > last_offset);
+        Ok(())
     }
 
     /// Reads the newest valid snapshot at or below `limit`.
