@@ -125,3 +125,57 @@ fn a_segment_that_outlives_an_interrupted_deletion_keeps_its_index() {
         stopped
     });
 }
+
+/// Runs `history` and a checkpoint, and asserts that a power loss then changes no index file.
+fn assert_checkpoint_covers_indexes(history: impl Fn(&SimDisk, Log) -> Log) {
+    let indexes = |disk: &SimDisk| -> Vec<_> {
+        let read = |name: String| (disk.read_all(&Path::new(DIR).join(&name)).unwrap(), name);
+        files(disk, "index").into_iter().map(read).collect()
+    };
+    for seed in 0..16 {
+        let (disk, mut log) = create(seed);
+        transaction(&mut log, Commit);
+        checkpoint(&mut log);
+        // This many batches give the offset and time indexes entries too.
+        (0..40).for_each(|_| _ = transaction(&mut log, Abort));
+        checkpoint(&mut history(&disk, log));
+        let before = indexes(&disk);
+        assert_eq!(before.len(), 3);
+        disk.crash_machine();
+        assert!(indexes(&disk) == before, "seed {seed}");
+    }
+}
+
+#[test]
+fn a_checkpoint_syncs_the_names_of_new_indexes() {
+    assert_checkpoint_covers_indexes(|_, log| log);
+}
+
+#[test]
+fn a_checkpoint_syncs_the_indexes_that_the_previous_process_wrote() {
+    assert_checkpoint_covers_indexes(|disk, log| {
+        log.close().unwrap();
+        restart(disk)
+    });
+}
+
+#[test]
+fn a_checkpoint_syncs_the_indexes_of_an_unfinished_checkpoint() {
+    assert_checkpoint_covers_indexes(|_, mut log| {
+        log.roll(NOW).unwrap();
+        log.checkpoint_plan().unwrap();
+        log
+    });
+}
+
+#[test]
+fn a_checkpoint_syncs_the_indexes_of_one_that_could_not_be_planned() {
+    assert_checkpoint_covers_indexes(|disk, mut log| {
+        // The roll closes the index files and takes the snapshot, so the plan fails at the first index.
+        log.roll(NOW).unwrap();
+        disk.exhaust_descriptors(true);
+        log.checkpoint_plan().unwrap_err();
+        disk.exhaust_descriptors(false);
+        log
+    });
+}

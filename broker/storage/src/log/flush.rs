@@ -143,6 +143,15 @@ impl Log {
         }
         // The snapshot is not synced: if it is lost, recovery replays more batch headers.
         self.take_snapshot()?;
+        let is_previous_complete = self.sync.begin_checkpoint();
+        for index in self.segments.indexes_from(self.sync.recovery_point()) {
+            if !is_previous_complete {
+                self.segments[index].mark_indexes_dirty();
+            }
+            if self.segments[index].take_created_indexes() {
+                self.sync.record_dir_change();
+            }
+        }
         let mut plan = self.plan(SyncKind::Checkpoint)?;
         if !self.epochs.is_synced() {
             plan.files.extend(self.open_if_exists(names::LEADER_EPOCH_CHECKPOINT)?);

@@ -33,8 +33,10 @@ pub(crate) struct IndexFile<E> {
     /// The number of entries in the file, excluding those buffered in `tail`.
     persisted: u32,
     exists: bool,
-    /// True if the file was written since the last sync.
+    /// True if the file was written since the last sync was planned.
     dirty: bool,
+    /// True if the file was created since the last sync was planned.
+    created: bool,
     tail: Vec<E>,
     /// The last entry, once it has been pushed or read.
     last: Option<E>,
@@ -49,6 +51,7 @@ impl<E: IndexEntry> IndexFile<E> {
             persisted: 0,
             exists: false,
             dirty: false,
+            created: false,
             tail: Vec::new(),
             last: None,
             used: false,
@@ -187,6 +190,16 @@ impl<E: IndexEntry> IndexFile<E> {
         self.file(at).map(Some)
     }
 
+    /// Makes the next sync include the file, if it exists.
+    pub(crate) fn mark_dirty(&mut self) {
+        self.dirty = self.exists;
+    }
+
+    /// True if the file was created since the previous call, so that its directory must be synced.
+    pub(crate) fn take_created(&mut self) -> bool {
+        std::mem::take(&mut self.created)
+    }
+
     /// Creates the file if it does not exist.
     pub(crate) fn ensure(&mut self, at: IndexPath<'_>) -> io::Result<()> {
         self.file(at).map(drop)
@@ -215,6 +228,7 @@ impl<E: IndexEntry> IndexFile<E> {
             return Ok(Arc::clone(file));
         }
         let file = if self.exists { at.disk.open(at.path)? } else { at.disk.create(at.path)? };
+        self.created |= !self.exists;
         self.exists = true;
         self.file = Some(Arc::clone(&file));
         Ok(file)

@@ -282,6 +282,17 @@ impl Segment {
         self.aborted.release();
     }
 
+    pub(crate) fn mark_indexes_dirty(&mut self) {
+        self.offsets.mark_dirty();
+        self.times.mark_dirty();
+        self.aborted.mark_dirty();
+    }
+
+    /// True if an index file was created since the previous call.
+    pub(crate) fn take_created_indexes(&mut self) -> bool {
+        self.offsets.take_created() | self.times.take_created() | self.aborted.take_created()
+    }
+
     /// The index files written since the previous call, which the caller must sync.
     pub(crate) fn dirty_indexes(&mut self, dir: SegmentDir<'_>) -> Result<Vec<NamedFile>, DiskError> {
         let open = |(path, error)| DiskError::new("open", path, error);

@@ -54,6 +54,11 @@ pub(crate) struct SyncState {
     dir_version: u64,
     /// `None` until the first sync, because the previous process may have left the directory unsynced.
     synced_dir_version: Option<u64>,
+    /// The number of checkpoints whose planning has begun.
+    checkpoints: u64,
+    /// The number of the latest successful checkpoint; `None` until the first, because the previous process may
+    /// have left indexes unsynced.
+    completed_checkpoint: Option<u64>,
 }
 
 impl SyncState {
@@ -120,6 +125,14 @@ impl SyncState {
         };
     }
 
+    /// Counts a checkpoint. Returns true if the previous one has completed; otherwise an index may be unsynced
+    /// although it was not written since.
+    pub fn begin_checkpoint(&mut self) -> bool {
+        let is_complete = self.completed_checkpoint == Some(self.checkpoints);
+        self.checkpoints += 1;
+        is_complete
+    }
+
     /// Starts a sync of the records below `upto` and restarts the `flush.ms` timer.
     pub fn begin(&mut self, kind: SyncKind, upto: Offset, end: SegmentPosition) -> SyncTicket {
         let planned = self.clone();
@@ -140,6 +153,7 @@ impl SyncState {
         if *kind == SyncKind::Records {
             return false;
         }
+        self.completed_checkpoint = self.completed_checkpoint.max(Some(planned.checkpoints));
         self.dirty_bytes = self.dirty_bytes.saturating_sub(planned.dirty_bytes);
         self.recovery_point = self.recovery_point.max(*upto);
         planned.dir_version == self.dir_version
