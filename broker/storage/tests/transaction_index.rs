@@ -179,3 +179,25 @@ fn a_checkpoint_syncs_the_indexes_of_one_that_could_not_be_planned() {
         log
     });
 }
+
+#[test]
+fn a_full_transaction_index_rolls_the_segment() {
+    let (_, mut log) = create(1);
+    log.set_config(Arc::new(LogConfig { segment_index_bytes: 10 * 34, ..LogConfig::default() }));
+    (0..25).for_each(|_| _ = transaction(&mut log, Abort));
+    assert_eq!(log.segment_count(), 3);
+}
+
+#[test]
+fn recovery_cuts_a_long_index_at_its_first_lost_entry() {
+    for lost in [1, 63, 64, 65, 199] {
+        let (disk, mut log) = create(1);
+        let mut expected: Vec<_> = (0..lost).map(|_| transaction(&mut log, Abort)).collect();
+        checkpoint(&mut log);
+        let recovery = Recovery { recovery_point: log.recovery_point(), ..Recovery::default() };
+        expected.extend((lost..200).map(|_| transaction(&mut log, Abort)));
+        let index = disk.open(&Path::new(DIR).join(&files(&disk, ".txnindex")[0])).unwrap();
+        ottla_storage::write_all_at(&*index, &[0; 34], lost * 34).unwrap();
+        assert_eq!(aborted(&mut open(&disk, recovery).unwrap()), expected, "entry {lost}");
+    }
+}

@@ -57,7 +57,7 @@ pub struct CleanReport {
 pub type Throttle<'a> = &'a dyn Fn(u64) -> bool;
 
 /// Compacts as much of the log as the key map allows; `None` if nothing is dirty. The log is locked only to
-/// plan the pass and to swap segments.
+/// plan the pass, to read transaction indexes and to swap segments.
 pub fn clean(
     log: &Mutex<Log>,
     options: &CleanOptions,
@@ -97,7 +97,7 @@ impl Pass<'_> {
                 replicated_offset: self.options.replicated_offset,
                 now: self.options.now,
             },
-            transactions: Transactions::new(self.plan.aborted.clone()),
+            transactions: Transactions::default(),
             horizon: self.options.now.saturating_add(self.plan.config.delete_retention_ms),
             counts: RecordCounts::default(),
             aborted: Vec::new(),
@@ -137,9 +137,10 @@ impl Pass<'_> {
         let from = self.plan.cleanable.first_dirty_offset;
         let limits = MapLimits { bytes: self.options.key_bytes, load_factor: self.options.load_factor };
         let mut map = KeyMap::new(from, limits, self.options.hash_key);
-        let aborted = self.plan.aborted.iter().filter(|entry| entry.last_offset >= from);
-        let mut transactions = Transactions::new(aborted.copied().collect());
+        let mut transactions = Transactions::default();
         for source in self.plan.sources.iter().filter(|source| source.end_offset > from) {
+            let aborted = self.log.lock().aborted_in(source)?;
+            transactions.begin_segment(aborted);
             let mut reader = self.reader(source)?;
             let mut read = |bytes| {
                 report.key_bytes_read += bytes;
@@ -173,6 +174,8 @@ impl Pass<'_> {
         let mut output = Output::create(dir, base_offset, interval_bytes, modified_ms)?;
         for (index, source) in group.iter().enumerate() {
             let is_last_source = index + 1 == group.len();
+            let aborted = self.log.lock().aborted_in(source)?;
+            filter.transactions.begin_segment(aborted);
             let mut reader = self.reader(source)?;
             let mut read = |bytes| {
                 report.read_bytes += bytes;

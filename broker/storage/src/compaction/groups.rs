@@ -9,7 +9,7 @@ pub(crate) struct SegmentSizes {
     /// The base offset of the next segment.
     pub(crate) end_offset: Offset,
     pub(crate) log_bytes: u64,
-    /// The size of the larger of the offset and time indexes.
+    /// The size of the largest index.
     pub(crate) index_bytes: u64,
 }
 

@@ -62,12 +62,12 @@ impl<'a> Output<'a> {
         let named = |(path, error)| DiskError::new("create", path, error);
         self.segment.with_offsets(self.dir, IndexFile::ensure).map_err(named)?;
         self.segment.with_times(self.dir, IndexFile::ensure).map_err(named)?;
-        if !aborted.is_empty() {
-            self.segment.with_aborted(self.dir, |index, at| {
-                aborted.iter().for_each(|entry| _ = index.push(*entry));
-                index.flush(at)
-            })?;
+        for entry in aborted {
+            if self.segment.aborted.push(*entry) {
+                self.segment.flush_aborted(self.dir)?;
+            }
         }
+        self.segment.flush_aborted(self.dir)?;
         let mut files = self.segment.dirty_indexes(self.dir)?;
         let path = self.dir.file(self.segment.base_offset, names::LOG);
         files.push((path, self.segment.file(self.dir)?));

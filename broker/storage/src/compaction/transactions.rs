@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Must observe all batches in offset order.
 #[derive(Debug, Default)]
 pub(crate) struct Transactions {
-    /// Aborted transactions not reached yet, in descending order of first offset.
+    /// Aborted transactions of the current segment not reached yet, in descending order of first offset.
     ahead: Vec<AbortedEntry>,
     /// Ongoing aborted transactions, and whether any of their batches was seen.
     aborted: BTreeMap<ProducerId, (AbortedEntry, bool)>,
@@ -31,9 +31,12 @@ pub(crate) enum TransactionEnd {
 }
 
 impl Transactions {
-    pub(crate) fn new(mut aborted: Vec<AbortedEntry>) -> Self {
+    /// Sets the aborted transactions that overlap the next segment.
+    pub(crate) fn begin_segment(&mut self, mut aborted: Vec<AbortedEntry>) {
+        // A transaction that continues from an earlier segment must remember whether a batch was seen.
+        aborted.retain(|entry| self.aborted.get(&entry.producer_id).is_none_or(|(known, _)| known != entry));
         aborted.sort_unstable_by_key(|entry| std::cmp::Reverse(entry.first_offset));
-        Self { ahead: aborted, ..Self::default() }
+        self.ahead = aborted;
     }
 
     fn advance(&mut self, last_offset: Offset) {
@@ -95,7 +98,8 @@ mod tests {
 
     #[test]
     fn batches_between_the_first_offset_and_the_marker_are_aborted() {
-        let mut transactions = Transactions::new(vec![aborted(1, 10, 14)]);
+        let mut transactions = Transactions::default();
+        transactions.begin_segment(vec![aborted(1, 10, 14)]);
         assert!(!transactions.observe_batch(&header(8, 1)), "an older transaction");
         assert_eq!(transactions.observe_marker(&header(9, 1), Marker::Commit), TransactionEnd::Committed);
         assert!(transactions.observe_batch(&header(10, 1)));
@@ -109,7 +113,8 @@ mod tests {
 
     #[test]
     fn a_marker_without_batches_is_discardable() {
-        let mut transactions = Transactions::new(vec![aborted(1, 10, 14)]);
+        let mut transactions = Transactions::default();
+        transactions.begin_segment(vec![aborted(1, 10, 14)]);
         assert_eq!(transactions.observe_marker(&header(14, 1), Marker::Abort), TransactionEnd::Empty);
         assert_eq!(transactions.observe_marker(&header(20, 2), Marker::Commit), TransactionEnd::Empty);
     }

@@ -71,3 +71,23 @@ fn search(
     }
     Ok(ControlFlow::Continue(()))
 }
+
+/// The number of leading entries that were written completely and whose markers ascend within `offsets`.
+pub(super) fn count_intact(
+    index: &mut IndexFile<AbortedEntry>,
+    at: IndexPath<'_>,
+    mut offsets: Range<Offset>,
+) -> io::Result<usize> {
+    let mut count = 0;
+    while count < index.len() {
+        for entry in index.read(at, count..index.len().min(count + BLOCK_ENTRIES))? {
+            // A lost entry reads as zeros, while a real marker follows its transaction's first record.
+            if entry.first_offset >= entry.last_offset || !offsets.contains(&entry.last_offset) {
+                return Ok(count);
+            }
+            offsets.start = entry.last_offset + 1;
+            count += 1;
+        }
+    }
+    Ok(count)
+}

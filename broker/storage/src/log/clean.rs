@@ -37,8 +37,6 @@ pub(crate) struct CleanPlan {
     /// All segments below the first uncleanable offset.
     pub(crate) sources: Vec<SourceSegment>,
     pub(crate) producers: BTreeMap<ProducerId, LastBatch>,
-    /// Aborted transactions whose markers are in `sources`.
-    pub(crate) aborted: Vec<AbortedEntry>,
     truncations: u64,
 }
 
@@ -116,12 +114,14 @@ impl Log {
                 base_offset: segment.base_offset,
                 end_offset,
                 size_bytes: segment.size_bytes,
-                index_bytes: segment.offsets.len_bytes().max(segment.times.len_bytes()),
+                index_bytes: segment
+                    .offsets
+                    .len_bytes()
+                    .max(segment.times.len_bytes())
+                    .max(segment.aborted.len_bytes()),
                 modified_ms: segment.modified_ms,
             });
         }
-        // An abort marker may be in a later segment than the pass cleans.
-        let aborted = self.aborted_entries(0..cleanable.end_offset)?;
         Ok(Some(CleanPlan {
             disk: Arc::clone(self.log_dir.disk()),
             dir: self.dir.clone(),
@@ -129,9 +129,15 @@ impl Log {
             cleanable,
             sources,
             producers: self.producers.last_batches().collect(),
-            aborted,
             truncations: self.sync.truncations(),
         }))
+    }
+
+    /// The aborted transactions that overlap `source`, whose markers may be in later segments. A pass reads them
+    /// for one segment at a time, so that its memory does not grow with the log.
+    pub(crate) fn aborted_in(&mut self, source: &SourceSegment) -> Result<Vec<AbortedEntry>, LogError> {
+        self.check_online()?;
+        Ok(self.aborted_entries(source.base_offset..source.end_offset)?)
     }
 
     /// Replaces `group` with a segment whose `.cleaned` files are already synced. The caller must sync the

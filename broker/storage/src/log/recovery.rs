@@ -4,6 +4,7 @@
 //! An invalid batch is truncated only if it can be a torn write. If valid batches follow it and no sector in
 //! between looks unwritten, the data was damaged later, and the log stays offline rather than lose them.
 
+use super::aborted::count_intact;
 use super::open::read_error;
 use super::parts::Offsets;
 use super::{Log, Recovery, RecoveryReport};
@@ -198,18 +199,10 @@ impl Log {
                 continue;
             }
             let (dir, segment) = self.segment(index);
-            let mut next_offset = segment.base_offset;
+            let offsets = segment.base_offset..limit;
             segment.with_aborted(dir, |aborted, at| {
-                let entries = aborted.all(at)?;
-                let keep = entries.iter().take_while(|entry| {
-                    // A lost entry reads as zeros, while a real marker follows its transaction's first
-                    // record.
-                    let is_whole = entry.first_offset < entry.last_offset && entry.last_offset >= next_offset;
-                    next_offset = entry.last_offset + 1;
-                    is_whole && entry.last_offset < limit
-                });
-                let keep = keep.count();
-                if keep < entries.len() { aborted.truncate(at, keep) } else { Ok(()) }
+                let keep = count_intact(aborted, at, offsets)?;
+                if keep < aborted.len() { aborted.truncate(at, keep) } else { Ok(()) }
             })?;
         }
         Ok(())

@@ -162,10 +162,6 @@ impl<E: IndexEntry> IndexFile<E> {
         Ok(bytes.chunks_exact(E::BYTES).map(E::decode).chain(buffered.iter().copied()).collect())
     }
 
-    pub(crate) fn all(&mut self, at: IndexPath<'_>) -> io::Result<Vec<E>> {
-        self.read(at, 0..self.len())
-    }
-
     /// Keeps the first `len` entries.
     pub(crate) fn truncate(&mut self, at: IndexPath<'_>, len: usize) -> io::Result<()> {
         self.last = None;
@@ -281,7 +277,7 @@ mod tests {
                 file.flush(at).unwrap();
                 file = IndexFile::existing(disk.open(at.path).unwrap().len().unwrap());
             }
-            prop_assert_eq!(file.all(at).unwrap(), entries.clone());
+            prop_assert_eq!(file.read(at, 0..file.len()).unwrap(), entries.clone());
             prop_assert_eq!(file.last(at).unwrap(), entries.last().copied());
             for target in (0..offset + 60).step_by(7) {
                 let expected = entries.iter().enumerate().rfind(|(_, entry)| entry.relative_offset <= target);

@@ -241,6 +241,7 @@ impl Segment {
     pub(crate) fn indexes_full(&self, index_bytes: u32) -> bool {
         self.offsets.len_bytes() + 8 > u64::from(index_bytes)
             || self.times.len_bytes() + 12 > u64::from(index_bytes)
+            || (self.aborted.len() > 0 && self.aborted.len_bytes() + 34 > u64::from(index_bytes))
     }
 
     /// Releases file handles and buffers that were not used since the previous call.

@@ -190,3 +190,31 @@ fn a_snapshot_does_not_reopen_a_transaction_whose_marker_was_removed() {
         }
     }
 }
+
+#[test]
+fn segments_are_not_merged_beyond_the_size_of_a_transaction_index() {
+    let config = ottla_storage::LogConfig { segment_index_bytes: 3 * 34, ..config() };
+    let log = crate::harness::open(&new_disk(), config);
+    for sequence in 0..4 {
+        append_batch(&log, transactional(&[("a", Some("aborted"))], 7, sequence));
+        end(&log, Marker::Abort, 7);
+        roll(&log);
+    }
+    assert_eq!(clean_now(&log, &options(NOW)).unwrap().unwrap().segments_after, 2);
+}
+
+#[test]
+fn an_aborted_transaction_is_tracked_across_the_segments_of_a_pass() {
+    let log = open(&new_disk());
+    append(&log, &[("a", Some("committed"))]);
+    for sequence in 0..2 {
+        append_batch(&log, transactional(&[("a", Some("aborted"))], 7, sequence));
+        fill_segment(&log);
+    }
+    fill_segment(&log);
+    end(&log, Marker::Abort, 7);
+    fill_segment(&log);
+    clean_now(&log, &options(NOW)).unwrap().unwrap();
+    assert_eq!(data(&log).iter().map(|record| record.0).collect::<Vec<_>>(), [0, 2, 4, 5, 7]);
+    assert_eq!(log.lock().aborted_transactions(0, 8).unwrap().len(), 1);
+}
