@@ -172,7 +172,7 @@ impl Base {
         tasks.spawn(reporter.clone().send_isr_changes(inbox.proposals));
         tasks.spawn(reporter.send_assignments(inbox.locations, inbox.unconfirmed_locations));
 
-        let cleaner = Cleaner::new(config.clone(), clock, metadata.clone(), replicas.clone());
+        let cleaner = Cleaner::new(config.clone(), clock, metadata.clone(), replicas.clone(), dirs.clone());
         let scraped = cleaner.clone();
         self.metrics.add_source(move |out| scraped.write_metrics(out));
         tasks.spawn(cleaner.clone().run());

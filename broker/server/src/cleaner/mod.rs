@@ -18,8 +18,8 @@ use crate::process::clock::Clock;
 use crate::replicas::Partition;
 use crate::replicas::Replicas;
 use ottla_core::metadata::Image;
-use ottla_storage::LogHandle;
 use ottla_storage::compaction::{CleanError, CleanOptions, CleanReport, LogToClean, clean};
+use ottla_storage::{LogDirs, LogHandle};
 use ottla_types::{Offset, TopicIdPartition};
 use parking_lot::Mutex;
 use stats::{Progress, Stats};
@@ -41,6 +41,7 @@ pub struct Cleaner {
     clock: Clock,
     metadata: Arc<Metadata>,
     replicas: Arc<Replicas>,
+    dirs: Arc<LogDirs>,
     state: Mutex<State>,
     throttle: Throttle,
     stats: Stats,
@@ -80,12 +81,14 @@ impl Cleaner {
         clock: Clock,
         metadata: Arc<Metadata>,
         replicas: Arc<Replicas>,
+        dirs: Arc<LogDirs>,
     ) -> Arc<Self> {
         Arc::new(Self {
             config,
             clock,
             metadata,
             replicas,
+            dirs,
             state: Mutex::default(),
             throttle: Throttle::new(Instant::now()),
             stats: Stats::default(),

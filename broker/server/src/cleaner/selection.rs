@@ -59,6 +59,8 @@ impl Cleaner {
             let guard = partition.lock();
             (guard.log.clone().ok()?, guard.high_watermark(), guard.replicated_offset())
         };
+        let name = log.lock().partition().clone();
+        let replicated_offset = self.dirs.replicated_offset(&name, replicated_offset);
         let cleanable = log.lock().log_to_clean(high_watermark, self.clock.wall_ms()).ok()?;
         Some(Candidate { partition, log, cleanable, high_watermark, replicated_offset })
     }

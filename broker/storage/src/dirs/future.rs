@@ -143,6 +143,13 @@ impl LogDirs {
         self.removals.lock().push((log.dir().to_owned(), 0));
     }
 
+    /// The offset below which compaction may remove tombstones and markers, given the one that all replicas
+    /// have reached. A future log counts as a replica at offset 0, because its copy can start over.
+    #[must_use]
+    pub fn replicated_offset(&self, partition: &TopicPartition, of_replicas: Offset) -> Offset {
+        if self.future.lock().contains_key(partition) { 0 } else { of_replicas }
+    }
+
     /// Copies up to `max_bytes`, but at least one batch, to the future log.
     pub fn copy_step(
         &self,

@@ -1,12 +1,13 @@
 //! Idempotent and transactional producers in a compacted log.
 
-use crate::common::marker;
+use crate::common::{Machine, marker, partition};
 use crate::harness::*;
 use ottla_records::control::Marker;
 use ottla_records::{BuilderOptions, Compression, RecordBatch, RecordBatchBuilder};
+use ottla_storage::compaction::CleanOptions;
 use ottla_storage::sim_disk::SimDisk;
-use ottla_storage::{Disk, Log, Recovery};
-use ottla_types::{LeaderEpoch, Offset};
+use ottla_storage::{CopyProgress, Disk, Log, Recovery};
+use ottla_types::{LeaderEpoch, Offset, TopicId, Uuid};
 use parking_lot::Mutex;
 use std::path::Path;
 use std::sync::Arc;
@@ -217,4 +218,28 @@ fn an_aborted_transaction_is_tracked_across_the_segments_of_a_pass() {
     clean_now(&log, &options(NOW)).unwrap().unwrap();
     assert_eq!(data(&log).iter().map(|record| record.0).collect::<Vec<_>>(), [0, 2, 4, 5, 7]);
     assert_eq!(log.lock().aborted_transactions(0, 8).unwrap().len(), 1);
+}
+
+#[test]
+fn a_marker_is_retained_until_a_future_log_has_copied_it() {
+    let machine = Machine::new(1, 1 << 30, Arc::new(config()), NOW, false).with_disks(&["/a", "/b"]);
+    let dirs = machine.start();
+    dirs.create(&partition(), TopicId(Uuid::from_u128(1)), None, Arc::new(config()), NOW).unwrap();
+    let log = dirs.get(&partition()).unwrap();
+    append_batch(&log, transactional(&[("a", Some("aborted"))], 7, 0));
+    end(&log, Marker::Abort, 7);
+    append_batch(&log, transactional(&[("a", Some("committed"))], 7, 1));
+    end(&log, Marker::Commit, 7);
+    let destination = if log.lock().dir().starts_with("/a") { "/b" } else { "/a" };
+    assert!(dirs.begin_move(&partition(), Path::new(destination), NOW).unwrap());
+    dirs.copy_step(&partition(), 1, NOW).unwrap();
+    for now in [NOW, NOW, NOW + 5_000] {
+        fill_segment(&log);
+        let replicated_offset = dirs.replicated_offset(&partition(), Offset::MAX);
+        clean_now(&log, &CleanOptions { replicated_offset, ..options(now) }).unwrap().unwrap();
+    }
+    while dirs.copy_step(&partition(), 1_000, NOW).unwrap() != CopyProgress::CaughtUp {}
+    let (moved, _) = dirs.finish_move(&partition(), NOW).unwrap().unwrap();
+    assert_eq!(moved.lock().aborted_transactions(0, 4).unwrap().len(), 1);
+    assert_eq!(dirs.replicated_offset(&partition(), 3), 3);
 }
