@@ -6,13 +6,18 @@ pub const LOG: &str = ".log";
 pub const INDEX: &str = ".index";
 pub const TIME_INDEX: &str = ".timeindex";
 pub const TXN_INDEX: &str = ".txnindex";
+/// An empty file beside each transaction index. Most segments need no such index, so only this flag shows that
+/// one was lost. Its name does not contain "index", so that it survives the deletion of all indexes.
+pub const ABORTED_FLAG: &str = ".ottla_aborted";
 /// The files of a segment in the order in which a swap renames or deletes them. The `.log` file is last
 /// because its name decides whether the segment exists after a crash.
-pub(crate) const SEGMENT_SUFFIXES: [&str; 4] = [INDEX, TIME_INDEX, TXN_INDEX, LOG];
+pub(crate) const SEGMENT_SUFFIXES: [&str; 5] = [INDEX, TIME_INDEX, TXN_INDEX, ABORTED_FLAG, LOG];
 /// The suffix of a producer state snapshot.
 pub const SNAPSHOT: &str = ".snapshot";
 /// Marks a segment file that awaits asynchronous removal.
 pub const DELETED: &str = ".deleted";
+/// Marks a file that may be incomplete, and is removed when its log is opened.
+pub(crate) const TEMPORARY: &str = ".tmp";
 /// Marks log cleaner output that may be incomplete.
 pub const CLEANED: &str = ".cleaned";
 /// Marks complete log cleaner output that is being swapped in.

@@ -16,6 +16,7 @@ mod cleanable;
 mod flush;
 mod group_sync;
 mod integrity;
+mod lost_txn_index;
 mod open;
 mod parts;
 mod producers;

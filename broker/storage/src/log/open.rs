@@ -187,11 +187,11 @@ impl Log {
                 segments.push(Segment::new(base_offset, entry.len_bytes, entry.modified_ms));
             } else if let Some(offset) = names::segment_offset(name, names::SNAPSHOT) {
                 snapshots.push(offset);
-            } else if [names::DELETED, ".tmp"].iter().any(|suffix| name.ends_with(suffix)) {
+            } else if [names::DELETED, names::TEMPORARY].iter().any(|suffix| name.ends_with(suffix)) {
                 let path = self.dir.join(name);
                 self.log_dir.disk().remove_file(&path).during("remove", &path)?;
             } else {
-                for suffix in [names::INDEX, names::TIME_INDEX, names::TXN_INDEX] {
+                for suffix in [names::INDEX, names::TIME_INDEX, names::TXN_INDEX, names::ABORTED_FLAG] {
                     if let Some(base_offset) = names::segment_offset(name, suffix) {
                         indexes.insert((base_offset, suffix), entry.len_bytes);
                     }
@@ -212,6 +212,7 @@ impl Log {
             if let Some(len) = indexes.remove(&(segment.base_offset, names::TXN_INDEX)) {
                 segment.aborted = IndexFile::existing(len);
             }
+            segment.has_aborted_flag = indexes.remove(&(segment.base_offset, names::ABORTED_FLAG)).is_some();
         }
         let dir = self.segment_dir();
         Ok(indexes.into_keys().map(|(base_offset, suffix)| dir.file(base_offset, suffix)).collect())

@@ -50,7 +50,9 @@ impl Log {
         self.sync.reset(recovery_point, dirty_bytes);
         // After a reboot, snapshots and index entries above the recovery point may describe lost records.
         let limit = if recovery.trust_written { end } else { recovery_point };
+        self.rebuild_lost_txn_indexes().map_err(read_error)?;
         self.truncate_txn_indexes(limit)?;
+        self.flag_txn_indexes();
         report.walked_bytes = self.load_producers(limit).map_err(read_error)?;
         self.find_first_epochs().map_err(read_error)?;
         self.epochs.truncate_from_start(self.offsets.start());

@@ -77,6 +77,8 @@ pub(crate) struct Segment {
     pub(crate) offsets: IndexFile<OffsetEntry>,
     pub(crate) times: IndexFile<TimeEntry>,
     pub(crate) aborted: IndexFile<AbortedEntry>,
+    /// True if the segment has a [`names::ABORTED_FLAG`] file.
+    pub(crate) has_aborted_flag: bool,
     /// The timestamp of the last entry in `times`.
     pub(crate) last_time_entry: Option<TimestampMs>,
     pub(crate) bytes_since_entry: u32,
@@ -99,6 +101,7 @@ impl Segment {
             offsets: IndexFile::new(),
             times: IndexFile::new(),
             aborted: IndexFile::new(),
+            has_aborted_flag: false,
             last_time_entry: None,
             bytes_since_entry: 0,
             file: None,
@@ -204,9 +207,17 @@ impl Segment {
             .map_err(|(path, error)| DiskError::new("write", path, error))
     }
 
-    /// Writes the transaction index entries that are only in memory.
+    /// Writes the transaction index entries that are only in memory, and flags the segment as having that index.
     pub(crate) fn flush_aborted(&mut self, dir: SegmentDir<'_>) -> Result<(), DiskError> {
-        if self.aborted.has_buffered() { self.with_aborted(dir, IndexFile::flush) } else { Ok(()) }
+        if self.aborted.has_buffered() {
+            self.with_aborted(dir, IndexFile::flush)?;
+        }
+        if self.aborted.exists() && !self.has_aborted_flag {
+            let path = dir.file(self.base_offset, names::ABORTED_FLAG);
+            dir.disk.create(&path).during("create", &path)?;
+            self.has_aborted_flag = true;
+        }
+        Ok(())
     }
 
     pub(crate) fn with_offsets<T>(
@@ -268,6 +279,7 @@ impl Segment {
             (self.offsets.exists(), names::INDEX),
             (self.times.exists(), names::TIME_INDEX),
             (self.aborted.exists(), names::TXN_INDEX),
+            (self.has_aborted_flag, names::ABORTED_FLAG),
         ];
         files.into_iter().filter_map(|(exists, suffix)| exists.then_some(suffix))
     }

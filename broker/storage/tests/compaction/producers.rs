@@ -243,3 +243,18 @@ fn a_marker_is_retained_until_a_future_log_has_copied_it() {
     assert_eq!(moved.lock().aborted_transactions(0, 4).unwrap().len(), 1);
     assert_eq!(dirs.replicated_offset(&partition(), 3), 3);
 }
+
+#[test]
+fn the_deleted_transaction_index_of_a_cleaned_segment_is_rebuilt() {
+    let disk = new_disk();
+    let log = open(&disk);
+    append(&log, &[("x", Some("1"))]);
+    roll(&log);
+    append_batch(&log, transactional(&[("a", Some("aborted"))], 7, 0));
+    end(&log, Marker::Abort, 7);
+    roll(&log);
+    clean_now(&log, &options(NOW)).unwrap().unwrap();
+    disk.remove_file(&Path::new(DIR).join(format!("{:020}.txnindex", 0))).unwrap();
+    let log = crate::harness::open(&disk, config());
+    assert_eq!(log.lock().aborted_transactions(0, 3).unwrap().len(), 1);
+}
