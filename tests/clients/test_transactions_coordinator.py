@@ -310,6 +310,16 @@ def test_transactions_are_listed_by_state_producer_duration_and_pattern(client, 
     assert code(wire.call("ListTransactions", TransactionalIdPattern="(")) == "INVALID_REGULAR_EXPRESSION"
 
 
+@pytest.mark.ottla_only("Kafka does not limit the work of a pattern")
+def test_a_pattern_that_is_too_expensive_for_the_listed_ids_is_refused(client, wire, name):
+    producer = client.producer(name + "a" * 8_000)
+    expensive = {"TransactionalIdPattern": "(?:[ -~]?){1000}" * 4, "ProducerIdFilters": [producer.id]}
+    assert code(wire.call("ListTransactions", expensive)) == "INVALID_REGULAR_EXPRESSION"
+    assert code(wire.call("ListTransactions", {**expensive, "StateFilters": ["Ongoing"]})) == "NONE"
+    listed = wire.call("ListTransactions", TransactionalIdPattern=f"{name}a+")["TransactionStates"]
+    assert [row["ProducerId"] for row in listed] == [producer.id]
+
+
 def test_each_transactional_id_is_described_separately(client, wire, name):
     client.producer(name)
     rows = wire.call("DescribeTransactions", TransactionalIds=[f"{name}-none", name])["TransactionStates"]

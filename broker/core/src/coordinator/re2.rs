@@ -1,14 +1,14 @@
 //! Compiles RE2 syntax, which KIP-848 and KIP-1152 prescribe, by translating it for the `regex` crate.
 //!
 //! The two differ in quoting (`\Q…\E`), literal braces, set operations in classes, and in what they refuse.
-//! The Perl classes are ASCII classes in RE2.
+//! The Perl classes and the word boundaries know only ASCII in RE2.
 
 use regex::{Regex, RegexBuilder};
 
 /// The largest count of a repetition in RE2.
 const MAX_REPEAT: u32 = 1_000;
 /// The memory limit of one compiled expression.
-const MAX_COMPILED_BYTES: usize = 1 << 20;
+pub const MAX_COMPILED_BYTES: usize = 1 << 20;
 pub const MAX_PATTERN_BYTES: usize = 4_096;
 
 type Translated<T> = Result<T, &'static str>;
@@ -23,12 +23,17 @@ pub enum Alphabet {
 
 /// Compiles an expression that matches entire names, or returns the reason why it is invalid.
 pub fn compile(pattern: &str, alphabet: Alphabet) -> Result<Regex, String> {
+    let mut builder = RegexBuilder::new(&anchored(pattern, alphabet)?);
+    builder.octal(true).size_limit(MAX_COMPILED_BYTES).dfa_size_limit(MAX_COMPILED_BYTES);
+    builder.build().map_err(|error| error.to_string())
+}
+
+/// Translates an expression so that it matches entire names. The result may contain octal escapes.
+pub fn anchored(pattern: &str, alphabet: Alphabet) -> Result<String, String> {
     if pattern.len() > MAX_PATTERN_BYTES {
         return Err(format!("longer than {MAX_PATTERN_BYTES} bytes"));
     }
-    let mut builder = RegexBuilder::new(&format!("^(?:{})$", translate(pattern, alphabet)?));
-    builder.octal(true).size_limit(MAX_COMPILED_BYTES).dfa_size_limit(MAX_COMPILED_BYTES);
-    builder.build().map_err(|error| error.to_string())
+    Ok(format!("^(?:{})$", translate(pattern, alphabet)?))
 }
 
 fn translate(pattern: &str, alphabet: Alphabet) -> Translated<String> {
@@ -83,6 +88,11 @@ impl Translator<'_> {
                 let (quoted, rest) = self.rest[1..].split_once(r"\E").unwrap_or((&self.rest[1..], ""));
                 self.out.push_str(&regex::escape(quoted));
                 self.rest = rest;
+            }
+            '\\' if self.rest.starts_with(['b', 'B']) => {
+                self.out.push_str(r"(?-u:\");
+                self.copy(1);
+                self.out.push(')');
             }
             '\\' => self.escape()?,
             '[' => self.class()?,
@@ -164,7 +174,7 @@ impl Translator<'_> {
             '1'..='7' if !self.rest.starts_with(|next: char| next.is_digit(8)) => {
                 return Err("backreferences are not supported");
             }
-            kind if "pPxAzbBafnrtv01234567".contains(kind) => self.out.extend(['\\', kind]),
+            kind if "pPxAzafnrtv01234567".contains(kind) => self.out.extend(['\\', kind]),
             other if other.is_alphanumeric() => return Err("invalid escape sequence"),
             literal => self.literal(literal),
         }

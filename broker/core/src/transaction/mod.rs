@@ -8,6 +8,7 @@
 mod config;
 mod filter;
 mod memory;
+mod pattern;
 mod record;
 mod request;
 mod shard;
@@ -21,6 +22,7 @@ mod waiting;
 pub use config::Config;
 pub use filter::ListFilter;
 pub use memory::MemoryQuota;
+pub use pattern::IdPattern;
 pub use record::{EncodedRecord, Record};
 pub use request::{Marker, MarkerOutcome, Operation, PartitionsRequest, Reply, Request, Response};
 pub use shard::{Counters, Shard, Stats};

@@ -221,8 +221,6 @@ fn a_listing_applies_every_filter() {
         states: names.iter().map(ToString::to_string).collect(),
         ..Default::default()
     };
-    let pattern =
-        |pattern| ListFilter { pattern: Some(ListFilter::compile(pattern).unwrap()), ..Default::default() };
     let cases = [
         (states(&["Ongoing", "Empty"]), true),
         (states(&["Unknown"]), false),
@@ -230,11 +228,9 @@ fn a_listing_applies_every_filter() {
         (ListFilter { producer_ids: [id.next()].into(), ..Default::default() }, false),
         (ListFilter { started_before_ms: Some(driver.at.wall_ms + 1), ..Default::default() }, true),
         (ListFilter { started_before_ms: Some(driver.at.wall_ms), ..Default::default() }, false),
-        (pattern("caf."), true),
-        (pattern("caf"), false),
     ];
     for (filter, expected) in cases {
-        assert_eq!(filter.matches("café", driver.state()), expected, "{filter:?}");
+        assert_eq!(filter.matches(driver.state()), expected, "{filter:?}");
     }
     assert_eq!(states(&["Dead", "Unknown"]).unknown_states().collect::<Vec<_>>(), ["Unknown"]);
 }
