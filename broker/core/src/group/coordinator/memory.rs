@@ -170,6 +170,14 @@ impl Shard {
         self.memory.set(Pool::Offsets, offsets);
     }
 
+    /// Measures the shard before it denies the room, because reservations can exceed the real size.
+    fn has_room(&mut self, pool: Pool, claimant: Claimant, bytes: usize) -> bool {
+        if !self.memory.fits(pool, claimant, bytes) {
+            self.measure_memory();
+        }
+        self.memory.fits(pool, claimant, bytes)
+    }
+
     /// Reserves the growth from `before` to `after` bytes. `before` is `None` unless the member already
     /// exists.
     fn reserve(
@@ -185,10 +193,7 @@ impl Shard {
             None if self.groups.contains_key(group_id) => (Claimant::KnownGroup, after),
             None => (Claimant::NewGroup, GROUP_BYTES + group_id.len() + after),
         };
-        if !self.memory.fits(pool, claimant, bytes) {
-            self.measure_memory();
-        }
-        if self.memory.fits(pool, claimant, bytes) {
+        if self.has_room(pool, claimant, bytes) {
             self.memory.add(pool, bytes);
             return Ok(());
         }
@@ -214,7 +219,24 @@ impl Shard {
                 return Err(self.memory.refuse(Pool::PendingOffsets));
             }
         }
+        if growth > 0 && !self.groups.contains_key(request.group_id) {
+            return self.reserve_first_commit(request.group_id, growth);
+        }
         self.reserve(Pool::Offsets, request.group_id, None, growth)
+    }
+
+    /// A group outlives offsets that are aborted or deleted, and then counts towards the pool of members. A
+    /// commit that creates a group therefore needs room in both pools.
+    fn reserve_first_commit(&mut self, group_id: &str, offset_bytes: usize) -> Result<(), ErrorCode> {
+        let group_bytes = GROUP_BYTES + group_id.len();
+        if !self.has_room(Pool::Members, Claimant::NewGroup, group_bytes) {
+            self.memory.quota.refusals.fetch_add(1, Relaxed);
+            // Clients retry this error, and the next check of the retention deletes the empty groups.
+            return Err(ErrorCode::CoordinatorNotAvailable);
+        }
+        self.reserve(Pool::Offsets, group_id, None, offset_bytes)?;
+        self.memory.add(Pool::Members, group_bytes);
+        Ok(())
     }
 
     fn member_bytes(&self, group_id: &str, member_id: &str) -> Option<usize> {

@@ -207,6 +207,40 @@ fn transactions_cannot_exceed_the_limit_of_committed_offsets_or_be_stopped_by_it
     assert_eq!(commit("g0"), ErrorCode::None);
 }
 
+#[test]
+fn groups_that_have_lost_their_offsets_are_bounded() {
+    type Leave = fn(&mut Harness, &str) -> ErrorCode;
+    let aborted: Leave = |harness, group| {
+        let code = send(harness, group, A, 1);
+        harness.end_transaction(A, false);
+        code
+    };
+    let offset_deleted: Leave = |harness, group_id| {
+        let code = harness.commit(group_id, "", -1, 1);
+        if code == ErrorCode::None {
+            let topics = vec![FetchTopic { name: "topic", partitions: vec![0] }];
+            let request = DeleteRequest { group_id, topics };
+            harness.call(|shard, call| shard.delete_offsets(call, &request).unwrap());
+        }
+        code
+    };
+    let topic_deleted: Leave = |harness, group| {
+        let code = harness.commit(group, "", -1, 1);
+        delete_topic(harness, topic_id("topic"));
+        code
+    };
+    for leave_empty_group in [aborted, offset_deleted, topic_deleted] {
+        let mut harness = harness();
+        let quota = MemoryQuota::new(50_000, 500_000);
+        harness.shard = std::mem::take(&mut harness.shard).with_quota(quota.into());
+        let mut codes = (0..50).map(|number| leave_empty_group(&mut harness, &format!("g{number}")));
+        assert_eq!(codes.find(|code| *code != ErrorCode::None), Some(ErrorCode::CoordinatorNotAvailable));
+        assert_eq!(leave_empty_group(&mut harness, "g0"), ErrorCode::None);
+        harness.advance(DAY_MS);
+        assert_eq!(leave_empty_group(&mut harness, "later"), ErrorCode::None);
+    }
+}
+
 proptest! {
     /// Compaction drops aborted records and keeps the last of the others, so that record must be the offset.
     #[test]
