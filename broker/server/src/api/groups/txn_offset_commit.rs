@@ -132,6 +132,12 @@ const fn for_version(error: ErrorCode, version: i16) -> ErrorCode {
             ErrorCode::CoordinatorNotAvailable
         }
         ErrorCode::TransactionAbortable if version < ABORTABLE_FROM => ErrorCode::InvalidTxnState,
+        ErrorCode::CoordinatorLoadInProgress
+        | ErrorCode::NotCoordinator
+        | ErrorCode::UnknownTopicOrPartition => error,
+        // Older Java producers retry a fixed list of errors, and any other is fatal to them. This includes
+        // CONCURRENT_TRANSACTIONS, which a marker or a new leader epoch causes during the verification.
+        _ if error.is_retriable() && version < ADDS_PARTITION_FROM => ErrorCode::CoordinatorNotAvailable,
         other => other,
     }
 }
@@ -162,6 +168,23 @@ mod tests {
         let invalid = ErrorCode::InvalidTxnState;
         assert_eq!(by_version(loading), [ErrorCode::CoordinatorNotAvailable, loading, loading, loading]);
         assert_eq!(by_version(abortable), [invalid, invalid, invalid, abortable]);
+    }
+
+    #[test]
+    fn a_transient_error_is_one_that_the_producer_retries() {
+        use ErrorCode::*;
+        for error in (0..200).map(ErrorCode::from_code).filter(|error| error.is_retriable()) {
+            for version in 0..ADDS_PARTITION_FROM {
+                let sent = for_version(error, version);
+                let is_retried =
+                    matches!(sent, CoordinatorNotAvailable | NotCoordinator | UnknownTopicOrPartition)
+                        || (sent == CoordinatorLoadInProgress && version >= 2);
+                assert!(is_retried, "{error:?} is sent as {sent:?} in version {version}");
+            }
+            assert_eq!(for_version(error, ADDS_PARTITION_FROM), error);
+        }
+        assert_eq!(for_version(ConcurrentTransactions, 4), CoordinatorNotAvailable);
+        assert_eq!(for_version(UnknownTopicOrPartition, 0), UnknownTopicOrPartition);
     }
 
     #[test]
