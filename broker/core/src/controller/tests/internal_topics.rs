@@ -1,7 +1,7 @@
 //! The replication factor of internal topics, and the changes that they refuse.
 
 use super::*;
-use ottla_types::{ErrorCode, INTERNAL_TOPICS, OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use ottla_types::{ErrorCode, INTERNAL_TOPICS, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, TopicPartition};
 
 fn create_with_defaults(
     controller: &mut Controller,
@@ -80,4 +80,57 @@ fn the_transaction_log_requires_two_in_sync_replicas_only_if_it_can_spare_one() 
         assert_eq!(configs.get("min.insync.replicas").map(|value| &**value), expected, "{brokers} brokers");
         assert_eq!(configs.get("unclean.leader.election.enable").map(|value| &**value), Some("false"));
     }
+}
+
+/// Drains or restores brokers as the operator does, until brokers 1 to `size` host the transaction log.
+/// Returns the `min.insync.replicas` of the topic while new replicas catch up, and afterwards.
+fn resize(controller: &mut Controller, size: i32) -> [usize; 2] {
+    let min_isr = |controller: &mut Controller| {
+        controller.handle(0, Request::BrokerHeartbeat(heartbeat(controller, 1)));
+        controller.config.topic_policy(controller.image(), TRANSACTIONS_TOPIC).min_insync_replicas
+    };
+    for id in 1..=3 {
+        controller.handle(0, Request::CordonBroker { broker: BrokerId(id), cordoned: id > size });
+    }
+    let replicas = ids(&Vec::from_iter(1..=size));
+    let moves = vec![(TopicPartition::new(TRANSACTIONS_TOPIC, 0), Some(replicas.clone()))];
+    controller.handle(0, Request::Reassign { moves, allow_replication_factor_change: true });
+    let during = min_isr(controller);
+    let key =
+        TopicIdPartition { topic_id: controller.image().topic_id(TRANSACTIONS_TOPIC).unwrap(), partition: 0 };
+    isr::shrink(controller, key, 1, &Vec::from_iter(1..=size));
+    assert_eq!(partition(controller, key).replicas, replicas);
+    assert!(controller.image().reassigning().is_empty());
+    [during, min_isr(controller)]
+}
+
+#[test]
+fn the_default_min_isr_of_the_transaction_log_follows_its_replicas() {
+    let mut controller = cluster(3);
+    create(&mut controller, TRANSACTIONS_TOPIC, &[&[1, 2, 3]], &[("min.insync.replicas", "2")]);
+    for (size, expected) in [(2, [1, 1]), (3, [1, 2]), (1, [1, 1]), (2, [1, 1]), (3, [1, 2])] {
+        assert_eq!(resize(&mut controller, size), expected, "{size} brokers");
+    }
+}
+
+#[test]
+fn an_explicit_min_isr_of_the_transaction_log_is_kept() {
+    for (configured, stored) in [(true, 2), (false, 1), (false, 3)] {
+        let mut controller = cluster(3);
+        if configured {
+            controller.config.file.insert("transaction.state.log.min.isr".into(), stored.to_string());
+        }
+        let configs = [("min.insync.replicas", &*stored.to_string())];
+        create(&mut controller, TRANSACTIONS_TOPIC, &[&[1, 2, 3]], &configs);
+        for size in [2, 3] {
+            assert_eq!(resize(&mut controller, size), [stored; 2], "{size} brokers");
+        }
+    }
+}
+
+#[test]
+fn one_small_partition_does_not_lower_the_min_isr_of_the_others() {
+    let mut controller = cluster(3);
+    create(&mut controller, TRANSACTIONS_TOPIC, &[&[1, 2, 3], &[1, 2, 3]], &[("min.insync.replicas", "2")]);
+    assert_eq!(resize(&mut controller, 2), [2, 2]);
 }

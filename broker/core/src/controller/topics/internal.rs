@@ -3,19 +3,23 @@
 //!
 //! Kafka refuses to create them until enough brokers are registered (KIP-115), so small clusters need extra
 //! settings. Here the default replication factor is limited to the size of the cluster, and grows with it.
+//! The default minimum ISR of the transaction log applies only while the log can spare a replica.
 
 use super::{CreateTopic, place};
 use crate::controller::draft::Draft;
 use crate::controller::{ApiError, Controller};
-use crate::metadata::TopicImage;
+use crate::metadata::record::Config;
+use crate::metadata::{ConfigResource, MIN_INSYNC_REPLICAS, PartitionImage, TopicImage};
 use crate::placement::{self, Availability};
 use ottla_types::{
-    BrokerId, ErrorCode, INTERNAL_TOPICS, TRANSACTIONS_TOPIC, TopicPartition, is_internal_topic,
+    BrokerId, ErrorCode, INTERNAL_TOPICS, TRANSACTIONS_TOPIC, TopicPartition, broker_key, is_internal_topic,
 };
+use std::sync::Arc;
 
 /// How long a new controller waits for the configured brokers before it creates an internal topic without
 /// them.
 const REGISTRATION_WAIT_MS: u64 = 5_000;
+const TRANSACTIONS_MIN_ISR: &str = "transaction.state.log.min.isr";
 /// The only setting of an internal topic that cannot be changed.
 pub(in crate::controller) const CLEANUP_POLICY: &str = "cleanup.policy";
 
@@ -82,7 +86,7 @@ impl Controller {
         if is_transactions {
             // The default of 2 would stop all transactions whenever one of two replicas restarts.
             let has_min_isr =
-                topic.replication_factor > 2 || self.config.file.contains_key(&format!("{prefix}.min.isr"));
+                topic.replication_factor > 2 || self.config.file.contains_key(TRANSACTIONS_MIN_ISR);
             configs.push((
                 "min.insync.replicas",
                 self.internal_setting(prefix, "min.isr").filter(|_| has_min_isr),
@@ -116,6 +120,34 @@ impl Controller {
                 );
             }
         }
+    }
+
+    /// Removes the default minimum ISR from the transaction log once no partition can spare a replica, and
+    /// restores it once all of them can. Any other value was chosen by an administrator, and is kept.
+    pub(in crate::controller) fn adjust_transaction_min_isr(&self, draft: &mut Draft) {
+        let Some(topic) = draft.image.topic_by_name(TRANSACTIONS_TOPIC) else { return };
+        if self.config.file.contains_key(TRANSACTIONS_MIN_ISR) {
+            return;
+        }
+        let default: usize =
+            self.image.broker_config(broker_key!(TRANSACTIONS_MIN_ISR), BrokerId::NONE, &self.config.file);
+        let has_spare =
+            |partition: &Arc<PartitionImage>| partition.replicas.len() - partition.adding.len() > default;
+        let resource = ConfigResource::topic(TRANSACTIONS_TOPIC);
+        let stored = draft.image.config(&resource).and_then(|configs| configs.get(MIN_INSYNC_REPLICAS));
+        let value = match stored {
+            None if topic.partitions.iter().all(has_spare) => Some(default.to_string()),
+            Some(stored) if stored.parse() == Ok(default) && !topic.partitions.iter().any(has_spare) => None,
+            _ => return,
+        };
+        let before = draft.image.clone();
+        draft.push(Config {
+            resource_type: resource.kind.id(),
+            resource_name: resource.name.clone(),
+            key: MIN_INSYNC_REPLICAS.to_owned(),
+            value,
+        });
+        self.reconfigure_partitions(draft, &before, &resource);
     }
 
     fn add_replicas(&self, draft: &mut Draft, topic: &TopicImage, configured: usize) {
