@@ -4,7 +4,7 @@ import json
 import time
 
 import pytest
-from confluent_kafka import KafkaException
+from confluent_kafka import KafkaException, Producer
 
 from conftest import SPEC
 from harness.cluster import Cluster, Topic
@@ -68,6 +68,23 @@ def test_a_client_outside_needs_the_password_and_an_acl(secure):
     eventually(lambda: "TOPIC_AUTHORIZATION_FAILED" in str(pytest.raises(KafkaException, send, alice, "orders").value))
     secure.ottla("acl", "add", "--principal", "User:alice", "--topic", "orders", "--operation", "write")
     eventually(lambda: succeeds(alice))
+
+
+def test_only_a_committed_transaction_is_read(secure, name):
+    """Each broker leads a partition, so verifications and markers cross the TLS connections between brokers."""
+    secure.ottla("topic", "create", name, "--partitions", "3", "--replication-factor", "3")
+    producer = Producer({**scram_client(secure, "outside", "root"), "transactional.id": name})
+    producer.init_transactions(60)
+    for value, end in (("aborted", producer.abort_transaction), ("committed", producer.commit_transaction)):
+        producer.begin_transaction()
+        for partition in range(3):
+            producer.produce(name, value, partition=partition)
+        assert producer.flush(60) == 0
+        end(60)
+    committed = lambda: secure.ottla("consume", name, "--from-beginning", "--until-end", "--committed").split()
+    eventually(lambda: committed() == ["committed"] * 3, what="exactly the committed records are read")
+    assert secure.read(name) == ["aborted"] * 3 + ["committed"] * 3
+    secure.ottla("topic", "delete", name, "--yes")
 
 
 def test_no_client_certificate_can_act_as_a_broker(secure, tmp_path):
