@@ -86,8 +86,8 @@ impl LogDirs {
         offsets
     }
 
-    /// Releases the resources of idle logs, removes deleted partitions and rechecks full volumes. Call this
-    /// every few seconds.
+    /// Releases the resources of idle logs, removes deleted files and partitions, and rechecks full volumes.
+    /// Call this every few seconds.
     pub fn maintain(&self, now: TimestampMs) {
         self.remove_deleted(now);
         let logs: Vec<HostedLog> = self.hosted.read().values().cloned().collect();
@@ -103,6 +103,9 @@ impl LogDirs {
                 if log.unflushed_since().is_some() && log.config().flush_messages != 1 {
                     unflushed_bytes += log.dirty_bytes();
                 }
+                let deleted = log.take_deleted_files(now);
+                drop(log);
+                deleted.remove(&**dir.log_dir.disk());
             }
             dir.log_dir.set_unflushed_bytes(unflushed_bytes);
             if lacks_descriptors || dir.log_dir.is_full() || dir.log_dir.is_journal_old(now) {

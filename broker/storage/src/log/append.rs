@@ -307,7 +307,7 @@ impl Log {
             active.release_indexes();
             let _ = self.report_disk_error(flushed);
         }
-        self.count_for_snapshot(headers.len());
+        self.count_for_snapshot(headers.len(), now);
     }
 
     fn should_roll(

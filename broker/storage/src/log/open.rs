@@ -247,7 +247,7 @@ impl Log {
             self.save_epochs()?;
         }
         self.snapshot_if_behind()?;
-        self.deleted_files.remove_due(&**self.log_dir.disk(), TimestampMs::MAX);
+        self.deleted_files.take_due(TimestampMs::MAX).remove(&**self.log_dir.disk());
         self.state.transition_to(LogState::Closed);
         self.release_files();
         Ok(())

@@ -11,7 +11,7 @@ use crate::segment::index::AbortedEntry;
 use crate::segment::index_file::IndexFile;
 use crate::segment::lookup::next_batch;
 use crate::segment::scan::BatchScan;
-use crate::segment::{BatchPosition, SegmentDir};
+use crate::segment::{BatchPosition, SegmentDir, remove_if_exists};
 use ottla_records::control::{ControlRecord, Marker, parse};
 use ottla_records::{BatchHeader, BatchSummary, RecordBatch};
 use ottla_types::{Offset, TimestampMs};
@@ -139,9 +139,9 @@ impl Log {
         }
     }
 
-    pub(super) fn count_for_snapshot(&mut self, batches: usize) {
+    pub(super) fn count_for_snapshot(&mut self, batches: usize, now: TimestampMs) {
         self.snapshots.count_batches(batches);
-        if self.snapshots.is_due(&self.producers) {
+        if self.snapshots.poll_due(&self.producers, now) {
             let written = self.take_snapshot();
             let _ = self.report_disk_error(written);
         }
@@ -152,7 +152,13 @@ impl Log {
         let dir = SegmentDir::new(self.log_dir.disk(), &self.dir);
         // Recovery does not replay the markers below a snapshot, so their index entries must be written first.
         self.segments.iter_mut().try_for_each(|segment| segment.flush_aborted(dir))?;
-        self.snapshots.take(dir, self.offsets.end(), &self.producers, &self.segments)
+        for offset in self.snapshots.take(dir, self.offsets.end(), &self.producers, &self.segments)? {
+            // A rename can fail on a full disk, where an unlink does not.
+            if self.deleted_files.add(dir, offset, [names::SNAPSHOT].into_iter(), TimestampMs::MIN).is_err() {
+                remove_if_exists(dir.disk, &dir.file(offset, names::SNAPSHOT))?;
+            }
+        }
+        Ok(())
     }
 
     pub(super) fn retain_snapshots(&mut self, keep: impl Fn(Offset) -> bool) {

@@ -41,7 +41,7 @@ impl Log {
     /// advanced.
     pub fn apply_retention(&mut self, high_watermark: Offset, now: TimestampMs) -> Result<bool, LogError> {
         self.check_online()?;
-        self.deleted_files.remove_due(&**self.log_dir.disk(), now);
+        self.deleted_files.take_due(now).remove(&**self.log_dir.disk());
         let mut count = self.segments_below_start();
         if self.config.delete {
             count = count.max(self.expired_segments(now)?).max(self.surplus_segments());

@@ -1,6 +1,7 @@
 //! Truncation of the log's tail, and removal of segment files.
 
 use super::Log;
+use super::parts::DeletedFiles;
 use super::parts::Offsets;
 use crate::error::{DiskError, IoContext, LogError, ReadError};
 use crate::names;
@@ -165,6 +166,11 @@ impl Log {
         segment
             .suffixes()
             .try_for_each(|suffix| remove_if_exists(dir.disk, &dir.file(segment.base_offset, suffix)))
+    }
+
+    /// Takes the deleted files that are due, for the caller to remove without the lock.
+    pub(crate) fn take_deleted_files(&mut self, now: TimestampMs) -> DeletedFiles {
+        self.deleted_files.take_due(now)
     }
 
     /// Deletes a segment, leaving its files to in-flight reads for `file.delete.delay.ms`. The files are

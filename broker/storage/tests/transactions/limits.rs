@@ -1,6 +1,7 @@
-//! The broker-wide limits on the memory that logs hold for transactional producers.
+//! The limits on the memory and the files that logs hold for their producers.
 
 use super::*;
+use ottla_storage::Disk;
 
 #[test]
 fn eviction_keeps_open_transactions_and_counts_a_marker_as_activity() {
@@ -43,4 +44,24 @@ fn guards_and_rejections_of_forged_producers_count_against_the_limit() {
     assert_eq!([849, 850].map(verified), [Err(ConcurrentTransactions), Ok(0)]);
     let overtaking = |id| log.append(batch(other(id), 1), AppendOrigin::Client, Verification::Skipped);
     assert_eq!([1_849, 1_850].map(overtaking), [Ok(1), Err(NotEnoughReplicas)]);
+}
+
+#[test]
+fn appends_take_a_snapshot_every_few_seconds_and_leave_the_unlinks_to_maintenance() {
+    let log = fixture();
+    let dir = log.with(|log| log.dir().to_owned());
+    let count = |suffix| {
+        let entries = log.machine.disk.list(&dir).unwrap();
+        entries.iter().filter(|entry| entry.name.ends_with(suffix)).count()
+    };
+    for sequence in 0..5_000 {
+        let (batches, now) = ([batch(producer(0), sequence)], NOW + 4 * i64::from(sequence));
+        log.with(|log| {
+            log.append(&batches, AppendOrigin::Client, Verification::Skipped, LeaderEpoch(9), now)
+        })
+        .unwrap();
+    }
+    assert_eq!([".snapshot", ".deleted"].map(count), [2, 2]);
+    log.dirs.maintain(NOW);
+    assert_eq!([".snapshot", ".deleted"].map(count), [2, 0]);
 }

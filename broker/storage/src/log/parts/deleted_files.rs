@@ -1,9 +1,12 @@
-//! Asynchronous deletion of segment files.
+//! Asynchronous deletion of segment files and snapshots.
+//!
+//! Unlinking a file can wait for the disk, for example to discard its blocks, so it is done without the log's lock
+//! where possible.
 
 use crate::disk::Disk;
 use crate::error::{DiskError, IoContext};
 use crate::names;
-use crate::segment::SegmentDir;
+use crate::segment::{SegmentDir, remove_if_exists};
 use ottla_types::{Offset, TimestampMs};
 use std::io;
 use std::path::PathBuf;
@@ -35,12 +38,16 @@ impl DeletedFiles {
         Ok(())
     }
 
-    /// Unlinks the files that are due. Any that remain after a failure are removed when the log is next
-    /// opened.
-    pub fn remove_due(&mut self, disk: &dyn Disk, now: TimestampMs) {
-        for (path, _) in self.0.extract_if(.., |(_, due)| *due <= now) {
-            if let Err(error) = disk.remove_file(&path) {
-                tracing::warn!(path = %path.display(), %error, "cannot remove a deleted segment's file");
+    /// Takes the files that are due.
+    pub fn take_due(&mut self, now: TimestampMs) -> Self {
+        Self(self.0.extract_if(.., |(_, due)| *due <= now).collect())
+    }
+
+    /// Unlinks all files. Any that remain after a failure are removed when the log is next opened.
+    pub fn remove(self, disk: &dyn Disk) {
+        for (path, _) in self.0 {
+            if let Err(error) = remove_if_exists(disk, &path) {
+                tracing::warn!(%error, "cannot remove a deleted file");
             }
         }
     }

@@ -1,7 +1,7 @@
 //! The producer snapshot files of a log.
 //!
-//! Snapshots are frequent, so that a restart replays only a few batch headers per producer. They are never
-//! synced because the state can be rebuilt from the log.
+//! Snapshots are frequent, so that a restart replays only the batch headers of a few seconds, or a
+//! few per producer. They are never synced because the state can be rebuilt from the log.
 
 use super::segments::Segments;
 use crate::disk::write_all_at;
@@ -9,23 +9,27 @@ use crate::error::{DiskError, IoContext};
 use crate::names;
 use crate::producer_state::ProducerStates;
 use crate::segment::{SegmentDir, remove_if_exists};
-use ottla_types::Offset;
+use ottla_types::{Offset, TimestampMs};
 
 const MIN_BATCHES_PER_SNAPSHOT: usize = 256;
 /// A snapshot has up to 150 bytes per producer, which at this interval is a fraction of the batches themselves.
 const BATCHES_PER_PRODUCER: usize = 16;
+/// Creating a file can wait for the disk, so appends do so at most this often.
+const MIN_INTERVAL_MS: u64 = 5_000;
 
 #[derive(Debug, Default)]
 pub(crate) struct ProducerSnapshots {
     /// The log end offset of each snapshot, in ascending order.
     offsets: Vec<Offset>,
     batches_since_latest: usize,
+    /// The time at which an append last found a snapshot due.
+    last_due_ms: Option<TimestampMs>,
 }
 
 impl ProducerSnapshots {
     pub fn new(mut offsets: Vec<Offset>) -> Self {
         offsets.sort_unstable();
-        Self { offsets, batches_since_latest: 0 }
+        Self { offsets, batches_since_latest: 0, last_due_ms: None }
     }
 
     pub fn latest_offset(&self) -> Option<Offset> {
@@ -40,30 +44,37 @@ impl ProducerSnapshots {
         self.batches_since_latest > 0
     }
 
-    /// The interval grows with the number of producers, which keeps the cost per batch constant.
-    pub fn is_due(&self, producers: &ProducerStates) -> bool {
-        self.batches_since_latest >= MIN_BATCHES_PER_SNAPSHOT.max(BATCHES_PER_PRODUCER * producers.len())
+    /// Returns whether the caller must take a snapshot now. The interval grows with the number of producers, which
+    /// keeps the cost per batch constant.
+    pub fn poll_due(&mut self, producers: &ProducerStates, now: TimestampMs) -> bool {
+        let is_due = self.batches_since_latest
+            >= MIN_BATCHES_PER_SNAPSHOT.max(BATCHES_PER_PRODUCER * producers.len())
+            && self.last_due_ms.is_none_or(|last| now.abs_diff(last) >= MIN_INTERVAL_MS);
+        self.last_due_ms = if is_due { Some(now) } else { self.last_due_ms };
+        is_due
     }
 
-    /// Writes a snapshot at `offset`, then removes all but the two newest and those at segment boundaries.
+    /// Writes a snapshot at `offset`, and returns the offsets of those that it makes obsolete: all but the two
+    /// newest and those at segment boundaries.
     pub fn take(
         &mut self,
         dir: SegmentDir<'_>,
         offset: Offset,
         producers: &ProducerStates,
         segments: &Segments,
-    ) -> Result<(), DiskError> {
+    ) -> Result<Vec<Offset>, DiskError> {
         self.batches_since_latest = 0;
         let previous = self.latest_offset();
         if previous == Some(offset) {
-            return Ok(());
+            return Ok(Vec::new());
         }
         let path = dir.file(offset, names::SNAPSHOT);
         let file = dir.disk.create(&path).during("create", &path)?;
         write_all_at(&*file, &producers.encode(), 0).during("write", &path)?;
-        self.retain(dir, |at| Some(at) == previous || segments.with_base_offset(at).is_some());
+        let is_obsolete = |at: &mut Offset| Some(*at) != previous && segments.with_base_offset(*at).is_none();
+        let obsolete = self.offsets.extract_if(.., is_obsolete).collect();
         self.offsets.push(offset);
-        Ok(())
+        Ok(obsolete)
     }
 
     /// Removes the snapshots whose offset does not satisfy `keep`.
