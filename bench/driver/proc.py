@@ -26,20 +26,28 @@ def memory(pid):
     return resident, proportional
 
 
+def steal_seconds():
+    """The time for which a hypervisor has withheld the machine's CPUs since it booted."""
+    with open("/proc/stat") as stat:
+        return int(stat.readline().split()[8]) / os.sysconf("SC_CLK_TCK")
+
+
 class Cost:
-    """CPU seconds and wall seconds of processes over a `with` block."""
+    """CPU seconds and wall seconds of processes over a `with` block, and the machine's steal time."""
 
     def __init__(self, *pids):
         self.pids = pids
 
     def __enter__(self):
         self._cpu = sum(cpu_seconds(pid) for pid in self.pids)
+        self._steal = steal_seconds()
         self._begin = time.monotonic()
         return self
 
     def __exit__(self, *_):
         self.seconds = time.monotonic() - self._begin
         self.cpu = sum(cpu_seconds(pid) for pid in self.pids) - self._cpu
+        self.steal = steal_seconds() - self._steal
 
 
 def machine():

@@ -71,6 +71,7 @@ def _commit_run(address, pids, producers, warmup, seconds):
         **{key: value for key, value in measured.items() if key.endswith("_us")},
         "errors": errors,
         "retries": measured["retries"],
+        "steal_s": cost.steal,
         "client_cpu_s": measured["client_cpu_s"],
     }
 
