@@ -180,7 +180,7 @@ mod tests {
 
     #[test]
     fn partition_metadata_reads_back_as_written() {
-        let id = TopicId(uuid::Uuid::from_u128(77));
+        let id = TopicId(ottla_types::Uuid::from_u128(77));
         assert_eq!(parse_partition_metadata(&format_partition_metadata(id)).unwrap(), id);
     }
 }

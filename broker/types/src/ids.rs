@@ -131,6 +131,24 @@ pub fn base64_uuid(uuid: Uuid) -> String {
     text.iter().map(|&digit| char::from(digit)).collect()
 }
 
+/// A random id that is safe to pass on a command line, like that of Kafka's `Uuid.randomUuid`.
+#[must_use]
+#[expect(clippy::disallowed_methods, reason = "this function is the replacement")]
+pub fn random_uuid() -> Uuid {
+    uuid_from_random_bits(Uuid::new_v4().as_u128())
+}
+
+/// Turns random bits into a version 4 UUID whose text form does not begin with `-`, which Kafka's tools would
+/// parse as an option (KAFKA-13741).
+#[must_use]
+pub fn uuid_from_random_bits(bits: u128) -> Uuid {
+    let mut bytes = bits.to_be_bytes();
+    if ALPHABET[usize::from(bytes[0] >> 2)] == b'-' {
+        bytes[0] >>= 1;
+    }
+    uuid::Builder::from_random_bytes(bytes).into_uuid()
+}
+
 fn parse_base64_uuid(text: &str) -> Result<Uuid, InvalidUuid> {
     let invalid = || InvalidUuid(text.to_owned());
     if text.len() != 22 {
@@ -194,6 +212,14 @@ mod tests {
         fn ids_read_back_from_their_text(bits: u128) {
             let id = TopicId(Uuid::from_u128(bits));
             prop_assert_eq!(id.to_string().parse::<TopicId>().unwrap(), id);
+        }
+    }
+
+    #[test]
+    fn a_generated_id_never_looks_like_an_option() {
+        for first_byte in 0..=u8::MAX {
+            let text = base64_uuid(uuid_from_random_bits(u128::from(first_byte) << 120));
+            assert!(!text.starts_with('-'), "{text}");
         }
     }
 

@@ -18,7 +18,7 @@ mod transaction;
 pub use error_code::ErrorCode;
 pub use ids::{
     BrokerEpoch, BrokerId, DirectoryId, InvalidUuid, LeaderEpoch, PartitionEpoch, ProducerEpoch, ProducerId,
-    TopicId, TopicIdPartition, TopicPartition, base64_uuid,
+    TopicId, TopicIdPartition, TopicPartition, base64_uuid, random_uuid, uuid_from_random_bits,
 };
 pub use internal_topics::{INTERNAL_TOPICS, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, is_internal_topic};
 pub use permit::SingleReplicaPolicy;

@@ -15,7 +15,7 @@ use crate::metadata::Metadata;
 use crate::rpc::wire::{Handshake, HandshakeResponse};
 use crate::rpc::{Peers, handshake};
 use ottla_storage::{Disk, MetaProperties};
-use ottla_types::{BrokerId, Uuid, base64_uuid};
+use ottla_types::{BrokerId, Uuid, base64_uuid, random_uuid};
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -244,7 +244,7 @@ impl Election<'_> {
             return Ok(None);
         }
         let Some(token) = candidate else {
-            state.candidate = Some(Uuid::new_v4());
+            state.candidate = Some(random_uuid());
             return Ok(None);
         };
         // The broker's own vote may still be held by a candidacy from before its restart.
@@ -255,7 +255,7 @@ impl Election<'_> {
         if (votes.len() + usize::from(has_own_vote)) * 2 <= founders {
             return Ok(None);
         }
-        let cluster_id = self.configured_cluster_id.clone().unwrap_or_else(|| base64_uuid(Uuid::new_v4()));
+        let cluster_id = self.configured_cluster_id.clone().unwrap_or_else(|| base64_uuid(random_uuid()));
         if let Some(vote_file) = &mut state.vote_file {
             vote_file.set_founding(&cluster_id)?;
         }

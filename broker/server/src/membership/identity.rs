@@ -6,7 +6,7 @@
 
 use crate::process::Host;
 use ottla_storage::{Durability, LogDirs, replace_file};
-use ottla_types::{BrokerEpoch, DirectoryId, Uuid};
+use ottla_types::{BrokerEpoch, DirectoryId, Uuid, random_uuid};
 use std::path::{Path, PathBuf};
 
 /// Holds `<epoch> <boot id>` and a newline, in the first log directory.
@@ -38,7 +38,7 @@ impl Identity {
         });
         let directories = dirs.directory_ids();
         Self {
-            incarnation_id: Uuid::new_v4(),
+            incarnation_id: random_uuid(),
             metadata_directory: directories.first().copied().unwrap_or(DirectoryId::ZERO),
             directories,
             previous_epoch: previous_epoch.unwrap_or(BrokerEpoch::NONE),

@@ -8,7 +8,7 @@ use ottla_server::config::{BrokerConfig, Sources};
 use ottla_server::observability::logging::Levels;
 use ottla_server::process::Clock;
 use ottla_server::{Broker, StartError};
-use ottla_types::{BrokerId, Uuid};
+use ottla_types::{BrokerId, Uuid, random_uuid};
 use rand::random_range;
 use std::sync::Arc;
 use tokio::sync::Notify;
@@ -79,7 +79,7 @@ impl Host {
             is_stopping: false,
             config: BrokerConfig::load(&Sources { flags, ..Sources::default() })
                 .expect("the settings are valid"),
-            boot_id: Uuid::new_v4(),
+            boot_id: random_uuid(),
             process: None,
             stop_signal: Arc::default(),
             start_ms: random_range(0..scenario.max_start_ms),
@@ -149,6 +149,6 @@ impl Host {
     pub fn reboot(&mut self) {
         self.volume.disk.crash_machine();
         ottla_core::fail_point!("trust-page-cache-after-reboot", return);
-        self.boot_id = Uuid::new_v4();
+        self.boot_id = random_uuid();
     }
 }

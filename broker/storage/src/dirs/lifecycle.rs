@@ -6,7 +6,7 @@ use crate::config::LogConfig;
 use crate::error::{DiskError, IoContext};
 use crate::log::Log;
 use crate::names;
-use ottla_types::{DirectoryId, ErrorCode, Offset, TimestampMs, TopicId, TopicPartition, Uuid};
+use ottla_types::{DirectoryId, ErrorCode, Offset, TimestampMs, TopicId, TopicPartition, random_uuid};
 use parking_lot::Mutex;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -232,7 +232,7 @@ impl Dir {
 /// Builds a name such as `topic-0.<unique>-delete`, shortening the topic to fit
 /// (`LocalLog.logDeleteDirName`).
 pub(super) fn unique_dir_name(partition: &TopicPartition, extra_suffix: &str) -> String {
-    let suffix = format!("-{}.{}{}", partition.partition, Uuid::new_v4().simple(), extra_suffix);
+    let suffix = format!("-{}.{}{}", partition.partition, random_uuid().simple(), extra_suffix);
     let room = MAX_NAME_BYTES - suffix.len();
     let topic: String = partition.topic.chars().take(room.min(partition.topic.len())).collect();
     format!("{topic}{suffix}")

@@ -9,7 +9,7 @@ use crate::error::{DiskError, IoContext};
 use crate::log_dir::LogDir;
 use crate::log_dir::{self, Checkpoints};
 use crate::names;
-use ottla_types::{BrokerId, DirectoryId, ErrorCode, Offset, TopicPartition, Uuid, base64_uuid};
+use ottla_types::{BrokerId, DirectoryId, ErrorCode, Offset, TopicPartition, base64_uuid, random_uuid};
 use parking_lot::{Mutex, RwLock};
 use std::collections::BTreeMap;
 use std::io;
@@ -149,7 +149,7 @@ fn agreed_cluster_id(locked: &[LockedDir], options: &DirsOptions) -> Result<Stri
             return Err(DirsError::NodeIdMismatch { dir, found: meta.node_id, expected });
         }
     }
-    Ok(cluster_id.unwrap_or_else(|| base64_uuid(Uuid::new_v4())))
+    Ok(cluster_id.unwrap_or_else(|| base64_uuid(random_uuid())))
 }
 
 fn format_and_read(
@@ -171,7 +171,7 @@ fn format_and_read(
             let meta = MetaProperties {
                 cluster_id: cluster_id.to_owned(),
                 node_id: options.node_id,
-                directory_id: DirectoryId(Uuid::new_v4()),
+                directory_id: DirectoryId(random_uuid()),
             };
             meta.write(&**disk, path)?;
             meta

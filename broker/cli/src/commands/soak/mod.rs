@@ -17,7 +17,7 @@ use ottla_client::{
     Acks, Admin, Client, ClientError, Delivered, NewTopic, OutgoingRecord, Producer, ProducerOptions,
 };
 use ottla_server::process::signals::StopSignals;
-use ottla_types::ErrorCode;
+use ottla_types::{ErrorCode, random_uuid};
 use serde_json::{Value, json};
 use std::io::Write;
 use std::time::{Duration, Instant};
@@ -80,7 +80,7 @@ pub(crate) async fn run(args: SoakArgs) -> anyhow::Result<()> {
         ..ProducerOptions::default()
     };
     let producer = unless_stopped(&mut signals, Producer::new(client.clone(), options)).await??;
-    let run = format!("{:016x}", uuid::Uuid::new_v4().as_u64_pair().0);
+    let run = format!("{:016x}", random_uuid().as_u64_pair().0);
     let mut soak = Soak { args: &args, run, partitions, producer, ledger: Ledger::default() };
     soak.send_until_stopped(&mut signals).await?;
     let Soak { ledger, run, .. } = soak;

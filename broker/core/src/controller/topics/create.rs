@@ -7,7 +7,7 @@ use super::batch::{check_limit, for_each_topic};
 use super::{ApiError, CreateTopic, CreatedTopic, names, place};
 use crate::metadata::record::{Config, Partitions, Topic, topic_id_bytes};
 use crate::metadata::{ConfigResourceKind, Image};
-use ottla_types::{BrokerId, ErrorCode, TopicId};
+use ottla_types::{BrokerId, ErrorCode, TopicId, uuid_from_random_bits};
 use std::collections::BTreeMap;
 
 impl Controller {
@@ -112,9 +112,8 @@ impl Controller {
     fn new_topic_id(&mut self, image: &Image) -> TopicId {
         loop {
             let bits = u128::from(self.random.next_u64()) << 64 | u128::from(self.random.next_u64());
-            let id = TopicId(uuid::Builder::from_random_bytes(bits.to_be_bytes()).into_uuid());
-            // Kafka's tools would parse a leading '-' as an option.
-            if image.topic(id).is_none() && !id.to_string().starts_with('-') {
+            let id = TopicId(uuid_from_random_bits(bits));
+            if image.topic(id).is_none() {
                 return id;
             }
         }

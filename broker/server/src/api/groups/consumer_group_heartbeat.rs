@@ -8,7 +8,7 @@ use ottla_core::group::classic::Client;
 use ottla_core::group::consumer::{HeartbeatReply, HeartbeatRequest, Partitions, TopicFilter};
 use ottla_protocol::StrBytes;
 use ottla_types::acl::{Operation, Resource};
-use ottla_types::{ErrorCode, TopicId, Uuid};
+use ottla_types::{ErrorCode, TopicId, random_uuid};
 
 /// From this version on, clients generate their member id (KIP-1082).
 const CLIENT_MEMBER_IDS_FROM: i16 = 1;
@@ -77,7 +77,7 @@ async fn heartbeat(
                 .collect::<Partitions>()
         }),
         client: Client { id: &context.client_id, host: &host },
-        fresh_id: Uuid::new_v4(),
+        fresh_id: random_uuid(),
     };
     let mut message = None;
     let pending = shard.heartbeat(

@@ -7,7 +7,7 @@ use kafka_protocol::messages::{JoinGroupRequest, JoinGroupResponse};
 use ottla_core::group::classic::{Client, JoinReply, JoinRequest};
 use ottla_protocol::StrBytes;
 use ottla_types::acl::{Operation, Resource};
-use ottla_types::{ErrorCode, Uuid};
+use ottla_types::{ErrorCode, random_uuid};
 use std::sync::Arc;
 
 const KNOWN_IDS_FROM: i16 = 4;
@@ -52,7 +52,7 @@ async fn begin(
                 rebalance_timeout_ms: request.rebalance_timeout_ms,
                 requires_known_member_id: context.version >= KNOWN_IDS_FROM,
                 supports_skipping_assignment: context.version >= SKIPPING_FROM,
-                fresh_id: Uuid::new_v4(),
+                fresh_id: random_uuid(),
             };
             machine.join(call, &command)
         })

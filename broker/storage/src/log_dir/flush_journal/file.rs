@@ -15,7 +15,7 @@ use crate::error::{DiskError, IoContext};
 use crate::names;
 use bytes::{Buf, BufMut};
 use ottla_records::crc32c_parts;
-use ottla_types::{TimestampMs, Uuid};
+use ottla_types::{TimestampMs, random_uuid};
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -72,7 +72,7 @@ impl JournalFile {
     pub(super) fn create(disk: &dyn Disk, dir: &Path) -> Result<Self, DiskError> {
         let path = dir.join(names::FLUSH_JOURNAL);
         let file = disk.create(&path).during("create", &path)?;
-        let salt = Uuid::new_v4().into_bytes();
+        let salt = random_uuid().into_bytes();
         write_all_at(&*file, &salt, 0).and_then(|()| file.sync_data()).during("write", &path)?;
         disk.sync_dir(dir).during("sync", dir)?;
         Ok(Self { path, file, salt, len_bytes: SALT_BYTES as u64, first_seen: None })
