@@ -1,6 +1,7 @@
 //! Splits a connection's byte stream into frames, copying once from the socket.
 //!
-//! Small frames are slices of a shared chunk, so one read can return many. A frame larger than
+//! Small frames are slices of a shared chunk, so one read can return many. A read of at most
+//! [`SMALL_READ_BYTES`] is copied out of its chunk, which the thread then reuses. A frame larger than
 //! [`OWN_BUFFER_BYTES`] is received directly into a dedicated buffer. The read after such a frame is a short
 //! probe, so that at most [`PROBE_BYTES`] of the next large frame are copied twice.
 //!
@@ -9,6 +10,7 @@
 //! - A frame that has fully arrived never waits for the budget.
 //! - No memory is held between frames.
 
+use std::cell::Cell;
 use std::io;
 use std::mem::MaybeUninit;
 use std::sync::Arc;
@@ -22,6 +24,8 @@ use super::transport::Transport;
 
 /// Capacity of the chunk that small frames share.
 const CHUNK_BYTES: usize = 32 * 1024;
+/// Up to this size, a copy costs less than a new chunk, which a waiting request would also keep allocated.
+const SMALL_READ_BYTES: usize = 4 * 1024;
 /// Incomplete frames above this size move to a dedicated buffer.
 pub(crate) const OWN_BUFFER_BYTES: usize = 16 * 1024;
 /// The read size when the next frame is likely to be large.
@@ -32,6 +36,11 @@ const GROWTH: usize = 8;
 const FIRST_BYTES: usize = 8 * 1024;
 /// Receiving this many bytes, or the end of a frame, resets the slow-sender timeout.
 pub(crate) const PROGRESS_BYTES: usize = 256 * 1024;
+
+thread_local! {
+    /// An empty chunk that no frame refers to.
+    static SPARE_CHUNK: Cell<Option<BytesMut>> = const { Cell::new(None) };
+}
 
 pub(crate) struct FrameReader {
     max_request_bytes: usize,
@@ -226,6 +235,7 @@ impl FrameReader {
                 let received = receive(stream, self.chunk.spare_capacity_mut(), wanted)?;
                 // SAFETY: `receive` has initialised this many bytes from the start of the spare capacity.
                 unsafe { self.chunk.set_len(had + received) };
+                self.recycle_chunk();
                 received
             }
         };
@@ -295,10 +305,21 @@ impl FrameReader {
         if self.chunk.capacity() < needed.max(had + 1) {
             let fresh = if self.probing { PROBE_BYTES } else { CHUNK_BYTES };
             if had == 0 {
-                self.chunk = BytesMut::with_capacity(fresh);
+                let spare = if self.probing { None } else { SPARE_CHUNK.take() };
+                self.chunk = spare.unwrap_or_else(|| BytesMut::with_capacity(fresh));
             } else {
                 self.chunk.reserve(needed.max(fresh) - had);
             }
+        }
+    }
+
+    /// Moves the content of a nearly empty chunk to an allocation of its own size.
+    fn recycle_chunk(&mut self) {
+        if self.chunk.len() <= SMALL_READ_BYTES && self.chunk.capacity() == CHUNK_BYTES {
+            let content = BytesMut::from(&self.chunk[..]);
+            let mut spare = std::mem::replace(&mut self.chunk, content);
+            spare.clear();
+            SPARE_CHUNK.set(Some(spare));
         }
     }
 }
