@@ -6,12 +6,13 @@ pub const LOG: &str = ".log";
 pub const INDEX: &str = ".index";
 pub const TIME_INDEX: &str = ".timeindex";
 pub const TXN_INDEX: &str = ".txnindex";
-/// An empty file beside each transaction index. Most segments need no such index, so only this flag shows that
-/// one was lost. Its name does not contain "index", so that it survives the deletion of all indexes.
-pub const ABORTED_FLAG: &str = ".ottla_aborted";
+/// The checksums of a transaction index, whose format has none. Most segments need no such index, so only this
+/// file shows that one was lost. Its name does not contain "index", so that it survives the deletion of all
+/// indexes.
+pub const TXN_CHECKSUMS: &str = ".ottla_aborted";
 /// The files of a segment in the order in which a swap renames or deletes them. The `.log` file is last
 /// because its name decides whether the segment exists after a crash.
-pub(crate) const SEGMENT_SUFFIXES: [&str; 5] = [INDEX, TIME_INDEX, TXN_INDEX, ABORTED_FLAG, LOG];
+pub(crate) const SEGMENT_SUFFIXES: [&str; 5] = [INDEX, TIME_INDEX, TXN_INDEX, TXN_CHECKSUMS, LOG];
 /// The suffix of a producer state snapshot.
 pub const SNAPSHOT: &str = ".snapshot";
 /// Marks a segment file that awaits asynchronous removal.

@@ -63,7 +63,7 @@ impl<'a> Output<'a> {
         self.segment.with_offsets(self.dir, IndexFile::ensure).map_err(named)?;
         self.segment.with_times(self.dir, IndexFile::ensure).map_err(named)?;
         for entry in aborted {
-            if self.segment.aborted.push(*entry) {
+            if self.segment.push_aborted(*entry) {
                 self.segment.flush_aborted(self.dir)?;
             }
         }

@@ -59,7 +59,7 @@ fn search(
     }
     let first = index.last_where(at, ended_before)?.map_or(0, |(position, _)| position + 1);
     for block in (first..index.len()).step_by(BLOCK_ENTRIES) {
-        for entry in index.read(at, block..index.len().min(block + BLOCK_ENTRIES))? {
+        for entry in index.read_block(at, block)? {
             if entry.first_offset < offsets.end {
                 found.push(entry);
             }
@@ -70,24 +70,4 @@ fn search(
         }
     }
     Ok(ControlFlow::Continue(()))
-}
-
-/// The number of leading entries that were written completely and whose markers ascend within `offsets`.
-pub(super) fn count_intact(
-    index: &mut IndexFile<AbortedEntry>,
-    at: IndexPath<'_>,
-    mut offsets: Range<Offset>,
-) -> io::Result<usize> {
-    let mut count = 0;
-    while count < index.len() {
-        for entry in index.read(at, count..index.len().min(count + BLOCK_ENTRIES))? {
-            // A lost entry reads as zeros, while a real marker follows its transaction's first record.
-            if entry.first_offset >= entry.last_offset || !offsets.contains(&entry.last_offset) {
-                return Ok(count);
-            }
-            offsets.start = entry.last_offset + 1;
-            count += 1;
-        }
-    }
-    Ok(count)
 }

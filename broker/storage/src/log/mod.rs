@@ -16,7 +16,6 @@ mod cleanable;
 mod flush;
 mod group_sync;
 mod integrity;
-mod lost_txn_index;
 mod open;
 mod parts;
 mod producers;
@@ -29,6 +28,7 @@ mod tests;
 mod timestamps;
 mod transactions;
 mod truncate;
+mod txn_index_recovery;
 
 pub use aborted::AbortedTransaction;
 pub use append::{AppendInfo, AppendOrigin};

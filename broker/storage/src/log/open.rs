@@ -191,7 +191,7 @@ impl Log {
                 let path = self.dir.join(name);
                 self.log_dir.disk().remove_file(&path).during("remove", &path)?;
             } else {
-                for suffix in [names::INDEX, names::TIME_INDEX, names::TXN_INDEX, names::ABORTED_FLAG] {
+                for suffix in [names::INDEX, names::TIME_INDEX, names::TXN_INDEX, names::TXN_CHECKSUMS] {
                     if let Some(base_offset) = names::segment_offset(name, suffix) {
                         indexes.insert((base_offset, suffix), entry.len_bytes);
                     }
@@ -212,7 +212,9 @@ impl Log {
             if let Some(len) = indexes.remove(&(segment.base_offset, names::TXN_INDEX)) {
                 segment.aborted = IndexFile::existing(len);
             }
-            segment.has_aborted_flag = indexes.remove(&(segment.base_offset, names::ABORTED_FLAG)).is_some();
+            if let Some(len) = indexes.remove(&(segment.base_offset, names::TXN_CHECKSUMS)) {
+                segment.checksums = IndexFile::existing(len);
+            }
         }
         let dir = self.segment_dir();
         Ok(indexes.into_keys().map(|(base_offset, suffix)| dir.file(base_offset, suffix)).collect())

@@ -131,7 +131,7 @@ impl Log {
     /// snapshot writes it.
     fn index_aborted(&mut self, index: usize, entry: AbortedEntry) {
         let (dir, segment) = self.segment(index);
-        segment.aborted.push(entry);
+        segment.push_aborted(entry);
         let written = segment.flush_aborted(dir);
         if self.report_disk_error(written).is_err() {
             // A replay can precede existing snapshots, from which the next recovery would skip this marker.

@@ -4,12 +4,11 @@
 //! An invalid batch is truncated only if it can be a torn write. If valid batches follow it and no sector in
 //! between looks unwritten, the data was damaged later, and the log stays offline rather than lose them.
 
-use super::aborted::count_intact;
 use super::open::read_error;
 use super::parts::Offsets;
 use super::{Log, Recovery, RecoveryReport};
 use crate::disk::{DiskFile, read_full_at, write_all_at};
-use crate::error::{DiskError, IoContext, OpenError, ReadError};
+use crate::error::{IoContext, OpenError, ReadError};
 use crate::names;
 use crate::segment::lookup::next_batch;
 use crate::segment::scan::{BatchScan, ScanStep, check_crc};
@@ -50,9 +49,7 @@ impl Log {
         self.sync.reset(recovery_point, dirty_bytes);
         // After a reboot, snapshots and index entries above the recovery point may describe lost records.
         let limit = if recovery.trust_written { end } else { recovery_point };
-        self.rebuild_lost_txn_indexes().map_err(read_error)?;
-        self.truncate_txn_indexes(limit)?;
-        self.flag_txn_indexes();
+        self.recover_txn_indexes(limit).map_err(read_error)?;
         report.walked_bytes = self.load_producers(limit).map_err(read_error)?;
         self.find_first_epochs().map_err(read_error)?;
         self.epochs.truncate_from_start(self.offsets.start());
@@ -190,23 +187,6 @@ impl Log {
         );
         report.truncated_bytes += cut_bytes;
         report.reason = Some(bad.reason);
-        Ok(())
-    }
-
-    /// Drops transaction index entries at or above `limit`, since either the marker or the entry may have
-    /// been lost. Rebuilding the producer state restores the valid ones.
-    fn truncate_txn_indexes(&mut self, limit: Offset) -> Result<(), DiskError> {
-        for index in self.segments.indexes_from(limit) {
-            if !self.segments[index].aborted.exists() {
-                continue;
-            }
-            let (dir, segment) = self.segment(index);
-            let offsets = segment.base_offset..limit;
-            segment.with_aborted(dir, |aborted, at| {
-                let keep = count_intact(aborted, at, offsets)?;
-                if keep < aborted.len() { aborted.truncate(at, keep) } else { Ok(()) }
-            })?;
-        }
         Ok(())
     }
 

@@ -71,12 +71,10 @@ impl Log {
             segment.truncate(dir, cut.position, end_offset, interval_bytes)?;
         }
         let (dir, segment) = self.segment(index);
-        segment.with_aborted(dir, |aborted, at| {
-            let keep = aborted
-                .last_where(at, |entry| entry.last_offset < end_offset)?
-                .map_or(0, |(last, _)| last + 1);
-            if keep < aborted.len() { aborted.truncate(at, keep) } else { Ok(()) }
+        let last_kept = segment.with_aborted(dir, |aborted, at| {
+            aborted.last_where(at, |entry| entry.last_offset < end_offset)
         })?;
+        segment.truncate_aborted(dir, last_kept.map_or(0, |(last, _)| last + 1))?;
         self.offsets.truncate_to(end_offset);
         self.sync.truncate_to(end_offset);
         self.epochs.truncate_from_end(end_offset);

@@ -1,8 +1,9 @@
 //! The entries of Kafka's indexes (`OffsetIndex`, `TimeIndex`, `TransactionIndex`). Offsets in the first two
-//! are relative to the segment's base offset.
+//! are relative to the segment's base offset. Ottla adds a file with a checksum for each entry of the third.
 
 use super::index_file::IndexEntry;
 use bytes::{Buf, BufMut};
+use ottla_records::crc32c;
 use ottla_types::{Offset, ProducerId, TimestampMs};
 
 /// An `.index` entry, which maps a batch's last offset to the batch's position.
@@ -28,6 +29,24 @@ pub(crate) struct AbortedEntry {
     pub(crate) last_offset: Offset,
     /// The last stable offset immediately after the abort.
     pub(crate) last_stable_offset: Offset,
+}
+
+/// An `.ottla_aborted` entry, which describes the `.txnindex` entry at the same position.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct ChecksumEntry {
+    /// The relative offset that follows the marker. Only an entry that never reached the disk has 0.
+    pub(crate) relative_end_offset: u32,
+    crc: u32,
+}
+
+impl ChecksumEntry {
+    pub(crate) fn of(entry: &AbortedEntry, base_offset: Offset) -> Self {
+        let mut bytes = [0; AbortedEntry::BYTES];
+        entry.encode(&mut bytes);
+        // The offset of a damaged entry can have any value.
+        let relative_end_offset = entry.last_offset.wrapping_sub(base_offset - 1) as u32;
+        Self { relative_end_offset, crc: crc32c(&bytes) }
+    }
 }
 
 impl IndexEntry for OffsetEntry {
@@ -79,6 +98,19 @@ impl IndexEntry for AbortedEntry {
             last_offset: rest.get_i64(),
             last_stable_offset: rest.get_i64(),
         }
+    }
+}
+
+impl IndexEntry for ChecksumEntry {
+    const BYTES: usize = 8;
+
+    fn encode(&self, mut out: &mut [u8]) {
+        out.put_u32(self.relative_end_offset);
+        out.put_u32(self.crc);
+    }
+
+    fn decode(mut bytes: &[u8]) -> Self {
+        Self { relative_end_offset: bytes.get_u32(), crc: bytes.get_u32() }
     }
 }
 

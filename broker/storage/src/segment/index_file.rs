@@ -1,4 +1,4 @@
-//! An append-only file of fixed-size entries, the format of all three segment indexes.
+//! An append-only file of fixed-size entries, the format of all segment indexes.
 //!
 //! New entries are buffered and written in blocks. The file is neither cached nor mapped: a binary search
 //! reads single entries and finally one block, so an idle index costs a few bytes of memory whatever its
@@ -151,7 +151,7 @@ impl<E: IndexEntry> IndexFile<E> {
     }
 
     /// The entries in `range`, which must not exceed [`Self::len`], with at most one read.
-    pub(crate) fn read(&mut self, at: IndexPath<'_>, range: Range<usize>) -> io::Result<Vec<E>> {
+    fn read(&mut self, at: IndexPath<'_>, range: Range<usize>) -> io::Result<Vec<E>> {
         let persisted = self.persisted as usize;
         let mut bytes = vec![0; range.end.min(persisted).saturating_sub(range.start) * E::BYTES];
         let position = (range.start * E::BYTES) as u64;
@@ -160,6 +160,11 @@ impl<E: IndexEntry> IndexFile<E> {
         }
         let buffered = &self.tail[range.start.saturating_sub(persisted)..range.end.saturating_sub(persisted)];
         Ok(bytes.chunks_exact(E::BYTES).map(E::decode).chain(buffered.iter().copied()).collect())
+    }
+
+    /// Up to [`BLOCK_ENTRIES`] entries from `first`, which must not exceed [`Self::len`].
+    pub(crate) fn read_block(&mut self, at: IndexPath<'_>, first: usize) -> io::Result<Vec<E>> {
+        self.read(at, first..self.len().min(first + BLOCK_ENTRIES))
     }
 
     /// Keeps the first `len` entries.

@@ -8,11 +8,12 @@ pub(crate) mod index;
 pub(crate) mod index_file;
 pub(crate) mod lookup;
 pub(crate) mod scan;
+mod txn_index;
 
 use crate::disk::{Disk, DiskFile};
 use crate::error::{DiskError, IoContext};
 use crate::names;
-use index::{AbortedEntry, OffsetEntry, TimeEntry};
+use index::{AbortedEntry, ChecksumEntry, OffsetEntry, TimeEntry};
 use index_file::{IndexFile, IndexPath};
 use ottla_records::{BatchHeader, BatchSummary};
 use ottla_types::{Offset, TimestampMs};
@@ -77,8 +78,8 @@ pub(crate) struct Segment {
     pub(crate) offsets: IndexFile<OffsetEntry>,
     pub(crate) times: IndexFile<TimeEntry>,
     pub(crate) aborted: IndexFile<AbortedEntry>,
-    /// True if the segment has a [`names::ABORTED_FLAG`] file.
-    pub(crate) has_aborted_flag: bool,
+    /// One entry for each in `aborted`, once the log has been recovered.
+    pub(crate) checksums: IndexFile<ChecksumEntry>,
     /// The timestamp of the last entry in `times`.
     pub(crate) last_time_entry: Option<TimestampMs>,
     pub(crate) bytes_since_entry: u32,
@@ -101,7 +102,7 @@ impl Segment {
             offsets: IndexFile::new(),
             times: IndexFile::new(),
             aborted: IndexFile::new(),
-            has_aborted_flag: false,
+            checksums: IndexFile::new(),
             last_time_entry: None,
             bytes_since_entry: 0,
             file: None,
@@ -207,19 +208,6 @@ impl Segment {
             .map_err(|(path, error)| DiskError::new("write", path, error))
     }
 
-    /// Writes the transaction index entries that are only in memory, and flags the segment as having that index.
-    pub(crate) fn flush_aborted(&mut self, dir: SegmentDir<'_>) -> Result<(), DiskError> {
-        if self.aborted.has_buffered() {
-            self.with_aborted(dir, IndexFile::flush)?;
-        }
-        if self.aborted.exists() && !self.has_aborted_flag {
-            let path = dir.file(self.base_offset, names::ABORTED_FLAG);
-            dir.disk.create(&path).during("create", &path)?;
-            self.has_aborted_flag = true;
-        }
-        Ok(())
-    }
-
     pub(crate) fn with_offsets<T>(
         &mut self,
         dir: SegmentDir<'_>,
@@ -238,16 +226,6 @@ impl Segment {
         call(&mut self.times, IndexPath { disk: dir.disk, path: &path }).map_err(|error| (path, error))
     }
 
-    pub(crate) fn with_aborted<T>(
-        &mut self,
-        dir: SegmentDir<'_>,
-        call: impl FnOnce(&mut IndexFile<AbortedEntry>, IndexPath<'_>) -> io::Result<T>,
-    ) -> Result<T, DiskError> {
-        let path = dir.file(self.base_offset, names::TXN_INDEX);
-        let result = call(&mut self.aborted, IndexPath { disk: dir.disk, path: &path });
-        result.during("use", &path)
-    }
-
     /// True if another entry would make an index exceed `index_bytes`.
     pub(crate) fn indexes_full(&self, index_bytes: u32) -> bool {
         self.offsets.len_bytes() + 8 > u64::from(index_bytes)
@@ -263,6 +241,7 @@ impl Segment {
         self.offsets.release_idle();
         self.times.release_idle();
         self.aborted.release_idle();
+        self.checksums.release_idle();
     }
 
     /// Closes all file handles immediately.
@@ -279,7 +258,7 @@ impl Segment {
             (self.offsets.exists(), names::INDEX),
             (self.times.exists(), names::TIME_INDEX),
             (self.aborted.exists(), names::TXN_INDEX),
-            (self.has_aborted_flag, names::ABORTED_FLAG),
+            (self.checksums.exists(), names::TXN_CHECKSUMS),
         ];
         files.into_iter().filter_map(|(exists, suffix)| exists.then_some(suffix))
     }
@@ -293,17 +272,22 @@ impl Segment {
         self.offsets.release();
         self.times.release();
         self.aborted.release();
+        self.checksums.release();
     }
 
     pub(crate) fn mark_indexes_dirty(&mut self) {
         self.offsets.mark_dirty();
         self.times.mark_dirty();
         self.aborted.mark_dirty();
+        self.checksums.mark_dirty();
     }
 
     /// True if an index file was created since the previous call.
     pub(crate) fn take_created_indexes(&mut self) -> bool {
-        self.offsets.take_created() | self.times.take_created() | self.aborted.take_created()
+        self.offsets.take_created()
+            | self.times.take_created()
+            | self.aborted.take_created()
+            | self.checksums.take_created()
     }
 
     /// The index files written since the previous call, which the caller must sync.
@@ -313,6 +297,7 @@ impl Segment {
             (names::INDEX, self.with_offsets(dir, IndexFile::take_dirty).map_err(open)?),
             (names::TIME_INDEX, self.with_times(dir, IndexFile::take_dirty).map_err(open)?),
             (names::TXN_INDEX, self.with_aborted(dir, IndexFile::take_dirty)?),
+            (names::TXN_CHECKSUMS, self.with_checksums(dir, IndexFile::take_dirty)?),
         ];
         let base_offset = self.base_offset;
         Ok(dirty

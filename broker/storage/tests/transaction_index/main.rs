@@ -1,7 +1,9 @@
 //! The transaction index must list every aborted transaction that can be read, whatever fails.
 #![allow(clippy::unwrap_used, reason = "test helpers fail by panicking")]
 
+#[path = "../common/mod.rs"]
 mod common;
+mod damage;
 
 use ottla_records::control::Marker::{self, Abort, Commit};
 use ottla_records::{BuilderOptions, RecordBatch, RecordBatchBuilder};
@@ -130,7 +132,7 @@ fn a_segment_that_outlives_an_interrupted_deletion_keeps_its_index() {
 fn assert_checkpoint_covers_indexes(history: impl Fn(&SimDisk, Log) -> Log) {
     let indexes = |disk: &SimDisk| -> Vec<_> {
         let read = |name: String| (disk.read_all(&Path::new(DIR).join(&name)).unwrap(), name);
-        files(disk, "index").into_iter().map(read).collect()
+        files(disk, "index").into_iter().chain(files(disk, ".ottla_aborted")).map(read).collect()
     };
     for seed in 0..16 {
         let (disk, mut log) = create(seed);
@@ -140,7 +142,7 @@ fn assert_checkpoint_covers_indexes(history: impl Fn(&SimDisk, Log) -> Log) {
         (0..40).for_each(|_| _ = transaction(&mut log, Abort));
         checkpoint(&mut history(&disk, log));
         let before = indexes(&disk);
-        assert_eq!(before.len(), 3);
+        assert_eq!(before.len(), 4);
         disk.crash_machine();
         assert!(indexes(&disk) == before, "seed {seed}");
     }
@@ -200,76 +202,4 @@ fn recovery_cuts_a_long_index_at_its_first_lost_entry() {
         ottla_storage::write_all_at(&*index, &[0; 34], lost * 34).unwrap();
         assert_eq!(aborted(&mut open(&disk, recovery).unwrap()), expected, "entry {lost}");
     }
-}
-
-/// Four segments with overlapping transactions, of which all but the second have an abort marker.
-fn overlapping_transactions() -> (SimDisk, Log) {
-    let (disk, mut log) = create(1);
-    write(&mut log, 8);
-    transaction(&mut log, Abort);
-    log.roll(NOW).unwrap();
-    transaction(&mut log, Commit);
-    write(&mut log, 9);
-    log.roll(NOW).unwrap();
-    transaction(&mut log, Abort);
-    end(&mut log, 8, Abort);
-    log.roll(NOW).unwrap();
-    end(&mut log, 9, Abort);
-    write(&mut log, 8);
-    transaction(&mut log, Abort);
-    checkpoint(&mut log);
-    (disk, log)
-}
-
-fn remove(disk: &SimDisk, names: &[String]) {
-    names.iter().for_each(|name| disk.remove_file(&Path::new(DIR).join(name)).unwrap());
-    disk.sync_dir(Path::new(DIR)).unwrap();
-}
-
-fn transaction_indexes(disk: &SimDisk) -> Vec<Vec<u8>> {
-    let read = |name: &String| disk.read_all(&Path::new(DIR).join(name)).unwrap();
-    files(disk, ".txnindex").iter().map(read).collect()
-}
-
-#[test]
-fn deleted_transaction_indexes_are_rebuilt_exactly() {
-    for deleted in [0..1, 1..2, 2..3, 0..3] {
-        let (disk, _) = overlapping_transactions();
-        let before = transaction_indexes(&disk);
-        remove(&disk, &files(&disk, ".txnindex")[deleted.clone()]);
-        assert_eq!(aborted(&mut restart(&disk)), [1, 6, 0, 5, 11], "{deleted:?}");
-        assert_eq!(transaction_indexes(&disk), before, "{deleted:?}");
-    }
-}
-
-#[test]
-fn an_interrupted_rebuild_is_repeated() {
-    for loses_power in [false, true] {
-        common::for_each_crash_point(0, 1, |at| {
-            let (disk, log) = overlapping_transactions();
-            let recovery = Recovery { recovery_point: log.recovery_point(), ..Recovery::default() };
-            disk.sync_volume(Path::new(DIR)).unwrap();
-            remove(&disk, &files(&disk, "index"));
-            disk.crash_at(at);
-            let _ = open(&disk, recovery);
-            let stopped = disk.has_stopped();
-            if loses_power {
-                disk.crash_machine()
-            } else {
-                disk.crash_process()
-            }
-            assert_eq!(aborted(&mut open(&disk, recovery).unwrap()), [1, 6, 0, 5, 11], "operation {at}");
-            stopped
-        });
-    }
-}
-
-#[test]
-fn only_segments_with_a_transaction_index_are_flagged_and_missing_flags_are_added() {
-    let (disk, _) = overlapping_transactions();
-    let flags = files(&disk, ".ottla_aborted");
-    assert_eq!(flags.len(), 3);
-    remove(&disk, &flags);
-    restart(&disk);
-    assert_eq!(files(&disk, ".ottla_aborted"), flags);
 }

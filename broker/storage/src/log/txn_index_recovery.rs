@@ -1,13 +1,12 @@
-//! Rebuilds transaction indexes that were deleted while the log was closed.
+//! Verifies the transaction indexes when a log opens, and rebuilds those that were deleted or damaged.
 //!
-//! A segment has lost its index if it has only the flag that accompanies one ([`names::ABORTED_FLAG`]). A
-//! transaction can begin in any earlier segment, and snapshots are often deleted together with the indexes, so
-//! the batch headers are read from the first segment on. An index gets its name only when it is complete and
-//! synced, so an interrupted rebuild is repeated.
+//! A transaction can begin in any earlier segment, and snapshots are often deleted together with the indexes, so
+//! a rebuild reads the batch headers from the first segment on. An index gets its name only when it is complete
+//! and synced, and the old checksums remain until then, so an interrupted rebuild is repeated.
 
 use super::swap::change_suffix;
 use super::{Log, marker_of};
-use crate::error::ReadError;
+use crate::error::{DiskError, IoContext, ReadError};
 use crate::names;
 use crate::segment::index::AbortedEntry;
 use crate::segment::index_file::IndexFile;
@@ -20,42 +19,65 @@ use ottla_types::{Offset, ProducerId};
 use std::collections::{BTreeMap, BTreeSet};
 
 impl Log {
-    /// Must be called after a torn tail has been truncated, and before any entry is added.
-    pub(super) fn rebuild_lost_txn_indexes(&mut self) -> Result<(), ReadError> {
-        let Some(last) = self.segments.iter().rposition(has_lost_index) else { return Ok(()) };
+    /// Drops the entries at or above `limit`, since either the marker or the entry may have been lost. Rebuilding
+    /// the producer state restores the valid ones. Must be called after a torn tail has been truncated.
+    pub(super) fn recover_txn_indexes(&mut self, limit: Offset) -> Result<(), ReadError> {
+        let mut damaged = BTreeSet::new();
+        for index in 0..self.segments.len() {
+            if !self.recover_txn_index(index, limit)? {
+                self.segments[index].release_indexes();
+                damaged.insert(index);
+            }
+        }
+        let Some(&last) = damaged.last() else { return Ok(()) };
         let mut open = OpenTransactions::default();
         for index in 0..=last {
             let (dir, segment) = self.segment(index);
-            if has_lost_index(segment) {
+            if damaged.contains(&index) {
                 rebuild(dir, segment, &mut open)?;
+                self.recover_txn_index(index, limit)?;
             } else {
                 for_each_abort(dir, segment, &mut open, |_, _| Ok(()))?;
             }
-            segment.release();
+            self.segments[index].release();
         }
         Ok(())
     }
 
-    /// Adds the flags that a crash or an earlier version left out. The next snapshot retries a failure.
-    pub(super) fn flag_txn_indexes(&mut self) {
-        let dir = SegmentDir::new(self.log_dir.disk(), &self.dir);
-        let flagged = self.segments.iter_mut().try_for_each(|segment| segment.flush_aborted(dir));
-        let _ = self.report_disk_error(flagged);
+    /// Leaves the segment at `index` with the entries below `limit` and a checksum for each. Returns false if its
+    /// index must be rebuilt first.
+    fn recover_txn_index(&mut self, index: usize, limit: Offset) -> Result<bool, DiskError> {
+        let is_complete = self.segments.get(index + 1).is_some_and(|next| next.base_offset <= limit);
+        let (dir, segment) = self.segment(index);
+        if !segment.aborted.exists() {
+            return Ok(!segment.checksums.exists());
+        }
+        let Some(verified) = segment.verify_aborted(dir, limit)? else { return Ok(false) };
+        segment.truncate_checksums(dir, verified)?;
+        segment.add_checksums(dir, limit)?;
+        let intact = segment.checksums.len();
+        if is_complete && intact < segment.aborted.len() {
+            // No crash explains an invalid entry in a segment that ends below the limit.
+            return Ok(false);
+        }
+        segment.truncate_aborted(dir, intact)?;
+        let written = segment.flush_aborted(dir);
+        segment.release_indexes();
+        // The next snapshot retries a failed write.
+        let _ = self.report_disk_error(written);
+        Ok(true)
     }
-}
-
-fn has_lost_index(segment: &Segment) -> bool {
-    segment.has_aborted_flag && !segment.aborted.exists()
 }
 
 fn rebuild(dir: SegmentDir<'_>, segment: &mut Segment, open: &mut OpenTransactions) -> Result<(), ReadError> {
     let base_offset = segment.base_offset;
-    tracing::warn!(dir = %dir.path.display(), base_offset, "rebuilding a missing transaction index");
+    tracing::warn!(dir = %dir.path.display(), base_offset, "rebuilding a missing or damaged transaction index");
     let temporary = dir.with_suffix(names::TEMPORARY);
+    segment.aborted = IndexFile::new();
     segment.with_aborted(temporary, IndexFile::ensure)?;
     for_each_abort(dir, segment, open, |segment, entry| {
         if segment.aborted.push(entry) {
-            segment.flush_aborted(temporary)?;
+            segment.with_aborted(temporary, IndexFile::flush)?;
         }
         Ok(())
     })?;
@@ -63,7 +85,11 @@ fn rebuild(dir: SegmentDir<'_>, segment: &mut Segment, open: &mut OpenTransactio
         aborted.flush(at)?;
         aborted.take_dirty(at)?.map_or(Ok(()), |file| file.sync_data())
     })?;
-    Ok(change_suffix(dir, base_offset, names::TXN_INDEX, names::TEMPORARY, "")?)
+    change_suffix(dir, base_offset, names::TXN_INDEX, names::TEMPORARY, "")?;
+    // Otherwise a power loss could restore the damaged index without the checksums that expose it.
+    dir.disk.sync_dir(dir.path).during("sync", dir.path)?;
+    // The new entries can differ from the old ones, because retention and compaction remove first records.
+    Ok(segment.truncate_checksums(dir, 0)?)
 }
 
 /// Applies the batches of `segment` to `open`, and passes each transaction that they abort to `found`.
