@@ -70,12 +70,7 @@ impl RejectedBatches {
             return;
         }
         self.producers.retain(|_, rejected| is_fresh(rejected, now));
-        if self.producers.len() >= PRODUCERS_KEPT
-            && let Some(oldest) =
-                self.producers.iter().min_by_key(|(_, rejected)| rejected.at).map(|(&id, _)| id)
-        {
-            self.producers.remove(&oldest);
-        }
+        self.keep_recent(PRODUCERS_KEPT - 1);
     }
 
     /// The error of the rejected batch that precedes `batch`, if any.
