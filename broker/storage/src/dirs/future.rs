@@ -181,6 +181,10 @@ impl LogDirs {
         let read = read_full_at(&*slice.file, &mut bytes, slice.position).during("read", copy.dir())?;
         bytes.truncate(read);
         copy.append_as_follower(bytes.into(), now)?;
+        // Maintenance skips future logs, and the end of the move invalidates the paths of their old snapshots.
+        let deleted = copy.take_deleted_files(now);
+        drop(copy);
+        deleted.remove(&*self.disk);
         Ok(CopyProgress::Bytes(slice.bytes))
     }
 

@@ -1,7 +1,8 @@
 //! The limits on the memory and the files that logs hold for their producers.
 
 use super::*;
-use ottla_storage::Disk;
+use ottla_storage::{CopyProgress, Disk};
+use std::path::Path;
 
 #[test]
 fn eviction_keeps_open_transactions_and_counts_a_marker_as_activity() {
@@ -63,5 +64,27 @@ fn appends_take_a_snapshot_every_few_seconds_and_leave_the_unlinks_to_maintenanc
     }
     assert_eq!([".snapshot", ".deleted"].map(count), [2, 2]);
     log.dirs.maintain(NOW);
+    assert_eq!([".snapshot", ".deleted"].map(count), [2, 0]);
+}
+
+#[test]
+fn a_move_leaves_no_obsolete_snapshots_behind() {
+    let config = Arc::new(LogConfig::default());
+    let machine = Machine::new(1, CAPACITY, config.clone(), NOW, false).with_disks(&["/a", "/b"]);
+    let log = Fixture { dirs: machine.start(), machine };
+    log.dirs.create(&partition(), TopicId(Uuid::from_u128(1)), None, config, NOW).unwrap();
+    for sequence in 0..2_000 {
+        log.append(batch(producer(0), sequence), AppendOrigin::Client, Verification::Skipped).unwrap();
+    }
+    let destination = if log.with(|log| log.dir().starts_with("/a")) { "/b" } else { "/a" };
+    assert!(log.dirs.begin_move(&partition(), Path::new(destination), NOW).unwrap());
+    let mut now = NOW;
+    while log.dirs.copy_step(&partition(), 10_000, now).unwrap() != CopyProgress::CaughtUp {
+        now += 5_000;
+    }
+    log.dirs.finish_move(&partition(), now).unwrap().unwrap();
+    log.dirs.maintain(now);
+    let entries = log.machine.disk.list(&log.with(|log| log.dir().to_owned())).unwrap();
+    let count = |suffix| entries.iter().filter(|entry| entry.name.ends_with(suffix)).count();
     assert_eq!([".snapshot", ".deleted"].map(count), [2, 0]);
 }
