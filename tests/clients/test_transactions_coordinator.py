@@ -313,7 +313,7 @@ def test_transactions_are_listed_by_state_producer_duration_and_pattern(client, 
 @pytest.mark.ottla_only("Kafka does not limit the work of a pattern")
 def test_a_pattern_that_is_too_expensive_for_the_listed_ids_is_refused(client, wire, name):
     producer = client.producer(name + "a" * 8_000)
-    expensive = {"TransactionalIdPattern": "(?:[ -~]?){1000}" * 4, "ProducerIdFilters": [producer.id]}
+    expensive = {"TransactionalIdPattern": "(?:[ -~]?){1000}" + "a{1000}" * 20, "ProducerIdFilters": [producer.id]}
     assert code(wire.call("ListTransactions", expensive)) == "INVALID_REGULAR_EXPRESSION"
     assert code(wire.call("ListTransactions", {**expensive, "StateFilters": ["Ongoing"]})) == "NONE"
     listed = wire.call("ListTransactions", TransactionalIdPattern=f"{name}a+")["TransactionStates"]

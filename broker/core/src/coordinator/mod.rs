@@ -1,7 +1,11 @@
 //! The parts that the group and transaction coordinators share.
 
 pub mod codec;
-pub(crate) mod re2;
+mod pattern;
+mod re2;
+
+pub use pattern::{Pattern, PatternError};
+pub use re2::Alphabet;
 
 /// Maps a group id or transactional id to its partition of the coordinator's topic with Java's
 /// `String.hashCode`, as Kafka does.

@@ -1,14 +1,13 @@
-//! Compiles RE2 syntax, which KIP-848 and KIP-1152 prescribe, by translating it for the `regex` crate.
+//! Translates RE2 syntax, which KIP-848 and KIP-1152 prescribe, to that of the `regex` crate.
 //!
 //! The two differ in quoting (`\Q…\E`), literal braces, set operations in classes, and in what they refuse.
 //! The Perl classes and the word boundaries know only ASCII in RE2.
 
-use regex::{Regex, RegexBuilder};
-
 /// The largest count of a repetition in RE2.
 const MAX_REPEAT: u32 = 1_000;
-/// The memory limit of one compiled expression.
-pub const MAX_COMPILED_BYTES: usize = 1 << 20;
+/// The limit on classes that reach beyond ASCII in a case-insensitive expression. The compiler folds the case of
+/// each of their code points, which can be a million.
+const MAX_FOLDED_CLASSES: usize = 16;
 pub const MAX_PATTERN_BYTES: usize = 4_096;
 
 type Translated<T> = Result<T, &'static str>;
@@ -21,13 +20,6 @@ pub enum Alphabet {
     Unicode,
 }
 
-/// Compiles an expression that matches entire names, or returns the reason why it is invalid.
-pub fn compile(pattern: &str, alphabet: Alphabet) -> Result<Regex, String> {
-    let mut builder = RegexBuilder::new(&anchored(pattern, alphabet)?);
-    builder.octal(true).size_limit(MAX_COMPILED_BYTES).dfa_size_limit(MAX_COMPILED_BYTES);
-    builder.build().map_err(|error| error.to_string())
-}
-
 /// Translates an expression so that it matches entire names. The result may contain octal escapes.
 pub fn anchored(pattern: &str, alphabet: Alphabet) -> Result<String, String> {
     if pattern.len() > MAX_PATTERN_BYTES {
@@ -37,12 +29,22 @@ pub fn anchored(pattern: &str, alphabet: Alphabet) -> Result<String, String> {
 }
 
 fn translate(pattern: &str, alphabet: Alphabet) -> Translated<String> {
-    let mut translator = Translator { rest: pattern, out: String::new(), depth: 0, alphabet };
+    let mut translator = Translator {
+        rest: pattern,
+        out: String::new(),
+        depth: 0,
+        alphabet,
+        ignores_case: false,
+        unicode_classes: 0,
+    };
     while !translator.rest.is_empty() {
         translator.atom()?;
         if translator.repetition()? && translator.repetition()? {
             return Err("invalid nested repetition operator");
         }
+    }
+    if translator.ignores_case && translator.unicode_classes > MAX_FOLDED_CLASSES {
+        return Err("too many Unicode classes in a case-insensitive expression");
     }
     if translator.depth == 0 { Ok(translator.out) } else { Err("missing closing )") }
 }
@@ -52,6 +54,10 @@ struct Translator<'a> {
     out: String,
     depth: usize,
     alphabet: Alphabet,
+    /// True if any group has the flag `i`.
+    ignores_case: bool,
+    /// The number of properties (`\p`) and of bracketed classes with members beyond ASCII.
+    unicode_classes: usize,
 }
 
 impl Translator<'_> {
@@ -144,7 +150,9 @@ impl Translator<'_> {
             self.rest =
                 named.split_once('>').filter(|(name, _)| is_name(name)).ok_or("invalid named capture")?.1;
         } else if self.copy_if("?") {
-            self.copy(self.rest.find(|flag| !"imsU-".contains(flag)).unwrap_or(0));
+            let flag_count = self.rest.find(|flag| !"imsU-".contains(flag)).unwrap_or(0);
+            self.ignores_case |= self.rest[..flag_count].contains('i');
+            self.copy(flag_count);
             if !self.copy_if(":") && !self.rest.starts_with(')') {
                 return Err("invalid or unsupported Perl syntax");
             }
@@ -153,6 +161,7 @@ impl Translator<'_> {
     }
 
     fn escape(&mut self) -> Translated<()> {
+        self.unicode_classes += usize::from(self.rest.starts_with(['p', 'P']));
         match self.next()? {
             class @ ('d' | 's' | 'w' | 'D' | 'S' | 'W') => {
                 let name = match class.to_ascii_lowercase() {
@@ -184,6 +193,7 @@ impl Translator<'_> {
     /// RE2 has no nested classes and no set operations: `[`, `&` and `~` are literals, and so is a leading
     /// `]`.
     fn class(&mut self) -> Translated<()> {
+        let start = self.out.len();
         self.out.push('[');
         self.copy_if("^");
         loop {
@@ -191,6 +201,9 @@ impl Translator<'_> {
                 self.class_item()?;
             }
             if self.copy_if("]") {
+                let class = &self.out[start..];
+                self.unicode_classes +=
+                    usize::from(!class.is_ascii() || class.contains("[:^") || class.contains(r"\x{"));
                 return Ok(());
             }
         }
@@ -198,7 +211,11 @@ impl Translator<'_> {
 
     /// Returns true for a single character, which may begin a range.
     fn class_item(&mut self) -> Translated<bool> {
-        if self.rest.starts_with("[:") && self.rest.contains(":]") {
+        if let Some((name, _)) = self.rest.strip_prefix("[:").and_then(|rest| rest.split_once(":]")) {
+            // The `regex` crate would read any other text as nested classes, which nothing here has counted.
+            if !name.bytes().all(|byte| byte == b'^' || byte.is_ascii_lowercase()) {
+                return Err("invalid character class name");
+            }
             return self.copy_through(":]").map(|()| false);
         }
         let is_class = self
@@ -216,6 +233,7 @@ impl Translator<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::coordinator::Pattern;
 
     #[test]
     fn expressions_match_as_in_re2() {
@@ -234,9 +252,9 @@ mod tests {
             (r"\<a.b", &[]),
         ];
         for (pattern, expected) in cases {
-            let compiled = compile(pattern, Alphabet::Ascii).unwrap();
+            let mut compiled = Pattern::compile(pattern, Alphabet::Ascii).unwrap();
             assert_eq!(
-                names.into_iter().filter(|name| compiled.is_match(name)).collect::<Vec<_>>(),
+                names.into_iter().filter(|name| compiled.matches(name).unwrap()).collect::<Vec<_>>(),
                 expected,
                 "{pattern}"
             );
@@ -256,10 +274,24 @@ mod tests {
             r"(a)\1",
             r"\u0061",
             "[a",
+            "[[:[a]:]]",
             "*",
             "\\",
         ] {
-            assert!(compile(pattern, Alphabet::Ascii).is_err(), "{pattern}");
+            assert!(Pattern::compile(pattern, Alphabet::Ascii).is_err(), "{pattern}");
         }
+    }
+
+    #[test]
+    fn a_case_insensitive_expression_has_few_unicode_classes() {
+        let accepts = |flags: &str, class: &str, count| {
+            anchored(&format!("{flags}{}", class.repeat(count)), Alphabet::Ascii).is_ok()
+        };
+        for class in [r"\p{Any}", r"\PL", r"[\Sa]", "[[:^alpha:]a]", r"[ -\x{10ffff}]", "[ -\u{10ffff}]"] {
+            assert!(accepts("(?i)", class, MAX_FOLDED_CLASSES), "{class}");
+            assert!(!accepts("(?si)", class, MAX_FOLDED_CLASSES + 1), "{class}");
+            assert!(accepts("(?s)", class, 100), "{class}");
+        }
+        assert!(accepts("(?i)", r"[^a-z\d]\S.é", 100));
     }
 }

@@ -8,7 +8,6 @@
 mod config;
 mod filter;
 mod memory;
-mod pattern;
 mod record;
 mod request;
 mod shard;
@@ -22,7 +21,6 @@ mod waiting;
 pub use config::Config;
 pub use filter::ListFilter;
 pub use memory::MemoryQuota;
-pub use pattern::IdPattern;
 pub use record::{EncodedRecord, Record};
 pub use request::{Marker, MarkerOutcome, Operation, PartitionsRequest, Reply, Request, Response};
 pub use shard::{Counters, Shard, Stats};

@@ -4,11 +4,11 @@ use super::draft::Draft;
 use super::member::{Member, MemberState};
 use super::reconcile::Reconciliation;
 use super::request::{
-    HeartbeatReply, HeartbeatRequest, JOIN_EPOCH, LEAVE_STATIC_EPOCH, Partitions, TopicFilter, without_epochs,
+    HeartbeatReply, HeartbeatRequest, JOIN_EPOCH, LEAVE_STATIC_EPOCH, Partitions, without_epochs,
 };
 use super::state::Group;
 use super::subscribed::sorted;
-use super::subscription::{metadata_hash, prune_regexes, refresh_regexes};
+use super::subscription::{Requester, metadata_hash, prune_regexes, refresh_regexes};
 use super::target::{subscribed_ids, update_target};
 use crate::diagnostics::GroupEventKind::{Joined, Rejoined};
 use crate::group::context::{HandlerContext, Refusal};
@@ -88,13 +88,15 @@ pub(in crate::group) fn heartbeat(
     update_metadata(&mut metadata, request);
     let resubscribed = metadata.subscribed_topics != before.metadata.subscribed_topics
         || metadata.subscribed_regex != before.metadata.subscribed_regex;
+    let regex = metadata.subscribed_regex.clone();
     if is_new || metadata != before.metadata {
         draft.push(Member { metadata, ..before.clone() }.metadata_record(&Arc::clone(&draft.group().id)));
     }
     if is_new || resubscribed {
         draft.report(ctx, &before.id, if is_new { Joined } else { Rejoined });
     }
-    let current = bump_epoch(draft, ctx, is_new || resubscribed, Some(request.visible_topics))?;
+    let requester = Requester { regex: regex.as_deref(), visible: request.visible_topics };
+    let current = bump_epoch(draft, ctx, is_new || resubscribed, Some(requester))?;
     let member = reconcile(draft, ctx, before.clone(), request.owned.as_ref())?;
     set_session_timer(ctx, &draft.group().id, &member);
     let assignment = without_epochs(&member.assigned);
@@ -252,19 +254,19 @@ fn update_metadata(metadata: &mut crate::group::records::MemberValue, request: &
 }
 
 /// Refreshes the regular expressions and the metadata hash, and bumps the group epoch on any change. Returns
-/// true if no further refresh is needed until the topic metadata changes. Without `visible`, the expressions
+/// true if no further refresh is needed until the topic metadata changes. Without `requester`, the expressions
 /// keep their matches until the next ConsumerGroupHeartbeat.
 pub(super) fn bump_epoch(
     draft: &mut Draft<'_>,
     ctx: &mut HandlerContext<'_>,
     mut bump: bool,
-    visible: Option<TopicFilter<'_>>,
+    requester: Option<Requester<'_>>,
 ) -> Result<bool, Refusal> {
     if !bump && draft.group().checked_version == Some(ctx.topics.version()) {
         return Ok(true);
     }
-    let current = match visible {
-        Some(visible) => refresh_regexes(draft, ctx, visible)?,
+    let current = match requester {
+        Some(requester) => refresh_regexes(draft, ctx, requester)?,
         None => prune_regexes(draft).is_empty(),
     };
     let metadata_hash = metadata_hash(draft.group(), ctx.topics);

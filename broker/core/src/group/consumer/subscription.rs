@@ -3,33 +3,37 @@
 use super::draft::Draft;
 use super::request::TopicFilter;
 use super::state::Group;
-use crate::coordinator::re2::{self, Alphabet, MAX_PATTERN_BYTES};
+use crate::coordinator::{Alphabet, Pattern, PatternError};
 use crate::group::context::{HandlerContext, Refusal};
 use crate::group::records::{Record, RegexValue};
 use crate::group::topics::Topics;
-use ottla_types::{ErrorCode, TimestampMs};
-use regex::Regex;
+use ottla_types::TimestampMs;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The minimum interval between re-evaluations of expressions after topics have changed.
 const REGEX_MIN_REFRESH_MS: TimestampMs = 10_000;
 
-/// Compiles an RE2 expression that matches entire topic names, or fails with `INVALID_REGULAR_EXPRESSION`.
-pub(super) fn compile(regex: &str) -> Result<Regex, Refusal> {
-    let refuse = |message: String| Refusal::new(ErrorCode::InvalidRegularExpression, message);
-    if regex.len() > MAX_PATTERN_BYTES {
-        return Err(refuse(format!("SubscribedTopicRegex is longer than {MAX_PATTERN_BYTES} bytes.")));
-    }
-    re2::compile(regex, Alphabet::Ascii).map_err(|error| {
-        refuse(format!("SubscribedTopicRegex `{regex}` is not a valid regular expression: {error}."))
-    })
+/// The member whose heartbeat refreshes its expression.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Requester<'a> {
+    pub(super) regex: Option<&'a str>,
+    pub(super) visible: TopicFilter<'a>,
 }
 
-fn resolve(ctx: &HandlerContext<'_>, regex: &str, visible: TopicFilter<'_>) -> Result<RegexValue, Refusal> {
-    let compiled = compile(regex)?;
-    let mut topics = ctx.topics.names();
-    topics.retain(|name| compiled.is_match(name) && visible.0(name));
+fn resolve(
+    ctx: &HandlerContext<'_>,
+    regex: &str,
+    visible: TopicFilter<'_>,
+) -> Result<RegexValue, PatternError> {
+    let mut pattern = Pattern::compile(regex, Alphabet::Ascii)?;
+    let mut topics = Vec::new();
+    for name in ctx.topics.names() {
+        // The ACL is checked first, or a refusal of the pattern would reveal something about a hidden topic.
+        if visible.0(&name) && pattern.matches(&name)? {
+            topics.push(name);
+        }
+    }
     Ok(RegexValue { topics, version: ctx.topics.version(), timestamp_ms: ctx.at.wall_ms })
 }
 
@@ -46,43 +50,58 @@ pub(super) fn prune_regexes(draft: &mut Draft<'_>) -> BTreeSet<Arc<str>> {
     used
 }
 
-/// Resolves new and outdated expressions and deletes unused ones. Returns true if all expressions are up to
-/// date with the topic metadata.
+/// Deletes unused expressions, and resolves that of the requester if it is new or outdated. Returns true if all
+/// expressions are up to date with the topic metadata. Those of other members wait for their own heartbeats,
+/// which bounds the work of a request and confines a refusal to the members that caused it.
 ///
-/// As in Kafka, the whole group shares the matches, which are limited to the topics `visible` to one member.
+/// As in Kafka, the whole group shares the matches, which are limited to the topics visible to one member.
+///
+/// # Errors
+/// `INVALID_REGULAR_EXPRESSION` if the requester's expression is malformed or too expensive.
 pub(super) fn refresh_regexes(
     draft: &mut Draft<'_>,
     ctx: &HandlerContext<'_>,
-    visible: TopicFilter<'_>,
+    requester: Requester<'_>,
 ) -> Result<bool, Refusal> {
     let used = prune_regexes(draft);
-    let interval_ms = TimestampMs::from(ctx.settings.broker.group_consumer_regex_refresh_interval_ms);
-    let mut current = true;
-    for regex in used {
-        let group = Arc::clone(&draft.group().id);
-        if let Some(known) = draft.group().regexes.get(&regex) {
-            let age_ms = ctx.at.wall_ms.saturating_sub(known.timestamp_ms);
-            let since_check_ms =
-                ctx.at.wall_ms.saturating_sub(known.timestamp_ms.max(draft.group().checked_at_ms));
-            let changed = ctx.topics.version() > known.version;
-            if changed && (0..REGEX_MIN_REFRESH_MS).contains(&since_check_ms) {
-                current = false;
-                continue;
-            }
-            if !changed && age_ms < interval_ms {
-                continue;
-            }
-            let value = resolve(ctx, &regex, visible)?;
-            if value.topics == known.topics && age_ms < interval_ms {
-                continue;
-            }
-            draft.push(Record::Regex { group, regex, value: Some(value) });
-        } else {
-            let value = resolve(ctx, &regex, visible)?;
-            draft.push(Record::Regex { group, regex, value: Some(value) });
-        }
+    let (mut due, none_waits) = due_regexes(draft.group(), ctx, used);
+    let own = requester.regex.and_then(|regex| due.take(regex));
+    let current = none_waits && due.is_empty();
+    let Some(regex) = own else { return Ok(current) };
+    let value = resolve(ctx, &regex, requester.visible).map_err(|error| {
+        Refusal::new(error.code(), format!("SubscribedTopicRegex `{regex:.200}` is {error}."))
+    })?;
+    let is_unchanged = |known: &RegexValue| known.topics == value.topics && !is_expired(known, ctx);
+    // Until the whole group is up to date, only a record keeps the next heartbeat from repeating this work.
+    if !(current && draft.group().regexes.get(&regex).is_some_and(is_unchanged)) {
+        draft.push(Record::Regex { group: Arc::clone(&draft.group().id), regex, value: Some(value) });
     }
     Ok(current)
+}
+
+/// The expressions to resolve now, and whether all others are up to date.
+fn due_regexes(
+    group: &Group,
+    ctx: &HandlerContext<'_>,
+    used: BTreeSet<Arc<str>>,
+) -> (BTreeSet<Arc<str>>, bool) {
+    let mut current = true;
+    let is_due = |regex: &Arc<str>| {
+        let Some(known) = group.regexes.get(regex) else { return true };
+        if ctx.topics.version() <= known.version {
+            return is_expired(known, ctx);
+        }
+        let since_check_ms = ctx.at.wall_ms.saturating_sub(known.timestamp_ms.max(group.checked_at_ms));
+        let must_wait = (0..REGEX_MIN_REFRESH_MS).contains(&since_check_ms);
+        current &= !must_wait;
+        !must_wait
+    };
+    (used.into_iter().filter(is_due).collect(), current)
+}
+
+fn is_expired(known: &RegexValue, ctx: &HandlerContext<'_>) -> bool {
+    let interval_ms = TimestampMs::from(ctx.settings.broker.group_consumer_regex_refresh_interval_ms);
+    ctx.at.wall_ms.saturating_sub(known.timestamp_ms) >= interval_ms
 }
 
 /// Hashes the ids, names, partition counts and racks of the subscribed topics (KIP-1101). Returns 0 if none

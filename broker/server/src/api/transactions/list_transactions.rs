@@ -4,7 +4,8 @@ use crate::api::Context;
 use crate::network::Response;
 use kafka_protocol::messages::list_transactions_response::TransactionState;
 use kafka_protocol::messages::{ListTransactionsRequest, ListTransactionsResponse};
-use ottla_core::transaction::{IdPattern, ListFilter};
+use ottla_core::coordinator::{Alphabet, Pattern};
+use ottla_core::transaction::ListFilter;
 use ottla_protocol::StrBytes;
 use ottla_types::acl::{Operation, Resource};
 use ottla_types::{ErrorCode, ProducerId};
@@ -19,7 +20,10 @@ pub async fn handle(context: &Context, request: &ListTransactionsRequest) -> Res
 fn list(context: &Context, request: &ListTransactionsRequest) -> Result<ListTransactionsResponse, ErrorCode> {
     let filter = filter(context, request);
     let pattern = request.transactional_id_pattern.as_deref().filter(|pattern| !pattern.is_empty());
-    let mut pattern = pattern.map(IdPattern::compile).transpose()?;
+    let compiled = pattern.map(|pattern| Pattern::compile(pattern, Alphabet::Unicode));
+    let mut pattern = compiled.transpose().map_err(|error| error.code())?;
+    let mut matches =
+        |id: &str| pattern.as_mut().map_or(Ok(true), |it| it.matches(id)).map_err(|error| error.code());
     let mut states = Vec::new();
     for shard in context.broker.transactions.led_shards(&context.image())? {
         // Network threads wait for the shard's lock, so the ACLs and the pattern are applied to a copy.
@@ -33,9 +37,7 @@ fn list(context: &Context, request: &ListTransactionsRequest) -> Result<ListTran
         listed.map_err(|_| ErrorCode::CoordinatorLoadInProgress)?;
         for (id, producer_id, state) in copied {
             // The ACL is checked first, or a refusal of the pattern would reveal something about a hidden id.
-            if context.may(Operation::Describe, Resource::transactional_id(&id))
-                && pattern.as_mut().map_or(Ok(true), |pattern| pattern.matches(&id))?
-            {
+            if context.may(Operation::Describe, Resource::transactional_id(&id)) && matches(&id)? {
                 states.push(to_wire(&id, producer_id, state));
             }
         }

@@ -1,6 +1,7 @@
 use super::{beat, group, harness, refused};
-use crate::group::harness::{Beat, beats, joins, partitions};
+use crate::group::harness::{Beat, Harness, beats, joins, partitions};
 use ottla_types::ErrorCode;
+use ottla_types::random::mix;
 
 fn regex<'a>(member: &'a str, regex: &'a str) -> Beat<'a> {
     Beat { regex: Some(regex), topics: None, ..joins(member, &[]) }
@@ -101,4 +102,49 @@ fn the_assignor_that_most_members_ask_for_is_used() {
     assert_eq!(harness.shard.describe_consumer_group("g").unwrap().assignor, "range");
     let target = group(&harness).target("a");
     assert_eq!(*target, partitions(&[("other", &[0, 1]), ("topic", &[0, 1])]));
+}
+
+/// An expression that is large, and needs a new transition for each byte of a long name.
+fn expensive() -> String {
+    format!("topic|x.*a.{{20}}|{}", "y{1000}".repeat(20))
+}
+
+fn add_long_names(harness: &mut Harness) {
+    for number in 0..20 {
+        let letter = |index: u64| if mix(number * 1_000 + index) & 1 == 0 { 'a' } else { 'b' };
+        harness.topics.set(&format!("x{}", (1..249).map(letter).collect::<String>()), 1);
+    }
+}
+
+#[test]
+fn an_expression_that_is_too_expensive_for_the_topics_is_refused() {
+    let mut harness = harness();
+    add_long_names(&mut harness);
+    assert_eq!(refused(&mut harness, &regex("a", &expensive())), ErrorCode::InvalidRegularExpression);
+    assert!(harness.log.is_empty());
+}
+
+#[test]
+fn an_expression_that_becomes_too_expensive_fails_only_its_own_member() {
+    let mut harness = harness();
+    beat(&mut harness, &regex("a", &expensive()));
+    harness.advance(11_000);
+    add_long_names(&mut harness);
+    beat(&mut harness, &regex("b", "other"));
+    assert!(group(&harness).is_subscribed_to("topic"));
+    assert_eq!(refused(&mut harness, &beats("a", 1)), ErrorCode::InvalidRegularExpression);
+}
+
+#[test]
+fn a_heartbeat_refreshes_only_the_expression_of_its_member() {
+    let mut harness = harness();
+    for member in ["a", "b"] {
+        beat(&mut harness, &regex(member, &format!("{member}-.*")));
+    }
+    harness.advance(11_000);
+    harness.topics.set("b-1", 1);
+    beat(&mut harness, &regex("a", "a-.*"));
+    assert!(!group(&harness).is_subscribed_to("b-1"));
+    beat(&mut harness, &regex("b", "b-.*"));
+    assert!(group(&harness).is_subscribed_to("b-1"));
 }
