@@ -51,10 +51,10 @@ class Job:
         self.client, self.topic, self.partitions, self.folder = client, topic, partitions, folder
         self.stack, self.processes = contextlib.ExitStack(), {}
 
-    def start(self, instance, *command):
+    def start(self, instance, *command, **options):
         """Starts an instance, after killing its previous process."""
         self.kill(instance)
-        self.processes[instance] = self.stack.enter_context(java_service(self.folder / f"{instance}.log", *command))
+        self.processes[instance] = self.stack.enter_context(java_service(self.folder / f"{instance}.log", *command, **options))
 
     def kill(self, instance):
         if process := self.processes.pop(instance, None):

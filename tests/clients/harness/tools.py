@@ -40,9 +40,9 @@ class ToolFailed(AssertionError):
     """A tool ended with an error; the text is all it printed."""
 
 
-def java_command(main, *arguments, classes=None):
-    """A Java command line: quick to start, little memory."""
-    path = f"{libs_dir()}/*"
+def java_command(main, *arguments, classes=None, class_path=None):
+    """A Java command line: quick to start, little memory. `class_path` replaces Kafka's jars."""
+    path = class_path or f"{libs_dir()}/*"
     if classes:
         path = f"{classes}:{path}"
     options = ["-Xmx256m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xshare:auto"]
@@ -136,9 +136,9 @@ def java_program(name, *arguments, timeout=180, check=True):
 
 
 @contextlib.contextmanager
-def java_service(log, main, *arguments):
+def java_service(log, main, *arguments, class_path=None):
     """Runs a Java program, which appends its output to `log`, and kills it when the block ends."""
-    command = java_command(main, *arguments, classes=os.environ["OTTLA_TEST_JAVA"])
+    command = java_command(main, *arguments, classes=os.environ["OTTLA_TEST_JAVA"], class_path=class_path)
     with open(log, "ab") as output:
         process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=subprocess.STDOUT, preexec_fn=die_with_parent)
     try:
