@@ -92,11 +92,11 @@ pub(in crate::group) fn heartbeat(
     if is_new || metadata != before.metadata {
         draft.push(Member { metadata, ..before.clone() }.metadata_record(&Arc::clone(&draft.group().id)));
     }
+    let requester = Requester { regex: regex.as_deref(), visible: request.visible_topics };
+    let current = bump_epoch(draft, ctx, is_new || resubscribed, Some(requester))?;
     if is_new || resubscribed {
         draft.report(ctx, &before.id, if is_new { Joined } else { Rejoined });
     }
-    let requester = Requester { regex: regex.as_deref(), visible: request.visible_topics };
-    let current = bump_epoch(draft, ctx, is_new || resubscribed, Some(requester))?;
     let member = reconcile(draft, ctx, before.clone(), request.owned.as_ref())?;
     set_session_timer(ctx, &draft.group().id, &member);
     let assignment = without_epochs(&member.assigned);
