@@ -23,26 +23,43 @@ use tokio::task::{JoinHandle, yield_now};
 use tokio::time::{Instant, sleep};
 
 /// The longest write or sync of a healthy disk.
-pub const FAST_DISK_US: u64 = 800;
+const FAST_DISK_US: u64 = 800;
+/// The longest write or sync during a `SlowDisk` fault.
+const SLOW_DISK_US: u64 = 200_000;
 
 /// A simulated disk and the time that its operations take.
 #[derive(Debug, Clone)]
 pub struct Volume {
     pub disk: SimDisk,
     max_latency_us: Arc<AtomicU64>,
+    slow_until_ms: Arc<AtomicU64>,
 }
 
 impl Volume {
     pub fn empty() -> Self {
-        Self { disk: SimDisk::new(rand::random()), max_latency_us: Arc::new(FAST_DISK_US.into()) }
+        Self {
+            disk: SimDisk::new(rand::random()),
+            max_latency_us: Arc::new(FAST_DISK_US.into()),
+            slow_until_ms: Arc::default(),
+        }
     }
 
     pub fn set_max_latency_us(&self, latency_us: u64) {
         self.max_latency_us.store(latency_us, Relaxed);
     }
 
+    pub fn slow_down_for(&self, duration_ms: u64) {
+        self.slow_until_ms.fetch_max(now_ms() + duration_ms, Relaxed);
+    }
+
+    /// A job runs atomically, so its operations that would follow the end of a fault must not count as slow.
     fn latency_ms(&self, operations: u64) -> u64 {
-        (0..operations).map(|_| random_range(0..self.max_latency_us.load(Relaxed))).sum::<u64>() / 1_000
+        let slow_us = self.slow_until_ms.load(Relaxed).saturating_sub(now_ms()) * 1_000;
+        let add_operation = |elapsed_us, _| {
+            let max_us = if elapsed_us < slow_us { SLOW_DISK_US } else { self.max_latency_us.load(Relaxed) };
+            elapsed_us + random_range(0..max_us)
+        };
+        (0..operations).fold(0, add_operation) / 1_000
     }
 
     /// Runs `work` and returns how long it would have blocked its thread.

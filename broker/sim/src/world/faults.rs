@@ -4,7 +4,7 @@ use super::host::LOG_DIR;
 use super::{Trigger, World};
 use crate::history::History;
 use crate::network::CLIENTS;
-use crate::process::{FAST_DISK_US, Volume};
+use crate::process::Volume;
 use crate::scenario::{Fault, is_before_recovery};
 use crate::system::now_ms;
 use ottla_storage::sim_disk::SimDisk;
@@ -68,11 +68,7 @@ impl World {
             Fault::Writeback => _ = host.volume.disk.sync_volume(LOG_DIR.as_ref()),
             Fault::Wipe => self.wipe(broker, ms),
             Fault::WipeAndKill => self.then_kill_leader(Self::wipe, broker, ms / 3)?,
-            Fault::SlowDisk => {
-                let volume = host.volume.clone();
-                volume.set_max_latency_us(200_000);
-                self.after(ms, move |_| volume.set_max_latency_us(FAST_DISK_US));
-            }
+            Fault::SlowDisk => host.volume.slow_down_for(ms),
             Fault::FullDisk => self.impair_disk(broker, ms, set_full),
             Fault::FailingSyncs => self.impair_disk(broker, ms, SimDisk::fail_syncs),
             Fault::NoDescriptors => {
