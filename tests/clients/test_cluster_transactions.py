@@ -165,6 +165,24 @@ def test_only_the_coordinator_serves_a_transactional_id(cluster, client, name):
         assert wire.call("ListTransactions")["TransactionStates"] == []
 
 
+def test_markers_carry_the_current_leader_epoch_of_a_coordinator_that_has_not_moved(cluster, client, name):
+    """A broker can miss the term of another coordinator, whose markers would fence any with an older epoch."""
+    create(cluster, name)
+    producer, before = client.producer(name), cluster.partitions(STATE_TOPIC)[0]
+    leader = before["LeaderId"]
+    # The removal of a replica raises the leader epoch.
+    move_state(cluster, [leader, leader % 3 + 1])
+
+    def epoch_of_next_marker():
+        producer.write(name, "value")
+        producer.finish(COMMIT)
+        with cluster.brokers[cluster.leader(name)].wire() as wire:
+            answer = wire.call("DescribeProducers", Topics=[{"Name": name, "PartitionIndexes": [0]}])
+        return answer["Topics"][0]["Partitions"][0]["ActiveProducers"][0]["CoordinatorEpoch"]
+
+    eventually(lambda: epoch_of_next_marker() > before["LeaderEpoch"], 30)
+
+
 def test_killing_coordinators_and_leaders_under_load_tears_no_transaction(cluster, name):
     with under_load(cluster, name) as progress:
         for topic in (STATE_TOPIC, OFFSETS_TOPIC, name):

@@ -125,14 +125,16 @@ impl TransactionCoordinator {
             shard.unload();
         }
         let level = TransactionVersion::from_level(image.feature(feature::TRANSACTION_VERSION));
-        for (replica, epoch) in StateTopic::TRANSACTIONS.led_by(self.config.node_id, image, &self.replicas) {
+        for (replica, since_epoch) in
+            StateTopic::TRANSACTIONS.led_by(self.config.node_id, image, &self.replicas)
+        {
             let mut shards = self.shards.write();
             let shard = shards
                 .entry(replica.id.partition)
                 .or_insert_with(|| {
                     let machine =
-                        machine::Shard::new(machine_config(&self.config), epoch, self.quota.clone());
-                    let shard = Arc::new(Shard::new(replica, epoch, machine, self.context.clone()));
+                        |epoch| machine::Shard::new(machine_config(&self.config), epoch, self.quota.clone());
+                    let shard = Arc::new(Shard::new(replica, since_epoch, machine, self.context.clone()));
                     tasks.spawn(shard.clone().run());
                     shard
                 })

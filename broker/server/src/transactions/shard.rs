@@ -44,12 +44,13 @@ pub(super) struct ShardContext {
     pub metrics: TransactionMetrics,
 }
 
-/// The transactional ids of one partition of `__transaction_state`, while this broker leads it without
-/// interruption.
+/// The transactional ids of one partition of `__transaction_state`, while this broker leads it in one epoch.
 #[derive(Debug)]
 pub struct Shard {
     replica: Arc<Partition>,
     since_epoch: LeaderEpoch,
+    /// The leader epoch that the shard's markers carry.
+    coordinator_epoch: LeaderEpoch,
     /// `None` once the shard was unloaded. This lock is acquired before that of the replica.
     state: Mutex<Option<State>>,
     is_unloaded: AtomicBool,
@@ -74,11 +75,24 @@ impl Shard {
     pub(super) fn new(
         replica: Arc<Partition>,
         since_epoch: LeaderEpoch,
-        machine: Machine,
+        machine: impl FnOnce(LeaderEpoch) -> Machine,
         context: Arc<ShardContext>,
     ) -> Self {
-        let state = State { machine, commits: VecDeque::new(), task: None, next_turn_ms: 0 };
-        Self { replica, since_epoch, state: Mutex::new(Some(state)), is_unloaded: false.into(), context }
+        let coordinator_epoch = leader_epoch(&replica).unwrap_or(since_epoch);
+        let state = State {
+            machine: machine(coordinator_epoch),
+            commits: VecDeque::new(),
+            task: None,
+            next_turn_ms: 0,
+        };
+        Self {
+            replica,
+            since_epoch,
+            coordinator_epoch,
+            state: Mutex::new(Some(state)),
+            is_unloaded: false.into(),
+            context,
+        }
     }
 
     /// Drops the state machine, which fails the waiting requests with `NotCoordinator`.
@@ -96,8 +110,13 @@ impl Shard {
 
     /// Whether the shard must be replaced. A replica whose log was offline can lead again in the same epoch,
     /// after its shard has unloaded itself.
+    ///
+    /// A later epoch also needs a new shard. Metadata updates can skip the term of another coordinator, whose
+    /// markers would then fence those of this shard forever.
     pub(super) fn is_stale(&self) -> bool {
-        !self.is_current() || self.is_unloaded()
+        leader_epoch(&self.replica) != Some(self.coordinator_epoch)
+            || !self.is_current()
+            || self.is_unloaded()
     }
 
     pub(super) fn set_level(&self, level: TransactionVersion) {
@@ -250,6 +269,10 @@ impl Shard {
             );
         }
     }
+}
+
+fn leader_epoch(replica: &Partition) -> Option<LeaderEpoch> {
+    replica.lock().leader().ok().map(|leader| leader.leader_epoch())
 }
 
 impl Replay for Shard {
