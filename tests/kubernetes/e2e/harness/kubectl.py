@@ -5,6 +5,8 @@ import json
 import subprocess
 import time
 
+from .waiting import eventually
+
 
 class Refused(LookupError):
     """A kubectl command failed. The message is its error output."""
@@ -41,7 +43,7 @@ class Namespace:
         and Topics and Users keep their finalizers."""
         try:
             self.destroy(20)
-        except Refused:
+        except AssertionError:
             self.run("delete", "pods", "--all", "--force", "--grace-period=0", timeout=120)
             held = [item for item in self.find_all("topics") + self.find_all("users") if item["metadata"].get("finalizers")]
             for item in held:
@@ -51,8 +53,18 @@ class Namespace:
             self.destroy()
 
     def destroy(self, timeout=180):
-        """Deletes the namespace and waits for the deletion to complete."""
-        kubectl("delete", "namespace", self.name, "--ignore-not-found", f"--timeout={timeout}s", timeout=timeout + 10)
+        """Deletes the namespace and waits for the deletion to complete.
+
+        If no pod has disappeared within five seconds, Kubernetes looks at the namespace again only after half of
+        the pods' grace period, or when the namespace changes. An annotation therefore changes it at every poll."""
+
+        def is_deleted():
+            with contextlib.suppress(Refused):
+                kubectl("annotate", "namespace", self.name, "--overwrite", f"polled-at={time.time()}")
+            return not kubectl("get", "namespace", self.name, "--ignore-not-found")
+
+        kubectl("delete", "namespace", self.name, "--ignore-not-found", "--wait=false")
+        eventually(is_deleted, timeout, pause=1, what=f"the namespace {self.name} is deleted")
 
     def get(self, kind, name=None, selector=None):
         """Returns the named object, or a list if no name is given."""
