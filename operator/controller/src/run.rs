@@ -226,7 +226,10 @@ fn clusters(
             cluster::cleanup_deleted(&context, &namespace, &name).await
         }
     });
-    results.then(move |()| async move { cluster::shutdown_cleanup(&last, known.state()).await })
+    // The cleanup does not wait for running reconciliations, because they can outlast the shutdown.
+    let cleanup =
+        stop.clone().then(|()| async move { cluster::shutdown_cleanup(&last, known.state()).await });
+    futures::future::join(results, cleanup).map(drop)
 }
 
 /// Maps changes of broker objects to their Cluster by label. Only metadata is watched, and nothing is cached.

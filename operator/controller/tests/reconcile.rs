@@ -4,6 +4,7 @@
 
 mod fake;
 mod secrets;
+mod termination;
 mod users;
 
 use fake::{Fixture, fixture};
@@ -218,73 +219,6 @@ async fn a_dynamic_setting_is_recorded_before_it_is_applied() {
     let applied = log.iter().position(|line| line == "defaults [\"log.retention.ms\"]").unwrap();
     assert!(log[..applied].contains(&format!("PUT {CLUSTER}/status")), "{log:#?}");
     assert_eq!(status["dynamicConfigKeys"], json!(["log.retention.ms", "min.insync.replicas"]));
-}
-
-/// Simulates a cascading deletion, up to the point where the first pod is terminating.
-fn delete_cluster(fixture: &Fixture) {
-    fixture.kubernetes.remove(CLUSTER);
-    fixture.kubernetes.remove(SET);
-    stop_pod(fixture, 0);
-}
-
-fn stop_pod(fixture: &Fixture, id: i32) {
-    let path = format!("{PODS}/prod-{id}");
-    let mut pod = fixture.kubernetes.get(&path).unwrap();
-    pod["metadata"]["ownerReferences"] =
-        json!([{"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "prod", "uid": "s"}]);
-    pod["metadata"]["deletionTimestamp"] = json!("2026-01-01T00:00:00Z");
-    fixture.kubernetes.put(&path, pod);
-}
-
-#[tokio::test]
-async fn brokers_of_a_deleted_cluster_need_not_wait_for_one_another() {
-    let fixture = fixture();
-    let cluster = running(&fixture, json!({})).await;
-    delete_cluster(&fixture);
-    cluster::reconcile(cluster, fixture.context.clone()).await.unwrap();
-    assert_eq!(fixture.log.take(), ["permit all: the cluster is being deleted"]);
-}
-
-#[tokio::test]
-async fn a_terminating_pod_permits_a_full_shutdown_only_in_a_terminating_namespace() {
-    let fixture = fixture();
-    let cluster = running(&fixture, json!({})).await;
-    stop_pod(&fixture, 0);
-    cluster::reconcile(cluster.clone(), fixture.context.clone()).await.unwrap();
-    assert!(!fixture.log.take().iter().any(|line| line.starts_with("permit all")));
-    let terminating = json!({"metadata": {"name": "shop", "deletionTimestamp": "2026-01-01T00:00:00Z"}});
-    fixture.kubernetes.put("/api/v1/namespaces/shop", terminating);
-    cluster::reconcile(cluster.clone(), fixture.context.clone()).await.unwrap();
-    assert_eq!(
-        fixture.log.take(),
-        ["permit all: the namespace is being deleted"],
-        "and nothing else is done"
-    );
-    cluster::shutdown_cleanup(&fixture.context, vec![cluster]).await;
-    assert_eq!(fixture.log.take(), ["permit all: the namespace is being deleted"]);
-}
-
-#[tokio::test]
-async fn topic_finalizers_in_a_terminating_namespace_are_removed_first_and_not_restored() {
-    let fixture = fixture();
-    let cluster = running(&fixture, json!({})).await;
-    let mut held = topic("orders");
-    held["metadata"]["finalizers"] = json!(["ottla.dev/topic"]);
-    held["spec"]["deletionPolicy"] = json!("Delete");
-    topic_context(&fixture, std::slice::from_ref(&held));
-    stop_pod(&fixture, 0);
-    let terminating = json!({"metadata": {"name": "shop", "deletionTimestamp": "2026-01-01T00:00:00Z"}});
-    fixture.kubernetes.put("/api/v1/namespaces/shop", terminating);
-    cluster::reconcile(cluster, fixture.context.clone()).await.unwrap();
-    let orders = format!("{TOPICS}/orders");
-    assert_eq!(
-        fixture.log.take(),
-        [format!("PATCH {orders}"), "permit all: the namespace is being deleted".to_owned()]
-    );
-    held["metadata"]["finalizers"] = json!([]);
-    let shared = topic_context(&fixture, &[held]);
-    topics::reconcile_all(&shared, "shop", "prod").await.unwrap();
-    assert_eq!(fixture.log.take(), [format!("PUT {orders}/status")]);
 }
 
 #[tokio::test]

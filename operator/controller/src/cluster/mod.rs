@@ -51,6 +51,14 @@ async fn reconcile_inner(cached: &Cluster, context: &Context) -> Result<Action, 
         cleanup_deleted(context, &namespace, &name).await?;
         return Ok(Action::await_change());
     };
+    // The cleanup precedes the observation, which can wait for many seconds on brokers that have stopped.
+    if is_namespace_terminating(context, &namespace).await {
+        termination::cleanup_namespace(context, &namespace, &name).await?;
+        return Ok(Action::requeue(BUSY_REQUEUE));
+    }
+    if cluster.metadata.deletion_timestamp.is_some() {
+        cleanup_deleted(context, &namespace, &name).await?;
+    }
     let observation = match observe::observe(context, &cluster).await {
         Err(error) if error.is_refusal() => {
             report_unreadable(context, &mut cluster, &error).await?;
@@ -58,14 +66,6 @@ async fn reconcile_inner(cached: &Cluster, context: &Context) -> Result<Action, 
         }
         observation => observation?,
     };
-    if cluster.metadata.deletion_timestamp.is_some() {
-        cleanup_deleted(context, &namespace, &name).await?;
-    } else if observation.pods.values().any(|pod| pod.is_terminating)
-        && termination::is_namespace_terminating(context, &namespace).await
-    {
-        termination::cleanup_namespace(context, &namespace, &name).await?;
-        return Ok(Action::requeue(BUSY_REQUEUE));
-    }
     let resource = cluster.clone();
     let observed = observation.observed(&resource, &context.default_image);
     let plan = plan::next(&observed);

@@ -12,6 +12,7 @@ use ottla_operator_core::observed::PartitionView;
 use ottla_operator_core::plan::Move;
 use ottla_operator_core::users::{AccessChanges, AccessView};
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 
 type Hook = Box<dyn Fn() + Send + Sync>;
@@ -21,6 +22,8 @@ pub struct FakeBrokers {
     /// The target of the latest connection.
     pub target: Mutex<Option<Target>>,
     pub metadata: Mutex<ClusterMetadata>,
+    /// Describing the cluster never completes, as if it were sent to the address of a deleted pod.
+    pub describe_hangs: AtomicBool,
     pub access: Mutex<AccessView>,
     pub permit: Mutex<Result<PermitDecision, String>>,
     /// Runs during a permit request, to simulate a concurrent change.
@@ -33,6 +36,7 @@ impl FakeBrokers {
             log,
             target: Mutex::default(),
             metadata: Mutex::default(),
+            describe_hangs: false.into(),
             access: Mutex::default(),
             permit: Mutex::new(Ok(PermitDecision::Granted {
                 epoch: 7,
@@ -56,6 +60,7 @@ impl Connector for FakeBrokers {
             log: self.log.clone(),
             target: Mutex::default(),
             metadata: Mutex::new(self.metadata.lock().unwrap().clone()),
+            describe_hangs: self.describe_hangs.load(Relaxed).into(),
             access: Mutex::new(self.access.lock().unwrap().clone()),
             permit: Mutex::new(self.permit.lock().unwrap().clone()),
             on_permit_request: Mutex::new(self.on_permit_request.lock().unwrap().take()),
@@ -81,6 +86,9 @@ struct FakeAdmin {
 
 impl Brokers for FakeAdmin {
     fn describe(&self) -> AdminFuture<'_, ClusterMetadata> {
+        if self.this.describe_hangs.load(Relaxed) {
+            return std::future::pending().boxed();
+        }
         let metadata = self.metadata.clone();
         async move { if metadata.view.cluster_id.is_empty() { Err("no answer".to_owned()) } else { Ok(metadata) } }
             .boxed()
