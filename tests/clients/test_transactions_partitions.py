@@ -1,9 +1,12 @@
 """Transactions at the partition leader: isolation, verification of first batches, and markers."""
 
+import contextlib
+import signal
+
 import pytest
 
 from harness import batches
-from harness.transactions import ABORT, COMMIT, READ_COMMITTED, READ_UNCOMMITTED, TV1, TV2, code
+from harness.transactions import ABORT, COMMIT, READ_COMMITTED, READ_UNCOMMITTED, TV1, TV2, code, partition_codes
 from harness.waiting import eventually
 from harness.wire import alter_config, produce
 
@@ -19,6 +22,14 @@ def write_marker(wire, producer, topic, result, version=2, **fields):
     marker = {"ProducerId": producer.id, "ProducerEpoch": producer.epoch, "TransactionResult": result,
               "Topics": [{"Name": topic, "PartitionIndexes": [0]}], **fields}
     return code(wire.call("WriteTxnMarkers", {"Markers": [marker]}, version)["Markers"][0]["Topics"][0]["Partitions"][0])
+
+
+def send_transaction(wire, producer, topic):
+    """Sends all requests of a transaction with two batches, without waiting for a response."""
+    protocol, value = producer.protocol, producer.transactional_id
+    added = [] if protocol.is_tv2 else [wire.send("AddPartitionsToTxn", producer.add_request((topic, 0)), protocol.add_partitions)]
+    produced = [wire.send("Produce", producer.produce_request(topic, value, sequence=at), protocol.produce) for at in (0, 1)]
+    return [*added, *produced, wire.send("EndTxn", {**producer.identity, "Committed": COMMIT}, protocol.end)]
 
 
 def producer_state(wire, topic):
@@ -145,6 +156,26 @@ def test_batches_behind_an_unverified_first_batch_keep_their_order(broker, clien
             producer.sequences[topic, 0] = first + 5
             producer.finish(COMMIT)
     assert client.read(topic) == list("01234") * 3
+
+
+def test_a_burst_of_new_transactions_keeps_the_order_of_each_connection(broker, client, name, topic, protocol):
+    """The broker finds all requests at once after a pause, so most transactions must wait for their turn."""
+    producers = [client.producer(f"{name}-{number}", protocol) for number in range(200)]
+    with contextlib.ExitStack() as stack:
+        wires = [stack.enter_context(broker.wire(timeout=60)) for _ in producers]
+        assert all(wire.advertised() for wire in wires)
+        broker.signal(signal.SIGSTOP)
+        try:
+            sent = [send_transaction(wire, producer, topic) for wire, producer in zip(wires, producers)]
+        finally:
+            broker.signal(signal.SIGCONT)
+        for wire, requests in zip(wires, sent):
+            *added, first, second, ended = [wire.receive(pending) for pending in requests]
+            assert all(partition_codes(answer["ResultsByTopicV3AndBelow"]) == {(topic, 0): "NONE"} for answer in added)
+            assert [code(answer["Responses"][0]["PartitionResponses"][0]) for answer in (first, second)] == ["NONE"] * 2
+            assert code(ended) == "NONE"
+    eventually(lambda: client.is_stable(topic))
+    assert sorted(client.read(topic)) == sorted([producer.transactional_id for producer in producers] * 2)
 
 
 def test_a_later_batch_cannot_overtake_a_first_batch_that_failed_verification(client, name, topic):

@@ -29,8 +29,6 @@ pub struct Context {
     /// A handler lowers this when it drops the request before a long wait.
     pub retained: Retained,
     pub(super) quotas: RequestQuotas,
-    /// When the request's last byte arrived.
-    pub received_at: std::time::Instant,
 }
 
 impl Context {
@@ -42,12 +40,10 @@ impl Context {
             version: request.header.api_version,
             correlation_id: request.header.correlation_id,
             client_id: request.header.client_id.as_deref().unwrap_or_default().to_owned(),
-
             peer: request.peer(),
             listener: request.connection.listener.clone(),
             connection: request.connection.clone(),
             retained: Retained::of(request),
-            received_at: request.received_at,
         }
     }
 
@@ -79,6 +75,13 @@ impl Context {
         self.log_refusal(code, reason);
         self.count_error(code.code());
         Response::Close
+    }
+
+    /// On a busy broker, pauses the connection until the producer may begin a transaction.
+    pub async fn pace_transaction(&self, transactional_id: &str) {
+        self.connection
+            .in_order(self.broker.transactions.pace(transactional_id, self.retained.bytes()))
+            .await;
     }
 
     /// The client's address as Kafka shows it in groups.

@@ -36,6 +36,11 @@ impl MemoryBudget {
         self.part(5)
     }
 
+    /// The part of [`Self::backlog_bytes`] for requests that wait to begin a transaction.
+    pub fn paced_bytes(&self) -> usize {
+        self.backlog_bytes() / 4
+    }
+
     /// The maximum number of array elements in a request, and of partitions in all fetch sessions. Each costs
     /// up to 512 bytes.
     pub fn elements(&self) -> usize {

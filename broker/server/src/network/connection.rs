@@ -310,7 +310,7 @@ impl Connection {
             ready: received,
             sending: received,
         };
-        let request = Request { header, body, connection: Arc::clone(&self.info), received_at: received };
+        let request = Request { header, body, connection: Arc::clone(&self.info) };
         let future = Arc::clone(&self.shared.handler).handle(request);
         fail_point!("produce-keeps-budget", let future = Box::pin(async { (_charged_until_handled, future.await).1 }));
         let mut slot = Slot::start(future, timing, cx);

@@ -8,7 +8,6 @@ use std::pin::Pin;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::sync::{Arc, OnceLock};
-use std::time::Instant;
 
 use bytes::Bytes;
 use ottla_protocol::RequestHeader;
@@ -142,6 +141,10 @@ impl Retained {
         retained
     }
 
+    pub fn bytes(&self) -> usize {
+        self.bytes.load(Relaxed)
+    }
+
     /// Replaces the estimate, adding a fixed allowance for the handler's own state.
     pub fn set(&self, bytes: usize) {
         const HANDLER_BYTES: usize = 1024;
@@ -163,8 +166,6 @@ pub struct Request {
     /// A slice of the frame's buffer; holding it keeps the whole buffer alive.
     pub body: Bytes,
     pub connection: Arc<ConnectionInfo>,
-    /// When the frame's last byte was read.
-    pub received_at: Instant,
 }
 
 impl Request {

@@ -38,6 +38,8 @@ pub(super) struct UnverifiedBatch {
 /// The progress of one request.
 pub(super) struct Appends<'a> {
     context: &'a Context,
+    /// Waiting for admission does not count as the request's running time.
+    started: std::time::Instant,
     options: AppendOptions,
     pub(super) topics: Vec<TopicProduceResponse>,
     unverified: Vec<UnverifiedBatch>,
@@ -52,6 +54,7 @@ impl<'a> Appends<'a> {
         };
         Self {
             context,
+            started: std::time::Instant::now(),
             options: AppendOptions { acks: request.acks, origin: AppendOrigin::Client, verification },
             topics: Vec::with_capacity(request.topics.len()),
             unverified: Vec::new(),
@@ -104,7 +107,7 @@ impl<'a> Appends<'a> {
     fn append(&mut self, target: Target, records: &Bytes) {
         target.topic.metrics.produce_requests.fetch_add(1, Relaxed);
         let now = self.context.broker.clock.now();
-        let batch = match validate(self.context, &target, records, now) {
+        let batch = match validate(self.context, &target, records, self.started, now) {
             Ok(batch) => batch,
             Err(error) => return self.fail(&target, &error),
         };
@@ -204,6 +207,7 @@ fn validate(
     context: &Context,
     target: &Target,
     records: &Bytes,
+    started: std::time::Instant,
     now: Timestamps,
 ) -> Result<Validated, ProduceFailed> {
     let Target { topic, replica, .. } = target;
@@ -222,8 +226,9 @@ fn validate(
         return Err(ProduceFailed::Refused(ErrorCode::InvalidTxnState));
     }
     let settings = topic.settings.load();
-    let validated = validation::check(context, &batch, &settings.produce_rules(now.wall_ms), now.now_ms)
-        .ok_or_else(|| replica.refuse(&batch.header, ErrorCode::RequestTimedOut, now))??;
+    let validated =
+        validation::check(context, &batch, &settings.produce_rules(now.wall_ms), started, now.now_ms)
+            .ok_or_else(|| replica.refuse(&batch.header, ErrorCode::RequestTimedOut, now))??;
     if validated.was_rewritten() {
         topic.metrics.produce_conversions.fetch_add(1, Relaxed);
     }

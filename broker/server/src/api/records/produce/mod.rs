@@ -1,7 +1,7 @@
 //! Produce (key 0): validates and appends batches, then waits as `acks` requires.
 //!
 //! Appends happen in request order before the first suspension. The exception is a batch that opens a
-//! transaction, which waits for the coordinator while its connection is paused.
+//! transaction, which waits for its turn and for the coordinator while its connection is paused.
 
 use self::append::Appends;
 use crate::api::Context;
@@ -36,6 +36,12 @@ pub async fn handle(context: &Context, mut request: ProduceRequest) -> Response 
         } else {
             context.reply(&refuse_all(&request, error, context.version))
         };
+    }
+    // In the older protocol, AddPartitionsToTxn has already begun the transaction.
+    if let Some(id) = &request.transactional_id
+        && transaction::version(context).bumps_epoch()
+    {
+        context.pace_transaction(id).await;
     }
     let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
     let mut appends = Appends::new(context, &request);

@@ -3,18 +3,20 @@
 use crate::api::Context;
 use ottla_records::validate::{self, ProduceError, ProduceRules, Validated};
 use ottla_records::{BatchError, Compression, CompressionError, RecordBatch};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// The largest decompressed batch that is validated on a network thread.
 const INLINE_BYTES: usize = 2 << 20;
 /// A request that has run this long decompresses its remaining batches off the network thread.
 const INLINE_TIME: Duration = Duration::from_millis(20);
 
-/// Validates `batch`; `None` if the broker is too busy to decompress it now.
+/// Validates `batch` for a request that has run since `started`; `None` if the broker is too busy to decompress it
+/// now.
 pub(super) fn check(
     context: &Context,
     batch: &RecordBatch,
     rules: &ProduceRules,
+    started: Instant,
     now_ms: u64,
 ) -> Option<Result<Validated, ProduceError>> {
     if batch.header.compression() == Compression::None {
@@ -23,7 +25,7 @@ pub(super) fn check(
     let mut sampler = context.connection.sampler.lock();
     let is_due = sampler.is_due(now_ms) || context.broker.config.validates_all_batches;
     let check = if is_due { validate::for_produce } else { validate::for_trusted_produce };
-    let inline_bytes = if context.received_at.elapsed() < INLINE_TIME { INLINE_BYTES } else { 0 };
+    let inline_bytes = if started.elapsed() < INLINE_TIME { INLINE_BYTES } else { 0 };
     let inline =
         ProduceRules { max_decompressed_bytes: rules.max_decompressed_bytes.min(inline_bytes), ..*rules };
     let result = match check(batch, &inline) {
