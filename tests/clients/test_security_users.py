@@ -2,6 +2,7 @@
 
 import os
 import stat
+import subprocess
 
 import pytest
 
@@ -64,6 +65,22 @@ def test_the_life_of_a_user(laptop):
         assert "CLUSTER_AUTHORIZATION_FAILED" in attempt("new secret", mechanism)
     laptop.ottla("user", "delete", "alice")
     assert "SASL_AUTHENTICATION_FAILED" in attempt("new secret")
+
+
+def test_a_soak_waits_for_its_user_and_acl_only_if_asked_to(laptop):
+    config = laptop.config_of("late", "secret")
+    soak = ["soak", "late", "--partitions=2", "--seconds=1", "--delete"]
+    for timeout in (0, 1):
+        code, output = laptop.ottla(*soak, f"--startup-timeout={timeout}", config=config, check=False)
+        assert code == 1 and "SASL_AUTHENTICATION_FAILED" in output and ("still waiting" in output) == bool(timeout)
+
+    command = [laptop.binary(), *soak, "--startup-timeout=60", "-b", laptop.bootstrap, "--command-config", config]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process:
+        assert "SASL_AUTHENTICATION_FAILED" in process.stdout.readline()
+        laptop.ottla("user", "create", "late", "--password-file", "-", stdin="secret")
+        laptop.ottla("acl", "add", "--principal", "User:late", "--topic", "late", "--operation", "all")
+        assert "verdict ok" in process.communicate()[0] and process.returncode == 0
+    laptop.ottla("user", "delete", "late")
 
 
 def test_a_restart_does_not_undo_a_password_change():

@@ -8,13 +8,14 @@ mod verify;
 
 use crate::args::{ConnectArgs, OutputArgs};
 use crate::exit::unless_stopped;
-use crate::output;
+use crate::{output, progress};
 use anyhow::bail;
 use bytes::Bytes;
 use clap::Args;
 use ledger::Ledger;
 use ottla_client::{
-    Acks, Admin, Client, ClientError, Delivered, NewTopic, OutgoingRecord, Producer, ProducerOptions,
+    Acks, Admin, Client, ClientError, Delivered, Isolation, NewTopic, OffsetSpec, OutgoingRecord, Producer,
+    ProducerOptions,
 };
 use ottla_server::process::signals::StopSignals;
 use ottla_types::{ErrorCode, random_uuid};
@@ -34,6 +35,8 @@ record could not be read back. Retention and compaction must not delete records 
 
 /// The interval between two rounds of sends.
 const TICK: Duration = Duration::from_millis(10);
+/// The interval between two attempts to start.
+const STARTUP_BACKOFF: Duration = Duration::from_millis(500);
 const MAX_LOGGED_FAILURES: u64 = 20;
 
 #[derive(Debug, Args)]
@@ -62,6 +65,11 @@ pub(crate) struct SoakArgs {
     /// Seconds after which an undelivered record counts as failed.
     #[arg(long, default_value_t = 120, value_name = "SECONDS")]
     delivery_timeout: u64,
+    /// Seconds to retry after any error before the first send, such as a rejected login.
+    ///
+    /// The addresses, credentials and ACLs of a new cluster take effect shortly after its brokers are ready.
+    #[arg(long, default_value_t = 0, value_name = "SECONDS")]
+    startup_timeout: u64,
     #[command(flatten)]
     output: OutputArgs,
     #[command(flatten)]
@@ -70,16 +78,7 @@ pub(crate) struct SoakArgs {
 
 pub(crate) async fn run(args: SoakArgs) -> anyhow::Result<()> {
     let mut signals = StopSignals::install()?;
-    let (client, partitions) = unless_stopped(&mut signals, prepare(&args)).await??;
-    let options = ProducerOptions {
-        acks: Acks::All,
-        linger: Duration::from_millis(2),
-        delivery_timeout: Duration::from_secs(args.delivery_timeout),
-        request_timeout: Duration::from_secs(10),
-        create_topics: false,
-        ..ProducerOptions::default()
-    };
-    let producer = unless_stopped(&mut signals, Producer::new(client.clone(), options)).await??;
+    let (client, partitions, producer) = unless_stopped(&mut signals, start(&args)).await??;
     let run = format!("{:016x}", random_uuid().as_u64_pair().0);
     let mut soak = Soak { args: &args, run, partitions, producer, ledger: Ledger::default() };
     soak.send_until_stopped(&mut signals).await?;
@@ -102,10 +101,46 @@ pub(crate) async fn run(args: SoakArgs) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Connects, creates the topic if requested, and returns its partitions once they all have a leader.
-async fn prepare(args: &SoakArgs) -> anyhow::Result<(Client, Vec<i32>)> {
+/// Repeats [`try_start`] until it succeeds or the startup timeout has passed.
+async fn start(args: &SoakArgs) -> anyhow::Result<(Client, Vec<i32>, Producer)> {
+    let started = Instant::now();
+    loop {
+        match try_start(args).await {
+            Err(error) if started.elapsed() < Duration::from_secs(args.startup_timeout) => {
+                progress::report_delay(&error);
+                tokio::time::sleep(STARTUP_BACKOFF).await;
+            }
+            result => return result,
+        }
+    }
+}
+
+/// Connects, and returns the topic's partitions and a producer unless a leader rejects the client.
+async fn try_start(args: &SoakArgs) -> anyhow::Result<(Client, Vec<i32>, Producer)> {
     let client = args.connect.connect().await?;
     let admin = Admin::new(client.clone());
+    let partitions = prepare_topic(args, &admin).await?;
+    // Each broker learns of a new user and its ACLs on its own, and a producer does not retry their errors.
+    for &partition in &partitions {
+        match admin.offset(&args.topic, partition, OffsetSpec::Earliest, Isolation::ReadUncommitted).await {
+            Err(error) if !error.is_retriable() => return Err(error.into()),
+            _ => {}
+        }
+    }
+    let options = ProducerOptions {
+        acks: Acks::All,
+        linger: Duration::from_millis(2),
+        delivery_timeout: Duration::from_secs(args.delivery_timeout),
+        request_timeout: Duration::from_secs(10),
+        create_topics: false,
+        ..ProducerOptions::default()
+    };
+    let producer = Producer::new(client.clone(), options).await?;
+    Ok((client, partitions, producer))
+}
+
+/// Creates the topic if requested, and returns its partitions once they all have a leader.
+async fn prepare_topic(args: &SoakArgs, admin: &Admin) -> anyhow::Result<Vec<i32>> {
     if args.partitions.is_some() || args.replication_factor.is_some() {
         let topic = NewTopic {
             name: args.topic.clone(),
@@ -125,7 +160,7 @@ async fn prepare(args: &SoakArgs) -> anyhow::Result<(Client, Vec<i32>)> {
         let described = admin.describe_topics(std::slice::from_ref(&args.topic)).await?;
         match described.into_iter().next() {
             Some((_, Ok(topic))) if topic.partitions.iter().all(|partition| partition.leader >= 0) => {
-                return Ok((client, topic.partitions.iter().map(|partition| partition.index).collect()));
+                return Ok(topic.partitions.iter().map(|partition| partition.index).collect());
             }
             Some((name, Err(error))) if args.partitions.is_none() || Instant::now() >= deadline => {
                 bail!("{name}: {error}");
