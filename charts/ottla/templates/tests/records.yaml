@@ -34,6 +34,8 @@ spec:
         - --rate={{ div (int .Values.tests.records) 5 | max 1 }}
         - --seconds=5
         - --partitions=3
+        # The Service, and the password and ACLs of the User, may take effect after the Cluster is ready.
+        - --startup-timeout=120
         - --delete
       securityContext: {{- include "ottla.containerSecurity" . | nindent 8 }}
       {{- if .Values.cluster.secure }}

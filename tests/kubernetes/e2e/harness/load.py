@@ -23,7 +23,7 @@ class Load:
         self.topic = self.name
         self.verdict = None
         args = ["soak", self.topic, f"--bootstrap={bootstrap or cluster.bootstrap}", f"--rate={rate}", "--output=json",
-                f"--partitions={partitions}", f"--replication-factor={replication_factor}"]
+                f"--partitions={partitions}", f"--replication-factor={replication_factor}", "--startup-timeout=30"]
         self.manifest = {
             "apiVersion": "v1", "kind": "Pod",
             "metadata": {"name": self.name, "namespace": self.namespace.name, "labels": {"ottla-test": "load"}},
