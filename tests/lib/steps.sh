@@ -119,8 +119,9 @@ count() { # step, log, status
   case $step in
     unit | seeds | segments) passed=$(sum "$log" '^test result:.* ([0-9]+) passed.*'); failed=$(sum "$log" '^test result:.* ([0-9]+) failed.*') ;;
     clients | cluster | chaos | kubernetes)
-      passed=$(sum "$log" '^(=+ )?(.*[ ,])?([0-9]+) passed.*' 3)
-      failed=$(($(sum "$log" '^(=+ )?(.*[ ,])?([0-9]+) failed.*' 3) + $(sum "$log" '^(=+ )?(.*[ ,])?([0-9]+) errors?[ ,].*' 3))) ;;
+      # The duration distinguishes pytest's summary from counts in the output of a failed test.
+      passed=$(sum "$log" '^(.*[ ,])?([0-9]+) passed.* in [0-9.]+s.*' 2)
+      failed=$(($(sum "$log" '^(.*[ ,])?([0-9]+) failed.* in [0-9.]+s.*' 2) + $(sum "$log" '^(.*[ ,])?([0-9]+) errors?(,.*)? in [0-9.]+s.*' 2))) ;;
     fuzz) passed=$(grep -c '^--- ' "$log"); failed=0; [ "$status" = 0 ] || passed=$((passed > 0 ? passed - 1 : 0)) ;;
     *) passed=$([ "$status" = 0 ] && echo 1 || echo 0); failed=0 ;;
   esac

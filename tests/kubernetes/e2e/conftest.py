@@ -1,6 +1,8 @@
 """Fixtures: one release of the chart with a cluster of three brokers that most tests share, others on demand."""
 
+import contextlib
 import itertools
+import json
 import os
 
 import pytest
@@ -153,15 +155,25 @@ def nodes():
     item.restore()
 
 
+def _diagnostics():
+    """The arguments of the kubectl commands that explain a failure."""
+
+    def logs(*selector):
+        pods = json.loads(kubectl("get", "pods", "-A", "-o", "json", *selector))["items"]
+        return [["-n", pod["metadata"]["namespace"], "logs", pod["metadata"]["name"], "--tail=40"] for pod in pods]
+
+    yield ["get", "clusters,topics,users,pods,pvc", "-A", "-o", "wide"]
+    yield ["get", "clusters", "-A", "-o", "jsonpath={.items[*].status}"]
+    yield from logs("-l", "app.kubernetes.io/component=operator")
+    yield from logs("--field-selector=status.phase=Failed")
+
+
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_makereport(item, call):
-    """Adds resources, statuses and the operator's log to the report of a failed test."""
+    """Adds resources, statuses and logs to the report of a failed test or fixture."""
     report = (yield).get_result()
-    if report.when == "call" and report.failed:
-        for args in (["get", "clusters,topics,pods,pvc", "-A", "-o", "wide"],
-                     ["-n", "ottla-e2e", "logs", "-l", "app.kubernetes.io/component=operator", "--tail=40"],
-                     ["-n", "ottla-e2e", "get", "clusters", "-o", "jsonpath={.items[*].status}"]):
-            try:
-                report.sections.append((f"kubectl {' '.join(args)}", kubectl(*args)[-8000:]))
-            except LookupError:
-                pass
+    if report.failed:
+        with contextlib.suppress(LookupError):
+            for args in _diagnostics():
+                with contextlib.suppress(LookupError):
+                    report.sections.append((f"kubectl {' '.join(args)}", kubectl(*args)[-8000:]))
