@@ -203,7 +203,7 @@ fn label_racks(observed: &Observed<'_>, plan: &mut Plan) {
 
 /// Keeps work in progress until its last broker is available.
 pub(super) fn await_brokers(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
-    use OperationKind::{Create, Roll, ScaleUp, VolumeReplacement, Wake};
+    use OperationKind::{Create, Roll, ScaleUp, Spread, VolumeReplacement, Wake};
     let is_created = |id: i32| {
         observed.pods.contains_key(&id)
             && (observed.cluster.spec.storage.ephemeral || observed.claims.contains_key(&id))
@@ -214,9 +214,11 @@ pub(super) fn await_brokers(observed: &Observed<'_>, size: &Size, plan: &mut Pla
     let pending: Vec<i32> = (0..size.replicas).filter(|id| !observed.is_available(*id)).collect();
     let Some(&broker) = pending.first() else { return };
     let previous = observed.cluster.status.as_ref().and_then(|status| status.step.as_ref());
-    let continued = [Create, Wake, ScaleUp, Roll, VolumeReplacement]
+    let continued = [Create, Wake, ScaleUp, Spread, Roll, VolumeReplacement]
         .into_iter()
-        .find(|kind| previous.is_some_and(|step| step.kind == kind.as_str()));
+        .find(|kind| previous.is_some_and(|step| step.kind == kind.as_str()))
+        // The rebalancing onto the first new brokers can end before the last one has started.
+        .map(|kind| if kind == Spread { ScaleUp } else { kind });
     let has_unregistered =
         observed.brokers.as_ref().is_ok_and(|view| pending.iter().any(|id| !view.brokers.contains_key(id)));
     let Some(kind) = continued.or(has_unregistered.then_some(ScaleUp)) else { return };

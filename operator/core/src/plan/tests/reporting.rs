@@ -40,6 +40,22 @@ fn healthy_operations_keep_the_cluster_ready_and_end_only_with_the_last_broker()
 }
 
 #[test]
+fn a_scale_up_continues_if_a_broker_is_missing_when_the_rebalancing_ends() {
+    let mut model = settled(json!({}));
+    model.cluster.spec.replicas = 5;
+    for _ in 0..40 {
+        reconcile(&mut model, &PlanOutcome::default());
+        if model.status().step.as_ref().is_some_and(|step| step.kind == "Spread") {
+            break;
+        }
+    }
+    model.settle();
+    model.crash(4);
+    let operation = next(&model.observe()).operation.map(|operation| (operation.kind, operation.broker));
+    assert_eq!(operation, Some((OperationKind::ScaleUp, Some(4))));
+}
+
+#[test]
 fn a_refusal_causes_one_event_and_a_condition_that_ends_with_it() {
     let mut model = settled(json!({}));
     reconcile(&mut model, &PlanOutcome::default());
