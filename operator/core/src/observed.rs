@@ -112,6 +112,8 @@ pub struct ClaimView {
     pub capacity: Option<String>,
     /// Name of its storage class, if it has one.
     pub class: Option<String>,
+    /// The creation time by the API server's clock, in whole seconds.
+    pub created_at: Option<Timestamp>,
     /// The claim is older than the current StatefulSet, and thus stems from an earlier claim template.
     pub predates_set: bool,
     /// The claim names a volume or a data source, so it may hold records.

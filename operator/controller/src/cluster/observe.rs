@@ -218,6 +218,7 @@ fn claim_view(claim: &PersistentVolumeClaim, cluster: &Cluster, set: Option<&Sta
         size: size(claim),
         capacity: capacity.map(|capacity| capacity.0.clone()),
         class: class(claim),
+        created_at: claim.creation_timestamp().map(|time| time.0),
         predates_set: set.is_some_and(|set| claim.creation_timestamp() < set.creation_timestamp()),
         is_bound: claim.spec.as_ref().is_none_or(|spec| {
             spec.volume_name.is_some() || spec.selector.is_some() || spec.data_source_ref.is_some()

@@ -8,6 +8,10 @@ use crate::cluster::{RetentionPolicy, Storage, UpdateStrategy};
 use crate::objects::ClaimTemplate;
 use crate::observed::{ClaimView, Observed};
 use crate::quantity::{is_equal, is_larger};
+use k8s_openapi::jiff::SignedDuration;
+
+/// Creation times are in whole seconds. A StatefulSet that is created this long after a claim has a later one.
+const MIN_CLAIM_AGE: SignedDuration = SignedDuration::from_secs(2);
 
 /// The claim template to apply: that of the existing StatefulSet, because it is immutable.
 pub(super) fn template(observed: &Observed<'_>) -> ClaimTemplate {
@@ -99,8 +103,15 @@ fn update_template(observed: &Observed<'_>, plan: &mut Plan) {
     // drained.
     let keeps_size = set.replicas <= spec.replicas
         || observed.pods.get(&(set.replicas - 1)).is_some_and(|pod| !pod.is_terminating);
-    plan.recreates_set =
-        is_accepted && keeps_size && plan.disruption.is_none() && !is_template_current(observed);
+    // An unbound claim is deleted only if it predates the new StatefulSet.
+    let has_new_claim = in_use(observed).any(|(_, claim)| !claim.is_bound && is_new(claim, observed));
+    let is_possible = is_accepted && keeps_size && !has_new_claim && plan.disruption.is_none();
+    plan.recreates_set = is_possible && !is_template_current(observed);
+}
+
+/// A claim from the distant future is not new, so that a wrong clock cannot block the operator.
+fn is_new(claim: &ClaimView, observed: &Observed<'_>) -> bool {
+    claim.created_at.is_some_and(|at| observed.now.duration_since(at).abs() < MIN_CLAIM_AGE)
 }
 
 /// A claim with a mistyped size or class may never be bound, and Kubernetes does not allow it to be

@@ -1,5 +1,6 @@
 use super::*;
-use crate::observed::PartitionView;
+use crate::observed::{ClaimView, PartitionView};
+use k8s_openapi::jiff::SignedDuration;
 
 fn volumes(model: &Model) -> Vec<String> {
     model.observe().claims.into_values().map(|claim| claim.uid).collect()
@@ -48,6 +49,22 @@ fn volumes_are_replaced_only_on_request() {
         model.settle();
         assert!(volumes(&model).iter().all(|uid| !before.contains(uid)));
         assert_eq!(claims::outdated(&model.observe()).count(), 0);
+    }
+}
+
+#[test]
+fn a_corrected_template_is_applied_in_a_later_second_than_the_unbound_claim_was_created() {
+    let mut model = settled(json!({}));
+    model.cluster.spec.storage.size = "20Gi".to_owned();
+    for (is_bound, age_seconds, expected) in
+        [(false, 0, false), (false, 1, false), (false, 2, true), (false, -3600, true), (true, 0, true)]
+    {
+        let mut observed = model.observe();
+        let created_at = Some(observed.now - SignedDuration::from_secs(age_seconds));
+        for claim in observed.claims.values_mut() {
+            *claim = ClaimView { size: Some("20Gi".to_owned()), created_at, is_bound, ..claim.clone() };
+        }
+        assert_eq!(next(&observed).recreates_set, expected, "bound: {is_bound}, age: {age_seconds} s");
     }
 }
 
