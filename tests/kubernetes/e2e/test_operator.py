@@ -101,9 +101,10 @@ def test_a_standby_operator_takes_over_the_lease(release, cluster, topic):
         first = eventually(holder)
         pod = next(pod["metadata"]["name"] for pod in release.operator_pods() if first.startswith(pod["metadata"]["name"]))
         release.namespace.run("delete", "pod", pod, "--force", "--grace-period=0")
+        # The deleted operator keeps reconciling until the kubelet has stopped it.
+        eventually(lambda: holder() not in (None, "", first), 90, what="another operator holds the Lease")
         topic.create(partitions=1)
-        topic.wait_ready(90)
-        assert holder() != first
+        topic.wait_ready()
     finally:
         release.scale_operator(1)
     eventually(lambda: len(release.operator_pods()) == 1)
@@ -141,7 +142,7 @@ def test_a_paused_cluster_is_left_alone(cluster):
     cluster.change(paused=True)
     try:
         cluster.change(podTemplate={"annotations": {"ottla-test/paused": "yes"}})
-        eventually(lambda: cluster.status()["observedGeneration"] == cluster.get()["metadata"]["generation"])
+        cluster.wait_observed()
         assert json.dumps(cluster.namespace.get("statefulset", cluster.name)["spec"], sort_keys=True) == before
     finally:
         cluster.change(paused=False, podTemplate={"annotations": {"ottla-test/paused": None}})

@@ -92,11 +92,16 @@ def test_a_hibernation_that_admission_refuses_keeps_the_brokers_in_service(clust
             assert cluster.condition("Ready")[0] == "True"
         finally:
             cluster.change(hibernate=False)
+            # A reconciliation of the earlier spec must not outlast the freeze.
+            cluster.wait_observed()
     cluster.wait_settled(3)
     assert cluster.uids() == before
 
 
-def test_a_cluster_without_room_to_grow_stays_ready_and_progressing(cluster):
+def test_a_cluster_without_room_to_grow_stays_ready_and_progressing(other_cluster):
+    """Kubernetes limits the rate of Events per object, which the StatefulSet of the shared cluster is close to."""
+    cluster = other_cluster.create(**other_cluster.spec)
+    cluster.wait_settled(3)
     with cluster.namespace.having(manifest("v1", "ResourceQuota", "pods", spec={"hard": {"pods": "1"}})):
         eventually(lambda: cluster.namespace.get("resourcequota", "pods")["status"]["hard"])
         cluster.change(replicas=4)

@@ -38,6 +38,10 @@ class Cluster:
     def condition(self, kind):
         return condition(self.get(), kind)
 
+    def wait_observed(self):
+        """Waits until the operator has reconciled the current spec."""
+        eventually(lambda: self.status()["observedGeneration"] == self.get()["metadata"]["generation"])
+
     def wait_stalled(self, reason, *words):
         """Waits for the condition Stalled with this reason and all these words in its message."""
         def stalled():
@@ -70,8 +74,8 @@ class Cluster:
     def is_settled(self, brokers):
         """True if exactly `brokers` pods exist, all are ready, and no operation is in progress."""
         item = self.get()
-        progressing = condition(item, "Progressing")[0]
-        return is_ready(item) and progressing == "False" and len(self.ready_pods()) == brokers == len(self.pods())
+        is_done = condition(item, "Progressing")[0] == "False" and item["status"]["readyBrokers"] == f"{brokers}/{brokers}"
+        return is_ready(item) and is_done and len(self.ready_pods()) == brokers == len(self.pods())
 
     def wait_settled(self, brokers=3, timeout=120):
         """Waits until the cluster matches its spec."""
