@@ -13,12 +13,14 @@ from pathlib import Path
 
 from harness import schema
 
-from . import acl_scenarios, clusters, group_scenarios, report, scenarios, tls_scenarios, transaction_scenarios
+from . import (acl_scenarios, clusters, group_scenarios, report, scenarios, tls_scenarios, transaction_scenarios,
+               transaction_throughput)
 
 SCENARIOS = {
     **scenarios.SCENARIOS,
     **group_scenarios.SCENARIOS,
     **transaction_scenarios.SCENARIOS,
+    **transaction_throughput.SCENARIOS,
     **tls_scenarios.SCENARIOS,
     **acl_scenarios.SCENARIOS,
 }
@@ -43,8 +45,7 @@ def arguments():
     parser.add_argument("--transaction-producers", type=int, nargs="+", default=[1000, 100], help="a run for each number")
     parser.add_argument("--transaction-warmup-seconds", type=float, default=45.0, help="of the first run; later ones take a tenth")
     parser.add_argument("--transaction-seconds", type=float, default=15.0, help="measured in each run")
-    parser.add_argument("--transaction-pairs", type=int, default=7, help="of a plain and a transactional slice of throughput")
-    parser.add_argument("--transaction-slice-seconds", type=int, default=3)
+    parser.add_argument("--transaction-turns", type=int, default=40, help="of one second for each kind of producer, at least 2")
     parser.add_argument("--transactional-ids", type=int, default=1_000_000, help="created before the restart")
     parser.add_argument("--tls-connections", type=int, default=5000)
     parser.add_argument("--idle-seconds", type=float, default=5.0)

@@ -1,8 +1,7 @@
-"""Scenarios of transactions: many producers that commit often, the throughput of one, and loading many ids."""
+"""Scenarios of transactions: many producers that commit often, and loading many ids."""
 
 import contextlib
 import functools
-import statistics
 import struct
 import time
 
@@ -10,7 +9,7 @@ from harness import schema
 from harness.waiting import eventually
 
 from . import clusters, proc, systems
-from .scenarios import PARTITIONS, make_topic, running
+from .scenarios import make_topic, running
 
 STATE_TOPIC, STATE_PARTITIONS = "__transaction_state", 50
 # The harness gives Kafka's topic one replica, even in a cluster.
@@ -19,7 +18,6 @@ REPLICATED = {"transaction.state.log.replication.factor": 3, "transaction.state.
 COMMIT_PARTITIONS = 12
 # librdkafka pauses fetching for a second whenever its queue is full.
 VERIFYING = ["isolation.level=read_committed", "queued.min.messages=10000000", "queued.max.messages.kbytes=2000000"]
-IDEMPOTENT = ["enable.idempotence=true", "linger.ms=5", "batch.size=1000000", "socket.nagle.disable=true", "log_level=3"]
 CONNECTIONS, PIPELINED, SAMPLED_IDS = 20, 500, 1000
 # COORDINATOR_LOAD_IN_PROGRESS, COORDINATOR_NOT_AVAILABLE and NOT_COORDINATOR mean that the coordinator is not ready.
 NOT_READY = (14, 15, 16)
@@ -74,47 +72,6 @@ def _commit_run(address, pids, producers, warmup, seconds):
         "steal_s": cost.steal,
         "client_cpu_s": measured["client_cpu_s"],
     }
-
-
-def throughput(system, options):
-    """Alternating slices of an idempotent producer without transactions and with transactions of one second."""
-    kinds = [("plain", IDEMPOTENT), ("transactional", [*IDEMPOTENT, "transactional.id=bench"])]
-    slices, most_bytes = {"plain": [], "transactional": []}, 0
-    with running(system, {"log.segment.delete.delay.ms": 0}) as broker:
-        # The first pair is the warm-up, which also shows how many pages a slice needs.
-        for pair in range(1 + options.transaction_pairs):
-            for kind, tuning in kinds[:: -1 if pair % 2 else 1]:
-                made = _slice(broker, f"{kind}-{pair}", tuning, options.transaction_slice_seconds, most_bytes)
-                most_bytes = max(most_bytes, made["bytes"])
-                if pair > 0:
-                    slices[kind].append(made)
-    shares = [one["mb_per_s"] / other["mb_per_s"] for one, other in zip(slices["transactional"], slices["plain"])]
-    return {
-        **{
-            f"txn_{kind}_{key}": statistics.median(made[key] for made in rows)
-            for kind, rows in slices.items()
-            for key in ("mb_per_s", "cpu_s_per_gb")
-        },
-        "txn_throughput_share": statistics.median(shares),
-        "txn_throughput_lowest_share": min(shares),
-        "txn_throughput_highest_share": max(shares),
-    }
-
-
-def _slice(broker, topic, tuning, seconds, expected_bytes):
-    """Deletes the topic afterwards, so that writeback of earlier slices does not slow down later ones."""
-    make_topic(broker, topic, PARTITIONS)
-    with systems.started("OTTLA_BENCH_LOAD", "sustain", broker.bootstrap, topic, PARTITIONS, 1000, seconds, *tuning) as client:
-        systems.next_report(client)
-        systems.back_pages(expected_bytes)
-        with proc.Cost(broker.pid) as cost:
-            client.stdin.write("\n")
-            made = systems.next_report(client)
-    assert made["failed"] == 0, made
-    with broker.wire(timeout=60) as wire:
-        assert wire.call("DeleteTopics", {"TopicNames": [topic], "TimeoutMs": 60_000}, 5)["Responses"][0]["ErrorCode"] == 0
-    eventually(lambda: not any(broker.data_dirs[0].glob(f"{topic}-*")), 120)
-    return {**made, "cpu_s_per_gb": cost.cpu / (made["bytes"] / 1e9)}
 
 
 def transaction_load(system, options):
@@ -176,5 +133,5 @@ def _create_ids(broker, names, timeout=900):
     return producer_ids
 
 
-SCENARIOS = {"transactions": transactions, "transaction-throughput": throughput, "transaction-load": transaction_load}
+SCENARIOS = {"transactions": transactions, "transaction-load": transaction_load}
 CLUSTER_SCENARIOS = {"cluster-transactions": cluster_transactions}

@@ -4,11 +4,11 @@
  *   load produce  BROKERS TOPIC PARTITIONS SIZE COUNT [key=value...]
  *   load consume  BROKERS TOPIC PARTITIONS COUNT      [key=value...]
  *   load latency  BROKERS TOPIC PARTITIONS SIZE RATE SECONDS [key=value...]
- *   load sustain  BROKERS TOPIC PARTITIONS SIZE SECONDS [key=value...]
+ *   load turns    BROKERS TOPIC PARTITIONS SIZE SECONDS [key=value...]
  *   load digest   BROKERS TOPIC PARTITIONS [key=value...]
  *
- * sustain connects, prints an additional line, waits for a line on standard input, and produces for SECONDS. With a
- * transactional.id it commits every second. digest reads to the end and sums the first 8 bytes of the values.
+ * turns produces for SECONDS and prints a line for each line on standard input. With a transactional.id, each turn is
+ * one transaction. digest reads to the end and sums the first 8 bytes of the values.
  *
  * key=value are librdkafka's settings; the additional keys=N gives each record one of N keys.
  * Payloads do not compress and are not copied.
@@ -29,6 +29,8 @@
 
 #define BATCH 1000
 #define PAYLOADS 4096
+/* Long enough to fill the queue of a producer. */
+#define FILL_SECONDS 0.1
 
 static void fail(const char *what, const char *why) {
     fprintf(stderr, "load: %s: %s\n", what, why);
@@ -161,31 +163,46 @@ static void check(const char *what, rd_kafka_error_t *error) {
     if (error) fail(what, rd_kafka_error_string(error));
 }
 
-/* Produces to each partition in turn until a deadline, in one transaction if the producer is transactional. */
-static void produce_until(Producer *producer, double deadline, int is_transactional) {
-    if (is_transactional) check("begin", rd_kafka_begin_transaction(producer->rk));
-    do {
-        for (int i = 0; i < producer->partitions; i++) enqueue(producer, BATCH);
-    } while (now() < deadline);
-    if (is_transactional) check("commit", rd_kafka_commit_transaction(producer->rk, -1));
+/* Produces to each partition in turn for some seconds. */
+static void produce_for(Producer *producer, double seconds) {
+    for (double deadline = now() + seconds; now() < deadline;) enqueue(producer, BATCH);
 }
 
-static int sustain(int argc, char **argv) {
-    if (argc < 7) fail("usage", "sustain BROKERS TOPIC PARTITIONS SIZE SECONDS");
+/* Returns the records per second of a whole transaction, including the drain of the queue and the commit. */
+static double transactional_turn(Producer *producer, double seconds) {
+    double begin = now();
+    check("begin", rd_kafka_begin_transaction(producer->rk));
+    produce_for(producer, seconds);
+    check("commit", rd_kafka_commit_transaction(producer->rk, -1));
+    return producer->sent / (now() - begin);
+}
+
+/* Returns the records per second while the queue is full, because a plain producer never has to drain it. */
+static double plain_turn(Producer *producer, double seconds) {
+    produce_for(producer, FILL_SECONDS);
+    long delivered = producer->sent - rd_kafka_outq_len(producer->rk);
+    double begin = now();
+    produce_for(producer, seconds);
+    double rate = (producer->sent - rd_kafka_outq_len(producer->rk) - delivered) / (now() - begin);
+    flush(producer);
+    return rate;
+}
+
+static int turns(int argc, char **argv) {
+    if (argc < 7) fail("usage", "turns BROKERS TOPIC PARTITIONS SIZE SECONDS");
     Producer producer = new_producer(argc, argv);
     size_t id_size = 0;
     rd_kafka_conf_get(rd_kafka_conf(producer.rk), "transactional.id", NULL, &id_size);
     int is_transactional = id_size > 1;
     if (is_transactional) check("init", rd_kafka_init_transactions(producer.rk, 120000));
-    /* The two kinds of producer take different times to get a producer id, which the measurement must exclude. */
-    produce_until(&producer, 0, is_transactional), flush(&producer);
-    printf("{\"warmup_messages\":%ld}\n", producer.sent), fflush(stdout);
-    if (getchar() == EOF) return 1;
-    producer.sent = 0;
-    double begin = now(), cpu = own_cpu();
-    for (int second = 1; second <= atoi(argv[6]); second++) produce_until(&producer, begin + second, is_transactional);
-    flush(&producer);
-    return finish(&producer, "sustain", begin, cpu);
+    while (getchar() != EOF) {
+        producer.sent = 0;
+        double rate = (is_transactional ? transactional_turn : plain_turn)(&producer, atof(argv[6]));
+        printf("{\"bytes\":%.0f,\"mb_per_s\":%.2f,\"failed\":%ld}\n", (double)producer.sent * producer.size,
+               rate * producer.size / 1e6, atomic_load(&failed));
+        fflush(stdout);
+    }
+    _exit(0);
 }
 
 /* Returns a queue that receives all partitions of a topic from the beginning. */
@@ -307,8 +324,8 @@ int main(int argc, char **argv) {
     if (argc > 1 && !strcmp(argv[1], "produce")) return produce(argc, argv);
     if (argc > 1 && !strcmp(argv[1], "consume")) return consume(argc, argv);
     if (argc > 1 && !strcmp(argv[1], "latency")) return latency(argc, argv);
-    if (argc > 1 && !strcmp(argv[1], "sustain")) return sustain(argc, argv);
+    if (argc > 1 && !strcmp(argv[1], "turns")) return turns(argc, argv);
     if (argc > 1 && !strcmp(argv[1], "digest")) return digest(argc, argv);
-    fprintf(stderr, "usage: load produce|consume|latency|sustain|digest ...\n");
+    fprintf(stderr, "usage: load produce|consume|latency|turns|digest ...\n");
     return 2;
 }
