@@ -106,6 +106,13 @@ async fn wait_for_replicas(admin: &Admin, in_sync: usize) -> PartitionDescriptio
     tokio::time::timeout(TIMEOUT, waiting).await.expect("the ISR reaches the expected size")
 }
 
+/// A full ISR is the usual signal that the next broker may stop, so the quorum must be complete by then.
+async fn wait_until_healthy(admin: &Admin) -> PartitionDescription {
+    let partition = wait_for_replicas(admin, 3).await;
+    assert_eq!(admin.describe_quorum().await.unwrap().voters.len(), 3);
+    partition
+}
+
 async fn create_topic(admin: &Admin) {
     let topic = NewTopic {
         name: TOPIC.to_owned(),
@@ -164,7 +171,7 @@ async fn acknowledged_records_survive_killed_leaders_and_a_lost_disk() {
     let producer = Producer::new(client.clone(), ProducerOptions::default()).await.unwrap();
     produce(&producer, 0, 100).await;
 
-    let first = wait_for_replicas(&admin, 3).await.leader;
+    let first = wait_until_healthy(&admin).await.leader;
     brokers.kill(first as usize);
     produce(&producer, 100, 200).await;
     let second = wait_for_replicas(&admin, 2).await.leader;
@@ -173,7 +180,7 @@ async fn acknowledged_records_survive_killed_leaders_and_a_lost_disk() {
     // The first leader returns with an empty disk and catches up before the second is killed.
     std::fs::remove_dir_all(brokers.data(first as usize)).unwrap();
     brokers.run(first as usize);
-    wait_for_replicas(&admin, 3).await;
+    wait_until_healthy(&admin).await;
     brokers.kill(second as usize);
     produce(&producer, 200, 300).await;
 

@@ -11,6 +11,8 @@ pub struct ControllerConfig {
     pub session_timeout_ms: u64,
     /// A broker whose connection broke is fenced after this long without a heartbeat.
     pub suspect_timeout_ms: u64,
+    /// The longest time that a starting broker stays fenced for the quorum to promote its voters.
+    pub promotion_timeout_ms: u64,
     /// `ottla.unclean.recovery.timeout.ms`: how long unclean recovery waits for the remaining replicas.
     pub unclean_recovery_timeout_ms: u64,
     /// The value of `num.partitions`.
@@ -43,6 +45,7 @@ impl ControllerConfig {
         Self {
             session_timeout_ms: 9_000,
             suspect_timeout_ms: 300,
+            promotion_timeout_ms: 5_000,
             unclean_recovery_timeout_ms: 5_000,
             default_partitions: 1,
             default_replication_factor: 1,

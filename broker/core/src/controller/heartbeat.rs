@@ -3,10 +3,12 @@
 use super::error::ApiError;
 use super::sessions::{Session, Shutdown};
 use super::sweep::{self, RemovalCause};
-use super::{Controller, ControllerResult, Draft, ReplicaLogInfo, Reply};
-use crate::metadata::BrokerImage;
+use super::{Controller, ControllerResult, Draft, ReplicaLogInfo, Reply, membership};
+use crate::fail_point;
 use crate::metadata::record::{BrokerChange, directory_bytes};
+use crate::metadata::{BrokerImage, NodeId};
 use ottla_types::{BrokerEpoch, BrokerId, DirectoryId, ErrorCode, TopicIdPartition};
+use std::collections::BTreeSet;
 
 /// Renews a broker's session and requests state changes (KIP-631).
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -79,6 +81,7 @@ impl Controller {
         }
         let is_caught_up = request.metadata_offset >= broker.epoch.0.max(0) as u64;
         let next = self.next_state(&draft, &broker, request, is_caught_up);
+        let next = self.await_voters(now_ms, &draft, &broker, next);
         self.transition(&mut draft, &broker, next);
         self.move_leaders_off_full_disks(&mut draft, id);
         self.recover_partitions(now_ms, &mut draft);
@@ -117,6 +120,39 @@ impl Controller {
             (true, false) => BrokerState::ControlledShutdown,
             (false, false) => BrokerState::Unfenced,
         }
+    }
+
+    /// Postpones unfencing until the quorum has its voters. Administrators take a ready broker and a full ISR
+    /// as the signal to stop the next broker, which a quorum of two voters would not survive.
+    fn await_voters(
+        &mut self,
+        now_ms: u64,
+        draft: &Draft,
+        broker: &BrokerImage,
+        next: BrokerState,
+    ) -> BrokerState {
+        fail_point!("unfence-before-promotion", return next);
+        let Some(session) = self.sessions.get_mut(broker.id) else { return next };
+        let since_ms = session.joining_since_ms.unwrap_or(now_ms);
+        let waits = broker.fenced
+            && next == BrokerState::Unfenced
+            && now_ms < since_ms + self.config.promotion_timeout_ms
+            && membership::has_pending_voters(&draft.image, broker.node());
+        session.joining_since_ms = waits.then_some(since_ms);
+        if waits { BrokerState::Fenced } else { next }
+    }
+
+    /// The live brokers that are fenced only because the quorum's voters are still changing.
+    #[must_use]
+    pub fn joining_nodes(&self, now_ms: u64) -> BTreeSet<NodeId> {
+        let is_alive = |session: &Session| {
+            session.suspect_since_ms.is_none() && now_ms < session.deadline_ms(&self.config)
+        };
+        let joining = self
+            .sessions
+            .iter()
+            .filter(|(_, session)| session.joining_since_ms.is_some() && is_alive(session));
+        joining.filter_map(|(id, _)| self.image.broker(id)).map(|broker| broker.node()).collect()
     }
 
     /// True once every active broker has applied the leader changes of this broker's controlled shutdown.

@@ -12,6 +12,8 @@ pub(super) struct Session {
     pub last_contact_ms: u64,
     /// When the broker's connection closed, unless a heartbeat has arrived since.
     pub suspect_since_ms: Option<u64>,
+    /// Since when the broker has been ready to be unfenced, while the quorum's voters are still changing.
+    pub joining_since_ms: Option<u64>,
     pub metadata_offset: u64,
     pub shutdown: Shutdown,
     /// When the broker first requested a permit for its own shutdown.
@@ -51,6 +53,7 @@ impl Sessions {
             epoch,
             last_contact_ms: now_ms,
             suspect_since_ms: None,
+            joining_since_ms: None,
             metadata_offset: 0,
             shutdown: Shutdown::None,
             stopping_since_ms: None,

@@ -1,7 +1,8 @@
 //! Adapts the metadata image to [`ClusterView`].
 
 use super::{BrokerView, ClusterView, PartitionView, PermitView};
-use crate::metadata::{Image, TopicImage};
+use crate::controller::membership;
+use crate::metadata::{Image, NodeId, TopicImage};
 use ottla_types::{BrokerId, TopicId};
 
 /// An image together with the topics' `min.insync.replicas`, which depend on the broker's own defaults too.
@@ -60,6 +61,17 @@ impl ClusterView for ImageView<'_> {
     }
 
     fn voters(&self) -> Vec<BrokerId> {
-        self.image.membership().voters.iter().map(|voter| voter.broker()).collect()
+        let owner =
+            |voter: &NodeId| self.image.broker(voter.broker()).filter(|broker| broker.node() == *voter);
+        self.image
+            .membership()
+            .voters
+            .iter()
+            .map(|voter| owner(voter).map_or(BrokerId::NONE, |broker| broker.id))
+            .collect()
+    }
+
+    fn lacks_voters(&self) -> bool {
+        membership::lacks_voters(self.image)
     }
 }

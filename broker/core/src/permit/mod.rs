@@ -83,8 +83,10 @@ pub trait ClusterView {
     fn partitions_of(&self, broker: BrokerId, each: &mut dyn FnMut(PartitionView<'_>) -> bool);
     /// Returns all outstanding permits.
     fn permits(&self) -> Vec<PermitView>;
-    /// The brokers that vote in the metadata quorum.
+    /// The broker of each voter of the metadata quorum, or [`BrokerId::NONE`] if its disk is no longer registered.
     fn voters(&self) -> Vec<BrokerId>;
+    /// True if a registered broker has yet to become a voter.
+    fn lacks_voters(&self) -> bool;
 }
 
 /// The action that the controller must take on a permit request.
@@ -213,8 +215,8 @@ fn blockers(
         !stopping.contains(&member) && view.broker(member).is_some_and(|broker| broker.is_active)
     };
     let voters = view.voters();
-    // A quorum of one or two voters tolerates no failure, so this check would block every restart.
-    if voters.len() > 2 && voters.contains(&broker) {
+    // A quorum that stays at one or two voters tolerates no failure, so this check would block every restart.
+    if (voters.len() > 2 || view.lacks_voters()) && voters.contains(&broker) {
         let remaining = voters.iter().filter(|&&voter| stays(voter)).count();
         if remaining <= voters.len() / 2 {
             reasons.add(Blocker::Quorum { remaining, voters: voters.len() }, policy.max_blockers);

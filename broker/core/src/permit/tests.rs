@@ -73,6 +73,10 @@ impl ClusterView for Cluster {
     fn voters(&self) -> Vec<BrokerId> {
         ids(&self.voters)
     }
+
+    fn lacks_voters(&self) -> bool {
+        false
+    }
 }
 
 fn granted(decision: &Verdict) -> bool {

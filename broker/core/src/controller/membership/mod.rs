@@ -8,6 +8,8 @@
 //! Invariants:
 //! - A node becomes a voter only after it has caught up as a learner.
 //! - If a replacement is available, it is promoted before the old voter is demoted.
+//! - A starting broker stays fenced while [`has_pending_voters`], so that a cluster whose brokers are all ready
+//!   survives the loss of one.
 
 use crate::metadata::record::Preference;
 use crate::metadata::{BrokerImage, Image, Membership, NodeId};
@@ -18,11 +20,17 @@ use std::collections::BTreeSet;
 /// The maximum lag, in entries, at which a learner can be promoted.
 const CAUGHT_UP_ENTRIES: u64 = 100;
 
-/// The next change of the quorum's membership, if one is due. `status` is the leader's.
+/// The next change of the quorum's membership, if one is due. `status` is the leader's, and `joining` are the
+/// [nodes that wait to be unfenced](super::Controller::joining_nodes).
 #[must_use]
-pub fn plan(image: &Image, membership: &Membership, status: &QuorumStatus) -> Option<MembershipChange> {
+pub fn plan(
+    image: &Image,
+    membership: &Membership,
+    status: &QuorumStatus,
+    joining: &BTreeSet<NodeId>,
+) -> Option<MembershipChange> {
     let leader = status.leader?;
-    let nodes = Nodes::of(image);
+    let nodes = Nodes::of(image, joining);
     let voters = &membership.voters;
     if let Some(new) = nodes.registered.iter().find(|node| !membership.contains(**node)) {
         return Some(MembershipChange::AddLearner(*new));
@@ -30,9 +38,9 @@ pub fn plan(image: &Image, membership: &Membership, status: &QuorumStatus) -> Op
     if let Some(removed) = membership.learners.iter().find(|node| !nodes.registered.contains(*node)) {
         return Some(MembershipChange::Remove(*removed));
     }
-    let staying = voters.iter().filter(|node| nodes.may_vote(**node)).count();
+    let staying = nodes.staying_voters(membership);
     let candidate = nodes.candidate(membership, status);
-    let wanted = voters_for(nodes.registered.len() - nodes.leaving.len());
+    let wanted = nodes.target_voters();
     if let Some(candidate) = candidate.filter(|_| staying < wanted) {
         return Some(MembershipChange::AddVoter(candidate));
     }
@@ -63,10 +71,27 @@ pub fn plan(image: &Image, membership: &Membership, status: &QuorumStatus) -> Op
     (replaces_dead || is_wanted_more).then_some(MembershipChange::AddVoter(candidate))
 }
 
+/// True if [`plan`] would fill a vacancy with `joining` or an unfenced broker, or has yet to remove the vote of
+/// the disk that `joining` has replaced.
+pub(super) fn has_pending_voters(image: &Image, joining: NodeId) -> bool {
+    let (nodes, membership) = (Nodes::of(image, &[joining].into()), image.membership());
+    let has_vacancy = nodes.staying_voters(membership) < nodes.target_voters();
+    let is_replaced = |voter: &NodeId| voter.broker() == joining.broker() && *voter != joining;
+    (has_vacancy && !nodes.active.is_subset(&membership.voters)) || membership.voters.iter().any(is_replaced)
+}
+
+/// True if the quorum has fewer voters than it will have once all registered brokers are running.
+#[must_use]
+pub fn lacks_voters(image: &Image) -> bool {
+    let nodes = Nodes::of(image, &BTreeSet::new());
+    let eligible = nodes.registered.iter().filter(|node| nodes.may_vote(**node)).count();
+    image.membership().voters.len() < nodes.target_voters().min(eligible)
+}
+
 /// The nodes of the registered brokers, classified by their eligibility to vote.
 struct Nodes {
     registered: BTreeSet<NodeId>,
-    /// Unfenced nodes that may vote.
+    /// Unfenced and joining nodes that may vote.
     active: BTreeSet<NodeId>,
     /// Cordoned nodes without replicas.
     leaving: BTreeSet<NodeId>,
@@ -75,7 +100,7 @@ struct Nodes {
 }
 
 impl Nodes {
-    fn of(image: &Image) -> Self {
+    fn of(image: &Image, joining: &BTreeSet<NodeId>) -> Self {
         let matching = |is: &dyn Fn(&BrokerImage) -> bool| -> BTreeSet<NodeId> {
             let brokers = image.brokers().values().filter(|broker| is(broker));
             brokers.map(|broker| broker.node()).collect()
@@ -85,7 +110,7 @@ impl Nodes {
             leaving.clear();
         }
         let barred = matching(&|broker| broker.preference == Preference::Barred);
-        let mut active = matching(&|broker| !broker.fenced);
+        let mut active = matching(&|broker| !broker.fenced || joining.contains(&broker.node()));
         active.retain(|node| !leaving.contains(node) && !barred.contains(node));
         let wanted = matching(&|broker| broker.preference == Preference::Wanted);
         Self { registered: matching(&|_| true), active, leaving, barred, wanted }
@@ -97,6 +122,14 @@ impl Nodes {
 
     fn may_vote(&self, node: NodeId) -> bool {
         self.registered.contains(&node) && !self.is_excluded(node)
+    }
+
+    fn staying_voters(&self, membership: &Membership) -> usize {
+        membership.voters.iter().filter(|node| self.may_vote(**node)).count()
+    }
+
+    fn target_voters(&self) -> usize {
+        voters_for(self.registered.len() - self.leaving.len())
     }
 
     /// The next learner to promote, preferring those with [`Preference::Wanted`].
@@ -118,7 +151,7 @@ impl Nodes {
 /// The voter to transfer leadership to, if the current leader should stop voting.
 #[must_use]
 pub fn successor(image: &Image, status: &QuorumStatus) -> Option<NodeId> {
-    let nodes = Nodes::of(image);
+    let nodes = Nodes::of(image, &BTreeSet::new());
     let leader = status.leader.filter(|leader| nodes.is_excluded(*leader))?;
     let others = status.members.iter().filter(|member| member.is_voter && member.node != leader);
     let candidates = others.filter(|member| nodes.may_vote(member.node) && is_caught_up(member, status));

@@ -97,7 +97,7 @@ impl Model {
     }
 
     fn plan(&self) -> Option<MembershipChange> {
-        plan(&self.image, &self.membership, &self.status())
+        plan(&self.image, &self.membership, &self.status(), &BTreeSet::new())
     }
 
     /// Applies planned changes until none remains. Returns the broker ids of voters and learners.
@@ -165,6 +165,20 @@ fn a_node_that_is_behind_does_not_vote_yet() {
     assert_eq!(model.settle(), (vec![0, 1], vec![2]));
     model.behind.clear();
     assert_eq!(model.settle(), (vec![0, 1, 2], vec![]));
+}
+
+#[test]
+fn a_fenced_learner_is_promoted_only_if_it_is_joining() {
+    let mut model = Model::new();
+    model.register(1, 0);
+    let fenced = model.register(2, 0);
+    model.fence(2);
+    assert_eq!(model.settle(), (vec![0, 1], vec![2]));
+    let mut status = model.status();
+    status.members.iter_mut().for_each(|member| member.is_recently_active = true);
+    let plan_with = |joining: BTreeSet<NodeId>| plan(&model.image, &model.membership, &status, &joining);
+    assert_eq!(plan_with(BTreeSet::new()), None);
+    assert_eq!(plan_with([fenced].into()), Some(MembershipChange::AddVoter(fenced)));
 }
 
 #[test]
@@ -270,7 +284,7 @@ fn an_unregistered_voter_is_removed_only_if_a_majority_remains() {
         for member in &mut status.members {
             member.is_recently_active = ids.contains(&member.node.broker().0);
         }
-        plan(&model.image, &model.membership, &status)
+        plan(&model.image, &model.membership, &status, &BTreeSet::new())
     };
     assert_eq!(plan_with_active(&[0, 2]), None);
     let removed = model.membership.voters.iter().find(|node| node.broker() == BrokerId(2)).copied();

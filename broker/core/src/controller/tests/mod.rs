@@ -25,6 +25,11 @@ mod voting;
 
 const CLUSTER: &str = "MkU3OEVBNTcwNTJENDM2Qk";
 
+/// No quorum promotes voters in these tests, so brokers do not wait for it.
+fn config(seed: u64) -> ControllerConfig {
+    ControllerConfig { promotion_timeout_ms: 0, ..ControllerConfig::new(seed) }
+}
+
 /// A controller with brokers 1 to `brokers`, all of them active.
 fn cluster(brokers: i32) -> Controller {
     let mut image = Image::default();
@@ -32,7 +37,7 @@ fn cluster(brokers: i32) -> Controller {
     let level = record::FeatureLevel { name: feature::METADATA_VERSION.into(), level: 1 };
     image.replay(&level.into()).unwrap();
     image.set_offset(2);
-    let mut controller = Controller::new(image, 0, ControllerConfig::new(7));
+    let mut controller = Controller::new(image, 0, config(7));
     for id in 1..=brokers {
         start(&mut controller, 0, id);
     }

@@ -38,7 +38,7 @@ fn a_second_broker_is_refused_until_the_first_is_back_in_every_isr() {
 fn a_controller_failover_restarts_the_permit_lifetime() {
     let mut controller = busy_cluster(3);
     ask(&mut controller, 1_000, 1);
-    let mut next = Controller::new(controller.image().clone(), 50_000, ControllerConfig::new(8));
+    let mut next = Controller::new(controller.image().clone(), 50_000, config(8));
     for now in [50_000, 55_000, 62_000, 68_000, 74_000, 80_000, 86_000, 92_000, 98_000, 104_000, 109_000] {
         for id in 1..=3 {
             next.handle(now, Request::BrokerHeartbeat(heartbeat(&next, id)));

@@ -11,7 +11,7 @@ fn after_outage(isr: &[i32], config: (&str, &str)) -> (Controller, TopicIdPartit
     let mut controller = cluster(3);
     let key = create(&mut controller, "t", &[&[1, 2, 3]], &[config])[0];
     isr::shrink(&mut controller, key, 1, isr);
-    (Controller::new(controller.image().clone(), 0, ControllerConfig::new(8)), key)
+    (Controller::new(controller.image().clone(), 0, super::config(8)), key)
 }
 
 const MIN_2: (&str, &str) = ("min.insync.replicas", "2");

@@ -241,19 +241,16 @@ impl Running {
 
     /// Proposes the next change that aligns the quorum's members with the registered brokers.
     fn plan_membership(&mut self) {
-        if !std::mem::take(&mut self.plan_due) || self.controller.is_none() || !self.node.quorum.can_propose()
-        {
-            return;
-        }
+        let is_due = std::mem::take(&mut self.plan_due) && self.node.quorum.can_propose();
+        let Some(controller) = self.controller.as_ref().filter(|_| is_due) else { return };
         let members = self.node.quorum.membership();
         let status = self.node.quorum.status();
         if let Some(successor) = membership::successor(&self.node.image, &status) {
             tracing::info!("metadata quorum: handing leadership to broker {}", successor.broker());
             return self.node.quorum.transfer_leader(successor);
         }
-        let Some(change) = membership::plan(&self.node.image, &members, &status) else {
-            return;
-        };
+        let joining = controller.joining_nodes(self.node.clock.now_ms());
+        let Some(change) = membership::plan(&self.node.image, &members, &status, &joining) else { return };
         // A rejected proposal is planned again at the next tick.
         if self.node.quorum.propose_membership(change).is_ok() {
             let (what, node) = match change {
