@@ -28,6 +28,7 @@ pub const BUGS: &[(&str, Profile)] = &[
     ("permit-twice", Restarts),
     ("permit-ignores-min-isr", Restarts),
     ("act-on-old-metadata", Network),
+    ("unfence-before-promotion", Disks),
     ("vote-before-flush", Power),
     ("skip-metadata-sync", Power),
     ("respond-before-metadata-commit", Controller),

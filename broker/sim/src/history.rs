@@ -6,7 +6,7 @@ use crate::invariants::transactions::isolation::PartitionTransactions;
 use crate::records::{Record, RecordId};
 use ottla_core::metadata::{Image, StaticSettings};
 use ottla_storage::LogHandle;
-use ottla_types::{BrokerId, LeaderEpoch, Offset, PartitionEpoch, TopicIdPartition};
+use ottla_types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch, TopicIdPartition};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,6 +21,8 @@ pub struct History {
     pub images: BTreeMap<u64, Image>,
     /// The leader of the metadata quorum in each term.
     pub controllers: BTreeMap<u64, BrokerId>,
+    /// Since when each registration has been fenced.
+    pub fenced_since_ms: BTreeMap<BrokerEpoch, u64>,
     pub partitions: BTreeMap<TopicIdPartition, PartitionHistory>,
     /// The state of each broker's running process.
     pub brokers: BTreeMap<BrokerId, BrokerState>,

@@ -1,6 +1,8 @@
 //! The metadata is the same on all brokers, and every change to a partition is a valid one.
 
 use crate::history::History;
+use crate::system::now_ms;
+use ottla_core::controller::ControllerConfig;
 use ottla_core::metadata::NodeId;
 use ottla_core::metadata::{Image, PartitionImage};
 use ottla_core::quorum::Leadership;
@@ -16,6 +18,31 @@ pub fn topic_ids_are_new(history: &History, after: &Image) {
     for topic in after.topics().values().filter(|topic| history.image.topic(topic.id).is_none()) {
         let is_reused = history.images.range(..after.offset()).any(|(_, old)| old.topic(topic.id).is_some());
         assert!(!is_reused, "{} has the id of a deleted topic", topic.name);
+    }
+}
+
+/// When the last of three or more brokers is unfenced, the quorum survives the loss of any of them. The
+/// controller gives up on that only after its promotion timeout.
+pub fn ready_brokers_have_a_full_quorum(history: &mut History, image: &Image) {
+    let (brokers, voters) = (image.brokers(), &image.membership().voters);
+    let are_all_ready =
+        brokers.len() >= 3 && brokers.values().all(|broker| !broker.fenced && !broker.cordoned);
+    // A leader that was unregistered by force keeps running and voting.
+    let applies = are_all_ready && voters.iter().all(|voter| brokers.contains_key(&voter.broker()));
+    for broker in brokers.values() {
+        if broker.fenced {
+            history.fenced_since_ms.entry(broker.epoch).or_insert_with(now_ms);
+        } else if let Some(since_ms) = history.fenced_since_ms.remove(&broker.epoch) {
+            // The controller's clock may run fast.
+            let has_timed_out =
+                now_ms() - since_ms >= ControllerConfig::new(0).promotion_timeout_ms * 99 / 100;
+            let running = brokers.values().filter(|other| voters.contains(&other.node())).count();
+            assert!(
+                !applies || has_timed_out || 2 * running > voters.len() + 2,
+                "broker {} is unfenced, but the quorum cannot lose a voter: {voters:?}",
+                broker.id
+            );
+        }
     }
 }
 

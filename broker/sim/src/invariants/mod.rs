@@ -72,6 +72,7 @@ fn observe_image(history: &mut History, profile: Profile, image: &Image) {
         metadata::topic_ids_are_new(history, image);
         let before = std::mem::replace(&mut history.image, image.clone());
         metadata::changes_are_valid(&before, image);
+        metadata::ready_brokers_have_a_full_quorum(history, image);
         permits::check(&before, image);
         availability::check(profile, &before, image);
         history.partitions.keys().for_each(|id| copies::electable_replicas_are_complete(history, *id));
