@@ -2,39 +2,65 @@
 
 use super::*;
 
-pub(super) fn resident_bytes() -> usize {
+fn resident_bytes() -> usize {
     let statm = std::fs::read_to_string("/proc/self/statm").unwrap();
     statm.split(' ').nth(1).unwrap().parse::<usize>().unwrap() * 4096
+}
+
+/// Repeats the calling test in a process of its own and returns true, unless this already is that process.
+fn has_run_in_own_process() -> bool {
+    const MARKER: &str = "TEST_HAS_OWN_PROCESS";
+    if std::env::var_os(MARKER).is_some() {
+        return false;
+    }
+    let mut command = std::process::Command::new(std::env::current_exe().unwrap());
+    let output =
+        command.args(["--exact", std::thread::current().name().unwrap()]).env(MARKER, "1").output().unwrap();
+    let report = String::from_utf8_lossy(&output.stdout);
+    assert!(report.contains("ok. 1 passed"), "{report}");
+    true
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_idle_connection_costs_a_few_kilobytes_even_after_large_requests() {
     const CONNECTIONS: usize = 400;
-    let fixture = Fixture::start(NetConfig::default());
-    let before = resident_bytes();
-    let mut clients: Vec<_> = (0..CONNECTIONS).map(|_| fixture.connect()).collect();
-    let body = pattern(30_000);
-    for client in &mut clients {
-        client.request(1, &body);
-        client.response();
+    // The memory of concurrent tests would count as well.
+    if has_run_in_own_process() {
+        return;
     }
+    let fixture = Fixture::start(NetConfig::default());
+    let body = pattern(30_000);
+    let open_and_use = |count: usize| {
+        let mut clients: Vec<_> = (0..count).map(|_| fixture.connect()).collect();
+        for client in &mut clients {
+            client.request(1, &body);
+            client.response();
+        }
+        clients
+    };
+    // The first round pays for what the process needs once, such as its code and its threads.
+    let first = open_and_use(50);
+    let before = resident_bytes();
+    let second = open_and_use(CONNECTIONS);
     let each = resident_bytes().saturating_sub(before) / CONNECTIONS;
-    // Other tests of this process may run at the same time, hence the generous bound.
     assert!(each < 12_000, "{each} bytes for each connection");
-    assert_eq!(fixture.server.open_connections(), CONNECTIONS);
+    assert_eq!(fixture.server.open_connections(), first.len() + second.len());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_idle_connection_is_closed_after_its_time_and_a_busy_one_is_not() {
-    let config = NetConfig { idle_timeout: Some(Duration::from_millis(300)), ..NetConfig::default() };
+    let config = NetConfig { idle_timeout: Some(Duration::from_secs(2)), ..NetConfig::default() };
     let fixture = Fixture::start(config);
-    let mut idle = fixture.connect();
+    // The busy connection is the older one, so its age alone would close it first.
     let mut busy = fixture.connect();
-    for id in 0..20 {
-        busy.request(id, b"x");
+    let mut idle = fixture.connect();
+    eventually(|| {
+        let has_closed = !fixture.recorder.closed.lock().is_empty();
+        busy.request(1, b"x");
         busy.response();
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+        has_closed
+    })
+    .await;
     assert!(idle.is_closed());
     assert_eq!(*fixture.recorder.closed.lock(), [CloseReason::Idle]);
 }
