@@ -14,12 +14,13 @@ use bytes::Bytes;
 use clap::Args;
 use ledger::Ledger;
 use ottla_client::{
-    Acks, Admin, Client, ClientError, Delivered, Isolation, NewTopic, OffsetSpec, OutgoingRecord, Producer,
-    ProducerOptions,
+    Acks, Admin, Client, ClientError, Delivered, Isolation, NewTopic, OffsetSpec, OutgoingRecord,
+    PartitionDescription, Producer, ProducerOptions,
 };
 use ottla_server::process::signals::StopSignals;
 use ottla_types::{ErrorCode, random_uuid};
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::io::Write;
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
@@ -121,7 +122,9 @@ async fn try_start(args: &SoakArgs) -> anyhow::Result<(Client, Vec<i32>, Produce
     let admin = Admin::new(client.clone());
     let partitions = prepare_topic(args, &admin).await?;
     // Each broker learns of a new user and its ACLs on its own, and a producer does not retry their errors.
-    for &partition in &partitions {
+    let one_per_leader: BTreeMap<_, _> =
+        partitions.iter().map(|partition| (partition.leader, partition.index)).collect();
+    for partition in one_per_leader.into_values() {
         match admin.offset(&args.topic, partition, OffsetSpec::Earliest, Isolation::ReadUncommitted).await {
             Err(error) if !error.is_retriable() => return Err(error.into()),
             _ => {}
@@ -136,11 +139,11 @@ async fn try_start(args: &SoakArgs) -> anyhow::Result<(Client, Vec<i32>, Produce
         ..ProducerOptions::default()
     };
     let producer = Producer::new(client.clone(), options).await?;
-    Ok((client, partitions, producer))
+    Ok((client, partitions.iter().map(|partition| partition.index).collect(), producer))
 }
 
 /// Creates the topic if requested, and returns its partitions once they all have a leader.
-async fn prepare_topic(args: &SoakArgs, admin: &Admin) -> anyhow::Result<Vec<i32>> {
+async fn prepare_topic(args: &SoakArgs, admin: &Admin) -> anyhow::Result<Vec<PartitionDescription>> {
     if args.partitions.is_some() || args.replication_factor.is_some() {
         let topic = NewTopic {
             name: args.topic.clone(),
@@ -160,7 +163,7 @@ async fn prepare_topic(args: &SoakArgs, admin: &Admin) -> anyhow::Result<Vec<i32
         let described = admin.describe_topics(std::slice::from_ref(&args.topic)).await?;
         match described.into_iter().next() {
             Some((_, Ok(topic))) if topic.partitions.iter().all(|partition| partition.leader >= 0) => {
-                return Ok(topic.partitions.iter().map(|partition| partition.index).collect());
+                return Ok(topic.partitions);
             }
             Some((name, Err(error))) if args.partitions.is_none() || Instant::now() >= deadline => {
                 bail!("{name}: {error}");
