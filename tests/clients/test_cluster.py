@@ -134,18 +134,21 @@ def test_a_suspended_leader_is_replaced_and_rejoins(cluster):
     victim = cluster.brokers[cluster.leader("t", 0)]
     victim.signal(signal.SIGSTOP)
     try:
-        eventually(lambda: _leader_without(cluster, victim), 60)
+        other = next(item for item in cluster.brokers.values() if item is not victim)
+        eventually(lambda: all(row["LeaderId"] not in (victim.node_id, -1) for row in _partitions_at(other)), 60)
+        epoch = _partitions_at(other)[0]["LeaderEpoch"]
         more(ledger, 200)
     finally:
         victim.signal(signal.SIGCONT)
+    # Until it has caught up with the metadata, the victim reports full ISRs and itself as their leader.
+    eventually(lambda: _partitions_at(victim)[0]["LeaderEpoch"] >= epoch, 60)
     finish(cluster, ledger)
 
 
-def _leader_without(cluster, victim):
-    other = next(item for item in cluster.brokers.values() if item is not victim)
-    with other.wire(timeout=5) as wire:
-        row = wire.call("Metadata", Topics=[{"Name": "t"}])["Topics"][0]["Partitions"]
-        return all(item["LeaderId"] not in (victim.node_id, -1) for item in row)
+def _partitions_at(broker):
+    with broker.wire(timeout=5) as wire:
+        rows = wire.call("Metadata", Topics=[{"Name": "t"}])["Topics"][0]["Partitions"]
+        return sorted(rows, key=lambda row: row["PartitionIndex"])
 
 
 def test_a_wiped_disk_is_replicated_again(cluster):

@@ -132,7 +132,7 @@ def test_shutdown_waits_for_a_restart_permit(cluster):
     first.signal(signal.SIGTERM)
     eventually(lambda: "may not stop yet" in first.output(400), 30)
     assert first.is_running
-    assert error_name(_produce_somewhere(cluster)) == "NONE"
+    eventually(lambda: error_name(_produce_somewhere(cluster)) == "NONE", 10)
     cluster.brokers[3].restart()
     assert first.process.wait(60) == 0
     assert "permit to stop" in first.output(400)

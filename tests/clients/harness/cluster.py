@@ -96,11 +96,15 @@ class Cluster:
             return {item["ReplicaId"] for item in answer["Topics"][0]["Partitions"][0]["CurrentVoters"]}
 
     def create(self, topic, partitions=1, replication_factor=3, configs=None, **fields):
-        """Creates a topic and waits for leaders and full ISRs."""
+        """Creates a topic, and waits for leaders, for full ISRs and until the brokers know it."""
         with self.anyone() as wire:
             answer = create_topic(wire, topic, partitions, configs, replication_factor, **fields)
             assert answer["ErrorCode"] == 0, answer
         eventually(lambda: self.is_whole(topic), 60)
+        for item in self.brokers.values():
+            # A broker that the test has cut off from the controller never learns of the topic.
+            with contextlib.suppress(AssertionError):
+                eventually(lambda: not item.is_running or _knows(item, topic), 5, pause=0.01)
 
     def partitions(self, topic):
         """Index -> the partition as Metadata shows it."""
@@ -137,3 +141,8 @@ class Cluster:
                     return
             time.sleep(0.1)
         raise AssertionError(f"broker {number} is still counted on")
+
+
+def _knows(broker, topic):
+    with broker.wire(timeout=5) as wire:
+        return wire.call("Metadata", Topics=[{"Name": topic}], AllowAutoTopicCreation=False)["Topics"][0]["ErrorCode"] == 0
