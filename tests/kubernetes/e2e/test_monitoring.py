@@ -148,17 +148,18 @@ def trouble(cluster, name):
 
 
 def test_alerts_are_evaluated_and_every_dashboard_query_returns_data(prometheus, cluster, name):
-    def healthy():
-        all_rules = rules(prometheus)
-        assert len(all_rules) == Path(CHART / "files" / "rules.yaml").read_text().count("- alert:")
-        assert [rule["name"] for rule in all_rules if rule["health"] != "ok"] == []
-        assert [rule["name"] for rule in all_rules if rule["state"] == "firing"] == []
+    all_rules = rules(prometheus)
+    assert len(all_rules) == Path(CHART / "files" / "rules.yaml").read_text().count("- alert:")
+    assert [rule["name"] for rule in all_rules if rule["health"] != "ok"] == []
+    assert [rule["name"] for rule in all_rules if rule["state"] == "firing"] == []
+
+    def complete():
         # An alert whose series is missing could never fire.
         assert empty(prometheus, cluster, lambda query: not any(it.search(query) for it in (RARE, SECURE_ONLY, LATE_ONLY))) == []
         return True
 
     # A scrape times out after a second, and the series of its target are then stale until the next one.
-    eventually(healthy, 30, pause=1, what="every query returns data")
+    eventually(complete, 30, pause=1, what="every query returns data")
     with trouble(cluster, name):
         def seen():
             assert "MESSAGE_TOO_LARGE" in refusal(cluster, name)
