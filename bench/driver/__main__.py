@@ -50,7 +50,10 @@ def arguments():
     parser.add_argument("--tls-connections", type=int, default=5000)
     parser.add_argument("--idle-seconds", type=float, default=5.0)
     parser.add_argument("--kafka-everywhere", action="store_true", help="also the scenarios that are ours alone")
-    return parser.parse_args()
+    options = parser.parse_args()
+    if options.transaction_turns < 2:
+        parser.error("--transaction-turns must be at least 2, for a standard error")
+    return options
 
 
 def plan(options):
