@@ -277,15 +277,18 @@ fn record_addresses(peers: &Peers, me: BrokerId, address: &str, response: &Hands
     peers.addresses().record(response.node, address);
 }
 
-/// Refreshes the peers' addresses from the seeds whenever no quorum leader is known. After a restart of the
-/// whole cluster, every broker may have a new address.
+/// Refreshes the peers' addresses from the seeds whenever the quorum leader or its address is unknown. After a
+/// restart of the whole cluster, every broker may have a new address. A broker whose log ends with the leader's
+/// unregistration needs the address to acknowledge that entry, or it never receives the next registration.
 pub async fn probe_seeds(seeds: Seeds, peers: Arc<Peers>, metadata: Arc<Metadata>) {
     if seeds.is_empty() {
         return;
     }
     let request = Handshake::new(peers.broker_id(), peers.cluster_id());
     loop {
-        if metadata.controller().node.is_none() {
+        let has_address =
+            |leader: BrokerId| leader == request.from || peers.addresses().address(leader).is_some();
+        if !metadata.controller().node.is_some_and(|leader| has_address(leader.broker())) {
             for (address, response) in
                 handshake::all(&peers, &seeds.addresses().await, &request, PROBE_INTERVAL).await
             {
