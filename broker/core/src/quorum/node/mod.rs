@@ -120,6 +120,12 @@ impl Quorum {
         self.raft.store().membership()
     }
 
+    /// True if this leader has proposed a configuration change and has not applied it yet.
+    #[must_use]
+    pub fn is_changing_membership(&self) -> bool {
+        self.raft.raft.has_pending_conf()
+    }
+
     /// True if this node leads and has applied its whole log. A controller that started earlier would decide
     /// on an image that lacks some of the log's records.
     #[must_use]
@@ -225,7 +231,7 @@ impl Quorum {
     /// [`super::Payload::Membership`].
     pub fn propose_membership(&mut self, change: MembershipChange) -> Result<u64, ProposeError> {
         self.check_leader()?;
-        if self.raft.raft.has_pending_conf() {
+        if self.is_changing_membership() {
             return Err(ProposeError::Busy);
         }
         let (change_type, node) = match change {

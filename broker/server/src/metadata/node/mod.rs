@@ -263,7 +263,10 @@ impl Running {
     }
 
     fn submit(&mut self, request: Request, to: oneshot::Sender<Result<Reply, ErrorCode>>) {
-        if !self.node.quorum.can_propose() {
+        // A permit would be checked against the old voters, but take effect with the new ones. Callers retry.
+        let is_premature =
+            matches!(request, Request::AskPermit(_)) && self.node.quorum.is_changing_membership();
+        if is_premature || !self.node.quorum.can_propose() {
             let _ = to.send(Err(ErrorCode::NotController));
             return;
         }
