@@ -16,6 +16,10 @@ class Story:
         self.events.append({"t": next(self.times) / 10, "client": client, "op": op, **fields})
         return self
 
+    def wait(self, seconds):
+        self.times = itertools.count(next(self.times) + 10 * seconds)
+        return self
+
     def open(self, sender="a.1", idempotent=True):
         return self.tell("a", "open", sender=sender, idempotent=idempotent)
 

@@ -102,6 +102,21 @@ def test_a_commit_of_unknown_outcome_may_arrive_late(story):
     assert not story.anomalies()
 
 
+def test_the_first_request_of_a_slow_commit_may_arrive_late(story):
+    story.began(2).wait(4).ended(2).commit(3).offsets({"0": 2})
+    assert not story.anomalies()
+
+
+def test_a_slow_commit_explains_only_its_own_offset(story):
+    story.commit(1).began(2).wait(4).ended(2).commit(3).offsets({"0": 1})
+    assert story.anomalies() == {"commit went back"}
+
+
+def test_a_slow_commit_that_was_refused_explains_nothing(story):
+    story.began(2).wait(4).ended(2, outcome="commit-refused").commit(3).offsets({"0": 2})
+    assert story.anomalies() == {"commit went back"}
+
+
 def test_a_commit_that_was_never_answered_may_arrive_late(story):
     story.began(2).commit(3).offsets({"0": 2})
     assert not story.anomalies()

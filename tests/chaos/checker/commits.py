@@ -6,6 +6,9 @@ from dataclasses import dataclass
 from itertools import takewhile
 from math import inf
 
+# A commit that took longer may have been resent by its client library, as it does after a change of the coordinator.
+RETRY_SECONDS = 1.0
+
 
 @dataclass
 class Attempt:
@@ -15,6 +18,12 @@ class Attempt:
     offset: int
     began: float
     ended: float = inf
+
+    def may_be_stored(self, since, until):
+        """The first request of a resent commit may arrive at any later time: TCP retransmits it even after the client
+        has closed the connection, and a coordinator accepts it as long as the generation is the same."""
+        may_arrive_again = self.ended - self.began > RETRY_SECONDS
+        return self.began < until and (self.ended >= since or may_arrive_again)
 
 
 def offsets_of(event):
@@ -65,4 +74,4 @@ class Commits:
 
     def maybe(self, key, offset, since, until):
         """Whether a commit of exactly this offset may have been stored in this time."""
-        return any(one.offset == offset and one.began < until and one.ended >= since for one in self.attempts[key])
+        return any(one.offset == offset and one.may_be_stored(since, until) for one in self.attempts[key])
