@@ -1,10 +1,11 @@
 """Polls the committed offsets and the assignments of groups, as an administrator would."""
 
+import random
 import struct
 import threading
 import time
 
-from world.groups import connect_to_coordinator, fetch_offsets
+from world.groups import connect_to_coordinator, fetch_offsets, find_coordinator
 
 CLASSIC, CONSUMER = ("rd", "java-classic"), ("java-consumer",)
 
@@ -28,12 +29,16 @@ class Observing(threading.Thread):
                     self.job.journal.note(self.name, "trouble", e=repr(error))
 
     def _look(self, address, group):
+        # A coordinator that does not know that it was replaced returns old offsets, which is a known limit. The
+        # observation therefore begins before the lookup, and no broker is taken at its word about itself.
+        since = time.time()
+        if find_coordinator(address, group) == address:
+            address = random.choice([other for other in self.addresses if other != address] or [address])
         with connect_to_coordinator(address, group) as wire:
-            self._offsets(wire, group)
+            self._offsets(wire, group, since)
             self._owners(wire, group)
 
-    def _offsets(self, wire, group):
-        since = time.time()
+    def _offsets(self, wire, group, since):
         at = fetch_offsets(wire, group)
         if None not in at.values():
             self.job.journal.note(self.name, "offsets", group=group, since=since, at=at)

@@ -5,12 +5,17 @@ from . import tls
 TIMEOUT = 5
 
 
-def connect_to_coordinator(address, group):
-    """Connects to the coordinator that the broker at `address` names."""
+def find_coordinator(address, group):
+    """The address of the coordinator that the broker at `address` names."""
     with tls.connect(address, timeout=TIMEOUT) as wire:
         found = wire.call("FindCoordinator", {"CoordinatorKeys": [group]}, 6)["Coordinators"][0]
-        assert found["ErrorCode"] == 0, found
-    return tls.connect(f"{found['Host']}:{found['Port']}", timeout=TIMEOUT)
+    assert found["ErrorCode"] == 0, found
+    return f"{found['Host']}:{found['Port']}"
+
+
+def connect_to_coordinator(address, group):
+    """Connects to the coordinator that the broker at `address` names."""
+    return tls.connect(find_coordinator(address, group), timeout=TIMEOUT)
 
 
 def fetch_offsets(wire, group, topics=None, require_stable=True):
