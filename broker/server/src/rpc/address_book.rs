@@ -1,12 +1,13 @@
 //! The inter-broker addresses of the other brokers.
 //!
 //! The sources are, in rising precedence: the configuration, handshake responses, and the registrations in
-//! the metadata. A broker's address is dropped when it is unregistered.
+//! the metadata. A broker's address is dropped once it is unregistered and no longer a voter: the quorum may
+//! need its vote to commit its removal.
 
 use ottla_core::metadata::Image;
 use ottla_types::BrokerId;
 use parking_lot::RwLock;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Maps broker ids to `host:port`.
 #[derive(Debug, Default)]
@@ -18,6 +19,8 @@ pub struct AddressBook {
 struct Entries {
     discovered: BTreeMap<BrokerId, String>,
     registered: BTreeMap<BrokerId, String>,
+    /// Unregistered voters, whose last address is among the discovered ones.
+    departing: BTreeSet<BrokerId>,
 }
 
 impl AddressBook {
@@ -37,11 +40,17 @@ impl AddressBook {
             let endpoint = broker.endpoint(listener)?;
             Some((broker.id, format!("{}:{}", endpoint.host, endpoint.port)))
         });
-        let registered: BTreeMap<_, _> = registered.collect();
-        let mut entries = self.entries.write();
-        let before = std::mem::replace(&mut entries.registered, registered);
-        for unregistered in before.keys().filter(|id| !image.brokers().contains_key(id)) {
-            entries.discovered.remove(unregistered);
+        let entries = &mut *self.entries.write();
+        for (id, address) in std::mem::replace(&mut entries.registered, registered.collect()) {
+            if image.broker(id).is_none() {
+                entries.discovered.insert(id, address);
+                entries.departing.insert(id);
+            }
+        }
+        entries.departing.retain(|id| image.broker(*id).is_none());
+        let has_left = |id: &BrokerId| !image.membership().voters.iter().any(|voter| voter.broker() == *id);
+        for id in entries.departing.extract_if(.., has_left) {
+            entries.discovered.remove(&id);
         }
     }
 
@@ -50,5 +59,39 @@ impl AddressBook {
         let mut all = entries.discovered.clone();
         all.extend(entries.registered.iter().map(|(id, address)| (*id, address.clone())));
         all
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ottla_core::metadata::record::{Endpoint, RegisterBroker, UnregisterBroker, uuid_bytes};
+    use ottla_core::metadata::{Membership, NodeId};
+    use ottla_types::{DirectoryId, Uuid};
+
+    #[test]
+    fn an_unregistered_broker_keeps_its_address_while_it_votes() {
+        let (book, mut image) = (AddressBook::default(), Image::default());
+        let endpoint = Endpoint { listener: "L".into(), host: "b1".into(), port: 9092, security_protocol: 0 };
+        let registration = RegisterBroker {
+            broker_id: 1,
+            broker_epoch: 1,
+            incarnation_id: uuid_bytes(Uuid::nil()),
+            metadata_directory: uuid_bytes(Uuid::nil()),
+            endpoints: vec![endpoint],
+            ..RegisterBroker::default()
+        };
+        image.replay(&registration.into()).unwrap();
+        let voters = [NodeId::new(BrokerId(1), DirectoryId::ZERO)].into();
+        image.set_membership(Membership { voters, ..Membership::default() });
+        book.update(&image, "L");
+
+        image.replay(&UnregisterBroker { broker_id: 1, broker_epoch: 1 }.into()).unwrap();
+        book.update(&image, "L");
+        assert_eq!(book.address(BrokerId(1)).as_deref(), Some("b1:9092"));
+
+        image.set_membership(Membership::default());
+        book.update(&image, "L");
+        assert_eq!(book.all(), BTreeMap::new());
     }
 }

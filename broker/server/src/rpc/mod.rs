@@ -131,7 +131,7 @@ impl Peers {
         self.cluster_id.get().map(String::as_str)
     }
 
-    /// Adopts the registered endpoints and closes the links to unregistered brokers.
+    /// Adopts the registered endpoints and closes the links to brokers that have left the cluster.
     pub fn update_addresses(&self, image: &Image) {
         self.connector.book.update(image, &self.listener);
         let known = self.connector.book.all();

@@ -50,7 +50,7 @@ pub trait Transport: Send {
     fn send(&mut self, to: NodeId, message: Bytes);
     /// Opens the connection to a voter ahead of the first message.
     fn connect(&mut self, voter: BrokerId);
-    /// Called whenever the broker registrations have changed.
+    /// Called whenever the broker registrations or the quorum's members have changed.
     fn update_addresses(&mut self, image: &Image);
     /// True if the connection to `peer` has failed and is not restored yet.
     fn is_down(&self, peer: BrokerId) -> bool;
@@ -377,6 +377,7 @@ impl Running {
                 self.node.image.set_membership(members);
                 self.node.image.set_offset(entry.index);
                 self.plan_due = true;
+                self.node.transport.update_addresses(&self.node.image);
                 if let Some(controller) = &mut self.controller {
                     controller.membership_changed(self.node.image.membership().clone());
                 }

@@ -59,7 +59,7 @@ impl QuorumMonitor {
         let (ids, addresses): (Vec<_>, Vec<_>) =
             others.map(|id| (id, peers.addresses().address(id).unwrap_or_default())).unzip();
         let request = Handshake::new(me, peers.cluster_id());
-        // A voter that was unregistered has no address.
+        // A voter that was unregistered may have no address.
         let known: Vec<_> = addresses.iter().filter(|address| !address.is_empty()).cloned().collect();
         let responses = handshake::all(peers, &known, &request, PROBE_TIMEOUT).await;
         let missing = ids.iter().zip(&addresses).filter(|(id, _)| {
