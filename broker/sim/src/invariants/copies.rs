@@ -23,7 +23,11 @@ pub fn enough_at_ack(history: &History, id: TopicIdPartition, leader: &Leader, e
         let log = history.log(**broker, id).map(|log| log.lock());
         log.is_none_or(|log| end <= if is_flushed { log.flushed_offset() } else { log.log_end_offset() })
     };
-    let copies = partition.isr.iter().filter(has_copy).count();
+    let mut copies = partition.isr.iter().filter(has_copy).count();
+    // As in Kafka, a response that is sent after the ISR has shrunk also counts a follower that is rejoining.
+    if copies == partition.isr.len() {
+        copies += leader.maximal_isr().skip(leader.isr().len()).filter(|joining| has_copy(&joining)).count();
+    }
     let required = topic_setting(image, &topic.name, MIN_INSYNC_REPLICAS)
         .clamp(partition.isr.len(), partition.replicas.len());
     assert!(
