@@ -134,21 +134,15 @@ def test_a_suspended_leader_is_replaced_and_rejoins(cluster):
     victim = cluster.brokers[cluster.leader("t", 0)]
     victim.signal(signal.SIGSTOP)
     try:
-        other = next(item for item in cluster.brokers.values() if item is not victim)
-        eventually(lambda: all(row["LeaderId"] not in (victim.node_id, -1) for row in _partitions_at(other)), 60)
-        epoch = _partitions_at(other)[0]["LeaderEpoch"]
+        other = next(number for number in cluster.brokers if number != victim.node_id)
+        eventually(lambda: all(row["LeaderId"] not in (victim.node_id, -1) for row in cluster.partitions("t", other).values()), 60)
+        epoch = cluster.partitions("t", other)[0]["LeaderEpoch"]
         more(ledger, 200)
     finally:
         victim.signal(signal.SIGCONT)
     # Until it has caught up with the metadata, the victim reports full ISRs and itself as their leader.
-    eventually(lambda: _partitions_at(victim)[0]["LeaderEpoch"] >= epoch, 60)
+    eventually(lambda: cluster.partitions("t", victim.node_id)[0]["LeaderEpoch"] >= epoch, 60)
     finish(cluster, ledger)
-
-
-def _partitions_at(broker):
-    with broker.wire(timeout=5) as wire:
-        rows = wire.call("Metadata", Topics=[{"Name": "t"}])["Topics"][0]["Partitions"]
-        return sorted(rows, key=lambda row: row["PartitionIndex"])
 
 
 def test_a_wiped_disk_is_replicated_again(cluster):

@@ -101,14 +101,14 @@ class Cluster:
             answer = create_topic(wire, topic, partitions, configs, replication_factor, **fields)
             assert answer["ErrorCode"] == 0, answer
         eventually(lambda: self.is_whole(topic), 60)
-        for item in self.brokers.values():
+        for number, item in self.brokers.items():
             # A broker that the test has cut off from the controller never learns of the topic.
             with contextlib.suppress(AssertionError):
-                eventually(lambda: not item.is_running or _knows(item, topic), 5, pause=0.01)
+                eventually(lambda: not item.is_running or self.partitions(topic, number), 5, pause=0.01)
 
-    def partitions(self, topic):
-        """Index -> the partition as Metadata shows it."""
-        with self.anyone() as wire:
+    def partitions(self, topic, number=None):
+        """Index -> the partition as Metadata shows it, on the given broker or on any."""
+        with self.anyone() if number is None else self.brokers[number].wire(timeout=5) as wire:
             answer = wire.call("Metadata", Topics=[{"Name": topic}], AllowAutoTopicCreation=False)["Topics"][0]
             assert answer["ErrorCode"] == 0, answer
             return {item["PartitionIndex"]: item for item in answer["Partitions"]}
@@ -141,8 +141,3 @@ class Cluster:
                     return
             time.sleep(0.1)
         raise AssertionError(f"broker {number} is still counted on")
-
-
-def _knows(broker, topic):
-    with broker.wire(timeout=5) as wire:
-        return wire.call("Metadata", Topics=[{"Name": topic}], AllowAutoTopicCreation=False)["Topics"][0]["ErrorCode"] == 0
