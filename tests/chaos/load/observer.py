@@ -5,7 +5,8 @@ import struct
 import threading
 import time
 
-from world.groups import connect_to_coordinator, fetch_offsets, find_coordinator
+from world import tls
+from world.groups import TIMEOUT, fetch_offsets, find_coordinator
 
 CLASSIC, CONSUMER = ("rd", "java-classic"), ("java-consumer",)
 
@@ -32,9 +33,11 @@ class Observing(threading.Thread):
         # A coordinator that does not know that it was replaced returns old offsets, which is a known limit. The
         # observation therefore begins before the lookup, and no broker is taken at its word about itself.
         since = time.time()
-        if find_coordinator(address, group) == address:
-            address = random.choice([other for other in self.addresses if other != address] or [address])
-        with connect_to_coordinator(address, group) as wire:
+        coordinator = find_coordinator(address, group)
+        others = [other for other in self.addresses if other != address]
+        if coordinator == address and others:
+            coordinator = find_coordinator(random.choice(others), group)
+        with tls.connect(coordinator, timeout=TIMEOUT) as wire:
             self._offsets(wire, group, since)
             self._owners(wire, group)
 
