@@ -107,6 +107,45 @@ def test_the_first_request_of_a_slow_commit_may_arrive_late(story):
     assert not story.anomalies()
 
 
+LATE = {
+    "slow": lambda story: story.began(2).wait(4).ended(2),
+    "failed": lambda story: story.commit(2, outcome="commit-failed"),
+    "unanswered": lambda story: story.began(2),
+}
+late = pytest.mark.parametrize("delayed", LATE.values(), ids=LATE)
+
+
+@late
+@pytest.mark.parametrize("successor", ["m1", "m2"])
+def test_a_commit_cannot_arrive_after_its_generation(story, delayed, successor):
+    delayed(story).commit(3).commit(4).revoked().member(successor).wait(3600).offsets({"0": 4}).offsets({"0": 2})
+    assert story.anomalies() == {"commit went back"}
+
+
+@late
+def test_a_late_commit_cannot_overwrite_one_of_the_next_generation(story, delayed):
+    delayed(story).commit(3).revoked().member("m2").commit(4, "m2").offsets({"0": 2})
+    assert story.anomalies() == {"commit went back"}
+
+
+@late
+def test_a_late_commit_does_not_explain_the_start_of_a_later_generation(story, delayed):
+    delayed(story).commit(3).revoked().member("m2").commit(4, "m2").revoked("m2").member("m3").poll(*ALL[2:], client="m3")
+    assert story.anomalies() == {"began below the commit"}
+
+
+@late
+def test_a_commit_that_arrived_late_in_its_generation_is_still_seen_in_the_next(story, delayed):
+    delayed(story).commit(3).offsets({"0": 3}).revoked().member("m2").offsets({"0": 2}).offsets({"0": 2})
+    assert not story.anomalies()
+
+
+@late
+def test_an_old_assignment_that_arrives_late_ends_no_generation(story, delayed):
+    delayed(story).member("m2").commit(3).offsets({"0": 3}).offsets({"0": 2})
+    assert not story.anomalies()
+
+
 def test_a_slow_commit_explains_only_its_own_offset(story):
     story.commit(1).began(2).wait(4).ended(2).commit(3).offsets({"0": 1})
     assert story.anomalies() == {"commit went back"}
