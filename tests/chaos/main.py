@@ -41,6 +41,7 @@ def arguments():
     parser.add_argument("--seed", type=int, default=None, help="which faults, when; chosen if not given")
     parser.add_argument("--brokers", type=int, choices=(3, 5), default=3, help="size of the cluster (3)")
     parser.add_argument("--faults", default="", help=f"only these, with commas between: {', '.join(ALL_KINDS)}")
+    parser.add_argument("--every-fault", action="store_true", help="begin with each fault once, even if that takes longer than --seconds")
     parser.add_argument("--length", type=float, default=1.0, help="stretches the times of all faults (1)")
     parser.add_argument("--acks", choices=("all", "1"), default="all", help="1: one producer asks the leader only, so that lost writes are found")
     parser.add_argument("--late-tv1", action="store_true", help="deliver late requests into TV1 transactions too, so that anomalies are found")
@@ -64,6 +65,8 @@ class Run:
         self.notes, self.steps, self.findings, self.not_possible = [], [], [], {}
         self.history = self.world = self.transactions = None
         chosen = f" --faults {options.faults}" if options.faults else ""
+        chosen += " --every-fault" if options.every_fault else ""
+        chosen += f" --length {options.length:g}" if options.length != 1 else ""
         chosen += " --acks 1" if options.acks == "1" else ""
         chosen += " --late-tv1" if options.late_tv1 else ""
         chosen += " --tls" if options.tls else ""
@@ -106,9 +109,11 @@ class Run:
         for kind, cls in FAULTS.items():
             if why := cls.refusal(world):
                 self.not_possible[kind] = why
-        for step in plan(self.options.seed, self.options.kinds, self.options.length):
-            if time.monotonic() >= end:
+        due = set(self.options.kinds or KINDS) & set(KINDS) if self.options.every_fault else set()
+        for step in plan(self.options.seed, self.options.kinds, self.options.length, each_first=self.options.every_fault):
+            if time.monotonic() >= end and not due:
                 return
+            due.discard(step.kind)
             if step.kind in self.not_possible:
                 print(f"SKIPPED chaos-{step.kind}: {self.not_possible[step.kind]}", flush=True)
                 if set(self.options.kinds or FAULTS) <= set(self.not_possible):

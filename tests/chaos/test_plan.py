@@ -20,6 +20,11 @@ def test_every_fault_is_scheduled_within_its_duration_bounds():
     assert all(KINDS[step.kind][0][0] <= step.hold <= KINDS[step.kind][0][1] for step in steps)
 
 
+def test_a_plan_can_begin_with_every_fault_once():
+    for seed in range(20):
+        assert {step.kind for step in itertools.islice(plan(seed, each_first=True), len(KINDS))} == set(KINDS)
+
+
 def test_only_the_selected_faults_are_scheduled():
     assert {step.kind for step in itertools.islice(plan(1, ["kill", "cut"]), 50)} == {"kill", "cut"}
 

@@ -65,7 +65,7 @@ class Transactions:
 
     def _inject(self, table, rest_share):
         options = self.options
-        for step in plan(f"{options.seed} {list(table)}", options.kinds, options.length, table):
+        for step in plan(f"{options.seed} {list(table)}", options.kinds, options.length, table, options.every_fault):
             with FAULTS[step.kind](self, random.Random(step.seed)) as description:
                 self.world.note(f"{step.kind}: {description}")
                 self.calm.wait(step.hold)

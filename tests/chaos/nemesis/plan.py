@@ -49,15 +49,17 @@ class Step:
     around: str | None = None
 
 
-def plan(seed, kinds=None, length=1.0, table=KINDS):
+def plan(seed, kinds=None, length=1.0, table=KINDS, each_first=False):
     """Steps of a table without end, or none if `kinds` has none of the table.
 
-    Kinds that are named are equally frequent; `length` stretches all times."""
+    Kinds that are named are equally frequent; `length` stretches all times. With `each_first`, the plan begins with
+    every kind once."""
     dice = random.Random(seed)
     names = [name for name in kinds or table if name in table]
     weights = [1.0] * len(names) if kinds else [table[name][1] for name in names]
+    due = dice.sample(names, len(names)) if each_first else []
     while names:
-        kind = dice.choices(names, weights)[0]
+        kind = due.pop() if due else dice.choices(names, weights)[0]
         low, high = table[kind][0]
         yield Step(
             kind,
