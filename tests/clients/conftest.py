@@ -7,15 +7,17 @@ import pytest
 
 pytest.register_assert_rewrite("harness.transactions")
 
-from harness import brokers, secure_suite
+from harness import brokers, class_archive, secure_suite
 from harness.tools import KafkaTools
 from harness.transactions import TV1, TV2, Client
 from harness.waiting import eventually
 from harness.wire import create_topic as create
 from harness.wire import list_offset
 
+pytest_plugins = ["harness.supervision"]
+
 _COUNTER = itertools.count(1)
-_IS_SECURE_SUITE = os.environ.get("OTTLA_TEST_SECURITY") == "SASL_SSL"
+_SECURE_SUITE = pytest.StashKey[secure_suite.SecureSuite]()
 
 
 def pytest_addoption(parser):
@@ -25,18 +27,34 @@ def pytest_addoption(parser):
 def pytest_configure(config):
     config.addinivalue_line("markers", "long: takes long; runs only with --all")
     config.addinivalue_line("markers", "ottla_only(reason): about something Apache Kafka does otherwise")
-    config.addinivalue_line("markers", "needs(*apis): runs only where the broker advertises these APIs")
     config.addinivalue_line("markers", "root: needs root (mounts)")
-    if _IS_SECURE_SUITE:
-        config.add_cleanup(secure_suite.enable().cleanup)
+    config.addinivalue_line("markers", "own_security(reason): keeps its own listeners when the suite runs over SASL_SSL")
+    if os.environ.get("OTTLA_TEST_SECURITY") == "SASL_SSL":
+        config.stash[_SECURE_SUITE] = secure_suite.SecureSuite()
+        config.add_cleanup(config.stash[_SECURE_SUITE].close)
 
 
+@pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(config, items):
     if not config.getoption("--all"):
         items[:] = [item for item in items if not item.get_closest_marker("long")]
-    # The tests of security configure their own listeners, so the secure suite leaves them out.
-    if _IS_SECURE_SUITE:
-        items[:] = [item for item in items if "security" not in item.path.name]
+    for item in items:
+        if "security" in item.path.name:
+            item.add_marker(pytest.mark.own_security("tests the security settings themselves"))
+        # Tests that share a fixture of their module run in order on one worker, and all others on any worker.
+        if any(fixtures[-1].scope == "module" for fixtures in item._fixtureinfo.name2fixturedefs.values()):
+            item.add_marker(pytest.mark.xdist_group(item.path.stem))
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_setup(item):
+    if suite := item.config.stash.get(_SECURE_SUITE, None):
+        suite.switch(is_on=not item.get_closest_marker("own_security"))
+
+
+@pytest.fixture(scope="session", autouse=True)
+def _class_archive():
+    class_archive.use()
 
 
 @pytest.fixture(scope="session")
@@ -66,8 +84,7 @@ def start_broker(request):
         return item.launch() if launch_only else item.start()
 
     yield start
-    for item in started:
-        item.destroy()
+    brokers.for_each(started, lambda item: item.destroy())
 
 
 @pytest.fixture
@@ -149,15 +166,5 @@ def _conditions(request):
     """Skips tests that do not apply to the broker under test."""
     if request.node.get_closest_marker("ottla_only") and brokers.flavour().flavour != "ottla":
         pytest.skip("not about Apache Kafka")
-    if secure_suite.BROKER_SETTINGS and "security" in request.module.__name__:
-        pytest.skip("chooses its own security settings")
     if request.node.get_closest_marker("root") and os.geteuid() != 0:
         pytest.skip("needs root")
-    mark = request.node.get_closest_marker("needs")
-    if mark:
-        from harness.schema import key_of
-
-        with request.getfixturevalue("broker").wire() as connection:
-            missing = [api for api in mark.args if key_of(api) not in connection.advertised()]
-        if missing:
-            pytest.skip(f"not advertised: {', '.join(missing)}")

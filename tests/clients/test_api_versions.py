@@ -66,16 +66,14 @@ TRANSACTIONS = {
 VERSIONS = [(api, version) for api, (low, high) in SINGLE_BROKER.items() for version in range(low, high + 1)]
 
 
-@pytest.mark.parametrize("api", SINGLE_BROKER | TRANSACTIONS)
+@pytest.mark.parametrize("api", SINGLE_BROKER | OTHERS | TRANSACTIONS)
 def test_api_is_advertised_with_kafkas_range(wire, api):
-    assert wire.advertised().get(schema.key_of(api)) == (SINGLE_BROKER | TRANSACTIONS)[api]
+    assert wire.advertised().get(schema.key_of(api)) == (SINGLE_BROKER | OTHERS | TRANSACTIONS)[api]
 
 
 def test_nothing_beyond_kafkas_ranges_is_advertised(wire):
-    known = {schema.key_of(api): range_ for api, range_ in {**SINGLE_BROKER, **OTHERS}.items()}
-    for key, range_ in wire.advertised().items():
-        if key in known:
-            assert range_ == known[key], schema.name_of(key)
+    for key, (_, highest) in wire.advertised().items():
+        assert highest <= schema.valid_versions(key)[1], schema.name_of(key)
 
 
 def test_api_versions_of_an_unknown_version_answers_version_0_with_the_table(wire):
@@ -248,8 +246,6 @@ def shared_topic(broker):
 def test_every_version_answers(broker, shared_topic, api, version):
     topic, id_ = shared_topic
     expected = {0}
-    if api == "Produce" and version < 3:
-        expected = {ERRORS["UNSUPPORTED_VERSION"]}
     if api == "DeleteTopics":
         expected = {ERRORS["UNKNOWN_TOPIC_OR_PARTITION"]}
     if api == "FindCoordinator":
@@ -263,17 +259,15 @@ def test_every_version_answers(broker, shared_topic, api, version):
         body = BODIES[api](version, topic, id_)
         answer = wire.call(api, body, version)
     codes = {code for _, code in _error_codes(answer)}
-    assert codes <= expected, (api, version, {error_name(code) for code in codes}, answer)
+    assert codes and codes <= expected, (api, version, {error_name(code) for code in codes}, answer)
 
 
 def _assert_refused(wire: Wire, version):
-    """Produce 0 to 2 are advertised for old clients' sake and refused: an error answer or a closed connection."""
+    """Produce 0 to 2 are advertised for old clients' sake, and refused by closing the connection."""
     data = struct.pack(">hhih", 0, version, 1, 1) + b"x" + struct.pack(">hii", 1, 1000, 0)
     wire.send_raw(struct.pack(">i", len(data)) + data)
-    try:
+    with pytest.raises(ConnectionError):
         wire.read_frame()
-    except ConnectionError:
-        return
 
 
 def test_an_unknown_api_key_closes_the_connection_or_returns_an_error(wire):

@@ -14,7 +14,7 @@ from harness.waiting import eventually
 from harness.wire import error_name, list_offset, produce
 from ledger import LedgerProducer, verify
 
-pytestmark = [pytest.mark.needs("ElectLeaders", "AlterPartitionReassignments"), pytest.mark.timeout(300)]
+pytestmark = pytest.mark.timeout(300)
 
 
 def code(answer):
@@ -41,7 +41,7 @@ def finish(cluster, ledger):
 def under_load(cluster, topic="t", partitions=6):
     """A topic with all replicas, and a producer that has begun."""
     cluster.create(topic, partitions)
-    ledger = LedgerProducer(cluster.bootstrap, topic, partitions, size=500, acks="all").start()
+    ledger = LedgerProducer(cluster.bootstrap, topic, partitions, size=500, acks="all", **{"linger.ms": 5}).start()
     eventually(lambda: ledger.acknowledged_count > 500, 60)
     return ledger
 
@@ -169,7 +169,7 @@ def test_a_partition_moves_by_reassignment(cluster, tmp_path):
     (tmp_path / "plan.json").write_text(json.dumps(plan))
     tools = KafkaTools(cluster.bootstrap)
     tools("reassign-partitions", "--reassignment-json-file", tmp_path / "plan.json", "--execute")
-    eventually(lambda: cluster.partitions("t")[0]["ReplicaNodes"] == [target], 60)
+    eventually(lambda: cluster.partitions("t")[0]["ReplicaNodes"] == [target] and cluster.is_whole("t"), 60)
     assert "is completed" in tools("reassign-partitions", "--reassignment-json-file", tmp_path / "plan.json", "--verify")
     with cluster.to_leaders("t")(0) as wire:
         assert list_offset(wire, "t", -1)["Offset"] == 20
@@ -181,6 +181,7 @@ def test_preferred_leaders_are_elected_by_the_tool(cluster):
     cluster.brokers[victim].stop()
     cluster.brokers[victim].restart()
     eventually(lambda: cluster.is_whole("t"), 90)
+    assert cluster.leader("t", 0) != victim
     tools = KafkaTools(cluster.bootstrap)
     tools("leader-election", "--election-type", "preferred", "--all-topic-partitions")
     eventually(lambda: all(row["LeaderId"] == row["ReplicaNodes"][0] for row in cluster.partitions("t").values()), 30)

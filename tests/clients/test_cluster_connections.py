@@ -22,7 +22,6 @@ def test_a_follower_rejoins_while_idle_clients_hold_every_connection():
             topic = observer.call("Metadata", {"Topics": [{"Name": "t"}]}, 12)["Topics"][0]
             return {len(partition["IsrNodes"]) for partition in topic["Partitions"]}
 
-        eventually(lambda: len(cluster.voters()) == 3, 60)
         cluster.brokers[3].kill()
         eventually(lambda: isr_sizes() == {2}, 60)
         for number in (1, 2):

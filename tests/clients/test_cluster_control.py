@@ -5,8 +5,6 @@ import os
 import re
 import shutil
 import signal
-import socket
-import struct
 import threading
 import uuid
 import urllib.error
@@ -14,13 +12,13 @@ import urllib.request
 
 import pytest
 
-from harness import batches
-from harness.brokers import flavour, free_ports
+from harness import batches, secure_suite
+from harness.brokers import flavour, for_each, free_ports
 from harness.cluster import SHARED, Cluster
 from harness.tools import KafkaTools, run
 from harness.waiting import eventually
 from harness.wire import ERRORS as CODES
-from harness.wire import error_name, produce
+from harness.wire import Wire, call_private, error_name, produce
 
 pytestmark = [pytest.mark.ottla_only("Kafka has no restart permit"), pytest.mark.timeout(240)]
 
@@ -62,15 +60,15 @@ def refusals(cluster, *arguments):
     return text
 
 
-def ask_as_broker(item, question, cluster_id):
+def is_whole_now(cluster, topic):
+    """Asks the controller, because the other brokers learn of a change later."""
+    return cluster.is_whole(topic, [cluster.controller()])
+
+
+def ask_as_broker(address, question, cluster_id):
     """Sends an inter-broker request (JSON under a private API key) and returns the response."""
-    body = json.dumps({"cluster_id": cluster_id, "question": question}).encode()
-    frame = struct.pack(">hhih", 10_002, 0, 1, -1) + body
-    with socket.create_connection(("127.0.0.1", item.ports[0]), timeout=20) as connection:
-        connection.sendall(struct.pack(">i", len(frame)) + frame)
-        reader = connection.makefile("rb")
-        length = struct.unpack(">i", reader.read(4))[0]
-        return json.loads(reader.read(length)[4:])
+    with Wire(address, timeout=20) as wire:
+        return call_private(wire, 10_002, {"cluster_id": cluster_id, "question": question})
 
 
 def is_open(url):
@@ -95,7 +93,7 @@ def test_a_permit_is_held_by_one_and_ends_when_its_holder_is_back_in_every_isr(c
     assert "holds restart permit" in refusals(cluster, "can-restart", "2")
     cluster.brokers[1].restart()
     eventually(lambda: broker(cluster, 1)["permit"] is None, 60)
-    assert cluster.is_whole("t")
+    assert is_whole_now(cluster, "t")
     ottla(cluster, "permit", "ask", "2")
     held = broker(cluster, 2)["permit"]["epoch"]
     assert held > epoch
@@ -134,7 +132,7 @@ def test_shutdown_waits_for_a_restart_permit(cluster):
     assert first.is_running
     eventually(lambda: error_name(_produce_somewhere(cluster)) == "NONE", 10)
     cluster.brokers[3].restart()
-    assert first.process.wait(60) == 0
+    assert first.wait_exit(60) == 0
     assert "permit to stop" in first.output(400)
     first.restart()
     eventually(lambda: cluster.is_whole("t") and broker(cluster, 1)["permit"] is None, 60)
@@ -167,7 +165,7 @@ def test_a_cluster_that_stops_as_a_whole_needs_no_majority(cluster):
     last.signal(signal.SIGTERM)
     code, text = ottla(cluster, "permit", "all", check=False)
     assert code != 0, f"no controller has recorded it: {text}"
-    assert last.process.wait(10) == 0
+    assert last.wait_exit(10) == 0
     assert "full cluster shutdown without a controller" in last.output(400)
     for item in cluster.brokers.values():
         item.launch()
@@ -183,7 +181,7 @@ def test_sole_replicas_are_moved_away_first(cluster):
     )
     ask = ["permit", "ask", str(holder), "--single-replica", "move-away", "--wait", "60"]
     ottla(cluster, *ask)
-    assert all(row["ReplicaNodes"] != [holder] for row in cluster.partitions("single").values())
+    assert all(row["ReplicaNodes"] != [holder] for row in cluster.partitions("single", cluster.controller()).values())
 
 
 def test_a_drained_broker_is_proven_empty_before_it_leaves(cluster):
@@ -202,7 +200,7 @@ def test_a_drained_broker_is_proven_empty_before_it_leaves(cluster):
     assert fourth.stop()[1] == 0
     ottla(cluster, "unregister", "4")
     assert sorted(status(cluster)["brokers"]) == [1, 2, 3]
-    assert cluster.is_whole("t")
+    assert is_whole_now(cluster, "t")
 
 
 def test_a_broker_that_was_added_gets_its_share_when_asked(cluster):
@@ -211,10 +209,10 @@ def test_a_broker_that_was_added_gets_its_share_when_asked(cluster):
     assert broker(cluster, 4)["replicas"] == 0
     assert "PARTITION" in ottla(cluster, "rebalance", "--topic", "t")
     ottla(cluster, "rebalance", "--topic", "t", "--execute")
-    rows = cluster.partitions("t").values()
+    rows = cluster.partitions("t", cluster.controller()).values()
     held = [sum(number in row["ReplicaNodes"] for row in rows) for number in cluster.brokers]
     assert max(held) - min(held) <= 1, held
-    assert cluster.is_whole("t")
+    assert is_whole_now(cluster, "t")
 
 
 def test_voters_follow_the_brokers_up_and_down_without_an_edit():
@@ -233,7 +231,7 @@ def test_voters_follow_the_brokers_up_and_down_without_an_edit():
             assert cluster.brokers[number].stop()[1] == 0
             ottla(cluster, "unregister", str(number))
         eventually(lambda: voters(cluster) == [2, 3, 4], 60)
-        assert cluster.is_whole("t")
+        assert is_whole_now(cluster, "t")
 
 
 def test_a_voter_with_a_new_disk_replaces_its_previous_directory_id(cluster):
@@ -254,8 +252,10 @@ def test_a_broker_that_is_far_behind_catches_up_from_a_snapshot():
         cluster.brokers[3].kill()
         for number in range(30):
             with cluster.anyone() as wire:
-                topics = [{"Name": f"t{number}-{part}", "NumPartitions": 20, "ReplicationFactor": 3} for part in range(10)]
+                topics = [{"Name": f"t{number}-{part}", "NumPartitions": 2, "ReplicationFactor": 3} for part in range(10)]
                 wire.call("CreateTopics", Topics=topics, timeoutMs=30000)
+        metadata = cluster.brokers[cluster.controller()].data_dirs[0] / "__cluster_metadata-0"
+        eventually(lambda: not (metadata / f"{0:020}.log").exists())
         cluster.brokers[3].restart()
         eventually(lambda: broker(cluster, 3)["replicas"] > 0 and broker(cluster, 3)["in_sync"] == broker(cluster, 3)["replicas"], 90)
         with cluster.brokers[3].wire() as wire:
@@ -281,7 +281,7 @@ def test_kafkas_quorum_tool_describes_and_changes_the_voters(cluster, tmp_path):
     properties.write_text(
         f"process.roles=controller\nnode.id={other}\nlog.dirs={cluster.brokers[other].data_dirs[0]}\n"
         f"controller.listener.names=CONTROLLER\nlisteners=CONTROLLER://127.0.0.1:1\n"
-        f"controller.quorum.bootstrap.servers={cluster.bootstrap}\n"
+        f"controller.quorum.bootstrap.servers={cluster.bootstrap}\n{secure_suite.client_properties()}"
     )
     tools("metadata-quorum", "--command-config", properties, "add-controller")
     assert sorted(voters(cluster)) == [1, 2, 3]
@@ -307,7 +307,7 @@ def test_a_disk_of_another_cluster_is_refused_with_one_line(cluster, start_broke
     stranger.settings = {**SHARED, "controller.quorum.bootstrap.servers": cluster.bootstrap}
     stranger.log_path.unlink()
     stranger.launch()
-    assert stranger.process.wait(30) == 1
+    assert stranger.wait_exit(30) == 1
     lines = [line for line in stranger.output().splitlines() if "error" in line.lower()]
     assert len(lines) == 1 and "belongs to cluster" in lines[0], stranger.output()
 
@@ -334,7 +334,6 @@ def test_a_minority_neither_elects_a_controller_nor_reports_cluster_status(clust
             cluster.brokers[number].kill()
     code, text = ottla(cluster, "can-restart", str(survivor), "--request-timeout", "5", check=False)
     assert code != 0 and "no active controller" in text
-    assert flavour().flavour == "ottla"
     for number in cluster.brokers:
         if number != survivor:
             cluster.brokers[number].launch()
@@ -363,7 +362,7 @@ def _registration(cluster, number, features, transaction_version=2, **more):
 
 def test_feature_levels_gate_the_registration_of_older_and_newer_brokers(cluster):
     identity = status(cluster)["cluster_id"]
-    leader = cluster.brokers[cluster.controller()]
+    leader = cluster.brokers[cluster.controller()].bootstrap
 
     def register(number, features, **more):
         request = {"RegisterBroker": _registration(cluster, number, features, **more)}
@@ -381,13 +380,13 @@ def test_feature_levels_gate_the_registration_of_older_and_newer_brokers(cluster
     code, text = tools("features", "upgrade", "--feature", "ottla.metadata.version=4", check=False)
     assert code != 0 and "only supports versions" in text
     code, text = tools("features", "downgrade", "--feature", "ottla.metadata.version=1", check=False)
-    assert code != 0
+    assert code != 0 and "downgrade" in text.lower(), text
     assert sorted(status(cluster)["brokers"]) == [1, 2, 3, 8]
 
 
 def test_inter_broker_apis_are_served_only_on_the_inter_broker_listener(start_broker):
     item = start_broker(
-        {"listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,INNER:PLAINTEXT", "inter.broker.listener.name": "INNER"},
+        {**secure_suite.protocol_map("PLAINTEXT", "INNER"), "inter.broker.listener.name": "INNER"},
         launch_only=True,
     )
     item.kill()
@@ -395,10 +394,9 @@ def test_inter_broker_apis_are_served_only_on_the_inter_broker_listener(start_br
     item.settings["listeners"] = f"PLAINTEXT://{item.bootstrap},{inner}"
     item.settings["advertised.listeners"] = item.settings["listeners"]
     item.restart()
-    with pytest.raises((struct.error, OSError)):
-        ask_as_broker(item, "QuorumStatus", "any")
-    item.ports[0] = item.ports[2]
-    assert "said" in ask_as_broker(item, "QuorumStatus", "any")
+    with pytest.raises(ConnectionError):
+        ask_as_broker(item.bootstrap, "QuorumStatus", "any")
+    assert "said" in ask_as_broker(f"127.0.0.1:{item.ports[2]}", "QuorumStatus", "any")
 
 
 class Pods:
@@ -487,16 +485,15 @@ def test_brokers_behind_one_dns_name_join_in_turn_and_restart_with_new_addresses
         pods.launch(2).wait_ready()
         assert pods.brokers[2].wire().call("Metadata", {"Topics": []}, 12)["ControllerId"] > 0
     finally:
-        for item in pods.brokers.values():
-            item.destroy()
+        for_each(pods.brokers.values(), lambda item: item.destroy())
 
 
 def test_kafkas_own_clients_do_not_notice_that_each_broker_restarts_in_turn(cluster, tmp_path):
     cluster.create("rolled", 6)
     tools = KafkaTools(cluster.bootstrap)
     # Left alone it never sends anything twice.
-    (tmp_path / "producer.properties").write_text("retries=1000000\nretry.backoff.ms=20\n")
-    options = ["--acks", "-1", "--throughput", "200", "--producer.config", tmp_path / "producer.properties"]
+    (tmp_path / "producer.properties").write_text(f"retries=1000000\nretry.backoff.ms=20\n{secure_suite.client_properties()}")
+    options = ["--acks", "-1", "--throughput", "200", "--command-config", tmp_path / "producer.properties"]
     producer = tools.popen("verifiable-producer", "--topic", "rolled", *options)
     consumer = tools.popen("verifiable-consumer", "--topic", "rolled", "--group-id", "rolled", "--reset-policy", "earliest")
     sent, read = Lines(producer), Lines(consumer)

@@ -163,7 +163,7 @@ def test_a_voter_restored_from_an_old_copy_exits_and_keeps_its_logs(cluster, tmp
     victim.kill()
     shutil.rmtree(metadata)
     shutil.copytree(tmp_path / "old", metadata)
-    assert victim.launch().process.wait(30) == 1
+    assert victim.launch().wait_exit(30) == 1
     assert "damaged or incomplete" in victim.output()
     assert victim.segments("t")[0].stat().st_size > 0
 

@@ -7,7 +7,6 @@ import re
 import signal
 import ssl
 import struct
-import subprocess
 import threading
 import urllib.request
 
@@ -17,7 +16,7 @@ from harness import batches
 from harness.brokers import StartFailed, free_ports
 from harness.cluster import Cluster
 from harness.disks import fill, small_disk
-from harness.tools import run
+from harness.tools import in_background, run
 from harness.waiting import eventually
 from harness.wire import fetch, produce
 from test_cluster_durability import create, kill, write
@@ -33,7 +32,6 @@ def cluster():
     """Three healthy brokers. Broker 1 leads the topic t."""
     with Cluster(settings={"offsets.topic.num.partitions": 1}) as item:
         create(item, [1, 2, 3])
-        eventually(lambda: ottla(item, "cluster", "quorum")[1].count("voter") == 3, 30)
         eventually(lambda: ottla(item, "status") == (0, "healthy\n"), 30)
         yield item
 
@@ -50,11 +48,8 @@ def ottla(target, *arguments):
 @contextlib.contextmanager
 def running(target, *arguments):
     """A command in the background; yields a function that reads its output up to a line that matches."""
-    with subprocess.Popen(command(target, *arguments), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process:
-        try:
-            yield lambda pattern: next(line for line in process.stdout if re.search(pattern, line))
-        finally:
-            process.kill()
+    with in_background(command(target, *arguments)) as process:
+        yield lambda pattern: next(line for line in process.stdout if re.search(pattern, line))
 
 
 def reported(target, *patterns):
@@ -143,9 +138,10 @@ def test_a_group_that_falls_behind_and_stops(start_broker):
     assert metric(broker, 'ottla_group_topic_lag{group="behind",topic="t"}') == 6
 
 
+@pytest.mark.root
 def test_a_full_disk(start_broker):
     with small_disk(48) as folder:
-        broker = start_broker({"log.dirs": folder / "data"})
+        broker = start_broker(data_dirs=[folder / "data"])
         ottla(broker, "topic", "create", "t")
         ballast = fill(folder)
         with broker.wire() as wire:
@@ -165,6 +161,7 @@ def test_a_producer_of_records_that_are_too_large(start_broker):
     assert metric(broker, 'ottla_topic_failed_produce_requests_total{topic="orders"}') == 3
 
 
+@pytest.mark.own_security("sends TLS and HTTP to a plaintext listener")
 def test_clients_with_the_wrong_version_or_protocol(start_broker):
     def request(key, version):
         return struct.pack(">ihhih", 20, key, version, 1, 10) + b"legacy\napp"
@@ -263,7 +260,7 @@ def test_an_advertised_name_that_only_replica_fetchers_use(cluster):
     cluster.brokers[3].settings["advertised.listeners"] = "PLAINTEXT://kafka-3.invalid:9092"
     cluster.brokers[3].restart()
     reported(cluster, "broker 3 does not respond")
-    create(cluster, [3, 1], topic="led-by-3")
+    cluster.create("led-by-3", -1, -1, cut_off=[3], assignments=[{"PartitionIndex": 0, "BrokerIds": [3, 1]}])
     assert logged(cluster, "WARN.*cannot connect to broker 3 at kafka-3.invalid:9092.*advertised.listeners")
 
 

@@ -2,9 +2,9 @@
 
 import pytest
 
+from harness import secure_suite
 from harness.brokers import flavour
 from harness.cluster import Cluster
-from harness.waiting import eventually
 from test_cluster import finish, more, under_load
 
 pytestmark = [
@@ -31,7 +31,6 @@ def named(hosts):
                 **super().properties(),
                 "listeners": f"PLAINTEXT://{self.bootstrap},INNER://127.0.0.1:{self.ports[2]}",
                 "advertised.listeners": f"PLAINTEXT://{self.bootstrap},INNER://{self.inner}",
-                "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,INNER:PLAINTEXT",
                 "inter.broker.listener.name": "INNER",
             }
 
@@ -45,12 +44,11 @@ def named(hosts):
 def test_a_leader_dies_while_no_name_can_be_looked_up(tmp_path):
     hosts = tmp_path / "hosts"
     hosts.write_text(NAMES)
-    cluster = Cluster(3, make=named(hosts))
+    cluster = Cluster(3, secure_suite.protocol_map("PLAINTEXT", "INNER"), make=named(hosts))
     for broker in cluster.brokers.values():
         servers = ",".join(item.inner for item in cluster.brokers.values())
         broker.settings["controller.quorum.bootstrap.servers"] = servers
     with cluster:
-        eventually(lambda: cluster.voters() == {1, 2, 3}, 40)
         ledger = under_load(cluster, partitions=3)
         hosts.write_text(LOCAL)
         victim = cluster.brokers[cluster.controller()]

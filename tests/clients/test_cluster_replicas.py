@@ -12,7 +12,7 @@ from harness.waiting import eventually
 from harness.wire import error_name, list_offset, produce
 from test_cluster import finish, more, under_load
 
-pytestmark = [pytest.mark.needs("ElectLeaders", "AlterPartitionReassignments"), pytest.mark.timeout(300)]
+pytestmark = pytest.mark.timeout(300)
 
 
 def code(answer):
@@ -55,11 +55,11 @@ def test_a_throttled_reassignment_is_slow_and_leaves_no_throttle_behind(cluster,
     tools = KafkaTools(cluster.bootstrap)
     begin = time.monotonic()
     tools("reassign-partitions", "--reassignment-json-file", plan, "--execute", "--throttle", "1000000")
-    assert "follower.replication.throttled.rate=1000000" in config_of(tools, "brokers", target)
-    assert f"0:{leader}" in config_of(tools, "topics", "t")
     eventually(lambda: sorted(cluster.partitions("t")[0]["IsrNodes"]) == sorted([leader, target]), 90)
     # 4 MB at 1 MB a second, of which a second's worth may go at once.
     assert time.monotonic() - begin > 2.5
+    assert "follower.replication.throttled.rate=1000000" in config_of(tools, "brokers", target)
+    assert f"0:{leader}" in config_of(tools, "topics", "t")
     verified = tools("reassign-partitions", "--reassignment-json-file", plan, "--verify")
     assert "is completed" in verified
     assert "throttled" not in config_of(tools, "topics", "t")
@@ -76,7 +76,7 @@ def test_a_reassignment_is_cancelled(cluster, tmp_path):
     tools("reassign-partitions", "--reassignment-json-file", plan, "--execute", "--throttle", "1000")
     assert "is still in progress" in tools("reassign-partitions", "--reassignment-json-file", plan, "--verify")
     tools("reassign-partitions", "--reassignment-json-file", plan, "--cancel")
-    eventually(lambda: cluster.partitions("t")[0]["ReplicaNodes"] == [leader], 30)
+    eventually(lambda: cluster.partitions("t")[0]["ReplicaNodes"] == [leader] and cluster.is_whole("t"), 30)
     assert "throttled" not in config_of(tools, "topics", "t")
     with cluster.to_leaders("t")(0) as wire:
         assert list_offset(wire, "t", -1)["Offset"] == 30
@@ -131,6 +131,7 @@ def test_a_replica_moves_to_another_log_directory_under_load(tmp_path):
         finish(cluster, ledger)
 
 
+@pytest.mark.own_security("the tool supports only plaintext")
 def test_kafkas_verification_tool_finds_equal_replicas(cluster):
     cluster.create("t", 3)
     for index in range(3):
@@ -140,7 +141,8 @@ def test_kafkas_verification_tool_finds_equal_replicas(cluster):
     tools = KafkaTools(cluster.bootstrap)
     process = tools.popen("replica-verification", "--topics-include", "t", "--report-interval-ms", "1000")
     try:
-        line = next(text for text in iter(process.stdout.readline, b"") if b"max lag is" in text)
+        # The tool reports a lag of -1 until it has compared something.
+        line = next(text for text in iter(process.stdout.readline, b"") if b"max lag is" in text and b"max lag is -1" not in text)
         assert b"max lag is 0" in line, line
     finally:
         process.kill()

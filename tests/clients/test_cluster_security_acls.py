@@ -5,7 +5,7 @@ import pytest
 from harness import acls
 from harness.acls import ALL, CLUSTER_ACTION, READ, TOPIC, TOPIC_DENIED, WRITE, Acl
 from harness.batches import batch
-from harness.brokers import Ottla
+from harness.brokers import Ottla, for_each
 from harness.certificates import Authority
 from harness.waiting import eventually
 from harness.wire import Closed, call_private, create_topic, fetch, produce
@@ -35,8 +35,7 @@ class SecureCluster:
         return self
 
     def __exit__(self, *_):
-        for broker in self.brokers:
-            broker.destroy()
+        for_each(self.brokers, Ottla.destroy)
 
     def connect(self, broker, user):
         return broker.wire(timeout=60, tls=self.authority.context(self.certificates[user]))

@@ -101,6 +101,7 @@ def test_certificates_and_the_ca_change_under_load(tmp_path):
         finish(cluster, ledger)
 
 
+@pytest.mark.long
 def test_three_rolling_restarts_secure_an_open_cluster(tmp_path):
     authority = Authority(tmp_path)
     mount_secret(tmp_path / "secret", authority.issue("broker").secret(authority.pem))

@@ -12,7 +12,7 @@ from harness.acls import GROUP, READ, TOPIC, TRANSACTIONAL_ID, WRITE, Acl
 from harness.cluster import Cluster
 from harness.transactions import ABORT, COMMIT, COMPLETE, RETRIABLE, STATE_TOPIC, TV1, TV2, Client, Producer, code
 from harness.waiting import eventually
-from harness.wire import Wire, produce, topic_id
+from harness.wire import Wire, produce
 from test_cluster_durability import kill, kill_all, start
 from test_cluster_security_sasl import secured_cluster
 from test_transactions_clients import LIBRARIES
@@ -58,9 +58,6 @@ def create(cluster, topic, partitions=1, replicas=None):
         cluster.create(topic, -1, -1, assignments=[{"PartitionIndex": 0, "BrokerIds": replicas}])
     else:
         cluster.create(topic, partitions)
-    for broker in cluster.brokers.values():
-        with broker.wire() as wire:
-            eventually(lambda: topic_id(wire, topic), 60)
 
 
 def heal(cluster, *topics):
@@ -77,7 +74,7 @@ def move_state(cluster, replicas):
         with cluster.anyone() as wire:
             wire.call("AlterPartitionReassignments", {"TimeoutMs": 30_000, "Topics": moved}, 0)
         row = cluster.partitions(STATE_TOPIC)[0]
-        return row["ReplicaNodes"] == replicas and set(row["IsrNodes"]) == set(replicas) and row["LeaderId"] in replicas
+        return row["ReplicaNodes"] == replicas and cluster.is_whole(STATE_TOPIC)
 
     eventually(is_moved, 60)
 
@@ -278,6 +275,7 @@ def test_the_transaction_version_changes_under_load(cluster, client, name):
         progress()
 
 
+@pytest.mark.own_security("has its own users and certificates")
 def test_a_user_with_minimal_acls_commits_across_brokers_over_sasl_ssl(tmp_path, name):
     """The brokers verify partitions and write markers with their own principal."""
     needed = [Acl(WRITE, TRANSACTIONAL_ID, name), Acl(READ, GROUP, name), Acl(READ, TOPIC, name), Acl(WRITE, TOPIC, name)]

@@ -11,6 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 import confluent_kafka
 import pytest
 
+from harness import secure_suite
 from harness.brokers import free_ports
 from harness.tools import java_service
 from harness.transactions import READ_COMMITTED, READ_UNCOMMITTED
@@ -105,6 +106,7 @@ def counting(cluster, client, name, folder):
         print(f"counted {sum(written.values())} words")
 
 
+@pytest.mark.long
 def test_streams_counts_exactly_once_over_a_kill(cluster, client, name, tmp_path):
     with counting(cluster, client, name, tmp_path) as (job, start):
         for _ in range(2):
@@ -147,7 +149,8 @@ def write_worker_settings(path, bootstrap, name, url):
         **{f"{part}.converter": "org.apache.kafka.connect.storage.StringConverter" for part in ("key", "value")},
         **{f"{store}.storage.topic": f"{name}-{store}" for store in ("config", "offset", "status")},
     }
-    path.write_text("".join(f"{key}={value}\n" for key, value in settings.items()))
+    security = [prefix + line for prefix in ("", "producer.", "consumer.", "admin.") for line in secure_suite.client_properties().splitlines()]
+    path.write_text("\n".join([*(f"{key}={value}" for key, value in settings.items()), *security, ""]))
 
 
 @pytest.mark.long

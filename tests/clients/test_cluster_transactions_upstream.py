@@ -17,7 +17,12 @@ from harness.cluster import Cluster
 from harness.schema import libs_dir
 from harness.tools import run
 
-pytestmark = [pytest.mark.long, pytest.mark.ottla_only("Kafka needs settings for small clusters"), pytest.mark.timeout(3600)]
+pytestmark = [
+    pytest.mark.long,
+    pytest.mark.ottla_only("Kafka needs settings for small clusters"),
+    pytest.mark.own_security("the suites connect with plaintext"),
+    pytest.mark.timeout(3600),
+]
 
 KAFKA_VERSION = "4.3.1"
 LIBRDKAFKA_REPOSITORY = os.environ.get("LIBRDKAFKA_REPOSITORY", "https://github.com/confluentinc/librdkafka")
@@ -77,6 +82,8 @@ def test_sarama(tmp_path):
         (tmp_path / "docker").chmod(0o755)
         passed = go_test("github.com/IBM/sarama", ".", "-tags=functional", "-run=^TestFunc.*(Txn|Transactions|Aborted)",
                          TOXIPROXY_ADDR=url, KAFKA_VERSION=KAFKA_VERSION, PATH=f"{tmp_path}:{os.environ['PATH']}")
+        # The brokers that the server has started would end with its thread.
+        cluster.destroy()
         server.shutdown()
     assert {"TestFuncTxnProduceWithBrokerFailure", "TestFuncTxnProduceAndCommitOffset"} <= set(passed)
 

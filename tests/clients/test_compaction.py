@@ -1,5 +1,6 @@
 """Compacted topics: what every client reads of them, and what a kill -9 does to them."""
 
+import itertools
 import os
 import random
 import time
@@ -10,7 +11,7 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 
 from conftest import wait_for_leader
 from harness import batches
-from harness.tools import KafkaTools, dump_log, kcat
+from harness.tools import KafkaTools, dump_log, in_background, kcat
 from harness.waiting import eventually
 from harness.wire import create_topic, error_name, fetch, list_offset, produce
 from ledger import read_partition
@@ -42,9 +43,16 @@ def with_topic(broker, configs=None, topic="t"):
     return wire
 
 
+def producer_for(bootstrap, topic, settings=None):
+    producer = Producer({"bootstrap.servers": bootstrap, **(settings or {})})
+    # Without this request the first record waits for a periodic metadata refresh.
+    producer.list_topics(topic, 60)
+    return producer
+
+
 def fill(bootstrap, rounds, keys, topic="t", size=1000, **settings):
     """Writes each key in each round; returns the last value of each."""
-    producer = Producer({"bootstrap.servers": bootstrap, "linger.ms": 5, **settings})
+    producer = producer_for(bootstrap, topic, {"linger.ms": 5, **settings})
     last, failed = {}, []
     for number in range(rounds):
         for key in range(keys):
@@ -59,7 +67,7 @@ def fill(bootstrap, rounds, keys, topic="t", size=1000, **settings):
 
 def delete(bootstrap, keys, topic="t"):
     """Writes a tombstone for each key."""
-    producer = Producer({"bootstrap.servers": bootstrap})
+    producer = producer_for(bootstrap, topic)
     for key in keys:
         producer.produce(topic, None, key=key, partition=0)
     assert producer.flush(30) == 0
@@ -67,7 +75,7 @@ def delete(bootstrap, keys, topic="t"):
 
 def roll(bootstrap, topic="t", size=1_050_000):
     """Ends the active segment: two records that do not fit into one."""
-    producer = Producer({"bootstrap.servers": bootstrap, "message.max.bytes": 2_000_000})
+    producer = producer_for(bootstrap, topic, {"message.max.bytes": 2_000_000})
     for number in range(2):
         producer.produce(topic, b"x" * (size // 2), key=b"roll-%d" % number, partition=0)
         assert producer.flush(30) == 0
@@ -75,14 +83,14 @@ def roll(bootstrap, topic="t", size=1_050_000):
 
 def read_all(bootstrap, topic="t", **settings):
     """(key, value, offset) of every record."""
-    consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": "none", "enable.auto.commit": False, **settings})
+    consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": "none", "enable.auto.commit": False, "fetch.wait.max.ms": 50, **settings})
     try:
         partition = TopicPartition(topic, 0)
         low, high = consumer.get_watermark_offsets(partition, timeout=10)
         consumer.assign([TopicPartition(topic, 0, low)])
         rows, end = [], time.monotonic() + 60
         while time.monotonic() < end:
-            for item in consumer.consume(1000, timeout=0.3):
+            for item in consumer.consume(1000, timeout=0.05):
                 assert item.error() is None, item.error()
                 rows.append((item.key(), item.value(), item.offset()))
             position = consumer.position([partition])[0].offset
@@ -135,6 +143,8 @@ def test_the_last_value_of_each_key_stays_at_its_offset(compacting, codec):
     offsets = [offset for _, _, offset in rows]
     assert offsets == sorted(offsets)
     assert rows[-1][2] == rounds * 100 + 1, "the log's end stays"
+    # The cleaner of a running broker could replace the files.
+    compacting.stop()
     assert_dump_is_clean(compacting)
 
 
@@ -152,10 +162,9 @@ def test_every_client_reads_a_compacted_topic(compacting):
     arguments = ["-C", "-t", "t", "-o", "beginning", "-e", "-q", "-f", "%k\t%s\n"]
     assert rows_of(kcat(compacting.bootstrap, *arguments)) == expected
     tools = KafkaTools(compacting.bootstrap)
-    properties = ["--formatter-property", "print.key=true", "--timeout-ms", "6000"]
-    done = tools("console-consumer", "--topic", "t", "--from-beginning", *properties, check=False)
-    text = done[1]
-    assert rows_of("\n".join(line for line in text.splitlines() if line.startswith("key-"))) == expected
+    command = tools.command("console-consumer", "--topic", "t", "--from-beginning", "--formatter-property", "print.key=true")
+    with in_background(command) as consumer:
+        assert rows_of("".join(itertools.takewhile(lambda line: not line.startswith("roll-1"), consumer.stdout))) == expected
     assert table(read_all(compacting.bootstrap)) == before
     assert table(read_all(compacting.bootstrap, **{"fetch.message.max.bytes": 2000})) == before
 
@@ -296,7 +305,6 @@ def test_offsets_survive_the_compaction_of_their_topic(start_broker):
         consumer.close()
 
 
-@pytest.mark.needs("TxnOffsetCommit")
 def test_transactional_offsets_survive_compaction_and_a_reload(start_broker):
     settings = {
         **SETTINGS,
@@ -357,7 +365,7 @@ def test_kill_9_while_compacting_over_and_over_loses_no_last_value(start_broker)
     acknowledged, sent = {}, {}
 
     def write(number):
-        producer = Producer({"bootstrap.servers": broker.bootstrap, "enable.idempotence": True, "linger.ms": 5})
+        producer = producer_for(broker.bootstrap, "t", {"enable.idempotence": True, "linger.ms": 5})
 
         def note(key, value):
             def done(error, _):
@@ -401,10 +409,10 @@ def test_what_the_cleaner_does_is_seen_in_the_metrics(compacting):
             rows = [line for line in answer.read().decode().splitlines() if line.startswith(f"{name} ")]
         return float(rows[0].split()[1])
 
-    assert metric("ottla_cleaner_runs_total") >= 1
+    # The cleaner reports a pass after it has replaced the segments.
+    eventually(lambda: metric("ottla_cleaner_runs_total") >= 1 and "log cleaned" in compacting.output(400))
     assert metric("ottla_cleaner_records_kept_total") < metric("ottla_cleaner_records_seen_total")
     assert metric("ottla_cleaner_uncleanable_partitions") == 0
-    assert "log cleaned" in compacting.output(400)
 
 
 @pytest.mark.ottla_only("Apache Kafka does not check for this damage")
@@ -424,7 +432,6 @@ def test_a_damaged_log_is_reported_as_uncleanable(start_broker):
         with urllib.request.urlopen(f"{broker.http}/metrics", timeout=5) as answer:
             return "ottla_cleaner_uncleanable_partitions 1" in answer.read().decode()
 
-    eventually(is_shown, 20)
-    assert "cannot be cleaned" in broker.output(400)
+    eventually(lambda: is_shown() and "cannot be cleaned" in broker.output(400), 20)
     with broker.wire() as wire:
         assert code(produce(wire, "t", batches.batch([(b"k", b"v")]))) == "NONE"

@@ -243,8 +243,7 @@ def test_an_undetected_flipped_bit_affects_no_other_record(start_broker, place, 
 def test_a_second_broker_on_the_same_data_is_refused(start_broker):
     broker = start_broker()
     other = start_broker(launch_only=True, data_dirs=broker.data_dirs)
-    other.process.wait(60)
-    assert other.process.returncode != 0
+    assert other.wait_exit(60) != 0
     assert "lock" in other.output().lower()
     with broker.wire() as wire:
         assert wire.call("Metadata", {"Topics": []}, 12)["Brokers"]

@@ -55,7 +55,7 @@ def test_a_broker_with_incomplete_metadata_refuses_to_start_until_it_is_restored
     shutil.copytree(data, tmp_path / "backup", ignore=shutil.ignore_patterns("t-0"))
     DAMAGE[damage](data)
     for _ in range(2):
-        assert broker.launch().process.wait(20) == 1
+        assert broker.launch().wait_exit(20) == 1
         assert "metadata log" in broker.output(3)
     shutil.rmtree(data / METADATA, ignore_errors=True)
     shutil.copytree(tmp_path / "backup", data, dirs_exist_ok=True)
@@ -131,7 +131,7 @@ def test_a_broker_exits_when_its_only_log_directory_fails(start_broker):
         create_topic(wire, "t")
         broker.data_dirs[0].rename(broker.folder / "elsewhere")
         wire.send("CreateTopics", {"Topics": [{"Name": "u", "NumPartitions": 1, "ReplicationFactor": 1}]}, 5)
-        assert broker.process.wait(30) == 1
+        assert broker.wait_exit(30) == 1
     assert "offline" in broker.output(3)
 
 
@@ -141,7 +141,7 @@ def test_a_broker_exits_when_its_only_log_directory_fails(start_broker):
 )
 def test_a_malformed_quorum_is_refused(start_broker, key, value):
     broker = start_broker({f"controller.quorum.{key}": value}, launch_only=True)
-    assert broker.process.wait(20) != 0
+    assert broker.wait_exit(20) != 0
     assert f"controller.quorum.{key}" in broker.output()
 
 
@@ -156,4 +156,4 @@ def test_brokers_that_find_no_peer_form_no_cluster_and_stop_on_a_signal(start_br
         assert ("cannot resolve" in broker.output()) == ("invalid" in str(quorum))
         assert not (broker.data_dirs[0] / "meta.properties").exists()
         broker.signal(signal.SIGINT)
-        assert broker.process.wait(20) == 0
+        assert broker.wait_exit(20) == 0

@@ -11,14 +11,13 @@ from kafka import KafkaConsumer, KafkaProducer
 from harness.tools import go_program, java_program, kcat
 from harness.waiting import eventually
 
-classic = pytest.mark.needs("JoinGroup", "SyncGroup", "OffsetCommit", "OffsetFetch")
-next_generation = pytest.mark.needs("ConsumerGroupHeartbeat", "OffsetCommit", "OffsetFetch")
-pytestmark = pytest.mark.needs("OffsetCommit")
-PROTOCOLS = [pytest.param("classic", marks=classic), pytest.param("consumer", marks=next_generation)]
+PROTOCOLS = ["classic", "consumer"]
 
 
 def fill(bootstrap, topic, partitions, count):
     producer = Producer({"bootstrap.servers": bootstrap})
+    # Without this request the first record waits for a periodic metadata refresh.
+    producer.list_topics(topic, 60)
     for n in range(count):
         producer.produce(topic, b"%d" % n, partition=n % partitions)
     assert producer.flush(30) == 0
@@ -29,9 +28,11 @@ class Member(threading.Thread):
 
     def __init__(self, bootstrap, group, topic, **settings):
         super().__init__(daemon=True)
-        self.topic, self.seen, self.owned, self.errors = topic, [], set(), []
+        self.topic, self.seen, self.owned, self.errors = topic, set(), set(), []
         self.stopping = threading.Event()
         base = {"bootstrap.servers": bootstrap, "group.id": group, "auto.offset.reset": "earliest"}
+        if settings.get("group.protocol") != "consumer":
+            base["heartbeat.interval.ms"] = 300
         self.consumer = Consumer({**base, "auto.commit.interval.ms": 200, **settings})
         self.start()
 
@@ -40,8 +41,10 @@ class Member(threading.Thread):
         while not self.stopping.is_set():
             item = self.consumer.poll(0.1)
             self.owned = {one.partition for one in self.consumer.assignment()}
-            if item is not None:
-                (self.errors if item.error() else self.seen).append(item.error() or item.value())
+            if item is not None and item.error():
+                self.errors.append(item.error())
+            elif item is not None:
+                self.seen.add((item.partition(), item.offset()))
         self.consumer.close()
 
     def _changed(self, *_):
@@ -61,7 +64,7 @@ def test_librdkafka_members_share_and_take_over(bootstrap, make_topic, name, pro
     two = Member(bootstrap, name, topic, **{"group.protocol": protocol})
     eventually(lambda: len(one.owned) == 2 and len(two.owned) == 2 and not one.owned & two.owned, 40)
     fill(bootstrap, topic, 4, 400)
-    eventually(lambda: len(one.seen) + len(two.seen) >= 800, 30)
+    eventually(lambda: len(one.seen | two.seen) == 800, 30)
     one.leave()
     eventually(lambda: two.owned == {0, 1, 2, 3}, 40)
     two.leave()
@@ -72,7 +75,6 @@ def test_librdkafka_members_share_and_take_over(bootstrap, make_topic, name, pro
     check.close()
 
 
-@classic
 def test_librdkafka_cooperative(bootstrap, make_topic, name):
     topic = make_topic(4)
     settings = {"partition.assignment.strategy": "cooperative-sticky"}
@@ -82,7 +84,6 @@ def test_librdkafka_cooperative(bootstrap, make_topic, name):
         item.leave()
 
 
-@classic
 def test_kafka_python_resumes_from_its_commit(bootstrap, topic, name):
     producer = KafkaProducer(bootstrap_servers=bootstrap)
     for n in range(20):
@@ -122,9 +123,9 @@ def _offset(offset):
 @pytest.mark.parametrize(
     ("program", "command"),
     [
-        pytest.param("franz", "group", marks=classic),
-        pytest.param("franz", "group-next", marks=next_generation),
-        pytest.param("saramaprobe", "group", marks=classic),
+        ("franz", "group"),
+        ("franz", "group-next"),
+        ("saramaprobe", "group"),
     ],
 )
 def test_go_members_share_a_topic(bootstrap, make_topic, name, program, command):
@@ -140,13 +141,11 @@ def test_java_groups(bootstrap, name, protocol, command):
     assert java_program("GroupProbe", bootstrap, name, protocol, command).endswith("OK\n")
 
 
-@classic
 @pytest.mark.parametrize("command", ["eager", "cooperative"])
 def test_java_assignors(bootstrap, name, command):
     assert java_program("GroupProbe", bootstrap, name, "classic", command).endswith("OK\n")
 
 
-@classic
 def test_kcat_balanced_consumer(bootstrap, make_topic, name):
     topic = make_topic(2)
     fill(bootstrap, topic, 2, 50)
@@ -154,7 +153,6 @@ def test_kcat_balanced_consumer(bootstrap, make_topic, name):
     assert sorted(map(int, lines)) == list(range(50))
 
 
-@classic
 def test_consumer_groups_tool(tools, bootstrap, make_topic, name):
     topic = make_topic(1)
     fill(bootstrap, topic, 1, 100)
@@ -171,7 +169,6 @@ def test_consumer_groups_tool(tools, bootstrap, make_topic, name):
     assert name not in tools("consumer-groups", "--list").split()
 
 
-@classic
 def test_console_consumer_in_a_group_and_groups_tool(tools, bootstrap, topic, name):
     fill(bootstrap, topic, 1, 10)
     text = tools(
@@ -181,7 +178,6 @@ def test_console_consumer_in_a_group_and_groups_tool(tools, bootstrap, topic, na
     assert name in tools("groups", "--list")
 
 
-@classic
 def test_verifiable_consumer(tools, bootstrap, topic, name):
     fill(bootstrap, topic, 1, 200)
     text = tools(
@@ -205,10 +201,10 @@ def test_members_resume_after_kill_9_of_the_broker(start_broker, protocol):
     fill(broker.bootstrap, "t", 4, 400)
     settings = {"group.protocol": protocol, "reconnect.backoff.max.ms": 200, "log_level": 0}
     members = [Member(broker.bootstrap, "g", "t", **settings) for _ in range(2)]
-    eventually(lambda: sum(len(item.seen) for item in members) >= 400, 60)
+    eventually(lambda: len(members[0].seen | members[1].seen) == 400, 60)
     broker.kill()
     broker.restart()
     fill(broker.bootstrap, "t", 4, 400)
-    eventually(lambda: sum(len(item.seen) for item in members) >= 800, 90)
+    eventually(lambda: len(members[0].seen | members[1].seen) == 800, 90)
     for item in members:
         item.leave()

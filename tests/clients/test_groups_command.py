@@ -3,25 +3,22 @@
 import datetime
 import json
 import os
-import subprocess
 
 import pytest
 from confluent_kafka import Producer
 
+from harness.tools import complete
 from harness.waiting import eventually
 from test_groups_wire import code, commit, committed, is_ready, leave, stable
 
-pytestmark = [
-    pytest.mark.needs("OffsetCommit", "OffsetFetch", "JoinGroup"),
-    pytest.mark.skipif(not os.path.exists(os.environ.get("OTTLA_BIN", "")), reason="no ottla binary"),
-]
+pytestmark = pytest.mark.skipif(not os.path.exists(os.environ.get("OTTLA_BIN", "")), reason="no ottla binary")
 RECORDS, DAY_MS = 10, 24 * 3600 * 1000
 
 
 def ottla(bootstrap, *arguments, check=True, stdin=None):
     """Runs the command; returns what it printed."""
     command = [os.environ["OTTLA_BIN"], "group", arguments[0], "--bootstrap", bootstrap, *map(str, arguments[1:])]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False, input=stdin)
+    done = complete(command, stdin, timeout=60)
     if check:
         assert done.returncode == 0, done.stderr
         return done.stdout
@@ -37,7 +34,7 @@ def now_ms():
 @pytest.fixture
 def filled(bootstrap, make_topic, now_ms):
     """A topic of two partitions; record n of each is RECORDS - n days old."""
-    topic = make_topic(2)
+    topic = make_topic(2, {"retention.ms": -1})
     producer = Producer({"bootstrap.servers": bootstrap})
     for partition in range(2):
         for number in range(RECORDS):

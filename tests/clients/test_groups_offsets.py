@@ -3,15 +3,11 @@
 import struct
 import uuid
 
-import pytest
-
 from conftest import wait_for_leader
 from harness.tools import KafkaTools
 from harness.waiting import eventually
 from harness.wire import create_topic, error_name
 from test_groups_wire import beat, code, commit, committed, enter, group, is_ready, leave, stable  # noqa: F401
-
-pytestmark = pytest.mark.needs("OffsetCommit", "OffsetFetch", "JoinGroup")
 
 
 def fetch(wire, groups, topics, stable=True, version=9):
@@ -42,7 +38,6 @@ def test_leader_epoch_and_metadata_round_trip(wire, group, topic):  # noqa: F811
     assert committed(wire, group, topic)["CommittedOffset"] == 3
 
 
-@pytest.mark.needs("ConsumerGroupHeartbeat")
 def test_members_of_a_consumer_group_commit_and_fetch_in_their_epoch_only(wire, group, topic):  # noqa: F811
     epoch = enter(wire, group, topic, "AAAAAAAAAAAAAAAAAAAAAA")["MemberEpoch"]
     member = "AAAAAAAAAAAAAAAAAAAAAA"
@@ -84,7 +79,6 @@ def test_old_commits_name_their_own_retention(start_broker):
         eventually(lambda: names() == ["long"], 30)
 
 
-@pytest.mark.needs("ConsumerGroupHeartbeat")
 def test_offsets_of_topics_that_are_read_are_not_deleted(wire, group, topic):  # noqa: F811
     member = "m" * 22
     epoch = enter(wire, group, topic, member)["MemberEpoch"]
@@ -125,7 +119,6 @@ def test_a_group_that_is_not_there_is_an_error_from_version_6_on(wire, group):  
     assert (code(new), new["GroupState"], new["ErrorMessage"]) == ("GROUP_ID_NOT_FOUND", "Dead", f"Group {group}-none not found.")
 
 
-@pytest.mark.needs("ConsumerGroupHeartbeat")
 def test_kafkas_dump_log_decodes_offsets_and_groups(start_broker):
     broker = start_broker({"offsets.topic.num.partitions": 1, "group.initial.rebalance.delay.ms": 0})
     with broker.wire() as wire:

@@ -1,6 +1,7 @@
 """Group configurations: kafka-configs shows and changes them, and they apply at the next heartbeat."""
 
 import re
+import time
 import uuid
 
 import pytest
@@ -9,7 +10,6 @@ from harness.waiting import eventually
 from harness.wire import error_name
 from test_groups_wire import beat, code, enter, is_ready, join, join_new
 
-pytestmark = pytest.mark.needs("ConsumerGroupHeartbeat", "IncrementalAlterConfigs", "DescribeConfigs")
 GROUP = 32
 SESSION, HEARTBEAT = "consumer.session.timeout.ms", "consumer.heartbeat.interval.ms"
 
@@ -77,7 +77,6 @@ def _shows(text, line):
     return text
 
 
-@pytest.mark.needs("JoinGroup")
 def test_a_full_group_refuses_new_members(start_broker):
     broker = start_broker({"group.max.size": 2, "group.consumer.max.size": 1, "group.initial.rebalance.delay.ms": 3000})
     from conftest import wait_for_leader
@@ -92,7 +91,9 @@ def test_a_full_group_refuses_new_members(start_broker):
         body = {"GroupId": "g", "SessionTimeoutMs": 10_000, "RebalanceTimeoutMs": 10_000, "ProtocolType": "consumer"}
         body["Protocols"] = [{"Name": "range", "Metadata": b"x"}]
         pending = [(wire, wire.send("JoinGroup", {**body, "MemberId": id_}, 9)) for wire, id_ in zip((one, two), ids)]
-        eventually(lambda: code(join_new(three, "g")) == "error 81")
+        # Requests on different connections have no order, so the third member could take the place of the second.
+        eventually(lambda: {row["MemberId"] for row in three.call("DescribeGroups", {"Groups": ["g"]}, 5)["Groups"][0]["Members"]} == set(ids))
+        assert code(join_new(three, "g")) == "error 81"
         for wire, number in pending:
             assert code(wire.receive(number)) == "NONE"
         enter(one, "next", "t", str(uuid.uuid4()))
@@ -101,18 +102,19 @@ def test_a_full_group_refuses_new_members(start_broker):
         assert code(refused) == "error 81"
 
 
-@pytest.mark.needs("JoinGroup")
 def test_a_new_classic_group_waits_for_more_members_before_its_first_rebalance(start_broker):
     broker = start_broker({"group.initial.rebalance.delay.ms": 1500})
     with broker.wire() as wire, broker.wire() as other:
         group = f"delayed-{uuid.uuid4()}"
         eventually(lambda: is_ready(wire, group), 30)
         ids = [join(item, group)["MemberId"] for item in (wire, other)]
+        begin = time.monotonic()
         first = send_join(wire, group, ids[0])
         second = send_join(other, group, ids[1])
         joined = [wire.receive(first), other.receive(second)]
     assert [code(item) for item in joined] == ["NONE", "NONE"]
-    # Both are in the first generation: without the delay the first would have had it to itself.
+    # The group waits for the pending member in any case, so only the time shows the delay.
+    assert time.monotonic() - begin > 1.4
     assert [item["GenerationId"] for item in joined] == [1, 1]
     assert sorted(len(item["Members"]) for item in joined) == [0, 2]
 

@@ -7,9 +7,6 @@ import pytest
 from harness.waiting import eventually
 from harness.wire import error_name
 
-pytestmark = pytest.mark.needs("JoinGroup", "SyncGroup", "Heartbeat", "LeaveGroup", "OffsetCommit", "OffsetFetch")
-consumer_protocol = pytest.mark.needs("ConsumerGroupHeartbeat", "ConsumerGroupDescribe")
-
 
 def code(answer):
     return error_name(answer["ErrorCode"])
@@ -266,7 +263,6 @@ def partitions_of(answer):
     return sorted(index for row in rows for index in row["Partitions"])
 
 
-@consumer_protocol
 def test_one_member_gets_all_partitions(wire, group, make_topic):
     topic, member = make_topic(3), str(uuid.uuid4())
     answer = enter(wire, group, topic, member)
@@ -276,7 +272,6 @@ def test_one_member_gets_all_partitions(wire, group, make_topic):
     assert (code(left), left["MemberEpoch"]) == ("NONE", -1)
 
 
-@consumer_protocol
 def test_a_second_member_takes_over_only_what_was_given_up(broker, wire, group, make_topic):
     topic, one, two = make_topic(4), str(uuid.uuid4()), str(uuid.uuid4())
     first = enter(wire, group, topic, one)
@@ -298,7 +293,6 @@ def _assigned(answer):
     return answer if answer["Assignment"] is not None else None
 
 
-@consumer_protocol
 def test_epochs_are_fenced(wire, group, topic):
     member = str(uuid.uuid4())
     answer = enter(wire, group, topic, member)
@@ -306,7 +300,6 @@ def test_epochs_are_fenced(wire, group, topic):
     assert code(beat(wire, group, str(uuid.uuid4()), 3)) == "UNKNOWN_MEMBER_ID"
 
 
-@consumer_protocol
 def test_unknown_assignors_and_double_instances_are_refused(wire, group, topic):
     member = str(uuid.uuid4())
     answer = beat(
@@ -320,7 +313,6 @@ def test_unknown_assignors_and_double_instances_are_refused(wire, group, topic):
     assert code(other) == "UNRELEASED_INSTANCE_ID"
 
 
-@consumer_protocol
 def test_a_kip_848_group_is_described(wire, group, topic):
     member = str(uuid.uuid4())
     enter(wire, group, topic, member)
@@ -335,7 +327,6 @@ def test_a_kip_848_group_is_described(wire, group, topic):
     assert (described["AuthorizedOperations"], asked["AuthorizedOperations"]) == (-(2**31), 3400)
 
 
-@consumer_protocol
 def test_a_regular_expression_subscribes(wire, group, make_topic, name):
     make_topic(2)
     answer = beat(

@@ -97,7 +97,6 @@ def test_producer_and_consumer_perf(tools, bootstrap, make_topic):
     assert "50000 records sent" in text
 
 
-@pytest.mark.needs("JoinGroup", "OffsetCommit")
 def test_consumer_perf(tools, bootstrap, make_topic):
     topic = make_topic(1)
     tools(

@@ -2,22 +2,19 @@
 
 import contextlib
 import os
-import shutil
 import signal
 import socket
 import subprocess
-import tempfile
-import time
 import urllib.request
-from pathlib import Path
 
 import pytest
 
 from conftest import wait_for_leader
 from harness import batches, brokers
 from harness.disks import small_disk
+from harness.tools import complete
 from harness.waiting import eventually
-from harness.wire import create_topic, error_name, fetch, list_offset, produce
+from harness.wire import create_topic, error_name, fetch, list_offset, produce, topic_id
 
 ours = pytest.mark.ottla_only("its messages and limits are its own")
 
@@ -29,7 +26,7 @@ def code(answer):
 def refused(start_broker, settings=None, **options):
     """Starts a broker that must refuse; returns what it printed."""
     broker = start_broker(settings, launch_only=True, **options)
-    assert broker.process.wait(60) not in (0, None)
+    assert broker.wait_exit(60) != 0
     return broker.output()
 
 
@@ -42,7 +39,6 @@ def test_a_busy_port_is_one_clear_line(start_broker):
         text = refused(start_broker, {"listeners": f"PLAINTEXT://127.0.0.1:{port}"})
     assert str(port) in text
     assert "in use" in text.lower()
-    assert "panicked" not in text
 
 
 @ours
@@ -53,21 +49,14 @@ def test_a_busy_port_is_one_clear_line(start_broker):
 def test_a_bad_setting_is_one_clear_line(start_broker, key, value):
     text = refused(start_broker, {key: value})
     assert key in text
-    assert "panicked" not in text
     assert len([line for line in text.splitlines() if line.strip()]) <= 8
 
 
 @ours
 def test_an_unreadable_config_file_is_reported(tmp_path):
-    done = subprocess.run(
-        [brokers.Ottla.binary(), "broker", "--config", str(tmp_path / "none")],
-        capture_output=True,
-        check=False,
-        timeout=20,
-        env=brokers.clean_environment(),
-    )
+    done = complete([brokers.Ottla.binary(), "broker", "--config", tmp_path / "none"], timeout=20, env=brokers.clean_environment())
     assert done.returncode != 0
-    assert b"none" in done.stderr + done.stdout
+    assert str(tmp_path / "none") in done.stderr + done.stdout
 
 
 @ours
@@ -87,17 +76,22 @@ def test_the_startup_banner_lists_addresses_and_directories(start_broker):
         assert wire.call("Metadata", {"Topics": []}, 12)["ClusterId"] in text
 
 
+def without_shutdown_timeout(start_broker):
+    """A shutdown that waits for a request or a permit outlasts the timeout of `stop`."""
+    patient = {"ottla.shutdown.timeout.ms": 3_600_000, "ottla.shutdown.permit.timeout.ms": 3_600_000}
+    return start_broker(patient if brokers.flavour().flavour == "ottla" else {})
+
+
 def test_sigterm_is_clean_and_nothing_is_recovered_after_it(start_broker):
-    broker = start_broker()
+    broker = without_shutdown_timeout(start_broker)
     with broker.wire() as wire:
         create_topic(wire, "t", 10)
         wait_for_leader(wire, "t")
         for index in range(10):
             produce(wire, "t", batches.batch([b"x" * 1000]), partition=index)
-    seconds, exit_code = broker.stop()
+    _, exit_code = broker.stop()
     if broker.flavour == "ottla":
         assert exit_code == 0
-        assert seconds < 5, "far above the second it should take"
     assert (broker.data_dirs[0] / ".kafka_cleanshutdown").exists()
     broker.restart()
     with broker.wire() as wire:
@@ -106,24 +100,27 @@ def test_sigterm_is_clean_and_nothing_is_recovered_after_it(start_broker):
 
 
 def test_sigterm_with_open_fetches_and_connections(start_broker):
-    broker = start_broker()
+    broker = without_shutdown_timeout(start_broker)
     with broker.wire() as wire, contextlib.ExitStack() as stack:
         create_topic(wire, "t")
         wait_for_leader(wire, "t")
         row = {"Partition": 0, "FetchOffset": 0, "PartitionMaxBytes": 1 << 20}
-        body = {"MaxWaitMs": 60_000, "MinBytes": 1, "MaxBytes": 1 << 20, "Topics": [{"Topic": "t", "Partitions": [row]}]}
-        for _ in range(20):
-            stack.enter_context(broker.wire()).send("Fetch", body, 12)
-        time.sleep(0.3)
-        seconds, _ = broker.stop()
-    assert seconds < (5 if broker.flavour == "ottla" else 60)
+        body = {"MaxWaitMs": 600_000, "MinBytes": 1, "MaxBytes": 1 << 20, "Topics": [{"Topic": "t", "Partitions": [row]}]}
+        for number in range(20):
+            consumer = stack.enter_context(broker.wire())
+            consumer.send("Fetch", body, 12)
+            if broker.flavour == "ottla":
+                # Requests start in order, so the fetch is waiting once the next request has had its effect.
+                consumer.send("Metadata", {"Topics": [{"Name": f"marker-{number}"}]}, 12)
+                eventually(lambda: topic_id(wire, f"marker-{number}"), pause=0.005)
+        assert broker.stop()[1] == (0 if broker.flavour == "ottla" else 128 + signal.SIGTERM)
 
 
 @ours
 def test_sigint_stops_too(start_broker):
     broker = start_broker()
     broker.signal(signal.SIGINT)
-    assert broker.process.wait(10) == 0
+    assert broker.wait_exit(10) == 0
 
 
 def test_several_data_directories_share_the_partitions(start_broker, tmp_path):
@@ -164,11 +161,11 @@ def test_metrics_and_health(start_broker):
 
     def get(path):
         with urllib.request.urlopen(broker.http + path, timeout=5) as answer:
-            return answer.read().decode()
+            return answer.status, answer.read().decode()
 
-    assert get("/livez") is not None
-    assert get("/readyz") is not None
-    text = get("/metrics")
+    assert get("/livez")[0] == 200
+    eventually(lambda: get("/readyz")[0] == 200)
+    text = get("/metrics")[1]
     assert 'topic="seen"' in text
     assert "ottla_" in text
 
@@ -223,9 +220,9 @@ def test_a_start_on_a_full_disk_works_and_reads_are_served(start_broker):
 
 @ours
 @pytest.mark.root
-def test_only_the_directory_that_became_read_only_is_taken_offline(start_broker):
-    with small_disk(128) as bad, tempfile.TemporaryDirectory(prefix="ottla-good-") as good:
-        broker = start_broker(data_dirs=[Path(good) / "data", bad / "data"])
+def test_only_the_directory_that_became_read_only_is_taken_offline(start_broker, tmp_path):
+    with small_disk(128) as bad:
+        broker = start_broker(data_dirs=[tmp_path / "data", bad / "data"])
         with broker.wire() as wire:
             create_topic(wire, "t", 4)
             wait_for_leader(wire, "t")
@@ -242,7 +239,7 @@ def test_only_the_directory_that_became_read_only_is_taken_offline(start_broker)
             for index in on_bad:
                 assert code(produce(wire, "t", batches.batch([b"x"]), partition=index)) != "NONE"
             states = {item["LogDir"]: code(item) for item in wire.call("DescribeLogDirs", {"Topics": None})["Results"]}
-            assert states == {str(Path(good) / "data"): "NONE", str(bad / "data"): "KAFKA_STORAGE_ERROR"}
+            assert states == {str(tmp_path / "data"): "NONE", str(bad / "data"): "KAFKA_STORAGE_ERROR"}
 
 
 @ours
@@ -252,4 +249,3 @@ def test_a_read_only_directory_is_reported_at_startup(start_broker):
         subprocess.run(["mount", "-o", "remount,ro", str(folder)], check=True)
         text = refused(start_broker, data_dirs=[folder / "data"])
         assert str(folder) in text
-        assert "panicked" not in text

@@ -7,7 +7,7 @@ import uuid
 import pytest
 
 from harness import batches
-from harness.wire import alter_config, error_name, fetch, list_offset, produce, topic_id
+from harness.wire import alter_config, error_name, fetch, list_offset, produce
 
 TOPIC = 2
 DAY = 86_400_000
@@ -83,7 +83,8 @@ def test_unknown_topic_and_topic_id(wire, name):
 
 def test_by_topic_id(wire, topic):
     assert code(produce(wire, topic, batches.batch([b"x"]), version=13)) == "NONE"
-    assert topic_id(wire, topic) == topic_id(wire, topic)
+    assert [row[3] for row in batches.Batch(fetch(wire, topic, 0, version=13)["Records"]).records()] == [b"x"]
+    assert values(wire, topic) == [b"x"]
 
 
 def test_acks_of_2_are_refused(wire, topic):
@@ -246,7 +247,7 @@ def test_producer_ids_are_never_given_twice(wire):
     assert len(set(ids)) == 50
 
 
-def test_min_insync_replicas_above_the_replicas_refuses_acks_all(wire, make_topic):
+def test_min_insync_replicas_is_capped_at_the_number_of_replicas(wire, make_topic):
     topic = make_topic(1, {"min.insync.replicas": 2})
-    assert code(produce(wire, topic, batches.batch([b"x"]))) in ("NOT_ENOUGH_REPLICAS", "NONE")
+    assert code(produce(wire, topic, batches.batch([b"x"]))) == "NONE"
     assert code(produce(wire, topic, batches.batch([b"x"]), acks=1)) == "NONE"

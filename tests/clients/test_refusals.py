@@ -93,7 +93,6 @@ def test_offsets_of_a_group_without_a_name_are_not_deleted(wire, group, topic): 
     assert wire.call("OffsetDelete", body)["ErrorCode"] == 24
 
 
-@pytest.mark.needs("ConsumerGroupHeartbeat")
 def test_a_member_of_a_consumer_group_makes_its_own_id(wire, group, topic):  # noqa: F811
     body = {"GroupId": group, "MemberEpoch": 0, "RebalanceTimeoutMs": 5000, "SubscribedTopicNames": [topic], "TopicPartitions": []}
     assert code(wire.call("ConsumerGroupHeartbeat", body, 1)) == "INVALID_REQUEST"

@@ -2,13 +2,12 @@
 
 import os
 import stat
-import subprocess
 
 import pytest
 
 from harness import brokers, sasl
 from harness.security import Profile
-from harness.tools import KafkaTools, run
+from harness.tools import KafkaTools, in_background, run
 from harness.waiting import eventually
 
 pytestmark = pytest.mark.ottla_only("Ottla's own commands")
@@ -75,11 +74,11 @@ def test_a_soak_waits_for_its_user_and_acl_only_if_asked_to(laptop):
         assert code == 1 and "SASL_AUTHENTICATION_FAILED" in output and ("still waiting" in output) == bool(timeout)
 
     command = [laptop.binary(), *soak, "--startup-timeout=60", "-b", laptop.bootstrap, "--command-config", config]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process:
+    with in_background(command) as process:
         assert "SASL_AUTHENTICATION_FAILED" in process.stdout.readline()
         laptop.ottla("user", "create", "late", "--password-file", "-", stdin="secret")
         laptop.ottla("acl", "add", "--principal", "User:late", "--topic", "late", "--operation", "all")
-        assert "verdict ok" in process.communicate()[0] and process.returncode == 0
+        assert "verdict ok" in process.stdout.read() and process.wait() == 0
     laptop.ottla("user", "delete", "late")
 
 

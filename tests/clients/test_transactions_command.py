@@ -2,7 +2,6 @@
 
 import json
 import os
-import subprocess
 
 import pytest
 from confluent_kafka import KafkaException, Producer
@@ -10,15 +9,12 @@ from confluent_kafka import KafkaException, Producer
 from conftest import wait_for_leader
 from harness import brokers
 from harness.batches import TRANSACTIONAL, batch
-from harness.tools import KafkaTools
+from harness.tools import KafkaTools, complete
 from harness.waiting import eventually
 from harness.wire import create_topic
 from test_groups_wire import code, commit, is_ready
 
-pytestmark = [
-    pytest.mark.needs("EndTxn", "WriteTxnMarkers"),
-    pytest.mark.skipif(not os.path.exists(os.environ.get("OTTLA_BIN", "")), reason="no ottla binary"),
-]
+pytestmark = pytest.mark.skipif(not os.path.exists(os.environ.get("OTTLA_BIN", "")), reason="no ottla binary")
 DAY_MS = 24 * 3600 * 1000
 
 
@@ -29,6 +25,7 @@ def broker():
         "transaction.partition.verification.enable": "false",
         "transaction.state.log.num.partitions": 2,
         "offsets.topic.num.partitions": 1,
+        "log.retention.ms": -1,
     }
     with brokers.flavour()(settings) as item:
         yield item
@@ -41,7 +38,7 @@ def ottla(bootstrap):
     def run(*arguments, fails=False):
         command = [os.environ["OTTLA_BIN"], *map(str, arguments)]
         environment = {**os.environ, "OTTLA_BOOTSTRAP": bootstrap}
-        done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False, env=environment)
+        done = complete(command, timeout=60, env=environment)
         assert done.returncode == int(fails), done.stdout + done.stderr
         return done.stdout + done.stderr if fails else done.stdout
 

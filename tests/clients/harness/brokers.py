@@ -11,11 +11,13 @@ import shutil
 import signal
 import socket
 import subprocess
+import sys
 import tempfile
 import time
 from pathlib import Path
 
-from . import schema, secure_suite
+from . import evidence, schema, secure_suite
+from .exits import ExitWatch, UnexpectedExit
 from .wire import Wire
 
 CLUSTER_ID = "MkU3OEVBNTcwNTJENDM2Qg"
@@ -69,8 +71,33 @@ class StartFailed(RuntimeError):
     """The broker ended or did not answer in time; the text ends with its output."""
 
 
+# The brokers that have been launched and whose files have not been removed.
+launched = []
+
+
+def for_each(brokers, action):
+    """Applies `action` to every broker, even if it raises for some."""
+    with contextlib.ExitStack() as stack:
+        for broker in brokers:
+            stack.callback(action, broker)
+
+
+def keep_files(test, brokers):
+    """Copies the logs, settings and data directories to a folder of OTTLA_TEST_KEEP, and returns it."""
+    logs, folders = {}, {}
+    for broker in brokers:
+        name = f"broker-{broker.node_id}-{broker.folder.name}"
+        logs |= {f"{name}/{path.name}": path for path in (broker.log_path, broker.config_path)}
+        folders |= {f"{name}/data-{index}": folder for index, folder in enumerate(broker.data_dirs)}
+    return evidence.keep(test, logs, folders)
+
+
 class Broker:
-    """One broker process with its own folder. Settings use Kafka's keys."""
+    """One broker process with its own folder. Settings use Kafka's keys.
+
+    `check_exit`, `restart` and `destroy` raise UnexpectedExit if a process of this broker has panicked, or has ended
+    other than cleanly after `signal`, `stop` or `kill`. A test that expects another exit calls `wait_exit`.
+    """
 
     flavour = ""
     start_timeout = 60.0
@@ -89,9 +116,16 @@ class Broker:
         self.tls = None
         self.process = None
         self.log_path = self.folder / "broker.log"
+        # Whether the latest process has panicked or ended unasked.
+        self.has_crashed = False
+        self._watch, self._unreported = None, []
 
     def __enter__(self):
-        return self.start()
+        try:
+            return self.start()
+        except BaseException:
+            self.destroy()
+            raise
 
     def __exit__(self, *_):
         self.destroy()
@@ -123,8 +157,12 @@ class Broker:
 
     def launch(self):
         """Starts the process without waiting for it."""
+        self._inspect()
         self.write_config()
         self.format()
+        self._watch, self.has_crashed = ExitWatch(self.log_path), False
+        if self not in launched:
+            launched.append(self)
         with open(self.log_path, "ab") as log:
             self.process = subprocess.Popen(
                 self.command(),
@@ -150,7 +188,7 @@ class Broker:
         end = begin + (timeout or self.start_timeout)
         while time.monotonic() < end:
             if self.process.poll() is not None:
-                raise StartFailed(f"ended with {self.process.returncode}\n{self.output()}")
+                raise StartFailed(f"ended with {self.wait_exit()}\n{self.output()}")
             with contextlib.suppress(OSError, AssertionError, ValueError):
                 with self.wire(timeout=2) as wire:
                     if wire.call("Metadata", version=9, Topics=[])["Brokers"]:
@@ -175,7 +213,29 @@ class Broker:
 
     def signal(self, number):
         """Sends a signal to the process."""
+        if self._watch and self.is_running:
+            self._watch.note_signal(number)
         self.process.send_signal(number)
+
+    def wait_exit(self, timeout=60.0):
+        """Waits for an exit that the test expects, and returns its code. A panic or another crash still raises."""
+        code = self.process.wait(timeout)
+        if self._watch:
+            self._watch.expect(code)
+        self.check_exit()
+        return code
+
+    def check_exit(self):
+        """Raises UnexpectedExit for the panics and unasked exits since the last check."""
+        self._inspect()
+        if self._unreported:
+            problems, self._unreported = self._unreported, []
+            raise UnexpectedExit("\n".join(problems))
+
+    def _inspect(self):
+        if self._watch and self.process and (problem := self._watch.problem(self.process.poll())):
+            self.has_crashed = True
+            self._unreported.append(f"broker {self.node_id} {problem}\n{self.output(30)}")
 
     def stop(self, timeout=60.0):
         """SIGTERM; returns (seconds, exit code)."""
@@ -187,12 +247,13 @@ class Broker:
     def kill(self):
         """Sends SIGKILL and waits for the exit."""
         if self.is_running:
-            self.process.kill()
+            self.signal(signal.SIGKILL)
             self.process.wait()
 
     def restart(self):
         """Starts again after a stop or a kill, on the same ports and data."""
         assert not self.is_running
+        self.check_exit()
         return self.start()
 
     def partition_dir(self, topic, partition=0):
@@ -218,12 +279,21 @@ class Broker:
         return 0
 
     def destroy(self):
-        """Kills the process and removes the folder, unless logs are to be kept."""
+        """Kills the process, removes the folder, and raises if the broker has crashed.
+
+        Without the plugin `supervision`, OTTLA_TEST_KEEP gets the broker's files if an exception is under way.
+        """
         self.kill()
-        keep = os.environ.get("OTTLA_TEST_KEEP")
-        if keep and self.log_path.exists():
-            Path(keep).mkdir(parents=True, exist_ok=True)
-            shutil.copy(self.log_path, Path(keep) / f"{self.folder.name}.log")
+        try:
+            self.check_exit()
+        finally:
+            if evidence.postponed is None and sys.exc_info()[0]:
+                keep_files(self.folder.name, [self])
+            evidence.after_test(self._remove)
+
+    def _remove(self):
+        if self in launched:
+            launched.remove(self)
         if self.owns_folder:
             shutil.rmtree(self.folder, ignore_errors=True)
 

@@ -1,9 +1,8 @@
 """Several brokers of one flavour that make a cluster."""
 
 import contextlib
-import time
 
-from .brokers import flavour
+from .brokers import flavour, for_each
 from .waiting import eventually
 from .wire import create_topic
 
@@ -38,12 +37,15 @@ class Cluster:
         return ",".join(item.bootstrap for item in self.brokers.values())
 
     def start(self):
-        """Starts all and waits until each knows all."""
+        """Starts all and waits until each knows all, and until a cluster of three or five can spare any broker."""
         for broker in self.brokers.values():
             broker.launch()
         for broker in self.brokers.values():
             broker.wait_ready()
         eventually(lambda: all(self.sees(number) == set(self.brokers) for number in self.brokers), 40)
+        # A majority may found the cluster, and the others become voters later.
+        if len(self.brokers) in (3, 5):
+            eventually(lambda: self.voters() == set(self.brokers), 40)
         return self
 
     def __enter__(self):
@@ -59,7 +61,8 @@ class Cluster:
     def destroy(self):
         """Kills all brokers and removes their data."""
         for item in self.brokers.values():
-            item.destroy()
+            item.kill()
+        for_each(self.brokers.values(), lambda item: item.destroy())
 
     def add(self, number):
         """Starts one more broker, of ours, and waits until it knows all."""
@@ -67,8 +70,12 @@ class Cluster:
         item = flavour()({**self.settings, "controller.quorum.bootstrap.servers": servers}, node_id=number)
         self.brokers[number] = item
         item.start()
-        eventually(lambda: self.sees(number) == {key for key, other in self.brokers.items() if other.is_running}, 40)
+        eventually(lambda: self.sees(number) == set(self.running()), 40)
         return item
+
+    def running(self):
+        """The ids of the brokers whose process is alive."""
+        return [number for number, item in self.brokers.items() if item.is_running]
 
     def sees(self, number):
         """The brokers that one broker knows."""
@@ -95,16 +102,12 @@ class Cluster:
             answer = wire.call("DescribeQuorum", {"Topics": asked}, 1)
             return {item["ReplicaId"] for item in answer["Topics"][0]["Partitions"][0]["CurrentVoters"]}
 
-    def create(self, topic, partitions=1, replication_factor=3, configs=None, **fields):
-        """Creates a topic, and waits for leaders, for full ISRs and until the brokers know it."""
+    def create(self, topic, partitions=1, replication_factor=3, configs=None, cut_off=(), **fields):
+        """Creates a topic, and waits until each running broker that is not `cut_off` reports leaders and full ISRs."""
         with self.anyone() as wire:
             answer = create_topic(wire, topic, partitions, configs, replication_factor, **fields)
             assert answer["ErrorCode"] == 0, answer
-        eventually(lambda: self.is_whole(topic), 60)
-        for number, item in self.brokers.items():
-            # A broker that the test has cut off from the controller never learns of the topic.
-            with contextlib.suppress(AssertionError):
-                eventually(lambda: not item.is_running or self.partitions(topic, number), 5, pause=0.01)
+        eventually(lambda: self.is_whole(topic, [number for number in self.running() if number not in cut_off]), 60, pause=0.02)
 
     def partitions(self, topic, number=None):
         """Index -> the partition as Metadata shows it, on the given broker or on any."""
@@ -113,10 +116,14 @@ class Cluster:
             assert answer["ErrorCode"] == 0, answer
             return {item["PartitionIndex"]: item for item in answer["Partitions"]}
 
-    def is_whole(self, topic):
-        """Whether each partition has a leader and all replicas in sync."""
-        rows = self.partitions(topic).values()
-        return rows and all(row["LeaderId"] > 0 and len(row["IsrNodes"]) == len(row["ReplicaNodes"]) for row in rows)
+    def is_whole(self, topic, numbers=None):
+        """Whether the given brokers, or all that run, agree that each partition has a leader and all replicas in sync.
+
+        Brokers apply metadata independently, so one of them alone may report the state before a restart or a move.
+        """
+        first, *others = [self.partitions(topic, number) for number in numbers or self.running()]
+        is_full = all(row["LeaderId"] > 0 and len(row["IsrNodes"]) == len(row["ReplicaNodes"]) for row in first.values())
+        return bool(first) and is_full and all(other == first for other in others)
 
     def leader(self, topic, partition=0):
         """The id of a partition's leader."""
@@ -133,11 +140,4 @@ class Cluster:
 
     def wait_unlisted(self, number, timeout=60):
         """Waits until the other brokers no longer list a broker."""
-        end = time.monotonic() + timeout
-        while time.monotonic() < end:
-            with self.anyone() as wire:
-                answer = wire.call("Metadata", {"Topics": []}, 12)
-                if number not in {item["NodeId"] for item in answer["Brokers"]}:
-                    return
-            time.sleep(0.1)
-        raise AssertionError(f"broker {number} is still counted on")
+        eventually(lambda: all(number not in self.sees(other) for other in self.running() if other != number), timeout)

@@ -9,10 +9,12 @@ from pathlib import Path
 
 import pytest
 
+from . import evidence
+
 
 @contextlib.contextmanager
 def small_disk(mebibytes):
-    """A tmpfs of its own size."""
+    """A tmpfs of its own size. It stays mounted until the test ends, because a broker exits without its disk."""
     folder = tempfile.mkdtemp(prefix="ottla-small-")
     done = subprocess.run(
         ["mount", "-t", "tmpfs", "-o", f"size={mebibytes}m", "tmpfs", folder], check=False, capture_output=True
@@ -20,11 +22,15 @@ def small_disk(mebibytes):
     if done.returncode != 0:
         shutil.rmtree(folder)
         pytest.skip("mounting is not allowed here")
+
+    def unmount():
+        subprocess.run(["umount", "-l", folder], check=False)
+        shutil.rmtree(folder, ignore_errors=True)
+
     try:
         yield Path(folder)
     finally:
-        subprocess.run(["umount", "-l", folder], check=False)
-        shutil.rmtree(folder, ignore_errors=True)
+        evidence.after_test(unmount)
 
 
 def fill(folder):

@@ -30,9 +30,11 @@ class Limited(Ottla):
         return self
 
     def destroy(self):
-        super().destroy()
-        with contextlib.suppress(OSError):
-            self.group.rmdir()
+        try:
+            super().destroy()
+        finally:
+            with contextlib.suppress(OSError):
+                self.group.rmdir()
 
     def peak_bytes(self):
         """The most memory that the process has had, not counting its code."""

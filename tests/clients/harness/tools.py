@@ -2,10 +2,12 @@
 
 import contextlib
 import os
+import signal
 import subprocess
 from pathlib import Path
 
 from .brokers import die_with_parent
+from .exits import check_command
 from .schema import libs_dir
 
 _CLASSES = {
@@ -33,7 +35,11 @@ _CLASSES = {
     "verifiable-consumer": "org.apache.kafka.tools.VerifiableConsumer",
     "verifiable-producer": "org.apache.kafka.tools.VerifiableProducer",
 }
-_LOG4J = Path(__file__).parent.parent / "java" / "log4j2.xml"
+# Log4j's simple logger prints only errors, and starts much faster than its core.
+JVM_OPTIONS = [
+    "-Xmx256m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData", "-Xshare:auto", "-Xlog:disable",
+    "-Dlog4j2.loggerContextFactory=org.apache.logging.log4j.simple.SimpleLoggerContextFactory",
+]
 
 
 class ToolFailed(AssertionError):
@@ -44,13 +50,13 @@ def java_command(main, *arguments, classes=None, class_path=None):
     """A Java command line: quick to start, little memory. `class_path` replaces Kafka's jars."""
     path = class_path or f"{libs_dir()}/*"
     if classes:
-        path = f"{classes}:{path}"
-    options = ["-Xmx256m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xshare:auto"]
-    return ["java", *options, f"-Dlog4j2.configurationFile={_LOG4J}", "-cp", path, main, *map(str, arguments)]
+        # A class archive applies only if its jars are at the start of the path.
+        path = f"{path}:{classes}"
+    return ["java", *JVM_OPTIONS, "-cp", path, main, *map(str, arguments)]
 
 
-def run(command, stdin=None, timeout=90, check=True):
-    """Runs a command; returns its standard output and, when it failed and `check` is off, all of it."""
+def complete(command, stdin=None, timeout=90, **options):
+    """Runs a command to its end, and returns the CompletedProcess with its output as text. A crash raises."""
     done = subprocess.run(
         [str(item) for item in command],
         input=stdin.encode() if isinstance(stdin, str) else stdin,
@@ -58,17 +64,38 @@ def run(command, stdin=None, timeout=90, check=True):
         capture_output=True,
         timeout=timeout,
         check=False,
+        **options,
     )
-    output, errors = done.stdout.decode(errors="replace"), done.stderr.decode(errors="replace")
+    done.stdout, done.stderr = done.stdout.decode(errors="replace"), done.stderr.decode(errors="replace")
+    check_command(done.args, done.returncode, done.stderr)
+    return done
+
+
+@contextlib.contextmanager
+def in_background(command):
+    """Yields a process with all its output on `stdout`, and kills it afterwards. A crash raises."""
+    with subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process:
+        try:
+            yield process
+        finally:
+            process.kill()
+            code = process.wait()
+            check_command(command, None if code == -signal.SIGKILL else code, process.stdout.read())
+
+
+def run(command, stdin=None, timeout=90, check=True):
+    """Runs a command; returns its standard output and, when it failed and `check` is off, all of it."""
+    done = complete(command, stdin, timeout)
+    output, errors = done.stdout, done.stderr
     if check and done.returncode != 0:
         raise ToolFailed(f"{command[-1]}: exit {done.returncode}\n{output}\n{errors}")
     return output if check else (done.returncode, output + errors)
 
 
-def _command_config():
-    """The arguments with which a tool joins a secured suite; see `secure_suite`."""
+def _command_config(arguments):
+    """The arguments with which a tool joins a secured suite, unless it has a file already; see `secure_suite`."""
     path = os.environ.get("TEST_CLIENT_PROPERTIES")
-    return ["--command-config", path] if path else []
+    return ["--command-config", path] if path and "--command-config" not in arguments else []
 
 
 class KafkaTools:
@@ -81,11 +108,11 @@ class KafkaTools:
         """The command line of a tool, with the bootstrap server where it takes one."""
         servers = ["--bootstrap-server", self.bootstrap]
         if tool in ("dump-log", "producer-perf-test"):
-            servers = _command_config() if tool == "producer-perf-test" else []
+            servers = _command_config(arguments) if tool == "producer-perf-test" else []
         elif tool == "replica-verification":
             servers = ["--broker-list", self.bootstrap]
         else:
-            servers += _command_config()
+            servers += _command_config(arguments)
         return java_command(_CLASSES[tool], *servers, *arguments)
 
     def __call__(self, tool, *arguments, stdin=None, timeout=90, check=True):
@@ -96,9 +123,9 @@ class KafkaTools:
     def _with_subcommand(self, tool, arguments, timeout, check):
         if tool == "cluster":
             command = java_command(_CLASSES[tool], arguments[0], "--bootstrap-server", self.bootstrap,
-                                   *_command_config(), *arguments[1:])
+                                   *_command_config(arguments), *arguments[1:])
         else:
-            command = java_command(_CLASSES[tool], "--bootstrap-server", self.bootstrap, *_command_config(), *arguments)
+            command = java_command(_CLASSES[tool], "--bootstrap-server", self.bootstrap, *_command_config(arguments), *arguments)
         return run(command, None, timeout, check)
 
     def popen(self, tool, *arguments):
@@ -108,6 +135,7 @@ class KafkaTools:
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
+            preexec_fn=die_with_parent,
         )
 
 
