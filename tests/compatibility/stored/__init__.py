@@ -1,0 +1,1 @@
+"""Data directories that released builds wrote, and the tests that open them."""
