@@ -304,7 +304,7 @@ def test_kafkas_cluster_tool_lists_and_unregisters(cluster):
 def test_a_disk_of_another_cluster_is_refused_with_one_line(cluster, start_broker):
     stranger = start_broker({"node.id": 4}, node_id=4)
     stranger.stop()
-    stranger.settings = {**SHARED, "controller.quorum.bootstrap.servers": cluster.bootstrap}
+    stranger.settings |= {**SHARED, "controller.quorum.bootstrap.servers": cluster.bootstrap}
     stranger.log_path.unlink()
     stranger.launch()
     assert stranger.wait_exit(30) == 1
@@ -386,7 +386,7 @@ def test_feature_levels_gate_the_registration_of_older_and_newer_brokers(cluster
 
 def test_inter_broker_apis_are_served_only_on_the_inter_broker_listener(start_broker):
     item = start_broker(
-        {**secure_suite.protocol_map("PLAINTEXT", "INNER"), "inter.broker.listener.name": "INNER"},
+        {**secure_suite.listener_settings("PLAINTEXT", "INNER"), "inter.broker.listener.name": "INNER"},
         launch_only=True,
     )
     item.kill()

@@ -44,7 +44,7 @@ def named(hosts):
 def test_a_leader_dies_while_no_name_can_be_looked_up(tmp_path):
     hosts = tmp_path / "hosts"
     hosts.write_text(NAMES)
-    cluster = Cluster(3, secure_suite.protocol_map("PLAINTEXT", "INNER"), make=named(hosts))
+    cluster = Cluster(3, secure_suite.listener_settings("PLAINTEXT", "INNER"), make=named(hosts))
     for broker in cluster.brokers.values():
         servers = ",".join(item.inner for item in cluster.brokers.values())
         broker.settings["controller.quorum.bootstrap.servers"] = servers

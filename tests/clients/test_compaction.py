@@ -393,6 +393,9 @@ def test_kill_9_while_compacting_over_and_over_loses_no_last_value(start_broker)
     assert table(read_all(broker.bootstrap)) == acknowledged
     folder = broker.partition_dir("t")
     broker.stop()
+    # The stop may have interrupted another pass, whose files the next start must remove.
+    broker.settings["log.cleaner.enable"] = "false"
+    broker.restart().stop()
     assert_dump_is_clean(broker)
     assert not [item for item in folder.iterdir() if item.suffix in (".cleaned", ".swap")]
 

@@ -15,9 +15,10 @@ from .sasl import jaas
 from .security import Profile
 
 MECHANISM, USER, PASSWORD = "SCRAM-SHA-512", "tester", "password-of-the-suite"
-# The names and addresses that tests with a name service of their own give to brokers.
+# The other names and addresses that tests give to brokers.
 OTHER_NAMES = [
     "DNS:brokers.test",
+    "DNS:kafka-3.invalid",
     *(f"DNS:{kind}-{number}.test" for kind in ("pod", "broker") for number in (1, 2, 3)),
     *(f"IP:127.77.{network}.{number}" for network in (0, 1, 9) for number in (1, 2, 3)),
 ]
@@ -26,9 +27,13 @@ OTHER_NAMES = [
 BROKER_SETTINGS = {}
 
 
-def protocol_map(*listeners) -> dict:
-    """The setting that gives these listeners the protocol of the suite."""
-    return {"listener.security.protocol.map": ",".join(f"{name}:{Profile.of_suite().protocol}" for name in listeners)}
+def listener_settings(*listeners) -> dict:
+    """The settings that give these listeners the protocol and the user of the suite."""
+    settings = {"listener.security.protocol.map": ",".join(f"{name}:{Profile.of_suite().protocol}" for name in listeners)}
+    # The login of `sasl.jaas.config` is valid only on the inter-broker listener.
+    if properties := os.environ.get("TEST_CLIENT_PROPERTIES"):
+        settings["ottla.scram.bootstrap.users.file"] = Path(properties).with_name("users")
+    return settings
 
 
 def client_properties() -> str:
@@ -45,6 +50,7 @@ class SecureSuite:
         directory = Path(self.directory.name)
         authority = Authority(directory)
         self.profile = Profile(ca=str(authority.certificate), mechanism=MECHANISM, user=USER, password=PASSWORD)
+        (directory / "users").write_text(f"{USER}={PASSWORD}\n")
         self.broker_settings = {
             **authority.broker_settings(authority.issue("broker", [*LOCAL_NAMES, *OTHER_NAMES])),
             "listener.security.protocol.map": "PLAINTEXT:SASL_SSL",
