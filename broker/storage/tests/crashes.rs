@@ -1,10 +1,7 @@
 //! Injects a crash at every disk operation of a workload that appends, syncs, truncates, rolls and deletes.
-#![allow(clippy::unwrap_used, reason = "test helpers fail by panicking")]
 
-mod common;
-
-use common::workload::{Workload, run_with_crash};
-use common::{Machine, for_each_crash_point};
+use crate::common::workload::{Workload, run_with_crash};
+use crate::common::{Machine, for_each_crash_point};
 use ottla_storage::LogConfig;
 use std::sync::Arc;
 

@@ -1,10 +1,7 @@
 //! Injects a crash at every disk operation of a first startup that formats two log directories on separate
 //! disks.
-#![allow(clippy::unwrap_used, reason = "test helpers fail by panicking")]
 
-mod common;
-
-use common::{Machine, for_each_crash_point};
+use crate::common::{Machine, for_each_crash_point};
 use ottla_storage::{Disk, LogConfig, LogDirs};
 use ottla_types::DirectoryId;
 use std::collections::BTreeSet;

@@ -1,11 +1,8 @@
 //! Injects a crash at every disk operation while a log is created, rolled, fully truncated, deleted and
 //! recreated.
-#![allow(clippy::unwrap_used, reason = "test helpers fail by panicking")]
 
-mod common;
-
+use crate::common::{Machine, for_each_crash_point, partition};
 use bytes::Bytes;
-use common::{Machine, for_each_crash_point, partition};
 use ottla_records::{BuilderOptions, RecordBatch, RecordBatchBuilder};
 use ottla_storage::{Log, LogConfig, LogDirs, LogHandle};
 use ottla_types::{LeaderEpoch, Offset, TopicId, Uuid};

@@ -1,12 +1,9 @@
 //! Injects a crash at every disk operation while a log moves to another disk and back. Exactly one complete
 //! log must remain.
-#![allow(clippy::unwrap_used, reason = "test helpers fail by panicking")]
 
-mod common;
-
-use common::values::check;
-use common::workload::{Workload, run_with_crash};
-use common::{Machine, for_each_crash_point, partition};
+use crate::common::values::check;
+use crate::common::workload::{Workload, run_with_crash};
+use crate::common::{Machine, for_each_crash_point, partition};
 use ottla_storage::{CopyProgress, LogConfig};
 use std::path::Path;
 use std::sync::Arc;

@@ -1,11 +1,8 @@
 //! Injects a crash at every disk operation of size and time retention, and of truncation below the log start
 //! offset.
-#![allow(clippy::unwrap_used, reason = "test helpers fail by panicking")]
 
-mod common;
-
-use common::workload::{Workload, run_with_crash};
-use common::{Machine, for_each_crash_point};
+use crate::common::workload::{Workload, run_with_crash};
+use crate::common::{Machine, for_each_crash_point};
 use ottla_storage::LogConfig;
 use std::sync::Arc;
 

@@ -1,11 +1,8 @@
 //! Injects a crash at every disk operation while two producers write transactions. The aborted transactions,
 //! last stable offset and producer state must match the recovered batches.
-#![allow(clippy::unwrap_used, reason = "test helpers fail by panicking")]
 
-mod common;
-
+use crate::common::{Machine, for_each_crash_point, marker, partition};
 use bytes::Bytes;
-use common::{Machine, for_each_crash_point, marker, partition};
 use ottla_records::control::{ControlRecord, Marker, parse};
 use ottla_records::{BuilderOptions, RecordBatch, RecordBatchBuilder};
 use ottla_storage::{Log, LogConfig, LogDirs, LogHandle};

@@ -1,5 +1,4 @@
 //! Runs the same conformance checks on the real and the simulated disk.
-#![allow(clippy::unwrap_used, reason = "test helpers fail by panicking")]
 
 use ottla_storage::sim_disk::SimDisk;
 use ottla_storage::{Disk, FsDisk, read_full_at, write_all_at};

@@ -1,10 +1,7 @@
 //! Damaged and missing files at startup, transient errors, failed syncs and group syncs.
-#![allow(clippy::unwrap_used, reason = "test helpers fail by panicking")]
 
-mod common;
-
+use crate::common::Machine;
 use bytes::Bytes;
-use common::Machine;
 use ottla_records::{BuilderOptions, RecordBatch, RecordBatchBuilder};
 use ottla_storage::{
     AppendError, CreateError, Disk, LogConfig, LogDirs, LogHandle, MetadataLog, sync_together,

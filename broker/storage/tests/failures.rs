@@ -1,5 +1,4 @@
 //! Full disks, failing disks and failing syncs.
-#![allow(clippy::unwrap_used, reason = "test helpers fail by panicking")]
 
 use bytes::Bytes;
 use ottla_records::{BuilderOptions, RecordBatch, RecordBatchBuilder};

@@ -1,10 +1,7 @@
 //! The flush journal never loses a flushed record and never restores a removed one.
-#![allow(clippy::unwrap_used, reason = "a failed step should fail the test")]
 
-mod common;
-
+use crate::common::Machine;
 use bytes::Bytes;
-use common::Machine;
 use ottla_records::{BuilderOptions, RecordBatch, RecordBatchBuilder};
 use ottla_storage::compaction::{CleanOptions, clean};
 use ottla_storage::{

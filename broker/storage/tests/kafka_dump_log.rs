@@ -1,5 +1,4 @@
 //! Verifies the file formats with Kafka's `kafka-dump-log`, whose command line must be in `KAFKA_DUMP_LOG`.
-#![allow(clippy::unwrap_used, reason = "test helpers fail by panicking")]
 
 use ottla_records::control::{Marker, MarkerOptions, marker_batch};
 use ottla_records::{BuilderOptions, Compression, RecordBatch, RecordBatchBuilder, TimestampType};

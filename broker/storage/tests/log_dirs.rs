@@ -1,5 +1,4 @@
 //! Log directory management on the real file system.
-#![allow(clippy::unwrap_used, reason = "test helpers fail by panicking")]
 
 use ottla_records::{BuilderOptions, RecordBatch, RecordBatchBuilder};
 use ottla_storage::{

@@ -1,10 +1,7 @@
 //! Injects a crash at every disk operation of the metadata log. Synced state must survive unchanged.
-#![allow(clippy::unwrap_used, reason = "test helpers fail by panicking")]
 
-mod common;
-
+use crate::common::for_each_crash_point;
 use bytes::Bytes;
-use common::for_each_crash_point;
 use ottla_storage::sim_disk::SimDisk;
 use ottla_storage::{Disk, LogDir, MetadataEntry, MetadataLog, MetadataLogError, RecoveredMetadata};
 use std::path::Path;

@@ -1,5 +1,4 @@
 //! Basic operations of the metadata quorum's Raft log.
-#![allow(clippy::unwrap_used, reason = "test helpers fail by panicking")]
 
 use bytes::Bytes;
 use ottla_storage::sim_disk::SimDisk;

@@ -1,5 +1,4 @@
 //! Compares a log with a list of batches under random operations.
-#![allow(clippy::unwrap_used, reason = "test helpers fail by panicking")]
 
 use bytes::Bytes;
 use ottla_records::{BuilderOptions, RecordBatch, RecordBatchBuilder};

@@ -1,8 +1,6 @@
 //! Idempotent and transactional producer state across restarts and truncation.
-#![allow(clippy::unwrap_used, reason = "test helpers fail by panicking")]
 
-mod common;
-
+use crate::common;
 use ottla_records::control::Marker;
 use ottla_records::{BuilderOptions, RecordBatch, RecordBatchBuilder};
 use ottla_storage::{AppendError, FsDisk, Log, LogConfig, Recovery};

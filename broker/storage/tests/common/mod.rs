@@ -1,5 +1,4 @@
 //! Shared fixtures, mainly for the tests that inject a crash at every disk operation.
-#![allow(dead_code, reason = "not every test uses all of it")]
 
 pub mod values;
 pub mod workload;

@@ -1,7 +1,7 @@
 //! Any batch that passes validation must also be accepted by reads, recovery, timestamp lookup and
 //! compaction.
 
-use crate::harness::*;
+use super::harness::*;
 use ottla_records::validate::{ProduceRules, for_produce};
 use ottla_records::{BatchHeader, Compression, RecordBatch};
 use proptest::prelude::*;

@@ -1,6 +1,6 @@
 //! Examples of the records that compaction retains and removes.
 
-use crate::harness::*;
+use super::harness::*;
 use ottla_records::Compression;
 use ottla_storage::compaction::CleanError;
 use ottla_storage::sim_disk::SimDisk;

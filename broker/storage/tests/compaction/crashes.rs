@@ -1,7 +1,7 @@
 //! Injects a crash at every disk operation while a log is written, compacted and truncated.
 
+use super::harness::*;
 use crate::common::{Machine, for_each_crash_point, partition};
-use crate::harness::*;
 use ottla_records::Compression;
 use ottla_storage::compaction::{CleanOptions, clean};
 use ottla_storage::{Disk, LogConfig, LogDirs, LogHandle};

@@ -1,6 +1,6 @@
 //! Compares a compacted log with an uncompacted model under random operations.
 
-use crate::harness::*;
+use super::harness::*;
 use ottla_records::Compression;
 use ottla_storage::compaction::CleanOptions;
 use ottla_storage::sim_disk::SimDisk;

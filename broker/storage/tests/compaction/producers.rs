@@ -1,7 +1,7 @@
 //! Idempotent and transactional producers in a compacted log.
 
+use super::harness::*;
 use crate::common::{Machine, marker, partition};
-use crate::harness::*;
 use ottla_records::control::Marker;
 use ottla_records::{BuilderOptions, Compression, RecordBatch, RecordBatchBuilder};
 use ottla_storage::compaction::CleanOptions;
@@ -195,7 +195,7 @@ fn a_snapshot_does_not_reopen_a_transaction_whose_marker_was_removed() {
 #[test]
 fn segments_are_not_merged_beyond_the_size_of_a_transaction_index() {
     let config = ottla_storage::LogConfig { segment_index_bytes: 3 * 34, ..config() };
-    let log = crate::harness::open(&new_disk(), config);
+    let log = super::harness::open(&new_disk(), config);
     for sequence in 0..4 {
         append_batch(&log, transactional(&[("a", Some("aborted"))], 7, sequence));
         end(&log, Marker::Abort, 7);
@@ -255,6 +255,6 @@ fn the_deleted_transaction_index_of_a_cleaned_segment_is_rebuilt() {
     roll(&log);
     clean_now(&log, &options(NOW)).unwrap().unwrap();
     disk.remove_file(&Path::new(DIR).join(format!("{:020}.txnindex", 0))).unwrap();
-    let log = crate::harness::open(&disk, config());
+    let log = super::harness::open(&disk, config());
     assert_eq!(log.lock().aborted_transactions(0, 3).unwrap().len(), 1);
 }

@@ -1,10 +1,8 @@
 //! The transaction index must list every aborted transaction that can be read, whatever fails.
-#![allow(clippy::unwrap_used, reason = "test helpers fail by panicking")]
 
-#[path = "../common/mod.rs"]
-mod common;
 mod damage;
 
+use crate::common;
 use ottla_records::control::Marker::{self, Abort, Commit};
 use ottla_records::{BuilderOptions, RecordBatch, RecordBatchBuilder};
 use ottla_storage::sim_disk::SimDisk;

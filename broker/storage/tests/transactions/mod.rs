@@ -1,11 +1,8 @@
 //! The leader's rules for transactional batches and markers, and what `read_committed` consumers are shown.
-#![allow(clippy::unwrap_used, reason = "test helpers fail by panicking")]
 
-#[path = "../common/mod.rs"]
-mod common;
 mod limits;
 
-use common::{Machine, partition};
+use crate::common::{Machine, partition};
 use ottla_records::control::Marker::{self, Abort, Commit};
 use ottla_records::{BuilderOptions, RecordBatch, RecordBatchBuilder};
 use ottla_storage::{
