@@ -102,6 +102,7 @@ class Run:
         finally:
             self.seconds = time.time() - self.begin
             self.world.close()
+            self.findings += self.world.ended_by_themselves
         self._check()
 
     def _faults(self):
@@ -152,7 +153,6 @@ class Run:
             raise AssertionError(f"not back {BACK_TIMEOUT} s after all faults: {missing}")
         self.note("whole again")
         world.look_for_dead()
-        self.findings += world.ended_by_themselves
         self.findings += [f"the {name} load ended early" for name in load.dead()]
         self._await_journals(lambda history: not self._stalled_producers(history))
         if late := load.drain(BACK_TIMEOUT):
@@ -193,6 +193,8 @@ def main():
     except Exception as error:  # noqa: BLE001, what ends a run belongs to its report
         traceback.print_exc()
         run.findings.append(f"the run ended early: {error}")
+    if run.findings and run.world:
+        run.world.keep_data()
     report = run.options.out / "report.md"
     report.write_text(render(run), encoding="utf-8")
     print("\n".join(map(str, run.findings[:20])) or "nothing wrong")

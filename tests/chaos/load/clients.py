@@ -9,6 +9,7 @@ import threading
 import time
 from pathlib import Path
 
+from harness.exits import PANIC
 from harness.tools import java_command
 
 HERE = Path(__file__).parent.parent
@@ -57,6 +58,8 @@ class Program:
             self.process.kill()
             self.process.wait()
             return f"{self.name} did not end"
+        if panic := PANIC.search(Path(self.log.name).read_text(errors="replace")):
+            return f"{self.name} panicked: {panic[0]}"
         return f"{self.name} ended with {code}" if code else ""
 
 

@@ -79,4 +79,6 @@ class Stranger(Fault):
     def end(self):
         ended = not self.broker.is_running
         self.world.note(f"the foreign broker {'exited' if ended else 'was still running'}: {self.broker.output(1)}")
+        if ended:
+            self.broker.wait_exit()
         self.broker.kill()

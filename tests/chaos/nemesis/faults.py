@@ -142,5 +142,6 @@ class Rolling(Fault):
         for number in sorted(self.world.cluster.members):
             times.append(f"{self.world.stop(number):.1f} s")
             self.world.cluster.brokers[number].launch()
-            self.world.cluster.wait_whole(120)
+            if missing := self.world.cluster.wait_whole(120):
+                raise AssertionError(f"the cluster did not recover from the restart of {number}: {missing}")
         return f"SIGTERM to each in turn, exited after {', '.join(times)}"

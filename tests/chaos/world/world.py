@@ -5,6 +5,8 @@ import subprocess
 import time
 from pathlib import Path
 
+from harness.exits import UnexpectedExit, check_command
+
 from . import clock, disk, tls
 from .cluster import SETTINGS, Broker, Cluster
 from .network import Network
@@ -69,28 +71,34 @@ class World:
         if not broker.is_running:
             return 0.0
         try:
-            _, code = broker.stop(STOP_TIMEOUT)
-            if code:
-                self.note(f"broker {number} ended with {code} after SIGTERM")
+            broker.stop(STOP_TIMEOUT)
         except subprocess.TimeoutExpired:
             self.note(f"broker {number} did not end within {STOP_TIMEOUT} s after SIGTERM and was killed")
             broker.kill()
         return time.monotonic() - begin
 
     def look_for_dead(self):
-        """Records and restarts members that exited unexpectedly."""
+        """Records panics and unasked exits, and restarts the members that do not run."""
+        self._check_exits()
         for number in sorted(self.cluster.members):
-            broker = self.cluster.brokers[number]
-            if broker.process is not None and not broker.is_running:
-                text = f"broker {number} ended by itself with {broker.process.returncode}: {broker.output(1)}"
-                self.note(text)
-                self.ended_by_themselves.append(text)
-                broker.launch()
+            self.cluster.brokers[number].launch()
+
+    def _check_exits(self) -> None:
+        for broker in self._all_brokers():
+            try:
+                broker.check_exit()
+            except UnexpectedExit as error:
+                self.note(str(error).splitlines()[0])
+                self.ended_by_themselves.append(str(error))
+
+    def _all_brokers(self) -> list[Broker]:
+        return [*self.cluster.brokers.values(), *([self._stranger] if self._stranger else [])]
 
     def ottla(self, *words, timeout=180):
         """Our own command line against the cluster."""
         command = [os.environ["OTTLA_BIN"], *words, "--bootstrap", self.cluster.bootstrap]
         done = subprocess.run(command, capture_output=True, text=True, timeout=timeout, check=False)
+        check_command(command, done.returncode, done.stderr)
         self.note(f"ottla {' '.join(words)}: {done.returncode} {(done.stdout + done.stderr).strip()[-200:]!r}")
         return done.returncode == 0
 
@@ -112,8 +120,14 @@ class World:
 
     def close(self):
         """Ends all brokers; what they printed stays."""
-        for broker in [*self.cluster.brokers.values(), *([self._stranger] if self._stranger else [])]:
-            if broker.is_running:
-                broker.kill()
+        for broker in self._all_brokers():
+            broker.kill()
             broker.disk.group.remove()
+        self._check_exits()
         self.network.close()
+
+    def keep_data(self) -> None:
+        """Copies each data directory to its broker's folder, because the disks vanish with the run."""
+        for broker in self._all_brokers():
+            if broker.disk.data.exists():
+                subprocess.run(["cp", "-a", broker.disk.data, broker.folder], check=False)
