@@ -8,6 +8,7 @@ mod admin;
 mod client;
 mod connection;
 mod consumer;
+mod deprecated;
 mod error;
 mod options;
 mod partitioner;
@@ -26,12 +27,19 @@ pub use admin::{
 pub use client::Client;
 pub use connection::{Connection, ResponseSender};
 pub use consumer::{Consumer, ConsumerOptions, Fetched, FetchedRecord, Isolation, Start};
+#[allow(deprecated, reason = "the warning is for callers")]
+pub use deprecated::notice_silence;
 pub use error::{ApiError, ClientError};
 pub use options::{ClientOptions, DelayListener};
 pub use ottla_protocol::cluster_admin::{
     AwaitedMember, BrokerReport, BrokerStatus, ClusterStatus, GroupReport, HeldPermit, LateTransaction,
     MetadataState, PartitionCounts, PermitDecision, PermitRequest, Reason, ReasonKind, Reasons,
     SLOW_FOLLOWER_MS, SingleReplicaPolicy,
+};
+// These former names are re-exports, because `use` cannot import variants through a type alias.
+#[doc(hidden)]
+pub use ottla_protocol::cluster_admin::{
+    PermitDecision as Permit, PermitRequest as AskPermit, SingleReplicaPolicy as SingleReplica,
 };
 pub use ottla_security::sasl::{Login, Mechanism, Password};
 pub use ottla_security::tls::{ClientTls, TlsSettings};

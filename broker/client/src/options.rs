@@ -6,7 +6,7 @@ use ottla_types::limits;
 use std::fmt::Display;
 use std::time::Duration;
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClientOptions {
     /// Identifies the client in the broker's logs and metrics.
     pub client_id: String,
@@ -50,6 +50,18 @@ impl Default for ClientOptions {
 /// A function that is called repeatedly while an operation is delayed. It must not block.
 #[derive(Debug, Clone, Copy)]
 pub struct DelayListener(pub Option<fn(&dyn Display)>);
+
+/// Compares addresses, so copies of a listener are equal.
+impl PartialEq for DelayListener {
+    fn eq(&self, other: &Self) -> bool {
+        match (self.0, other.0) {
+            (Some(ours), Some(theirs)) => std::ptr::fn_addr_eq(ours, theirs),
+            (ours, theirs) => ours.is_none() && theirs.is_none(),
+        }
+    }
+}
+
+impl Eq for DelayListener {}
 
 impl DelayListener {
     /// A leader election takes less than this.

@@ -19,6 +19,15 @@ impl fmt::Debug for ClientTls {
     }
 }
 
+/// Only clones are equal, because only they share later replacements.
+impl PartialEq for ClientTls {
+    fn eq(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+}
+
+impl Eq for ClientTls {}
+
 impl ClientTls {
     pub fn new(settings: &TlsSettings, stores: &Stores) -> Result<Self, TlsError> {
         let verifier = Verifier::new(stores.trusted_or_system()?, settings);
