@@ -1,6 +1,7 @@
 //! `ottla-operator`: reconciles Clusters and Topics until it receives SIGTERM or SIGINT.
 
 use clap::Parser;
+use ottla_observability::log_targets;
 use ottla_operator::args::{Cli, Command, LogFormat};
 use ottla_operator::{release, run};
 use tracing_subscriber::EnvFilter;
@@ -10,7 +11,7 @@ fn main() -> anyhow::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let stop = runtime.block_on(async { run::stop_signal() })?;
     let Cli { command, args } = Cli::parse();
-    let filter = EnvFilter::try_new(&args.log_level)?;
+    let filter = EnvFilter::try_new(log_targets::with_successors(&args.log_level))?;
     let log = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr);
     match args.log_format {
         LogFormat::Text => log.with_ansi(false).init(),

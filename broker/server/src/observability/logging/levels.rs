@@ -5,6 +5,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
+use ottla_observability::log_targets;
 use ottla_types::security::AUDIT_TARGET;
 use parking_lot::Mutex;
 use tracing::level_filters::LevelFilter;
@@ -95,7 +96,10 @@ impl Levels {
 
 impl Directives {
     fn filter(&self) -> Targets {
-        Targets::new().with_default(self.base).with_targets(self.targets.clone())
+        let successors = log_targets::aliases()
+            .filter_map(|(former, successor)| Some((successor, *self.targets.get(former)?)));
+        // A later directive replaces an earlier one for the same target.
+        Targets::new().with_default(self.base).with_targets(successors).with_targets(self.targets.clone())
     }
 }
 

@@ -61,6 +61,33 @@ fn levels_change_while_logs_are_written() {
 }
 
 #[test]
+fn each_former_target_sets_the_level_of_its_successors() {
+    for (former, successor) in ottla_observability::log_targets::aliases() {
+        let (_, filter) = Levels::new(&format!("off,{former}=debug")).unwrap();
+        let is_enabled =
+            |level| filter.handle().with_current(|it| it.would_enable(successor, &level)).unwrap();
+        assert!(is_enabled(tracing::Level::DEBUG) && !is_enabled(tracing::Level::TRACE), "{former}");
+    }
+}
+
+#[test]
+fn the_most_specific_of_former_and_current_targets_applies() {
+    for (directives, is_shown) in [
+        ("ottla_server::handlers=off", false),
+        ("ottla_server::handlers=off,ottla_server::api=info", true),
+        ("ottla_server::handlers=off,ottla_server::api::records=info", true),
+        ("ottla_server::handlers=off,ottla_server::handlers::fetch=info", true),
+        ("ottla_server::api=off,ottla_server::handlers::fetch=info", true),
+        ("ottla_server::handlers::produce=off", true),
+    ] {
+        with_logs(LogFormat::Text, directives, |_, lines| {
+            tracing::info!(target: "ottla_server::api::records::fetch", "shown");
+            assert_eq!(lines.take().contains("shown"), is_shown, "{directives}");
+        });
+    }
+}
+
+#[test]
 fn malformed_levels_change_nothing() {
     with_logs(LogFormat::Text, "info", |levels, _| {
         for text in ["loud", "info,x=loud", "=info"] {
