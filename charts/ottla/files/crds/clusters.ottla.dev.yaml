@@ -12,6 +12,7 @@ spec:
     plural: clusters
     shortNames:
     - ottlacluster
+    - ottla
     singular: cluster
   scope: Namespaced
   versions:

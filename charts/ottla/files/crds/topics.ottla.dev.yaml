@@ -12,6 +12,7 @@ spec:
     plural: topics
     shortNames:
     - ottlatopic
+    - ot
     singular: topic
   scope: Namespaced
   versions:

@@ -46,6 +46,7 @@ const DNS_SUBDOMAIN: &str = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9
     kind = "Cluster",
     plural = "clusters",
     shortname = "ottlacluster",
+    shortname = "ottla",
     category = "ottla",
     namespaced,
     derive = "PartialEq",

@@ -21,6 +21,7 @@ use std::collections::BTreeMap;
     kind = "Topic",
     plural = "topics",
     shortname = "ottlatopic",
+    shortname = "ot",
     category = "ottla",
     namespaced,
     derive = "PartialEq",
