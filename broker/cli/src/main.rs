@@ -74,6 +74,7 @@ enum Command {
 }
 
 fn main() -> ExitCode {
+    ottla_observability::abort_on_panic();
     let cli = Cli::parse();
     let done = match cli.command {
         Command::Broker(args) => commands::broker::run(args),

@@ -80,8 +80,10 @@ impl Broker {
 
 impl Drop for Broker {
     fn drop(&mut self) {
+        let exited = self.process.try_wait().unwrap();
         let _ = self.process.kill();
         let _ = self.process.wait();
+        assert!(exited.is_none() || std::thread::panicking(), "the broker exited unasked: {exited:?}");
     }
 }
 
@@ -199,6 +201,16 @@ fn an_unreachable_broker_has_its_own_exit_code() {
     let output = Command::new(OTTLA).args(["topic", "list", "-b", "127.0.0.1:1"]).output().unwrap();
     assert_eq!(output.status.code(), Some(3));
     assert!(String::from_utf8_lossy(&output.stderr).contains("ottla broker"));
+}
+
+#[test]
+#[cfg(debug_assertions)]
+fn a_panic_on_any_thread_aborts_the_process() {
+    use std::os::unix::process::ExitStatusExt;
+    const SIGABRT: i32 = 6;
+    let output = Command::new(OTTLA).arg("--version").env("OTTLA_TEST_PANIC", "1").output().unwrap();
+    assert_eq!(output.status.signal(), Some(SIGABRT));
+    assert!(String::from_utf8_lossy(&output.stderr).contains("panicked at"));
 }
 
 #[test]

@@ -1,7 +1,9 @@
-//! The HTTP server and process metrics shared by the broker and the operator.
+//! The HTTP server, process metrics, log targets and panic handling shared by the broker and the operator.
 
 pub mod http;
 pub mod log_targets;
+mod panics;
 mod process;
 
+pub use panics::abort_on_panic;
 pub use process::ProcessCollector;

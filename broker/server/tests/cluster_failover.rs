@@ -9,8 +9,9 @@ use ottla_client::{
 };
 use std::collections::BTreeSet;
 use std::net::TcpListener;
+use std::os::unix::process::ExitStatusExt;
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
 const TOPIC: &str = "ledger";
@@ -61,9 +62,8 @@ impl Brokers {
     }
 
     fn kill(&mut self, id: usize) {
-        let mut child = self.running[id - 1].take().unwrap();
-        child.kill().unwrap();
-        child.wait().unwrap();
+        let status = kill(self.running[id - 1].take().unwrap());
+        assert_eq!(status.signal(), Some(libc::SIGKILL), "broker {id} exited unasked: {status}");
     }
 
     async fn client(&self) -> Client {
@@ -82,11 +82,15 @@ impl Brokers {
 
 impl Drop for Brokers {
     fn drop(&mut self) {
-        for child in self.running.iter_mut().flatten() {
-            let _ = child.kill();
-            let _ = child.wait();
-        }
+        let statuses: Vec<_> = self.running.drain(..).flatten().map(kill).collect();
+        let were_running = statuses.iter().all(|status| status.signal() == Some(libc::SIGKILL));
+        assert!(were_running || std::thread::panicking(), "a broker exited unasked: {statuses:?}");
     }
+}
+
+fn kill(mut child: Child) -> ExitStatus {
+    child.kill().unwrap();
+    child.wait().unwrap()
 }
 
 async fn partition(admin: &Admin) -> Option<PartitionDescription> {

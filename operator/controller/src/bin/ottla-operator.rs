@@ -7,6 +7,7 @@ use ottla_operator::{release, run};
 use tracing_subscriber::EnvFilter;
 
 fn main() -> anyhow::Result<()> {
+    ottla_observability::abort_on_panic();
     // One thread is enough for a process that mostly waits, and it saves memory.
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let stop = runtime.block_on(async { run::stop_signal() })?;
