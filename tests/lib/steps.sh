@@ -4,7 +4,27 @@ step_fmt() { cargo fmt --all --check; }
 
 step_prose() { install_python && "$PYTHON" tests/prose.py; }
 
-step_clippy() { cargo clippy --workspace --all-targets --locked -- -D warnings; }
+step_lint() {
+  install_apt shellcheck && install_kafka && install_python tests/lint/requirements.txt || return
+  command -v gofmt >/dev/null || install_apt golang-go || return
+  "$PYTHON" tests/lint/lint.py && PYTHONDONTWRITEBYTECODE=1 "$PYTHON" -m pytest -q -p no:cacheprovider tests/lint
+}
+
+# The second command has the features that users get: the simulation and the tests enable fail points in the first.
+step_clippy() {
+  cargo clippy --workspace --all-targets --locked -- -D warnings && cargo clippy --locked -- -D warnings
+}
+
+# Formatting, clippy and the tests of the crates in the directories CRATES, without building their dependents.
+step_crate() {
+  local folder manifest
+  for folder in "${CRATES[@]}"; do
+    manifest=(--manifest-path "$folder/Cargo.toml")
+    cargo fmt "${manifest[@]}" --check &&
+      cargo clippy "${manifest[@]}" --all-targets --locked -- -D warnings &&
+      PROPTEST_RNG_SEED=$OTTLA_TEST_SEED cargo test "${manifest[@]}" --locked || return
+  done
+}
 
 # The advisory database is on GitHub. If it is unreachable, only that check is reported as skipped.
 step_deny() {
@@ -34,23 +54,7 @@ step_seeds() { cargo test --locked --profile sim -p ottla-sim -- --ignored; }
 step_segments() {
   install_kafka || return
   KAFKA_DUMP_LOG="java -cp '$OTTLA_KAFKA_LIBS/*' org.apache.kafka.tools.DumpLogSegments" \
-    cargo test --workspace --locked --test kafka_dump_log -- --ignored
-}
-
-# A short coverage-guided run of each fuzz target from the stored seeds. Long runs, with optimization and
-# AddressSanitizer, use cargo-fuzz: see broker/fuzz/README.md.
-step_fuzz() {
-  local seeds host seconds=${OTTLA_FUZZ_SECONDS:-6} runs=${OTTLA_FUZZ_RUNS:-20000} coverage=-Cllvm-args=-sanitizer-coverage
-  host=$(rustc --print host-tuple)
-  RUSTFLAGS="--cfg fuzzing -Cpasses=sancov-module $coverage-level=3 $coverage-inline-8bit-counters $coverage-pc-table" \
-    cargo build --locked --manifest-path broker/fuzz/Cargo.toml --target "$host" --target-dir "$TARGET/fuzz" || return
-  for seeds in broker/fuzz/seeds/*; do
-    local target=${seeds##*/}
-    mkdir -p "$LOGS/fuzz/$target"
-    echo "--- $target for $seconds s"
-    "$TARGET/fuzz/$host/debug/$target" "$LOGS/fuzz/$target" "$seeds" -artifact_prefix="$LOGS/fuzz/" -seed=1 -runs="$runs" \
-      -max_total_time="$seconds" -timeout=60 -rss_limit_mb=2048 -verbosity=0 -print_final_stats=1 || return
-  done
+    cargo test --workspace --locked --test storage -- --ignored kafka_dump_log
 }
 
 # Generated files are up to date, the chart renders, and alerts fire when they should.
@@ -60,46 +64,52 @@ step_charts() { tests/kubernetes/check; }
 step_kubernetes() { tests/kubernetes/run -- ${PYTEST_ARGS[@]+"${PYTEST_ARGS[@]}"}; }
 
 # Real clients against a real broker process.
-step_clients() { run_pytest --ignore-glob='test_cluster*.py'; }
+step_clients() { run_clients --ignore-glob='test_cluster*.py'; }
 
 # Three broker processes: failover, restarts, reassignment.
-step_cluster() { run_pytest $(cd tests/clients && echo test_cluster*.py); }
+step_cluster() { run_clients $(cd tests/clients && echo test_cluster*.py); }
+
+# The data of released builds opens whole, and the public surface has lost nothing.
+step_compatibility() { run_pytest compatibility stored surface; }
 
 # Real brokers under real faults for a short time, the same faults each time; set OTTLA_CHAOS_SECONDS and
 # OTTLA_CHAOS_SEED for others. The checker is tested first, by histories made by hand.
 step_chaos() {
   install_python && install_kafka || return
   (cd tests/chaos && PYTHONDONTWRITEBYTECODE=1 "$PYTHON" -m pytest -q -p no:cacheprovider) || return
+  run_chaos --seconds "${OTTLA_CHAOS_SECONDS:-20}" --seed "${OTTLA_CHAOS_SEED:-2995}" --out "$LOGS/chaos"
+}
+
+run_chaos() { # arguments of tests/chaos/run
   local status=0
-  tests/chaos/run --seconds "${OTTLA_CHAOS_SECONDS:-20}" --seed "${OTTLA_CHAOS_SEED:-2995}" --out "$LOGS/chaos" || status=$?
+  tests/chaos/run "$@" || status=$?
   [ "$status" = 77 ] || return "$status"
 }
 
-run_pytest() { # arguments of pytest, in front of the caller's own
+run_clients() { run_pytest clients -n "${OTTLA_TEST_JOBS:-3}" --dist loadfile "$@"; }
+
+run_pytest() { # directory in tests, and arguments of pytest in front of the caller's own
   install_apt kcat && install_python && install_kafka && install_go_programs && install_java_programs || return
-  export OTTLA_TEST_BROKER=${REFERENCE:-ottla} OTTLA_TEST_KEEP=$LOGS/brokers
+  export OTTLA_TEST_BROKER=${REFERENCE:-ottla}
   if [ -z "$REFERENCE" ] && [ -z "${OTTLA_BIN:-}" ]; then
     build_programs || return
     export OTTLA_BIN=$PROGRAMS/ottla
   fi
-  (cd "$ROOT/tests/clients" && PYTHONDONTWRITEBYTECODE=1 \
-    "$PYTHON" -m pytest -p no:cacheprovider --durations=15 -n "${OTTLA_TEST_JOBS:-2}" --dist loadfile "$@" ${PYTEST_ARGS[@]+"${PYTEST_ARGS[@]}"})
+  (cd "$ROOT/tests/$1" && PYTHONDONTWRITEBYTECODE=1 \
+    "$PYTHON" -m pytest -p no:cacheprovider --durations=15 "${@:2}" ${PYTEST_ARGS[@]+"${PYTEST_ARGS[@]}"})
 }
 
 # The process group of each step that runs in the background.
 declare -A BACKGROUND=()
 
-# Starts those of the steps that do not depend on timing, at the lowest priority and at most once.
+# Starts `seeds`, which does not depend on timing, if it is among the steps and does not run yet. Linux shares the CPU
+# between sessions first, so the step gets a session of its own, with the lowest priority.
 start_in_background() { # step...
-  local step
+  [[ " $* " == *" seeds "* && -z ${BACKGROUND[seeds]:-} ]] || return 0
   trap 'for group in "${BACKGROUND[@]}"; do kill -- "-$group" 2>/dev/null; done' EXIT
-  set -m
-  for step in "$@"; do
-    [[ $step =~ ^(seeds|fuzz)$ && -z ${BACKGROUND[$step]:-} ]] || continue
-    (renice -n 19 -p "$BASHPID" >/dev/null; "step_$step") >"$LOGS/$step.log" 2>&1 </dev/null &
-    BACKGROUND[$step]=$!
-  done
-  set +m
+  setsid nice -n 19 bash -c "{ echo 19 >/proc/self/autogroup; } 2>/dev/null; $(declare -f step_seeds); step_seeds" \
+    >"$LOGS/seeds.log" 2>&1 </dev/null &
+  BACKGROUND[seeds]=$!
 }
 
 # The checks that a step skipped, a line each: "name: reason". Those of pytest are named after the step.
@@ -113,20 +123,25 @@ may_skip() { # name
   return 1
 }
 
-# Adds the test counts in a step's output to the totals. A step without counts is one test.
+# Adds the test counts in a step's output to the totals, and fails if it ran no test. A step without counts is one test.
 count() { # step, log, status
   local step=$1 log=$2 status=$3 passed failed
   case $step in
-    unit | seeds | segments) passed=$(sum "$log" '^test result:.* ([0-9]+) passed.*'); failed=$(sum "$log" '^test result:.* ([0-9]+) failed.*') ;;
-    clients | cluster | chaos | kubernetes)
+    unit | seeds | segments | crate) passed=$(sum "$log" '^test result:.* ([0-9]+) passed.*'); failed=$(sum "$log" '^test result:.* ([0-9]+) failed.*') ;;
+    clients* | cluster | chaos | kubernetes* | compatibility | upgrade | flink | upstream | sasl-ssl | image)
       # The duration distinguishes pytest's summary from counts in the output of a failed test.
       passed=$(sum "$log" '^(.*[ ,])?([0-9]+) passed.* in [0-9.]+s.*' 2)
       failed=$(($(sum "$log" '^(.*[ ,])?([0-9]+) failed.* in [0-9.]+s.*' 2) + $(sum "$log" '^(.*[ ,])?([0-9]+) errors?(,.*)? in [0-9.]+s.*' 2))) ;;
     fuzz) passed=$(grep -c '^--- ' "$log"); failed=0; [ "$status" = 0 ] || passed=$((passed > 0 ? passed - 1 : 0)) ;;
     *) passed=$([ "$status" = 0 ] && echo 1 || echo 0); failed=0 ;;
   esac
+  if [ "$status:$passed" = 0:0 ] && [ -z "$(skipped "$step" "$log")" ]; then
+    echo "tests/run: $step ran no test" >&2
+    status=1
+  fi
   if [ "$status" != 0 ] && [ "$failed" = 0 ]; then failed=1; fi
   PASSED=$((PASSED + passed)) FAILED=$((FAILED + failed))
+  return "$status"
 }
 
 sum() { # log, pattern, group

@@ -1,0 +1,60 @@
+# shellcheck shell=bash
+# The steps of `tests/run --long`. Each draws its inputs from OTTLA_TEST_SEED, and leaves the logs and the data of a
+# failure in $LOGS.
+
+# The build from which a rolling upgrade must work, in both directions.
+RELEASED_COMMIT=4633718
+
+step_simulation() {
+  cargo run -q --locked --profile sim -p ottla-sim -- --seconds "${OTTLA_TEST_SIM_SECONDS:-300}" --from "$OTTLA_TEST_SEED"
+}
+
+# A coverage-guided run of each target from the stored seeds. For AddressSanitizer, see broker/fuzz/README.md.
+step_fuzz() {
+  local seeds host seconds=${OTTLA_FUZZ_SECONDS:-30} coverage=-Cllvm-args=-sanitizer-coverage
+  host=$(rustc --print host-tuple)
+  RUSTFLAGS="--cfg fuzzing -Cpasses=sancov-module $coverage-level=3 $coverage-inline-8bit-counters $coverage-pc-table" \
+    cargo build --locked --manifest-path broker/fuzz/Cargo.toml --target "$host" --target-dir "$TARGET/fuzz" || return
+  for seeds in broker/fuzz/seeds/*; do
+    local name=${seeds##*/}
+    mkdir -p "$LOGS/fuzz/$name"
+    echo "--- $name for $seconds s"
+    "$TARGET/fuzz/$host/debug/$name" "$LOGS/fuzz/$name" "$seeds" -artifact_prefix="$LOGS/fuzz/" \
+      -seed=$((OTTLA_TEST_SEED % 2 ** 31)) -runs="${OTTLA_FUZZ_RUNS:--1}" -max_total_time="$seconds" -timeout=60 \
+      -rss_limit_mb=2048 -verbosity=0 -print_final_stats=1 || return
+  done
+}
+
+step_chaos-all() { run_chaos --every-fault --seconds 60 --seed "$OTTLA_TEST_SEED" --out "$LOGS/chaos-all"; }
+
+step_chaos-tls() { run_chaos --every-fault --seconds 60 --seed $((OTTLA_TEST_SEED + 1)) --tls --out "$LOGS/chaos-tls"; }
+
+step_upgrade() {
+  build_released || return
+  run_pytest compatibility upgrade
+}
+
+step_clients-long() { run_clients --all -m long --ignore-glob='*_flink.py' --ignore-glob='*_upstream.py'; }
+
+step_flink() { run_clients --all test_cluster_transactions_flink.py; }
+
+step_upstream() { run_clients --all test_cluster_transactions_upstream.py; }
+
+step_sasl-ssl() { OTTLA_TEST_SECURITY=SASL_SSL run_clients; }
+
+step_kubernetes-long() { tests/kubernetes/run --all -- -m long ${PYTEST_ARGS[@]+"${PYTEST_ARGS[@]}"}; }
+
+# Builds the image that users get, and installs the chart with it.
+step_image() { tests/kubernetes/run --release -- test_install.py ${PYTEST_ARGS[@]+"${PYTEST_ARGS[@]}"}; }
+
+# Builds RELEASED_COMMIT from the repository's history once; sets OTTLA_TEST_RELEASED_BIN.
+build_released() {
+  [ -z "${OTTLA_TEST_RELEASED_BIN:-}" ] || return 0
+  local folder=$CACHE/released/$RELEASED_COMMIT
+  export OTTLA_TEST_RELEASED_BIN=$folder/ottla
+  [ ! -x "$OTTLA_TEST_RELEASED_BIN" ] || return 0
+  mkdir -p "$folder/source"
+  git archive "$RELEASED_COMMIT" | tar -x -C "$folder/source" || return
+  (cd "$folder/source" && CARGO_TARGET_DIR=target CARGO_INCREMENTAL=0 cargo build -q --locked -p ottla-cli) || return
+  mv "$folder/source/target/debug/ottla" "$OTTLA_TEST_RELEASED_BIN" && rm -rf "$folder/source"
+}
