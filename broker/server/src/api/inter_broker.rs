@@ -19,7 +19,7 @@ use bytes::Bytes;
 use ottla_core::diagnostics::quote;
 use ottla_protocol::{ApiKey, RequestHeader, encode_raw_response};
 use ottla_types::acl::{Operation, Resource};
-use ottla_types::{BrokerId, ErrorCode};
+use ottla_types::ErrorCode;
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -187,7 +187,7 @@ impl InterBrokerApi {
 
     fn wake_fetch(&self, body: &[u8]) -> Response {
         // Unregistered ids are ignored, since each id allocates state.
-        if let Ok(follower) = body.try_into().map(i32::from_be_bytes).map(BrokerId)
+        if let Some(follower) = wire::decode_wake_fetch(body)
             && self.metadata.get().is_some_and(|metadata| metadata.image().broker(follower).is_some())
         {
             self.replicas.ready_partitions(follower).interrupt();

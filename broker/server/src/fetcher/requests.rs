@@ -4,6 +4,7 @@ use super::FetcherContext;
 use crate::replicas::Partition;
 use crate::rpc::connector::SILENCE_TIMEOUT;
 use crate::rpc::outage::Outage;
+use crate::rpc::versions::{FETCH_VERSION, LIST_OFFSETS_VERSION};
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic, ReplicaState};
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{
@@ -17,9 +18,6 @@ use ottla_protocol::{RequestBody, StrBytes};
 use ottla_types::{BrokerId, ErrorCode, LeaderEpoch, Offset, TopicIdPartition};
 use std::time::Duration;
 
-/// Includes topic ids (KIP-516), the follower's broker epoch (KIP-903) and leader hints (KIP-951).
-const FETCH_VERSION: i16 = 17;
-const LIST_OFFSETS_VERSION: i16 = 7;
 const EARLIEST: i64 = -2;
 const LATEST: i64 = -1;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);

@@ -10,11 +10,14 @@
 //! - replica fetches.
 
 pub mod address_book;
+#[cfg(test)]
+mod compatibility;
 pub mod connector;
 pub mod handshake;
 pub mod link;
 pub mod outage;
 pub mod progress;
+pub mod versions;
 pub mod wire;
 
 use crate::config::BrokerConfig;
@@ -172,8 +175,7 @@ impl Peers {
 
     /// Makes `peer` complete this broker's pending fetch, so that the next one can add partitions.
     pub fn wake_fetch(&self, peer: BrokerId) {
-        let body = Bytes::copy_from_slice(&self.me.0.to_be_bytes());
-        self.link(&self.own.links, peer).send(ApiKey::PeerWakeFetch, body);
+        self.link(&self.own.links, peer).send(ApiKey::PeerWakeFetch, wire::encode_wake_fetch(self.me));
     }
 
     /// Forwards a controller call to `peer`.

@@ -126,6 +126,15 @@ pub fn decode_quorum_message(mut body: Bytes, cluster_id: &str) -> Option<Bytes>
     (named == cluster_id.as_bytes()).then_some(body)
 }
 
+pub fn encode_wake_fetch(follower: BrokerId) -> Bytes {
+    Bytes::copy_from_slice(&follower.0.to_be_bytes())
+}
+
+/// Returns the follower whose pending fetch is to be completed.
+pub fn decode_wake_fetch(body: &[u8]) -> Option<BrokerId> {
+    body.try_into().ok().map(i32::from_be_bytes).map(BrokerId)
+}
+
 pub fn to_json(body: &impl Serialize) -> Bytes {
     match serde_json::to_vec(body) {
         Ok(bytes) => bytes.into(),

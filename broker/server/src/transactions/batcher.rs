@@ -131,11 +131,10 @@ pub(super) struct PeerClient {
 impl PeerClient {
     /// Waits until the response arrives, the connection breaks or `to` is fenced. The connection outlives an
     /// abandoned request, so that a retry cannot overtake it.
-    pub async fn request<R: Decodable>(&self, to: BrokerId, body: &RequestBody) -> Option<R> {
+    pub async fn request<R: Decodable>(&self, to: BrokerId, body: &RequestBody, version: i16) -> Option<R> {
         if !serves_transactions(&self.metadata.image(), to) {
             return None;
         }
-        let version = body.key().api().max;
         let mut response = tokio::select! {
             biased;
             response = tokio::time::timeout(REQUEST_TIMEOUT, self.peers.request(to, body, version)) => response.ok()?.ok()?,

@@ -8,6 +8,7 @@ use super::batcher::{Batcher, Exchange, PeerClient};
 use super::{MarkerWriter, Shard};
 use crate::metadata::Metadata;
 use crate::network::RepeatLimit;
+use crate::rpc::versions::WRITE_TXN_MARKERS_VERSION;
 use kafka_protocol::messages::WriteTxnMarkersResponse;
 use ottla_core::diagnostics::quote;
 use ottla_core::transaction::{Marker, MarkerOutcome};
@@ -182,7 +183,8 @@ impl Exchange for PartitionLeader {
         }
         let request =
             RequestBody::WriteTxnMarkers(WriteTxnMarkersRequest { markers: markers.map(to_wire).collect() });
-        let response: WriteTxnMarkersResponse = self.client.request(to, &request).await?;
+        let response: WriteTxnMarkersResponse =
+            self.client.request(to, &request, WRITE_TXN_MARKERS_VERSION).await?;
         let partitions =
             response.markers.iter().flat_map(|marker| &marker.topics).flat_map(|topic| &topic.partitions);
         Some(partitions.map(|partition| ErrorCode::from_code(partition.error_code)).collect())

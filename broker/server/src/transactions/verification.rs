@@ -4,6 +4,7 @@
 use super::TransactionCoordinator;
 use super::batcher::{Exchange, PeerClient};
 use crate::coordinator::StateTopic;
+use crate::rpc::versions::ADD_PARTITIONS_TO_TXN_VERSION;
 use kafka_protocol::messages::add_partitions_to_txn_request::{
     AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,
 };
@@ -114,7 +115,8 @@ impl Exchange for RemoteCoordinator {
     async fn send(&self, to: BrokerId, items: &[Self::Item]) -> Option<Vec<ErrorCode>> {
         let transactions = items.iter().map(|(request, _)| to_wire(request));
         let request = AddPartitionsToTxnRequest::default().with_transactions(transactions.collect());
-        let response: AddPartitionsToTxnResponse = self.0.request(to, &request.into()).await?;
+        let response: AddPartitionsToTxnResponse =
+            self.0.request(to, &request.into(), ADD_PARTITIONS_TO_TXN_VERSION).await?;
         let topics = response.results_by_transaction.iter().flat_map(|result| &result.topic_results);
         let partitions = topics.flat_map(|topic| &topic.results_by_partition);
         Some(partitions.map(|partition| ErrorCode::from_code(partition.partition_error_code)).collect())
