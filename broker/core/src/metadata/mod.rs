@@ -11,6 +11,8 @@
 mod acl_record;
 mod acls;
 mod batch;
+#[cfg(test)]
+mod compatibility;
 mod config;
 mod delta;
 mod diff;

@@ -156,3 +156,49 @@ pub(super) fn conf_change_from_entry(entry: &eraftpb::Entry) -> Result<eraftpb::
     }
     Ok(change)
 }
+
+/// The released builds ed53f8b and 4633718 write the bytes in these tests.
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_hard_state_keeps_its_bytes() {
+        let stored = Bytes::from_static(b"\x08\x01\x11\x02\0\0\0\0\0\0\0\x18\x03\x21\x04\0\0\0\0\0\0\0");
+        let state = eraftpb::HardState { term: 1, vote: 2, commit: 3, ..Default::default() };
+        assert_eq!(hard_state_to_bytes(NodeId(4), &state), stored);
+        assert_eq!(hard_state_from_bytes(stored), Ok((NodeId(4), state)));
+    }
+
+    #[test]
+    fn a_snapshot_keeps_its_bytes() {
+        let stored = Bytes::from_static(b"\x0a\x08\x01\0\0\0\0\0\0\0\x12\x08\x02\0\0\0\0\0\0\0\x1a\x05image");
+        let members = Membership { voters: [NodeId(1)].into(), learners: [NodeId(2)].into() };
+        assert_eq!(snapshot_to_bytes(&members, "image".into()), stored);
+        assert_eq!(snapshot_from_bytes(stored), Ok((members, "image".into())));
+    }
+
+    #[test]
+    fn entries_keep_their_bytes() {
+        use eraftpb::ConfChangeType::{AddLearnerNode, AddNode, RemoveNode};
+        let data = entry_from_bytes(1, 1, b"\0records").unwrap();
+        assert_eq!(
+            (data.get_entry_type(), &data.data[..]),
+            (eraftpb::EntryType::EntryNormal, &b"records"[..])
+        );
+        assert_eq!(entry_to_bytes(&data), b"\0records"[..]);
+        let changes: [(&[u8], _); 3] = [
+            (b"\x01\x12\x02\x10\x07", AddNode),
+            (b"\x01\x12\x04\x08\x01\x10\x07", RemoveNode),
+            (b"\x01\x12\x04\x08\x02\x10\x07", AddLearnerNode),
+        ];
+        for (stored, kind) in changes {
+            let entry = entry_from_bytes(1, 1, stored).unwrap();
+            let change = conf_change_from_entry(&entry).unwrap();
+            let decoded: Vec<_> =
+                change.changes.iter().map(|one| (one.get_change_type(), one.node_id)).collect();
+            assert_eq!(decoded, [(kind, 7)]);
+            assert_eq!(entry_to_bytes(&entry), stored);
+        }
+    }
+}

@@ -221,6 +221,34 @@ mod tests {
         assert_eq!(from_bytes(to_bytes(eraftpb::Message::default())).unwrap(), eraftpb::Message::default());
     }
 
+    /// The released builds ed53f8b and 4633718 write these bytes.
+    #[test]
+    fn the_message_of_released_builds_is_still_read_and_written() {
+        let stored = Bytes::from_static(include_bytes!("fixtures/message.bin"));
+        assert_eq!(from_bytes(stored.clone()).unwrap(), message());
+        assert_eq!(to_bytes(message()), stored);
+    }
+
+    #[test]
+    fn the_message_types_that_nodes_exchange_keep_their_codes() {
+        use eraftpb::MessageType::*;
+        let codes = [3, 4, 5, 6, 7, 8, 9, 13, 14, 17, 18];
+        let types = [
+            MsgAppend,
+            MsgAppendResponse,
+            MsgRequestVote,
+            MsgRequestVoteResponse,
+            MsgSnapshot,
+            MsgHeartbeat,
+            MsgHeartbeatResponse,
+            MsgTransferLeader,
+            MsgTimeoutNow,
+            MsgRequestPreVote,
+            MsgRequestPreVoteResponse,
+        ];
+        assert_eq!(codes.map(|code| message_type(code).unwrap()), types);
+    }
+
     #[test]
     fn unknown_message_types_are_rejected() {
         for code in 0..=18 {

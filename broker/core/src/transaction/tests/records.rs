@@ -59,6 +59,39 @@ fn an_idle_producer_is_stored_in_kafkas_layout() {
     assert_eq!(value.unwrap(), fields.concat());
 }
 
+/// The released build 4633718 writes these bytes.
+#[test]
+fn a_transaction_with_every_tagged_field_keeps_its_bytes() {
+    use State::*;
+    for (status, state) in (1..).zip([Ongoing, PrepareCommit, PrepareAbort, CompleteCommit, CompleteAbort]) {
+        let transaction = Transaction {
+            producer: producer(1, 2),
+            previous_producer: producer(3, 4),
+            next_producer_id: ProducerId(5),
+            timeout_ms: 6,
+            state,
+            partitions: vec![partition(7), partition(8)],
+            last_update_ms: 9,
+            start_ms: 10,
+            version: V2,
+        };
+        let fields: [&[u8]; 8] = [
+            b"\0\x01\0\0\0\0\0\0\0\x01\0\x02\0\0\0\x06",
+            &[status],
+            b"\x02\x07orders\x03\0\0\0\x07\0\0\0\x08\0",
+            b"\0\0\0\0\0\0\0\x09\0\0\0\0\0\0\0\x0a",
+            b"\x04\0\x08\0\0\0\0\0\0\0\x03",
+            b"\x01\x08\0\0\0\0\0\0\0\x05",
+            b"\x02\x02\0\x02",
+            b"\x90\x4e\x02\0\x04",
+        ];
+        let (key, value) = record::encode(ID, Some(&transaction), V2);
+        assert_eq!(value.unwrap(), fields.concat());
+        let expected = Record { transactional_id: ID.into(), transaction: Some(transaction) };
+        assert_eq!(Record::decode(&key, Some(&fields.concat())), Ok(Some(expected)));
+    }
+}
+
 #[test]
 fn unknown_keys_are_skipped_and_unknown_values_are_errors() {
     assert_eq!(Record::decode(&[0, 9], None), Ok(None));

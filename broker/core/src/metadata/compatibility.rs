@@ -1,0 +1,86 @@
+//! Pins the records of metadata version 3 and the snapshot, and requires a fixture for every kind of record.
+//!
+//! The fixtures have the bytes of the released build 4633718, and never change.
+
+use super::feature::METADATA_VERSION_MAX;
+use super::record::*;
+use super::{Image, ImageDelta, Membership, NodeId, decode, encode};
+use bytes::Bytes;
+use prost::Message;
+use std::collections::HashSet;
+use std::mem::discriminant;
+
+/// The records that each level introduced.
+const LEVELS: [&[u8]; METADATA_VERSION_MAX as usize] = [
+    include_bytes!("fixtures/format-1.bin"),
+    include_bytes!("fixtures/level-2.bin"),
+    include_bytes!("fixtures/level-3.bin"),
+];
+
+fn level_3() -> Vec<MetadataRecord> {
+    let acl = |operation| AccessControlEntry {
+        resource_type: 2,
+        resource_name: "t".into(),
+        pattern_type: 4,
+        principal: "User:a".into(),
+        host: "*".into(),
+        operation,
+        permission_type: 3,
+    };
+    let credential = |mechanism| UserScramCredential {
+        user: "a".into(),
+        mechanism,
+        salt: vec![5; 16],
+        stored_key: vec![6; 32],
+        server_key: vec![7; 32],
+        iterations: 4096,
+    };
+    let entity = vec![
+        QuotaEntityPart { entity_type: "user".into(), name: Some("a".into()) },
+        QuotaEntityPart { entity_type: "client-id".into(), name: None },
+    ];
+    vec![
+        acl(5).into(),
+        acl(6).into(),
+        RemoveAccessControlEntry { entry: acl(6) }.into(),
+        credential(1).into(),
+        credential(2).into(),
+        RemoveUserScramCredential { user: "a".into(), mechanism: 2 }.into(),
+        ClientQuota { entity, limits: vec![QuotaLimit { key: "request_percentage".into(), value: 0.1 }] }
+            .into(),
+    ]
+}
+
+#[test]
+fn the_bytes_of_level_3_are_still_read_and_written() {
+    assert_eq!(decode(Bytes::from_static(LEVELS[2])).unwrap(), level_3());
+    assert_eq!(encode(&level_3()), LEVELS[2]);
+}
+
+#[test]
+fn every_kind_of_record_is_in_the_fixture_of_a_level() {
+    let stored = LEVELS.into_iter().flat_map(|bytes| decode(Bytes::from_static(bytes)).unwrap());
+    let stored: HashSet<_> = stored.map(|record| discriminant(&record.kind.unwrap())).collect();
+    for tag in 1..1000 {
+        let mut empty_record = Vec::new();
+        prost::encoding::bytes::encode(tag, &Bytes::new(), &mut empty_record);
+        if let Some(kind) = MetadataRecord::decode(&empty_record[..]).unwrap().kind {
+            assert!(stored.contains(&discriminant(&kind)), "{kind:?} needs a new level with a fixture");
+        }
+    }
+}
+
+/// A leader sends its snapshot to followers, which may run an older build.
+#[test]
+fn a_snapshot_of_level_3_is_still_read_and_written() {
+    // These records leave a value in each field, including a deleted topic and the epoch of an ended permit.
+    let [first, second, third] = [0, 1, 2].map(|level| decode(Bytes::from_static(LEVELS[level])).unwrap());
+    let mut image = Image::default();
+    for (offset, records) in (1..).zip([&first[..2], &first[3..4], &first[8..10], &second, &third]) {
+        image.apply(records, offset, &mut ImageDelta::default()).unwrap();
+    }
+    image.set_membership(Membership { voters: [NodeId(1)].into(), learners: [NodeId(2)].into() });
+    let stored = Bytes::from_static(include_bytes!("fixtures/snapshot-3.bin"));
+    assert_eq!(Image::from_snapshot(stored.clone()).unwrap(), image);
+    assert_eq!(image.to_snapshot(), stored);
+}
