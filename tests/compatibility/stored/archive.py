@@ -18,11 +18,12 @@ from pathlib import Path
 from typing import Any
 
 from builds import TOPIC, BrokerOfBuild, succeed
+from world import clock
+
 from harness import acls, batches
 from harness.cluster import Cluster
 from harness.waiting import eventually
 from harness.wire import alter_config
-from world import clock
 
 ARCHIVES = Path(__file__).with_name("archives")
 # The released builds that have archives, with their metadata version.

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from builds import METADATA_VERSION, finalized_levels
+
 from harness.transactions import Client
 from harness.waiting import eventually
 from harness.wire import Wire

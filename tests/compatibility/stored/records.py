@@ -5,6 +5,7 @@ from collections.abc import Iterable
 from typing import Any
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Producer, TopicPartition
+
 from harness import batches, transactions
 from harness.transactions import Client, Protocol
 
@@ -92,7 +93,7 @@ def read(bootstrap: str, names: Iterable[str], isolation: str) -> Logs:
         consumer.list_topics(timeout=30)
         consumer.assign(partitions)
         while unfinished:
-            message = consumer.poll(30)
+            message: Any = consumer.poll(30)
             assert message is not None, f"{unfinished} did not reach their end"
             name, error = f"{message.topic()}/{message.partition()}", message.error()
             if error:

@@ -9,6 +9,7 @@ import json
 from typing import Any
 
 from builds import BROKER, GROUP, TOPIC, finalized_levels, succeed
+
 from harness import acls, batches, quotas, schema
 from harness.transactions import GROUP_KEY, READ_COMMITTED, Client
 from harness.wire import Wire, describe_config, list_offset

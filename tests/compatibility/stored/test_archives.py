@@ -2,6 +2,7 @@
 
 import pytest
 from builds import METADATA_VERSION, finalized_levels, raise_levels
+
 from harness.brokers import Ottla
 from harness.waiting import eventually
 

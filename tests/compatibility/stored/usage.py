@@ -6,6 +6,7 @@ from contextlib import contextmanager
 from typing import Any
 
 from builds import succeed
+
 from harness import acls, batches, quotas, sasl
 from harness.security import Profile
 from harness.transactions import ABORT, COMMIT, GROUP_KEY, TV2, Client, code

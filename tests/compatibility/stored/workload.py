@@ -7,6 +7,7 @@ from typing import Any
 
 from builds import BROKER, GROUP, TOPIC, succeed
 from confluent_kafka import Consumer, TopicPartition
+
 from harness import acls, quotas, sasl
 from harness.acls import Acl
 from harness.transactions import ABORT, COMMIT, GROUP_KEY, TV1, TV2, Client
@@ -31,7 +32,8 @@ def consume(settings: dict[str, Any], commits: Any) -> None:
     consumer = Consumer(settings | {"auto.offset.reset": "earliest", "enable.auto.commit": False, "log_level": 0})
     consumer.subscribe(["orders"])
     while True:
-        if (message := consumer.poll(0.1)) and not message.error():
+        message: Any = consumer.poll(0.1)
+        if message and not message.error():
             position = TopicPartition("orders", message.partition(), message.offset() + 1, "note")
             consumer.pause([position])
             assert not consumer.commit(offsets=[position], asynchronous=False)[0].error
@@ -150,7 +152,8 @@ class Workload:
         """Starts a dynamic and a static member of each protocol, which stay until the brokers have ended."""
         context = multiprocessing.get_context("spawn")
         timeouts = {"session.timeout.ms": 900_000, "max.poll.interval.ms": 900_000, "heartbeat.interval.ms": 200}
-        for protocol, own in {"classic": timeouts, "consumer": {"client.rack": "rack"}}.items():
+        protocols: dict[str, Any] = {"classic": timeouts, "consumer": {"client.rack": "rack"}}
+        for protocol, own in protocols.items():
             commits, offsets = context.Queue(), self.offsets.setdefault(protocol, {})
             for member in ({"client.id": "dynamic"}, {"client.id": "static", "group.instance.id": "instance"}):
                 shared = {"bootstrap.servers": self.cluster.bootstrap, "group.id": protocol, "group.protocol": protocol}

@@ -1,0 +1,1 @@
+"""A rolling upgrade from a released build and back, under load."""
