@@ -18,8 +18,8 @@ use crate::rpc::wire::{
 use bytes::Bytes;
 use ottla_core::diagnostics::quote;
 use ottla_protocol::{ApiKey, RequestHeader, encode_raw_response};
-use ottla_types::acl::{Operation, Resource};
 use ottla_types::ErrorCode;
+use ottla_types::acl::{Operation, Resource};
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
