@@ -98,9 +98,9 @@ class Matrix:
         listener = ("SASL" if kind in MECHANISMS else kind) + (f"_{fault.upper()}" * (fault in ("name", "expired")))
         return Case(f"{client}.{name}", self.broker.addresses[listener], profile)
 
-    def run(self, client):
+    def run(self, client, names):
         """Returns "OK" or the error of each case, by topic."""
-        cases = [self.case(client, name) for name in CASES]
+        cases = [self.case(client, name) for name in names]
         if client in ("librdkafka", "kafka-python"):
             with ThreadPoolExecutor(len(cases)) as pool:
                 run = with_librdkafka if client == "librdkafka" else with_kafka_python
@@ -117,10 +117,11 @@ class Matrix:
 
 
 def produce_for(case, send):
-    """Calls `send` at least once and until the case's time is over, and returns the number of calls."""
+    """Calls `send` until a call has begun the case's time after the first one ended, and returns the number of calls."""
     send()
-    end, count = time.monotonic() + case.seconds, 1
-    while time.monotonic() < end:
+    end, count, is_over = time.monotonic() + case.seconds, 1, not case.seconds
+    while not is_over:
+        is_over = time.monotonic() >= end
         send()
         count += 1
         time.sleep(0.005)
@@ -172,7 +173,11 @@ def matrix(tmp_path_factory):
         for topic in (f"{client}.{name}" for client in CLIENTS for name in CASES):
             assert create_topic(wire, topic)["ErrorCode"] == 0
         with ThreadPoolExecutor(len(CLIENTS)) as pool:
-            matrix.results = dict(zip(CLIENTS, pool.map(matrix.run, CLIENTS)))
+            others = [name for name in CASES if name != "reauthentication"]
+            matrix.results = dict(zip(CLIENTS, pool.map(matrix.run, CLIENTS, [others] * len(CLIENTS))))
+            # The handshakes of the other cases could keep a client from the CPU for longer than a short session.
+            for client, result in zip(CLIENTS, pool.map(matrix.run, CLIENTS, [["reauthentication"]] * len(CLIENTS))):
+                matrix.results[client] |= result
         yield matrix
 
 

@@ -41,12 +41,14 @@ public class SecurityProbe {
     static int produce(Properties settings, String topic) throws Exception {
         try (var producer = new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer())) {
             producer.partitionsFor(topic);
-            long end = System.nanoTime() + (long) (1e9 * Double.parseDouble(settings.getProperty("test.seconds")));
-            int count = 0;
-            do {
+            producer.send(new ProducerRecord<>(topic, "value")).get();
+            long nanos = (long) (1e9 * Double.parseDouble(settings.getProperty("test.seconds")));
+            long start = System.nanoTime();
+            int count = 1;
+            for (boolean isOver = nanos == 0; !isOver; count++) {
+                isOver = System.nanoTime() - start >= nanos;
                 producer.send(new ProducerRecord<>(topic, "value")).get();
-                count++;
-            } while (System.nanoTime() < end);
+            }
             return count;
         }
     }

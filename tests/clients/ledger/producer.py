@@ -58,7 +58,8 @@ class LedgerProducer:
                 self.failed.append((number, error))
                 return
             partition, now = message.partition(), time.monotonic()
-            self.acknowledged[partition][number] = message.offset()
+            # The client knows no offset if it inferred the success of a batch from that of a later one.
+            self.acknowledged[partition][number] = -1 if message.offset() is None else message.offset()
             if self.last_ack[partition] is not None:
                 self.longest_gap[partition] = max(self.longest_gap[partition], now - self.last_ack[partition])
             self.last_ack[partition] = now

@@ -42,11 +42,13 @@ func main() {
 	running.Wait()
 }
 
-// produce calls send at least once and until the case's time is over, and returns the number of calls.
+// produce calls send until a call has begun the case's time after the first one ended, and returns the number of calls.
 func (c testCase) produce(send func() error) (count int, err error) {
-	for start := time.Now(); err == nil && (count == 0 || time.Since(start).Seconds() < c.Seconds); count++ {
-		err = send()
+	count, err = 1, send()
+	for start, isOver := time.Now(), c.Seconds == 0; err == nil && !isOver; count++ {
 		time.Sleep(5 * time.Millisecond)
+		isOver = time.Since(start).Seconds() >= c.Seconds
+		err = send()
 	}
 	return count, err
 }
