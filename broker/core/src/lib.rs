@@ -7,7 +7,6 @@ pub mod authorizer;
 pub mod controller;
 pub mod coordinator;
 pub mod diagnostics;
-pub mod fail_point;
 pub mod fetch_session;
 pub mod group;
 pub mod metadata;
@@ -17,3 +16,5 @@ pub mod quorum;
 pub mod quota;
 pub mod replication;
 pub mod transaction;
+
+pub use ottla_types::fail_point;

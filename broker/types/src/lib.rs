@@ -4,6 +4,7 @@
 
 pub mod acl;
 mod error_code;
+pub mod fail_point;
 mod ids;
 mod internal_topics;
 pub mod limits;
