@@ -12,7 +12,7 @@ use crate::error::{DiskError, IoContext};
 use crate::log::{CleanPlan, Log, SourceSegment, sync_through};
 use crate::segment::{Segment, SegmentDir};
 use ottla_records::{BatchError, BatchHeader, RecordRefs};
-use ottla_types::{Offset, TimestampMs};
+use ottla_types::{Offset, TimestampMs, fail_point};
 use parking_lot::Mutex;
 
 /// The bounds and resources of a cleaning pass.
@@ -102,6 +102,7 @@ impl Pass<'_> {
             counts: RecordCounts::default(),
             aborted: Vec::new(),
             last_removed_marker: None,
+            leader_epoch: None,
         };
         let sources = &self.plan.sources;
         let count = sources.iter().take_while(|source| source.base_offset < map.next_offset()).count();
@@ -140,6 +141,7 @@ impl Pass<'_> {
         let mut transactions = Transactions::default();
         for source in self.plan.sources.iter().filter(|source| source.end_offset > from) {
             let aborted = self.log.lock().aborted_in(source)?;
+            fail_point!("compact-by-aborted-records", let aborted = Vec::new());
             transactions.begin_segment(aborted);
             let mut reader = self.reader(source)?;
             let mut read = |bytes| {

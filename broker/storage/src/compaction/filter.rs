@@ -10,7 +10,7 @@ use ottla_records::control::Marker;
 use ottla_records::{
     BatchError, BatchHeader, Compression, HEADER_BYTES, RecordBatch, RecordRef, RecordRefs, rewrite,
 };
-use ottla_types::{Offset, TimestampMs};
+use ottla_types::{Offset, TimestampMs, fail_point};
 use std::borrow::Cow;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -30,6 +30,8 @@ pub(super) struct Filter<'a> {
     pub(super) aborted: Vec<AbortedEntry>,
     /// The offset of the last transaction marker that was removed.
     pub(super) last_removed_marker: Option<Offset>,
+    /// The leader epoch of the previous batch.
+    pub(super) leader_epoch: Option<i32>,
 }
 
 impl Filter<'_> {
@@ -43,6 +45,8 @@ impl Filter<'_> {
         out: &mut Vec<u8>,
     ) -> Result<Option<BatchHeader>, BatchError> {
         let can_drop_tombstones = self.policy.can_drop_tombstones(header);
+        let begins_epoch = self.leader_epoch.replace(header.leader_epoch) != Some(header.leader_epoch);
+        fail_point!("drop-first-batch-of-epoch", let begins_epoch = false);
         // Aborted batches are obsolete, and so are markers whose transaction has no batches left.
         let is_obsolete = if header.is_control() {
             self.is_empty_marker(header, bytes)
@@ -73,7 +77,10 @@ impl Filter<'_> {
             if header.is_control() && is_obsolete {
                 self.last_removed_marker = Some(header.last_offset());
             }
-            let retain = retain_empty || self.policy.is_last_of_producer(header);
+            // A copy of this log learns the start of each epoch from the batches. As leader, it needs that
+            // offset to truncate a replica that has other records there.
+            let marks_divergence = begins_epoch && header.last_offset() >= self.policy.replicated_offset;
+            let retain = retain_empty || marks_divergence || self.policy.is_last_of_producer(header);
             return Ok(retain.then(|| rewrite::append_empty(header, out)));
         }
         let horizon = (has_tombstone && header.delete_horizon_ms().is_none()).then_some(self.horizon);
@@ -88,7 +95,10 @@ impl Filter<'_> {
         let Some(marker) = read_marker(bytes) else { return false };
         match self.transactions.observe_marker(header, marker) {
             TransactionEnd::Empty => true,
-            TransactionEnd::Committed => false,
+            TransactionEnd::Committed => {
+                fail_point!("drop-marker-before-its-records", return true);
+                false
+            }
             TransactionEnd::Aborted(entry) => {
                 self.aborted.push(entry);
                 false

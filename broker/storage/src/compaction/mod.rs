@@ -12,6 +12,7 @@
 //! - the active segment and uncommitted or unsynced records are never modified;
 //! - retained records keep their offsets;
 //! - the last batch of an output segment and of each producer is retained, even if empty;
+//! - so is the first batch of a leader epoch, until all replicas have it;
 //! - tombstones and markers are retained until their delete horizon (KIP-534) has passed and all replicas
 //!   have them;
 //! - the producer snapshots that precede a marker are removed before the marker is;
@@ -24,6 +25,8 @@ mod key_map;
 mod output;
 mod reader;
 mod retain;
+#[cfg(test)]
+mod tests;
 mod transactions;
 
 pub use crate::error::CleanError;
