@@ -4,7 +4,7 @@ use ottla_core::metadata::Image;
 use ottla_core::quorum::Leadership;
 use ottla_core::replication::Leader;
 use ottla_records::RecordBatch;
-use ottla_storage::LogHandle;
+use ottla_storage::{Log, LogHandle};
 use ottla_types::{LeaderEpoch, Offset, TopicIdPartition};
 use std::cell::RefCell;
 
@@ -24,6 +24,16 @@ pub enum Event<'a> {
     LeaderUpdated { id: TopicIdPartition, leader: &'a Leader },
     /// A write with `acks=all` succeeds for the records below `end_offset`.
     Acknowledged { id: TopicIdPartition, leader: &'a Leader, end_offset: Offset },
+    /// A replica has applied its retention settings, with or without an effect. The log is locked.
+    RetentionApplied { id: TopicIdPartition, log: &'a Log, high_watermark: Offset },
+    /// A leader has executed DeleteRecords. The log is locked.
+    RecordsDeleted { id: TopicIdPartition, log: &'a Log, high_watermark: Offset },
+    /// The cleaner is about to compact a replica's records below `end_offset`.
+    Compacting { id: TopicIdPartition, end_offset: Offset },
+    /// A replica is about to replace its log with the copy in another directory, if that is complete.
+    Moving,
+    /// A replica has replaced its log with `log`.
+    Moved { id: TopicIdPartition, log: &'a LogHandle },
 }
 
 type Subscriber = Box<dyn Fn(Event<'_>)>;

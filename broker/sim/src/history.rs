@@ -1,5 +1,7 @@
 //! The history of a run, recorded outside of the brokers so that no fault can erase it.
 
+use crate::coverage::Coverage;
+use crate::invariants::compaction::Compaction;
 use crate::invariants::transactions::atomicity::Transactions;
 use crate::invariants::transactions::coordinator::Decisions;
 use crate::invariants::transactions::isolation::PartitionTransactions;
@@ -8,7 +10,7 @@ use ottla_core::metadata::{Image, StaticSettings};
 use ottla_storage::LogHandle;
 use ottla_types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch, TopicIdPartition};
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 pub type SharedHistory = Arc<Mutex<History>>;
@@ -34,12 +36,13 @@ pub struct History {
     pub decisions: Decisions,
     pub consumed_records: u64,
     pub offset_commits: u64,
+    pub coverage: Coverage,
 }
 
 #[derive(Debug, Default)]
 pub struct PartitionHistory {
     /// Every record that a leader has appended, by leader epoch and offset.
-    pub appended: BTreeMap<(LeaderEpoch, Offset), RecordId>,
+    pub appended: BTreeMap<(LeaderEpoch, Offset), Record>,
     /// The committed records by offset, each with the epoch of the leader that committed it first.
     pub committed: Vec<(Record, LeaderEpoch)>,
     /// The newest partition epoch in which a leader has committed records.
@@ -54,6 +57,11 @@ pub struct PartitionHistory {
     /// After a blackout, the log end offset that the next leader must have.
     pub must_survive: Option<Offset>,
     pub transactions: PartitionTransactions,
+    /// The highest log start offset that retention or DeleteRecords has set on any replica.
+    pub log_start_offset: Offset,
+    /// The offsets of all DeleteRecords requests.
+    pub requested_starts: BTreeSet<Offset>,
+    pub compaction: Compaction,
 }
 
 #[derive(Debug, Default)]
@@ -62,6 +70,8 @@ pub struct BrokerState {
     pub logs: BTreeMap<TopicIdPartition, LogHandle>,
     /// For each partition that the process has led, its last epoch and the high watermark already checked.
     pub leaderships: BTreeMap<TopicIdPartition, (LeaderEpoch, Offset)>,
+    /// The logs that were opened, trimmed, compacted or moved in this millisecond.
+    pub changed_logs: BTreeSet<TopicIdPartition>,
 }
 
 impl History {
@@ -87,6 +97,12 @@ impl PartitionHistory {
 
     pub fn committed_id(&self, offset: Offset) -> Option<RecordId> {
         self.committed.get(offset as usize).map(|(record, _)| record.id)
+    }
+
+    /// Whether a replica has this record of an abandoned epoch only because it is below the log start offset.
+    /// A follower does not truncate there, and forgets its log start offset if it crashes before a checkpoint.
+    pub fn has_returned(&self, record: &Record) -> bool {
+        record.offset < self.log_start_offset && record.epoch < self.committed[record.offset as usize].0.epoch
     }
 }
 

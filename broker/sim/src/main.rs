@@ -3,6 +3,7 @@
 //! Each seed runs in its own process, so that no global state of one run affects the next. See README.md.
 
 mod bugs;
+mod coverage;
 mod history;
 mod invariants;
 mod network;
@@ -14,11 +15,12 @@ mod workload;
 mod world;
 
 use bugs::{BUGS, MAX_SEEDS};
-use clap::Parser;
 use clap::builder::PossibleValuesParser;
+use clap::{Parser, ValueEnum};
 use ottla_server::config::LogFormat;
 use ottla_server::observability::logging;
 use scenario::{Profile, Scenario};
+use std::collections::BTreeMap;
 use std::process::{Command, ExitCode};
 use std::time::Instant;
 
@@ -48,18 +50,26 @@ struct Args {
     /// Run only the seeds of this profile.
     #[arg(long)]
     profile: Option<Profile>,
-    /// Plant this bug. Without --seed, search for a seed that reveals it.
-    #[arg(long, value_parser = PossibleValuesParser::new(BUGS.iter().map(|(name, _)| name)))]
+    /// Plant this bug. Without --seed, try its stored seed and then search for one that reveals it.
+    #[arg(long, value_parser = PossibleValuesParser::new(BUGS.iter().map(|(name, ..)| name)))]
     bug: Option<String>,
-    /// Plant each bug in turn and search for a seed that reveals it.
+    /// Plant each bug in turn and find a seed that reveals it.
     #[arg(long, conflicts_with = "bug")]
     bugs: bool,
+    /// List the profiles and the counted paths.
+    #[arg(long, exclusive = true)]
+    list: bool,
 }
 
 fn main() -> ExitCode {
     let args = Args::parse();
     let has_passed = match args.seed {
         Some(seed) => simulate(seed, args),
+        None if args.list => {
+            Profile::value_variants().iter().for_each(|profile| println!("profile={profile:?}"));
+            coverage::Path::value_variants().iter().for_each(|path| println!("{path:?}="));
+            true
+        }
         None if args.bugs || args.bug.is_some() => find_bugs(&args),
         None => run_seeds(&args),
     };
@@ -97,7 +107,8 @@ fn run_child(seed: u64, bug: Option<&str>) -> Result<String, String> {
     command.args(["--log=off", &format!("--seed={seed}")]).args(bug.map(|bug| format!("--bug={bug}")));
     let output = command.env("RUST_BACKTRACE", "0").output().expect("the executable can be started");
     let line = String::from_utf8_lossy(&output.stdout).trim().to_owned();
-    assert!(output.status.code().is_some(), "seed {seed} ended with {}", output.status);
+    // A signal, or a call of `exit` in a broker, ends the process before it prints its result.
+    assert!(line.contains(&format!("seed {seed} ")), "seed {seed} ended early, with {}", output.status);
     if output.status.success() { Ok(line) } else { Err(line) }
 }
 
@@ -134,15 +145,22 @@ fn run_seeds(args: &Args) -> bool {
 }
 
 fn find_bugs(args: &Args) -> bool {
-    let mut are_all_found = true;
-    for &(bug, profile) in BUGS.iter().filter(|(bug, _)| args.bug.as_ref().is_none_or(|name| name == bug)) {
-        // A seed that also fails without the bug proves nothing about it.
-        let reveals = |seed| run_child(seed, Some(bug)).err().filter(|_| run_child(seed, None).is_ok());
-        let found = (1..)
-            .zip(seeds(args, args.profile.or(Some(profile))))
-            .find_map(|(attempt, seed)| Some((attempt, reveals(seed)?)));
+    let (mut are_all_found, mut passes) = (true, BTreeMap::new());
+    for &(bug, profile, round) in
+        BUGS.iter().filter(|(bug, ..)| args.bug.as_ref().is_none_or(|name| name == bug))
+    {
+        let stored = profile.seed(round);
+        let others = seeds(args, args.profile.or(Some(profile))).filter(|seed| *seed != stored);
+        let found = [stored].into_iter().chain(others).find_map(|seed| {
+            let line = run_child(seed, Some(bug)).err()?;
+            // A seed that also fails without the bug proves nothing about it.
+            passes.entry(seed).or_insert_with(|| run_child(seed, None).is_ok()).then_some((seed, line))
+        });
         match &found {
-            Some((attempt, line)) => println!("{bug}: found in run {attempt}: {line}"),
+            Some((seed, line)) if *seed == stored => println!("{bug}: found: {line}"),
+            Some((seed, line)) => {
+                println!("{bug}: found in round {} instead of {round}: {line}", Profile::round(*seed))
+            }
             None => println!("{bug}: NOT FOUND"),
         }
         are_all_found &= found.is_some();

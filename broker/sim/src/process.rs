@@ -4,6 +4,7 @@
 //! at a random later time, and completes after the time that its disk operations take.
 
 use crate::network::{self, HostId, SharedNetwork};
+use crate::scenario::LOG_DIRS;
 use crate::system::now_ms;
 use ottla_runtime::simulated::{self, BoxFuture, Listener, Platform, Socket};
 use ottla_storage::sim_disk::SimDisk;
@@ -37,11 +38,9 @@ pub struct Volume {
 
 impl Volume {
     pub fn empty() -> Self {
-        Self {
-            disk: SimDisk::new(rand::random()),
-            max_latency_us: Arc::new(FAST_DISK_US.into()),
-            slow_until_ms: Arc::default(),
-        }
+        let disk = SimDisk::new(rand::random());
+        LOG_DIRS[1..].iter().for_each(|dir| disk.mount(dir.as_ref()));
+        Self { disk, max_latency_us: Arc::new(FAST_DISK_US.into()), slow_until_ms: Arc::default() }
     }
 
     pub fn set_max_latency_us(&self, latency_us: u64) {

@@ -4,12 +4,19 @@ use crate::system::{START_WALL_MS, now_ms};
 use bytes::{Buf, Bytes};
 use ottla_records::control::{self, ControlRecord, Marker};
 use ottla_records::{BatchHeader, BuilderOptions, RecordBatch, RecordBatchBuilder, split};
-use ottla_types::{LeaderEpoch, Offset, ProducerId, ProducerIdAndEpoch};
-use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+use ottla_types::{LeaderEpoch, Offset, ProducerId, ProducerIdAndEpoch, TimestampMs};
+use rand::{random_bool, random_range};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 use std::ops::Range;
 
 /// Numbers all transactions of a run in the order in which they began.
 pub type TransactionNumber = u32;
+
+/// The hash of a record's key.
+pub type Key = u64;
+
+/// Distinguishes the keys of the workload from those of the coordinators, which begin with a small version.
+const KEY_PREFIX: u8 = b'k';
 
 /// Identifies a record within its partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,6 +48,29 @@ pub struct Record {
     pub id: RecordId,
     /// The epoch of the leader that appended the record.
     pub epoch: LeaderEpoch,
+    pub timestamp_ms: TimestampMs,
+    /// Absent in markers, and in topics that are not compacted.
+    pub key: Option<Key>,
+    pub is_tombstone: bool,
+    /// The producer in whose transaction the record is. Absent in markers.
+    pub transaction: Option<ProducerId>,
+}
+
+/// The effect of a record in a compacted topic.
+#[derive(Debug, Clone, Copy)]
+pub struct Update {
+    key: u8,
+    is_deletion: bool,
+}
+
+impl Update {
+    /// Returns one update for each of `count` records, or none if the topic is not compacted. Each key is
+    /// written for only two seconds, so that no later value hides one that has returned or is lost.
+    pub fn random(count: usize, is_compacted: bool) -> Vec<Self> {
+        let random =
+            |_| Self { key: (now_ms() / 400) as u8 + random_range(0..5), is_deletion: random_bool(0.3) };
+        (0..if is_compacted { count } else { 0 }).map(random).collect()
+    }
 }
 
 /// The content of one batch of a producer without transactions.
@@ -50,6 +80,7 @@ pub struct NewBatch {
     pub is_idempotent: bool,
     pub record_bytes: usize,
     pub timestamp_ms: i64,
+    pub updates: Vec<Update>,
 }
 
 impl NewBatch {
@@ -58,7 +89,14 @@ impl NewBatch {
         let id = i64::from(self.producer) + (1 << 40);
         let producer = self.is_idempotent.then_some((id, 0, self.sequences.start as i32));
         let options = BuilderOptions { producer, ..BuilderOptions::default() };
-        encode(options, self.producer, self.sequences.clone(), self.record_bytes, self.timestamp_ms)
+        encode(
+            options,
+            self.producer,
+            self.sequences.clone(),
+            &self.updates,
+            self.record_bytes,
+            self.timestamp_ms,
+        )
     }
 }
 
@@ -67,26 +105,36 @@ pub fn transactional_batch(
     base_sequence: u32,
     transaction: TransactionNumber,
     indexes: Range<u32>,
+    updates: &[Update],
 ) -> Bytes {
     let producer = Some((producer.id.0, producer.epoch.0, base_sequence as i32));
     let options = BuilderOptions { producer, transactional: true, ..BuilderOptions::default() };
-    encode(options, transaction, indexes, 8, START_WALL_MS + now_ms() as i64)
+    encode(options, transaction, indexes, updates, 8, START_WALL_MS + now_ms() as i64)
 }
 
-/// Builds one record for each number. Its value begins with `source` and that number.
+/// Builds one record for each number. Its value, or the header of a tombstone, begins with `source` and that
+/// number.
 fn encode(
     options: BuilderOptions,
     source: u32,
     numbers: Range<u32>,
+    updates: &[Update],
     bytes: usize,
     timestamp_ms: i64,
 ) -> Bytes {
     let mut builder = RecordBatchBuilder::new(BuilderOptions { leader_epoch: -1, ..options });
     let mut value = vec![0; bytes];
-    for number in numbers {
+    for (index, number) in numbers.enumerate() {
         value[..4].copy_from_slice(&source.to_be_bytes());
         value[4..8].copy_from_slice(&number.to_be_bytes());
-        builder.append(timestamp_ms, None, Some(&value[..]), &[]).expect("the batch is small");
+        let key = updates.get(index).map(|update| [KEY_PREFIX, update.key]);
+        let key = key.as_ref().map(|key| &key[..]);
+        let appended = if updates.get(index).is_some_and(|update| update.is_deletion) {
+            builder.append(timestamp_ms, key, None, &[("id", Some(&value[..]))])
+        } else {
+            builder.append(timestamp_ms, key, Some(&value[..]), &[])
+        };
+        appended.expect("the batch is small");
     }
     builder.build()
 }
@@ -96,12 +144,25 @@ pub fn parse(bytes: Bytes) -> Vec<Record> {
     split(bytes).flat_map(|batch| parse_batch(&batch.expect("a stored batch is malformed"))).collect()
 }
 
+/// The offset after the last of the batches, which may have lost records to compaction.
+pub fn next_offset(bytes: Bytes) -> Option<Offset> {
+    split(bytes).last().map(|batch| batch.expect("a stored batch is malformed").header.next_offset())
+}
+
 pub fn parse_batch(batch: &RecordBatch) -> Vec<Record> {
     batch.verify_crc().expect("a stored batch is corrupt");
     let records = batch.records(1 << 20).expect("a stored batch is malformed").map(|record| {
         let record = record.expect("a stored record is malformed");
-        let id = identify(&batch.header, &record);
-        Record { offset: record.offset, id, epoch: LeaderEpoch(batch.header.leader_epoch) }
+        let (header, is_data) = (&batch.header, !batch.header.is_control());
+        Record {
+            offset: record.offset,
+            id: identify(header, &record),
+            epoch: LeaderEpoch(header.leader_epoch),
+            timestamp_ms: record.timestamp,
+            key: record.key.as_deref().filter(|_| is_data).map(hash),
+            is_tombstone: record.value.is_none(),
+            transaction: (is_data && header.is_transactional()).then_some(ProducerId(header.producer_id)),
+        }
     });
     records.collect()
 }
@@ -114,19 +175,26 @@ fn identify(header: &BatchHeader, record: &ottla_records::Record) -> RecordId {
         };
         return RecordId::Marker { producer, outcome: marker, coordinator_epoch };
     }
-    match (record.key.as_deref(), record.value.clone()) {
-        (None, Some(mut value)) if header.is_transactional() => RecordId::Transactional {
-            producer_id: producer.id,
-            transaction: value.get_u32(),
-            index: value.get_u32(),
-        },
-        (None, Some(mut value)) => {
+    let value = record.value.clone().or_else(|| record.headers.first()?.value.clone());
+    match (record.key.as_deref(), value) {
+        (None | Some([KEY_PREFIX, _]), Some(mut value)) if header.is_transactional() => {
+            RecordId::Transactional {
+                producer_id: producer.id,
+                transaction: value.get_u32(),
+                index: value.get_u32(),
+            }
+        }
+        (None | Some([KEY_PREFIX, _]), Some(mut value)) => {
             RecordId::Produced { producer: value.get_u32(), sequence: value.get_u32() }
         }
         // The group coordinator writes no key with version 0.
         (Some([0, 0, ..]), Some(value)) => transaction_state(value),
-        content => RecordId::Internal(BuildHasherDefault::<DefaultHasher>::new().hash_one(content)),
+        content => RecordId::Internal(hash(content)),
     }
+}
+
+fn hash(content: impl Hash) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::new().hash_one(content)
 }
 
 /// Decodes the leading fields of Kafka's `TransactionLogValue`, independently of the broker's decoder.

@@ -12,6 +12,9 @@ pub const WORKLOAD_END_MS: u64 = 35_000;
 /// The cluster must have recovered by this time.
 pub const DEADLINE_MS: u64 = 70_000;
 
+/// A broker uses the first of these or several. Each further one is a file system of its own.
+pub const LOG_DIRS: [&str; 3] = ["/data", "/data2", "/data3"];
+
 /// Whether clients and brokers may still misbehave.
 pub fn is_before_recovery() -> bool {
     now_ms() < FAULT_PHASE_MS.end
@@ -31,6 +34,8 @@ pub enum Fault {
     DelayCoordinatorMetadata,
     /// The process is killed in the middle of one of its next disk operations.
     KillDuringWrite,
+    /// The process or the machine stops within the next compaction pass, or while it completes a move.
+    CrashDuringMaintenance,
     /// A controlled shutdown under a restart permit.
     Restart,
     /// The process is suspended, as by SIGSTOP.
@@ -56,6 +61,8 @@ pub enum Fault {
     FullDisk,
     FailingSyncs,
     NoDescriptors,
+    /// A log directory other than the first returns I/O errors, until it is repaired with a restart.
+    FailingDirectory,
     /// Two brokers are separated in one direction or both.
     Partition,
     PartitionFromController,
@@ -93,6 +100,9 @@ pub enum Operation {
     Decommission,
     /// Requests, forces or releases permits without stopping a broker, or unregisters a running one.
     Misuse,
+    DeleteRecords,
+    /// Moves replicas to another log directory of their broker.
+    MoveReplicas,
 }
 
 /// The area that a run concentrates on. Consecutive seeds take the profiles in turn.
@@ -114,12 +124,25 @@ pub enum Profile {
     LargeTopics,
     Latency,
     Transactions,
+    Retention,
+    Compaction,
+    LogDirs,
 }
 
 impl Profile {
     pub fn of(seed: u64) -> Self {
         let all = Self::value_variants();
         all[(seed % all.len() as u64) as usize]
+    }
+
+    /// Each round of seeds has one of every profile.
+    pub fn round(seed: u64) -> u64 {
+        seed / Self::value_variants().len() as u64
+    }
+
+    /// The seed of this profile in a round.
+    pub fn seed(self, round: u64) -> u64 {
+        round * Self::value_variants().len() as u64 + self as u64
     }
 
     /// The faults and the milliseconds between two of them. A fault that is listed twice is twice as likely.
@@ -162,6 +185,13 @@ impl Profile {
                 vec![DelayCoordinatorMetadata; 3],
                 subset(&mixed, 0.1),
             ].concat(), seldom),
+            Self::Retention => ([vec![Kill, PartitionFromLeader], subset(&mixed, 0.4)].concat(), seldom),
+            Self::Compaction => ([
+                vec![Kill, Isolate, PartitionFromLeader, CrashDuringMaintenance], subset(&mixed, 0.3),
+            ].concat(), seldom),
+            Self::LogDirs => ([
+                vec![FailingDirectory, CrashDuringMaintenance, PowerLoss], subset(&mixed, 0.3),
+            ].concat(), seldom),
         }
     }
 
@@ -182,6 +212,11 @@ impl Profile {
             Self::LargeTopics => vec![CreateLargeTopic, ToggleFlush],
             Self::Latency => vec![ToggleFlush, Reassign, ElectPreferredLeaders],
             Self::Transactions => [subset(&routine, 0.3), vec![MoveTransactionCoordinator; 2]].concat(),
+            Self::Retention => [subset(&routine, 0.3), vec![DeleteRecords, ElectPreferredLeaders]].concat(),
+            Self::Compaction => [subset(&routine, 0.4), vec![ElectPreferredLeaders]].concat(),
+            Self::LogDirs => {
+                [subset(&routine, 0.4), vec![MoveReplicas, MoveReplicas, DeleteRecords]].concat()
+            }
             Self::Power | Self::Network | Self::Groups | Self::Disks | Self::Blackout | Self::Overload => {
                 vec![]
             }
@@ -226,6 +261,13 @@ pub struct ProducerConfig {
     pub backoff_ms: u64,
 }
 
+/// The values of `retention.ms` and `retention.bytes`.
+#[derive(Debug, Clone, Copy)]
+pub struct RetentionLimits {
+    pub ms: i64,
+    pub bytes: u64,
+}
+
 #[derive(Debug, Clone)]
 pub struct Scenario {
     pub profile: Profile,
@@ -245,6 +287,14 @@ pub struct Scenario {
     pub has_groups: bool,
     /// Whether transactional members consume and produce, and `read_committed` consumers read their output.
     pub has_transactions: bool,
+    /// The limits of the trimmed topic, if the run has one.
+    pub retention: Option<RetentionLimits>,
+    /// Whether the cleaner runs, on the internal topics and on a compacted topic of the workload.
+    pub has_compaction: bool,
+    /// The number of log directories of each broker.
+    pub log_dirs: usize,
+    /// Whether moves between them are throttled, so that faults interrupt the copy.
+    pub are_moves_slow: bool,
     pub operations: Vec<Operation>,
     pub faults: Vec<Fault>,
     pub fault_interval_ms: Range<u64>,
@@ -256,7 +306,8 @@ impl Scenario {
         let (faults, fault_interval_ms) = profile.faults();
         // Transactions are not atomic if a blackout loses committed records.
         let has_transactions = profile == Transactions
-            || !matches!(profile, Blackout | Overload | LargeTopics) && random_bool(0.25);
+            || !matches!(profile, Blackout | Overload | LargeTopics)
+                && random_bool(if profile == Compaction { 0.6 } else { 0.25 });
         let mut operations = profile.operations();
         operations
             .extend((has_transactions && random_bool(0.5)).then_some(Operation::ChangeTransactionVersion));
@@ -268,19 +319,32 @@ impl Scenario {
                 Overload => 1,
                 // The flush journal is used only if several logs are flushed together.
                 Power => random_range(4..12),
+                Retention | Compaction | LogDirs => 1 + i32::from(has_transactions),
                 _ if has_transactions => random_range(2..5),
                 _ => random_range(1..5),
             },
             min_insync_replicas: if profile == Blackout { random_range(1..4) } else { 2 },
             max_replica_lag_ms: if profile == Isr { 800 } else { 3_000 },
-            is_flushed: matches!(profile, MixedFlushed | Power) || profile == Disks && random_bool(0.5),
+            is_flushed: matches!(profile, MixedFlushed | Power)
+                || matches!(profile, Disks | Retention | Compaction | LogDirs) && random_bool(0.5),
             producers: profile.producers(),
             has_consumers: profile != Blackout,
             has_groups: profile == Groups || !matches!(profile, Blackout | Overload) && random_bool(0.3),
             has_transactions,
+            retention: (profile == Retention || profile == LogDirs && random_bool(0.5)).then(|| {
+                RetentionLimits { ms: random_range(2_000..9_000), bytes: random_range(1_000..12_000) }
+            }),
+            has_compaction: profile == Compaction || profile == LogDirs && random_bool(0.5),
+            log_dirs: if profile == LogDirs { random_range(2..=LOG_DIRS.len()) } else { 1 },
+            are_moves_slow: profile == LogDirs && random_bool(0.5),
             operations,
             faults,
             fault_interval_ms,
         }
+    }
+
+    /// Whether anything but replication changes the logs, which are then checked after every such change.
+    pub fn has_log_maintenance(&self) -> bool {
+        self.retention.is_some() || self.has_compaction || self.log_dirs > 1
     }
 }

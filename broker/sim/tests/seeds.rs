@@ -12,54 +12,65 @@ fn simulate(arguments: &str) -> (String, String) {
     (report, log)
 }
 
-fn field(line: &str, name: &str) -> Option<u64> {
-    line.split(' ').find_map(|field| field.strip_prefix(name)?.strip_prefix('=')?.parse().ok())
+fn field(line: &str, name: &str) -> u64 {
+    let value = line.split(' ').find_map(|field| field.strip_prefix(name)?.strip_prefix('=')?.parse().ok());
+    value.unwrap_or_else(|| panic!("{name} is missing from: {line}"))
+}
+
+/// The number of consecutive seeds that has each profile once.
+fn round() -> usize {
+    simulate("--list").0.matches("profile=").count()
 }
 
 #[test]
 #[ignore = "needs --profile sim"]
-fn the_first_seeds_pass() {
-    let count = std::env::var("OTTLA_SIM_SEEDS").unwrap_or_else(|_| "60".to_owned());
+fn the_first_seeds_pass_and_reach_every_profile_and_path() {
+    let count = std::env::var("OTTLA_SIM_SEEDS").unwrap_or_else(|_| (2 * round()).to_string());
     let (report, _) = simulate(&format!("--seeds {count}"));
-    assert!(report.lines().all(|line| field(line, "consumed") != Some(0) || line.contains("Blackout")));
-    assert!(report.lines().any(|line| field(line, "commits") > Some(0)));
-    let has_both_outcomes = |line| {
-        field(line, "committed_transactions") > Some(0) && field(line, "aborted_transactions") > Some(0)
-    };
-    assert!(report.lines().filter(|line| line.contains("=Transactions")).all(has_both_outcomes), "{report}");
+    for expected in simulate("--list").0.lines() {
+        assert!(report.contains(&format!(" {expected}")), "no seed has {expected}\n{report}");
+    }
+    let seeds = || report.lines().filter(|line| line.starts_with("seed "));
+    assert!(seeds().all(|line| field(line, "consumed") > 0 || line.contains("=Blackout")), "{report}");
+    assert!(seeds().any(|line| field(line, "commits") > 0), "{report}");
+    let has_both_outcomes =
+        |line| field(line, "committed_transactions") > 0 && field(line, "aborted_transactions") > 0;
+    assert!(seeds().filter(|line| line.contains("=Transactions")).all(has_both_outcomes), "{report}");
 }
 
 #[test]
 #[ignore = "needs --profile sim"]
 fn new_seeds_pass() {
     let first = std::env::var("OTTLA_TEST_SEED").unwrap_or_else(|_| rand::random::<u32>().to_string());
-    simulate(&format!("--seeds 16 --from {first}"));
+    simulate(&format!("--seeds {} --from {first}", round()));
 }
 
 #[test]
 #[ignore = "needs --profile sim"]
 fn the_same_seed_gives_the_same_trace_at_any_log_level() {
-    for seed in [2, 3, 6, 15] {
+    let traces = [2, 6, 15, 18].map(|seed| {
         let [first, second] = [(); 2].map(|()| simulate(&format!("--seed {seed} --log debug")));
         assert!(first.1.len() > 10_000, "the log has only {} bytes", first.1.len());
         assert!(first == second, "seed {seed} gives two traces");
         assert_eq!(first.0, simulate(&format!("--seed {seed} --log off")).0);
-    }
-    let [first, second] = [3, 19].map(|seed| simulate(&format!("--seed {seed}")).0);
-    assert_ne!(first.split("trace=").last(), second.split("trace=").last());
+        first.0
+    });
+    let (same_profile, _) = simulate(&format!("--seed {} --log off", 6 + round()));
+    assert_ne!(traces[1].split("trace=").last(), same_profile.split("trace=").last());
 }
 
 #[test]
 #[ignore = "needs --profile sim"]
 fn without_faults_everything_is_acknowledged_read_and_kept() {
-    for seed in [6, 8] {
-        let (report, _) = simulate(&format!("--seed {seed} --calm"));
-        assert!(field(&report, "acked") > Some(1_000) && field(&report, "faults") == Some(0), "{report}");
+    let reports = [6, 8].map(|seed| simulate(&format!("--seed {seed} --calm")).0);
+    for report in &reports {
+        assert!(field(report, "acked") > 1_000 && field(report, "faults") == 0, "{report}");
     }
+    assert!(reports.iter().any(|report| field(report, "weakly_acked") > 0), "no producer has acks=1");
 }
 
 #[test]
 #[ignore = "needs --profile sim"]
 fn every_planted_bug_is_found() {
-    simulate("--bugs");
+    print!("{}", simulate("--bugs").0);
 }

@@ -32,6 +32,7 @@ use crate::replicas::maintenance;
 use crate::rpc::Peers;
 use crate::tls::Tls;
 use components::{Background, Base};
+use ottla_core::fail_point;
 use ottla_storage::{DirsError, DirsOptions, LogDirs};
 use std::io::Write;
 use std::sync::Arc;
@@ -188,6 +189,7 @@ impl Broker {
                 return Ok(());
             }
         };
+        fail_point!("exit-unasked", stop.notify_one());
         let result = tokio::select! {
             () = stop.notified() => Ok(()),
             error = broker.node.failure.wait() => Err(error),

@@ -17,6 +17,7 @@ use crate::metadata::Metadata;
 use crate::process::clock::Clock;
 use crate::replicas::Partition;
 use crate::replicas::Replicas;
+use ottla_core::fail_point;
 use ottla_core::metadata::Image;
 use ottla_storage::compaction::{CleanError, CleanOptions, CleanReport, LogToClean, clean};
 use ottla_storage::{LogDirs, LogHandle};
@@ -134,6 +135,7 @@ impl Cleaner {
                 configs = image.configs().clone();
                 settings = CleanerSettings::of(&self.config, &image);
             }
+            fail_point!("panic-in-task", assert!(image.topics().is_empty(), "a planted panic"));
             // Holding the image during the sleep would keep obsolete metadata in memory.
             drop(image);
             self.throttle.set(settings.bytes_per_second);
@@ -175,6 +177,7 @@ impl Job {
             %partition, first_dirty_offset, end_offset, clean_bytes, dirty_bytes,
             ratio = self.candidate.cleanable.dirty_ratio(), "cleaning a log"
         );
+        probe!(Compacting { id: partition.id, end_offset });
         let started = Instant::now();
         let options = CleanOptions {
             high_watermark: self.candidate.high_watermark,

@@ -3,6 +3,7 @@
 use super::stats::ScanSummary;
 use super::{Candidate, Cleaner, Job, State};
 use crate::replicas::{Partition, Topic};
+use ottla_core::fail_point;
 use ottla_storage::compaction::LogToClean;
 use ottla_types::TopicIdPartition;
 use std::collections::BTreeSet;
@@ -61,6 +62,8 @@ impl Cleaner {
         };
         let name = log.lock().partition().clone();
         let replicated_offset = self.dirs.replicated_offset(&name, replicated_offset);
+        fail_point!("drop-unreplicated-tombstones", let replicated_offset = high_watermark);
+        fail_point!("compact-uncommitted", let high_watermark = log.lock().log_end_offset());
         let cleanable = log.lock().log_to_clean(high_watermark, self.clock.wall_ms()).ok()?;
         Some(Candidate { partition, log, cleanable, high_watermark, replicated_offset })
     }

@@ -4,6 +4,7 @@ use crate::config::BrokerConfig;
 use crate::process::clock::Clock;
 use crate::replicas::Replicas;
 use crate::replicas::{IsrProposal, Outbox, Partition, ReplicaLocation, flush};
+use ottla_core::fail_point;
 use ottla_storage::LogDirs;
 use ottla_types::settings::BrokerKey;
 use ottla_types::{TopicIdPartition, TopicPartition, broker_key};
@@ -74,6 +75,7 @@ impl Maintenance {
     }
 
     fn tick(&self) {
+        fail_point!("panic-in-blocking-job", panic!("a planted panic"));
         let now = self.clock.now();
         let max_transaction_timeout_ms = self.config.settings.get(broker_key!("transaction.max.timeout.ms"));
         for replica in self.replicas.partitions() {

@@ -3,6 +3,7 @@
 use super::{Partition, ReplicaLocation};
 use crate::process::clock::Clock;
 use crate::replicas::Replicas;
+use ottla_core::fail_point;
 use ottla_storage::LogDirs;
 use ottla_storage::{CopyProgress, MoveError};
 use ottla_types::{ErrorCode, TopicPartition};
@@ -86,6 +87,7 @@ impl DirMover {
         };
         let (here, partition) = (self.clone(), name.clone());
         let changed = ottla_runtime::spawn_blocking(move || {
+            probe!(Moving);
             here.dirs.sync_move(&partition)?;
             replica.swap_log(&here, &partition)
         });
@@ -100,11 +102,13 @@ impl Partition {
         let Some((log, directory)) = mover.dirs.finish_move(name, mover.clock.wall_ms())? else {
             return Ok(false);
         };
+        probe!(Moved { id: self.id, log: &log });
         state.log = Ok(log);
         // Producers waiting for a sync of the old log must retry.
         state.flushed.fail_all(ErrorCode::KafkaStorageError);
         drop(state);
         tracing::info!(%name, "a replica moved to another directory");
+        fail_point!("move-without-report", return Ok(true));
         self.outbox.report_location(self.id, ReplicaLocation { directory, recovered: false });
         Ok(true)
     }

@@ -1,6 +1,7 @@
 //! Periodic work on one replica: retention and timeouts. It may block, so it runs off the async workers.
 
 use super::partition::{Partition, ReplicaLocation, ReplicaState, Role, lock_log};
+use ottla_core::fail_point;
 use ottla_core::group::Timestamps;
 use ottla_types::ErrorCode;
 use std::sync::Arc;
@@ -12,7 +13,10 @@ impl Partition {
         let state = &mut *guard;
         let high_watermark = state.high_watermark();
         let Ok(mut log) = lock_log(&state.log) else { return };
-        let cleaned = log.apply_retention(high_watermark, now.wall_ms);
+        let limit = high_watermark;
+        fail_point!("expire-uncommitted", let limit = log.log_end_offset());
+        let cleaned = log.apply_retention(limit, now.wall_ms);
+        probe!(RetentionApplied { id: self.id, log: &log, high_watermark });
         match cleaned {
             Ok(false) => return,
             Ok(true) => {}

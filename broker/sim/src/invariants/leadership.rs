@@ -1,7 +1,6 @@
 //! Each leader epoch has one leader, and committed records never change and are in every later leader's log.
 
 use crate::history::{History, PartitionHistory};
-use crate::records::Record;
 use ottla_core::replication::Leader;
 use ottla_types::{BrokerId, LeaderEpoch, Offset, TopicIdPartition};
 
@@ -20,7 +19,9 @@ pub fn observe(history: &mut History, broker: BrokerId, id: TopicIdPartition, le
         return false;
     }
     let log = state.logs[&id].lock();
-    (checked..high_watermark).for_each(|offset| commit(partition, offset, log.epochs(), epoch));
+    // The epochs of a log say nothing about the offsets that retention or compaction has removed.
+    let intact = log.log_start_offset().min(partition.committed_end()).max(partition.compaction.end_offset);
+    (checked.max(intact)..high_watermark).for_each(|offset| commit(partition, offset, log.epochs(), epoch));
     partition.commit_partition_epoch = partition.commit_partition_epoch.max(Some(leader.partition_epoch()));
     true
 }
@@ -55,10 +56,9 @@ fn commit(
 ) {
     let epoch =
         epochs.iter().rfind(|(_, start)| *start <= offset).map_or(LeaderEpoch::NONE, |(epoch, _)| *epoch);
-    let Some(&id) = partition.appended.get(&(epoch, offset)) else {
+    let Some(&record) = partition.appended.get(&(epoch, offset)) else {
         panic!("offset {offset} is committed with epoch {epoch}, in which it was never appended");
     };
-    let record = Record { offset, id, epoch };
     match partition.committed.get(offset as usize) {
         Some((first, _)) => assert_eq!(*first, record, "a committed record has changed"),
         None => partition.committed.push((record, current)),

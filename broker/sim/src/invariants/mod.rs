@@ -5,35 +5,43 @@
 
 pub mod availability;
 pub mod clients;
+pub mod compaction;
 mod copies;
+pub mod directories;
 pub mod groups;
 mod leadership;
+pub mod logs;
 mod metadata;
 mod permits;
 pub mod recovery;
+pub mod retention;
 pub mod transactions;
 
+use crate::coverage::Path;
 use crate::history::History;
-use crate::records::{self, RecordId};
-use crate::scenario::Profile;
+use crate::records::{self, Record, RecordId};
+use crate::scenario::{LOG_DIRS, Profile, Scenario};
+use crate::workload::TRIMMED_TOPIC;
 use ottla_core::metadata::Image;
 use ottla_server::probe::Event;
-use ottla_types::BrokerId;
+use ottla_storage::LogHandle;
+use ottla_types::{BrokerId, TopicIdPartition, is_internal_topic};
+use std::sync::Arc;
 
 /// Records an event of `broker` and checks the properties that it affects.
-pub fn observe(history: &mut History, profile: Profile, broker: BrokerId, event: Event<'_>) {
+pub fn observe(history: &mut History, scenario: &Scenario, broker: BrokerId, event: Event<'_>) {
     let state = history.brokers.entry(broker).or_default();
     match event {
         Event::LeadershipChanged(leadership) => metadata::one_controller_per_term(history, leadership),
         Event::MetadataApplied(image) => {
             state.metadata_offset = image.offset();
-            observe_image(history, profile, image);
+            observe_image(history, scenario.profile, image);
         }
-        Event::ReplicaLog { id, log: Some(log) } => _ = state.logs.insert(id, log.clone()),
+        Event::ReplicaLog { id, log: Some(log) } => observe_log(history, broker, id, log),
         Event::ReplicaLog { id, log: None } => _ = state.logs.remove(&id),
         Event::Appended { id, epoch, base_offset, batch } => {
             for (offset, record) in (base_offset..).zip(records::parse_batch(batch)) {
-                history.partition(id).appended.insert((epoch, offset), record.id);
+                history.partition(id).appended.insert((epoch, offset), Record { offset, epoch, ..record });
                 if let RecordId::Marker { producer, outcome, .. } = record.id {
                     history.decisions.is_replicated(producer, outcome, "a marker");
                 }
@@ -57,6 +65,38 @@ pub fn observe(history: &mut History, profile: Profile, broker: BrokerId, event:
         }
         Event::Acknowledged { id, leader, end_offset } => {
             copies::enough_at_ack(history, id, leader, end_offset)
+        }
+        Event::RetentionApplied { id, log, high_watermark } => {
+            let limits = scenario.retention.filter(|_| &*log.partition().topic == TRIMMED_TOPIC);
+            state.changed_logs.extend(limits.map(|_| id));
+            retention::removes_only_surplus(history, id, limits, log, high_watermark);
+        }
+        Event::RecordsDeleted { id, log, high_watermark } => {
+            retention::deletion_was_requested(history.partition(id), log, high_watermark)
+        }
+        Event::Compacting { id, end_offset } => {
+            state.changed_logs.insert(id);
+            compaction::pass_is_below_stable_offset(history.partition(id), end_offset);
+            if history.image.topic(id.topic_id).is_some_and(|topic| is_internal_topic(&topic.name)) {
+                history.coverage.count(Path::CompactedInternalTopic);
+            }
+        }
+        Event::Moving => {}
+        Event::Moved { id, log } => {
+            directories::move_loses_nothing(&state.logs[&id].lock(), &log.lock());
+            state.logs.insert(id, log.clone());
+            state.changed_logs.insert(id);
+            history.coverage.count(Path::LogMoved);
+        }
+    }
+}
+
+fn observe_log(history: &mut History, broker: BrokerId, id: TopicIdPartition, log: &LogHandle) {
+    let state = history.brokers.entry(broker).or_default();
+    if state.logs.insert(id, log.clone()).is_none_or(|known| !Arc::ptr_eq(&known, log)) {
+        state.changed_logs.insert(id);
+        if !log.lock().dir().starts_with(LOG_DIRS[0]) {
+            history.coverage.count(Path::LogInFurtherDirectory);
         }
     }
 }

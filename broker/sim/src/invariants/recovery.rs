@@ -1,7 +1,5 @@
-//! After the last fault the cluster returns to full health, and every replica holds all committed records.
+//! After the last fault the cluster returns to full health.
 
-use crate::history::History;
-use crate::records::parse;
 use ottla_core::metadata::Image;
 use ottla_types::is_internal_topic;
 
@@ -29,22 +27,4 @@ pub fn check_metadata(image: &Image) -> Result<(), String> {
         return Err(format!("the quorum should have {expected_voters} voters: {membership:?}"));
     }
     Ok(())
-}
-
-/// Reads every replica's log from its disk and compares it with the committed records.
-pub fn logs_hold_committed_records(history: &History) {
-    for (&id, partition) in &history.partitions {
-        for &broker in history.image.partition(id).iter().flat_map(|current| &current.replicas) {
-            let replica = format!("{} on broker {broker}", history.name(id));
-            let mut log = history.log(broker, id).unwrap_or_else(|| panic!("{replica} is offline")).lock();
-            let mut stored = Vec::new();
-            while (stored.len() as i64) < log.log_end_offset() {
-                let slice = log.read(stored.len() as i64, 1 << 20, true, i64::MAX).expect(&replica);
-                stored.extend(parse(slice.read().expect(&replica).into()));
-            }
-            for (offset, (committed, _)) in partition.committed.iter().enumerate() {
-                assert_eq!(stored.get(offset), Some(committed), "{replica} lacks a committed record");
-            }
-        }
-    }
 }

@@ -2,7 +2,10 @@
 //!
 //! Requests may fail or time out at any point. Each decision is therefore based on the committed metadata.
 
-use super::session::{LARGE_TOPIC_PREFIX, MAIN_TOPIC, client_options, sleep_ms};
+use super::maintenance::{delete_records, move_replicas};
+use super::session::{
+    COMPACTED_TOPIC, LARGE_TOPIC_PREFIX, MAIN_TOPIC, Session, TRIMMED_TOPIC, client_options, sleep_ms,
+};
 use crate::history::{SharedHistory, topic_setting};
 use crate::network::address;
 use crate::scenario::{FAULT_PHASE_MS, Operation, Scenario};
@@ -13,6 +16,7 @@ use ottla_core::metadata::{Image, MIN_INSYNC_REPLICAS};
 use ottla_types::{BrokerId, TRANSACTIONS_TOPIC, TopicPartition};
 use rand::seq::{IndexedRandom, IteratorRandom, SliceRandom};
 use rand::{random_bool, random_range, rng};
+use std::collections::BTreeSet;
 
 const TEMPORARY_TOPIC_PREFIX: &str = "temporary";
 const MAX_PARTITIONS: usize = 6;
@@ -20,14 +24,16 @@ const MAX_PARTITIONS: usize = 6;
 pub struct Administrator {
     scenario: Scenario,
     history: SharedHistory,
+    /// The partitions for which it has requested a random reassignment.
+    reassigned: BTreeSet<TopicPartition>,
 }
 
 impl Administrator {
     pub fn new(scenario: Scenario, history: SharedHistory) -> Self {
-        Self { scenario, history }
+        Self { scenario, history, reassigned: BTreeSet::new() }
     }
 
-    pub async fn run(self) {
+    pub async fn run(mut self) {
         while now_ms() < FAULT_PHASE_MS.end {
             let Some(&operation) = self.scenario.operations.choose(&mut rng()) else { return };
             tracing::info!(?operation, "administrator");
@@ -41,12 +47,16 @@ impl Administrator {
         self.history.lock().image.clone()
     }
 
+    fn session(&self) -> Session {
+        Session::new(self.scenario.brokers, self.history.clone())
+    }
+
     async fn connect(&self) -> Option<Admin> {
         let bootstrap = address(random_range(1..=self.scenario.brokers)).to_string();
         Client::connect(&bootstrap, client_options()).await.ok().map(Admin::new)
     }
 
-    async fn perform(&self, operation: Operation) -> Option<()> {
+    async fn perform(&mut self, operation: Operation) -> Option<()> {
         let (admin, image) = (self.connect().await?, self.image());
         let broker = *image.brokers().keys().choose(&mut rng())?;
         match operation {
@@ -58,7 +68,7 @@ impl Administrator {
                 let count = MAX_PARTITIONS.min(image.topic_by_name(MAIN_TOPIC)?.partitions.len() + 1);
                 admin.create_partitions(MAIN_TOPIC, count as i32, None).await.ok()?;
             }
-            Operation::Reassign => _ = admin.reassign(&[random_reassignment(&image, 3)?]).await,
+            Operation::Reassign => self.reassign(&admin, random_reassignment(&image, 3)?).await,
             Operation::ChangeReplicationFactor => {
                 _ = admin.reassign(&[random_reassignment(&image, random_range(2..4))?]).await
             }
@@ -95,9 +105,19 @@ impl Administrator {
                 self.decommission(*image.brokers().keys().max()?).await
             }
             Operation::Misuse => misuse(&admin, broker.0).await,
+            Operation::DeleteRecords => delete_records(self.session()).await?,
+            Operation::MoveReplicas => move_replicas(self.session(), broker, self.scenario.log_dirs).await?,
             Operation::CreateLargeTopic | Operation::Decommission => {}
         }
         Some(())
+    }
+
+    /// With compaction, a partition is reassigned only once. A broker that is removed and added again without
+    /// noticing keeps its old log, and misses the tombstones and markers that were removed meanwhile.
+    async fn reassign(&mut self, admin: &Admin, change: Move) {
+        if self.reassigned.insert(change.0.clone()) || !self.scenario.has_compaction {
+            _ = admin.reassign(&[change]).await;
+        }
     }
 
     pub async fn create_topic(&self, name: String, partitions: i32) {
@@ -105,6 +125,18 @@ impl Administrator {
         let mut configs =
             vec![(MIN_INSYNC_REPLICAS.to_owned(), self.scenario.min_insync_replicas.to_string())];
         configs.extend(self.scenario.is_flushed.then(|| ("flush.messages".to_owned(), "1".to_owned())));
+        let cleanup = match (&*name, self.scenario.retention) {
+            (TRIMMED_TOPIC, Some(limits)) => vec![
+                ("retention.ms", limits.ms.to_string()),
+                ("retention.bytes", limits.bytes.to_string()),
+                ("segment.ms", "500".to_owned()),
+            ],
+            (COMPACTED_TOPIC, _) => {
+                vec![("cleanup.policy", "compact".to_owned()), ("segment.ms", "500".to_owned())]
+            }
+            _ => Vec::new(),
+        };
+        configs.extend(cleanup.into_iter().map(|(key, value)| (key.to_owned(), value)));
         let topic = NewTopic {
             name,
             partitions: Some(partitions),

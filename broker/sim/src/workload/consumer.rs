@@ -1,42 +1,21 @@
 //! Fetches from a partition's leader and checks every record.
 
 use super::session::{Session, Target};
-use crate::invariants::clients::consumed_is_committed;
-use crate::records::{Record, RecordId, parse};
+use crate::coverage::Path;
+use crate::history::History;
+use crate::invariants::clients::{consumed_is_committed, skipped_are_obsolete};
+use crate::invariants::transactions::isolation::AbortedFilter;
+use crate::records::{next_offset, parse};
 use kafka_protocol::messages::FetchRequest;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
-use kafka_protocol::messages::fetch_response::AbortedTransaction;
-use ottla_records::control::Marker;
-use ottla_types::{ErrorCode, Offset};
+use kafka_protocol::messages::fetch_response::PartitionData;
+use ottla_types::{ErrorCode, Offset, ProducerId};
 use rand::{random_bool, random_range};
-use std::collections::BTreeSet;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Isolation {
     ReadUncommitted = 0,
     ReadCommitted = 1,
-}
-
-/// Recognizes the aborted records of one response, as the Java consumer does.
-struct AbortedFilter {
-    /// The listed transactions that have not begun yet.
-    upcoming: Vec<AbortedTransaction>,
-    aborting_producers: BTreeSet<i64>,
-}
-
-impl AbortedFilter {
-    /// Must be called for every record of the response, in order.
-    fn is_aborted(&mut self, record: Record) -> bool {
-        let begun = self.upcoming.extract_if(.., |aborted| aborted.first_offset <= record.offset);
-        self.aborting_producers.extend(begun.map(|aborted| aborted.producer_id.0));
-        match record.id {
-            RecordId::Transactional { producer_id, .. } => self.aborting_producers.contains(&producer_id.0),
-            RecordId::Marker { producer, outcome: Marker::Abort, .. } => {
-                self.aborting_producers.remove(&producer.id.0)
-            }
-            _ => false,
-        }
-    }
 }
 
 /// Fetches once and advances `position` past the records received.
@@ -67,23 +46,45 @@ pub async fn fetch(
         .ok()
         .and_then(|mut response| response.responses.pop()?.partitions.pop());
     let error = response.as_ref().map(|response| ErrorCode::from_code(response.error_code));
-    assert_ne!(error, Some(ErrorCode::OffsetOutOfRange), "a leader lacks offset {position} of {target:?}");
-    let Some(response) = response.filter(|response| response.error_code == 0) else {
-        return session.forget_leader(target);
-    };
+    if error == Some(ErrorCode::OffsetOutOfRange) {
+        let mut history = session.history.lock();
+        let start = history.partition(target.id).log_start_offset;
+        assert!(*position < start, "a leader lacks offset {position} of {target:?}");
+        history.coverage.count(Path::ConsumerOvertaken);
+        *position = start;
+        return;
+    }
+    match response.filter(|response| response.error_code == 0) {
+        Some(response) => consume(&mut session.history.lock(), target, position, isolation, response),
+        None => session.forget_leader(target),
+    }
+}
 
-    let (mut history, start) = (session.history.lock(), *position);
-    let upcoming = response.aborted_transactions.unwrap_or_default();
-    let mut filter = AbortedFilter { upcoming, aborting_producers: BTreeSet::new() };
-    for record in
-        parse(response.records.unwrap_or_default()).into_iter().filter(|record| record.offset >= start)
-    {
-        let partition = history.partition(target.id);
+fn consume(
+    history: &mut History,
+    target: &Target,
+    position: &mut Offset,
+    isolation: Isolation,
+    response: PartitionData,
+) {
+    let listed = response.aborted_transactions.unwrap_or_default().into_iter();
+    let mut filter = AbortedFilter::new(listed.map(|it| (ProducerId(it.producer_id.0), it.first_offset)));
+    let (bytes, start) = (response.records.unwrap_or_default(), *position);
+    let partition = history.partitions.entry(target.id).or_default();
+    for record in parse(bytes.clone()).into_iter().filter(|record| record.offset >= start) {
         consumed_is_committed(partition, *position, record);
+        skipped_are_obsolete(partition, *position..record.offset);
+        if *position < record.offset {
+            history.coverage.count(Path::ConsumerSkippedGap);
+        }
         if isolation == Isolation::ReadCommitted {
             partition.transactions.check_read(record, filter.is_aborted(record));
         }
         history.consumed_records += 1;
-        *position += 1;
+        *position = record.offset + 1;
+    }
+    if let Some(next) = next_offset(bytes).filter(|next| *next > *position) {
+        skipped_are_obsolete(partition, *position..next);
+        *position = next;
     }
 }

@@ -3,18 +3,21 @@
 mod admin;
 mod consumer;
 mod group;
+mod maintenance;
 mod producer;
 mod session;
 mod transactions;
+
+pub use session::TRIMMED_TOPIC;
 
 use crate::history::SharedHistory;
 use crate::scenario::{DEADLINE_MS, Scenario, WORKLOAD_END_MS, is_before_recovery};
 use crate::system::now_ms;
 use admin::Administrator;
 use consumer::Isolation;
-use ottla_types::TopicIdPartition;
+use ottla_types::{Offset, TopicIdPartition};
 use rand::{random_bool, random_range};
-use session::{MAIN_TOPIC, Session, Target, sleep_ms};
+use session::{COMPACTED_TOPIC, MAIN_TOPIC, Session, Target, sleep_ms};
 use std::collections::BTreeMap;
 use tokio::task::{AbortHandle, JoinSet};
 
@@ -22,9 +25,16 @@ use tokio::task::{AbortHandle, JoinSet};
 pub async fn run(scenario: Scenario, history: SharedHistory) {
     let session = Session::new(scenario.brokers, history.clone());
     let administrator = Administrator::new(scenario.clone(), history.clone());
-    while history.lock().image.topic_by_name(MAIN_TOPIC).is_none() {
-        sleep_ms(300).await;
-        administrator.create_topic(MAIN_TOPIC.to_owned(), scenario.partitions).await;
+    let topics = [
+        Some((MAIN_TOPIC, scenario.partitions)),
+        scenario.retention.map(|_| (TRIMMED_TOPIC, 2)),
+        scenario.has_compaction.then_some((COMPACTED_TOPIC, 2)),
+    ];
+    for (name, partitions) in topics.into_iter().flatten() {
+        while history.lock().image.topic_by_name(name).is_none() {
+            sleep_ms(300).await;
+            administrator.create_topic(name.to_owned(), partitions).await;
+        }
     }
     let administrator = tokio::spawn(administrator.run());
     let groups = if scenario.has_groups { group::start(&session) } else { Vec::new() };
@@ -72,6 +82,9 @@ async fn exercise(scenario: Scenario, mut session: Session, target: Target) {
     while scenario.has_consumers
         && (!producers.is_empty() || position < session.history.lock().partition(target.id).committed_end())
     {
+        if target.is_trimmed() || target.is_compacted() {
+            rewind_sometimes(&mut position);
+        }
         consumer::fetch(&mut session, &target, &mut position, Isolation::ReadUncommitted, 500).await;
         sleep_ms(random_range(1..100)).await;
         while producers.try_join_next().is_some() {}
@@ -83,11 +96,15 @@ async fn exercise(scenario: Scenario, mut session: Session, target: Target) {
 async fn read_committed(mut session: Session, target: Target, members: AbortHandle) {
     let mut position = 0;
     while !members.is_finished() || position < session.history.lock().partition(target.id).committed_end() {
-        // Reading again exercises the transaction indexes of older segments and of new leaders.
-        if is_before_recovery() && random_bool(0.03) {
-            position -= random_range(0..=position.min(300));
-        }
+        rewind_sometimes(&mut position);
         consumer::fetch(&mut session, &target, &mut position, Isolation::ReadCommitted, 500).await;
         sleep_ms(random_range(1..200)).await;
+    }
+}
+
+/// Reading again exercises older segments, also on new leaders: their transaction indexes, gaps and removal.
+fn rewind_sometimes(position: &mut Offset) {
+    if is_before_recovery() && random_bool(0.03) {
+        *position -= random_range(0..=(*position).min(300));
     }
 }

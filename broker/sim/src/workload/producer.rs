@@ -2,7 +2,7 @@
 
 use super::session::{Session, Target, sleep_ms};
 use crate::invariants::clients::acked_is_committed;
-use crate::records::{NewBatch, RecordId};
+use crate::records::{NewBatch, RecordId, Update};
 use crate::scenario::{ProducerConfig, Profile, Scenario, WORKLOAD_END_MS};
 use crate::system::{START_WALL_MS, now_ms};
 use futures::future::join_all;
@@ -22,7 +22,9 @@ struct Producer {
 }
 
 pub async fn run(scenario: Scenario, index: usize, session: Session, target: Target) {
-    let config = scenario.producers[index];
+    let (mut config, is_compacted) = (scenario.producers[index], target.is_compacted());
+    // As in Kafka, a replica that starts after the batches of a producer cannot recognize their retries.
+    config.is_idempotent &= !target.is_trimmed();
     let mut producer = Producer { config, profile: scenario.profile, session, target };
     // Every second producer replays old events, as a mirror does.
     let age_ms = index as i64 % 2 * 48 * 3_600_000;
@@ -35,7 +37,8 @@ pub async fn run(scenario: Scenario, index: usize, session: Session, target: Tar
             sequence = sequences.end;
             let ProducerConfig { is_idempotent, record_bytes, .. } = config;
             let timestamp_ms = START_WALL_MS + now_ms() as i64 - age_ms;
-            NewBatch { producer: index as u32, sequences, is_idempotent, record_bytes, timestamp_ms }
+            let updates = Update::random(sequences.len(), is_compacted);
+            NewBatch { producer: index as u32, sequences, is_idempotent, record_bytes, timestamp_ms, updates }
         });
         let mut pending: Vec<_> = batches.collect();
         while !producer.send_burst(&mut pending).await {

@@ -15,6 +15,10 @@ use std::time::Duration;
 
 /// The topic that exists throughout a run.
 pub const MAIN_TOPIC: &str = "main";
+/// The topic with retention limits, from which the administrator also deletes records.
+pub const TRIMMED_TOPIC: &str = "trimmed";
+/// The only topic of the workload whose records have keys.
+pub const COMPACTED_TOPIC: &str = "compacted";
 /// Topics with this prefix have many partitions and no clients.
 pub const LARGE_TOPIC_PREFIX: &str = "large";
 
@@ -63,6 +67,14 @@ impl Target {
 
     pub fn main(image: &Image) -> Vec<Self> {
         Self::all_of(image.topic_by_name(MAIN_TOPIC).expect("the main topic is never deleted"))
+    }
+
+    pub fn is_trimmed(&self) -> bool {
+        self.topic.as_str() == TRIMMED_TOPIC
+    }
+
+    pub fn is_compacted(&self) -> bool {
+        self.topic.as_str() == COMPACTED_TOPIC
     }
 
     fn all_of(topic: &TopicImage) -> Vec<Self> {

@@ -1,12 +1,13 @@
 //! Injects faults, within the limits under which docs/guarantees.md promises that no record is lost.
 
-use super::host::LOG_DIR;
 use super::{Trigger, World};
+use crate::coverage;
 use crate::history::History;
 use crate::network::CLIENTS;
 use crate::process::Volume;
-use crate::scenario::{Fault, is_before_recovery};
+use crate::scenario::{Fault, LOG_DIRS, is_before_recovery};
 use crate::system::now_ms;
+use ottla_server::probe::Event;
 use ottla_storage::sim_disk::SimDisk;
 use ottla_storage::{Disk, Log, Recovery};
 use ottla_types::{BrokerId, Offset};
@@ -17,6 +18,35 @@ use std::sync::Arc;
 
 /// How much later than the others the last broker returns from a blackout; far longer than they wait for it.
 const LATE_BOOT_MS: u64 = 14_000;
+
+/// The state of `CrashDuringMaintenance`. A blocking job runs atomically, so only the event that begins it can
+/// stop the disk in time.
+#[derive(Default)]
+pub(super) enum Ambush {
+    #[default]
+    None,
+    Waiting(BrokerId, SimDisk),
+    /// In the current step, the disk of the broker was set to stop at one of its next operations.
+    Sprung,
+}
+
+impl Ambush {
+    pub(super) fn observe(&mut self, broker: BrokerId, event: &Event<'_>) {
+        if let (Self::Waiting(target, disk), Event::Compacting { .. } | Event::Moving) = (&*self, event)
+            && *target == broker
+            && is_before_recovery()
+        {
+            disk.crash_at(random_range(0..if matches!(event, Event::Moving) { 25 } else { 60 }));
+            *self = Self::Sprung;
+        }
+    }
+
+    pub(super) fn end_step(&mut self) {
+        if matches!(self, Self::Sprung) {
+            *self = Self::None;
+        }
+    }
+}
 
 impl World {
     pub(super) fn inject_random_fault(&mut self) {
@@ -35,15 +65,19 @@ impl World {
         let is_healthy = self.check_health().is_ok();
         self.is_rebuilding &= !is_healthy;
         let is_on_disk = self.scenario.is_flushed && !self.is_rebuilding;
+        // A tombstone is removed once all replicas have it, even if only in their page cache.
+        let may_lose_cache = is_healthy && !self.scenario.has_compaction;
         match fault {
-            PowerLoss | PowerLossAndPartition | PowerLossAndKill | FailingSyncs => is_healthy || is_on_disk,
+            PowerLoss | PowerLossAndPartition | PowerLossAndKill | FailingSyncs => {
+                may_lose_cache || is_on_disk
+            }
             PowerLossOfAll | PowerLossAtCommit => is_on_disk,
             Wipe | WipeAndKill | Blackout => is_healthy,
             _ => true,
         }
     }
 
-    /// Returns `None` if the fault needs a leader or a controller and there is none.
+    /// Returns `None` if the fault needs a leader, a controller or a running broker and there is none.
     fn inject(&mut self, fault: Fault, broker: BrokerId, ms: u64) -> Option<()> {
         let (host, until_ms) = (self.hosts.get_mut(&broker)?, now_ms() + ms);
         match fault {
@@ -54,6 +88,9 @@ impl World {
             Fault::IsolateCoordinator => self.at_next_decision(Self::isolate, ms * 3 / 2),
             Fault::DelayCoordinatorMetadata => self.at_next_decision(Self::delay_metadata, ms),
             Fault::KillDuringWrite => host.kill_during_write(),
+            Fault::CrashDuringMaintenance => {
+                *self.ambush.borrow_mut() = Ambush::Waiting(broker, host.volume.disk.clone())
+            }
             Fault::Restart => host.terminate(),
             Fault::Pause => host.paused_until_ms = until_ms + ms,
             Fault::PowerLoss => self.cut_power(broker, ms),
@@ -65,15 +102,16 @@ impl World {
             Fault::PowerLossOfAll => self.cut_all_power(ms / 2),
             Fault::PowerLossAtCommit => self.cut_all_power_at_commit(ms / 2),
             Fault::Blackout => self.blackout(ms, random_bool(0.5).then_some(broker)),
-            Fault::Writeback => _ = host.volume.disk.sync_volume(LOG_DIR.as_ref()),
+            Fault::Writeback => _ = host.volume.disk.sync_volume(LOG_DIRS[0].as_ref()),
             Fault::Wipe => self.wipe(broker, ms),
             Fault::WipeAndKill => self.then_kill_leader(Self::wipe, broker, ms / 3)?,
             Fault::SlowDisk => host.volume.slow_down_for(ms),
             Fault::FullDisk => self.impair_disk(broker, ms, set_full),
-            Fault::FailingSyncs => self.impair_disk(broker, ms, SimDisk::fail_syncs),
+            Fault::FailingSyncs => self.fail_syncs(broker, ms),
             Fault::NoDescriptors => {
                 self.impair_disk(broker, ms, |disk, is_on| _ = disk.exhaust_descriptors(is_on))
             }
+            Fault::FailingDirectory => self.fail_directory(broker, ms)?,
             Fault::Partition => self.partition(broker, self.random_broker(), random_bool(0.5), ms),
             Fault::PartitionFromController => {
                 self.partition(self.controller()?, self.random_leader()?, false, ms * 3 / 2)
@@ -134,6 +172,39 @@ impl World {
         let disk = host.volume.disk.clone();
         switch(&disk, true);
         self.after(ms, move |_| switch(&disk, false));
+    }
+
+    fn fail_syncs(&mut self, broker: BrokerId, ms: u64) {
+        self.impair_disk(broker, ms, SimDisk::fail_syncs);
+        // A broker survives the failure of a further directory, which stays offline until a restart.
+        if self.scenario.log_dirs > 1 {
+            self.after(ms, move |world| world.kill(broker, 500));
+        }
+    }
+
+    fn fail_directory(&mut self, broker: BrokerId, ms: u64) -> Option<()> {
+        let mut history = self.history.lock();
+        history.brokers.get(&broker).filter(|state| !state.logs.is_empty())?;
+        let host = self.hosts.get_mut(&broker).filter(|host| host.is_healthy())?;
+        host.fail_directory(LOG_DIRS[random_range(1..self.scenario.log_dirs)]);
+        history.coverage.count(coverage::Path::DirectoryFailed);
+        drop(history);
+        self.after(ms, move |world| world.kill(broker, 500));
+        Some(())
+    }
+
+    /// Restarts a broker whose process has exited or whose disk has stopped.
+    pub(super) fn handle_exit(&mut self, broker: BrokerId) {
+        let down_ms = random_range(50..2_000);
+        let is_ambushed = matches!(*self.ambush.borrow(), Ambush::Sprung);
+        if is_ambushed {
+            self.history.lock().coverage.count(coverage::Path::CrashedDuringMaintenance);
+        }
+        if is_ambushed && random_bool(0.7) && self.is_survivable(Fault::PowerLoss) {
+            self.cut_power(broker, down_ms);
+        } else {
+            self.kill(broker, down_ms);
+        }
     }
 
     fn wipe(&mut self, broker: BrokerId, down_ms: u64) {
@@ -230,7 +301,7 @@ impl World {
         }
         let history = &mut *self.history.lock();
         for id in history.partitions.keys().copied().collect::<Vec<_>>() {
-            let dir = Path::new(LOG_DIR).join(history.name(id));
+            let dir = Path::new(LOG_DIRS[0]).join(history.name(id));
             let replicas = history.image.partition(id).into_iter().flat_map(|partition| &partition.replicas);
             let ends = replicas
                 .filter(|replica| late != Some(**replica))

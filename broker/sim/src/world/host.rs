@@ -2,7 +2,7 @@
 
 use crate::network::{SharedNetwork, address};
 use crate::process::{Process, Volume};
-use crate::scenario::Scenario;
+use crate::scenario::{LOG_DIRS, Scenario};
 use crate::system::{HostClock, now_ms};
 use ottla_server::config::{BrokerConfig, Sources};
 use ottla_server::observability::logging::Levels;
@@ -12,8 +12,6 @@ use ottla_types::{BrokerId, Uuid, random_uuid};
 use rand::random_range;
 use std::sync::Arc;
 use tokio::sync::Notify;
-
-pub const LOG_DIR: &str = "/data";
 
 /// Short timeouts and small limits, so that half a minute contains many failovers, snapshots and segments.
 const SETTINGS: &[&str] = &[
@@ -26,7 +24,6 @@ const SETTINGS: &[&str] = &[
     "metadata.log.max.record.bytes.between.snapshots=4096",
     "log.roll.ms=4000",
     "log.index.interval.bytes=256",
-    "log.cleaner.enable=false",
     "min.insync.replicas=2",
     "offsets.topic.num.partitions=2",
     "transaction.state.log.num.partitions=2",
@@ -41,6 +38,18 @@ const SETTINGS: &[&str] = &[
     "ottla.http.listener=",
 ];
 
+/// Frequent retention checks and compaction passes. Tombstones and deleted files are kept for less time than a
+/// fault lasts.
+const MAINTENANCE_SETTINGS: &[&str] = &[
+    "log.retention.check.interval.ms=400",
+    "log.segment.delete.delay.ms=1000",
+    "log.cleaner.backoff.ms=400",
+    "log.cleaner.min.cleanable.ratio=0.05",
+    "log.cleaner.delete.retention.ms=300",
+    "log.cleaner.dedupe.buffer.size=1048576",
+    "log.cleaner.io.buffer.size=4096",
+];
+
 pub struct Host {
     pub volume: Volume,
     pub clock: HostClock,
@@ -48,6 +57,8 @@ pub struct Host {
     /// The disk has been full or failing since the process started, so the process may exit with an error.
     pub had_disk_fault: bool,
     pub disk_fault_until_ms: u64,
+    /// One of the further log directories fails until the process is killed, which must keep running.
+    has_failed_directory: bool,
     /// A controlled shutdown is in progress.
     is_stopping: bool,
     config: BrokerConfig,
@@ -65,10 +76,19 @@ impl Host {
             format!("node.id={id}"),
             format!("listeners=PLAINTEXT://{}", address(id.0)),
             format!("controller.quorum.voters={}", voters.join(",")),
-            format!("log.dirs={LOG_DIR}"),
+            format!("log.dirs={}", LOG_DIRS[..scenario.log_dirs].join(",")),
+            format!("log.cleaner.enable={}", scenario.has_compaction),
             format!("replica.lag.time.max.ms={}", scenario.max_replica_lag_ms),
         ];
         flags.extend(SETTINGS.iter().map(ToString::to_string));
+        if scenario.has_log_maintenance() {
+            flags.extend(MAINTENANCE_SETTINGS.iter().map(ToString::to_string));
+        }
+        flags.extend(
+            scenario
+                .are_moves_slow
+                .then(|| "replica.alter.log.dirs.io.max.bytes.per.second=40000".to_owned()),
+        );
         flags.extend(scenario.is_flushed.then(|| "log.flush.interval.messages=1".to_owned()));
         Self {
             volume: Volume::empty(),
@@ -76,6 +96,7 @@ impl Host {
             paused_until_ms: 0,
             had_disk_fault: false,
             disk_fault_until_ms: 0,
+            has_failed_directory: false,
             is_stopping: false,
             config: BrokerConfig::load(&Sources { flags, ..Sources::default() })
                 .expect("the settings are valid"),
@@ -90,6 +111,7 @@ impl Host {
     pub fn is_healthy(&self) -> bool {
         self.process.is_some()
             && !self.is_stopping
+            && !self.has_failed_directory
             && now_ms() >= self.paused_until_ms.max(self.disk_fault_until_ms)
     }
 
@@ -120,6 +142,11 @@ impl Host {
                 self.config.node_id
             );
         }
+        assert!(
+            self.is_stopping || !matches!(exit, Some(Ok(()))),
+            "broker {} exited without a request",
+            self.config.node_id
+        );
         exit.is_some() || self.volume.disk.has_stopped()
     }
 
@@ -135,12 +162,21 @@ impl Host {
         self.volume.disk.crash_at(random_range(0..30));
     }
 
+    pub fn fail_directory(&mut self, dir: &str) {
+        self.has_failed_directory = true;
+        self.volume.disk.fail_path(dir.as_ref());
+    }
+
+    /// Also repairs a failed directory. A broker that starts without one copies its logs into the others, and
+    /// can prefer the stale logs when the directory returns.
     pub fn kill(&mut self, down_ms: u64) {
         // A killed process runs no destructors, so those that run here must not reach the disk.
         self.volume.disk.crash_at(0);
         self.clock.enter();
         self.process = None;
         self.volume.disk.crash_process();
+        self.volume.disk.repair_path();
+        self.has_failed_directory = false;
         (self.paused_until_ms, self.is_stopping, self.stop_signal) = (0, false, Arc::default());
         self.start_ms = self.start_ms.max(now_ms() + down_ms);
     }

@@ -4,18 +4,19 @@ mod faults;
 mod host;
 
 use crate::history::SharedHistory;
-use crate::invariants::{self, availability, clients, recovery, transactions};
+use crate::invariants::{self, availability, clients, directories, logs, recovery, retention, transactions};
 use crate::network::{CLIENTS, NetworkFaults, SharedNetwork};
 use crate::process::{Process, Volume};
 use crate::scenario::{DEADLINE_MS, FAULT_PHASE_MS, Profile, Scenario};
 use crate::system::{self, HostClock, now_ms};
-use crate::workload;
+use crate::workload::{self, TRIMMED_TOPIC};
+use faults::Ambush;
 use host::Host;
 use ottla_records::control::Marker;
 use ottla_server::observability::logging::Levels;
 use ottla_types::BrokerId;
 use rand::random_range;
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
@@ -36,6 +37,7 @@ pub struct World {
     /// Absent once the workload has finished.
     clients: Option<Process<()>>,
     triggers: Vec<Trigger>,
+    ambush: Rc<RefCell<Ambush>>,
     /// A disk was wiped, and the cluster has not been fully replicated since.
     is_rebuilding: bool,
     injected_faults: u64,
@@ -45,9 +47,14 @@ impl World {
     pub fn new(scenario: Scenario, levels: Levels) -> Self {
         let (history, network) = (SharedHistory::default(), SharedNetwork::default());
         let current = Rc::new(Cell::new(BrokerId::NONE));
-        let (observed, broker, profile) = (history.clone(), current.clone(), scenario.profile);
-        ottla_server::probe::subscribe(move |event| {
-            invariants::observe(&mut observed.lock(), profile, broker.get(), event)
+        let ambush = Rc::new(RefCell::new(Ambush::default()));
+        ottla_server::probe::subscribe({
+            let (history, current, ambush, scenario) =
+                (history.clone(), current.clone(), ambush.clone(), scenario.clone());
+            move |event| {
+                ambush.borrow_mut().observe(current.get(), &event);
+                invariants::observe(&mut history.lock(), &scenario, current.get(), event)
+            }
         });
         let workload = workload::run(scenario.clone(), history.clone());
         Self {
@@ -59,6 +66,7 @@ impl World {
             network,
             current,
             triggers: Vec::new(),
+            ambush,
             is_rebuilding: false,
             injected_faults: 0,
         }
@@ -80,9 +88,7 @@ impl World {
         while self.clients.is_some() {
             self.advance(100);
         }
-        while let Err(reason) =
-            self.check_health().and_then(|()| transactions::check_ended(&self.history.lock()))
-        {
+        while let Err(reason) = self.check_health().and_then(|()| self.check_settled()) {
             assert!(now_ms() < DEADLINE_MS, "the cluster did not recover: {reason}");
             self.advance(100);
         }
@@ -115,7 +121,13 @@ impl World {
         let _span = tracing::info_span!("broker", id = id.0, ms = now_ms()).entered();
         self.current.set(id);
         if self.hosts.get_mut(&id).is_some_and(|host| host.step(&self.network, &self.levels)) {
-            self.kill(id, random_range(50..2_000));
+            self.handle_exit(id);
+        }
+        self.ambush.borrow_mut().end_step();
+        if self.scenario.has_log_maintenance() {
+            let mut history = self.history.lock();
+            let changed = history.brokers.get_mut(&id).map(|state| std::mem::take(&mut state.changed_logs));
+            changed.into_iter().flatten().for_each(|partition| logs::audit(&mut history, id, partition));
         }
     }
 
@@ -153,17 +165,30 @@ impl World {
         recovery::check_metadata(image)
     }
 
-    fn check_records(&self) {
+    /// Succeeds if the work that follows the last request is complete on a healthy cluster.
+    fn check_settled(&self) -> Result<(), String> {
         let history = self.history.lock();
-        recovery::logs_hold_committed_records(&history);
+        transactions::check_ended(&history)?;
+        retention::check_followers(&history)?;
+        self.hosts
+            .iter()
+            .try_for_each(|(id, host)| directories::check_settled(&history, *id, &host.volume.disk))
+    }
+
+    fn check_records(&self) {
+        let history = &mut *self.history.lock();
+        logs::all_are_complete(history);
         history.transactions.committed_are_whole(|id| history.image.partition(id).is_some());
         assert!(
             history.partitions.values().any(|partition| !partition.acked.is_empty()),
             "nothing was acknowledged"
         );
         let had_no_failover = self.injected_faults == 0 && self.scenario.operations.is_empty();
-        for partition in history.partitions.values() {
-            clients::idempotence_holds(partition, &self.scenario.producers);
+        let trimmed = history.image.topic_by_name(TRIMMED_TOPIC).map(|topic| topic.id);
+        for (id, partition) in &history.partitions {
+            if Some(id.topic_id) != trimmed {
+                clients::idempotence_holds(partition, &self.scenario.producers);
+            }
             for &(offset, id) in
                 partition.acked.iter().chain(partition.weakly_acked.iter().filter(|_| had_no_failover))
             {
@@ -175,17 +200,19 @@ impl World {
     fn summary(&self) -> String {
         let history = self.history.lock();
         format!(
-            "profile={:?} brokers={} simulated_ms={} faults={} acked={} consumed={} commits={} \
-             committed_transactions={} aborted_transactions={} trace={:016x}",
+            "profile={:?} brokers={} simulated_ms={} faults={} acked={} weakly_acked={} consumed={} commits={} \
+             committed_transactions={} aborted_transactions={} {}trace={:016x}",
             self.scenario.profile,
             self.scenario.brokers,
             now_ms(),
             self.injected_faults,
             history.partitions.values().map(|partition| partition.acked.len()).sum::<usize>(),
+            history.partitions.values().map(|partition| partition.weakly_acked.len()).sum::<usize>(),
             history.consumed_records,
             history.offset_commits,
             history.transactions.count(Marker::Commit),
             history.transactions.count(Marker::Abort),
+            history.coverage,
             self.network.lock().trace_hash(),
         )
     }

@@ -11,7 +11,7 @@ use crate::error::{AppendError, DiskError, IoContext, LogError, ReadError};
 use crate::log::{Log, sync_through};
 use crate::log_dir::LogDir;
 use crate::names;
-use ottla_types::{DirectoryId, ErrorCode, Offset, TimestampMs, TopicPartition};
+use ottla_types::{DirectoryId, ErrorCode, Offset, TimestampMs, TopicPartition, fail_point};
 use parking_lot::Mutex;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -192,6 +192,7 @@ impl LogDirs {
     pub fn sync_move(&self, partition: &TopicPartition) -> Result<(), MoveError> {
         let Some(future) = self.future.lock().get(partition).cloned() else { return Ok(()) };
         let end = future.log.lock().log_end_offset();
+        fail_point!("move-before-sync", return Ok(()));
         sync_through(&future.log, end)?;
         Ok(())
     }
@@ -207,7 +208,9 @@ impl LogDirs {
         let Some(future) = self.future.lock().get(partition).cloned() else { return Ok(None) };
         let Some(current) = hosted.get_mut(partition) else { return Ok(None) };
         let (mut old, mut copy) = (current.log.lock(), future.log.lock());
-        if old.truncations() != future.truncations || old.log_end_offset() != copy.log_end_offset() {
+        let is_behind = old.log_end_offset() != copy.log_end_offset();
+        fail_point!("move-before-catching-up", let is_behind = false);
+        if old.truncations() != future.truncations || is_behind {
             return Ok(None);
         }
         copy.delete_records_before(old.log_start_offset())?;
@@ -215,7 +218,10 @@ impl LogDirs {
         self.dirs[future.dir].prepare_move_in(partition, old.log_start_offset())?;
         let aside = self.dirs[current.dir].log_dir.path().join(unique_dir_name(partition, names::DELETE_DIR));
         let unplaced = copy.dir().to_owned();
-        let placed = self.promote_future(&mut copy, partition).and_then(|()| old.rename_to(aside.clone()));
+        let placed = self.promote_future(&mut copy, partition).and_then(|()| {
+            fail_point!("keep-log-after-move", return Ok(()));
+            old.rename_to(aside.clone())
+        });
         if let Err(error) = placed {
             // Roll back, or the next startup would find two logs and not know which is current.
             let _ = copy.rename_to(unplaced);

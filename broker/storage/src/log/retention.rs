@@ -3,7 +3,7 @@
 use super::Log;
 use crate::error::{DiskError, LogError};
 use crate::segment::Segment;
-use ottla_types::{Offset, TimestampMs};
+use ottla_types::{Offset, TimestampMs, fail_point};
 
 impl Log {
     /// Starts a new segment at the log end offset, unless the active one is empty.
@@ -101,6 +101,13 @@ impl Log {
             let timestamp = segment.max_timestamp(dir, interval_bytes);
             let modified_ms = segment.modified_ms;
             let (timestamp, _) = self.report_read_error(timestamp)?;
+            fail_point!(
+                "expire-by-first-timestamp",
+                let timestamp = {
+                    let (dir, segment) = self.segment(index);
+                    segment.read_first_timestamp(dir)?.unwrap_or(timestamp)
+                }
+            );
             let timestamp = if timestamp >= 0 { timestamp } else { modified_ms };
             if now.saturating_sub(timestamp) <= self.config.retention_ms {
                 return Ok(index);
@@ -114,6 +121,10 @@ impl Log {
         let mut surplus = self.size_bytes().saturating_sub(limit);
         let mut count = 0;
         for segment in &self.segments[..self.segments.len() - 1] {
+            fail_point!(
+                "retain-too-few-bytes",
+                surplus = surplus.next_multiple_of(segment.size_bytes.max(1))
+            );
             if surplus < segment.size_bytes || surplus == 0 {
                 break;
             }

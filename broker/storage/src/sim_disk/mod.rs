@@ -97,6 +97,11 @@ impl SimDisk {
         self.state.lock().failing = Some(path.to_owned());
     }
 
+    /// Ends the effect of [`Self::fail_path`].
+    pub fn repair_path(&self) {
+        self.state.lock().failing = None;
+    }
+
     /// Limits the total size of all files.
     pub fn set_capacity(&self, capacity_bytes: u64) {
         self.state.lock().capacity_bytes = capacity_bytes;

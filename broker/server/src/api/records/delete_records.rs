@@ -6,6 +6,7 @@ use kafka_protocol::messages::delete_records_response::{
     DeleteRecordsPartitionResult, DeleteRecordsTopicResult,
 };
 use kafka_protocol::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
+use ottla_core::fail_point;
 use ottla_types::acl::{Operation, Resource};
 use ottla_types::{ErrorCode, Offset, is_internal_topic};
 use std::time::Duration;
@@ -74,7 +75,9 @@ fn delete(
         return Err(ErrorCode::PolicyViolation);
     }
     let target = if offset == TO_HIGH_WATERMARK { leader.high_watermark() } else { offset };
-    if target < 0 || target > leader.high_watermark() {
+    let limit = leader.high_watermark();
+    fail_point!("delete-uncommitted", let limit = leader.log_end_offset());
+    if target < 0 || target > limit {
         return Err(ErrorCode::OffsetOutOfRange);
     }
     let previous_start = log.log_start_offset();
@@ -82,6 +85,7 @@ fn delete(
         tracing::error!(%error, "deleting records failed");
         error.code()
     })?;
+    probe!(RecordsDeleted { id: replica.id, log: &log, high_watermark: leader.high_watermark() });
     let start = log.log_start_offset();
     drop(log);
     if start > previous_start {
@@ -89,6 +93,7 @@ fn delete(
     }
     leader.handle_log_start_change(start);
     let low_watermark = leader.low_watermark();
+    fail_point!("ack-deletion-before-replication", let low_watermark = start);
     replica.run_effects(state);
     if low_watermark >= target {
         return Ok((low_watermark, None));

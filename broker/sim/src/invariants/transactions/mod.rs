@@ -9,20 +9,30 @@ pub mod isolation;
 
 use crate::history::History;
 use crate::records::{Record, RecordId};
+use isolation::Ending;
+use ottla_records::control::Marker;
 use ottla_types::{BrokerId, TopicIdPartition};
 
 /// Checks a record that `leader` has just committed.
 pub fn observe_committed(history: &mut History, leader: BrokerId, id: TopicIdPartition, record: Record) {
-    let partition = &mut history.partitions.entry(id).or_default().transactions;
+    let partition = history.partitions.entry(id).or_default();
+    match record.transaction {
+        Some(producer_id) => partition.transactions.add(producer_id, record),
+        None => partition.compaction.observe_visible(record),
+    }
     match record.id {
-        RecordId::Transactional { producer_id, .. } => partition.add(producer_id, record),
         RecordId::Marker { producer, outcome, .. } => {
-            history.transactions.observe_marker(id, &partition.end(producer.id, outcome), outcome);
+            let ended =
+                partition.transactions.end(producer.id, Ending { outcome, marker_offset: record.offset });
+            history.transactions.observe_marker(id, &ended, outcome);
+            if outcome == Marker::Commit {
+                ended.into_iter().for_each(|record| partition.compaction.observe_visible(record));
+            }
         }
         RecordId::TransactionState { producer, status } => {
             history.decisions.observe(leader, producer, status)
         }
-        RecordId::Produced { .. } | RecordId::Internal(_) => {}
+        RecordId::Produced { .. } | RecordId::Transactional { .. } | RecordId::Internal(_) => {}
     }
 }
 

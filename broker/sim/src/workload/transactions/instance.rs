@@ -7,7 +7,7 @@ use crate::records::TransactionNumber;
 use crate::scenario::{WORKLOAD_END_MS, is_before_recovery};
 use crate::system::now_ms;
 use crate::workload::consumer::{Isolation, fetch};
-use crate::workload::session::{Session, Target, sleep_ms};
+use crate::workload::session::{MAIN_TOPIC, Session, Target, sleep_ms};
 use kafka_protocol::protocol::StrBytes;
 use ottla_records::control::Marker;
 use ottla_types::{ErrorCode, Offset, ProducerIdAndEpoch, TopicIdPartition};
@@ -135,10 +135,14 @@ impl Instance {
         Target::main(&self.session.history.lock().image).swap_remove(self.id.member % 2)
     }
 
-    /// The first partitions of a transaction are in the main topic. Later ones may be deleted before it ends.
+    /// The first partitions of a transaction are in permanent topics. Later ones may be deleted before it ends.
+    /// None is in the trimmed topic, which would lose parts of transactions.
     fn outputs(&self, are_first: bool) -> Vec<Target> {
         let image = &self.session.history.lock().image;
-        let candidates = if are_first { Target::main(image) } else { Target::all(image) };
+        let mut candidates = Target::all(image);
+        candidates.retain(|it| {
+            it.topic.as_str() == MAIN_TOPIC || it.is_compacted() || !(are_first || it.is_trimmed())
+        });
         candidates.choose_multiple(&mut rng(), random_range(2..4)).cloned().collect()
     }
 

@@ -1,0 +1,46 @@
+//! Counts how often a run takes the paths that a change of timing could make unreachable. The summary of a seed
+//! lists the counts, and `tests/seeds.rs` requires the fixed seeds to reach every path.
+
+use clap::ValueEnum;
+use std::collections::BTreeMap;
+use std::fmt;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
+pub enum Path {
+    ExpiredByTime,
+    ExpiredBySize,
+    /// DeleteRecords succeeded, and the in-sync replicas were examined.
+    DeletionAcknowledged,
+    DeletionRefused,
+    /// A consumer's position was below the log start offset.
+    ConsumerOvertaken,
+    /// A consumer passed offsets that compaction had removed.
+    ConsumerSkippedGap,
+    CompactedValue,
+    CompactedTombstone,
+    CompactedAbortedRecord,
+    CompactedMarker,
+    CompactedInternalTopic,
+    /// A broker opened a log outside of its first directory.
+    LogInFurtherDirectory,
+    LogMoved,
+    DirectoryFailed,
+    /// A broker lost its process or its power within a compaction pass or the end of a move.
+    CrashedDuringMaintenance,
+}
+
+#[derive(Debug, Default)]
+pub struct Coverage(BTreeMap<Path, u64>);
+
+impl Coverage {
+    pub fn count(&mut self, path: Path) {
+        *self.0.entry(path).or_default() += 1;
+    }
+}
+
+impl fmt::Display for Coverage {
+    /// Writes a field such as `LogMoved=3` for each path that was taken.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.iter().try_for_each(|(path, count)| write!(f, "{path:?}={count} "))
+    }
+}
