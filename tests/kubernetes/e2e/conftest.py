@@ -1,14 +1,19 @@
 """Fixtures: one release of the chart with a cluster of three brokers that most tests share, others on demand."""
 
 import contextlib
+import fcntl
 import itertools
 import json
 import os
+import re
+from pathlib import Path
 
 import pytest
 
+from harness import evidence
 from harness.cluster import Cluster, Plain, Topic
-from harness.kubectl import Namespace, kubectl
+from harness.exits import ExitWatch
+from harness.kubectl import CREATED, Namespace, kubectl
 from harness.load import Load
 from harness.nodes import Nodes
 from harness.release import ROOT, Release
@@ -21,23 +26,47 @@ SPEC = {"storage": {"size": "1Gi"}, "resources": {"requests": {"cpu": "20m", "me
 
 def pytest_addoption(parser):
     parser.addoption("--all", action="store_true", help="also the scenarios that take long")
+    parser.addoption("--part", choices=("parallel", "exclusive"), help="only the tests that can run beside others, or only the rest")
 
 
 def pytest_configure(config):
     config.addinivalue_line("markers", "long: takes long; runs with --all or when it is named")
     config.addinivalue_line("markers", "operator: needs the chart and the operator")
     config.addinivalue_line("markers", "nodes: stops nodes or the API server, so it needs the Kubernetes that the script starts")
+    config.addinivalue_line("markers", "exclusive: changes the whole Kubernetes, so no other test may run beside it; implied by nodes")
+    config.addinivalue_line("markers", "exits(reason): a broker or an operator is expected to exit with an error")
 
 
+@pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(config, items):
     """Deselects long tests unless they are requested, and skips node faults if they are unavailable."""
     named = config.getoption("--all") or config.getoption("-k") or any("::" in arg for arg in config.args)
-    long = [item for item in items if item.get_closest_marker("long") and not named]
-    config.hook.pytest_deselected(items=long)
-    items[:] = [item for item in items if item not in long]
     for item in items:
-        if item.get_closest_marker("nodes") and not Nodes.available():
-            item.add_marker(pytest.mark.skip(reason="needs a Kubernetes whose nodes can be stopped"))
+        if item.path.name == "test_security.py" and "secure" in item.fixturenames:
+            item.add_marker(pytest.mark.xdist_group("secure"))
+        if item.get_closest_marker("nodes"):
+            item.add_marker("exclusive")
+            item.add_marker(pytest.mark.skipif(not Nodes.available(), reason="needs a Kubernetes whose nodes can be stopped"))
+
+    def is_selected(item):
+        part = "exclusive" if item.get_closest_marker("exclusive") else "parallel"
+        return config.getoption("--part") in (None, part) and (named or not item.get_closest_marker("long"))
+
+    config.hook.pytest_deselected(items=[item for item in items if not is_selected(item)])
+    items[:] = filter(is_selected, items)
+
+
+@pytest.fixture(scope="session")
+def exits():
+    """The unasked exits in the namespaces of this process."""
+    return ExitWatch(CREATED)
+
+
+@pytest.fixture(autouse=True)
+def _no_unasked_exit(exits, request):
+    yield
+    is_expected = request.node.get_closest_marker("exits")
+    assert [found for found in exits.take() if found.is_crash or not is_expected] == []
 
 
 @pytest.fixture(scope="session")
@@ -47,9 +76,9 @@ def image():
 
 
 @pytest.fixture(scope="session")
-def namespace():
-    """The namespace of the shared release."""
-    item = Namespace("ottla-e2e")
+def namespace(worker_id):
+    """The namespace of the shared release, of which each pytest worker has its own."""
+    item = Namespace(f"ottla-e2e-{worker_id}")
     item.wipe()
     item.create()
     yield item
@@ -65,7 +94,10 @@ def release(namespace):
         "topics": {"orders": {"partitions": 6, "replicationFactor": 3}},
         "operator.readNodes": True,
     }
-    item.install(**item.values)
+    # Each release takes over the CRDs, and two that create them at once would conflict.
+    with open(__file__) as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        item.install(**item.values)
     yield item
 
 
@@ -85,8 +117,8 @@ def cluster(_shared):
 
 
 @pytest.fixture(scope="session")
-def _plain():
-    namespace = Namespace("ottla-e2e-plain")
+def _plain(worker_id):
+    namespace = Namespace(f"ottla-e2e-plain-{worker_id}")
     namespace.wipe()
     namespace.create()
     manifests = (ROOT / "examples" / "without-operator.yaml").read_text()
@@ -173,6 +205,8 @@ def pytest_runtest_makereport(item, call):
     """Adds resources, statuses and logs to the report of a failed test or fixture."""
     report = (yield).get_result()
     if report.failed:
+        if folder := os.environ.get("OTTLA_TEST_KEEP"):
+            evidence.keep(CREATED, Path(folder, re.sub(r"\W+", "-", item.name)[:100]))
         with contextlib.suppress(LookupError):
             for args in _diagnostics():
                 with contextlib.suppress(LookupError):

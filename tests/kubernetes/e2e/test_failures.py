@@ -10,6 +10,7 @@ pytestmark = [pytest.mark.nodes, pytest.mark.operator]
 
 
 @pytest.mark.long
+@pytest.mark.exits("the operator cannot renew its Lease")
 def test_an_api_server_that_hangs_for_a_minute_does_not_affect_clients(cluster, load, nodes):
     started = load.figures()["acknowledged"]
     nodes.freeze_api_server()

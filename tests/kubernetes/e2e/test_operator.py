@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from harness.cluster import Cluster, Topic
+from harness.cluster import Topic
 from harness.waiting import eventually
 
 pytestmark = pytest.mark.operator
@@ -147,4 +147,3 @@ def test_a_paused_cluster_is_left_alone(cluster):
     finally:
         cluster.change(paused=False, podTemplate={"annotations": {"ottla-test/paused": None}})
     cluster.wait_settled(3)
-    assert isinstance(cluster, Cluster)

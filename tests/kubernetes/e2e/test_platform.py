@@ -45,6 +45,7 @@ def test_every_program_handles_sigterm_during_startup(release, image, name):
     release.namespace.delete("pod", name, timeout=30)
 
 
+@pytest.mark.exclusive
 def test_the_documented_names_work_beside_other_kinds_called_cluster(cluster, tmp_path):
     def definition(group):
         version = {"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": {"type": "object"}}}
@@ -61,6 +62,8 @@ def test_the_documented_names_work_beside_other_kinds_called_cluster(cluster, tm
         for kind in ("clusters.ottla.dev", "ottlacluster"):
             assert run("get", kind, cluster.name, "-o", "name").strip() == f"cluster.ottla.dev/{cluster.name}"
         assert all(run("get", other["metadata"]["name"], "-o", "name") == "" for other in others)
-        assert "TOPIC" in run("get", "ottlatopic", "-o", "wide")
+        assert all("TOPIC" in run("get", kind, "-o", "wide") for kind in ("ottlatopic", "ot"))
+        assert {f"cluster.ottla.dev/{cluster.name}", "topic.ottla.dev/orders"} <= set(run("get", "ottla", "-o", "name").split())
+        assert run("get", f"ottla/{cluster.name}", "-o", "name").strip() == f"cluster.ottla.dev/{cluster.name}"
     finally:
         run("delete", "-f", "-", stdin=others)

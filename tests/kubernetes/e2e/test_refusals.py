@@ -20,7 +20,9 @@ def frozen(cluster):
     """An admission policy refuses every update of the cluster's StatefulSet."""
     rule = {"apiGroups": ["apps"], "apiVersions": ["v1"], "operations": ["UPDATE"], "resources": ["statefulsets"],
             "resourceNames": [cluster.name]}
-    policy = {"matchConstraints": {"resourceRules": [rule]}, "validations": [{"expression": "false", "message": "change freeze"}]}
+    here = {"matchLabels": {"kubernetes.io/metadata.name": cluster.namespace.name}}
+    policy = {"matchConstraints": {"resourceRules": [rule], "namespaceSelector": here},
+              "validations": [{"expression": "false", "message": "change freeze"}]}
     binding = {"policyName": "freeze", "validationActions": ["Deny"]}
     version = "admissionregistration.k8s.io/v1"
 
@@ -63,6 +65,7 @@ def test_a_name_that_no_service_can_have_is_refused(release, impossible):
         Cluster(release.namespace, impossible).create()
 
 
+@pytest.mark.exits("the broker refuses an unknown setting")
 def test_each_obstacle_to_a_first_pod_is_reported_in_turn(other_cluster):
     new = other_cluster
     with new.namespace.having(manifest("v1", "ResourceQuota", "team", spec={"hard": {"limits.cpu": "4"}})):

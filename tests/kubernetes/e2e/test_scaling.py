@@ -35,11 +35,8 @@ def test_three_to_five_and_back_under_load(cluster, load):
 def test_fewer_brokers_than_replicas_is_refused_with_a_reason(cluster, load):
     cluster.change(replicas=2)
     try:
-        def reported():
-            item = cluster.get()["status"]
-            words = " ".join(entry.get("message", "") for entry in item["conditions"]) + str(item.get("step"))
-            return "replica" in words and words
-        print(eventually(reported, 60))
+        eventually(lambda: cluster.status()["step"]["waitingFor"] == "ReplicationFactor", 60)
+        assert "has 3 replicas; lower its replication factor" in cluster.condition("Progressing")[2]
         load.more()
         assert len(cluster.ready_pods()) == 3, "no broker may be removed"
     finally:

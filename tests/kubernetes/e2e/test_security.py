@@ -221,6 +221,7 @@ def definition(plural, kind, group):
 
 
 @pytest.mark.long
+@pytest.mark.exclusive
 def test_brokers_wait_for_load_balancers_and_cert_manager(other_cluster, tmp_path):
     """The test takes the parts of cert-manager and of a load balancer, whose address is the Service's own."""
     cluster, namespace, name = other_cluster, other_cluster.namespace, other_cluster.name

@@ -62,6 +62,7 @@ def old(cluster, name, image, previous):
     namespace.wipe()
 
 
+@pytest.mark.exclusive
 def test_an_upgrade_from_the_previous_chart_restarts_no_broker_and_uninstalling_takes_seconds(old, image):
     release, mine = old
     with Load(mine, image) as load:

@@ -5,11 +5,12 @@ import json
 import subprocess
 import time
 
+from . import api
+from .api import NotFound, Refused
 from .waiting import eventually
 
-
-class Refused(LookupError):
-    """A kubectl command failed. The message is its error output."""
+# The names of the namespaces that this process has created.
+CREATED = set()
 
 
 def kubectl(*args, stdin=None, timeout=60):
@@ -34,6 +35,7 @@ class Namespace:
 
     def create(self):
         """Creates the namespace with the restricted Pod Security Standard."""
+        CREATED.add(self.name)
         kubectl("apply", "-f", "-", stdin={
             "apiVersion": "v1", "kind": "Namespace",
             "metadata": {"name": self.name, "labels": {"pod-security.kubernetes.io/enforce": "restricted"}}})
@@ -68,15 +70,19 @@ class Namespace:
 
     def get(self, kind, name=None, selector=None):
         """Returns the named object, or a list if no name is given."""
-        args = ["get", kind, "-o", "json"]
-        args += [name] if name else []
-        args += ["-l", selector] if selector else []
-        answer = json.loads(self.run(*args))
+        if kind in api.RESOURCES:
+            answer = json.loads(api.read(api.path_of(self.name, kind, name), labelSelector=selector))
+        else:
+            args = ["get", kind, "-o", "json"]
+            args += [name] if name else []
+            args += ["-l", selector] if selector else []
+            answer = json.loads(self.run(*args))
         return answer if name else answer["items"]
 
     def find(self, kind, name):
         """Returns the object, or None if it does not exist."""
-        return json.loads(self.run("get", kind, name, "--ignore-not-found", "-o", "json") or "null")
+        with contextlib.suppress(NotFound):
+            return json.loads(api.read(api.path_of(self.name, kind, name)))
 
     def find_all(self, kind):
         """Lists the objects of a kind whose CRD may not be installed."""

@@ -6,6 +6,7 @@ import os
 import subprocess
 import time
 
+from . import api
 from .kubectl import Refused
 from .waiting import eventually
 
@@ -61,15 +62,11 @@ class Load:
         eventually(lambda: self.figures()["acknowledged"] > 100, 60, what="load")
         return self
 
-    def lines(self, *args):
-        """The JSON reports in the pod's log, oldest first."""
-        text = self.namespace.run("logs", self.name, *args, timeout=240)
-        return [json.loads(line) for line in text.splitlines() if line.startswith('{"')]
-
     def figures(self):
         """The most recent progress report."""
-        figures = [line for line in self.lines("--tail=30") if "acknowledged" in line]
-        return figures[-1]
+        text = api.read(f"{api.path_of(self.namespace.name, 'pod', self.name)}/log", tailLines=30)
+        reports = [json.loads(line) for line in text.splitlines() if line.startswith('{"')]
+        return [report for report in reports if "acknowledged" in report][-1]
 
     def more(self, records=200, timeout=60):
         """Waits for further acknowledgements, which proves that the cluster accepts writes."""
