@@ -20,6 +20,7 @@ import org.apache.kafka.clients.consumer.OffsetAndMetadata;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.errors.RebalanceInProgressException;
 import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
@@ -135,6 +136,8 @@ public final class GroupProbe {
 
         Member(String name, KafkaConsumer<String, String> consumer, Map<TopicPartition, String> owners, Set<String> seen, List<String> wrong) {
             super(name);
+            // A failed check must end the process.
+            setDaemon(true);
             this.consumer = consumer;
             this.owners = owners;
             this.seen = seen;
@@ -151,13 +154,22 @@ public final class GroupProbe {
                         seen.add(record.value());
                     }
                     if (!records.isEmpty()) {
-                        consumer.commitSync();
+                        commit();
                     }
                 }
             } catch (RuntimeException error) {
+                error.printStackTrace();
                 synchronized (wrong) {
                     wrong.add(getName() + ": " + error);
                 }
+            }
+        }
+
+        private void commit() {
+            try {
+                consumer.commitSync();
+            } catch (RebalanceInProgressException expected) {
+                // A cooperative member receives records during a rebalance, and cannot commit until it ends.
             }
         }
 
