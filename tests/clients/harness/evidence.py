@@ -37,12 +37,12 @@ def keep(test: str, logs: Mapping[str, Path], folders: Mapping[str, Path]) -> Pa
         _copy_end(path, target / name, MAX_LOG_BYTES)
     is_early = sum(path.is_dir() for path in Path(root).iterdir()) <= MAX_TESTS_WITH_DATA
     room, omitted = MAX_BYTES_PER_TEST if is_early else -1, []
-    for size, path, name in sorted(_files(folders)):
+    for size, path, relative in sorted(_files(folders)):
         room -= size
         if room >= 0:
-            _copy_end(path, target / name, MAX_BYTES_PER_TEST)
+            _copy_end(path, target / relative, MAX_BYTES_PER_TEST)
         else:
-            omitted.append(f"{name} {size}\n")
+            omitted.append(f"{relative} {size}\n")
     if omitted:
         (target / "omitted.txt").write_text("".join(omitted))
     return target
