@@ -86,7 +86,7 @@ run_chaos() { # arguments of tests/chaos/run
   [ "$status" = 77 ] || return "$status"
 }
 
-run_clients() { run_pytest clients -n "${OTTLA_TEST_JOBS:-3}" --dist loadfile "$@"; }
+run_clients() { run_pytest clients -n "${OTTLA_TEST_JOBS:-3}" "$@"; }
 
 run_pytest() { # directory in tests, and arguments of pytest in front of the caller's own
   install_apt kcat && install_python && install_kafka && install_go_programs && install_java_programs || return
