@@ -161,9 +161,7 @@ impl Cleaner {
                 job.run(&settings);
             }
         });
-        if done.await.is_err() {
-            tracing::error!("a log cleaner thread panicked");
-        }
+        _ = done.await;
         self.state.lock().workers -= 1;
     }
 }
@@ -248,9 +246,6 @@ impl Job {
 
 impl Drop for Job {
     fn drop(&mut self) {
-        if std::thread::panicking() {
-            self.mark_uncleanable();
-        }
         self.cleaner.state.lock().busy.remove(&self.candidate.partition.id);
         self.cleaner.stats.progress(
             &self.candidate.partition.topic,

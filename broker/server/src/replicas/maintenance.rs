@@ -110,9 +110,7 @@ impl Maintenance {
         loop {
             tokio::time::sleep(interval).await;
             let this = self.clone();
-            if ottla_runtime::spawn_blocking(move || job(&this)).await.is_err() {
-                tracing::error!("a background task panicked");
-            }
+            _ = ottla_runtime::spawn_blocking(move || job(&this)).await;
         }
     }
 
@@ -125,10 +123,7 @@ impl Maintenance {
             }
             let now = self.clock.now();
             let round: Vec<_> = round.into_values().collect();
-            let synced = ottla_runtime::spawn_blocking(move || flush::flush_all(&round, now));
-            if synced.await.is_err() {
-                tracing::error!("a sync panicked");
-            }
+            _ = ottla_runtime::spawn_blocking(move || flush::flush_all(&round, now)).await;
         }
     }
 
