@@ -127,6 +127,7 @@ async fn decode_and_handle(context: &Context, body: Bytes) -> Response {
     }
 }
 
+#[expect(clippy::too_many_lines, reason = "the dispatch has one arm for each API")]
 async fn handle_body(context: &Context, body: RequestBody) -> Response {
     match body {
         RequestBody::Produce(request) => produce::handle(context, request).await,
