@@ -26,7 +26,9 @@ fn round() -> usize {
 #[ignore = "needs --profile sim"]
 fn the_first_seeds_pass_and_reach_every_profile_and_path() {
     let count = std::env::var("OTTLA_SIM_SEEDS").unwrap_or_else(|_| (2 * round()).to_string());
-    let (report, _) = simulate(&format!("--seeds {count}"));
+    // In many runs, records expire before the log reaches its size limit.
+    let further = format!("--profile retention --from {count} --seeds 1");
+    let report = simulate(&format!("--seeds {count}")).0 + &simulate(&further).0;
     for expected in simulate("--list").0.lines() {
         assert!(report.contains(&format!(" {expected}")), "no seed has {expected}\n{report}");
     }
@@ -62,11 +64,11 @@ fn the_same_seed_gives_the_same_trace_at_any_log_level() {
 #[test]
 #[ignore = "needs --profile sim"]
 fn without_faults_everything_is_acknowledged_read_and_kept() {
-    let reports = [6, 8].map(|seed| simulate(&format!("--seed {seed} --calm")).0);
-    for report in &reports {
-        assert!(field(report, "acked") > 1_000 && field(report, "faults") == 0, "{report}");
+    // Only a run without faults checks `acks=1`, and only the `overload` profile always has such a producer.
+    for (seed, acks, min) in [(6, "acked", 1_000), (8, "acked", 1_000), (12, "weakly_acked", 10)] {
+        let (report, _) = simulate(&format!("--seed {seed} --calm"));
+        assert!(field(&report, acks) > min && field(&report, "faults") == 0, "{report}");
     }
-    assert!(reports.iter().any(|report| field(report, "weakly_acked") > 0), "no producer has acks=1");
 }
 
 #[test]
