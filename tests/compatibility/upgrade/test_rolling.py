@@ -150,9 +150,6 @@ def test_a_cluster_is_upgraded_and_rolled_back_under_load(released):
             load.stop()
         for load in loads:
             load.verify(client)
-        # librdkafka reports no offset for a record that only the success of a later batch acknowledges.
-        for numbers in ledger.acknowledged.values():
-            numbers |= {number: -1 for number, offset in numbers.items() if offset is None}
         verdict = verify(functools.partial(client.leader, "ledger"), ledger)
         assert verdict.is_clean and verdict.stored == ledger.acknowledged_count, str(verdict)
         print(verdict, {load.name: load.counts() for load in loads})
