@@ -121,6 +121,7 @@ def test_a_lost_volume_is_replicated_again(brokers, make_load):
         load.more()
 
 
+@pytest.mark.exits("after a forced deletion, a broker can start while its predecessor still holds the volume's lock")
 def test_all_brokers_killed_at_once_recover_with_every_record(brokers, make_load):
     """Forced deletion bypasses the restart permits and changes every pod IP."""
     with make_load(brokers) as load:
