@@ -46,7 +46,6 @@ impl Filter<'_> {
     ) -> Result<Option<BatchHeader>, BatchError> {
         let can_drop_tombstones = self.policy.can_drop_tombstones(header);
         let begins_epoch = self.leader_epoch.replace(header.leader_epoch) != Some(header.leader_epoch);
-        fail_point!("drop-first-batch-of-epoch", let begins_epoch = false);
         // Aborted batches are obsolete, and so are markers whose transaction has no batches left.
         let is_obsolete = if header.is_control() {
             self.is_empty_marker(header, bytes)

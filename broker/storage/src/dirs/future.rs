@@ -123,11 +123,25 @@ impl LogDirs {
             (Arc::clone(log.config()), log.log_start_offset(), log.truncations())
         };
         let topic_id = current.topic_id.unwrap_or_default();
-        let mut log = Log::create_at(log_dir, path, partition.clone(), topic_id, config, now)?;
-        if start > 0 {
-            log.truncate_fully_and_start_at(start, now)?;
-        }
+        let create = || -> Result<Log, MoveError> {
+            let mut log = Log::create_at(log_dir, path.clone(), partition.clone(), topic_id, config, now)?;
+            if start > 0 {
+                log.truncate_fully_and_start_at(start, now)?;
+            }
+            Ok(log)
+        };
+        let log = create().inspect_err(|_| self.discard_unfinished_future(partition, &path))?;
         Ok(FutureLog { log: Arc::new(Mutex::new(log)), dir: index, truncations })
+    }
+
+    /// The next startup would take the directory for an interrupted move, and perform one that was refused.
+    fn discard_unfinished_future(&self, partition: &TopicPartition, path: &Path) {
+        if self.disk.exists(path) {
+            // A rename works without file descriptors, and a removal without space.
+            let aside = path.with_file_name(unique_dir_name(partition, names::DELETE_DIR));
+            let discarded = if self.disk.rename(path, &aside).is_ok() { aside } else { path.to_owned() };
+            self.removals.lock().push((discarded, 0));
+        }
     }
 
     /// Cancels a move and deletes the future log.
@@ -229,6 +243,7 @@ impl LogDirs {
         }
         // Without this sync, a power loss could restore the old log and shadow later appends.
         let _ = self.sync_root(old.log_dir());
+        copy.inherit_rejected(&mut old);
         old.detach("the log moved to another directory");
         self.removals.lock().push((aside, now + old.config().file_delete_delay_ms));
         drop((old, copy));
@@ -279,4 +294,63 @@ impl LogDirs {
 pub(super) fn partition_of(name: &str) -> Option<TopicPartition> {
     let (partition, _) = name.strip_suffix(names::FUTURE_DIR)?.rsplit_once('.')?;
     names::parse_partition_dir(partition)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sim_disk::SimDisk;
+    use crate::{DirsOptions, Disk};
+    use ottla_records::{BuilderOptions, RecordBatch, RecordBatchBuilder};
+    use ottla_types::{BrokerId, LeaderEpoch, TopicId, random_uuid};
+
+    fn batch(sequence: i32) -> RecordBatch {
+        let options = BuilderOptions { producer: Some((7, 0, sequence)), ..BuilderOptions::default() };
+        let mut builder = RecordBatchBuilder::new(options);
+        builder.append(0, None, Some(b"value"), &[]).unwrap();
+        RecordBatch::new(&builder.build()).unwrap()
+    }
+
+    /// Two directories, and an empty log in the first.
+    fn hosted(disk: &SimDisk) -> (LogDirs, TopicPartition, LogHandle) {
+        let options = DirsOptions {
+            dirs: vec!["/a".into(), "/b".into()],
+            node_id: BrokerId(1),
+            cluster_id: None,
+            boot_id: "boot".to_owned(),
+        };
+        let dirs = LogDirs::open(Arc::new(disk.clone()), &options).unwrap();
+        dirs.load(1, 0, &|_, _| Arc::default());
+        let partition = TopicPartition::new("t", 0);
+        let log = dirs.create(&partition, TopicId(random_uuid()), None, Arc::default(), 0).unwrap();
+        (dirs, partition, log)
+    }
+
+    #[test]
+    fn a_move_that_cannot_start_leaves_nothing_to_resume() {
+        let disk = SimDisk::new(1);
+        let (dirs, partition, _) = hosted(&disk);
+        disk.exhaust_descriptors(true);
+        dirs.begin_move(&partition, Path::new("/b"), 0).unwrap_err();
+        disk.exhaust_descriptors(false);
+
+        let directories = || disk.list(Path::new("/b")).unwrap().into_iter().filter(|entry| entry.is_dir);
+        assert_eq!(directories().find_map(|entry| partition_of(&entry.name)), None);
+        dirs.maintain(0);
+        assert_eq!(directories().count(), 0);
+    }
+
+    #[test]
+    fn a_batch_behind_a_rejected_one_gets_the_same_error_after_a_move() {
+        let (dirs, partition, log) = hosted(&SimDisk::new(1));
+        log.lock().append_as_leader(&[batch(0)], LeaderEpoch(0), 0).unwrap();
+        log.lock().record_rejected(&batch(1).header, ErrorCode::NotEnoughReplicas, 0);
+
+        assert!(dirs.begin_move(&partition, Path::new("/b"), 0).unwrap());
+        dirs.copy_step(&partition, 1 << 20, 0).unwrap();
+        let (moved, _) = dirs.finish_move(&partition, 0).unwrap().unwrap();
+
+        let error = moved.lock().append_as_leader(&[batch(2)], LeaderEpoch(0), 0).unwrap_err();
+        assert_eq!(error.code(), ErrorCode::NotEnoughReplicas);
+    }
 }

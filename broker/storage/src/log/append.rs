@@ -84,6 +84,11 @@ impl Log {
         }
     }
 
+    /// Takes over the rejections of the log that this one replaces, whose later batches may be in flight.
+    pub(crate) fn inherit_rejected(&mut self, replaced: &mut Self) {
+        self.rejected = std::mem::take(&mut replaced.rejected);
+    }
+
     fn append_in_order(
         &mut self,
         batches: &[RecordBatch],
