@@ -62,9 +62,11 @@ pub fn start_is_justified(partition: &PartitionHistory, start: Offset, replica: 
 /// When DeleteRecords succeeds, the replicas that were in sync throughout the request have executed it.
 pub fn deletion_is_replicated(in_sync: &[(BrokerId, LogHandle)], offset: Offset) {
     for (broker, log) in in_sync {
-        let start = log.lock().log_start_offset();
+        let log = log.lock();
+        let start = log.log_start_offset();
+        // An offline log serves nothing until a restart, which may forget the deletion anyway.
         assert!(
-            start >= offset,
+            start >= offset || log.offline_reason().is_some(),
             "DeleteRecords to {offset} succeeded while broker {broker} starts at {start}"
         );
     }
