@@ -311,8 +311,7 @@ mod tests {
         RecordBatch::new(&builder.build()).unwrap()
     }
 
-    /// Two directories, and an empty log in the first.
-    fn hosted(disk: &SimDisk) -> (LogDirs, TopicPartition, LogHandle) {
+    fn start(disk: &SimDisk, now: TimestampMs) -> LogDirs {
         let options = DirsOptions {
             dirs: vec!["/a".into(), "/b".into()],
             node_id: BrokerId(1),
@@ -320,7 +319,13 @@ mod tests {
             boot_id: "boot".to_owned(),
         };
         let dirs = LogDirs::open(Arc::new(disk.clone()), &options).unwrap();
-        dirs.load(1, 0, &|_, _| Arc::default());
+        dirs.load(1, now, &|_, _| Arc::default());
+        dirs
+    }
+
+    /// Two directories, and an empty log in the first.
+    fn hosted(disk: &SimDisk) -> (LogDirs, TopicPartition, LogHandle) {
+        let dirs = start(disk, 0);
         let partition = TopicPartition::new("t", 0);
         let log = dirs.create(&partition, TopicId(random_uuid()), None, Arc::default(), 0).unwrap();
         (dirs, partition, log)
@@ -338,6 +343,17 @@ mod tests {
         assert_eq!(directories().find_map(|entry| partition_of(&entry.name)), None);
         dirs.maintain(0);
         assert_eq!(directories().count(), 0);
+    }
+
+    #[test]
+    fn an_interrupted_copy_is_removed_although_the_clock_is_set_back() {
+        let disk = SimDisk::new(1);
+        let (dirs, partition, _) = hosted(&disk);
+        assert!(dirs.begin_move(&partition, Path::new("/b"), 0).unwrap());
+        disk.crash_process();
+
+        start(&disk, 2_000).maintain(1_000);
+        assert!(disk.list(Path::new("/b")).unwrap().iter().all(|entry| !entry.is_dir));
     }
 
     #[test]

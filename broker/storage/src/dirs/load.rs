@@ -140,7 +140,8 @@ impl LogDirs {
                     tracing::warn!(path = %path.display(), "a stray log takes up space; remove it if it is not needed");
                 } else if let Some(partition) = partition_of(&entry.name) {
                     self.interrupted.lock().push((partition, dir.log_dir.path().to_owned()));
-                    self.removals.lock().push((path, now));
+                    // Every start would repeat the move while this exists, so it must not wait for the wall clock.
+                    self.removals.lock().push((path, 0));
                 } else if entry.name != names::METADATA_DIR
                     && let Some(partition) = names::parse_partition_dir(&entry.name)
                 {
