@@ -51,7 +51,7 @@ pub const BUGS: &[(&str, Profile, u64)] = &[
     ("ack-deletion-before-replication", Retention, 0),
     ("compact-uncommitted", Compaction, 0),
     ("compact-by-aborted-records", Compaction, 0),
-    ("drop-unreplicated-tombstones", Compaction, 0),
+    ("drop-unreplicated-tombstones", Compaction, 1),
     ("drop-marker-before-its-records", Compaction, 0),
     ("move-before-catching-up", LogDirs, 4),
     ("move-before-sync", LogDirs, 0),
