@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from . import api
+from .nodes import EVER_STOPPED
 
 # A panic aborts. PID 1 ignores its own SIGABRT, so the C library then ends it with an invalid instruction.
 CRASH_CODES = {128 + number for number in (signal.SIGABRT, signal.SIGSEGV, signal.SIGILL, signal.SIGTRAP)}
@@ -30,6 +31,7 @@ class Exit:
     code: int
     reason: str
     was_deleted: bool
+    node: str
 
     @property
     def is_crash(self) -> bool:
@@ -37,7 +39,9 @@ class Exit:
 
     @property
     def is_unasked(self) -> bool:
-        return self.is_crash or (self.container in SERVERS and not self.was_deleted and self.reason not in LOST)
+        # A stopped node reports its killed containers only after its return, which may be in a later test.
+        died_with_node = self.reason in LOST or (self.node in EVER_STOPPED and self.code == 128 + signal.SIGKILL)
+        return self.is_crash or (self.container in SERVERS and not self.was_deleted and not died_with_node)
 
 
 def exits_of(pod: dict[str, Any]) -> Iterator[tuple[tuple[str, ...], Exit]]:
@@ -48,7 +52,7 @@ def exits_of(pod: dict[str, Any]) -> Iterator[tuple[tuple[str, ...], Exit]]:
             if ended := state.get("terminated"):
                 key = (metadata["uid"], container["name"], ended.get("containerID", ""))
                 yield key, Exit(metadata["namespace"], metadata["name"], container["name"], ended["exitCode"],
-                                ended.get("reason", ""), "deletionTimestamp" in metadata)
+                                ended.get("reason", ""), "deletionTimestamp" in metadata, pod["spec"].get("nodeName"))
 
 
 class ExitWatch:

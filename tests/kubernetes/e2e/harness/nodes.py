@@ -7,6 +7,9 @@ from pathlib import Path
 
 from .kubectl import kubectl
 
+# The nodes that this process has stopped at any time.
+EVER_STOPPED = set()
+
 
 class Nodes:
     """Injects faults and tracks them, so that `restore` can undo them."""
@@ -28,6 +31,7 @@ class Nodes:
     def stop(self, node):
         """Kills the node and all its pods."""
         self._stopped.add(node)
+        EVER_STOPPED.add(node)
         self._run("node-stop", node.removeprefix("node"))
 
     def start(self, node):
