@@ -81,6 +81,7 @@ def test_an_eviction_waits_while_another_broker_is_unavailable(brokers, make_loa
 
 
 @pytest.mark.nodes
+@pytest.mark.long
 def test_a_broker_rejoins_after_its_node_is_drained_and_uncordoned(brokers, make_load, nodes):
     node, elsewhere = node_of(brokers, 1), node_of(brokers, 0)
     before = brokers.uids()

@@ -38,6 +38,7 @@ def test_upgrades_with_fewer_values_keep_everything_until_the_release_is_uninsta
     assert not by_hand.get()["metadata"].get("finalizers")
 
 
+@pytest.mark.long
 def test_rendered_manifests_can_be_applied_repeatedly_and_pruned(other_namespace, image, tmp_path):
     release, mine = Release(other_namespace, image, name="mine"), Cluster(other_namespace, "mine")
     (tmp_path / "kustomization.yaml").write_text("resources: [rendered.yaml]")

@@ -63,6 +63,7 @@ def test_an_unwatched_namespace_can_be_deleted(release, cluster, name):
     assert not kubectl("get", "namespace", name, "--ignore-not-found")
 
 
+@pytest.mark.long
 def test_a_namespace_watched_from_another_namespace_can_be_deleted(cluster, name, image):
     """The operator's only permissions there are a Role that is deleted with the namespace."""
     home, theirs = Namespace(f"{name}-home"), Namespace(name)

@@ -77,6 +77,7 @@ def test_an_operator_that_crashes_after_any_write_still_converges(release, clust
     eventually(lambda: not other.pods(), 120)
 
 
+@pytest.mark.long
 def test_a_roll_continues_after_the_operator_is_killed(release, cluster, load):
     before = cluster.uids()
     cluster.change(podTemplate={"annotations": {"ottla-test/roll": str(load.name)}})

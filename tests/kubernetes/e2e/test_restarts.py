@@ -61,6 +61,7 @@ def test_a_roll_halts_at_a_broken_broker_and_resumes_when_the_spec_is_fixed(clus
     load.more()
 
 
+@pytest.mark.long
 def test_a_new_image_is_rolled_out_broker_by_broker(cluster, load, image):
     before = cluster.uids()
     repository, _, tag = image.rpartition(":")

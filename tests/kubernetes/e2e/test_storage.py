@@ -23,6 +23,7 @@ def test_a_refused_expansion_blocks_nothing_and_can_be_reverted(other_cluster):
     assert other.condition("Stalled")[0] == "Unknown"
 
 
+@pytest.mark.long
 def test_volumes_are_replaced_under_load_even_after_a_mistyped_class(cluster, load, name):
     cluster.ottla("topic", "create", name, "--partitions", "3", "--replication-factor", "1")
     for partition in "012":
@@ -43,6 +44,7 @@ def test_volumes_are_replaced_under_load_even_after_a_mistyped_class(cluster, lo
 
 
 @pytest.mark.nodes
+@pytest.mark.long
 def test_a_broker_whose_node_is_lost_gets_a_new_volume_unless_it_had_a_last_replica(release, other_cluster, nodes):
     other = other_cluster.create(**{**other_cluster.spec, "storage": {"size": "1Gi", "lostNodeTimeoutSeconds": 1}})
     other.wait_settled(3)
