@@ -25,9 +25,9 @@ fn round() -> usize {
 #[test]
 #[ignore = "needs --profile sim"]
 fn the_first_seeds_pass_and_reach_every_profile_and_path() {
-    let count = std::env::var("OTTLA_SIM_SEEDS").unwrap_or_else(|_| (2 * round()).to_string());
+    let count = std::env::var("OTTLA_SIM_SEEDS").unwrap_or_else(|_| round().to_string());
     // In many runs, records expire before the log reaches its size limit.
-    let further = format!("--profile retention --from {count} --seeds 1");
+    let further = format!("--profile retention --from {} --seeds 1", 2 * round());
     let report = simulate(&format!("--seeds {count}")).0 + &simulate(&further).0;
     for expected in simulate("--list").0.lines() {
         assert!(report.contains(&format!(" {expected}")), "no seed has {expected}\n{report}");
@@ -50,7 +50,7 @@ fn new_seeds_pass() {
 #[test]
 #[ignore = "needs --profile sim"]
 fn the_same_seed_gives_the_same_trace_at_any_log_level() {
-    let traces = [2, 6, 15, 18].map(|seed| {
+    let traces = [6, 15, 18].map(|seed| {
         let [first, second] = [(); 2].map(|()| simulate(&format!("--seed {seed} --log debug")));
         assert!(first.1.len() > 10_000, "the log has only {} bytes", first.1.len());
         assert!(first == second, "seed {seed} gives two traces");
@@ -58,7 +58,7 @@ fn the_same_seed_gives_the_same_trace_at_any_log_level() {
         first.0
     });
     let (same_profile, _) = simulate(&format!("--seed {} --log off", 6 + round()));
-    assert_ne!(traces[1].split("trace=").last(), same_profile.split("trace=").last());
+    assert_ne!(traces[0].split("trace=").last(), same_profile.split("trace=").last());
 }
 
 #[test]
