@@ -78,6 +78,7 @@ impl Controller {
         let mut update = sweep::update(&draft.image, partition, key, policy);
         update.isr = change.isr.iter().map(|(member, _)| *member).collect();
         update.recovering = change.recovering;
+        update.is_confirmed = true;
         update.assigned = directories_of_new_members(&draft.image, partition, &update.isr);
         let built = update.build();
         sweep::apply(draft, key, built);

@@ -39,7 +39,9 @@ impl Controller {
             let key = TopicIdPartition { topic_id: topic.id, partition: index };
             // This clears the ELR where a lower minimum lets the high watermark advance, and holds unclean
             // elections.
-            let mut change = sweep::update(&draft.image, partition, key, new).build();
+            let mut update = sweep::update(&draft.image, partition, key, new);
+            update.is_confirmed = true;
+            let mut change = update.build();
             let is_replicating = partition.replicas.len() > 1 && !partition.leader.is_none();
             if is_replicating && new.min_insync_replicas > old.min_insync_replicas {
                 // A leader with the old minimum would commit records that a new ELR lacks. The new partition

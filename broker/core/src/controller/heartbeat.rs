@@ -177,7 +177,7 @@ impl Controller {
             }
             BrokerState::ControlledShutdown if !broker.in_controlled_shutdown => {
                 draft.push(BrokerChange { in_controlled_shutdown: Some(true), ..empty_change(broker) });
-                sweep::remove_from_isrs(draft, &self.config, id, RemovalCause::Unavailable);
+                sweep::remove_from_isrs(draft, &self.config, id, RemovalCause::ControlledShutdown);
                 if let Some(session) = self.sessions.get_mut(id) {
                     session.shutdown = Shutdown::Begun;
                 }

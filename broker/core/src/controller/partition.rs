@@ -1,7 +1,8 @@
 //! Computes a partition's next leader, ISR and ELR (Kafka's `PartitionChangeBuilder`).
 //!
 //! KIP-966 is always enabled: a replica that leaves an ISR below `min.insync.replicas` has every committed
-//! record and remains eligible to lead.
+//! record and remains eligible to lead. So does one that the controller removes, until the leader confirms the
+//! smaller ISR: the leader may have failed at the same moment.
 //!
 //! Invariants:
 //! - The leader is in the ISR.
@@ -11,7 +12,7 @@
 
 use crate::fail_point;
 use crate::metadata::record::{PartitionChange, broker_list, brokers, directory_bytes};
-use crate::metadata::{Image, LOST_DIRECTORY, PartitionImage};
+use crate::metadata::{Image, LOST_DIRECTORY, PartitionImage, feature};
 use ottla_types::{BrokerId, DirectoryId};
 
 /// How a leader may be chosen.
@@ -50,6 +51,8 @@ pub(super) struct PartitionUpdate<'a> {
     pub deprioritized: Vec<BrokerId>,
     /// The result of comparing the replicas' logs; it is elected if no clean election is possible.
     pub longest_log: Option<BrokerId>,
+    /// The leader may commit with the resulting ISR without another request to the controller.
+    pub is_confirmed: bool,
     leader: BrokerId,
     elr: Vec<BrokerId>,
     last_known_elr: Vec<BrokerId>,
@@ -79,6 +82,7 @@ impl<'a> PartitionUpdate<'a> {
             accept_total_loss: false,
             deprioritized: Vec::new(),
             longest_log: None,
+            is_confirmed: false,
             leader: partition.leader,
             elr: partition.elr.clone(),
             last_known_elr: partition.last_known_elr.clone(),
@@ -189,6 +193,7 @@ impl<'a> PartitionUpdate<'a> {
                 self.isr = vec![leader];
                 // The new leader's log is the reference from now on, and the other logs may diverge from it.
                 self.elr.clear();
+                self.last_known_elr.clear();
                 self.recovering = true;
             }
             None => self.leader = BrokerId::NONE,
@@ -218,12 +223,14 @@ impl<'a> PartitionUpdate<'a> {
     /// The ELR is valid only while the high watermark cannot advance. This runs after the election, which may
     /// itself bring the ISR up to `min.insync.replicas`.
     fn expire_eligible(&mut self) {
+        let Some(leader) = self.image.broker(self.leader) else { return };
+        if !self.is_confirmed && leader.supports(feature::ISR_CONFIRMATION) {
+            return;
+        }
         if self.isr.len() >= self.min_insync_replicas.min(self.replicas.len()) {
             self.elr.clear();
         }
-        if !self.leader.is_none() {
-            self.last_known_elr.clear();
-        }
+        self.last_known_elr.clear();
     }
 
     fn difference(&self) -> PartitionChange {

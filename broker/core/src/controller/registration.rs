@@ -59,6 +59,10 @@ impl Controller {
                     && request.directories.iter().all(|directory| known.is_online(*directory))
             });
             self.end_previous_incarnation(&mut draft, id, known.as_deref(), was_clean);
+            if known.is_some_and(|known| !known.fenced) {
+                // No controller noticed this broker's failure, so the silent ones may have failed with it.
+                self.sessions.suspect_silent(now_ms);
+            }
         }
         self.sessions.begin(id, epoch, now_ms);
         if let Some(session) = self.sessions.get_mut(id) {

@@ -86,6 +86,13 @@ impl Sessions {
         self.by_broker.values_mut()
     }
 
+    /// Shortens the sessions that have not had a heartbeat yet.
+    pub fn suspect_silent(&mut self, now_ms: u64) {
+        for session in self.values_mut().filter(|session| !session.has_heartbeat) {
+            session.suspect_since_ms.get_or_insert(now_ms);
+        }
+    }
+
     /// True if the broker has an unexpired session.
     pub fn is_valid(&self, id: BrokerId, now_ms: u64, config: &ControllerConfig) -> bool {
         self.by_broker.get(&id).is_some_and(|session| now_ms < session.deadline_ms(config))

@@ -59,6 +59,8 @@ impl TopicPolicyCache {
 pub(super) enum RemovalCause {
     /// The broker is inactive, or one of its directories is offline.
     Unavailable,
+    /// The broker hands over to leaders that must not pause for a confirmation.
+    ControlledShutdown,
     /// The broker restarted and may have lost unflushed records, so it also leaves the ELRs.
     UncleanShutdown,
 }
@@ -85,6 +87,7 @@ pub(super) fn remove_from_isrs(
         if cause == RemovalCause::UncleanShutdown {
             update.unclean_shutdown = Some(broker);
         }
+        update.is_confirmed = cause == RemovalCause::ControlledShutdown;
         apply(draft, key, update.build());
     }
 }

@@ -26,7 +26,19 @@ pub const TRANSACTION_VERSION: &str = "transaction.version";
 /// The highest supported level of [`TRANSACTION_VERSION`].
 pub const TRANSACTION_VERSION_MAX: i32 = 2;
 
-/// The feature ranges that this broker reports when it registers. A new cluster starts at their highest levels.
+/// A broker registers with this name if, as a leader, it confirms an ISR that the controller has shrunk before
+/// it commits without the removed replicas. The only level is 0, so it is never finalized.
+pub const ISR_CONFIRMATION: &str = "ottla.isr.confirmation";
+
+/// The feature ranges that this broker reports when it registers.
+#[must_use]
+pub fn registered() -> Vec<FeatureRange> {
+    let mut ranges = supported();
+    ranges.push(FeatureRange { name: ISR_CONFIRMATION.to_owned(), min: 0, max: 0 });
+    ranges
+}
+
+/// The features whose level can be finalized. A new cluster starts at their highest levels.
 #[must_use]
 pub fn supported() -> Vec<FeatureRange> {
     vec![

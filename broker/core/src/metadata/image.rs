@@ -83,6 +83,12 @@ impl BrokerImage {
         directory.is_zero() || self.directories.binary_search(&directory).is_ok()
     }
 
+    /// True if the broker has registered with any range of this feature.
+    #[must_use]
+    pub fn supports(&self, feature: &str) -> bool {
+        self.features.iter().any(|range| range.name == feature)
+    }
+
     #[must_use]
     pub fn endpoint(&self, listener: &str) -> Option<&Endpoint> {
         self.endpoints.iter().find(|endpoint| endpoint.listener == listener)
@@ -123,8 +129,8 @@ pub struct PartitionImage {
     pub removing: Vec<BrokerId>,
     /// Eligible leader replicas: outside the ISR, but with every committed record (KIP-966).
     pub elr: Vec<BrokerId>,
-    /// While there is no leader: former members of the ISR or ELR that shut down uncleanly. They had every
-    /// committed record and may have lost those that were not flushed (KIP-966).
+    /// Until a leader has confirmed its ISR: former members of the ISR or ELR that shut down uncleanly. They
+    /// had every committed record and may have lost those that were not flushed (KIP-966).
     pub last_known_elr: Vec<BrokerId>,
     /// The data directory of each replica, in the order of `replicas`; zero if not known.
     pub directories: Vec<DirectoryId>,

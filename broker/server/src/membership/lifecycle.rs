@@ -134,7 +134,7 @@ impl Lifecycle {
             cluster_id: self.dirs.cluster_id().to_owned(),
             incarnation_id: self.identity.incarnation_id,
             endpoints: endpoints.collect(),
-            features: feature::supported(),
+            features: feature::registered(),
             rack: self.config.rack.clone(),
             directories: self.identity.directories.clone(),
             metadata_directory: self.identity.metadata_directory,

@@ -6,6 +6,7 @@
 use super::{Effect, FollowerProgress, Leader};
 use crate::controller::LeaderAndIsr;
 use crate::fail_point;
+use crate::metadata::PartitionImage;
 use ottla_types::{BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, PartitionEpoch};
 
 /// The backoff after a failed or rejected proposal.
@@ -28,6 +29,26 @@ pub struct AlterPartition {
     /// The partition epoch that the proposal changes.
     pub partition_epoch: PartitionEpoch,
     pub new_isr: Vec<IsrMember>,
+}
+
+/// The replicas outside the ISR that the controller counts as complete until this leader's next proposal.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum FormerMembers {
+    None,
+    /// All are in the ELR, where they stay while the ISR is smaller than `min.insync.replicas`.
+    Eligible,
+    /// At least one has shut down uncleanly.
+    Unclean,
+}
+
+impl FormerMembers {
+    pub(super) fn of(state: &PartitionImage) -> Self {
+        match (&state.last_known_elr[..], &state.elr[..]) {
+            ([], []) => Self::None,
+            ([], _) => Self::Eligible,
+            _ => Self::Unclean,
+        }
+    }
 }
 
 /// A proposal whose result is not known yet.
@@ -82,6 +103,7 @@ impl Leader {
                 self.pending = None;
                 self.partition_epoch = altered.partition_epoch;
                 self.isr = altered.isr;
+                self.former_members = FormerMembers::None;
                 self.isr_changed(now_ms);
             }
             Err(code) => self.proposal_failed(now_ms, code),
@@ -128,6 +150,7 @@ impl Leader {
     pub(super) fn isr_changed(&mut self, now_ms: u64) {
         self.advance_high_watermark(now_ms);
         self.maybe_expand_isr(now_ms);
+        self.maybe_confirm_isr(now_ms);
         self.advance_low_watermark();
         let under_min_isr = self.is_under_min_isr();
         if under_min_isr && !self.under_min_isr_reported {
@@ -135,6 +158,21 @@ impl Leader {
         }
         self.under_min_isr_reported = under_min_isr;
         self.check();
+    }
+
+    pub(super) fn must_confirm_isr(&self) -> bool {
+        match self.former_members {
+            FormerMembers::None => false,
+            FormerMembers::Eligible => !self.is_under_min_isr(),
+            FormerMembers::Unclean => true,
+        }
+    }
+
+    /// Proposes the unchanged ISR, which shows the controller that this leader has outlived the former members.
+    pub(super) fn maybe_confirm_isr(&mut self, now_ms: u64) {
+        if self.must_confirm_isr() && self.may_propose(now_ms) {
+            self.propose(&self.isr.clone(), Vec::new());
+        }
     }
 
     /// Proposes to add all followers that may join the ISR.

@@ -1,6 +1,6 @@
 //! Applies changes of the partition, the brokers and the settings to a leader.
 
-use super::{FollowerProgress, Leader, LeaderConfig};
+use super::{FollowerProgress, FormerMembers, Leader, LeaderConfig};
 use crate::metadata::PartitionImage;
 use crate::replication::partition_state::{Brokers, UpdateResult};
 
@@ -84,6 +84,7 @@ impl Leader {
         }
         self.replicas.clone_from(&state.replicas);
         self.isr.clone_from(&state.isr);
+        self.former_members = FormerMembers::of(state);
     }
 
     /// Applies changed broker registrations, such as fencing and restarts.

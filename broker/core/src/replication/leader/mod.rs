@@ -7,6 +7,7 @@
 //! - The high watermark never decreases, and advances only to an offset that the whole maximal ISR has
 //!   reached.
 //! - The high watermark does not advance while the ISR is smaller than `min.insync.replicas` (KIP-966).
+//! - Nor does it while the controller counts a replica outside the ISR as complete.
 //! - At most one ISR proposal is pending, and newer metadata supersedes it (KIP-497).
 
 mod acks;
@@ -26,7 +27,7 @@ pub use isr::{AlterPartition, IsrMember};
 use super::partition_state::{Brokers, InvalidEpoch, check_leader_epoch};
 use crate::fail_point;
 use crate::metadata::PartitionImage;
-use isr::PendingProposal;
+use isr::{FormerMembers, PendingProposal};
 use ottla_types::{BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Offset, PartitionEpoch};
 
 /// An action that the caller must perform for a leader.
@@ -85,6 +86,7 @@ pub struct Leader {
     replicas: Vec<BrokerId>,
     /// The ISR as committed by the controller.
     isr: Vec<BrokerId>,
+    former_members: FormerMembers,
     /// All replicas but this one.
     followers: Vec<FollowerProgress>,
     pending: Option<Box<PendingProposal>>,
@@ -125,6 +127,7 @@ impl Leader {
             low_watermark: -1,
             replicas: Vec::new(),
             isr: Vec::new(),
+            former_members: FormerMembers::None,
             followers: Vec::new(),
             pending: None,
             // Each leadership has its own range of numbers, so that a late response matches no later
@@ -139,6 +142,7 @@ impl Leader {
             follower.begin_epoch(now_ms, log.log_end_offset, state.isr.contains(&follower.broker));
         }
         leader.advance_high_watermark(now_ms);
+        leader.maybe_confirm_isr(now_ms);
         leader.check();
         leader
     }
@@ -183,6 +187,7 @@ impl Leader {
         self.maybe_retry_proposal(now_ms);
         self.maybe_shrink_isr(now_ms);
         self.maybe_expand_isr(now_ms);
+        self.maybe_confirm_isr(now_ms);
         self.advance_high_watermark(now_ms);
         self.check();
     }
@@ -203,7 +208,8 @@ impl Leader {
         let paused = self.propose_not_before_ms > 0;
         let joining = paused
             && self.followers.iter().any(|follower| self.may_join(self.propose_not_before_ms, follower));
-        lagging.chain(joining.then_some(0)).map(|at| at.max(self.propose_not_before_ms)).min()
+        let is_due = joining || self.must_confirm_isr();
+        lagging.chain(is_due.then_some(0)).map(|at| at.max(self.propose_not_before_ms)).min()
     }
 
     /// Returns the pending effects in order. The buffer is reused, so that a produce request does not
@@ -227,7 +233,9 @@ impl Leader {
         fail_point!("ack-before-flush", let own_end = self.log_end_offset);
         let mut committed = own_end;
         if !self.followers.is_empty() {
-            if self.is_under_min_isr() {
+            let is_unconfirmed = self.former_members != FormerMembers::None;
+            fail_point!("commit-before-confirming-isr", let is_unconfirmed = false);
+            if is_unconfirmed || self.is_under_min_isr() {
                 return;
             }
             for follower in &self.followers {
