@@ -25,7 +25,7 @@ pub use checkpoint::{Durability, replace_file};
 pub use config::LogConfig;
 pub use dirs::{
     CopyProgress, CreateError, DirsError, DirsOptions, FailedLog, FutureLogDescription, HostedLog,
-    LoadReport, LogDirDescription, LogDirs, LogHandle, MetaProperties, MoveError,
+    LoadReport, LogDirDescription, LogDirs, LogHandle, MetaProperties, MoveError, PreviousRun,
 };
 pub use disk::{DirEntry, Disk, DiskFile, DiskLock, EmptyFile, FsDisk, read_full_at, write_all_at};
 pub use epoch_cache::LeaderEpochCache;

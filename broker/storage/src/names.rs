@@ -43,6 +43,12 @@ pub const LOCK: &str = ".lock";
 pub const CLEAN_SHUTDOWN: &str = ".kafka_cleanshutdown";
 /// Contains the kernel boot id under which the log directory was last used.
 pub const BOOT_ID: &str = ".ottla_boot";
+/// Contains `<boot id> <file identity>` of `meta.properties`, which differs in a copy of the log directory.
+pub const VOLUME_ID: &str = ".ottla_volume";
+/// Contains `<broker epoch> <boot id>` of the last process that registered.
+pub const REGISTRATION: &str = ".ottla_registration";
+/// Contains the broker epoch of a process that synced the log directory and then stopped.
+pub const SYNCED: &str = ".ottla_synced";
 /// Preallocated space that is released when the volume fills up.
 pub const RESERVE: &str = ".ottla_reserve";
 /// Flushed records whose segments have not been synced yet. A clean shutdown removes it.

@@ -8,6 +8,9 @@ use crate::metadata::record::{self, Endpoint, FeatureRange, directory_bytes, uui
 use crate::metadata::{BrokerImage, LOST_DIRECTORY};
 use ottla_types::{BrokerEpoch, BrokerId, DirectoryId, ErrorCode, TopicIdPartition, Uuid};
 
+/// A running broker contacts a new controller within this time.
+const FIRST_HEARTBEAT_MS: u64 = 2_000;
+
 /// A broker's request to join the cluster. [`BrokerImage`] documents the shared fields.
 #[derive(Debug, Clone, PartialEq, serde::Serialize, serde::Deserialize)]
 pub struct RegisterBroker {
@@ -22,6 +25,9 @@ pub struct RegisterBroker {
     /// The previous broker epoch if no acknowledged write can have been lost, otherwise [`BrokerEpoch::NONE`]
     /// (KIP-966).
     pub previous_epoch: BrokerEpoch,
+    /// According to the disks, the process with `previous_epoch` ended without closing its logs.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub was_killed: bool,
     pub cordoned: bool,
     #[serde(default)]
     pub software_version: String,
@@ -55,7 +61,10 @@ impl Controller {
             // A directory that had failed may have lost writes, and so may a broker whose history was
             // unregistered.
             let was_clean = known.as_ref().is_some_and(|known| {
+                // A disk that has no trace of a completed controlled shutdown may be from an earlier moment.
+                let misses_shutdown = request.was_killed && known.in_controlled_shutdown && known.fenced;
                 request.previous_epoch == known.epoch
+                    && !misses_shutdown
                     && request.directories.iter().all(|directory| known.is_online(*directory))
             });
             self.end_previous_incarnation(&mut draft, id, known.as_deref(), was_clean);
@@ -111,21 +120,34 @@ impl Controller {
             let message = format!("Expected cluster ID {ours}, but got cluster ID {theirs}");
             return Err(ApiError::new(ErrorCode::InconsistentClusterId, message));
         }
-        if let Some(known) = self.image.broker(id) {
-            let is_restart = known.metadata_directory == request.metadata_directory
-                && !request.metadata_directory.is_zero();
-            let may_be_alive = known.incarnation_id != request.incarnation_id
-                && !known.fenced
-                && self.sessions.is_valid(id, now_ms, &self.config);
-            // Only one process can lock a directory, so the previous incarnation has exited.
-            if may_be_alive && !is_restart {
-                let message = "Another broker is registered with that broker id. If the broker was recently \
-                    restarted this should self-resolve once the heartbeat manager expires the broker's session.";
-                return Err(ApiError::new(ErrorCode::DuplicateBrokerRegistration, message));
-            }
+        if self.image.broker(id).is_some_and(|known| self.is_duplicate(now_ms, known, request)) {
+            let message = "Another broker is registered with that broker id. If the broker was recently \
+                restarted this should self-resolve once the heartbeat manager expires the broker's session.";
+            return Err(ApiError::new(ErrorCode::DuplicateBrokerRegistration, message));
         }
         self.check_features(&request.features)?;
         self.check_directories(request)
+    }
+
+    /// True if `request` is from another process than `known`, which may still be running.
+    fn is_duplicate(&self, now_ms: u64, known: &BrokerImage, request: &RegisterBroker) -> bool {
+        let may_be_alive = known.incarnation_id != request.incarnation_id
+            && !known.fenced
+            && self.sessions.is_valid(known.id, now_ms, &self.config);
+        if !may_be_alive {
+            return false;
+        }
+        if known.metadata_directory != request.metadata_directory || request.metadata_directory.is_zero() {
+            return true;
+        }
+        // Only the process that holds the lock of the original directory, or a copy that was made after a clean
+        // shutdown, can present the previous epoch.
+        if request.previous_epoch == known.epoch {
+            return false;
+        }
+        // A copy of a running broker's directory looks like the directory itself after a reboot.
+        self.sessions.get(known.id).is_some_and(|session| session.has_heartbeat)
+            || (known.endpoints != request.endpoints && now_ms < self.since_ms + FIRST_HEARTBEAT_MS)
     }
 
     fn check_features(&self, offered: &[FeatureRange]) -> Result<(), ApiError> {

@@ -137,7 +137,7 @@ impl Broker {
         rack::cache(&config, &*host.disk);
         peers.set_cluster_id(dirs.cluster_id());
 
-        let identity = Identity::new(host, &config.log_dirs, &dirs);
+        let identity = Identity::new(&dirs);
         let (outbox, inbox) = maintenance::channels();
         let fetchers =
             ReplicaFetcherManager::new(&config, clock, replicas.clone(), registration.clone(), peers.clone());
@@ -167,6 +167,7 @@ impl Broker {
             Lifecycle::new(identity, base.config, base.metadata, base.registration, base.replicas, base.dirs);
         tokio::select! {
             registered = lifecycle.register(&outbox) => registered?,
+            error = lifecycle.replaced() => return Err(error.into()),
             error = node.failure.wait() => return Err(error),
         }
         bootstrap_users::create(&services.config.sasl.bootstrap_users, &services.metadata).await;
@@ -193,6 +194,7 @@ impl Broker {
         let result = tokio::select! {
             () = stop.notified() => Ok(()),
             error = broker.node.failure.wait() => Err(error),
+            error = broker.lifecycle.replaced() => Err(error.into()),
         };
         if result.is_ok() {
             broker.lifecycle.leave(&broker.services.shutdown_clearance, stop.notified()).await;
@@ -201,7 +203,7 @@ impl Broker {
         result
     }
 
-    /// Stops accepting requests, completes those in flight, and closes the logs.
+    /// Stops accepting requests, completes those in flight, and syncs and closes the logs.
     async fn stop(self) {
         let Self { services, fetchers, mut background, node, server, .. } = self;
         services.diagnostics.flush();

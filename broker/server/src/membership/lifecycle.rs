@@ -16,10 +16,11 @@ use ottla_core::controller::{ApiError, BrokerHeartbeat, RegisterBroker, ReplicaL
 use ottla_core::metadata::record::Endpoint;
 use ottla_core::metadata::{Image, feature};
 use ottla_storage::LogDirs;
-use ottla_types::{ErrorCode, TopicIdPartition, broker_key, is_internal_topic};
+use ottla_types::{BrokerEpoch, ErrorCode, TopicIdPartition, broker_key, is_internal_topic};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+use tokio::sync::Notify;
 use tokio::time::Instant;
 
 /// The pause after a rejected registration, and between heartbeats while a state change is awaited.
@@ -37,6 +38,7 @@ pub struct Lifecycle {
     dirs: Arc<LogDirs>,
     /// Once set, every heartbeat requests a controlled shutdown.
     pub(super) is_leaving: AtomicBool,
+    replaced: Notify,
 }
 
 impl Lifecycle {
@@ -56,6 +58,7 @@ impl Lifecycle {
             replicas,
             dirs,
             is_leaving: AtomicBool::new(false),
+            replaced: Notify::new(),
         })
     }
 
@@ -97,18 +100,33 @@ impl Lifecycle {
         Ok(())
     }
 
+    /// Resolves when another process has taken over this broker's registration. This one must then exit.
+    pub async fn replaced(&self) -> ApiError {
+        self.replaced.notified().await;
+        let message = format!(
+            "Another process has registered with node.id {} while this one had no session. Run only one of \
+             them, and keep both data directories until all partitions are in sync.",
+            self.config.node_id
+        );
+        ApiError::new(ErrorCode::DuplicateBrokerRegistration, message)
+    }
+
     async fn register_once(&self) -> Result<(), ApiError> {
         static LIMIT: LogLimit = LogLimit::new();
         loop {
             match self.metadata.submit(Request::RegisterBroker(self.registration_request())).await {
                 Ok(Reply::RegisterBroker(Ok(epoch))) => {
-                    self.identity.store_epoch(epoch);
+                    self.dirs.record_registration(epoch);
                     self.registration.set_epoch(epoch);
                     return Ok(());
                 }
                 Ok(Reply::RegisterBroker(Err(error)))
                     if error.code != ErrorCode::DuplicateBrokerRegistration =>
                 {
+                    return Err(error);
+                }
+                Ok(Reply::RegisterBroker(Err(error))) if !self.registration.epoch().is_none() => {
+                    self.replaced.notify_one();
                     return Err(error);
                 }
                 Ok(Reply::RegisterBroker(Err(error))) => {
@@ -138,7 +156,8 @@ impl Lifecycle {
             rack: self.config.rack.clone(),
             directories: self.identity.directories.clone(),
             metadata_directory: self.identity.metadata_directory,
-            previous_epoch: self.identity.previous_epoch,
+            previous_epoch: self.identity.previous_run.map_or(BrokerEpoch::NONE, |run| run.epoch),
+            was_killed: self.identity.previous_run.is_some_and(|run| run.was_killed),
             cordoned: false,
             software_version: env!("CARGO_PKG_VERSION").to_owned(),
         }

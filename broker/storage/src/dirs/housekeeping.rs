@@ -1,11 +1,10 @@
-//! Periodic maintenance of the log directories, and shutdown.
+//! Periodic maintenance of the log directories.
 
 use super::{Dir, FutureLogDescription, HostedLog, LogDirs};
 use crate::checkpoint::{Durability, format_offsets, replace_file};
 use crate::error::DiskError;
 use crate::log::Log;
 use crate::log_dir::LogDir;
-use crate::log_dir::for_each_in_parallel;
 use crate::names;
 use ottla_types::{DirectoryId, Offset, TimestampMs, TopicPartition};
 use std::collections::BTreeMap;
@@ -32,18 +31,6 @@ pub struct LogDirDescription {
 }
 
 impl LogDirs {
-    /// Syncs all logs with their indexes, then writes the checkpoints.
-    pub fn flush_all(&self) {
-        for handle in self.handles() {
-            let plan = handle.lock().checkpoint_plan();
-            if let Ok(Some(plan)) = plan {
-                let synced = plan.sync();
-                let _ = handle.lock().finish_sync(&plan, synced);
-            }
-        }
-        self.checkpoint();
-    }
-
     /// Writes the recovery point and log start offset checkpoints if they have changed.
     pub fn checkpoint(&self) {
         for (index, dir) in self.dirs.iter().enumerate() {
@@ -193,31 +180,6 @@ impl LogDirs {
             view.future = self.futures_in(index);
         }
         views
-    }
-
-    /// Closes all logs on up to `threads` threads and writes the clean shutdown marker. Segments are not
-    /// synced, so the marker is trusted only until the next reboot.
-    pub fn shutdown(&self, threads: usize) {
-        self.checkpoint();
-        let logs: Vec<_> = std::mem::take(&mut *self.hosted.write()).into_values().collect();
-        let unclean = parking_lot::Mutex::new(Vec::new());
-        for_each_in_parallel(&logs, threads, |hosted| {
-            let mut log = hosted.log.lock();
-            if let Err(error) = log.close_in_place() {
-                tracing::warn!(partition = %log.partition(), %error, "cannot close the log");
-                unclean.lock().push(hosted.dir);
-            }
-        });
-        let unclean = unclean.into_inner();
-        for (index, dir) in self.dirs.iter().enumerate() {
-            // A flush that is still in flight must not create another journal.
-            dir.log_dir.journal.set_enabled(false);
-            let clean = dir.log_dir.drain_journal().is_ok() && !unclean.contains(&index);
-            let path = dir.log_dir.path().join(names::CLEAN_SHUTDOWN);
-            if clean && let Err(error) = self.disk.create(&path) {
-                tracing::warn!(path = %path.display(), %error, "cannot write the clean shutdown marker; the next startup will recover all logs");
-            }
-        }
     }
 }
 

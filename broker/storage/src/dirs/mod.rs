@@ -13,7 +13,9 @@ mod lifecycle;
 mod load;
 mod meta_properties;
 mod open;
+mod previous_run;
 mod replica_journal;
+mod shutdown;
 
 pub use future::{CopyProgress, FutureLogDescription, MoveError};
 pub use housekeeping::LogDirDescription;
@@ -21,12 +23,13 @@ pub use lifecycle::CreateError;
 pub use load::{FailedLog, LoadReport};
 pub use meta_properties::MetaProperties;
 pub use open::{DirsError, DirsOptions};
+pub use previous_run::PreviousRun;
 
 use crate::disk::{Disk, DiskLock};
 use crate::log::Log;
 use crate::log_dir::LogDir;
 use future::FutureLog;
-use ottla_types::{DirectoryId, Offset, TimestampMs, TopicId, TopicPartition};
+use ottla_types::{BrokerEpoch, DirectoryId, Offset, TimestampMs, TopicId, TopicPartition};
 use parking_lot::{Mutex, RwLock};
 use replica_journal::ReplicaJournal;
 use std::collections::BTreeMap;
@@ -41,7 +44,7 @@ struct Dir {
     log_dir: Arc<LogDir>,
     id: DirectoryId,
     _lock: Option<Box<dyn DiskLock>>,
-    /// True if the machine has not rebooted since the directory was last used.
+    /// True if the directory still has the page cache with which it was last used.
     trust_written: bool,
     /// True if the directory was shut down cleanly during this boot.
     clean: bool,
@@ -66,6 +69,8 @@ pub struct LogDirs {
     dirs: Vec<Dir>,
     cluster_id: String,
     boot_id: String,
+    /// The epoch with which this process has registered.
+    broker_epoch: Mutex<Option<BrokerEpoch>>,
     hosted: RwLock<BTreeMap<TopicPartition, HostedLog>>,
     failed: RwLock<BTreeMap<TopicPartition, FailedLog>>,
     /// A journaled replica that is in neither `hosted` nor `failed` has been lost.
@@ -134,12 +139,6 @@ impl LogDirs {
             *known = id.or(*known);
         }
         all
-    }
-
-    /// True if every write of the previous process survived, because there was no reboot and no I/O error.
-    #[must_use]
-    pub fn has_all_writes(&self) -> bool {
-        self.online().all(|dir| dir.trust_written)
     }
 
     fn handles(&self) -> Vec<LogHandle> {

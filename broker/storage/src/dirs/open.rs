@@ -1,6 +1,7 @@
 //! Locks, validates and formats the log directories at startup.
 
 use super::meta_properties::MetaProperties;
+use super::previous_run::is_other_volume;
 use super::replica_journal::ReplicaJournal;
 use super::{Dir, LogDirs};
 use crate::checkpoint::{Durability, parse_offsets, read_text, replace_file};
@@ -99,6 +100,7 @@ impl LogDirs {
             dirs,
             cluster_id,
             boot_id: options.boot_id.clone(),
+            broker_epoch: Mutex::default(),
             hosted: RwLock::default(),
             failed: RwLock::default(),
             journal: Mutex::new(journal),
@@ -178,7 +180,9 @@ fn format_and_read(
         }
     };
     let boot_id = read_text(&**disk, &path.join(names::BOOT_ID))?;
-    let trust_written = !options.boot_id.is_empty() && boot_id.as_deref() == Some(&options.boot_id);
+    let trust_written = !options.boot_id.is_empty()
+        && boot_id.as_deref() == Some(&options.boot_id)
+        && !is_other_volume(&**disk, path, &options.boot_id)?;
     let clean_path = path.join(names::CLEAN_SHUTDOWN);
     let clean = disk.exists(&clean_path);
     if clean {
@@ -230,6 +234,7 @@ impl Dir {
 
     /// Records that all logs in the directory were verified during this boot.
     pub(super) fn save_boot_id(&self, boot_id: &str) -> Result<(), DiskError> {
+        self.save_volume_id(boot_id)?;
         let path = self.log_dir.path().join(names::BOOT_ID);
         replace_file(&**self.log_dir.disk(), &path, boot_id.as_bytes(), Durability::Cached)
     }

@@ -103,6 +103,14 @@ impl Disk for FsDisk {
         Ok(true)
     }
 
+    fn identity(&self, path: &Path) -> io::Result<String> {
+        let file = fs::metadata(path)?;
+        // Inode numbers are reused, so a restored file may have that of the original.
+        let created = file.created().ok().and_then(|at| at.duration_since(std::time::UNIX_EPOCH).ok());
+        let mount = mount_number(file.dev()).unwrap_or(0);
+        Ok(format!("{}:{mount}:{}:{}", file.dev(), file.ino(), created.unwrap_or_default().as_nanos()))
+    }
+
     fn space_bytes(&self, path: &Path) -> io::Result<(u64, u64)> {
         let path = CString::new(path.as_os_str().as_bytes()).map_err(io::Error::other)?;
         // SAFETY: an all-zero statvfs is a valid value of that plain C struct.
@@ -123,6 +131,16 @@ impl Disk for FsDisk {
             Err(fs::TryLockError::Error(error)) => Err(error),
         }
     }
+}
+
+/// Distinguishes the mounts of a block device, but not their bind mounts into containers. ext4 and XFS create a
+/// directory in sysfs for each mount, and sysfs does not reuse inode numbers.
+fn mount_number(device: u64) -> Option<u64> {
+    let (major, minor) = (rustix::fs::major(device), rustix::fs::minor(device));
+    let target = fs::read_link(format!("/sys/dev/block/{major}:{minor}")).ok()?;
+    let name = target.file_name()?;
+    let entry = |kind: &str| fs::metadata(Path::new("/sys/fs").join(kind).join(name)).ok();
+    ["ext4", "xfs"].into_iter().find_map(entry).map(|entry| entry.ino())
 }
 
 impl FsFile {

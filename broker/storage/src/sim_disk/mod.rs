@@ -23,19 +23,29 @@ use std::sync::Arc;
 #[derive(Debug, Clone)]
 pub struct SimDisk {
     state: Arc<Mutex<State>>,
+    /// The number of times that the content was restored from a snapshot.
+    restores: u64,
 }
 
 impl SimDisk {
     /// An empty disk whose random faults are determined by `seed`.
     #[must_use]
     pub fn new(seed: u64) -> Self {
-        Self { state: Arc::new(Mutex::new(State::new(seed))) }
+        Self { state: Arc::new(Mutex::new(State::new(seed))), restores: 0 }
     }
 
     /// An independent disk with the same content and random state.
     #[must_use]
     pub fn copy(&self) -> Self {
-        Self { state: Arc::new(Mutex::new(self.state.lock().clone())) }
+        Self { state: Arc::new(Mutex::new(self.state.lock().clone())), restores: self.restores }
+    }
+
+    /// A snapshot of the block device, which lacks a random part of the unsynced data.
+    #[must_use]
+    pub fn snapshot(&self) -> Self {
+        let snapshot = Self { restores: self.restores + 1, ..self.copy() };
+        snapshot.crash_machine();
+        snapshot
     }
 
     /// Mounts a separate file system at `root`. It has its own journal, and renames cannot cross it. Mounts
@@ -255,6 +265,11 @@ impl Disk for SimDisk {
         state.check_sync()?;
         state.sync_volume(dir);
         Ok(true)
+    }
+
+    fn identity(&self, _path: &Path) -> io::Result<String> {
+        ottla_types::fail_point!("trust-restored-volume", return Ok(String::new()));
+        Ok(self.restores.to_string())
     }
 
     fn space_bytes(&self, path: &Path) -> io::Result<(u64, u64)> {

@@ -77,6 +77,7 @@ fn registration(id: i32) -> RegisterBroker {
         directories: vec![directory(id)],
         metadata_directory: directory(id),
         previous_epoch: BrokerEpoch::NONE,
+        was_killed: false,
         cordoned: false,
         software_version: String::new(),
     }

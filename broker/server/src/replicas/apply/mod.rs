@@ -99,7 +99,7 @@ impl Apply for ReplicaApplier {
         }
         // Earlier images are older than the logs on disk. Acting on them could delete a replica that was
         // assigned again later, or lead a partition that has another leader.
-        if image.broker(self.me).is_some_and(|me| me.incarnation_id == self.incarnation_id) {
+        if self.is_registered_in(image) {
             self.is_caught_up = true;
             self.reconcile_logs(image);
             self.apply_delta(image, &ImageDelta::everything(image));
@@ -133,6 +133,11 @@ impl Apply for ReplicaApplier {
 }
 
 impl ReplicaApplier {
+    /// False if the image predates this process, or if another process has taken over its broker id.
+    fn is_registered_in(&self, image: &Image) -> bool {
+        image.broker(self.me).is_some_and(|me| me.incarnation_id == self.incarnation_id)
+    }
+
     fn apply_delta(&mut self, image: &Image, delta: &ImageDelta) {
         for topic in delta.topics_deleted.values() {
             self.delete_topic(topic);
@@ -243,7 +248,7 @@ impl ReplicaApplier {
                 UpdateResult::NotLeader => {}
             }
         }
-        if partition.leader == self.me && guard.log.is_ok() {
+        if partition.leader == self.me && self.is_registered_in(image) && guard.log.is_ok() {
             self.fetchers.unfollow(&replica.id);
             self.lead(image, topic, replica, &mut guard, partition);
         } else {

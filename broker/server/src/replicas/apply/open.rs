@@ -88,8 +88,7 @@ impl ReplicaApplier {
     fn can_recreate_empty(&self, image: &Image, partition: &PartitionImage) -> bool {
         let directory = partition.directory(self.me);
         let is_lost = !directory.is_zero() && !self.dirs.directory_ids().contains(&directory);
-        let is_current_image =
-            image.broker(self.me).is_some_and(|me| me.incarnation_id == self.incarnation_id);
+        let is_current_image = self.is_registered_in(image);
         let has_other_leader =
             !partition.leader.is_none() && partition.leader != self.me && !partition.isr.contains(&self.me);
         let is_unclean_leader =

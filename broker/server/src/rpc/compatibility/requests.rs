@@ -31,6 +31,7 @@ fn brokers() -> Requests {
         rack: Some("rack".into()),
         directories: vec![DIRECTORY, OTHER_DIRECTORY],
         metadata_directory: DIRECTORY,
+        was_killed: false,
         previous_epoch: EPOCH,
         cordoned: true,
         software_version: "0.1.0".into(),
