@@ -32,7 +32,7 @@ pub use epoch_cache::LeaderEpochCache;
 pub use error::{AppendError, DiskError, LogError, OpenError, ReadError};
 pub use log::{
     AbortedTransaction, AppendInfo, AppendOrigin, FlushPlan, Log, LogSlice, Recovery, RecoveryReport,
-    TimestampOffset, sync_through, sync_together,
+    SetAsidePlan, TimestampOffset, sync_through, sync_together,
 };
 pub use log_dir::LogDir;
 pub use metadata_log::{Entry as MetadataEntry, MetadataLog, MetadataLogError, RecoveredMetadata};

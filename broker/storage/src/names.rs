@@ -32,6 +32,8 @@ pub const STRAY_DIR: &str = "-stray";
 pub const LEADER_EPOCH_CHECKPOINT: &str = "leader-epoch-checkpoint";
 /// Contains the id of the partition's topic.
 pub const PARTITION_METADATA: &str = "partition.metadata";
+/// Contains the offset below which compaction may have removed tombstones and transaction markers.
+pub const PURGED_OFFSET: &str = ".ottla_purged";
 pub const RECOVERY_POINT_CHECKPOINT: &str = "recovery-point-offset-checkpoint";
 pub const LOG_START_CHECKPOINT: &str = "log-start-offset-checkpoint";
 pub const CLEANER_CHECKPOINT: &str = "cleaner-offset-checkpoint";

@@ -21,6 +21,8 @@ pub struct FollowerLog {
     pub flushed_offset: Offset,
     /// The epoch of the last record; `LeaderEpoch::NONE` for an empty log without history.
     pub latest_epoch: LeaderEpoch,
+    /// If above the log end offset: the purged offset of the leader's log when the copy began.
+    pub purged_offset: Offset,
 }
 
 /// The state in which a replica starts to follow a leader.
@@ -44,6 +46,8 @@ pub struct FetchResult {
     pub log_start_offset: Offset,
     /// If the logs diverge, the leader's end of the last epoch that they may share.
     pub diverging: Option<EpochEnd>,
+    /// The leader may have removed tombstones and transaction markers below this offset; 0 if not reported.
+    pub purged_offset: Offset,
     /// The size of the records; 0 if there are none.
     pub records_bytes: usize,
 }
@@ -69,6 +73,12 @@ pub enum FollowerEffect {
     /// The leader's log starts after the local end: delete the log, restart it at this offset, then call
     /// `handle_log_reset`.
     StartAt(Offset),
+    /// The leader may lack the tombstones and markers of local records: restart the log at its start offset,
+    /// store its purged offset, then call `handle_log_reset`.
+    Recopy {
+        log_start_offset: Offset,
+        purged_offset: Offset,
+    },
     /// Send ListOffsets to the leader, then call `handle_leader_offsets`.
     ListOffsets,
     /// Sync the log, then call `handle_flushed`.
@@ -183,6 +193,13 @@ impl Follower {
             self.stage = Stage::Busy;
             self.diverged = self.requested;
             effects.push(FollowerEffect::Truncate { leader_end });
+            return;
+        }
+        let FetchResult { log_start_offset, purged_offset, .. } = *fetched;
+        fail_point!("continue-stale-log", let purged_offset = 0);
+        if purged_offset > self.log.log_end_offset && purged_offset != self.log.purged_offset {
+            self.stage = Stage::Busy;
+            effects.push(FollowerEffect::Recopy { log_start_offset, purged_offset });
             return;
         }
         if fetched.records_bytes == 0 {

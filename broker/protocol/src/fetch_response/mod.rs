@@ -65,10 +65,15 @@ pub struct PartitionData {
     pub current_leader: Option<LeaderAndEpoch>,
     /// Sent to followers only (v12+).
     pub replicated: Option<Replicated>,
+    /// Sent to a follower that fetches below it: the leader may lack tombstones below this offset (v12+).
+    pub purged_offset: Option<i64>,
     pub records: Records,
 }
 
 impl PartitionData {
+    /// The tag of `purged_offset`, which is an Ottla extension.
+    pub const PURGED_OFFSET_TAG: i32 = Replicated::TAG + 1;
+
     /// A partition response with no records and unknown offsets.
     #[must_use]
     pub fn empty(index: i32, error: ErrorCode) -> Self {
@@ -83,6 +88,7 @@ impl PartitionData {
             diverging_epoch: None,
             current_leader: None,
             replicated: None,
+            purged_offset: None,
             records: Records::Empty,
         }
     }
@@ -368,7 +374,9 @@ fn put_aborted(out: &mut impl Sink, aborted: Option<&[AbortedTransaction]>, flex
 fn put_partition_tags(out: &mut impl Sink, partition: &PartitionData) {
     let tags =
         usize::from(partition.diverging_epoch.is_some()) + usize::from(partition.current_leader.is_some());
-    out.varint(tags + usize::from(partition.replicated.is_some()));
+    out.varint(
+        tags + usize::from(partition.replicated.is_some()) + usize::from(partition.purged_offset.is_some()),
+    );
     if let Some(end) = partition.diverging_epoch {
         out.varint(0);
         out.varint(4 + 8 + 1);
@@ -388,6 +396,11 @@ fn put_partition_tags(out: &mut impl Sink, partition: &PartitionData) {
         out.varint(Replicated::BYTES);
         out.i32(replicated.partition_epoch);
         out.i64(replicated.offset);
+    }
+    if let Some(offset) = partition.purged_offset {
+        out.varint(PartitionData::PURGED_OFFSET_TAG as usize);
+        out.varint(8);
+        out.i64(offset);
     }
 }
 

@@ -36,6 +36,7 @@ fn partitions() -> impl Strategy<Value = PartitionData> {
                 .1
                 .map(|(leader_id, leader_epoch)| LeaderAndEpoch { leader_id, leader_epoch }),
             replicated: extras.0.map(|(partition_epoch, offset)| Replicated { partition_epoch, offset }),
+            purged_offset: extras.1.map(|_| offsets.0),
             records,
         },
     )
@@ -133,6 +134,9 @@ proptest! {
                 if version >= 12 {
                     let field = generated.unknown_tagged_fields.get(&Replicated::TAG);
                     prop_assert_eq!(field.and_then(|field| Replicated::decode(field)), ours.replicated);
+                    let field = generated.unknown_tagged_fields.get(&PartitionData::PURGED_OFFSET_TAG);
+                    let purged = ours.purged_offset.map(|offset| offset.to_be_bytes().to_vec());
+                    prop_assert_eq!(field.map(|field| field.to_vec()), purged);
                 }
             }
         }

@@ -28,6 +28,7 @@ use ottla_storage::LogDirs;
 use ottla_types::broker_key;
 use parking_lot::Mutex;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use tokio::task::JoinSet;
 
 /// A fetch session that has been idle for this long may be evicted by any new one.
@@ -75,6 +76,12 @@ impl Base {
         group_metrics.register(metrics);
         let scraped = metadata.clone();
         metrics.add_gauge("ottla_acls", "ACLs in the cluster.", move || scraped.image().acls().len() as f64);
+        let scraped = replicas.clone();
+        metrics.add_source(move |out| {
+            let name = "ottla_records_set_aside_total";
+            out.family(name, "counter", "Committed records that a follower had to move to a stray log.");
+            out.sample(name, &[], scraped.records_set_aside.load(Relaxed));
+        });
         let limits = fetch_session::CacheLimits {
             slots: config.settings.get(broker_key!("max.incremental.fetch.session.cache.slots")),
             partitions: config.memory.elements(),

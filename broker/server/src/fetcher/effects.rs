@@ -5,10 +5,11 @@
 
 use super::replica_fetcher::{FetchedPartition, ReplicaFetcher, follower_log};
 use super::requests;
+use super::truncation::Truncation;
 use crate::network::LogLimit;
 use crate::replicas::{Partition, Role, flush, lock_log};
 use ottla_client::Connection;
-use ottla_core::replication::{EpochEnd, Fetcher, FollowerEffect, truncation_offset};
+use ottla_core::replication::{Fetcher, FollowerEffect};
 use ottla_storage::Log;
 use ottla_types::{ErrorCode, LeaderEpoch, Offset, TopicIdPartition};
 use std::sync::Arc;
@@ -16,7 +17,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 /// A replica in the leader epoch that an effect belongs to.
 pub(super) struct EffectTarget {
-    replica: Arc<Partition>,
+    pub(super) replica: Arc<Partition>,
     leader_epoch: LeaderEpoch,
 }
 
@@ -38,9 +39,14 @@ impl ReplicaFetcher {
                         self.append(&target, response);
                     }
                 }
-                FollowerEffect::Truncate { leader_end } => self.truncate_to_divergence(&target, leader_end),
-                FollowerEffect::TruncateTo(offset) => self.truncate(&target, offset, false),
-                FollowerEffect::StartAt(offset) => self.truncate(&target, offset, true),
+                FollowerEffect::Truncate { leader_end } => {
+                    self.truncate_to_divergence(&target, leader_end).await
+                }
+                FollowerEffect::TruncateTo(offset) => self.truncate(&target, Truncation::To(offset)).await,
+                FollowerEffect::StartAt(offset) => self.truncate(&target, Truncation::StartAt(offset)).await,
+                FollowerEffect::Recopy { log_start_offset, purged_offset } => {
+                    self.truncate(&target, Truncation::Recopy { log_start_offset, purged_offset }).await
+                }
                 FollowerEffect::ListOffsets => self.fetch_leader_offsets(connection, &target).await,
                 FollowerEffect::Flush => unflushed.push(target),
                 FollowerEffect::HighWatermarkAdvanced(offset) => {
@@ -75,7 +81,7 @@ impl ReplicaFetcher {
 
     /// Runs `action` on the log and the high watermark, if the replica still follows this leader in that
     /// epoch.
-    fn with_log<T>(
+    pub(super) fn with_log<T>(
         &self,
         target: &EffectTarget,
         action: impl FnOnce(&mut Log, &mut Offset) -> T,
@@ -91,7 +97,7 @@ impl ReplicaFetcher {
     }
 
     /// Reports an effect's outcome to its follower. `None` is a failure, which the follower retries.
-    fn complete<T>(
+    pub(super) fn complete<T>(
         &self,
         target: &EffectTarget,
         outcome: Option<T>,
@@ -125,40 +131,6 @@ impl ReplicaFetcher {
         });
     }
 
-    fn truncate_to_divergence(&self, target: &EffectTarget, leader_end: EpochEnd) {
-        let to = self.with_log(target, |log, _| {
-            let (epoch, end_offset) =
-                log.end_offset_for_epoch(leader_end.epoch).unwrap_or((LeaderEpoch::NONE, -1));
-            truncation_offset(leader_end, EpochEnd { epoch, end_offset }, log.log_end_offset())
-        });
-        match to {
-            Some(to) => self.truncate(target, to, false),
-            None => self.complete(target, None, Fetcher::handle_log_reset),
-        }
-    }
-
-    fn truncate(&self, target: &EffectTarget, to: Offset, fully: bool) {
-        let wall_ms = self.context.clock.wall_ms();
-        let reset = self.with_log(target, |log, high_watermark| {
-            static LIMIT: LogLimit = LogLimit::new();
-            let (replica, from) = (&target.replica, log.log_end_offset());
-            if from != to
-                && let Some(suppressed) = LIMIT.pass()
-            {
-                tracing::info!(%replica, from, to, fully, suppressed, "truncating to match the leader");
-            }
-            let done = if fully {
-                log.truncate_fully_and_start_at(to, wall_ms)
-            } else {
-                log.truncate_to(to, wall_ms)
-            };
-            let ends = follower_log(log);
-            *high_watermark = (*high_watermark).clamp(ends.log_start_offset, ends.log_end_offset);
-            warn_on_error(target, done).map(|()| ends)
-        });
-        self.complete(target, reset.flatten(), Fetcher::handle_log_reset);
-    }
-
     async fn fetch_leader_offsets(&self, connection: Option<&Connection>, target: &EffectTarget) {
         let offsets = match connection {
             Some(open) => {
@@ -173,7 +145,10 @@ impl ReplicaFetcher {
 }
 
 /// Logs a failure at a limited rate: one cause usually hits every partition at every retry.
-fn warn_on_error<T>(target: &EffectTarget, result: Result<T, impl std::fmt::Display>) -> Option<T> {
+pub(super) fn warn_on_error<T>(
+    target: &EffectTarget,
+    result: Result<T, impl std::fmt::Display>,
+) -> Option<T> {
     static LIMIT: LogLimit = LogLimit::new();
     if let Err(error) = &result
         && let Some(suppressed) = LIMIT.pass()

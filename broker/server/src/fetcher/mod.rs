@@ -6,6 +6,7 @@
 mod effects;
 pub mod replica_fetcher;
 mod requests;
+mod truncation;
 
 use crate::config::BrokerConfig;
 use crate::membership::registration::Registration;

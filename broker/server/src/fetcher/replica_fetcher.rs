@@ -12,7 +12,7 @@ use ottla_core::fetch_session::SessionRequest;
 use ottla_core::replication::{
     EpochEnd, FetchResult, Fetcher, FetcherConfig, FollowerLog, InitialFetchState,
 };
-use ottla_protocol::fetch_response::Replicated;
+use ottla_protocol::fetch_response::{PartitionData, Replicated};
 use ottla_storage::Log;
 use ottla_types::{BrokerId, ErrorCode, LeaderEpoch, TopicId, TopicIdPartition};
 use parking_lot::Mutex;
@@ -212,6 +212,7 @@ pub fn follower_log(log: &Log) -> FollowerLog {
         log_end_offset: log.log_end_offset(),
         flushed_offset: log.flushed_offset(),
         latest_epoch: log.latest_epoch().unwrap_or(LeaderEpoch::NONE),
+        purged_offset: log.purged_offset(),
     }
 }
 
@@ -229,11 +230,13 @@ fn fetched_partition(topic_id: TopicId, data: fetch_response::PartitionData) -> 
         end_offset: data.diverging_epoch.end_offset,
     });
     let records = data.records.unwrap_or_default();
+    let purged = data.unknown_tagged_fields.get(&PartitionData::PURGED_OFFSET_TAG);
     let fetched = FetchResult {
         error: ErrorCode::from_code(data.error_code),
         high_watermark: data.high_watermark,
         log_start_offset: data.log_start_offset,
         diverging,
+        purged_offset: purged.and_then(|field| field[..].try_into().ok()).map_or(0, i64::from_be_bytes),
         records_bytes: records.len(),
     };
     let replicated =

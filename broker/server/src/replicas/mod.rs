@@ -31,6 +31,7 @@ use ottla_types::{BrokerId, ErrorCode, TopicId, TopicIdPartition};
 use parking_lot::{Mutex, RwLock};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 
 /// A topic with at least one replica on this broker.
 #[derive(Debug)]
@@ -72,6 +73,8 @@ struct Registry {
 /// The registry of this broker's replicas.
 #[derive(Debug, Default)]
 pub struct Replicas {
+    /// The committed offsets that followers have moved to stray logs.
+    pub records_set_aside: AtomicU64,
     registry: RwLock<Registry>,
     ready: Mutex<BTreeMap<BrokerId, Arc<ready::ReadyPartitions>>>,
     pub quotas: quota::Quotas,

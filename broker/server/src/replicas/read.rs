@@ -60,6 +60,8 @@ pub struct ReadResult {
     pub diverging: Option<EpochEnd>,
     /// The offset that all replicas have reached; only leaders report it.
     pub replicated: Option<Replicated>,
+    /// The leader's purged offset, if the fetch is below it.
+    pub purged_offset: Option<Offset>,
     /// The preferred read replica, or `BrokerId::NONE`.
     pub preferred: BrokerId,
 }
@@ -76,6 +78,7 @@ impl ReadResult {
             batch_exceeds_limit: false,
             diverging: None,
             replicated: None,
+            purged_offset: None,
             preferred: BrokerId::NONE,
         }
     }
@@ -163,7 +166,8 @@ impl ReplicaState {
             probe!(FollowerFetched { fetch_epoch: request.current_leader_epoch, leader });
         }
         let found = read_visible(log, request, leader.high_watermark())?;
-        Ok(ReadResult { replicated: Some(replicated(leader)), ..found })
+        let purged_offset = Some(log.purged_offset()).filter(|purged| request.fetch_offset < *purged);
+        Ok(ReadResult { replicated: Some(replicated(leader)), purged_offset, ..found })
     }
 }
 
@@ -248,6 +252,7 @@ fn read_result(
         batch_exceeds_limit: false,
         diverging,
         replicated: None,
+        purged_offset: None,
         preferred: BrokerId::NONE,
     }
 }

@@ -90,6 +90,7 @@ impl Pass<'_> {
         report.end_offset = map.next_offset();
         report.buffer_utilization = map.utilization();
         report.complete = map.next_offset() >= cleanable.end_offset;
+        self.log.lock().raise_purged_offset(self.options.replicated_offset.min(cleanable.end_offset))?;
         let mut filter = Filter {
             policy: RetainPolicy {
                 latest: &map,

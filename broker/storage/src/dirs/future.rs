@@ -228,6 +228,7 @@ impl LogDirs {
             return Ok(None);
         }
         copy.delete_records_before(old.log_start_offset())?;
+        copy.set_purged_offset(old.purged_offset())?;
         copy.set_config(Arc::clone(old.config()));
         self.dirs[future.dir].prepare_move_in(partition, old.log_start_offset())?;
         let aside = self.dirs[current.dir].log_dir.path().join(unique_dir_name(partition, names::DELETE_DIR));

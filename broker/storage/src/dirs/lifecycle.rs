@@ -231,7 +231,7 @@ impl Dir {
 
 /// Builds a name such as `topic-0.<unique>-delete`, shortening the topic to fit
 /// (`LocalLog.logDeleteDirName`).
-pub(super) fn unique_dir_name(partition: &TopicPartition, extra_suffix: &str) -> String {
+pub(crate) fn unique_dir_name(partition: &TopicPartition, extra_suffix: &str) -> String {
     let suffix = format!("-{}.{}{}", partition.partition, random_uuid().simple(), extra_suffix);
     let room = MAX_NAME_BYTES - suffix.len();
     let topic: String = partition.topic.chars().take(room.min(partition.topic.len())).collect();

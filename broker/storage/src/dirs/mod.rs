@@ -20,6 +20,7 @@ mod shutdown;
 pub use future::{CopyProgress, FutureLogDescription, MoveError};
 pub use housekeeping::LogDirDescription;
 pub use lifecycle::CreateError;
+pub(crate) use lifecycle::unique_dir_name;
 pub use load::{FailedLog, LoadReport};
 pub use meta_properties::MetaProperties;
 pub use open::{DirsError, DirsOptions};

@@ -65,6 +65,11 @@ pub trait Disk: Send + Sync + Debug {
         Ok(String::new())
     }
 
+    /// Gives a file a second name on the same file system, if that supports it.
+    fn hard_link(&self, _from: &Path, _to: &Path) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
     fn read_all(&self, path: &Path) -> io::Result<Vec<u8>> {
         let file = self.open(path)?;
         let mut content = vec![0; usize::try_from(file.len()?).map_err(io::Error::other)?];

@@ -19,9 +19,11 @@ mod integrity;
 mod open;
 mod parts;
 mod producers;
+mod purged;
 mod read;
 mod recovery;
 mod retention;
+mod set_aside;
 mod swap;
 #[cfg(test)]
 mod tests;
@@ -39,6 +41,7 @@ pub use group_sync::sync_together;
 pub use open::{Recovery, RecoveryReport};
 pub(crate) use producers::marker_of;
 pub use read::LogSlice;
+pub use set_aside::SetAsidePlan;
 pub use timestamps::TimestampOffset;
 
 use crate::config::LogConfig;
@@ -65,6 +68,7 @@ pub struct Log {
     state: LogState,
     segments: Segments,
     offsets: Offsets,
+    purged_offset: Offset,
     positions: PositionCache,
     sync: SyncState,
     /// Serializes [`sync_through`], and is acquired before the log's own lock.

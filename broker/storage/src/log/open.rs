@@ -103,6 +103,7 @@ impl Log {
         let start = recovery.log_start_offset.max(log.segments[0].base_offset);
         log.offsets = Offsets::new(start, start);
         log.epochs = EpochFile::load(log.segment_dir())?;
+        log.load_purged_offset()?;
         log.check_closed_segments(recovery)?;
         let report = log.recover(Recovery { min_end_offset: log.expected_end(recovery), ..recovery })?;
         if log.offsets.end() < start {
@@ -163,6 +164,7 @@ impl Log {
             state: LogState::Open,
             segments: Segments::default(),
             offsets: Offsets::default(),
+            purged_offset: 0,
             positions: PositionCache::default(),
             sync: SyncState::default(),
             sync_lock: Arc::default(),

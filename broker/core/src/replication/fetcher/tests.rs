@@ -12,6 +12,7 @@ fn partition(partition: i32) -> TopicIdPartition {
 
 fn log(end: Offset) -> FollowerLog {
     FollowerLog {
+        purged_offset: 0,
         log_start_offset: 0,
         log_end_offset: end,
         flushed_offset: end,
@@ -41,6 +42,7 @@ fn dropped(request: &SessionRequest<TopicIdPartition>) -> Vec<i32> {
 
 fn fetched(records_bytes: usize) -> FetchResult {
     FetchResult {
+        purged_offset: 0,
         error: ErrorCode::None,
         high_watermark: 30,
         log_start_offset: 0,

@@ -393,7 +393,7 @@ impl ReplicaApplier {
 
 fn begin_epoch(state: &ReplicaState, partition: &PartitionImage, replica: &Partition) {
     if let Ok(mut log) = state.log()
-        && let Err(error) = log.begin_epoch(partition.leader_epoch)
+        && let Err(error) = log.begin_epoch(partition.leader_epoch).and_then(|()| log.limit_purged_offset())
     {
         // Not fatal: the first append also writes the epoch.
         tracing::warn!(%error, %replica, "cannot write the leader epoch checkpoint");

@@ -281,6 +281,7 @@ fn partition_data(
             .map(|end| EpochEnd { epoch: end.epoch.0, end_offset: end.end_offset }),
         current_leader,
         replicated: result.replicated.filter(|_| matches!(reader, Reader::Follower { .. })),
+        purged_offset: result.purged_offset.filter(|_| matches!(reader, Reader::Follower { .. })),
         preferred_read_replica: result.preferred.0,
         records: match usize::try_from(bytes) {
             Ok(bytes) if bytes > 0 => Records::Hole { bytes },

@@ -1,0 +1,117 @@
+//! Truncates a follower's log. Records that the follower knows as committed are first set aside as a stray log,
+//! and stay in place for as long as that fails.
+
+use super::effects::{EffectTarget, warn_on_error};
+use super::replica_fetcher::{ReplicaFetcher, follower_log};
+use crate::network::LogLimit;
+use ottla_core::replication::{EpochEnd, Fetcher, FollowerLog, truncation_offset};
+use ottla_storage::{Log, LogError, SetAsidePlan};
+use ottla_types::{LeaderEpoch, Offset, TimestampMs};
+use std::ops::Range;
+use std::sync::atomic::Ordering::Relaxed;
+
+/// The `FollowerEffect` variants of the same names describe the causes.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Truncation {
+    To(Offset),
+    StartAt(Offset),
+    Recopy { log_start_offset: Offset, purged_offset: Offset },
+}
+
+impl Truncation {
+    /// The committed offsets that this removes, unless they have expired or are an unfinished copy.
+    fn committed(self, log: &Log, high_watermark: Offset) -> Range<Offset> {
+        let (start, end) = (log.log_start_offset(), high_watermark.min(log.log_end_offset()));
+        match self {
+            Self::To(offset) => offset.max(start)..end,
+            Self::Recopy { .. } if log.purged_offset() <= log.log_end_offset() => start..end,
+            Self::StartAt(_) | Self::Recopy { .. } => end..end,
+        }
+    }
+
+    fn apply(self, log: &mut Log, now: TimestampMs) -> Result<(), LogError> {
+        match self {
+            Self::To(offset) => log.truncate_to(offset, now).and_then(|()| log.limit_purged_offset()),
+            Self::StartAt(offset) => log.truncate_fully_and_start_at(offset, now),
+            Self::Recopy { log_start_offset, purged_offset } => {
+                log.truncate_fully_and_start_at(log_start_offset, now)?;
+                log.set_purged_offset(purged_offset)
+            }
+        }
+    }
+}
+
+impl ReplicaFetcher {
+    pub(super) async fn truncate_to_divergence(&self, target: &EffectTarget, leader_end: EpochEnd) {
+        let to = self.with_log(target, |log, _| {
+            let (epoch, end_offset) =
+                log.end_offset_for_epoch(leader_end.epoch).unwrap_or((LeaderEpoch::NONE, -1));
+            truncation_offset(leader_end, EpochEnd { epoch, end_offset }, log.log_end_offset())
+        });
+        match to {
+            Some(to) => self.truncate(target, Truncation::To(to)).await,
+            None => self.complete(target, None, Fetcher::handle_log_reset),
+        }
+    }
+
+    pub(super) async fn truncate(&self, target: &EffectTarget, truncation: Truncation) {
+        let reset = self.set_aside_and_truncate(target, truncation).await;
+        self.complete(target, reset, Fetcher::handle_log_reset);
+    }
+
+    async fn set_aside_and_truncate(
+        &self,
+        target: &EffectTarget,
+        truncation: Truncation,
+    ) -> Option<FollowerLog> {
+        let committed =
+            self.with_log(target, |log, high_watermark| truncation.committed(log, *high_watermark))?;
+        if committed.is_empty() {
+            return self.apply_truncation(target, truncation);
+        }
+        let plan =
+            self.with_log(target, |log, _| warn_on_error(target, log.set_aside_plan(committed.start)))??;
+        let copied = ottla_runtime::spawn_blocking(move || plan.run().map(|()| plan)).await.ok()?;
+        let plan = warn_on_error(target, copied)?;
+        let reset = self.apply_truncation(target, truncation);
+        match reset {
+            Some(_) => self.report_set_aside(target, truncation, committed, &plan),
+            None => plan.discard(),
+        }
+        reset
+    }
+
+    /// Returns `None` if the log still has all its records, because of an error or a new leader epoch.
+    fn apply_truncation(&self, target: &EffectTarget, truncation: Truncation) -> Option<FollowerLog> {
+        let wall_ms = self.context.clock.wall_ms();
+        self.with_log(target, |log, high_watermark| {
+            static LIMIT: LogLimit = LogLimit::new();
+            let (replica, from, bytes) = (&target.replica, log.log_end_offset(), log.size_bytes());
+            let done = warn_on_error(target, truncation.apply(log, wall_ms));
+            let (to, fully) = (log.log_end_offset(), !matches!(truncation, Truncation::To(_)));
+            if from != to
+                && let Some(suppressed) = LIMIT.pass()
+            {
+                tracing::info!(target: "ottla_server::fetcher::effects", %replica, from, to, fully, suppressed, "truncating to match the leader");
+            }
+            *high_watermark = (*high_watermark).clamp(log.log_start_offset(), to);
+            (done.is_some() || from != to || bytes != log.size_bytes()).then(|| follower_log(log))
+        })?
+    }
+
+    fn report_set_aside(
+        &self,
+        target: &EffectTarget,
+        truncation: Truncation,
+        offsets: Range<Offset>,
+        plan: &SetAsidePlan,
+    ) {
+        self.context.replicas.records_set_aside.fetch_add(offsets.start.abs_diff(offsets.end), Relaxed);
+        let reason = match truncation {
+            Truncation::Recopy { .. } => "the leader has compacted beyond the end of this log",
+            Truncation::To(_) | Truncation::StartAt(_) => "the leader does not have them",
+        };
+        let (replica, leader, path) = (&target.replica, self.leader, plan.path().display());
+        tracing::error!(%replica, %leader, ?offsets, reason, %path, "committed records were set aside as a stray log");
+    }
+}
