@@ -14,11 +14,11 @@ use std::sync::Arc;
 const NOW: i64 = 1_000;
 const FIRST_SEGMENT: &str = "/data/t-0/00000000000000000000.log";
 
-fn machine(seed: u64) -> Machine {
+pub fn machine(seed: u64) -> Machine {
     Machine::new(seed, 16 << 20, Arc::new(LogConfig::default()), NOW, false)
 }
 
-fn log_of(dirs: &LogDirs, index: i32) -> Result<LogHandle, CreateError> {
+pub fn log_of(dirs: &LogDirs, index: i32) -> Result<LogHandle, CreateError> {
     dirs.create(&TopicPartition::new("t", index), TopicId(Uuid::from_u128(1)), None, Arc::default(), NOW)
 }
 
@@ -28,15 +28,15 @@ fn batch(bytes: usize) -> RecordBatch {
     RecordBatch::new(&builder.build()).unwrap()
 }
 
-fn append(log: &LogHandle, bytes: usize) -> Result<(), AppendError> {
+pub fn append(log: &LogHandle, bytes: usize) -> Result<(), AppendError> {
     log.lock().append_as_leader(&[batch(bytes)], LeaderEpoch(0), NOW).map(drop)
 }
 
-fn end_of(dirs: &LogDirs, index: i32) -> Option<i64> {
+pub fn end_of(dirs: &LogDirs, index: i32) -> Option<i64> {
     log_of(dirs, index).ok().map(|log| log.lock().log_end_offset())
 }
 
-fn lose_power(machine: &mut Machine) {
+pub fn lose_power(machine: &mut Machine) {
     machine.loses_power = true;
     machine.crash();
 }
@@ -136,14 +136,16 @@ fn a_metadata_log_opens_with_all_applied_entries_or_not_at_all() {
 fn records_of_a_failed_sync_are_written_again_by_the_next_process() {
     for seed in 0..5 {
         let mut machine = machine(seed);
-        let log = log_of(&machine.start(), 0).unwrap();
+        let dirs = machine.start();
+        dirs.record_registration(ottla_types::BrokerEpoch(1));
+        let log = log_of(&dirs, 0).unwrap();
         append(&log, 10_000).unwrap();
         machine.disk.fail_syncs(true);
         log.lock().sync().unwrap_err();
         machine.disk.fail_syncs(false);
         machine.crash();
         let dirs = machine.start();
-        assert!(!dirs.has_all_writes());
+        assert_eq!(dirs.previous_run(), None);
         log_of(&dirs, 0).unwrap().lock().sync().unwrap();
         lose_power(&mut machine);
         assert_eq!(end_of(&machine.start(), 0), Some(1));

@@ -20,6 +20,8 @@ mod log_dirs;
 mod metadata_crashes;
 mod metadata_log;
 mod model;
+mod previous_run;
 mod producers;
+mod set_aside;
 mod transaction_index;
 mod transactions;

@@ -18,7 +18,7 @@ use std::sync::atomic::Ordering::Relaxed;
 /// A replica in the leader epoch that an effect belongs to.
 pub(super) struct EffectTarget {
     pub(super) replica: Arc<Partition>,
-    leader_epoch: LeaderEpoch,
+    pub(super) leader_epoch: LeaderEpoch,
 }
 
 impl ReplicaFetcher {

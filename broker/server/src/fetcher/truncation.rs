@@ -64,8 +64,11 @@ impl ReplicaFetcher {
         target: &EffectTarget,
         truncation: Truncation,
     ) -> Option<FollowerLog> {
-        let committed =
-            self.with_log(target, |log, high_watermark| truncation.committed(log, *high_watermark))?;
+        // The stored high watermark can be seconds old, so an unclean leader may lack committed records above it.
+        let is_unclean = target.replica.lock().unclean_epoch == Some(target.leader_epoch);
+        let committed = self.with_log(target, |log, high_watermark| {
+            truncation.committed(log, if is_unclean { Offset::MAX } else { *high_watermark })
+        })?;
         if committed.is_empty() {
             return self.apply_truncation(target, truncation);
         }

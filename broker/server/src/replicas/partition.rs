@@ -39,6 +39,8 @@ pub struct ReplicaState {
     pub role: Role,
     /// The offset that all replicas have reached, as reported by the leader. Used only while following.
     pub replicated: Replicated,
+    /// The last leader epoch that is known to have begun with an unclean election.
+    pub unclean_epoch: Option<LeaderEpoch>,
     /// Producers waiting for the high watermark.
     pub committed: OffsetWaiters,
     /// Coordinators waiting for the high watermark. Unlike producers, they keep waiting below min ISR.
@@ -125,6 +127,7 @@ impl Partition {
             log,
             role,
             replicated: Replicated { partition_epoch: -1, offset: 0 },
+            unclean_epoch: None,
             committed: OffsetWaiters::default(),
             coordinated: OffsetWaiters::default(),
             flushed: OffsetWaiters::default(),

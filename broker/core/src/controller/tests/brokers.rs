@@ -65,6 +65,7 @@ fn the_last_isr_member_stays_eligible_and_leads_when_unfenced() {
 fn after_a_crash_the_last_leader_is_elected_and_has_to_recover() {
     let mut controller = cluster(1);
     let key = create(&mut controller, "t", &[&[1]], &[])[0];
+    fence(&mut controller, 1);
     let mut again = registration(1);
     again.incarnation_id = Uuid::from_u128(77);
     controller.handle(10, Request::RegisterBroker(again));

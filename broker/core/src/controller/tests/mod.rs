@@ -8,6 +8,7 @@ use ottla_types::{BrokerEpoch, BrokerId, DirectoryId, ErrorCode, TopicIdPartitio
 mod acls;
 mod brokers;
 mod configs;
+mod confirmation;
 mod durability;
 mod elections;
 mod events;
@@ -18,6 +19,7 @@ mod large;
 mod permits;
 mod quotas;
 mod reassign;
+mod restores;
 mod scram;
 mod topics;
 mod unclean_recovery;
@@ -81,6 +83,13 @@ fn registration(id: i32) -> RegisterBroker {
         cordoned: false,
         software_version: String::new(),
     }
+}
+
+/// The registration of the next process on the same machine and disk.
+fn restart(controller: &Controller, id: i32) -> RegisterBroker {
+    let previous_epoch = controller.image().broker(BrokerId(id)).unwrap().epoch;
+    let incarnation_id = Uuid::from_u128(500 + previous_epoch.0 as u128);
+    RegisterBroker { incarnation_id, previous_epoch, features: feature::registered(), ..registration(id) }
 }
 
 fn heartbeat(controller: &Controller, id: i32) -> BrokerHeartbeat {

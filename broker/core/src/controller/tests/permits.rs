@@ -25,7 +25,7 @@ fn a_second_broker_is_refused_until_the_first_is_back_in_every_isr() {
     assert_eq!(ask(&mut controller, 0, 1), PermitReply::Held { epoch: 1 });
     assert!(matches!(ask(&mut controller, 0, 2), PermitReply::Refused(_)));
     // The permit's holder restarts.
-    let again = RegisterBroker { incarnation_id: Uuid::from_u128(99), ..registration(1) };
+    let again = restart(&controller, 1);
     controller.handle(10, Request::RegisterBroker(again));
     controller.handle(11, Request::BrokerHeartbeat(heartbeat(&controller, 1)));
     assert!(matches!(ask(&mut controller, 11, 2), PermitReply::Refused(_)));
@@ -142,7 +142,7 @@ fn a_full_shutdown_permits_every_unfenced_broker() {
     assert_eq!(ask(&mut controller, 50_000, 3), PermitReply::Held { epoch: 3 });
     assert!(controller.image().permits()[&BrokerId(1)].forced);
     // A broker that restarts is subject to the normal rules again.
-    let again = RegisterBroker { incarnation_id: Uuid::from_u128(99), ..registration(1) };
+    let again = restart(&controller, 1);
     controller.handle(51_000, Request::RegisterBroker(again));
     controller.handle(51_001, Request::BrokerHeartbeat(heartbeat(&controller, 1)));
     assert!(!controller.image().is_cluster_stopping());

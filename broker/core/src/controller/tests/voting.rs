@@ -157,7 +157,7 @@ fn the_level_rises_only_when_every_broker_knows_it_and_then_keeps_the_older_out(
     let Reply::UpdateFeatures(Err((_, error))) = controller.handle(0, raise()).reply else { panic!() };
     assert_eq!(error.code, ErrorCode::InvalidUpdateVersion);
     // Broker 2 restarts with the next version on the same disk.
-    let next = RegisterBroker { incarnation_id: Uuid::from_u128(77), ..registration(2) };
+    let next = restart(&controller, 2);
     controller.handle(0, Request::RegisterBroker(next));
     assert_eq!(controller.handle(0, raise()).reply, Reply::UpdateFeatures(Ok(())));
     let late = RegisterBroker { features: vec![older()], ..registration(3) };

@@ -339,3 +339,14 @@ fn check_detects_a_fetch_for_a_stopped_follower() {
     fetcher.followers.get_mut(&partition(0)).unwrap().stop();
     fetcher.request(0);
 }
+
+#[test]
+fn a_log_that_ends_below_the_leaders_purged_offset_is_copied_again_once() {
+    let purged = |purged_offset| FetchResult { purged_offset, ..fetched(100) };
+    assert_eq!(exchange(&mut fetcher(1), 0, &purged(10))[0], FollowerEffect::Append);
+    let mut fetcher = fetcher(1);
+    let recopy = FollowerEffect::Recopy { log_start_offset: 0, purged_offset: 11 };
+    assert_eq!(exchange(&mut fetcher, 0, &purged(11)), [recopy]);
+    fetcher.handle_log_reset(&partition(0), FollowerLog { purged_offset: 11, ..log(0) });
+    assert_eq!(exchange(&mut fetcher, 1, &purged(11)), [FollowerEffect::Append]);
+}

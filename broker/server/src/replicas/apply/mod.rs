@@ -266,6 +266,7 @@ impl ReplicaApplier {
         let high_watermark = self.known_high_watermark(replica, state);
         let (leader, leader_epoch) = (partition.leader, partition.leader_epoch);
         state.role = Role::Follower { leader, leader_epoch, high_watermark };
+        state.unclean_epoch = partition.recovering.then_some(leader_epoch).or(state.unclean_epoch);
         state.replicated = Replicated { partition_epoch: partition.partition_epoch.0, offset: 0 };
         state.fail_waiters(replica.id, ErrorCode::NotLeaderOrFollower);
         let log = match state.log() {

@@ -144,3 +144,27 @@ fn a_new_epoch_of_the_same_leader_keeps_acks_and_restarts_the_lag_clock() {
         .unwrap();
     assert_eq!(leader.check_ack(ack), AckState::Done);
 }
+
+#[test]
+fn nothing_is_committed_without_an_eligible_replica_until_the_isr_is_confirmed() {
+    let mut leader = leader_of(&PartitionImage { elr: ids(&[3]), ..state(&[1, 2]) }, config());
+    let proposal = proposed(&effects(&mut leader)).clone();
+    assert_eq!(proposal.new_isr.iter().map(|member| member.broker).collect::<Vec<_>>(), ids(&[1, 2]));
+    leader.handle_append(1, 10);
+    leader.handle_follower_fetch(2, fetch(2, 10)).unwrap();
+    leader.handle_alter_partition_response(3, proposal.proposal, Err(ErrorCode::IneligibleReplica));
+    assert_eq!(effects(&mut leader), []);
+
+    leader.tick(leader.poll_timeout().unwrap());
+    let proposal = proposed(&effects(&mut leader)).proposal;
+    leader.handle_alter_partition_response(100, proposal, Ok(altered(11, &[1, 2])));
+    assert_eq!(effects(&mut leader), [Effect::HighWatermarkAdvanced(10)]);
+}
+
+#[test]
+fn below_the_minimum_only_an_unclean_former_member_needs_a_confirmation() {
+    let eligible = PartitionImage { elr: ids(&[2]), ..state(&[1]) };
+    assert!(!leader_of(&eligible, config()).has_open_proposal());
+    let unclean = PartitionImage { last_known_elr: ids(&[3]), ..eligible };
+    assert!(leader_of(&unclean, config()).has_open_proposal());
+}

@@ -1,0 +1,44 @@
+//! Registrations from copied and restored volumes.
+
+use super::*;
+
+fn register(controller: &mut Controller, now_ms: u64, request: &RegisterBroker) -> Result<(), ErrorCode> {
+    let outcome = controller.handle(now_ms, Request::RegisterBroker(request.clone()));
+    let Reply::RegisterBroker(result) = outcome.reply else { panic!() };
+    result.map(drop).map_err(|error| error.code)
+}
+
+#[test]
+fn a_copy_of_a_running_brokers_volume_is_refused_until_its_session_ends() {
+    let mut controller = cluster(1);
+    let copy = RegisterBroker { previous_epoch: BrokerEpoch::NONE, ..restart(&controller, 1) };
+    assert_eq!(register(&mut controller, 10, &copy), Err(ErrorCode::DuplicateBrokerRegistration));
+    assert_eq!(register(&mut controller, config(0).session_timeout_ms, &copy), Ok(()));
+}
+
+#[test]
+fn a_new_controller_waits_for_the_original_before_it_accepts_a_copy_at_another_address() {
+    let mut controller = Controller::new(cluster(1).image().clone(), 0, config(8));
+    let mut copy = RegisterBroker { previous_epoch: BrokerEpoch::NONE, ..restart(&controller, 1) };
+    copy.endpoints[0].port += 1;
+    assert_eq!(register(&mut controller, 1_999, &copy), Err(ErrorCode::DuplicateBrokerRegistration));
+    assert_eq!(register(&mut controller, 2_000, &copy), Ok(()));
+}
+
+#[test]
+fn a_disk_that_has_no_trace_of_the_controlled_shutdown_is_not_complete() {
+    for (was_killed, leader) in [(false, 1), (true, -1)] {
+        let mut controller = cluster(2);
+        let key = create(&mut controller, "t", &[&[1, 2]], &[("min.insync.replicas", "2")])[0];
+        fence(&mut controller, 2);
+        for offset in [100, 101] {
+            let stopping = BrokerHeartbeat { want_shutdown: true, ..heartbeat(&controller, 1) };
+            controller.handle(0, Request::BrokerHeartbeat(stopping));
+            controller.appended(offset);
+        }
+        let request = RegisterBroker { was_killed, ..restart(&controller, 1) };
+        register(&mut controller, 0, &request).unwrap();
+        controller.handle(0, Request::BrokerHeartbeat(heartbeat(&controller, 1)));
+        assert_eq!(state(&controller, key).0, leader);
+    }
+}
