@@ -27,6 +27,14 @@ pub enum Path {
     DirectoryFailed,
     /// A broker lost its process or its power within a compaction pass or the end of a move.
     CrashedDuringMaintenance,
+    VolumeRolledBack,
+    VolumeCloned,
+    ColdBackupRestored,
+    AddressesChanged,
+    ChangedByteHealed,
+    MissingSegmentHealed,
+    /// A replica was removed from a fenced broker and assigned to it again.
+    ReplicaReturned,
 }
 
 #[derive(Debug, Default)]

@@ -149,8 +149,12 @@ pub fn next_offset(bytes: Bytes) -> Option<Offset> {
     split(bytes).last().map(|batch| batch.expect("a stored batch is malformed").header.next_offset())
 }
 
+/// The wrong checksums that a fault has written. A broker serves their batches until it finds the damage.
+pub static PLANTED_CHECKSUMS: parking_lot::Mutex<Vec<u32>> = parking_lot::Mutex::new(Vec::new());
+
 pub fn parse_batch(batch: &RecordBatch) -> Vec<Record> {
-    batch.verify_crc().expect("a stored batch is corrupt");
+    let is_intact = batch.verify_crc().is_ok() || PLANTED_CHECKSUMS.lock().contains(&batch.header.crc);
+    assert!(is_intact, "a stored batch is corrupt: {:?}", batch.header);
     let records = batch.records(1 << 20).expect("a stored batch is malformed").map(|record| {
         let record = record.expect("a stored record is malformed");
         let (header, is_data) = (&batch.header, !batch.header.is_control());

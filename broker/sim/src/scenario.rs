@@ -79,6 +79,32 @@ pub enum Fault {
     JitterAndResets,
     /// The wall clock jumps forward or back by up to two hours.
     StepClock,
+    Disaster(Disaster),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Disaster {
+    /// One volume returns to an earlier snapshot without a reboot, sometimes while all brokers are down.
+    RollBack,
+    /// A second process starts from a snapshot of a running broker's volume.
+    Clone,
+    /// All volumes are replaced by snapshots that were taken after a clean shutdown.
+    ColdRestore,
+    /// All brokers restart at new addresses.
+    ChangeAddresses,
+    FlipBit,
+    RemoveSegment,
+}
+
+impl Disaster {
+    const ALL: [Self; 6] = [
+        Self::RollBack,
+        Self::Clone,
+        Self::ColdRestore,
+        Self::ChangeAddresses,
+        Self::FlipBit,
+        Self::RemoveSegment,
+    ];
 }
 
 /// An operation of the simulated administrator.
@@ -103,6 +129,8 @@ pub enum Operation {
     DeleteRecords,
     /// Moves replicas to another log directory of their broker.
     MoveReplicas,
+    /// Removes a replica of the compacted topic from a fenced broker, and adds it again seconds later.
+    RemoveAndReturnReplica,
 }
 
 /// The area that a run concentrates on. Consecutive seeds take the profiles in turn.
@@ -127,6 +155,7 @@ pub enum Profile {
     Retention,
     Compaction,
     LogDirs,
+    Disasters,
 }
 
 impl Profile {
@@ -178,6 +207,7 @@ impl Profile {
             Self::Blackout => (vec![Blackout, Writeback, Writeback, Writeback, Writeback], 100..800),
             Self::Overload => (vec![PartitionFromLeader], 2_000..6_000),
             Self::LargeTopics => (vec![], seldom),
+            Self::Disasters => (self::Disaster::ALL.map(Fault::Disaster).into(), 100..600),
             Self::Latency => (vec![Jitter], seldom),
             Self::Transactions => ([
                 vec![KillCoordinator, DelayTransactionRequests, DelayTransactionRequests],
@@ -213,7 +243,10 @@ impl Profile {
             Self::Latency => vec![ToggleFlush, Reassign, ElectPreferredLeaders],
             Self::Transactions => [subset(&routine, 0.3), vec![MoveTransactionCoordinator; 2]].concat(),
             Self::Retention => [subset(&routine, 0.3), vec![DeleteRecords, ElectPreferredLeaders]].concat(),
-            Self::Compaction => [subset(&routine, 0.4), vec![ElectPreferredLeaders]].concat(),
+            Self::Compaction => {
+                [subset(&routine, 0.4), vec![ElectPreferredLeaders, RemoveAndReturnReplica]].concat()
+            }
+            Self::Disasters => vec![ElectPreferredLeaders],
             Self::LogDirs => {
                 [subset(&routine, 0.4), vec![MoveReplicas, MoveReplicas, DeleteRecords]].concat()
             }
@@ -319,7 +352,7 @@ impl Scenario {
                 Overload => 1,
                 // The flush journal is used only if several logs are flushed together.
                 Power => random_range(4..12),
-                Retention | Compaction | LogDirs => 1 + i32::from(has_transactions),
+                Retention | Compaction | LogDirs | Disasters => 1 + i32::from(has_transactions),
                 _ if has_transactions => random_range(2..5),
                 _ => random_range(1..5),
             },
@@ -334,7 +367,8 @@ impl Scenario {
             retention: (profile == Retention || profile == LogDirs && random_bool(0.5)).then(|| {
                 RetentionLimits { ms: random_range(2_000..9_000), bytes: random_range(1_000..12_000) }
             }),
-            has_compaction: profile == Compaction || profile == LogDirs && random_bool(0.5),
+            has_compaction: profile == Compaction
+                || matches!(profile, LogDirs | Disasters) && random_bool(0.5),
             log_dirs: if profile == LogDirs { random_range(2..=LOG_DIRS.len()) } else { 1 },
             are_moves_slow: profile == LogDirs && random_bool(0.5),
             operations,

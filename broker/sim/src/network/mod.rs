@@ -15,6 +15,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU16, Ordering::Relaxed};
 use std::task::Waker;
 
 pub use socket::{connect, listen};
@@ -26,8 +27,16 @@ pub const CLIENTS: HostId = 100;
 /// The bytes that a sender may have in flight or unread at the receiver.
 const WINDOW_BYTES: usize = 64 << 10;
 
+/// Each run has a process of its own, and so its own value.
+static PORT: AtomicU16 = AtomicU16::new(9092);
+
 pub fn address(host: HostId) -> SocketAddr {
-    ([10, 0, 0, host as u8], 9092).into()
+    ([10, 0, 0, host as u8], PORT.load(Relaxed)).into()
+}
+
+/// Gives every host a new address. Connections to the former ones are refused.
+pub fn change_addresses() {
+    PORT.fetch_add(1, Relaxed);
 }
 
 /// The active network faults, each with the simulated millisecond at which it ends.

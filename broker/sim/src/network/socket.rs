@@ -15,7 +15,9 @@ use tokio::io::ReadBuf;
 
 pub async fn connect(network: SharedNetwork, from: HostId, to: SocketAddr) -> io::Result<Arc<dyn Socket>> {
     let IpAddr::V4(ip) = to.ip() else { return Err(ErrorKind::NetworkUnreachable.into()) };
-    let ends = [from, ip.octets()[3].into()].map(|host| Endpoint { host, ..Endpoint::default() });
+    // Host 0 has no listener.
+    let host = Some(ip.octets()[3].into()).filter(|host| address(*host) == to).unwrap_or(0);
+    let ends = [from, host].map(|host| Endpoint { host, ..Endpoint::default() });
     let id = {
         let network = &mut *network.lock();
         network.next_id += 1;

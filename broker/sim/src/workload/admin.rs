@@ -6,6 +6,7 @@ use super::maintenance::{delete_records, move_replicas};
 use super::session::{
     COMPACTED_TOPIC, LARGE_TOPIC_PREFIX, MAIN_TOPIC, Session, TRIMMED_TOPIC, client_options, sleep_ms,
 };
+use crate::coverage::Path;
 use crate::history::{SharedHistory, topic_setting};
 use crate::network::address;
 use crate::scenario::{FAULT_PHASE_MS, Operation, Scenario};
@@ -16,7 +17,6 @@ use ottla_core::metadata::{Image, MIN_INSYNC_REPLICAS};
 use ottla_types::{BrokerId, TRANSACTIONS_TOPIC, TopicPartition};
 use rand::seq::{IndexedRandom, IteratorRandom, SliceRandom};
 use rand::{random_bool, random_range, rng};
-use std::collections::BTreeSet;
 
 const TEMPORARY_TOPIC_PREFIX: &str = "temporary";
 const MAX_PARTITIONS: usize = 6;
@@ -24,16 +24,14 @@ const MAX_PARTITIONS: usize = 6;
 pub struct Administrator {
     scenario: Scenario,
     history: SharedHistory,
-    /// The partitions for which it has requested a random reassignment.
-    reassigned: BTreeSet<TopicPartition>,
 }
 
 impl Administrator {
     pub fn new(scenario: Scenario, history: SharedHistory) -> Self {
-        Self { scenario, history, reassigned: BTreeSet::new() }
+        Self { scenario, history }
     }
 
-    pub async fn run(mut self) {
+    pub async fn run(self) {
         while now_ms() < FAULT_PHASE_MS.end {
             let Some(&operation) = self.scenario.operations.choose(&mut rng()) else { return };
             tracing::info!(?operation, "administrator");
@@ -56,7 +54,7 @@ impl Administrator {
         Client::connect(&bootstrap, client_options()).await.ok().map(Admin::new)
     }
 
-    async fn perform(&mut self, operation: Operation) -> Option<()> {
+    async fn perform(&self, operation: Operation) -> Option<()> {
         let (admin, image) = (self.connect().await?, self.image());
         let broker = *image.brokers().keys().choose(&mut rng())?;
         match operation {
@@ -68,7 +66,8 @@ impl Administrator {
                 let count = MAX_PARTITIONS.min(image.topic_by_name(MAIN_TOPIC)?.partitions.len() + 1);
                 admin.create_partitions(MAIN_TOPIC, count as i32, None).await.ok()?;
             }
-            Operation::Reassign => self.reassign(&admin, random_reassignment(&image, 3)?).await,
+            Operation::Reassign => _ = admin.reassign(&[random_reassignment(&image, 3)?]).await,
+            Operation::RemoveAndReturnReplica => self.remove_and_return_replica(&admin, &image).await?,
             Operation::ChangeReplicationFactor => {
                 _ = admin.reassign(&[random_reassignment(&image, random_range(2..4))?]).await
             }
@@ -112,12 +111,24 @@ impl Administrator {
         Some(())
     }
 
-    /// With compaction, a partition is reassigned only once. A broker that is removed and added again without
-    /// noticing keeps its old log, and misses the tombstones and markers that were removed meanwhile.
-    async fn reassign(&mut self, admin: &Admin, change: Move) {
-        if self.reassigned.insert(change.0.clone()) || !self.scenario.has_compaction {
-            _ = admin.reassign(&[change]).await;
+    async fn remove_and_return_replica(&self, admin: &Admin, image: &Image) -> Option<()> {
+        let partition = image.topic_by_name(COMPACTED_TOPIC)?.partition(0)?;
+        let all: Vec<i32> = partition.replicas.iter().map(|replica| replica.0).collect();
+        let active: Vec<i32> = all.iter().copied().filter(|id| image.is_active(BrokerId(*id))).collect();
+        if (all.len(), active.len()) != (3, 2) {
+            return None;
         }
+        let change = |replicas: &[i32]| [(TopicPartition::new(COMPACTED_TOPIC, 0), Some(replicas.to_vec()))];
+        let count = || self.image().topic_by_name(COMPACTED_TOPIC).map(|it| it.partitions[0].replicas.len());
+        let _ = admin.reassign(&change(&active)).await;
+        sleep_ms(random_range(1_000..3_000)).await;
+        if count() == Some(2) {
+            let restore = &change(&all);
+            self.until(|admin| async move { admin.reassign(restore).await.is_ok() && count() == Some(3) })
+                .await;
+            self.history.lock().coverage.count(Path::ReplicaReturned);
+        }
+        Some(())
     }
 
     pub async fn create_topic(&self, name: String, partitions: i32) {

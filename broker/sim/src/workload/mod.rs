@@ -8,7 +8,7 @@ mod producer;
 mod session;
 mod transactions;
 
-pub use session::TRIMMED_TOPIC;
+pub use session::{MAIN_TOPIC, TRIMMED_TOPIC};
 
 use crate::history::SharedHistory;
 use crate::scenario::{DEADLINE_MS, Scenario, WORKLOAD_END_MS, is_before_recovery};
@@ -17,7 +17,7 @@ use admin::Administrator;
 use consumer::Isolation;
 use ottla_types::{Offset, TopicIdPartition};
 use rand::{random_bool, random_range};
-use session::{COMPACTED_TOPIC, MAIN_TOPIC, Session, Target, sleep_ms};
+use session::{COMPACTED_TOPIC, Session, Target, sleep_ms};
 use std::collections::BTreeMap;
 use tokio::task::{AbortHandle, JoinSet};
 

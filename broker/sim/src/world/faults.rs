@@ -65,12 +65,9 @@ impl World {
         let is_healthy = self.check_health().is_ok();
         self.is_rebuilding &= !is_healthy;
         let is_on_disk = self.scenario.is_flushed && !self.is_rebuilding;
-        // A tombstone is removed once all replicas have it, even if only in their page cache.
-        let may_lose_cache = is_healthy && !self.scenario.has_compaction;
         match fault {
-            PowerLoss | PowerLossAndPartition | PowerLossAndKill | FailingSyncs => {
-                may_lose_cache || is_on_disk
-            }
+            PowerLoss | PowerLossAndPartition | PowerLossAndKill | FailingSyncs => is_healthy || is_on_disk,
+            Disaster(_) => is_healthy,
             PowerLossOfAll | PowerLossAtCommit => is_on_disk,
             Wipe | WipeAndKill | Blackout => is_healthy,
             _ => true,
@@ -127,6 +124,7 @@ impl World {
                 let faults = &mut self.network.lock().faults;
                 (faults.jitter, faults.resets) = (until_ms, until_ms);
             }
+            Fault::Disaster(disaster) => self.strike(disaster, broker, ms)?,
             Fault::StepClock => host.clock.wall_offset_ms += random_range(-7_200_000..7_200_000),
         }
         Some(())

@@ -1,6 +1,6 @@
 //! The machine of one broker: its disk, its clock, and the server process that it restarts after every exit.
 
-use crate::network::{SharedNetwork, address};
+use crate::network::{HostId, SharedNetwork, address};
 use crate::process::{Process, Volume};
 use crate::scenario::{LOG_DIRS, Scenario};
 use crate::system::{HostClock, now_ms};
@@ -61,6 +61,7 @@ pub struct Host {
     has_failed_directory: bool,
     /// A controlled shutdown is in progress.
     is_stopping: bool,
+    machine: HostId,
     config: BrokerConfig,
     boot_id: Uuid,
     process: Option<Process<Result<(), StartError>>>,
@@ -69,27 +70,7 @@ pub struct Host {
 }
 
 impl Host {
-    pub fn new(id: BrokerId, scenario: &Scenario) -> Self {
-        // Brokers beyond the third join the running cluster, which then grows its quorum.
-        let voters = [1, 2, 3].map(|voter| format!("{voter}@{}", address(voter)));
-        let mut flags = vec![
-            format!("node.id={id}"),
-            format!("listeners=PLAINTEXT://{}", address(id.0)),
-            format!("controller.quorum.voters={}", voters.join(",")),
-            format!("log.dirs={}", LOG_DIRS[..scenario.log_dirs].join(",")),
-            format!("log.cleaner.enable={}", scenario.has_compaction),
-            format!("replica.lag.time.max.ms={}", scenario.max_replica_lag_ms),
-        ];
-        flags.extend(SETTINGS.iter().map(ToString::to_string));
-        if scenario.has_log_maintenance() {
-            flags.extend(MAINTENANCE_SETTINGS.iter().map(ToString::to_string));
-        }
-        flags.extend(
-            scenario
-                .are_moves_slow
-                .then(|| "replica.alter.log.dirs.io.max.bytes.per.second=40000".to_owned()),
-        );
-        flags.extend(scenario.is_flushed.then(|| "log.flush.interval.messages=1".to_owned()));
+    pub fn new(id: BrokerId, machine: HostId, scenario: &Scenario) -> Self {
         Self {
             volume: Volume::empty(),
             clock: HostClock { drift_ppm: random_range(0..500), wall_offset_ms: random_range(0..5_000) },
@@ -98,8 +79,8 @@ impl Host {
             disk_fault_until_ms: 0,
             has_failed_directory: false,
             is_stopping: false,
-            config: BrokerConfig::load(&Sources { flags, ..Sources::default() })
-                .expect("the settings are valid"),
+            machine,
+            config: configuration(id, machine, scenario),
             boot_id: random_uuid(),
             process: None,
             stop_signal: Arc::default(),
@@ -131,7 +112,7 @@ impl Host {
             };
             let starting = Broker::start(self.config.clone(), levels.clone(), host);
             let main = Broker::serve(starting, self.stop_signal.clone());
-            Process::spawn(self.config.node_id.0, network.clone(), self.volume.clone(), main)
+            Process::spawn(self.machine, network.clone(), self.volume.clone(), main)
         });
         let exit = process.step();
         if let Some(Err(error)) = &exit {
@@ -155,6 +136,20 @@ impl Host {
         if self.process.is_some() && !std::mem::replace(&mut self.is_stopping, true) {
             self.stop_signal.notify_one();
         }
+    }
+
+    /// Sends the second stop signal.
+    pub fn skip_handover(&self) {
+        self.stop_signal.notify_one();
+    }
+
+    pub fn has_exited(&self) -> bool {
+        self.process.is_none()
+    }
+
+    /// Gives the next process the current addresses.
+    pub fn reconfigure(&mut self, scenario: &Scenario) {
+        self.config = configuration(self.config.node_id, self.machine, scenario);
     }
 
     /// Stops the disk at one of its next operations. The process is killed in the same millisecond.
@@ -187,4 +182,26 @@ impl Host {
         ottla_core::fail_point!("trust-page-cache-after-reboot", return);
         self.boot_id = random_uuid();
     }
+}
+
+fn configuration(id: BrokerId, machine: HostId, scenario: &Scenario) -> BrokerConfig {
+    // Brokers beyond the third join the running cluster, which then grows its quorum.
+    let voters = [1, 2, 3].map(|voter| format!("{voter}@{}", address(voter)));
+    let mut flags = vec![
+        format!("node.id={id}"),
+        format!("listeners=PLAINTEXT://{}", address(machine)),
+        format!("controller.quorum.voters={}", voters.join(",")),
+        format!("log.dirs={}", LOG_DIRS[..scenario.log_dirs].join(",")),
+        format!("log.cleaner.enable={}", scenario.has_compaction),
+        format!("replica.lag.time.max.ms={}", scenario.max_replica_lag_ms),
+    ];
+    flags.extend(SETTINGS.iter().map(ToString::to_string));
+    if scenario.has_log_maintenance() {
+        flags.extend(MAINTENANCE_SETTINGS.iter().map(ToString::to_string));
+    }
+    flags.extend(
+        scenario.are_moves_slow.then(|| "replica.alter.log.dirs.io.max.bytes.per.second=40000".to_owned()),
+    );
+    flags.extend(scenario.is_flushed.then(|| "log.flush.interval.messages=1".to_owned()));
+    BrokerConfig::load(&Sources { flags, ..Sources::default() }).expect("the settings are valid")
 }

@@ -1,5 +1,6 @@
 //! One run: brokers, clients and faults, advanced together one millisecond at a time.
 
+mod disasters;
 mod faults;
 mod host;
 
@@ -58,7 +59,10 @@ impl World {
         });
         let workload = workload::run(scenario.clone(), history.clone());
         Self {
-            hosts: (1..=scenario.brokers).map(BrokerId).map(|id| (id, Host::new(id, &scenario))).collect(),
+            hosts: (1..=scenario.brokers)
+                .map(BrokerId)
+                .map(|id| (id, Host::new(id, id.0, &scenario)))
+                .collect(),
             clients: Some(Process::spawn(CLIENTS, network.clone(), Volume::empty(), workload)),
             scenario,
             levels,
