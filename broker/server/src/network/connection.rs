@@ -187,7 +187,8 @@ impl Connection {
             }
             let read = self.poll_read_burst(cx)?;
             self.queue_ready();
-            let written = self.writer.written();
+            // With TLS, a response can end without a further write, and so make room for the next request.
+            let before = (self.writer.written(), self.writer.len());
             let flushed = self.writer.poll_flush(&mut self.stream, &*self.shared.observer, cx)?.is_ready();
             if self.writer.is_empty() {
                 if self.slots.is_empty() && (self.closing || self.info.has_failed_authentication()) {
@@ -197,7 +198,7 @@ impl Connection {
                     return Err(Disconnect::Drained);
                 }
             }
-            if !read && (written == self.writer.written() || !flushed) {
+            if !read && (before == (self.writer.written(), self.writer.len()) || !flushed) {
                 return Ok(());
             }
             if self.reader.received() - turn > YIELD_AFTER_BYTES || self.busy > YIELD_AFTER_TIME {

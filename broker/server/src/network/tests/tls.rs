@@ -68,6 +68,19 @@ async fn frames_of_any_size_survive_record_boundaries_and_key_updates() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn reading_resumes_after_a_response_whose_last_records_waited_for_the_socket() {
+    let config = NetConfig { max_in_flight: 1, send_buffer_bytes: Some(4_096), ..NetConfig::default() };
+    let (config, tls) = secure(config, LIMITS);
+    let fixture = Fixture::start(config);
+    let mut client = connect(&fixture, &tls);
+    let body = [b"e", &pattern(120_000)[..]].concat();
+    for id in 1..5 {
+        client.request(id, &body);
+        assert!(client.response() == (id, body.clone()));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn decrypted_requests_are_served_without_further_input() {
     let (config, tls) = secure(NetConfig { max_in_flight: 1, ..NetConfig::default() }, LIMITS);
     let fixture = Fixture::start(config);
