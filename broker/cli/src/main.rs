@@ -65,6 +65,8 @@ enum Command {
     Log(commands::log_dump::LogArgs),
     /// Inspect and administer the cluster.
     Cluster(commands::cluster::ClusterArgs),
+    /// Bring a cluster or a log back from the data of a stopped broker. Only prints the plan unless --execute is set.
+    Recover(commands::recover::RecoverArgs),
     /// Report cluster problems (same as `cluster health`).
     Status(commands::cluster::health::HealthArgs),
     /// Produce at a steady rate, then verify that no acknowledged record was lost.
@@ -79,6 +81,7 @@ fn main() -> ExitCode {
     let done = match cli.command {
         Command::Broker(args) => commands::broker::run(args),
         Command::Completions(args) => commands::completions::run(&args, Cli::command()),
+        Command::Recover(args) => commands::recover::run(args),
         Command::Log(args) => commands::log_dump::run(args),
         Command::Config(args) => client(commands::config::run(args)),
         Command::Acl(args) => client(commands::acl::run(args)),

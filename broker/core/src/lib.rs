@@ -14,6 +14,7 @@ pub mod permit;
 pub mod placement;
 pub mod quorum;
 pub mod quota;
+pub mod recovery;
 pub mod replication;
 pub mod transaction;
 

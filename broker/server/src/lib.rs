@@ -26,6 +26,7 @@ pub mod observability;
 pub mod probe;
 pub mod process;
 mod quotas;
+pub mod recovery;
 mod replicas;
 mod rpc;
 mod tls;

@@ -58,6 +58,14 @@ impl Admin {
         }
     }
 
+    /// Returns the contents of a file for `ottla recover --from-backup`, which include credentials.
+    pub async fn backup_metadata(&self) -> Result<bytes::Bytes, ClientError> {
+        match self.control("a metadata backup", &AdminRequest::BackUpMetadata {}).await? {
+            AdminResponse::Backup(contents) => Ok(contents),
+            other => Err(unexpected("a metadata backup", &other)),
+        }
+    }
+
     /// Requests a restart permit. Unless this is a dry run, the broker holds a granted permit from now on,
     /// and repeating the request renews it. A denial is returned as `Ok`.
     pub async fn ask_permit(&self, ask: PermitRequest) -> Result<PermitDecision, ClientError> {
@@ -153,7 +161,7 @@ async fn exchange(
 ) -> Result<AdminResponse, ClientError> {
     let body = cluster_admin::to_bytes(request);
     let bytes = connection.exchange_raw(ApiKey::ClusterAdmin, cluster_admin::VERSION, &body, timeout).await?;
-    match cluster_admin::from_bytes(&bytes) {
+    match AdminResponse::decode(&bytes) {
         Ok(AdminResponse::Failed { code, message }) => Err(ClientError::refused(
             what,
             ApiError { code: ErrorCode::from_code(code), message: Some(message) },

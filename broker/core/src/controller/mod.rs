@@ -12,6 +12,7 @@
 //! - A rejected item changes at most a partition epoch.
 
 mod acls;
+mod adoption;
 mod alter_configs;
 mod alter_partition;
 mod client_quotas;
@@ -48,6 +49,7 @@ mod voting;
 
 pub use crate::permit::{AcquirePermit, PermitReply};
 pub use acls::DeletedAcls;
+pub use adoption::{Adoption, LogReport, ReportedLog};
 pub use alter_configs::{AlterConfig, AlterOp, ReplaceConfigs};
 pub use alter_partition::{AlteredPartitions, IsrChange, LeaderAndIsr};
 pub use config::ControllerConfig;
@@ -210,6 +212,7 @@ impl Controller {
             }
             Request::CreateAcls { acls } => self.create_acls(&acls),
             Request::DeleteAcls { filters } => self.delete_acls(&filters),
+            Request::ReportLogs(report) => self.report_logs(&report),
             Request::DescribeSessions => self.describe_sessions(now_ms),
             Request::AllocateProducerIds { broker, epoch } => self.allocate_producer_ids(broker, epoch),
         }

@@ -1,6 +1,7 @@
 //! The controller's requests and replies. Their serde names are part of the inter-broker protocol.
 
 use super::acls::DeletedAcls;
+use super::adoption::{Adoption, LogReport};
 use super::alter_configs::{AlterConfig, ReplaceConfigs};
 use super::alter_partition::{AlteredPartitions, IsrChange};
 use super::describe::BrokerSession;
@@ -115,6 +116,8 @@ pub enum Request {
     DeleteAcls {
         filters: Vec<AclFilter>,
     },
+    /// Sent only after a restore or a recovery. Builds without it answer `UnsupportedVersion`.
+    ReportLogs(LogReport),
     /// Returns the controller's in-memory state of each broker.
     DescribeSessions,
     AllocateProducerIds {
@@ -158,6 +161,7 @@ pub enum Reply {
     /// A result is false if the ACL existed already.
     CreateAcls(Vec<Result<bool, ApiError>>),
     DeleteAcls(Vec<DeletedAcls>),
+    ReportLogs(Result<Adoption, ApiError>),
     Sessions(Vec<BrokerSession>),
     /// The block allocated to the broker.
     ProducerIds(Result<Range<i64>, ApiError>),
@@ -192,6 +196,7 @@ impl Request {
                 | Self::SuspectBroker { .. }
                 | Self::AlterPartition { .. }
                 | Self::AssignReplicas(_)
+                | Self::ReportLogs(_)
                 | Self::AllocateProducerIds { .. }
                 | Self::AskPermit(AcquirePermit { is_stopping: true, .. })
         )

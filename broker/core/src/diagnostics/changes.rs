@@ -87,6 +87,7 @@ impl Changes {
             | Request::SuspectBroker { .. }
             | Request::AlterPartition { .. }
             | Request::AssignReplicas(_)
+            | Request::ReportLogs(_)
             | Request::AllocateProducerIds { .. } => Self::default(),
         }
     }

@@ -38,7 +38,7 @@ impl Image {
     pub fn disposition_of(&self, broker: BrokerId, log: LocalLog<'_>) -> LogDisposition {
         let topic = self.topic_by_name(&log.partition.topic);
         let Some(topic) = topic.filter(|topic| log.topic_id.is_none_or(|id| id == topic.id)) else {
-            let was_deleted = log.topic_id.is_some_and(|id| self.deleted_topics.contains(&id));
+            let was_deleted = log.topic_id.is_some_and(|id| self.was_deleted(id));
             return if was_deleted { LogDisposition::Delete } else { LogDisposition::Stray };
         };
         match topic.partition(log.partition.partition) {
@@ -51,6 +51,21 @@ impl Image {
                 LogDisposition::Delete
             }
             _ => LogDisposition::Stray,
+        }
+    }
+
+    /// True if the topic is among the deletions that the image retains.
+    #[must_use]
+    pub fn was_deleted(&self, topic: TopicId) -> bool {
+        self.deleted_topics.contains(&topic)
+    }
+
+    /// An empty image that knows the same deleted topics and ended permits, which no record captures.
+    pub(crate) fn deletions_only(&self) -> Self {
+        Self {
+            deleted_topics: self.deleted_topics.clone(),
+            last_permit_epoch: self.last_permit_epoch,
+            ..Self::default()
         }
     }
 

@@ -4,7 +4,7 @@
 //! these checks keep a stray or malformed message from stopping a node or corrupting its log. They cannot
 //! stop a sender that imitates a member correctly.
 
-use super::{NodeId, Quorum, StepError, codec};
+use super::{NodeId, Quorum, StepError, codec, history};
 use bytes::Bytes;
 use raft::StateRole;
 use raft::eraftpb::{EntryType, Message, MessageType};
@@ -26,17 +26,29 @@ pub enum Content {
     Snapshot(Bytes),
 }
 
-fn require(condition: bool, otherwise: &str) -> Result<(), StepError> {
+pub(super) fn require(condition: bool, otherwise: &str) -> Result<(), StepError> {
     if condition { Ok(()) } else { Err(StepError::Refused(otherwise.to_owned())) }
 }
 
+pub(super) fn claims_to_lead(message: &Message) -> bool {
+    use MessageType::{MsgAppend, MsgHeartbeat, MsgSnapshot, MsgTimeoutNow};
+    matches!(message.get_msg_type(), MsgAppend | MsgHeartbeat | MsgSnapshot | MsgTimeoutNow)
+}
+
 impl Quorum {
+    /// True if this node leads, or has heard from its leader within the election timeout.
+    #[must_use]
+    pub fn has_leader(&self) -> bool {
+        let raft = &self.raft.raft;
+        raft.state == StateRole::Leader
+            || (raft.leader_id != 0 && raft.election_elapsed < raft.election_timeout())
+    }
+
     pub(super) fn admit(
         &mut self,
         message: &Message,
         is_readable: impl Fn(Content) -> bool,
     ) -> Result<(), StepError> {
-        self.check_sender(message)?;
         let raft = &self.raft.raft;
         let last = raft.raft_log.last_index();
         require(
@@ -71,25 +83,20 @@ impl Quorum {
         }
     }
 
-    fn check_sender(&self, message: &Message) -> Result<(), StepError> {
+    pub(super) fn check_sender(&self, message: &Message) -> Result<(), StepError> {
         let raft = &self.raft.raft;
-        let has_leader = raft.state == StateRole::Leader
-            || (raft.leader_id != 0 && raft.election_elapsed < raft.election_timeout());
+        let has_leader = self.has_leader();
         require(message.from != 0 && message.from != self.node.0, "impossible sender")?;
         // A node without a leader may have missed the change that added the present one.
         let is_known = message.from == raft.leader_id || self.membership().contains(NodeId(message.from));
         require(is_known || !has_leader, "the sender is not a member of the quorum")?;
         let missed = if has_leader { MISSED_TERMS_WITH_LEADER } else { MISSED_TERMS };
         require((1..=MAX_TERM.min(raft.term + missed)).contains(&message.term), "impossible term")?;
-        let claims_to_lead = matches!(
-            message.get_msg_type(),
-            MessageType::MsgAppend
-                | MessageType::MsgHeartbeat
-                | MessageType::MsgSnapshot
-                | MessageType::MsgTimeoutNow
-        );
         require(
-            !(claims_to_lead && has_leader && message.term == raft.term && message.from != raft.leader_id),
+            !(claims_to_lead(message)
+                && has_leader
+                && message.term == raft.term
+                && message.from != raft.leader_id),
             "the term has another leader",
         )
     }
@@ -107,7 +114,7 @@ fn check_entries(message: &Message, is_readable: impl Fn(Content) -> bool) -> Re
         (index, term) = (entry.index, entry.term);
         let is_valid = match entry.get_entry_type() {
             EntryType::EntryNormal => {
-                entry.data.is_empty() || is_readable(Content::Entry(entry.data.clone()))
+                !history::has_data(entry) || is_readable(Content::Entry(entry.data.clone()))
             }
             _ => codec::conf_change_from_entry(entry).is_ok(),
         };

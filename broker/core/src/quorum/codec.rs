@@ -3,6 +3,7 @@
 //! An entry is a kind byte followed by its data. The hard state and snapshots use Ottla's own protobuf
 //! messages, so that the format does not depend on the Raft library.
 
+use super::history::TermStart;
 use crate::metadata::{Membership, NodeId};
 use bytes::Bytes;
 use prost::Message as _;
@@ -80,24 +81,27 @@ struct StoredSnapshotBody {
     learners: Vec<u64>,
     #[prost(bytes = "bytes", tag = "3")]
     data: Bytes,
+    #[prost(message, repeated, tag = "4")]
+    terms: Vec<TermStart>,
 }
 
-pub(super) fn snapshot_to_bytes(membership: &Membership, data: Bytes) -> Bytes {
+pub(super) fn snapshot_to_bytes(membership: &Membership, data: Bytes, terms: &[TermStart]) -> Bytes {
     let body = StoredSnapshotBody {
         voters: membership.voters.iter().map(|node| node.0).collect(),
         learners: membership.learners.iter().map(|node| node.0).collect(),
         data,
+        terms: terms.to_vec(),
     };
     body.encode_to_vec().into()
 }
 
-pub(super) fn snapshot_from_bytes(bytes: Bytes) -> Result<(Membership, Bytes), CodecError> {
+pub(super) fn snapshot_from_bytes(bytes: Bytes) -> Result<(Membership, Bytes, Vec<TermStart>), CodecError> {
     let body = StoredSnapshotBody::decode(bytes).map_err(|error| corrupt("snapshot", error))?;
     let membership = Membership {
         voters: body.voters.into_iter().map(NodeId).collect(),
         learners: body.learners.into_iter().map(NodeId).collect(),
     };
-    Ok((membership, body.data))
+    Ok((membership, body.data, body.terms))
 }
 
 pub(super) fn conf_state(membership: &Membership) -> eraftpb::ConfState {
@@ -174,8 +178,8 @@ mod tests {
     fn a_snapshot_keeps_its_bytes() {
         let stored = Bytes::from_static(b"\x0a\x08\x01\0\0\0\0\0\0\0\x12\x08\x02\0\0\0\0\0\0\0\x1a\x05image");
         let members = Membership { voters: [NodeId(1)].into(), learners: [NodeId(2)].into() };
-        assert_eq!(snapshot_to_bytes(&members, "image".into()), stored);
-        assert_eq!(snapshot_from_bytes(stored), Ok((members, "image".into())));
+        assert_eq!(snapshot_to_bytes(&members, "image".into(), &[]), stored);
+        assert_eq!(snapshot_from_bytes(stored), Ok((members, "image".into(), Vec::new())));
     }
 
     #[test]

@@ -2,17 +2,21 @@
 
 use super::codec::{self, CodecError};
 use super::effect::{StoredEntry, StoredSnapshot};
+use super::history::{History, TermStart};
 use super::log::Log;
 use crate::metadata::{Membership, NodeId};
 use bytes::Bytes;
+use raft::Storage;
 use raft::eraftpb::HardState;
 
 /// The identity, timeouts and snapshot threshold of a node.
 #[derive(Debug, Clone)]
 pub struct QuorumConfig {
     pub node: NodeId,
-    /// Seeds the randomized election timeouts.
+    /// Seeds the randomized election timeouts and the ids of terms, so each process needs its own.
     pub seed: u64,
+    /// The last index that an earlier process applied. The stored commit index may be lower.
+    pub applied_before: u64,
     /// The interval at which the caller must call [`super::Quorum::tick`].
     pub tick_ms: u64,
     pub heartbeat_ticks: usize,
@@ -40,6 +44,7 @@ impl QuorumConfig {
         Self {
             node,
             seed,
+            applied_before: 0,
             tick_ms: 50,
             heartbeat_ticks: 2,
             election_ticks: 30,
@@ -113,12 +118,19 @@ impl Recovered {
     /// must persist it before use, and must ensure that only one node ever founds the cluster.
     #[must_use]
     pub fn founding(node: NodeId, data: Bytes) -> Self {
+        Self::sole_voter(node, data, 1, 1, 0)
+    }
+
+    /// Like [`Self::founding`], for a log that starts at `index` and `term`. A random `id` distinguishes it from
+    /// other such logs.
+    #[must_use]
+    pub fn sole_voter(node: NodeId, data: Bytes, index: u64, term: u64, id: u64) -> Self {
         let membership = Membership { voters: [node].into(), ..Membership::default() };
-        let bytes = codec::snapshot_to_bytes(&membership, data);
-        let state = HardState { term: 1, vote: 0, commit: 1, ..HardState::default() };
+        let bytes = codec::snapshot_to_bytes(&membership, data, &[TermStart { term, index, id }]);
+        let state = HardState { term, vote: 0, commit: index, ..HardState::default() };
         Self {
             hard_state: Some(codec::hard_state_to_bytes(node, &state)),
-            snapshot: Some(StoredSnapshot { index: 1, term: 1, bytes }),
+            snapshot: Some(StoredSnapshot { index, term, bytes }),
             entries: Vec::new(),
         }
     }
@@ -132,12 +144,12 @@ impl Recovered {
     /// Decodes the snapshot into its index, membership and image, from which replay starts.
     pub fn image(&self) -> Result<Option<(u64, Membership, Bytes)>, CodecError> {
         let Some(snapshot) = &self.snapshot else { return Ok(None) };
-        let (membership, data) = codec::snapshot_from_bytes(snapshot.bytes.clone())?;
+        let (membership, data, _) = codec::snapshot_from_bytes(snapshot.bytes.clone())?;
         Ok(Some((snapshot.index, membership, data)))
     }
 
-    pub(super) fn into_log(self, node: NodeId) -> Result<Log, StartError> {
-        let mut log = Log::default();
+    pub(super) fn into_log(self, node: NodeId) -> Result<(Log, History), StartError> {
+        let (mut log, mut history) = (Log::default(), History::default());
         if let Some(bytes) = self.hard_state {
             let (found, state) = codec::hard_state_from_bytes(bytes)?;
             if found != node {
@@ -146,7 +158,8 @@ impl Recovered {
             log.hard_state = state;
         }
         if let Some(snapshot) = self.snapshot {
-            let (membership, data) = codec::snapshot_from_bytes(snapshot.bytes)?;
+            let (membership, data, terms) = codec::snapshot_from_bytes(snapshot.bytes)?;
+            history.terms = terms;
             log.install(snapshot.index, snapshot.term, codec::conf_state(&membership), data);
         }
         let covered = log.last();
@@ -154,14 +167,16 @@ impl Recovered {
             if stored.index != log.last() + 1 {
                 return Err(StartError::Gap { expected: log.last() + 1, found: stored.index });
             }
-            log.append(&[codec::entry_from_bytes(stored.index, stored.term, &stored.bytes)?]);
+            let entry = [codec::entry_from_bytes(stored.index, stored.term, &stored.bytes)?];
+            history.append(log.term(log.last()).unwrap_or(0), &entry);
+            log.append(&entry);
             log.hard_state.term = log.hard_state.term.max(stored.term);
         }
         // A crash may keep a hard state without the entries that were written with it. Those were neither
         // acknowledged nor applied; the loss of applied entries is detected when the metadata log is opened.
         log.hard_state.commit = log.hard_state.commit.min(log.last());
         log.recover_memberships()?;
-        Ok(log)
+        Ok((log, history))
     }
 }
 

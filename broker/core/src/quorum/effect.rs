@@ -1,5 +1,6 @@
 //! The I/O that a quorum node requests from its caller.
 
+use super::{CodecError, codec, history};
 use crate::metadata::{Membership, NodeId};
 use bytes::Bytes;
 
@@ -42,6 +43,14 @@ pub struct StoredEntry {
     pub index: u64,
     pub term: u64,
     pub bytes: Bytes,
+}
+
+impl StoredEntry {
+    /// The data passed to [`super::Quorum::propose`]; `None` for the quorum's own entries.
+    pub fn data(&self) -> Result<Option<Bytes>, CodecError> {
+        let entry = codec::entry_from_bytes(self.index, self.term, &self.bytes)?;
+        Ok(history::has_data(&entry).then_some(entry.data))
+    }
 }
 
 /// A snapshot up to and including the entry at `index` and `term`. The bytes are opaque to storage.

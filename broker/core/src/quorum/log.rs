@@ -4,6 +4,7 @@
 
 use super::codec::{self, CodecError};
 use super::effect::StoredSnapshot;
+use super::history::TermStart;
 use crate::metadata::{Membership, NodeId};
 use bytes::Bytes;
 use raft::eraftpb::{ConfChangeType, ConfState, Entry, EntryType, HardState, Snapshot};
@@ -150,13 +151,18 @@ impl Log {
 
     /// Stores a snapshot at `index` and compacts the log. Returns the encoded snapshot and the last compacted
     /// index.
-    pub fn snapshot_at(&mut self, index: u64, data: Bytes) -> Option<(StoredSnapshot, u64)> {
+    pub fn snapshot_at(
+        &mut self,
+        index: u64,
+        data: Bytes,
+        terms: &[TermStart],
+    ) -> Option<(StoredSnapshot, u64)> {
         if index <= self.snapshot_index || index > self.last() {
             return None;
         }
         let term = self.term(index).ok()?;
         let members = self.conf_state_at(index);
-        let bytes = codec::snapshot_to_bytes(&codec::membership(&members), data.clone());
+        let bytes = codec::snapshot_to_bytes(&codec::membership(&members), data.clone(), terms);
         (self.snapshot_index, self.snapshot_term, self.snapshot_data) = (index, term, data);
         self.memberships.retain(|(since, _)| *since > index);
         self.memberships.push_front((index, members));

@@ -4,6 +4,7 @@
 //! recursion limit, like all other metadata.
 
 use super::codec::{CodecError, corrupt};
+use super::history::History;
 use bytes::Bytes;
 use prost::Message as _;
 use raft::eraftpb;
@@ -80,9 +81,12 @@ struct Message {
     commit_term: u64,
     #[prost(int64, tag = "16")]
     priority: i64,
+    /// Not part of `eraftpb.proto`; builds without it skip the field.
+    #[prost(message, optional, tag = "100")]
+    history: Option<History>,
 }
 
-pub(super) fn to_bytes(mut message: eraftpb::Message) -> Bytes {
+pub(super) fn to_bytes(mut message: eraftpb::Message, history: Option<History>) -> Bytes {
     let entries = message.take_entries().into_iter().map(|entry| Entry {
         entry_type: entry.entry_type as i32,
         term: entry.term,
@@ -106,6 +110,7 @@ pub(super) fn to_bytes(mut message: eraftpb::Message) -> Bytes {
         request_snapshot: message.request_snapshot,
         commit_term: message.commit_term,
         priority: message.priority,
+        history,
     };
     mirrored.encode_to_vec().into()
 }
@@ -121,7 +126,7 @@ fn snapshot_from(mut snapshot: eraftpb::Snapshot) -> Snapshot {
     }
 }
 
-pub(super) fn from_bytes(bytes: Bytes) -> Result<eraftpb::Message, CodecError> {
+pub(super) fn from_bytes(bytes: Bytes) -> Result<(eraftpb::Message, Option<History>), CodecError> {
     let mirrored = Message::decode(bytes).map_err(|error| corrupt("message", error))?;
     let mut message = eraftpb::Message::default();
     message.set_msg_type(message_type(mirrored.msg_type)?);
@@ -137,7 +142,7 @@ pub(super) fn from_bytes(bytes: Bytes) -> Result<eraftpb::Message, CodecError> {
     if let Some(snapshot) = mirrored.snapshot {
         message.set_snapshot(snapshot_into(snapshot));
     }
-    Ok(message)
+    Ok((message, mirrored.history))
 }
 
 fn entry_into(mirrored: Entry) -> Result<eraftpb::Entry, CodecError> {
@@ -217,16 +222,19 @@ mod tests {
 
     #[test]
     fn a_message_reads_back_as_it_was() {
-        assert_eq!(from_bytes(to_bytes(message())).unwrap(), message());
-        assert_eq!(from_bytes(to_bytes(eraftpb::Message::default())).unwrap(), eraftpb::Message::default());
+        assert_eq!(from_bytes(to_bytes(message(), None)).unwrap(), (message(), None));
+        assert_eq!(
+            from_bytes(to_bytes(eraftpb::Message::default(), None)).unwrap().0,
+            eraftpb::Message::default()
+        );
     }
 
     /// The released builds ed53f8b and 4633718 write these bytes.
     #[test]
     fn the_message_of_released_builds_is_still_read_and_written() {
         let stored = Bytes::from_static(include_bytes!("fixtures/message.bin"));
-        assert_eq!(from_bytes(stored.clone()).unwrap(), message());
-        assert_eq!(to_bytes(message()), stored);
+        assert_eq!(from_bytes(stored.clone()).unwrap(), (message(), None));
+        assert_eq!(to_bytes(message(), None), stored);
     }
 
     #[test]

@@ -19,6 +19,7 @@ mod admit;
 mod codec;
 mod config;
 mod effect;
+mod history;
 mod log;
 mod message;
 mod node;
@@ -34,6 +35,7 @@ pub use node::Quorum;
 pub use status::{Member, QuorumStatus};
 
 use crate::metadata::NodeId;
+use crate::recovery::Generation;
 use ottla_types::ErrorCode;
 
 /// A single-node change of the Raft configuration.
@@ -72,7 +74,7 @@ pub enum StepError {
     /// An entry or a snapshot in the message cannot be decoded.
     #[error("its metadata cannot be decoded; the sender may run a newer version")]
     Unreadable,
-    /// The local log has lost entries, for example by a restore from an older copy. The node must stop.
+    /// The local log has lost entries, and the leader runs a build that cannot send them again.
     #[error("the metadata log ends at offset {last}, but this broker has acknowledged offset {acknowledged}")]
     EntriesLost {
         /// The index that the leader knows this node to have stored.
@@ -80,6 +82,11 @@ pub enum StepError {
         /// The last index in the local log.
         last: u64,
     },
+    /// One of the two logs was restored from a copy and has been continued differently.
+    #[error("the metadata log of broker {} has another history than that of this broker", from.broker())]
+    Forked { from: NodeId, is_leader: bool },
+    #[error("the cluster was recovered on another broker")]
+    Superseded(Generation),
     #[error(transparent)]
     Codec(#[from] CodecError),
     /// The message may be meant for this broker's previous disk.

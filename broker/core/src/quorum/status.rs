@@ -41,7 +41,7 @@ impl Quorum {
                 node,
                 is_voter: membership.voters.contains(&node),
                 matched: if is_self { last_index } else { progress.map_or(0, |progress| progress.matched) },
-                is_recently_active: is_self || progress.is_some_and(|progress| progress.recent_active),
+                is_recently_active: is_self || self.silent_ticks.contains_key(&node),
             }
         });
         QuorumStatus {

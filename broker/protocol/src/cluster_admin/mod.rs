@@ -34,6 +34,8 @@ pub enum AdminRequest {
     CheckMetadata {},
     /// Reports the receiving broker's disks, followers, groups and late transactions.
     DescribeBroker {},
+    /// Returns the current metadata, including credentials.
+    BackUpMetadata {},
     /// Requests or renews a restart permit.
     AskPermit(PermitRequest),
     /// Starts a full cluster shutdown. Every unfenced broker gets a forced permit for `duration_ms` (at most
@@ -87,12 +89,29 @@ pub enum AdminResponse {
     Metadata(MetadataState),
     Broker(BrokerReport),
     Permit(PermitDecision),
+    /// The contents of a backup file. This body is not JSON, but a zero byte followed by the contents.
+    #[serde(skip)]
+    Backup(Bytes),
     Done {},
     /// The request failed with this Kafka error code. After a timeout, it may still have taken effect.
     Failed {
         code: i16,
         message: String,
     },
+}
+
+impl AdminResponse {
+    #[must_use]
+    pub fn encode(&self) -> Bytes {
+        match self {
+            Self::Backup(contents) => [&[0][..], contents].concat().into(),
+            other => to_bytes(other),
+        }
+    }
+
+    pub fn decode(body: &Bytes) -> Result<Self, String> {
+        if body.first() == Some(&0) { Ok(Self::Backup(body.slice(1..))) } else { from_bytes(body) }
+    }
 }
 
 /// The response to a [`PermitRequest`].

@@ -10,6 +10,7 @@ use crate::metadata::Metadata;
 use crate::network::{RepeatLimit, Request, Response, Retained};
 use crate::replicas::Replicas;
 use crate::rpc::Peers;
+use crate::rpc::pieces::Assembler;
 use crate::rpc::progress::{MAX_PROBES, ProgressRequest};
 use crate::rpc::wire::{
     self, CallResult, ControllerCall, ForwardedRequest, ForwardedResponse, Handshake, HandshakeResponse,
@@ -42,6 +43,7 @@ pub struct InterBrokerApi {
     metadata: OnceLock<Arc<Metadata>>,
     /// The ids of the incoming connections that other brokers have used.
     connections: Mutex<BTreeSet<u64>>,
+    pieces: Mutex<Assembler>,
 }
 
 impl InterBrokerApi {
@@ -53,6 +55,7 @@ impl InterBrokerApi {
         authorization: Arc<Authorization>,
     ) -> Arc<Self> {
         Arc::new(Self {
+            pieces: Mutex::new(Assembler::new(peers.assembly_bytes)),
             peers,
             founding,
             registration,
@@ -135,7 +138,7 @@ impl InterBrokerApi {
         }
         let _retained = Retained::of(&request);
         match request.header.api_key {
-            ApiKey::PeerQuorum => self.quorum_message(request.body),
+            ApiKey::PeerQuorum => self.quorum_message(request.connection.id, request.body),
             ApiKey::PeerWakeFetch => self.wake_fetch(&request.body),
             ApiKey::PeerHandshake => match wire::from_json(&request.body) {
                 Ok(handshake) => reply(&request.header, &self.handshake(&handshake)),
@@ -157,6 +160,7 @@ impl InterBrokerApi {
 
     /// A broker that loses its connection suspects this one, which a prompt heartbeat refutes.
     pub(super) fn connection_closed(&self, connection: u64) {
+        self.pieces.lock().connection_closed(connection);
         if self.connections.lock().remove(&connection) {
             self.registration.request_heartbeat();
         }
@@ -175,7 +179,18 @@ impl InterBrokerApi {
         reply(&request.header, &probed.into_iter().map(|(_, progress)| progress).collect::<Vec<_>>())
     }
 
-    fn quorum_message(&self, body: Bytes) -> Response {
+    fn quorum_message(&self, connection: u64, body: Bytes) -> Response {
+        static LIMIT: RepeatLimit = RepeatLimit::new();
+        let body = match self.pieces.lock().receive(connection, body) {
+            Ok(Some(whole)) => whole,
+            Ok(None) => return Response::None,
+            Err(error) => {
+                if let Some(suppressed) = LIMIT.pass(std::mem::discriminant(&error)) {
+                    tracing::warn!(%error, suppressed, "cannot receive a metadata quorum message");
+                }
+                return Response::Close;
+            }
+        };
         let (Some(metadata), Some(cluster_id)) = (self.metadata.get(), self.peers.cluster_id()) else {
             // Raft retransmits the message.
             return Response::None;
@@ -206,6 +221,7 @@ impl InterBrokerApi {
             granted,
             leader: controller.map(|node| node.broker()),
             addresses: self.peers.addresses().all(),
+            process: Some(self.peers.process()),
         }
     }
 

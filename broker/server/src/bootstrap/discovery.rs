@@ -14,6 +14,7 @@ use crate::config::BrokerConfig;
 use crate::metadata::Metadata;
 use crate::rpc::wire::{Handshake, HandshakeResponse};
 use crate::rpc::{Peers, handshake};
+use ottla_core::recovery::{PeerLog, Verdict, judge};
 use ottla_storage::{Disk, MetaProperties};
 use ottla_types::{BrokerId, Uuid, base64_uuid, random_uuid};
 use parking_lot::Mutex;
@@ -27,7 +28,10 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_millis(500);
 /// Shorter, because a restarting member must not be held up by peers that are down.
 const REJOIN_HANDSHAKE_TIMEOUT: Duration = Duration::from_millis(300);
 
-/// The timeout of, and the pause between, the handshakes of [`probe_seeds`].
+/// How long a majority waits for the other brokers before it founds a cluster. One of them may hold the data of
+/// an existing cluster.
+const FOUNDING_DELAY: Duration = Duration::from_secs(1);
+/// The pause between the handshakes of [`probe_seeds`].
 const PROBE_INTERVAL: Duration = Duration::from_millis(200);
 /// The interval between warnings while too few brokers are reachable.
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
@@ -50,7 +54,8 @@ pub enum BootstrapMode {
 pub enum DiscoveryError {
     #[error(
         "this broker's data belongs to cluster {ours}, but broker {peer} at {address} belongs to cluster {theirs}: \
-         check log.dirs and the controller.quorum settings, or start with an empty data directory"
+         check log.dirs and the controller.quorum settings. Keep this data: if the others have lost their disks and \
+         founded a new cluster, it may be the last copy (see docs/recovery.md)"
     )]
     OtherCluster { ours: String, theirs: String, peer: BrokerId, address: String },
     #[error("founding.json: {0}")]
@@ -133,7 +138,7 @@ pub async fn discover(
     for (id, address) in seeds.voters() {
         peers.addresses().record(*id, address);
     }
-    let on_disk = config.log_dirs.iter().find_map(|dir| MetaProperties::read_cluster_id(&**disk, dir));
+    let on_disk = config.data_dirs().iter().find_map(|dir| MetaProperties::read_cluster_id(&**disk, dir));
     let Some(dir) = config.log_dirs.first() else { return Ok(BootstrapMode::Standalone) };
     let vote_file = VoteFile::open(disk.clone(), dir)?;
     let founding = vote_file.founding().map(str::to_owned);
@@ -147,6 +152,8 @@ pub async fn discover(
         return Ok(BootstrapMode::Found(cluster_id));
     }
     if let Some(ours) = on_disk {
+        // Empty brokers must not take this one for empty too.
+        peers.set_cluster_id(&ours);
         return rejoin(config.node_id, ours, seeds, peers).await;
     }
     tracing::info!("the data directory is empty: looking for a cluster");
@@ -157,6 +164,7 @@ pub async fn discover(
         peers,
         founding_state,
         configured_cluster_id,
+        started: Instant::now(),
         warned: Instant::now(),
     };
     loop {
@@ -192,6 +200,7 @@ struct Election<'a> {
     peers: &'a Peers,
     founding_state: &'a FoundingState,
     configured_cluster_id: Option<String>,
+    started: Instant,
     warned: Instant,
 }
 
@@ -238,7 +247,8 @@ impl Election<'_> {
         for (_, response) in responses {
             state.observe(response.node, false, response.candidate);
         }
-        if reachable.len() * 2 <= founders || reachable.first() != Some(&self.me) {
+        let is_early = reachable.len() < founders && self.started.elapsed() < FOUNDING_DELAY;
+        if is_early || reachable.len() * 2 <= founders || reachable.first() != Some(&self.me) {
             state.candidate = None;
             state.observe(self.me, false, None);
             return Ok(None);
@@ -277,24 +287,46 @@ fn record_addresses(peers: &Peers, me: BrokerId, address: &str, response: &Hands
     peers.addresses().record(response.node, address);
 }
 
-/// Refreshes the peers' addresses from the seeds whenever the quorum leader or its address is unknown. After a
-/// restart of the whole cluster, every broker may have a new address. A broker whose log ends with the leader's
-/// unregistration needs the address to acknowledge that entry, or it never receives the next registration.
+/// Refreshes the peers' addresses from the seeds, and returns the metadata logs of the other processes there.
+pub async fn probe(seeds: &Seeds, peers: &Peers) -> Vec<PeerLog> {
+    let request = Handshake::new(peers.broker_id(), peers.cluster_id());
+    let mut responses =
+        handshake::all(peers, &seeds.addresses().await, &request, REJOIN_HANDSHAKE_TIMEOUT).await;
+    responses.retain(|(_, response)| response.cluster_id == request.cluster_id);
+    let has_quorum = responses.iter().any(|(_, response)| response.leader.is_some());
+    let (own_id, mut advertised, mut logs) = (peers.process().id, Vec::new(), Vec::new());
+    for (address, response) in responses {
+        record_addresses(peers, request.from, &address, &response);
+        if let Some(process) = response.process.filter(|process| process.id != own_id) {
+            advertised.extend(process.address.map(|address| (response.node, address)));
+            logs.extend(
+                process.log.map(|log| PeerLog { log, is_leader: response.leader == Some(response.node) }),
+            );
+        }
+    }
+    peers.confirm_addresses(&advertised, has_quorum);
+    logs
+}
+
+/// Probes the seeds while the quorum leader is unknown or unreachable, or a broker is not at its registered
+/// address. After a restart of the whole cluster, every broker may have a new address. A broker whose log ends with
+/// the leader's unregistration needs the address to acknowledge that entry, or it never receives the next
+/// registration.
 pub async fn probe_seeds(seeds: Seeds, peers: Arc<Peers>, metadata: Arc<Metadata>) {
     if seeds.is_empty() {
         return;
     }
-    let request = Handshake::new(peers.broker_id(), peers.cluster_id());
+    let is_reachable = |leader: BrokerId| {
+        leader == peers.broker_id() || (peers.addresses().address(leader).is_some() && !peers.is_down(leader))
+    };
     loop {
-        let has_address =
-            |leader: BrokerId| leader == request.from || peers.addresses().address(leader).is_some();
-        if !metadata.controller().node.is_some_and(|leader| has_address(leader.broker())) {
-            for (address, response) in
-                handshake::all(&peers, &seeds.addresses().await, &request, PROBE_INTERVAL).await
+        let has_leader = metadata.controller().node.is_some_and(|leader| is_reachable(leader.broker()));
+        if !has_leader || peers.addresses().has_unregistered_moves() {
+            let logs = probe(&seeds, &peers).await;
+            if let Some(own) = peers.process().log
+                && let Some(Verdict::Superseded(generation)) = judge(own, own.committed, &logs)
             {
-                if response.cluster_id == request.cluster_id {
-                    record_addresses(&peers, request.from, &address, &response);
-                }
+                metadata.follow_recovery(generation);
             }
         }
         tokio::time::sleep(PROBE_INTERVAL).await;

@@ -1,10 +1,11 @@
 //! The errors with which a broker exits.
 
 use super::discovery::DiscoveryError;
-use crate::metadata::node::DAMAGE_ADVICE;
+use crate::metadata::node::{DAMAGE_ADVICE, NodeError};
 use crate::network::BindError;
 use crate::observability::logging::LoggingError;
 use ottla_storage::DirsError;
+use ottla_types::BrokerId;
 
 /// The reason why a broker cannot start or continue, displayed to the user as one line.
 #[derive(Debug, thiserror::Error)]
@@ -29,10 +30,33 @@ pub enum StartError {
     DirectoryOffline(String),
     #[error("metadata log: {0}. {DAMAGE_ADVICE}")]
     Quorum(#[from] ottla_core::quorum::StartError),
-    #[error("metadata snapshot: {0}")]
+    #[error("the newest snapshot in {0}. {DAMAGE_ADVICE}")]
     Snapshot(String),
     #[error("cannot start: {0}")]
     System(#[from] std::io::Error),
     #[error("the metadata node stopped: {0}")]
     Node(String),
+    #[error(
+        "broker {0} is already running on a copy of this data directory; stop one of the two, or list only the \
+         copies in the controller.quorum settings"
+    )]
+    Cloned(BrokerId),
+    #[error(
+        "this broker is the only voter of its metadata log, but broker {0} has a newer log, so this one is an older \
+         copy. If the cluster has a controller, run `ottla recover --rejoin` here; otherwise stop all brokers and \
+         run `ottla recover` on broker {0} (see docs/recovery.md)"
+    )]
+    Behind(BrokerId),
+    #[error(
+        "this broker is the only voter of its metadata log, but broker {0} runs another quorum of the same cluster. \
+         To join that quorum, run `ottla recover --rejoin` here; to complete a recovery on this broker, stop the \
+         others and start this one first (see docs/recovery.md)"
+    )]
+    SecondQuorum(BrokerId),
+}
+
+impl From<NodeError> for StartError {
+    fn from(error: NodeError) -> Self {
+        Self::Node(error.to_string())
+    }
 }

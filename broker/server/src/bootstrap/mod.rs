@@ -6,3 +6,4 @@ pub mod founding_vote;
 pub mod quorum;
 pub mod rack;
 pub mod seeds;
+mod stored_log;

@@ -2,25 +2,29 @@
 //! launches the node and the publisher.
 
 use super::error::StartError;
+use super::stored_log;
 use crate::bootstrap::discovery::BootstrapMode;
 use crate::config::BrokerConfig;
 use crate::fetcher::ReplicaFetcherManager;
 use crate::membership::identity::Identity;
 use crate::metadata::controller_config;
+use crate::metadata::log_report::LoadedLogs;
 use crate::metadata::node::{self, Node, NodeError};
 use crate::metadata::publisher::{self, Publication, Publisher};
 use crate::metadata::recovery;
 use crate::metadata::{Metadata, QuorumLeader};
 use crate::observability::metrics::Metrics;
 use crate::process::clock::Clock;
+use crate::recovery::notes;
 use crate::replicas::apply::{ApplierTargets, ReplicaApplier};
 use crate::replicas::{Outbox, Replicas};
 use crate::rpc::Peers;
 use bytes::Bytes;
 use ottla_core::diagnostics::ClusterEvents;
 use ottla_core::metadata::{Image, ImageDelta, NodeId};
-use ottla_core::quorum::{Quorum, QuorumConfig, SNAPSHOT_AFTER_BYTES};
-use ottla_storage::{LogDir, LogDirs, MetadataLog, MetadataLogError, OpenError};
+use ottla_core::quorum::{Quorum, QuorumConfig, Recovered, SNAPSHOT_AFTER_BYTES};
+use ottla_core::recovery::{Generation, LogSummary};
+use ottla_storage::{LogDir, LogDirs, MetadataLog};
 use ottla_types::{BrokerId, broker_key};
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -73,23 +77,21 @@ pub struct NodeDependencies<'a> {
     pub peers: Option<Arc<Peers>>,
 }
 
-/// Fails rather than start from a metadata log that has lost committed state.
-pub async fn start(
-    parts: &NodeDependencies<'_>,
-    identity: &Identity,
-    mode: &BootstrapMode,
-) -> Result<RunningNode, StartError> {
-    let NodeDependencies { config, dirs, replicas, metrics, outbox, fetchers, .. } = *parts;
-    let (clock, peers) = (parts.clock, &parts.peers);
+/// The state of the quorum node and of the logs, as loaded and checked against the other brokers.
+struct Loaded {
+    quorum: Quorum,
+    tick_ms: u64,
+    log: MetadataLog,
+    /// The metadata of the log's snapshot.
+    image: Image,
+    logs: LoadedLogs,
+}
+
+async fn load(parts: &NodeDependencies<'_>, me: NodeId, mode: &BootstrapMode) -> Result<Loaded, StartError> {
+    let NodeDependencies { config, dirs, clock, .. } = *parts;
     let (log_dir, trust_written) =
         dirs.metadata_dir().ok_or(StartError::Node("no data directory".to_owned()))?;
-    let me = NodeId::new(config.node_id, identity.metadata_directory);
-    let (mut log, found) =
-        MetadataLog::open(log_dir.clone(), trust_written, clock.wall_ms()).map_err(open_error)?;
-    if found.hard_state.is_none() && log.applied_index() > 0 && peers.is_some() {
-        // A voter that has forgotten its vote could help to elect two leaders in one term.
-        return Err(StartError::MetadataLost("quorum-state is missing or unreadable".to_owned()));
-    }
+    let (mut log, found) = stored_log::open(parts, (&log_dir, trust_written), me).await?;
     let founds = matches!(mode, BootstrapMode::Standalone | BootstrapMode::Found(_));
     if founds
         && found.snapshot.is_none()
@@ -99,27 +101,72 @@ pub async fn start(
         return Err(StartError::MetadataLost(format!("{dir} has no metadata, but {partition} exists")));
     }
     let recovered = recovery::recovered(found, me, dirs.cluster_id(), &mut log, founds, clock)?;
-    let image = match recovered.image().map_err(|error| StartError::Snapshot(error.to_string()))? {
-        None => Image::default(),
-        Some((index, members, data)) => {
-            let mut image =
-                Image::from_snapshot(data).map_err(|error| StartError::Snapshot(error.to_string()))?;
-            image.set_membership(members);
-            image.set_offset(index);
-            image
-        }
-    };
+    let mut image = snapshot_image(&recovered).map_err(|error| {
+        let dir = MetadataLog::dir_in(&**log_dir.disk(), log_dir.path());
+        StartError::Snapshot(format!("{} is unreadable: {error}", dir.display()))
+    })?;
+    let stored = ottla_core::recovery::replay(&recovered).image;
+    let quorum_config = QuorumConfig { applied_before: log.applied_index(), ..quorum_config(config, me) };
+    let tick_ms = quorum_config.tick_ms;
+    let mut quorum = Quorum::start(quorum_config, recovered)?;
+    if let Some(generation) = stored_log::confirm(parts, mode, quorum.summary(), &log_dir, &stored).await?
+        && stored.offset() > 0
+    {
+        log = notes::start_over(&log_dir, clock.wall_ms())?;
+        (quorum, image) = (quorum.start_over(generation)?, Image::default());
+        parts.peers.iter().for_each(|peers| peers.describe_log(quorum.summary()));
+    }
     // Recovery may take long, and the caller must be able to abandon it for a signal.
-    let loading = (config.clone(), dirs.clone(), image.clone());
+    let loading = (config.clone(), dirs.clone(), stored.clone());
     let loaded =
         ottla_runtime::spawn_blocking(move || load_replicas(&loading.0, clock, &loading.1, &loading.2));
     loaded.await.map_err(std::io::Error::other)?;
-    let quorum_config = quorum_config(config, me);
-    let tick_ms = quorum_config.tick_ms;
-    let quorum = Quorum::start(quorum_config, recovered)?;
+    if quorum.generation() > Generation(0)
+        && quorum.summary().is_sole_voter
+        && stored.broker(me.broker()).is_none()
+    {
+        commit_all_records(dirs);
+    }
+    let mut logs = LoadedLogs::new(me.broker(), dirs, &log_dir, &stored, clock.wall_ms());
+    // An older metadata log opens only after the applied offset was removed.
+    logs.are_ahead |= log.applied_index() == 0;
+    if config.quorum.names_other_than(me.broker()) {
+        logs.comparison_delay =
+            Duration::from_millis(config.settings.get(broker_key!("ottla.unclean.recovery.timeout.ms")));
+    }
+    Ok(Loaded { quorum, tick_ms, log, image, logs })
+}
+
+fn snapshot_image(recovered: &Recovered) -> Result<Image, NodeError> {
+    let Some((index, members, data)) = recovered.image()? else { return Ok(Image::default()) };
+    let mut image = Image::from_snapshot(data)?;
+    image.set_membership(members);
+    image.set_offset(index);
+    Ok(image)
+}
+
+/// Makes the records of a recovered broker readable, although it alone may not satisfy `min.insync.replicas`.
+fn commit_all_records(dirs: &LogDirs) {
+    let ends =
+        dirs.logs().into_iter().map(|(partition, hosted)| (partition, hosted.log.lock().log_end_offset()));
+    dirs.save_high_watermarks(&ends.collect());
+}
+
+/// Fails rather than start from a metadata log that has lost committed state.
+pub async fn start(
+    parts: &NodeDependencies<'_>,
+    identity: &Identity,
+    mode: &BootstrapMode,
+) -> Result<RunningNode, StartError> {
+    let NodeDependencies { config, dirs, replicas, metrics, outbox, fetchers, .. } = *parts;
+    let (clock, peers) = (parts.clock, &parts.peers);
+    let me = NodeId::new(config.node_id, identity.metadata_directory);
+    let Loaded { quorum, tick_ms, log, image, logs } = load(parts, me, mode).await?;
+    let log_dir = log.log_dir().clone();
     let (leader, watch_leader) = watch::channel(QuorumLeader::default());
     let (events, event_receiver) = tokio::sync::mpsc::unbounded_channel();
     let metadata = Metadata::new(config.node_id, watch_leader, events, peers.clone());
+    metadata.set_loaded_logs(logs);
     let (mut publisher, publications) = Publisher::new();
     if image.offset() > 0 {
         // The quorum replays only the entries after the snapshot.
@@ -173,17 +220,6 @@ pub async fn start(
     Ok(RunningNode { metadata, events, threads, failure: Failure { node: failed, log_dir } })
 }
 
-fn open_error(error: MetadataLogError) -> StartError {
-    match error {
-        MetadataLogError::Damaged { .. }
-        | MetadataLogError::Batch(_)
-        | MetadataLogError::Open(OpenError::Corrupt { .. } | OpenError::Truncated { .. }) => {
-            StartError::MetadataLost(error.to_string())
-        }
-        error => error.into(),
-    }
-}
-
 /// The snapshot interval is capped, because the entries since the last snapshot are held in memory. Kafka's
 /// timeout settings apply only if set explicitly, because Ottla's defaults differ.
 fn quorum_config(config: &BrokerConfig, me: NodeId) -> QuorumConfig {
@@ -219,6 +255,12 @@ impl node::Transport for PeerTransport {
     fn update_addresses(&mut self, image: &Image) {
         if let Some(peers) = &self.peers {
             peers.update_addresses(image);
+        }
+    }
+
+    fn describe_log(&mut self, log: LogSummary) {
+        if let Some(peers) = &self.peers {
+            peers.describe_log(log);
         }
     }
 

@@ -32,6 +32,11 @@ impl Seeds {
         !self.servers.is_empty() || self.voters.iter().any(|(id, _)| *id != me)
     }
 
+    /// True if the seeds are certain to list, or to resolve to, more brokers than `me`.
+    pub fn reach_beyond(&self, me: BrokerId) -> bool {
+        self.has_shared_name || self.servers.len() > 1 || self.voters.iter().any(|(id, _)| *id != me)
+    }
+
     /// The seeds whose broker ids are known without a handshake.
     pub fn voters(&self) -> &[(BrokerId, String)] {
         &self.voters

@@ -67,6 +67,7 @@ impl Lifecycle {
     /// # Errors
     /// Fails if the controller rejects the registration permanently.
     pub async fn register(self: &Arc<Self>, outbox: &Outbox) -> Result<(), ApiError> {
+        self.metadata.report_logs().await?;
         self.register_once().await?;
         // The controller must know which logs are lost before it unfences this broker, or it could elect them.
         let is_registered = |image: &Image| {

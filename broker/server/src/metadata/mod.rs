@@ -6,6 +6,7 @@
 
 mod controller_client;
 pub mod controller_config;
+pub mod log_report;
 pub mod node;
 pub mod publisher;
 pub mod recovery;
@@ -15,7 +16,9 @@ use arc_swap::ArcSwap;
 use node::Event;
 use ottla_core::metadata::{Image, NodeId};
 use ottla_core::quota::Limits;
+use ottla_core::recovery::Generation;
 use ottla_types::BrokerId;
+use parking_lot::Mutex;
 use std::sync::Arc;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender};
 use tokio::sync::watch;
@@ -40,6 +43,8 @@ pub struct Metadata {
     events: UnboundedSender<Event>,
     me: BrokerId,
     peers: Option<Arc<Peers>>,
+    /// Present from the start of the node until the logs are reported.
+    loaded_logs: Mutex<Option<log_report::LoadedLogs>>,
 }
 
 impl Metadata {
@@ -51,7 +56,15 @@ impl Metadata {
         peers: Option<Arc<Peers>>,
     ) -> Arc<Self> {
         let (published, _) = watch::channel(0);
-        Arc::new(Self { image: ArcSwap::default(), controller, published, events, me, peers })
+        Arc::new(Self {
+            image: ArcSwap::default(),
+            controller,
+            published,
+            events,
+            me,
+            peers,
+            loaded_logs: Mutex::default(),
+        })
     }
 
     /// The latest published image. Hold it no longer than a request, since it pins old metadata in memory.
@@ -128,6 +141,11 @@ impl Metadata {
     /// Transfers the quorum leadership, if this node holds it and a successor is available.
     pub fn resign(&self) {
         let _ = self.events.send(Event::Resign);
+    }
+
+    /// Reports that another broker has the metadata of a later recovery.
+    pub fn follow_recovery(&self, generation: Generation) {
+        let _ = self.events.send(Event::Superseded(generation));
     }
 
     /// True if no quorum is configured, so that no other broker can have anything to send.

@@ -16,12 +16,7 @@ pub fn recovered(
     founds: bool,
     clock: Clock,
 ) -> Result<Recovered, MetadataLogError> {
-    let entry = |(index, term, bytes)| StoredEntry { index, term, bytes };
-    let recovered = Recovered {
-        hard_state: stored.hard_state,
-        snapshot: stored.snapshot.map(|(index, term, bytes)| StoredSnapshot { index, term, bytes }),
-        entries: stored.entries.into_iter().map(entry).collect(),
-    };
+    let recovered = for_quorum(stored);
     if !recovered.is_empty() || !founds {
         return Ok(recovered);
     }
@@ -35,8 +30,17 @@ pub fn recovered(
     Ok(founding)
 }
 
+pub fn for_quorum(stored: Stored) -> Recovered {
+    let entry = |(index, term, bytes)| StoredEntry { index, term, bytes };
+    Recovered {
+        hard_state: stored.hard_state,
+        snapshot: stored.snapshot.map(|(index, term, bytes)| StoredSnapshot { index, term, bytes }),
+        entries: stored.entries.into_iter().map(entry).collect(),
+    }
+}
+
 /// The metadata of a new cluster, before any broker has registered.
-fn first_image(cluster_id: &str) -> Image {
+pub fn first_image(cluster_id: &str) -> Image {
     let mut image = Image::default();
     let cluster = Cluster { cluster_id: cluster_id.to_owned() }.into();
     let levels = feature::supported()

@@ -169,6 +169,7 @@ mod tests {
                         granted: false,
                         leader: None,
                         addresses: BTreeMap::new(),
+                        process: None,
                     });
                     let (header, _) = RequestHeader::decode(call.into()).unwrap();
                     let frame =

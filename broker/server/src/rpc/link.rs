@@ -8,6 +8,7 @@
 use super::connector::{Connector, SILENCE_TIMEOUT};
 use super::outage::Outage;
 use super::wire::Handshake;
+use super::{handshake, pieces};
 use backon::{BackoffBuilder, ExponentialBuilder};
 use bytes::Bytes;
 use ottla_client::{ClientOptions, Connection, ResponseSender};
@@ -16,9 +17,12 @@ use ottla_types::BrokerId;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
 const QUEUE_CAPACITY: usize = 512;
+/// Bounds the one-way messages in the queue. One message counts for at most three quarters of this, so a snapshot of
+/// any size fits, but not a second copy.
+const QUEUE_BYTES: usize = 32 << 20;
 const MAX_RESPONSE_BYTES: usize = 64 << 20;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// A peer that does not read a message within this time is considered hung.
@@ -39,12 +43,14 @@ struct Message {
     version: i16,
     body: Bytes,
     response: Option<ResponseSender>,
+    _queue_bytes: Option<OwnedSemaphorePermit>,
 }
 
 /// The handle of a link. Its task ends when the last clone is dropped.
 #[derive(Debug, Clone)]
 pub struct Link {
     queue: mpsc::Sender<Message>,
+    queue_bytes: Arc<Semaphore>,
     is_down: Arc<AtomicBool>,
 }
 
@@ -62,7 +68,7 @@ impl Link {
         let (queue, receiver) = mpsc::channel(QUEUE_CAPACITY);
         let is_down = Arc::new(AtomicBool::new(false));
         runtime.spawn(run(options, receiver, is_down.clone()));
-        Self { queue, is_down }
+        Self { queue, queue_bytes: Arc::new(Semaphore::new(QUEUE_BYTES)), is_down }
     }
 
     /// True from a failure until the next successful connect; false during the first attempt.
@@ -72,7 +78,16 @@ impl Link {
 
     /// Sends a one-way message on a best-effort basis.
     pub fn send(&self, key: ApiKey, body: Bytes) {
-        let _ = self.queue.try_send(Message { key, version: 0, body, response: None });
+        let cost = body.len().min(QUEUE_BYTES / 4 * 3) as u32;
+        if let Ok(permit) = self.queue_bytes.clone().try_acquire_many_owned(cost) {
+            let _ = self.queue.try_send(Message {
+                key,
+                version: 0,
+                body,
+                response: None,
+                _queue_bytes: Some(permit),
+            });
+        }
     }
 
     /// Sends a request and waits without a time limit. Cancelling it leaves the connection open, so that a slow
@@ -80,7 +95,7 @@ impl Link {
     pub async fn request(&self, key: ApiKey, version: i16, body: Bytes) -> Result<Bytes, NoResponse> {
         let (sender, receiver) = oneshot::channel();
         self.queue
-            .try_send(Message { key, version, body, response: Some(sender) })
+            .try_send(Message { key, version, body, response: Some(sender), _queue_bytes: None })
             .map_err(|_| NoResponse)?;
         receiver.await.ok().and_then(Result::ok).ok_or(NoResponse)
     }
@@ -108,7 +123,7 @@ async fn run(link: LinkOptions, mut queue: mpsc::Receiver<Message>, is_down: Arc
             tokio::select! {
                 biased;
                 () = connection.closed() => {}
-                () = forward(&mut queue, &connection) => return,
+                () = forward(&mut queue, &connection, &link.handshake) => return,
             }
             is_down.store(true, Ordering::Relaxed);
             let _ = link.disconnects.send(link.peer);
@@ -123,8 +138,21 @@ async fn run(link: LinkOptions, mut queue: mpsc::Receiver<Message>, is_down: Arc
 }
 
 /// Passes messages to the connection until all handles of the link are dropped.
-async fn forward(queue: &mut mpsc::Receiver<Message>, connection: &Connection) {
-    while let Some(Message { key, version, body, response }) = queue.recv().await {
+async fn forward(queue: &mut mpsc::Receiver<Message>, connection: &Connection, handshake: &Handshake) {
+    let mut peer = None;
+    while let Some(Message { key, version, body, response, _queue_bytes }) = queue.recv().await {
+        if key == ApiKey::PeerQuorum && body.len() > pieces::MIN_PIECE_BYTES {
+            if peer.is_none() {
+                peer = handshake::exchange(connection, handshake, WRITE_TIMEOUT).await.ok();
+            }
+            let piece_bytes = peer.as_ref().and_then(|peer| Some(peer.process.as_ref()?.piece_bytes));
+            if let Some(piece_bytes) = piece_bytes.filter(|limit| body.len() > *limit) {
+                for piece in pieces::split(&body, piece_bytes) {
+                    let _ = connection.enqueue_raw(key, version, &piece, None).await;
+                }
+                continue;
+            }
+        }
         // A failure reaches the requester through its channel.
         let _ = connection.enqueue_raw(key, version, &body, response).await;
     }

@@ -16,6 +16,7 @@ pub mod connector;
 pub mod handshake;
 pub mod link;
 pub mod outage;
+pub mod pieces;
 pub mod progress;
 pub mod versions;
 pub mod wire;
@@ -27,6 +28,7 @@ use connector::Connector;
 use link::{Link, LinkOptions, NoResponse};
 use ottla_client::{ClientOptions, ClientTls, Connection};
 use ottla_core::metadata::{Image, NodeId};
+use ottla_core::recovery::LogSummary;
 use ottla_protocol::{ApiKey, RequestBody, encode_request};
 use ottla_types::BrokerId;
 use parking_lot::Mutex;
@@ -35,7 +37,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::Instant;
-use wire::{ControllerCall, ForwardedRequest, ForwardedResponse, Handshake};
+use wire::{ControllerCall, ForwardedRequest, ForwardedResponse, Handshake, Process};
 
 /// The request limit of a lane. It is below the number at which a peer stops reading from a connection.
 const MAX_IN_FLIGHT: usize = 16;
@@ -61,6 +63,9 @@ pub struct Peers {
     me: BrokerId,
     listener: String,
     cluster_id: OnceLock<String>,
+    process: Mutex<Process>,
+    /// The memory for Raft messages that arrive in pieces.
+    pub assembly_bytes: u64,
     connector: Arc<Connector>,
     quorum: Mutex<BTreeMap<BrokerId, Link>>,
     own: Lane,
@@ -80,7 +85,16 @@ impl Peers {
         tls: Option<ClientTls>,
     ) -> (Arc<Self>, mpsc::UnboundedReceiver<BrokerId>) {
         let (disconnects, receiver) = mpsc::unbounded_channel();
+        let endpoint = config.advertised_listeners.iter().find(|at| at.name == config.inter_broker_listener);
+        let process = Process {
+            id: ottla_types::random_uuid(),
+            address: endpoint.map(|at| format!("{}:{}", at.host, at.port)),
+            log: None,
+            piece_bytes: (config.net.max_request_bytes / 2).min(pieces::MAX_PIECE_BYTES),
+        };
         let peers = Self {
+            process: Mutex::new(process),
+            assembly_bytes: config.memory.limit_bytes / 2,
             me: config.node_id,
             listener: config.inter_broker_listener.clone(),
             cluster_id: OnceLock::new(),
@@ -134,13 +148,47 @@ impl Peers {
         self.cluster_id.get().map(String::as_str)
     }
 
-    /// Adopts the registered endpoints and closes the links to brokers that have left the cluster.
+    /// This process as its handshakes describe it.
+    pub fn process(&self) -> Process {
+        self.process.lock().clone()
+    }
+
+    pub fn describe_log(&self, log: LogSummary) {
+        self.process.lock().log = Some(log);
+    }
+
+    /// True if this broker is registered in `image`, but not at its present inter-broker address.
+    pub fn has_moved_since(&self, image: &Image) -> bool {
+        let address = self.process().address;
+        image.broker(self.me).is_some_and(|me| {
+            me.endpoints.iter().all(|at| Some(format!("{}:{}", at.host, at.port)) != address)
+        })
+    }
+
+    /// Adopts the endpoints that are registered in `image`.
     pub fn update_addresses(&self, image: &Image) {
-        self.connector.book.update(image, &self.listener);
+        self.change_addresses(|book| book.update(image, &self.listener));
+    }
+
+    /// Applies [`AddressBook::confirm`] to the links too.
+    pub fn confirm_addresses(&self, advertised: &[(BrokerId, String)], has_quorum: bool) {
+        self.change_addresses(|book| book.confirm(advertised, has_quorum));
+    }
+
+    /// Closes the links to brokers that have left the cluster, and to addresses that brokers have left.
+    fn change_addresses(&self, change: impl FnOnce(&AddressBook)) {
+        let before = self.connector.book.of_registered();
+        change(&self.connector.book);
         let known = self.connector.book.all();
-        for links in [&self.quorum, &self.own.links, &self.forwarded.links, &self.markers, &self.verification]
-        {
-            links.lock().retain(|peer, _| known.contains_key(peer));
+        let stays = |peer: &BrokerId| {
+            known.get(peer).is_some_and(|now| before.get(peer).is_none_or(|old| old == now))
+        };
+        for links in [&self.own.links, &self.forwarded.links, &self.markers, &self.verification] {
+            links.lock().retain(|peer, _| stays(peer));
+        }
+        let closed: Vec<_> = self.quorum.lock().extract_if(.., |peer, _| !stays(peer)).collect();
+        for (peer, _) in closed.into_iter().filter(|(peer, _)| known.contains_key(peer)) {
+            self.connect(peer);
         }
         self.connector.retain(|address| known.values().any(|known| known == address));
     }

@@ -9,6 +9,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use ottla_core::controller::{Reply, Request};
 use ottla_core::diagnostics::quote;
 use ottla_core::quorum::QuorumStatus;
+use ottla_core::recovery::LogSummary;
 use ottla_types::{BrokerId, ErrorCode, Uuid};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -46,6 +47,22 @@ pub struct HandshakeResponse {
     pub leader: Option<BrokerId>,
     /// The responder's address book.
     pub addresses: BTreeMap<BrokerId, String>,
+    /// Absent in the responses of earlier builds.
+    #[serde(default)]
+    pub process: Option<Process>,
+}
+
+/// The process that responds to a handshake.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Process {
+    /// Distinguishes two processes with the same broker id.
+    pub id: Uuid,
+    /// The advertised address of the inter-broker listener.
+    pub address: Option<String>,
+    /// `None` until the metadata log is open.
+    pub log: Option<LogSummary>,
+    /// Larger Raft messages are to be sent in [pieces](super::pieces) of this size.
+    pub piece_bytes: usize,
 }
 
 /// An operation that only the quorum leader can perform.

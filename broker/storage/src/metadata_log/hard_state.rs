@@ -89,6 +89,11 @@ impl HardStateFile {
     }
 }
 
+/// The newest valid value in the contents of a file.
+pub(super) fn newest(file: &[u8]) -> Option<Bytes> {
+    file.chunks(SLOT_BYTES).filter_map(decode).max().map(|(_, state)| state)
+}
+
 fn encode(sequence: u64, state: &[u8]) -> Vec<u8> {
     let mut out = Vec::with_capacity(HEAD_BYTES + state.len());
     out.put_u64(sequence);

@@ -9,6 +9,8 @@
 //! - the previous hard state stays readable until its successor is durable.
 
 mod hard_state;
+mod inspect;
+mod replace;
 mod snapshot;
 
 use crate::config::LogConfig;
@@ -20,7 +22,7 @@ use bytes::{Bytes, BytesMut};
 use hard_state::HardStateFile;
 use ottla_records::{BatchError, BuilderOptions, RecordBatch, RecordBatchBuilder, TimestampType, split};
 use ottla_types::{Offset, TimestampMs, TopicPartition};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// A Raft index, term and payload.
@@ -55,6 +57,14 @@ pub enum MetadataLogError {
 }
 
 impl MetadataLogError {
+    /// Adds the path to an error about a batch that was read from it.
+    fn in_file(self, path: &Path) -> Self {
+        match self {
+            Self::Batch(error) => Self::Damaged { path: path.to_owned(), reason: error.to_string() },
+            other => other,
+        }
+    }
+
     /// True if the same call may succeed later; see [`DiskError::is_transient`].
     #[must_use]
     pub fn is_transient(&self) -> bool {
@@ -98,10 +108,11 @@ impl MetadataLog {
         now: TimestampMs,
     ) -> Result<(Self, RecoveredMetadata), MetadataLogError> {
         let disk = Arc::clone(log_dir.disk());
+        replace::complete(&*disk, log_dir.path(), now)?;
         let dir = log_dir.path().join(names::METADATA_DIR);
         let (applied, saved) =
             HardStateFile::open(Arc::clone(&disk), log_dir.path().to_owned(), names::METADATA_APPLIED)?;
-        let applied_index = saved.and_then(|bytes| bytes[..].try_into().ok()).map_or(0, u64::from_be_bytes);
+        let applied_index = decode_applied(saved);
         if !disk.exists(&dir) {
             if applied_index > 0 {
                 let reason = format!("the directory is missing, but offset {applied_index} was committed");
@@ -243,7 +254,7 @@ impl MetadataLog {
             let path = self.log.dir().to_owned();
             let bytes = slice.read().during("read", &path)?;
             for batch in split(Bytes::from(bytes)) {
-                let entry = entry_of(&batch?, &path)?;
+                let entry = entry_of(batch, &path)?;
                 next = entry.0 as Offset + 1;
                 entries.push(entry);
             }
@@ -324,7 +335,16 @@ fn encode_batch(
     Ok(builder.build())
 }
 
-fn entry_of(batch: &RecordBatch, path: &std::path::Path) -> Result<Entry, MetadataLogError> {
+fn decode_applied(saved: Option<Bytes>) -> u64 {
+    saved.and_then(|bytes| bytes[..].try_into().ok()).map_or(0, u64::from_be_bytes)
+}
+
+fn entry_of(batch: Result<RecordBatch, BatchError>, path: &Path) -> Result<Entry, MetadataLogError> {
+    let entry = batch.map_err(MetadataLogError::from).and_then(|batch| decode_entry(&batch, path));
+    entry.map_err(|error| error.in_file(path))
+}
+
+fn decode_entry(batch: &RecordBatch, path: &Path) -> Result<Entry, MetadataLogError> {
     let damaged =
         |reason: &str| MetadataLogError::Damaged { path: path.to_owned(), reason: reason.to_owned() };
     batch.verify_crc()?;

@@ -20,7 +20,7 @@ pub(super) fn file_name(index: u64, term: u64) -> String {
     format!("{index:020}-{term:010}{SUFFIX}")
 }
 
-fn parse_name(name: &str) -> Option<(u64, u64)> {
+pub(super) fn parse_name(name: &str) -> Option<(u64, u64)> {
     let (index, term) = name.strip_suffix(SUFFIX)?.split_once('-')?;
     Some((index.parse().ok()?, term.parse().ok()?))
 }
@@ -77,7 +77,11 @@ pub(super) fn load_newest(disk: &dyn Disk, dir: &Path) -> Result<Loaded, Metadat
 
 /// Reads a snapshot. It was synced before its rename, so any defect is corruption. Falling back to an older
 /// snapshot is unsafe because the entries in between may have been deleted.
-fn read(disk: &dyn Disk, path: &Path) -> Result<Bytes, MetadataLogError> {
+pub(super) fn read(disk: &dyn Disk, path: &Path) -> Result<Bytes, MetadataLogError> {
+    read_batches(disk, path).map_err(|error| error.in_file(path))
+}
+
+fn read_batches(disk: &dyn Disk, path: &Path) -> Result<Bytes, MetadataLogError> {
     let damaged = |reason: String| MetadataLogError::Damaged { path: path.to_owned(), reason };
     let mut content = BytesMut::new();
     for batch in split(Bytes::from(disk.read_all(path).during("read", path)?)) {

@@ -49,11 +49,22 @@ pub(crate) struct BrokerArgs {
     log_level: Option<String>,
 }
 
+impl BrokerArgs {
+    fn sources(self) -> Sources {
+        let mut sources = Sources::of_process(self.config.clone(), flags(self));
+        // This variable configures the client commands and is not a broker setting.
+        sources.variables.retain(|(name, _)| name != "OTTLA_BOOTSTRAP");
+        sources
+    }
+
+    /// The configuration for a command that opens no listener, and so needs none of the files of `--secure`.
+    pub(crate) fn offline_config(self) -> anyhow::Result<BrokerConfig> {
+        Ok(BrokerConfig::load(&Self { secure: false, ..self }.sources())?)
+    }
+}
+
 pub(crate) fn run(args: BrokerArgs) -> anyhow::Result<()> {
-    let is_secure = args.secure;
-    let mut sources = Sources::of_process(args.config.clone(), flags(args));
-    // This variable configures the client commands and is not a broker setting.
-    sources.variables.retain(|(name, _)| name != "OTTLA_BOOTSTRAP");
+    let (is_secure, sources) = (args.secure, args.sources());
     ottla_server::run(if is_secure { secure::configure(sources)? } else { BrokerConfig::load(&sources)? })?;
     Ok(())
 }

@@ -1,5 +1,6 @@
 //! `ottla cluster` inspects and administers brokers, the quorum and replica placement.
 
+mod backup;
 mod control;
 mod features;
 pub(crate) mod health;
@@ -78,6 +79,8 @@ enum ClusterCommand {
         #[command(flatten)]
         output: OutputArgs,
     },
+    /// Save the metadata (topics, settings, users, ACLs and quotas) for `ottla recover --from-backup`.
+    Backup(backup::BackupArgs),
     /// Show or change the levels of cluster features, such as transaction.version.
     Features(features::FeaturesArgs),
     /// Balance replicas and leaders with as few moves as possible. Only prints the plan unless --execute is
@@ -140,6 +143,7 @@ pub(crate) async fn run(args: ClusterArgs) -> anyhow::Result<()> {
         ClusterCommand::Brokers { connect, output } => {
             control::brokers(&connect.admin_with_quorum().await?, &output).await
         }
+        ClusterCommand::Backup(args) => backup::run(args).await,
         ClusterCommand::CanRestart(args) => control::can_restart(args).await,
         ClusterCommand::Permit { command } => control::permit(command).await,
         ClusterCommand::Cordon { brokers, connect } => control::cordon(&brokers, true, &connect).await,

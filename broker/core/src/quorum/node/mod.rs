@@ -2,16 +2,18 @@
 
 mod invariants;
 mod ready;
+mod restored;
 
 use super::config::{QuorumConfig, Recovered, StartError};
 use super::effect::{Effect, Leadership};
+use super::history::History;
 use super::log::Log;
 use super::{Content, message};
 use super::{MembershipChange, ProposeError, StepError};
 use crate::metadata::{Membership, NodeId};
 use bytes::Bytes;
 use ottla_types::random::mix;
-use raft::eraftpb::{ConfChangeSingle, ConfChangeType, ConfChangeV2};
+use raft::eraftpb::{ConfChangeSingle, ConfChangeType, ConfChangeV2, MessageType};
 use raft::{ProgressState, RawNode, SnapshotStatus, StateRole};
 use std::collections::BTreeMap;
 
@@ -29,6 +31,16 @@ pub struct Quorum {
     pub(super) node: NodeId,
     /// Since its start this node has led, or has had a heartbeat that agrees with its log.
     pub(super) is_log_confirmed: bool,
+    /// The ticks since the last response of each member that has responded within the election timeout.
+    pub(super) silent_ticks: BTreeMap<NodeId, usize>,
+    /// Includes the entries that the library has not handed over yet.
+    history: History,
+    /// A committed index that the log has lost. No log that ends before it gets this node's vote.
+    required_index: u64,
+    /// The term of the last hard state that was written or recovered.
+    stored_term: u64,
+    /// The pending write has failed and may take arbitrarily long.
+    is_stalled: bool,
     config: QuorumConfig,
     campaigns: u64,
     last_role: StateRole,
@@ -74,7 +86,9 @@ impl Quorum {
     /// If the state is corrupt or belongs to another node.
     pub fn start(config: QuorumConfig, recovered: Recovered) -> Result<Self, StartError> {
         let node = config.node;
-        let mut log = recovered.into_log(node)?;
+        let (mut log, mut history) = recovered.into_log(node)?;
+        history.committed = config.applied_before.min(log.last());
+        let stored_term = log.hard_state.term;
         log.snapshot_after_bytes = config.snapshot_after_bytes;
         let applied = log.snapshot_index();
         let logger = slog::Logger::root(slog::Discard, slog::o!());
@@ -83,6 +97,11 @@ impl Quorum {
         let mut quorum = Self {
             raft,
             node,
+            silent_ticks: BTreeMap::new(),
+            history,
+            required_index: 0,
+            stored_term,
+            is_stalled: false,
             config,
             campaigns: 0,
             is_log_confirmed: false,
@@ -95,8 +114,7 @@ impl Quorum {
             snapshots_sent: BTreeMap::new(),
         };
         quorum.set_election_timeout();
-        let members = quorum.membership();
-        if members.voters.len() == 1 && members.voters.contains(&node) {
+        if quorum.is_sole_voter() {
             // A sole voter need not wait for an election timeout.
             let _ = quorum.raft.campaign();
         }
@@ -118,6 +136,10 @@ impl Quorum {
     #[must_use]
     pub fn membership(&self) -> Membership {
         self.raft.store().membership()
+    }
+
+    fn is_sole_voter(&self) -> bool {
+        self.raft.store().conf_state().voters == [self.node.0]
     }
 
     /// True if this leader has proposed a configuration change and has not applied it yet.
@@ -162,6 +184,16 @@ impl Quorum {
             // A node must not campaign with a vote or entries that are not durable yet.
             return;
         }
+        let timeout = self.config.election_ticks;
+        self.silent_ticks.retain(|_, ticks| {
+            *ticks += 1;
+            *ticks <= timeout
+        });
+        if self.lacks_entries() && self.raft.raft.state == StateRole::Follower {
+            // The leader's lease expires as usual, but this node must not campaign.
+            self.raft.raft.election_elapsed += 1;
+            return;
+        }
         self.raft.tick();
         self.retry_snapshots();
         self.after_event();
@@ -184,18 +216,42 @@ impl Quorum {
         bytes: &[u8],
         is_readable: impl Fn(Content) -> bool,
     ) -> Result<(), StepError> {
-        let message = message::from_bytes(Bytes::copy_from_slice(bytes))?;
+        let (mut message, history) = message::from_bytes(Bytes::copy_from_slice(bytes))?;
         if message.to != self.node.0 {
             return Err(StepError::NotForThisNode { to: NodeId(message.to), node: self.node });
         }
+        if let Some(history) = &history {
+            self.check_history(&message, history)?;
+        }
+        self.check_sender(&message)?;
+        let (kind, from, term) = (message.get_msg_type(), NodeId(message.from), message.term);
+        if self.is_stalled && matches!(kind, MessageType::MsgAppend | MessageType::MsgSnapshot) {
+            return Err(StepError::Refused("the metadata log cannot be written".to_owned()));
+        }
+        if let Some(history) = &history {
+            self.report_lost_entries(&mut message, history);
+        }
         self.admit(&message, is_readable)?;
+        self.forget_lost_progress(&message);
+        let snapshot_index = message.get_snapshot().get_metadata().index;
         let result = self.raft.step(message).map_err(|error| StepError::Refused(error.to_string()));
+        match kind {
+            MessageType::MsgAppend => self.record_new_entries(),
+            MessageType::MsgSnapshot => self.record_snapshot(snapshot_index, &history.unwrap_or_default()),
+            MessageType::MsgAppendResponse | MessageType::MsgHeartbeatResponse
+                if result.is_ok() && term == self.raft.raft.term =>
+            {
+                _ = self.silent_ticks.insert(from, 0)
+            }
+            _ => {}
+        }
         self.after_event();
         result
     }
 
     /// Reports a failed send. The leader only probes the node until it responds.
     pub fn unreachable(&mut self, node: NodeId) {
+        self.silent_ticks.remove(&node);
         self.raft.report_unreachable(node.0);
         self.fail_snapshot(node.0);
         self.after_event();
@@ -276,7 +332,9 @@ impl Quorum {
     /// Compacts the log, with `data` as the image at `index`.
     pub fn snapshot(&mut self, index: u64, data: Bytes) {
         assert!(index <= self.applied, "a snapshot at {index}, but only {} is applied", self.applied);
-        if let Some((snapshot, compact_to)) = self.raft.mut_store().snapshot_at(index, data) {
+        if let Some((snapshot, compact_to)) =
+            self.raft.mut_store().snapshot_at(index, data, self.history.up_to(index))
+        {
             self.outbox.push(Effect::SaveSnapshot { snapshot, compact_to });
         }
         self.check();
@@ -289,6 +347,17 @@ impl Quorum {
         if role != self.last_role && campaigns(role) {
             self.campaigns += 1;
         }
+        if role != self.last_role {
+            self.silent_ticks.clear();
+        }
+        let term = self.raft.raft.term;
+        if role == StateRole::Leader && self.history.terms.last().is_none_or(|start| start.term != term) {
+            self.identify_term();
+        }
+        if self.is_stalled {
+            self.raft.raft.msgs.clear();
+        }
+        self.history.committed = self.history.committed.max(self.raft.raft.raft_log.committed);
         self.last_role = role;
         self.is_log_confirmed |= role == StateRole::Leader;
         self.set_election_timeout();

@@ -6,16 +6,23 @@ use crate::quorum::codec::{self, CodecError};
 use crate::quorum::effect::{
     Committed, Effect, Leadership, Payload, Persist, Snapshot, StoredEntry, StoredSnapshot,
 };
-use crate::quorum::message;
+use crate::quorum::{history, message};
 use raft::StateRole;
 use raft::eraftpb::{self, Entry};
 
 impl Quorum {
+    /// Reports that the pending write has failed and will be retried. Until it succeeds, the node drops new entries
+    /// and its own messages, which would otherwise accumulate. It still learns of new leaders.
+    pub fn stall(&mut self) {
+        self.is_stalled = self.persisting.is_some();
+    }
+
     /// Reports that the [`Effect::Persist`] with this number is durable.
     pub fn persisted(&mut self, number: u64) {
         let Some(done) = self.persisting.take_if(|waiting| waiting.number == number) else {
             panic!("write {number} is not pending");
         };
+        self.is_stalled = false;
         self.raft.on_persist_ready(done.ready);
         // An installed snapshot counts as applied. Otherwise the library would look for the entries that it
         // replaced when this node campaigns.
@@ -43,18 +50,26 @@ impl Quorum {
         let mut ready = self.raft.ready();
         self.report_leadership();
         // A leader may replicate entries in parallel with its own disk write (Raft thesis, section 10.2.1).
-        self.send_all(ready.take_messages());
+        // A sole voter leads before its term is durable, though, and would use that term again after a crash.
+        let mut held = ready.take_messages();
+        if std::mem::replace(&mut self.stored_term, self.raft.raft.term) == self.raft.raft.term {
+            self.send_all(std::mem::take(&mut held));
+        }
         let committed = ready.take_committed_entries();
         let commits_members = committed.iter().any(changes_members);
         self.apply(committed)?;
         // Votes and acknowledgements must not be sent before the state that they promise is durable.
-        let held = ready.take_persisted_messages();
+        held.extend(ready.take_persisted_messages());
 
         let mut persist = Persist { must_sync: ready.must_sync() || commits_members, ..Persist::default() };
         let mut deferred = Vec::new();
         if !ready.snapshot().is_empty() {
             let snapshot = self.install(ready.snapshot());
-            let bytes = codec::snapshot_to_bytes(&snapshot.membership, snapshot.data.clone());
+            let bytes = codec::snapshot_to_bytes(
+                &snapshot.membership,
+                snapshot.data.clone(),
+                self.history.up_to(snapshot.index),
+            );
             persist.snapshot = Some(StoredSnapshot { index: snapshot.index, term: snapshot.term, bytes });
             deferred.push(Effect::ApplySnapshot(snapshot));
         }
@@ -90,7 +105,8 @@ impl Quorum {
                 self.snapshots_sent.insert(message.to, 0);
             }
             let to = NodeId(message.to);
-            self.outbox.push(Effect::Send { to, bytes: message::to_bytes(message) });
+            self.outbox
+                .push(Effect::Send { to, bytes: message::to_bytes(message, Some(self.history.recent())) });
         }
     }
 
@@ -109,7 +125,7 @@ impl Quorum {
     fn commit(&mut self, entry: Entry) -> Result<Committed, CodecError> {
         let (index, term) = (entry.index, entry.term);
         let payload = match entry.get_entry_type() {
-            eraftpb::EntryType::EntryNormal if entry.data.is_empty() => Payload::Empty,
+            eraftpb::EntryType::EntryNormal if !history::has_data(&entry) => Payload::Empty,
             eraftpb::EntryType::EntryNormal => Payload::Data(entry.data),
             _ => {
                 if let Some(recovered) = self.raft.store().recovered_membership(index) {

@@ -2,14 +2,14 @@ use super::network::Network;
 use super::*;
 use proptest::prelude::*;
 
-fn three(seed: u64) -> Network {
+pub(super) fn three(seed: u64) -> Network {
     let mut network = Network::new(3, seed);
     network.ticks(2);
     network.grow();
     network
 }
 
-fn texts(network: &Network, id: i32) -> Vec<String> {
+pub(super) fn texts(network: &Network, id: i32) -> Vec<String> {
     network.peers[&node(id)].image.iter().map(|data| String::from_utf8(data.to_vec()).unwrap()).collect()
 }
 
@@ -311,12 +311,12 @@ proptest! {
         let mut network = three(1);
         network.ticks(5);
         let leader = network.leader();
-        let mut forged = crate::quorum::message::from_bytes(vec![8, kind].into()).unwrap();
+        let mut forged = crate::quorum::message::from_bytes(vec![8, kind].into()).unwrap().0;
         [forged.term, forged.log_term, forged.index, forged.commit] = numbers;
         (forged.to, forged.from) = (node(to).0, if is_member { node((to + 1) % 3).0 } else { 7 });
         let is_possible = is_member && forged.term < 20;
         let quorum = network.peers.get_mut(&node(to)).unwrap().quorum.as_mut().unwrap();
-        let result = quorum.step(&crate::quorum::message::to_bytes(forged));
+        let result = quorum.step(&crate::quorum::message::to_bytes(forged, None));
         prop_assert!(!matches!(result, Err(StepError::EntriesLost { .. })), "the node must not stop");
         if !is_possible {
             prop_assert!(result.is_err());

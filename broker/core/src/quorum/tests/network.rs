@@ -25,7 +25,9 @@ pub struct Network {
     pub loses_one_in: u64,
     /// A node is cut off as soon as it has installed a snapshot.
     pub isolates_after_snapshot: bool,
-    seed: u64,
+    /// Nodes were restored from copies of different moments.
+    pub may_fork: bool,
+    pub seed: u64,
     drawn: u64,
     /// The entries applied by any node, by index.
     pub history: BTreeMap<u64, Committed>,
@@ -62,6 +64,7 @@ impl Network {
             cut: BTreeSet::new(),
             loses_one_in: 0,
             isolates_after_snapshot: false,
+            may_fork: false,
             seed,
             drawn: 0,
             history: BTreeMap::new(),
@@ -209,7 +212,8 @@ impl Network {
             }
             if let Some(quorum) = self.peers.get_mut(&to).and_then(|peer| peer.quorum.as_mut()) {
                 // Stale messages are rejected, which is harmless.
-                let _ = quorum.step(&bytes);
+                let is_forked = matches!(quorum.step(&bytes), Err(StepError::Forked { .. }));
+                assert!(self.may_fork || !is_forked, "{to} takes the log of {from} for another history");
                 self.settle(to);
             }
         }

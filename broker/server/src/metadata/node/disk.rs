@@ -15,6 +15,7 @@ impl Running {
             Err(error) if error.is_transient() => {
                 tracing::error!(%error, "cannot write the metadata log; this broker leaves the quorum until a retry succeeds");
                 self.unwritten = Some(persist);
+                self.node.quorum.stall();
             }
             Err(error) => return Err(error.into()),
         }

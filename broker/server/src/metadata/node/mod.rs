@@ -7,6 +7,7 @@
 //! - A controller never outlives its term. Requests pending at its end fail with `NotController`.
 
 mod disk;
+mod messages;
 
 use super::QuorumLeader;
 use super::publisher::{PendingReply, Publication, Publisher};
@@ -17,9 +18,10 @@ use ottla_core::controller::{Controller, ControllerConfig, Reply, Request};
 use ottla_core::fail_point;
 use ottla_core::metadata::{self, Image, ImageDelta, NodeId};
 use ottla_core::quorum::{
-    Committed, Content, Effect, Leadership, MembershipChange, Payload, Persist, Quorum, QuorumStatus,
-    Snapshot, StepError,
+    Committed, Effect, Leadership, MembershipChange, Payload, Persist, Quorum, QuorumStatus, Snapshot,
+    StepError,
 };
+use ottla_core::recovery::{Generation, LogSummary};
 use ottla_storage::MetadataLog;
 use ottla_types::{BrokerId, ErrorCode};
 use std::collections::{BTreeSet, VecDeque};
@@ -39,6 +41,8 @@ pub enum Event {
     Message(Bytes),
     /// The connection to another broker broke.
     PeerLost(BrokerId),
+    /// Another broker has the metadata of a later recovery.
+    Superseded(Generation),
     /// Transfers the leadership, if a successor is available.
     Resign,
     Stop,
@@ -52,6 +56,8 @@ pub trait Transport: Send {
     fn connect(&mut self, voter: BrokerId);
     /// Called whenever the broker registrations or the quorum's members have changed.
     fn update_addresses(&mut self, image: &Image);
+    /// Updates the description of the log in handshakes.
+    fn describe_log(&mut self, log: LogSummary);
     /// True if the connection to `peer` has failed and is not restored yet.
     fn is_down(&self, peer: BrokerId) -> bool;
 }
@@ -73,8 +79,8 @@ pub struct Node {
 }
 
 /// The remedy for a metadata log that is damaged or incomplete.
-pub const DAMAGE_ADVICE: &str = "No data was deleted. Restore the data directory from a backup or, if other brokers \
-    have replicas of its partitions, move it away and start with an empty one (see docs/recovery.md)";
+pub const DAMAGE_ADVICE: &str = "No data was deleted. If the other brokers have a controller, run \
+    `ottla recover --rejoin`; otherwise `ottla recover` shows how to bring the cluster back (see docs/recovery.md)";
 
 /// A fatal error of the metadata node.
 #[derive(Debug, thiserror::Error)]
@@ -82,22 +88,23 @@ pub enum NodeError {
     /// The quorum's leader knows that the local log has lost entries.
     #[error("{0}. {DAMAGE_ADVICE}")]
     EntriesLost(StepError),
+    #[error(
+        "this broker's metadata log has another history than the cluster's, as after restoring volumes from \
+         different moments. No data was deleted. `ottla recover --rejoin` shows how it can join (see docs/recovery.md)"
+    )]
+    Forked,
+    #[error("the cluster was recovered on another broker; start this broker again, and it joins")]
+    Superseded,
+    #[error(transparent)]
+    Start(#[from] ottla_core::quorum::StartError),
     #[error("the metadata log cannot be written: {0}")]
     Log(#[from] ottla_storage::MetadataLogError),
     #[error("a committed metadata entry cannot be read: {0}")]
     Codec(#[from] ottla_core::quorum::CodecError),
     #[error("a committed metadata batch cannot be read: {0}")]
     Decode(#[from] metadata::DecodeError),
-    #[error("a committed metadata record cannot be replayed: {0}")]
+    #[error("a committed metadata record cannot be replayed: {0}. {DAMAGE_ADVICE}")]
     Replay(#[from] metadata::ReplayError),
-}
-
-/// Content that cannot be decoded must never reach the log, where it would stop this broker at every start.
-fn is_metadata(content: Content) -> bool {
-    match content {
-        Content::Entry(data) => metadata::decode(data).is_ok(),
-        Content::Snapshot(data) => Image::from_snapshot(data).is_ok(),
-    }
 }
 
 struct Running {
@@ -158,6 +165,8 @@ impl Running {
         let now = self.node.clock.now_ms();
         if now >= self.next_tick_ms {
             self.retry_persist()?;
+            // A sole voter keeps leading while its disk is full, and its requesters time out.
+            self.pending.retain(|pending| !pending.to.is_closed());
             self.node.quorum.tick();
             self.connect_to_voters();
             self.next_tick_ms = (self.next_tick_ms + self.node.tick_ms).max(now);
@@ -196,17 +205,8 @@ impl Running {
                 // The requester may have timed out.
                 let _ = reply.send(self.node.quorum.status());
             }
-            Event::Message(bytes) => match self.node.quorum.step_checked(&bytes, is_metadata) {
-                Err(error @ StepError::Unreadable) => {
-                    static LIMIT: crate::network::LogLimit = crate::network::LogLimit::new();
-                    if LIMIT.pass().is_some() {
-                        tracing::warn!(%error, "rejected an invalid metadata quorum message");
-                    }
-                }
-                Err(error @ StepError::EntriesLost { .. }) => return Err(NodeError::EntriesLost(error)),
-                Err(error) => tracing::debug!(%error, "ignored a metadata quorum message"),
-                Ok(()) => {}
-            },
+            Event::Message(bytes) => self.step(&bytes)?,
+            Event::Superseded(generation) => self.follow_recovery(generation)?,
             Event::PeerLost(peer) => self.peer_lost(peer),
             Event::Resign => {
                 if let Some(successor) = self.node.quorum.successor() {
@@ -223,6 +223,7 @@ impl Running {
     fn peer_lost(&mut self, peer: BrokerId) {
         let members = self.node.quorum.membership();
         for node in members.nodes().filter(|node| node.broker() == peer) {
+            self.node.quorum.unreachable(node);
             self.node.quorum.suspect(node);
         }
         self.suspect(peer);
@@ -346,6 +347,7 @@ impl Running {
             }
         }
         self.record_applied()?;
+        self.node.transport.describe_log(self.node.quorum.summary());
         self.activate_controller();
         self.publish(delta, is_decided_here);
         Ok(())

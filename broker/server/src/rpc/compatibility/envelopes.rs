@@ -20,6 +20,7 @@ pub(super) fn samples() -> Vec<Sample> {
         granted: true,
         leader: None,
         addresses: [].into(),
+        process: None,
     };
     let member = HandshakeResponse {
         node: OTHER_BROKER,
@@ -28,6 +29,7 @@ pub(super) fn samples() -> Vec<Sample> {
         granted: false,
         leader: Some(BROKER),
         addresses: [(BROKER, "one:9092".into()), (OTHER_BROKER, "[::1]:9093".into())].into(),
+        process: None,
     };
     let node = NodeId(u64::MAX - 1);
     let members = vec![Member { node, is_voter: true, matched: 8, is_recently_active: false }];

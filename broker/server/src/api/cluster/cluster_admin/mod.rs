@@ -3,6 +3,7 @@
 //! The API is served on the same listeners as Kafka's admin APIs. A status needs Describe on the cluster, and
 //! a change needs Alter. Responses name only the topics and groups that the client may describe.
 
+mod backup;
 mod status;
 
 use crate::api::Context;
@@ -32,7 +33,7 @@ pub async fn handle(context: &Context, body: &Bytes) -> Response {
     };
     // The response has no field for the throttle time, but the connection is paused like any other.
     context.throttle_time_ms();
-    let body = wire::to_bytes(&response);
+    let body = response.encode();
     ottla_protocol::encode_raw_response(context.key, context.correlation_id, &body)
         .map_or(Response::Close, Response::bytes)
 }
@@ -49,25 +50,26 @@ fn decode(version: i16, body: &Bytes) -> Result<AdminRequest, (ErrorCode, String
 }
 
 fn authorize(context: &Context, request: AdminRequest) -> Result<AdminRequest, (ErrorCode, String)> {
-    let operation = match &request {
+    let operations = match &request {
+        AdminRequest::BackUpMetadata {} => backup::PERMISSIONS,
         AdminRequest::CheckMetadata {}
         | AdminRequest::DescribeBroker {}
         | AdminRequest::DescribeCluster {}
-        | AdminRequest::AskPermit(PermitRequest { dry_run: true, .. }) => Operation::Describe,
+        | AdminRequest::AskPermit(PermitRequest { dry_run: true, .. }) => &[Operation::Describe],
         AdminRequest::AskPermit(_)
         | AdminRequest::PermitAll { .. }
         | AdminRequest::ReleasePermit { .. }
         | AdminRequest::Cordon { .. }
-        | AdminRequest::Unregister { .. } => Operation::Alter,
+        | AdminRequest::Unregister { .. } => &[Operation::Alter],
     };
-    let is_allowed = match request {
+    let is_allowed = |operation| match request {
         // The CLI sends this before every listing and continues without it, so a denial is not an incident.
         AdminRequest::CheckMetadata {} => context.has_cluster_permission(operation),
         _ => context.authorize(operation, Resource::CLUSTER).is_ok(),
     };
-    if is_allowed {
+    let Some(operation) = operations.iter().find(|operation| !is_allowed(**operation)) else {
         return Ok(request);
-    }
+    };
     let message =
         format!("{} lacks the {operation} permission on the cluster", context.connection.principal());
     Err((ErrorCode::ClusterAuthorizationFailed, message))
@@ -89,6 +91,7 @@ async fn execute(context: &Context, request: AdminRequest) -> AdminResponse {
             return AdminResponse::Metadata(context.broker.quorum_monitor.check().await);
         }
         AdminRequest::DescribeBroker {} => return AdminResponse::Broker(describe_broker(context).await),
+        AdminRequest::BackUpMetadata {} => return backup::take(context).await,
         AdminRequest::DescribeCluster {} => Request::DescribeSessions,
         AdminRequest::AskPermit(ref request) => Request::AskPermit(acquire_command(request)),
         AdminRequest::PermitAll { duration_ms, ref reason } => {

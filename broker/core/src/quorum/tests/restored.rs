@@ -1,0 +1,112 @@
+//! Nodes whose disks are restored from copies, or are full.
+
+use super::multi_node::{texts, three};
+use super::network::Network;
+use super::*;
+use raft::eraftpb::{Message, MessageType};
+
+fn quorum(network: &mut Network, id: i32) -> &mut Quorum {
+    network.peers.get_mut(&node(id)).unwrap().quorum.as_mut().unwrap()
+}
+
+fn restore(network: &mut Network, id: i32, disk: &Disk) {
+    network.peers.get_mut(&node(id)).unwrap().disk = disk.clone();
+    network.start(node(id));
+}
+
+#[test]
+fn a_follower_that_lost_acknowledged_entries_gets_them_again_from_the_same_leader() {
+    for is_emptied in [false, true] {
+        let mut network = three(1);
+        let old = if is_emptied { Disk::default() } else { network.peers[&node(2)].disk.clone() };
+        network.propose("lost").unwrap();
+        network.ticks(5);
+        let leadership = quorum(&mut network, 0).leadership();
+        restore(&mut network, 2, &old);
+        network.ticks(10);
+        assert_eq!(texts(&network, 2), ["lost"]);
+        assert_eq!(quorum(&mut network, 0).leadership(), leadership);
+        assert!(!quorum(&mut network, 2).lacks_entries());
+    }
+}
+
+#[test]
+fn a_newer_copy_neither_joins_nor_disturbs_the_older_majority() {
+    for seed in 0..30 {
+        let mut network = three(seed);
+        let old = [0, 1].map(|id| network.peers[&node(id)].disk.clone());
+        for _ in 0..seed % 3 {
+            network.start(network.leader().unwrap());
+            network.ticks(150);
+        }
+        network.propose("first history").unwrap();
+        network.ticks(5);
+        // A new term makes the node store its commit index.
+        network.start(network.leader().unwrap());
+        network.ticks(150);
+        (0..3).for_each(|id| network.crash(node(id)));
+        network.deliver();
+        network.history.clear();
+        network.leaders.clear();
+        (network.may_fork, network.seed) = (true, seed + 100);
+        (0..).zip(&old).for_each(|(id, disk)| restore(&mut network, id, disk));
+        network.ticks(150);
+        network.propose("second history").unwrap();
+        network.ticks(5);
+        let (leadership, late) =
+            (quorum(&mut network, 0).leadership(), network.peers[&node(2)].disk.0.clone());
+        network.history.clear();
+        network.start(node(2));
+        network.ticks(150);
+        assert_eq!(quorum(&mut network, 0).leadership(), leadership, "seed {seed}");
+        assert_eq!(network.peers[&node(2)].disk.0, late, "seed {seed}");
+        assert_eq!([texts(&network, 0), texts(&network, 1)], [["second history"]; 2], "seed {seed}");
+    }
+}
+
+#[test]
+fn builds_without_term_ids_read_one_as_an_empty_batch() {
+    assert_eq!(crate::metadata::decode(history::encode_term_id(u64::MAX)), Ok(Vec::new()));
+}
+
+#[test]
+fn a_node_that_waits_for_space_queues_nothing() {
+    let mut network = three(1);
+    let follower = quorum(&mut network, 1);
+    let term = follower.leadership().term + 1;
+    let heartbeat = Message {
+        msg_type: MessageType::MsgHeartbeat,
+        from: node(2).0,
+        to: node(1).0,
+        term,
+        ..Message::default()
+    };
+    let heartbeat = message::to_bytes(heartbeat, None);
+    follower.step(&heartbeat).unwrap();
+    let Some(Effect::Persist(write)) = follower.drain().unwrap().pop() else { panic!("the term is stored") };
+    follower.stall();
+    for _ in 0..1_000 {
+        follower.step(&heartbeat).unwrap();
+    }
+    follower.persisted(write.number);
+    follower.step(&heartbeat).unwrap();
+    assert_eq!(follower.drain().unwrap().len(), 2, "only the first and the last heartbeat are answered");
+}
+
+#[test]
+fn a_member_is_active_for_one_election_timeout_after_each_response() {
+    for phase in 0..30 {
+        let mut network = three(1);
+        network.ticks(phase);
+        network.crash(node(2));
+        let is_active = |network: &mut Network, id| {
+            quorum(network, 0).status().members.iter().any(|it| it.node == node(id) && it.is_recently_active)
+        };
+        network.ticks(25);
+        assert!(is_active(&mut network, 2), "phase {phase}");
+        network.ticks(10);
+        assert_eq!(quorum(&mut network, 0).successor(), Some(node(1)));
+        quorum(&mut network, 0).unreachable(node(1));
+        assert!(!is_active(&mut network, 1) && !is_active(&mut network, 2), "phase {phase}");
+    }
+}

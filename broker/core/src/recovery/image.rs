@@ -1,0 +1,110 @@
+//! Reads the metadata from a log or a backup, and derives the first image of the next generation.
+
+use super::{Generation, producer_id_after};
+use crate::metadata::record::{Kind, Partition, ProducerIds, RemoveTopic, topic_id_bytes};
+use crate::metadata::{self, DecodeError, Image, ImageDelta, ReplayError};
+use crate::quorum::Recovered;
+use bytes::Bytes;
+use ottla_records::crc32c_parts;
+use ottla_types::{BrokerId, TimestampMs, TopicId};
+use std::collections::BTreeSet;
+
+/// A backup is this line, a CRC-32C of the rest, and a snapshot of the image.
+const BACKUP_HEADER: &[u8] = b"ottla metadata backup 1\n";
+
+/// A file that cannot be restored.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum BackupError {
+    #[error("the file was not written by `ottla cluster backup`")]
+    Format,
+    #[error("the backup is truncated or damaged: its checksum does not match")]
+    Checksum,
+    #[error(transparent)]
+    Decode(#[from] DecodeError),
+}
+
+#[must_use]
+pub fn encode_backup(image: &Image) -> Vec<u8> {
+    let snapshot = image.to_snapshot();
+    [BACKUP_HEADER, &crc32c_parts(&[&snapshot]).to_be_bytes(), &snapshot].concat()
+}
+
+pub fn decode_backup(file: &Bytes) -> Result<Image, BackupError> {
+    let body = file.strip_prefix(BACKUP_HEADER).ok_or(BackupError::Format)?;
+    match body.split_first_chunk() {
+        Some((crc, snapshot)) if !snapshot.is_empty() && *crc == crc32c_parts(&[snapshot]).to_be_bytes() => {
+            Ok(Image::from_snapshot(file.slice_ref(snapshot))?)
+        }
+        _ => Err(BackupError::Checksum),
+    }
+}
+
+/// The metadata at the end of a log.
+#[derive(Debug, Default)]
+pub struct Replayed {
+    pub image: Image,
+    /// The term of the last entry in the image.
+    pub term: u64,
+    /// The reason why replay stopped early.
+    pub damage: Option<String>,
+}
+
+/// Replays a log up to its first invalid entry. Entries that are not known to be committed are included, because
+/// other voters may have committed them.
+#[must_use]
+pub fn replay(log: &Recovered) -> Replayed {
+    let mut replayed = Replayed::default();
+    replayed.damage = replay_into(&mut replayed, log).err().map(|error| error.to_string());
+    replayed
+}
+
+fn replay_into(replayed: &mut Replayed, log: &Recovered) -> Result<(), Box<dyn std::error::Error>> {
+    let Some(((index, _, data), snapshot)) = log.image()?.zip(log.snapshot.as_ref()) else { return Ok(()) };
+    (replayed.image, replayed.term) = (Image::from_snapshot(data)?, snapshot.term);
+    replayed.image.set_offset(index);
+    for entry in log.entries.iter().filter(|entry| entry.index > index) {
+        let records = entry.data()?.map(metadata::decode).transpose()?.unwrap_or_default();
+        let mut next = replayed.image.clone();
+        next.apply(&records, entry.index, &mut ImageDelta::default())?;
+        (replayed.image, replayed.term) = (next, entry.term);
+    }
+    Ok(())
+}
+
+/// Returns `source` without brokers, permits and leaders, and with the counters of `generation`. The `replaced`
+/// topics are left out but do not count as deleted, so their logs are kept as stray logs.
+pub fn next_image(
+    source: &Image,
+    replaced: &BTreeSet<TopicId>,
+    generation: Generation,
+    now: TimestampMs,
+) -> Result<Image, ReplayError> {
+    let mut kept = source.clone();
+    for id in replaced {
+        kept.replay(&RemoveTopic { topic_id: topic_id_bytes(*id) }.into())?;
+    }
+    let mut image = source.deletions_only();
+    for mut record in kept.to_records() {
+        match &mut record.kind {
+            Some(Kind::RegisterBroker(_) | Kind::VotePreference(_) | Kind::GrantPermit(_)) => continue,
+            Some(Kind::Partitions(topic)) => topic.partitions.iter_mut().for_each(|it| reset(it, generation)),
+            _ => {}
+        }
+        image.replay(&record)?;
+    }
+    let next_producer_id = producer_id_after(source.next_producer_id(), now).0;
+    image.replay(&ProducerIds { broker_id: -1, broker_epoch: -1, next_producer_id }.into())?;
+    image.set_offset(generation.first_offset());
+    Ok(image)
+}
+
+fn reset(partition: &mut Partition, generation: Generation) {
+    let first_epoch = generation.first_leader_epoch().0;
+    partition.leader = BrokerId::NONE.0;
+    partition.leader_epoch = first_epoch.max(partition.leader_epoch.saturating_add(1));
+    partition.partition_epoch = first_epoch.max(partition.partition_epoch.saturating_add(1));
+    partition.recovering = false;
+    for members in [&mut partition.isr, &mut partition.elr, &mut partition.last_known_elr] {
+        members.clear();
+    }
+}

@@ -1,0 +1,36 @@
+//! Returns a backup of the metadata.
+
+use super::failed;
+use crate::api::Context;
+use crate::process::blocking;
+use ottla_core::controller::Request;
+use ottla_protocol::cluster_admin::AdminResponse;
+use ottla_types::ErrorCode;
+use ottla_types::acl::Operation;
+
+/// A backup holds every credential and sensitive setting, which otherwise only brokers receive.
+pub const PERMISSIONS: &[Operation] =
+    &[Operation::Alter, Operation::DescribeConfigs, Operation::ClusterAction];
+
+/// The backup includes every change that was acknowledged before the request.
+pub async fn take(context: &Context) -> AdminResponse {
+    let metadata = &context.broker.metadata;
+    // Without an authorizer, only the listener separates brokers from clients.
+    if !context.broker.authorization.is_enabled()
+        && *context.listener != *context.broker.config.inter_broker_listener
+    {
+        let message = "without an authorizer, only the inter-broker listener serves backups";
+        return failed(ErrorCode::ClusterAuthorizationFailed, message.to_owned());
+    }
+    let committed = metadata.quorum_status().await.map_or(u64::MAX, |status| status.committed);
+    // The controller answers after committing one more entry, which this broker must have applied.
+    if metadata.submit(Request::DescribeSessions).await.is_err() || metadata.image().offset() <= committed {
+        return failed(
+            ErrorCode::NotController,
+            "no active controller has confirmed the metadata".to_owned(),
+        );
+    }
+    let image = metadata.image();
+    tracing::info!(principal = %context.connection.principal(), offset = image.offset(), "sending a metadata backup");
+    blocking::run_if(true, || AdminResponse::Backup(ottla_core::recovery::encode_backup(&image).into()))
+}
