@@ -59,6 +59,14 @@ pub fn append_empty(header: &BatchHeader, out: &mut Vec<u8>) -> BatchHeader {
     finish(new, out, start)
 }
 
+/// Appends to `out` an empty data batch without a producer, which keeps only the offsets and the leader epoch of
+/// `header`. Unlike a control batch without a record, every client can read it.
+pub fn append_placeholder(header: &BatchHeader, out: &mut Vec<u8>) -> BatchHeader {
+    let plain =
+        BatchHeader { attributes: 0, producer_id: -1, producer_epoch: -1, base_sequence: -1, ..*header };
+    append_empty(&plain, out)
+}
+
 fn write_records(old: &BatchHeader, new: &BatchHeader, kept: &[RecordRef<'_>], out: &mut Vec<u8>) {
     for record in kept {
         if old.base_timestamp == new.base_timestamp {

@@ -51,6 +51,15 @@ pub(crate) fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }
 
+/// True if the device, or a checksum of the file system, has failed the operation.
+pub(crate) fn is_media_error(error: &io::Error) -> bool {
+    use libc::{EBADMSG, EILSEQ, EIO, ENODATA, ENXIO, EREMOTEIO, ESTALE, EUCLEAN};
+    matches!(
+        error.raw_os_error(),
+        Some(EIO | EBADMSG | EUCLEAN | EILSEQ | ENODATA | ENXIO | EREMOTEIO | ESTALE)
+    )
+}
+
 /// Attaches the operation and path to an I/O error.
 pub(crate) trait IoContext<T> {
     fn during(self, action: &'static str, path: &Path) -> Result<T, DiskError>;
@@ -73,6 +82,11 @@ pub enum OpenError {
     /// The log ends before an offset that it is known to have reached.
     #[error("{}: records are missing: the log ends at offset {found} but had reached offset {expected}", path.display())]
     Truncated { path: PathBuf, found: Offset, expected: Offset },
+    /// A segment was removed, or a closed one was shortened.
+    #[error("{}: records are missing: offsets {start}..{end} are in no segment", path.display())]
+    Missing { path: PathBuf, start: Offset, end: Offset },
+    #[error("{}: records are missing: the last segment does not exist", path.display())]
+    MissingLastSegment { path: PathBuf },
     #[error("log directory {} is offline: {reason}", dir.display())]
     Offline { dir: PathBuf, reason: String },
 }
@@ -201,7 +215,7 @@ pub enum CleanError {
     #[error("the log was changed while it was cleaned")]
     Changed,
     #[error(
-        "not enough disk space to compact a segment: {needed_bytes} bytes are needed and {free_bytes} are free"
+        "not enough disk space to compact a segment: at least {needed_bytes} bytes are needed and {free_bytes} are free"
     )]
     InsufficientSpace { needed_bytes: u64, free_bytes: u64 },
     #[error("{}: corrupt at byte {position}: {reason}", path.display())]

@@ -18,6 +18,7 @@ mod log_dir;
 mod metadata_log;
 pub mod names;
 pub mod producer_state;
+pub mod salvage;
 mod segment;
 pub mod sim_disk;
 
@@ -26,13 +27,15 @@ pub use config::LogConfig;
 pub use dirs::{
     CopyProgress, CreateError, DirsError, DirsOptions, FailedLog, FutureLogDescription, HostedLog,
     LoadReport, LogDirDescription, LogDirs, LogHandle, MetaProperties, MoveError, PreviousRun,
+    find_metadata_dir,
 };
-pub use disk::{DirEntry, Disk, DiskFile, DiskLock, EmptyFile, FsDisk, read_full_at, write_all_at};
+pub use disk::{DirEntry, Disk, DiskFile, DiskLock, FsDisk, read_full_at, write_all_at};
 pub use epoch_cache::LeaderEpochCache;
 pub use error::{AppendError, DiskError, LogError, OpenError, ReadError};
 pub use log::{
     AbortedTransaction, AppendInfo, AppendOrigin, FlushPlan, Log, LogSlice, Recovery, RecoveryReport,
-    SetAsidePlan, TimestampOffset, sync_through, sync_together,
+    SetAsidePlan, Suspicion, TimestampOffset, Verified, VerifyPlan, sync_log_start, sync_through,
+    sync_together, verify_range,
 };
 pub use log_dir::LogDir;
 pub use metadata_log::{Entry as MetadataEntry, MetadataLog, MetadataLogError, RecoveredMetadata};

@@ -29,6 +29,12 @@ pub const DELETE_DIR: &str = "-delete";
 pub const FUTURE_DIR: &str = "-future";
 /// Marks a partition directory that was set aside for an administrator.
 pub const STRAY_DIR: &str = "-stray";
+/// Marks a directory with the part of a damaged log that followed its intact prefix.
+pub const CUT_DIR: &str = "-cut";
+/// The prefix of the empty file whose name records the segments that a log must have.
+pub(crate) const BOUNDS: &str = ".ottla_bounds.";
+/// The prefix of an empty file that is named after the base offset of a damaged segment.
+pub(crate) const DAMAGED: &str = ".ottla_damaged.";
 pub const LEADER_EPOCH_CHECKPOINT: &str = "leader-epoch-checkpoint";
 /// Contains the id of the partition's topic.
 pub const PARTITION_METADATA: &str = "partition.metadata";
@@ -38,6 +44,8 @@ pub const RECOVERY_POINT_CHECKPOINT: &str = "recovery-point-offset-checkpoint";
 pub const LOG_START_CHECKPOINT: &str = "log-start-offset-checkpoint";
 pub const CLEANER_CHECKPOINT: &str = "cleaner-offset-checkpoint";
 pub const HIGH_WATERMARK_CHECKPOINT: &str = "replication-offset-checkpoint";
+pub(crate) const OFFSET_CHECKPOINTS: [&str; 4] =
+    [RECOVERY_POINT_CHECKPOINT, LOG_START_CHECKPOINT, CLEANER_CHECKPOINT, HIGH_WATERMARK_CHECKPOINT];
 pub const META_PROPERTIES: &str = "meta.properties";
 /// Locked while a broker uses the log directory.
 pub const LOCK: &str = ".lock";
@@ -53,6 +61,8 @@ pub const REGISTRATION: &str = ".ottla_registration";
 pub const SYNCED: &str = ".ottla_synced";
 /// Preallocated space that is released when the volume fills up.
 pub const RESERVE: &str = ".ottla_reserve";
+/// Preallocated space that only the metadata log releases.
+pub const METADATA_RESERVE: &str = ".ottla_reserve_metadata";
 /// Flushed records whose segments have not been synced yet. A clean shutdown removes it.
 pub const FLUSH_JOURNAL: &str = ".ottla_flush_journal";
 /// Lists the replicas created on this broker.
@@ -60,6 +70,7 @@ pub const REPLICA_JOURNAL: &str = ".ottla_replicas";
 /// The last metadata offset that the broker applied. It is kept outside of [`METADATA_DIR`] to outlive its
 /// loss.
 pub const METADATA_APPLIED: &str = ".ottla_metadata_offset";
+pub(crate) const METADATA_TOPIC: &str = "__cluster_metadata";
 pub const METADATA_DIR: &str = "__cluster_metadata-0";
 
 #[must_use]
@@ -81,10 +92,26 @@ pub fn segment_offset(name: &str, suffix: &str) -> Option<Offset> {
 #[must_use]
 pub fn parse_partition_dir(name: &str) -> Option<TopicPartition> {
     let (topic, partition) = name.rsplit_once('-')?;
-    if topic.is_empty() || partition.is_empty() || !partition.bytes().all(|byte| byte.is_ascii_digit()) {
-        return None;
-    }
-    Some(TopicPartition::new(topic, partition.parse().ok()?))
+    let index = partition.parse().ok().filter(|index: &i32| index.to_string() == partition)?;
+    let is_legal = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
+    (!topic.is_empty() && topic.bytes().all(is_legal)).then(|| TopicPartition::new(topic, index))
+}
+
+/// Parses a directory name of the form `topic-0.<32 hexadecimal digits><suffix>`.
+#[must_use]
+pub fn parse_marked_dir(name: &str, suffix: &str) -> Option<TopicPartition> {
+    let (partition, id) = name.strip_suffix(suffix)?.rsplit_once('.')?;
+    parse_partition_dir(partition)
+        .filter(|_| id.len() == 32 && id.bytes().all(|byte| byte.is_ascii_hexdigit()))
+}
+
+/// True if a log can have written a file of this name into its directory.
+pub(crate) fn is_log_file(name: &str) -> bool {
+    let stem =
+        [DELETED, TEMPORARY, CLEANED, SWAP].iter().find_map(|it| name.strip_suffix(it)).unwrap_or(name);
+    stem.starts_with(".ottla_")
+        || [LEADER_EPOCH_CHECKPOINT, PARTITION_METADATA].contains(&stem)
+        || SEGMENT_SUFFIXES.iter().chain(&[SNAPSHOT]).any(|suffix| segment_offset(stem, suffix).is_some())
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use super::reader::BatchReader;
 use super::retain::RetainPolicy;
 use super::transactions::Transactions;
 use crate::error::{DiskError, IoContext};
-use crate::log::{CleanPlan, Log, SourceSegment, sync_through};
+use crate::log::{CleanPlan, Log, SourceSegment, sync_through, verify_range};
 use crate::segment::{Segment, SegmentDir};
 use ottla_records::{BatchError, BatchHeader, RecordRefs};
 use ottla_types::{Offset, TimestampMs, fail_point};
@@ -70,6 +70,12 @@ pub fn clean(
     let pass = Pass { log, plan: &plan, options, throttle };
     pass.run().map(Some).map_err(|error| {
         plan.discard_outputs();
+        // Records that cannot be decoded under a valid checksum are the same on every replica, and not damage.
+        if let CleanError::Corrupt { path, .. } | CleanError::Disk(DiskError { path, .. }) = &error
+            && let Some(source) = plan.sources.iter().find(|source| source.path == *path)
+        {
+            verify_range(log, source.base_offset..source.end_offset, options.now);
+        }
         log.lock().classify_clean_error(&plan, error)
     })
 }
@@ -111,7 +117,6 @@ impl Pass<'_> {
         let config = &self.plan.config;
         for range in group(&sizes, config.segment_bytes, u64::from(config.segment_index_bytes)) {
             let group = &sources[range];
-            self.check_space(group)?;
             let cleaned = self.rewrite(group, &mut filter, &mut report)?;
             let removed_marker = filter.last_removed_marker.take();
             self.log.lock().replace_segments(self.plan, group, cleaned, removed_marker, self.options.now)?;
@@ -196,29 +201,40 @@ impl Pass<'_> {
                 }
                 position = reader.at();
                 if output.buffer.len() >= self.options.buffer_bytes {
+                    self.check_space(&output)?;
                     self.pace(output.flush()?)?;
                 }
             }
         }
+        self.check_space(&output)?;
         report.written_bytes += output.size_bytes();
         output.finish(&std::mem::take(&mut filter.aborted))
     }
 
-    /// Refuses to start a copy that could fill the volume and block producers.
-    fn check_space(&self, group: &[SourceSegment]) -> Result<(), CleanError> {
-        let needed_bytes = group.iter().map(|source| source.size_bytes).sum::<u64>() + 2 * RESERVE_BYTES;
-        let (free_bytes, _) =
-            self.plan.disk.space_bytes(&self.plan.dir).during("check the free space of", &self.plan.dir)?;
-        if free_bytes < needed_bytes {
-            Err(CleanError::InsufficientSpace { needed_bytes, free_bytes })
-        } else {
-            Ok(())
+    /// Refuses a write that would leave producers without space. The margin grows with the output, so that a
+    /// small one can free a volume that is almost full.
+    fn check_space(&self, output: &Output<'_>) -> Result<(), CleanError> {
+        let CleanPlan { disk, dir, .. } = self.plan;
+        let written_bytes = output.size_bytes() - output.buffer.len() as u64;
+        let needed_bytes = output.size_bytes() + (output.size_bytes() / 8).min(MAX_MARGIN_BYTES);
+        let free =
+            || disk.space_bytes(dir).during("check the free space of", dir).map(|it| it.0 + written_bytes);
+        if free()? >= needed_bytes {
+            return Ok(());
+        }
+        // The segments that were already replaced need not wait for `file.delete.delay.ms`.
+        let deleted = self.log.lock().take_deleted_files(TimestampMs::MAX);
+        deleted.remove(&**disk);
+        match free()? {
+            free_bytes if free_bytes < needed_bytes => {
+                Err(CleanError::InsufficientSpace { needed_bytes, free_bytes })
+            }
+            _ => Ok(()),
         }
     }
 }
 
-/// Twice this much space must remain free after the copy.
-const RESERVE_BYTES: u64 = 8 << 20;
+const MAX_MARGIN_BYTES: u64 = 16 << 20;
 
 /// Adds a batch's keys to the map. Returns false if the map is full.
 fn map_keys(

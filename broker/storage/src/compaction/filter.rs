@@ -80,7 +80,9 @@ impl Filter<'_> {
             // offset to truncate a replica that has other records there.
             let marks_divergence = begins_epoch && header.last_offset() >= self.policy.replicated_offset;
             let retain = retain_empty || marks_divergence || self.policy.is_last_of_producer(header);
-            return Ok(retain.then(|| rewrite::append_empty(header, out)));
+            let append =
+                if header.is_control() { rewrite::append_placeholder } else { rewrite::append_empty };
+            return Ok(retain.then(|| append(header, out)));
         }
         let horizon = (has_tombstone && header.delete_horizon_ms().is_none()).then_some(self.horizon);
         if horizon.is_none() && kept.len() as i64 == i64::from(header.record_count) {

@@ -43,14 +43,10 @@ impl RetainPolicy<'_> {
 
     /// True if the producer's state is rebuilt from this batch, which is then retained even if empty.
     pub(crate) fn is_last_of_producer(&self, header: &BatchHeader) -> bool {
-        if !header.has_producer() {
-            return false;
-        }
-        let Some(last) = self.producers.get(&ProducerId(header.producer_id)) else { return false };
-        match last.last_offset {
-            Some(last_offset) => header.last_offset() == last_offset,
-            None => header.is_control() && header.producer_epoch == last.epoch.0,
-        }
+        let last = self.producers.get(&ProducerId(header.producer_id));
+        last.is_some_and(|last| {
+            last.last_offset == Some(header.last_offset()) && last.epoch.0 >= header.producer_epoch
+        })
     }
 }
 
@@ -145,7 +141,7 @@ mod tests {
         };
         assert!(is_last(Some(12), 2, &batch(10, false)));
         assert!(!is_last(Some(13), 2, &batch(10, false)));
-        assert!(is_last(None, 2, &batch(10, true)), "a marker with the newest epoch");
+        assert!(!is_last(None, 2, &batch(10, true)), "no state is rebuilt from an emptied marker");
         assert!(!is_last(None, 3, &batch(10, true)));
         assert!(!is_last(None, 2, &batch(10, false)));
     }

@@ -6,7 +6,6 @@
 
 use super::lifecycle::unique_dir_name;
 use super::{HostedLog, LogDirs, LogHandle};
-use crate::disk::read_full_at;
 use crate::error::{AppendError, DiskError, IoContext, LogError, ReadError};
 use crate::log::{Log, sync_through};
 use crate::log_dir::LogDir;
@@ -88,7 +87,7 @@ impl LogDirs {
         to: &Path,
         now: TimestampMs,
     ) -> Result<bool, MoveError> {
-        let index = self.dirs.iter().position(|dir| dir.log_dir.path() == to);
+        let index = self.dirs.iter().position(|dir| dir.takes_partitions && dir.log_dir.path() == to);
         let index = index.ok_or_else(|| MoveError::NoDirectory { dir: to.to_owned() })?;
         if self.dirs[index].log_dir.offline_reason().is_some() {
             return Err(MoveError::Offline { dir: to.to_owned() });
@@ -191,10 +190,14 @@ impl LogDirs {
             }
             log.read(copy.log_end_offset(), max_bytes, true, end)?
         };
-        let mut bytes = vec![0; usize::try_from(slice.bytes).unwrap_or(0)];
-        let read = read_full_at(&*slice.file, &mut bytes, slice.position).during("read", copy.dir())?;
-        bytes.truncate(read);
-        copy.append_as_follower(bytes.into(), now)?;
+        let bytes = match slice.read() {
+            // The next step finds the log truncated, or offline if the file was cut.
+            Err(error) if error.kind() == std::io::ErrorKind::UnexpectedEof => {
+                return Ok(CopyProgress::Bytes(0));
+            }
+            read => read.during("read", copy.dir())?,
+        };
+        copy.append_as_follower(bytes.into(), now).inspect_err(|_| slice.suspect(None))?;
         // Maintenance skips future logs, and the end of the move invalidates the paths of their old snapshots.
         let deleted = copy.take_deleted_files(now);
         drop(copy);
@@ -291,12 +294,6 @@ impl LogDirs {
     }
 }
 
-/// Parses a directory name of the form `topic-0.<unique>-future`.
-pub(super) fn partition_of(name: &str) -> Option<TopicPartition> {
-    let (partition, _) = name.strip_suffix(names::FUTURE_DIR)?.rsplit_once('.')?;
-    names::parse_partition_dir(partition)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -341,7 +338,10 @@ mod tests {
         disk.exhaust_descriptors(false);
 
         let directories = || disk.list(Path::new("/b")).unwrap().into_iter().filter(|entry| entry.is_dir);
-        assert_eq!(directories().find_map(|entry| partition_of(&entry.name)), None);
+        assert_eq!(
+            directories().find_map(|entry| names::parse_marked_dir(&entry.name, names::FUTURE_DIR)),
+            None
+        );
         dirs.maintain(0);
         assert_eq!(directories().count(), 0);
     }

@@ -58,14 +58,11 @@ impl LogDirs {
         offset_of: impl Fn(&Log) -> Offset,
         recorded: impl Fn(&LogDir, &TopicPartition) -> Option<Offset>,
     ) -> BTreeMap<TopicPartition, Offset> {
-        let mut offsets: BTreeMap<TopicPartition, Offset> = {
-            let failed = self.failed.read();
-            let failed = failed.iter().filter(|(_, failed)| failed.dir == dir);
-            let kept = failed.filter_map(|(partition, _)| {
-                Some((partition.clone(), recorded(&self.dirs[dir].log_dir, partition)?))
-            });
-            kept.collect()
-        };
+        let mut kept = self.duplicates_in(dir);
+        kept.extend(self.failed.read().iter().filter(|(_, it)| it.dir == dir).map(|(name, _)| name.clone()));
+        let entry =
+            |partition| recorded(&self.dirs[dir].log_dir, &partition).map(|offset| (partition, offset));
+        let mut offsets: BTreeMap<TopicPartition, Offset> = kept.into_iter().filter_map(entry).collect();
         let logs = self.logs().into_iter().filter(|(_, hosted)| hosted.dir == dir);
         let current = logs.map(|(partition, hosted)| (partition, offset_of(&hosted.log.lock())));
         offsets.extend(current);
@@ -77,6 +74,7 @@ impl LogDirs {
     /// Call this every few seconds.
     pub fn maintain(&self, now: TimestampMs) {
         self.remove_deleted(now);
+        self.journal.lock().catch_up(&*self.disk);
         let logs: Vec<HostedLog> = self.hosted.read().values().cloned().collect();
         for (index, dir) in self.dirs.iter().enumerate() {
             let lacks_descriptors = dir.log_dir.take_lack_of_descriptors();

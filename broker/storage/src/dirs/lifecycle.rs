@@ -1,5 +1,6 @@
 //! Creation and deletion of partition logs.
 
+use super::ownership::{is_foreign, remove_log_dir};
 use super::{Dir, HostedLog, LogDirs, LogHandle};
 use crate::checkpoint::{Durability, format_partition_metadata, replace_file};
 use crate::config::LogConfig;
@@ -8,7 +9,7 @@ use crate::log::Log;
 use crate::names;
 use ottla_types::{DirectoryId, ErrorCode, Offset, TimestampMs, TopicId, TopicPartition, random_uuid};
 use parking_lot::Mutex;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// The file name limit on Linux (`NAME_MAX`).
@@ -26,6 +27,8 @@ pub enum CreateError {
     /// The log once existed here. Recreating it empty would hide the data loss.
     #[error("{partition} was here, and its log is missing")]
     Lost { partition: TopicPartition },
+    #[error("{} is not a log and has the name of a partition; move it out of the log directory", path.display())]
+    Occupied { path: PathBuf },
     /// The requested log directory is unknown or offline, or all of them are offline.
     #[error("no online log directory for {partition}")]
     NoDirectory { partition: TopicPartition },
@@ -39,7 +42,9 @@ impl CreateError {
         match self {
             Self::TopicIdMismatch { .. } => ErrorCode::InconsistentTopicId,
             Self::NoDirectory { .. } => ErrorCode::LogDirNotFound,
-            Self::Offline { .. } | Self::Lost { .. } | Self::Disk(_) => ErrorCode::KafkaStorageError,
+            Self::Offline { .. } | Self::Lost { .. } | Self::Occupied { .. } | Self::Disk(_) => {
+                ErrorCode::KafkaStorageError
+            }
         }
     }
 }
@@ -78,10 +83,15 @@ impl LogDirs {
         }
         let usable = |index: &usize| {
             let dir = &self.dirs[*index];
-            dir.log_dir.offline_reason().is_none() && directory.is_none_or(|wanted| wanted == dir.id)
+            dir.log_dir.offline_reason().is_none()
+                && directory.map_or(dir.takes_partitions, |wanted| wanted == dir.id)
         };
         let chosen = (0..self.dirs.len()).filter(usable).min_by_key(|&index| counts[index]);
         let dir = chosen.ok_or_else(|| CreateError::NoDirectory { partition: partition.clone() })?;
+        let path = self.dirs[dir].log_dir.path().join(partition.to_string());
+        if is_foreign(&*self.disk, &path) {
+            return Err(CreateError::Occupied { path });
+        }
         let log = self.create_in(dir, partition, topic_id, config, now)?;
         let log = Arc::new(Mutex::new(log));
         let entry = HostedLog { log: Arc::clone(&log), topic_id: Some(topic_id), dir };
@@ -109,7 +119,7 @@ impl LogDirs {
     pub(super) fn set_stray_aside(&self, dir: usize, partition: &TopicPartition) -> Result<(), DiskError> {
         let root = self.dirs[dir].log_dir.path();
         let path = root.join(partition.to_string());
-        if !self.disk.exists(&path) {
+        if !self.disk.exists(&path) && !self.disk.is_link(&path) {
             return Ok(());
         }
         // Replay would not find the log under its new name. A failure here must not keep a damaged log in use.
@@ -144,8 +154,8 @@ impl LogDirs {
         })
     }
 
-    /// Deletes a log; its files are removed after `file.delete.delay.ms`. Returns false if there is no such
-    /// log.
+    /// Deletes a log; its files are removed after `file.delete.delay.ms`, or sooner on a full volume. Needs no
+    /// free space. Returns false if there is no such log.
     pub fn delete(&self, partition: &TopicPartition, now: TimestampMs) -> Result<bool, DiskError> {
         self.cancel_move(partition);
         let mut hosted = self.hosted.write();
@@ -159,9 +169,20 @@ impl LogDirs {
         let dir = &self.dirs[dir];
         let from = dir.log_dir.path().join(partition.to_string());
         let to = dir.log_dir.path().join(unique_dir_name(partition, names::DELETE_DIR));
-        let forgotten = dir.log_dir.lower_cleaned_to(partition, 0);
-        let renamed = forgotten.and_then(|()| self.disk.rename(&from, &to).during("rename", &from));
-        renamed.inspect_err(|error| dir.log_dir.handle_error(error))?;
+        let report = |error: &DiskError| dir.log_dir.handle_error(error);
+        match dir.log_dir.lower_cleaned_to(partition, 0).inspect_err(report) {
+            Err(error) if !error.is_full() => return Err(error),
+            // An entry that remains is cleared before the name is used again.
+            _ => {}
+        }
+        match self.disk.rename(&from, &to).during("rename", &from) {
+            Ok(()) => self.removals.lock().push((to, now + delay_ms)),
+            Err(error) if error.is_full() => {
+                remove_log_dir(&*self.disk, &from).during("remove", &from).inspect_err(report)?;
+            }
+            Err(error) if dir.log_dir.is_confined_to(&from, &error) && !self.disk.exists(&from) => {}
+            Err(error) => return Err(error).inspect_err(report),
+        }
         if let Some(removed) = hosted.remove(partition) {
             removed.log.lock().detach("the partition was deleted");
         }
@@ -169,7 +190,6 @@ impl LogDirs {
         if let Some(topic_id) = topic_id {
             self.journal.lock().remove(&*self.disk, (topic_id, partition.partition))?;
         }
-        self.removals.lock().push((to, now + delay_ms));
         Ok(true)
     }
 
@@ -189,16 +209,15 @@ impl LogDirs {
         self.journal.lock().remove(&*self.disk, (topic_id, partition.partition))
     }
 
-    /// Removes the directories of deleted partitions whose delay has passed.
+    /// Removes the directories of deleted partitions whose delay has passed or whose volume is full.
     pub(super) fn remove_deleted(&self, now: TimestampMs) {
-        let due: Vec<PathBuf> = {
-            let mut removals = self.removals.lock();
-            let due = removals.iter().filter(|(_, due)| *due <= now).map(|(path, _)| path.clone()).collect();
-            removals.retain(|(_, due)| *due > now);
-            due
+        let is_full = |path: &Path| {
+            self.dirs.iter().any(|dir| dir.log_dir.is_full() && path.starts_with(dir.log_dir.path()))
         };
-        for path in due {
-            if let Err(error) = self.disk.remove_dir_all(&path) {
+        let due: Vec<_> =
+            self.removals.lock().extract_if(.., |(path, due)| *due <= now || is_full(path)).collect();
+        for (path, _) in due {
+            if let Err(error) = remove_log_dir(&*self.disk, &path) {
                 tracing::warn!(path = %path.display(), %error, "cannot remove a deleted partition");
             }
         }

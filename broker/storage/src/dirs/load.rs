@@ -1,6 +1,7 @@
 //! Loads all logs in parallel at startup.
 
-use super::future::partition_of;
+use super::duplicates::Loaded;
+use super::ownership::any_log_in;
 use super::replica_journal::ReplicaKey;
 use super::{Dir, HostedLog, LogDirs};
 use crate::config::LogConfig;
@@ -52,15 +53,22 @@ impl LogDirs {
         now: TimestampMs,
         config_of: &(dyn Fn(&TopicPartition, Option<TopicId>) -> Arc<LogConfig> + Sync),
     ) -> LoadReport {
-        let candidates = self.candidates(now);
         self.load_journal();
+        let candidates = self.candidates(now);
         let report = Mutex::new(LoadReport::default());
+        let loaded = Mutex::new(BTreeMap::<_, Vec<Loaded>>::new());
         for_each_in_parallel(&candidates, threads, |candidate| {
-            self.load_one(candidate, now, config_of, &report)
+            let log = self.load_one(candidate, now, config_of, &report);
+            loaded.lock().entry(candidate.partition.clone()).or_default().push(log);
         });
+        let mut unverified = Vec::new();
+        for (partition, logs) in loaded.into_inner() {
+            unverified.extend(logs.iter().filter_map(|log| Some(log.as_ref().err()?.dir)));
+            self.register_loaded(partition, logs);
+        }
         for (index, dir) in self.dirs.iter().enumerate() {
             // The boot id lets the next startup skip verification, which a failed log has not passed.
-            let all_loaded = !self.failed.read().values().any(|failed| failed.dir == index);
+            let all_loaded = !unverified.contains(&index);
             if dir.log_dir.offline_reason().is_none()
                 && !self.boot_id.is_empty()
                 && (all_loaded || dir.trust_written)
@@ -76,15 +84,7 @@ impl LogDirs {
     /// The path of some partition directory, if there is one. May be called before [`Self::load`].
     #[must_use]
     pub fn any_partition_dir(&self) -> Option<PathBuf> {
-        self.online().find_map(|dir| {
-            let mut entries = self.disk.list(dir.log_dir.path()).ok()?.into_iter();
-            let found = entries.find(|entry| {
-                entry.is_dir
-                    && entry.name != names::METADATA_DIR
-                    && names::parse_partition_dir(&entry.name).is_some()
-            })?;
-            Some(dir.log_dir.path().join(found.name))
-        })
+        self.online().find_map(|dir| any_log_in(&*self.disk, dir.log_dir.path()))
     }
 
     fn load_journal(&self) {
@@ -111,6 +111,7 @@ impl LogDirs {
         let mut journal = self.journal.lock();
         for ((_, partition), topic) in journal.iter().filter(|(key, _)| !present.contains_key(key)) {
             tracing::error!(topic, partition, "the log of a replica is missing");
+            self.dirs[0].log_dir.count_damaged_log();
         }
         journal.extend(present.into_iter().map(|(key, partition)| (key, partition.topic.to_string())));
         if let Err(error) = journal.rewrite(&*self.disk) {
@@ -133,39 +134,42 @@ impl LogDirs {
                 }
             };
             for entry in entries.into_iter().filter(|entry| entry.is_dir) {
-                let path = path.join(&entry.name);
-                if entry.name.ends_with(names::DELETE_DIR) {
-                    self.removals.lock().push((path, now));
-                } else if entry.name.ends_with(names::STRAY_DIR) {
-                    tracing::warn!(path = %path.display(), "a stray log takes up space; remove it if it is not needed");
-                } else if let Some(partition) = partition_of(&entry.name) {
-                    self.interrupted.lock().push((partition, dir.log_dir.path().to_owned()));
-                    // Every start would repeat the move while this exists, so it must not wait for the wall clock.
-                    self.removals.lock().push((path, 0));
-                } else if entry.name != names::METADATA_DIR
-                    && let Some(partition) = names::parse_partition_dir(&entry.name)
-                {
-                    candidates.push(Candidate { dir: index, path, partition });
+                if let Some(partition) = self.classify(dir, &entry.name, now) {
+                    candidates.push(Candidate { dir: index, path: path.join(&entry.name), partition });
                 }
             }
         }
         candidates.sort_by(|a, b| (&a.partition, a.dir).cmp(&(&b.partition, b.dir)));
-        candidates.dedup_by(|later, first| {
-            let twice = later.partition == first.partition;
-            if twice {
-                tracing::error!(path = %later.path.display(), kept = %first.path.display(), "a partition has two logs");
-                self.set_duplicate_aside(later);
-            }
-            twice
-        });
         candidates
     }
 
-    /// Renames a duplicate log, which would otherwise be loaded if the current log's directory went offline.
-    fn set_duplicate_aside(&self, duplicate: &Candidate) {
-        if let Err(error) = self.set_stray_aside(duplicate.dir, &duplicate.partition) {
-            tracing::error!(%error, "cannot rename the duplicate log; remove it manually");
+    /// Returns the partition if the subdirectory `name` is a log to open, and schedules obsolete ones for removal.
+    fn classify(&self, dir: &Dir, name: &str, now: TimestampMs) -> Option<TopicPartition> {
+        let path = dir.log_dir.path().join(name);
+        let marked = |suffix| names::parse_marked_dir(name, suffix);
+        if marked(names::DELETE_DIR).is_some() {
+            self.removals.lock().push((path, now));
+        } else if marked(names::STRAY_DIR).or_else(|| marked(names::CUT_DIR)).is_some() {
+            tracing::warn!(path = %path.display(), "a stray log takes up space; remove it if it is not needed");
+        } else if let Some(partition) = marked(names::FUTURE_DIR) {
+            self.interrupted.lock().push((partition, dir.log_dir.path().to_owned()));
+            // Every start would repeat the move while this exists, so it must not wait for the wall clock.
+            self.removals.lock().push((path, 0));
+        } else if name == names::METADATA_DIR {
+            if dir.id != self.dirs[0].id {
+                tracing::warn!(path = %path.display(), "ignoring an older metadata log");
+            }
+        } else if let Some(partition) = names::parse_partition_dir(name) {
+            if !self.is_own_log(dir, &path, &partition) {
+                tracing::warn!(path = %path.display(), "ignoring a directory that is not a log of this broker");
+                return None;
+            }
+            if self.disk.is_link(&path) {
+                dir.log_dir.note_link();
+            }
+            return Some(partition);
         }
+        None
     }
 
     fn load_one(
@@ -174,7 +178,7 @@ impl LogDirs {
         now: TimestampMs,
         config_of: &(dyn Fn(&TopicPartition, Option<TopicId>) -> Arc<LogConfig> + Sync),
         report: &Mutex<LoadReport>,
-    ) {
+    ) -> Loaded {
         let Candidate { dir, path, partition } = candidate;
         let topic_id = Log::read_topic_id(&*self.disk, path).unwrap_or_default();
         let is_journaled = topic_id.is_some_and(|id| self.journal.lock().contains((id, partition.partition)));
@@ -183,18 +187,16 @@ impl LogDirs {
         let config = config_of(partition, topic_id);
         match Log::open_in(log_dir, path.clone(), partition.clone(), config, recovery, now) {
             Ok((log, one)) => {
-                let hosted = HostedLog { log: Arc::new(Mutex::new(log)), topic_id, dir: *dir };
-                self.hosted.write().insert(partition.clone(), hosted);
                 report.lock().add(&one);
+                Ok(HostedLog { log: Arc::new(Mutex::new(log)), topic_id, dir: *dir })
             }
             Err(error) => {
                 tracing::error!(%partition, %error, "log not loaded; the replica stays offline");
                 self.dirs[*dir].handle_open_error(candidate, &error);
                 let (code, reason) = (error.code(), error.to_string());
                 report.lock().failed.push((partition.clone(), reason.clone()));
-                self.failed
-                    .write()
-                    .insert(partition.clone(), FailedLog { topic_id, code, reason, dir: *dir });
+                self.dirs[*dir].log_dir.count_damaged_log();
+                Err(FailedLog { topic_id, code, reason, dir: *dir })
             }
         }
     }

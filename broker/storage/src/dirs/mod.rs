@@ -7,12 +7,15 @@
 //!
 //! The registry's lock is held across I/O or a log's lock only to create, delete or move a log.
 
+mod duplicates;
 mod future;
 mod housekeeping;
 mod lifecycle;
 mod load;
 mod meta_properties;
+mod metadata_dir;
 mod open;
+mod ownership;
 mod previous_run;
 mod replica_journal;
 mod shutdown;
@@ -23,7 +26,9 @@ pub use lifecycle::CreateError;
 pub(crate) use lifecycle::unique_dir_name;
 pub use load::{FailedLog, LoadReport};
 pub use meta_properties::MetaProperties;
+pub use metadata_dir::find_metadata_dir;
 pub use open::{DirsError, DirsOptions};
+pub(crate) use open::{read_checkpoint, read_checkpoints};
 pub use previous_run::PreviousRun;
 
 use crate::disk::{Disk, DiskLock};
@@ -44,6 +49,8 @@ pub type LogHandle = Arc<Mutex<Log>>;
 struct Dir {
     log_dir: Arc<LogDir>,
     id: DirectoryId,
+    /// False for a `metadata.log.dir` that is not among `log.dirs` and has no partitions.
+    takes_partitions: bool,
     _lock: Option<Box<dyn DiskLock>>,
     /// True if the directory still has the page cache with which it was last used.
     trust_written: bool,
@@ -74,6 +81,8 @@ pub struct LogDirs {
     broker_epoch: Mutex<Option<BrokerEpoch>>,
     hosted: RwLock<BTreeMap<TopicPartition, HostedLog>>,
     failed: RwLock<BTreeMap<TopicPartition, FailedLog>>,
+    /// All logs of each partition that has several, until [`Self::resolve_duplicates`].
+    duplicates: Mutex<BTreeMap<TopicPartition, Vec<duplicates::Loaded>>>,
     /// A journaled replica that is in neither `hosted` nor `failed` has been lost.
     journal: Mutex<ReplicaJournal>,
     future: Mutex<BTreeMap<TopicPartition, FutureLog>>,
@@ -89,10 +98,16 @@ impl LogDirs {
         &self.cluster_id
     }
 
-    /// The ids of the online directories, in the order of `log.dirs`.
+    /// The ids of the online directories, beginning with that of the metadata log.
     #[must_use]
     pub fn directory_ids(&self) -> Vec<DirectoryId> {
         self.online().map(|dir| dir.id).collect()
+    }
+
+    /// Like [`Self::directory_ids`], without a directory that is reserved for the metadata log.
+    #[must_use]
+    pub fn partition_directory_ids(&self) -> Vec<DirectoryId> {
+        self.online().filter(|dir| dir.takes_partitions).map(|dir| dir.id).collect()
     }
 
     /// The id (zero if unknown), path and error of each offline directory.
@@ -104,6 +119,12 @@ impl LogDirs {
             Some((dir.id, dir.log_dir.path().to_owned(), reason.to_owned()))
         })
         .collect()
+    }
+
+    /// The number of logs that this process has found damaged or missing.
+    #[must_use]
+    pub fn damaged_logs(&self) -> u64 {
+        self.dirs.iter().map(|dir| dir.log_dir.damaged_logs()).sum()
     }
 
     /// The directories that reject appends for lack of space.
@@ -161,10 +182,13 @@ impl LogDirs {
         Some(self.dirs[index].id)
     }
 
-    /// The first online directory, which holds the metadata log, and whether its unsynced writes survived.
+    /// The directory of the metadata log unless it is offline, and whether its unsynced writes survived.
     #[must_use]
     pub fn metadata_dir(&self) -> Option<(Arc<LogDir>, bool)> {
-        self.online().next().map(|dir| (Arc::clone(&dir.log_dir), dir.trust_written))
+        self.dirs
+            .first()
+            .filter(|dir| dir.log_dir.offline_reason().is_none())
+            .map(|dir| (Arc::clone(&dir.log_dir), dir.trust_written))
     }
 
     fn online(&self) -> impl Iterator<Item = &Dir> {

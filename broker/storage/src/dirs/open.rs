@@ -1,9 +1,10 @@
 //! Locks, validates and formats the log directories at startup.
 
 use super::meta_properties::MetaProperties;
+use super::ownership::any_log_in;
 use super::previous_run::is_other_volume;
 use super::replica_journal::ReplicaJournal;
-use super::{Dir, LogDirs};
+use super::{Dir, LogDirs, find_metadata_dir};
 use crate::checkpoint::{Durability, parse_offsets, read_text, replace_file};
 use crate::disk::Disk;
 use crate::error::{DiskError, IoContext};
@@ -44,6 +45,8 @@ pub enum DirsError {
     Meta { path: PathBuf, reason: String },
     #[error("no data directory can be used: {0}")]
     NoneUsable(DiskError),
+    #[error("the directory of the metadata log cannot be used: {0}")]
+    MetadataDir(DiskError),
 }
 
 impl DirsError {
@@ -67,9 +70,19 @@ impl LogDirs {
     /// Locks the directories, creating and formatting new ones. A directory with I/O errors is marked
     /// offline, as long as one remains usable. Logs are opened later by [`LogDirs::load`].
     pub fn open(disk: Arc<dyn Disk>, options: &DirsOptions) -> Result<Self, DirsError> {
+        Self::open_with_metadata_dir(disk, options, None)
+    }
+
+    /// Like [`Self::open`], with `metadata.log.dir`. An existing metadata log is used wherever it is.
+    pub fn open_with_metadata_dir(
+        disk: Arc<dyn Disk>,
+        options: &DirsOptions,
+        configured: Option<&Path>,
+    ) -> Result<Self, DirsError> {
+        let home = find_metadata_dir(&*disk, &options.dirs, configured).or(configured.map(Path::to_owned));
         let mut locked = Vec::new();
         let mut failed: Vec<(PathBuf, DiskError)> = Vec::new();
-        for path in &options.dirs {
+        for path in home.iter().chain(options.dirs.iter().filter(|path| Some(*path) != home.as_ref())) {
             match lock_dir(&*disk, path)? {
                 Ok(dir) => locked.push(dir),
                 Err(error) => failed.push((path.clone(), error)),
@@ -89,12 +102,14 @@ impl LogDirs {
             return Err(DirsError::NoneUsable(failed.pop().map_or_else(unknown, |(_, error)| error)));
         }
         for (path, error) in failed {
+            if Some(&path) == home.as_ref() {
+                return Err(DirsError::MetadataDir(error));
+            }
             let log_dir = LogDir::standalone(Arc::clone(&disk), path);
             log_dir.fail(&error.to_string());
             dirs.push(Dir::offline(log_dir));
         }
-        let home = dirs.iter().find(|dir| dir.log_dir.offline_reason().is_none()).unwrap_or(&dirs[0]);
-        let journal = ReplicaJournal::new(home.log_dir.path().join(names::REPLICA_JOURNAL));
+        let journal = ReplicaJournal::new(dirs[0].log_dir.path().join(names::REPLICA_JOURNAL));
         Ok(Self {
             disk,
             dirs,
@@ -103,6 +118,7 @@ impl LogDirs {
             broker_epoch: Mutex::default(),
             hosted: RwLock::default(),
             failed: RwLock::default(),
+            duplicates: Mutex::default(),
             journal: Mutex::new(journal),
             future: Mutex::default(),
             interrupted: Mutex::default(),
@@ -126,11 +142,20 @@ fn lock_dir(disk: &dyn Disk, path: &Path) -> Result<Result<LockedDir, DiskError>
         Err(error) => return Ok(Err(error)),
     };
     match MetaProperties::read(disk, path) {
-        Ok(None) if disk.exists(&path.join(names::METADATA_DIR)) => Err(DirsError::Meta {
-            path: path.join(names::META_PROPERTIES),
-            reason: "the file is missing although the directory holds a metadata log; restore it".to_owned(),
-        }),
-        Ok(None) => Ok(Ok(LockedDir { path: path.to_owned(), lock, meta: None })),
+        Ok(None) => match Some(path.join(names::METADATA_DIR))
+            .filter(|log| disk.exists(log))
+            .or_else(|| any_log_in(disk, path))
+        {
+            Some(log) => Err(DirsError::Meta {
+                path: path.join(names::META_PROPERTIES),
+                reason: format!(
+                    "the file is missing although the directory holds {}; restore it, or see `ottla recover` \
+                     in docs/recovery.md",
+                    log.display()
+                ),
+            }),
+            None => Ok(Ok(LockedDir { path: path.to_owned(), lock, meta: None })),
+        },
         Ok(Some(Ok(meta))) => Ok(Ok(LockedDir { path: path.to_owned(), lock, meta: Some(meta) })),
         Ok(Some(Err(reason))) => Err(DirsError::Meta { path: path.join(names::META_PROPERTIES), reason }),
         Err(error) => Ok(Err(error)),
@@ -139,8 +164,14 @@ fn lock_dir(disk: &dyn Disk, path: &Path) -> Result<Result<LockedDir, DiskError>
 
 fn agreed_cluster_id(locked: &[LockedDir], options: &DirsOptions) -> Result<String, DirsError> {
     let mut cluster_id = options.cluster_id.clone();
+    let mut paths = BTreeMap::new();
     for dir in locked {
         let Some(meta) = &dir.meta else { continue };
+        if let Some(other) = paths.insert(meta.directory_id, &dir.path) {
+            let reason =
+                format!("{} has the same directory.id; take the copy out of log.dirs", other.display());
+            return Err(DirsError::Meta { path: dir.path.join(names::META_PROPERTIES), reason });
+        }
         let expected = cluster_id.get_or_insert_with(|| meta.cluster_id.clone());
         if *expected != meta.cluster_id {
             let (dir, found) = (dir.path.clone(), meta.cluster_id.clone());
@@ -162,7 +193,7 @@ fn format_and_read(
 ) -> Result<Dir, DiskError> {
     let path = &locked.path;
     log_dir::replay_journal(&**disk, path)?;
-    let has_space = log_dir::set_reserve(&**disk, path);
+    let has_space = log_dir::reserve::restore(&**disk, path);
     let meta = match locked.meta {
         Some(meta) => meta,
         None => {
@@ -189,10 +220,8 @@ fn format_and_read(
         disk.remove_file(&clean_path).during("remove", &clean_path)?;
     }
     let checkpoints = Checkpoints {
-        recovery_points: read_checkpoint(&**disk, &path.join(names::RECOVERY_POINT_CHECKPOINT))?,
-        log_starts: read_checkpoint(&**disk, &path.join(names::LOG_START_CHECKPOINT))?,
-        cleaned: read_checkpoint(&**disk, &path.join(names::CLEANER_CHECKPOINT))?,
         had_io_error: boot_id.is_none() && !options.boot_id.is_empty(),
+        ..read_checkpoints(&**disk, path)?
     };
     let high_watermarks = read_checkpoint(&**disk, &path.join(names::HIGH_WATERMARK_CHECKPOINT))?;
     let log_dir = LogDir::with_checkpoints(Arc::clone(disk), path.clone(), checkpoints);
@@ -204,6 +233,7 @@ fn format_and_read(
     Ok(Dir {
         log_dir,
         id: meta.directory_id,
+        takes_partitions: options.dirs.contains(path) || any_log_in(&**disk, path).is_some(),
         _lock: Some(locked.lock),
         trust_written,
         clean: clean && trust_written,
@@ -211,8 +241,20 @@ fn format_and_read(
     })
 }
 
+pub(crate) fn read_checkpoints(disk: &dyn Disk, dir: &Path) -> Result<Checkpoints, DiskError> {
+    Ok(Checkpoints {
+        recovery_points: read_checkpoint(disk, &dir.join(names::RECOVERY_POINT_CHECKPOINT))?,
+        log_starts: read_checkpoint(disk, &dir.join(names::LOG_START_CHECKPOINT))?,
+        cleaned: read_checkpoint(disk, &dir.join(names::CLEANER_CHECKPOINT))?,
+        had_io_error: false,
+    })
+}
+
 /// Reads an offset checkpoint. A malformed file is treated as missing, which costs a longer recovery.
-fn read_checkpoint(disk: &dyn Disk, path: &Path) -> Result<BTreeMap<TopicPartition, Offset>, DiskError> {
+pub(crate) fn read_checkpoint(
+    disk: &dyn Disk,
+    path: &Path,
+) -> Result<BTreeMap<TopicPartition, Offset>, DiskError> {
     let Some(text) = read_text(disk, path)? else { return Ok(BTreeMap::new()) };
     Ok(parse_offsets(&text).unwrap_or_else(|reason| {
         tracing::warn!(path = %path.display(), reason, "ignoring a malformed checkpoint file");
@@ -225,6 +267,7 @@ impl Dir {
         Self {
             log_dir,
             id: DirectoryId::ZERO,
+            takes_partitions: true,
             _lock: None,
             trust_written: false,
             clean: false,

@@ -11,7 +11,7 @@ use crate::checkpoint::{Durability, read_text, replace_file};
 use crate::disk::{Disk, DiskFile, write_all_at};
 use crate::error::{DiskError, IoContext};
 use ottla_types::{TopicId, TopicPartition};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -21,7 +21,7 @@ const SPARE_LINES: usize = 100_000;
 /// A topic id and a partition index.
 pub(super) type ReplicaKey = (TopicId, i32);
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct ReplicaJournal {
     path: PathBuf,
     file: Option<Arc<dyn DiskFile>>,
@@ -29,25 +29,46 @@ pub(super) struct ReplicaJournal {
     lines: usize,
     /// Maps each replica to its topic name.
     keys: BTreeMap<ReplicaKey, String>,
+    /// True if the file lacks a change, because the volume was full.
+    is_behind: bool,
+    /// Every partition and topic that the file mentioned at startup, until it is rewritten.
+    named: BTreeSet<TopicPartition>,
+    topics: BTreeMap<TopicId, String>,
+    /// The topics of which a log directory holds a copy under another name. The file keeps mentioning them, so
+    /// that the copy is still recognized after the topic is deleted.
+    copied: BTreeMap<TopicId, String>,
 }
 
 impl ReplicaJournal {
     pub fn new(path: PathBuf) -> Self {
-        Self { path, file: None, end_bytes: 0, lines: 0, keys: BTreeMap::new() }
+        Self { path, ..Self::default() }
     }
 
     /// Replays the file, if it exists, and keeps the replicas that satisfy the predicate.
     pub fn read(&mut self, disk: &dyn Disk, keep: impl Fn(&TopicPartition) -> bool) -> Result<(), DiskError> {
         let text = read_text(disk, &self.path)?.unwrap_or_default();
-        for line in text.split_inclusive('\n') {
-            match parse(line) {
-                Some((true, topic, key)) => _ = self.keys.insert(key, topic.to_owned()),
-                Some((false, _, key)) => _ = self.keys.remove(&key),
-                None => {}
+        for (is_added, topic, key) in text.split_inclusive('\n').filter_map(parse) {
+            self.topics.insert(key.0, topic.to_owned());
+            self.named.insert(TopicPartition::new(topic, key.1));
+            if is_added {
+                self.keys.insert(key, topic.to_owned());
+            } else {
+                self.keys.remove(&key);
             }
         }
         self.keys.retain(|key, topic| keep(&TopicPartition::new(&**topic, key.1)));
         Ok(())
+    }
+
+    pub fn has_named(&self, partition: &TopicPartition) -> bool {
+        self.named.contains(partition)
+    }
+
+    /// Returns true, and remembers the topic, if `topic_id` belongs to a topic that is not called `name`.
+    pub fn note_copy(&mut self, topic_id: TopicId, name: &str) -> bool {
+        let Some(topic) = self.topics.get(&topic_id).filter(|topic| *topic != name) else { return false };
+        self.copied.insert(topic_id, topic.clone());
+        true
     }
 
     pub fn contains(&self, key: ReplicaKey) -> bool {
@@ -71,11 +92,23 @@ impl ReplicaJournal {
         }
     }
 
-    /// Records that a replica was removed deliberately and may be created again.
+    /// Records that a replica was removed deliberately and may be created again. On a full volume, the file
+    /// is left to [`Self::catch_up`].
     pub fn remove(&mut self, disk: &dyn Disk, key: ReplicaKey) -> Result<(), DiskError> {
-        match self.keys.remove(&key) {
-            Some(topic) => self.append(disk, '-', key, &topic),
-            None => Ok(()),
+        let Some(topic) = self.keys.remove(&key) else { return Ok(()) };
+        match self.append(disk, '-', key, &topic) {
+            Err(error) if error.is_full() => {
+                (self.file, self.is_behind) = (None, true);
+                Ok(())
+            }
+            appended => appended,
+        }
+    }
+
+    /// Retries a write that found no space. Another failure is left to the next call.
+    pub fn catch_up(&mut self, disk: &dyn Disk) {
+        if self.is_behind {
+            let _ = self.rewrite(disk);
         }
     }
 
@@ -103,11 +136,17 @@ impl ReplicaJournal {
         for ((topic_id, partition), topic) in &self.keys {
             let _ = writeln!(text, "+ {topic_id} {topic} {partition}");
         }
+        for (topic_id, topic) in &self.copied {
+            let _ = writeln!(text, "- {topic_id} {topic} -1");
+        }
+        self.named.clear();
+        self.topics.clear();
         self.file = None;
         replace_file(disk, &self.path, text.as_bytes(), Durability::Cached)?;
         self.file = Some(disk.open(&self.path).during("open", &self.path)?);
         self.end_bytes = text.len() as u64;
         self.lines = self.keys.len();
+        self.is_behind = false;
         Ok(())
     }
 }

@@ -5,6 +5,8 @@ use parking_lot::Mutex;
 use std::ffi::CString;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, IoSlice};
+use std::num::NonZeroU64;
+use std::ops::Range;
 use std::os::fd::{AsRawFd, RawFd};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{FileExt, MetadataExt};
@@ -13,6 +15,8 @@ use std::sync::Arc;
 
 /// The maximum number of slices per `pwritev` call (`IOV_MAX`).
 const MAX_SLICES: usize = 1_024;
+
+const MAX_FOLIO_BYTES: u64 = 2 << 20;
 
 /// The `statfs` magic numbers of ext4, XFS, Btrfs and tmpfs.
 const SYNCFS_FILE_SYSTEMS: [u32; 4] = [0xEF53, 0x5846_5342, 0x9123_683E, 0x0102_1994];
@@ -73,6 +77,7 @@ impl Disk for FsDisk {
             let entry = entry?;
             let Ok(name) = entry.file_name().into_string() else { continue };
             let metadata = match entry.metadata() {
+                Ok(link) if link.is_symlink() => fs::metadata(entry.path()).unwrap_or(link),
                 Ok(metadata) => metadata,
                 // The file was removed between `readdir` and `stat`.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
@@ -88,6 +93,10 @@ impl Disk for FsDisk {
 
     fn exists(&self, path: &Path) -> bool {
         path.exists()
+    }
+
+    fn is_link(&self, path: &Path) -> bool {
+        path.is_symlink()
     }
 
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
@@ -227,6 +236,14 @@ impl DiskFile for FsFile {
                 _ => Err(io::Error::last_os_error()),
             }
         })
+    }
+
+    fn evict(&self, range: Range<u64>) {
+        // The kernel keeps a folio that the range covers only in part, so consecutive ranges must overlap.
+        let start = range.start - range.start % MAX_FOLIO_BYTES;
+        if let Some(len) = NonZeroU64::new(range.end - start) {
+            let _ = rustix::fs::fadvise(&self.file, start, Some(len), rustix::fs::Advice::DontNeed);
+        }
     }
 
     fn set_len(&self, len_bytes: u64) -> io::Result<()> {

@@ -12,6 +12,7 @@ pub use fs::FsDisk;
 
 use std::fmt::Debug;
 use std::io::{self, IoSlice};
+use std::ops::Range;
 use std::os::fd::RawFd;
 use std::path::Path;
 use std::sync::Arc;
@@ -44,9 +45,12 @@ pub trait Disk: Send + Sync + Debug {
     fn create_dir(&self, path: &Path) -> io::Result<()>;
     /// Creates a directory and its missing parents.
     fn create_dir_all(&self, path: &Path) -> io::Result<()>;
-    /// The entries of a directory, in no particular order.
+    /// The entries of a directory, in no particular order. A symbolic link is described by its target.
     fn list(&self, path: &Path) -> io::Result<Vec<DirEntry>>;
     fn exists(&self, path: &Path) -> bool;
+    fn is_link(&self, _path: &Path) -> bool {
+        false
+    }
     /// Makes the directory's entries durable.
     fn sync_dir(&self, path: &Path) -> io::Result<()>;
     /// The available and total bytes of the volume that contains `path`.
@@ -92,6 +96,9 @@ pub trait DiskFile: Send + Sync + Debug {
         Ok(())
     }
 
+    /// Advises the page cache to drop its clean copy of these bytes.
+    fn evict(&self, _range: Range<u64>) {}
+
     /// Truncates the file or extends it with zeros.
     fn set_len(&self, len_bytes: u64) -> io::Result<()>;
     /// Extends the file to `len_bytes` and allocates its blocks.
@@ -122,13 +129,13 @@ pub fn write_all_at(file: &dyn DiskFile, bytes: &[u8], position: u64) -> io::Res
     file.write_all_at(&[IoSlice::new(bytes)], position)
 }
 
-/// The placeholder file of an empty [`crate::LogSlice`].
+/// The read-only content of a [`crate::LogSlice`] that is in no segment.
 #[derive(Debug)]
-pub struct EmptyFile;
+pub(crate) struct MemoryFile(pub Vec<u8>);
 
-impl DiskFile for EmptyFile {
-    fn read_at(&self, _buffer: &mut [u8], _position: u64) -> io::Result<usize> {
-        Ok(0)
+impl DiskFile for MemoryFile {
+    fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
+        io::Read::read(&mut self.0.get(position as usize..).unwrap_or_default(), buffer)
     }
     fn write_all_at(&self, _slices: &[IoSlice<'_>], _position: u64) -> io::Result<()> {
         Err(io::ErrorKind::Unsupported.into())
@@ -143,7 +150,7 @@ impl DiskFile for EmptyFile {
         Err(io::ErrorKind::Unsupported.into())
     }
     fn len(&self) -> io::Result<u64> {
-        Ok(0)
+        Ok(self.0.len() as u64)
     }
     fn raw_fd(&self) -> Option<RawFd> {
         None

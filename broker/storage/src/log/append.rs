@@ -298,6 +298,7 @@ impl Log {
         for (header, batch) in headers.iter().zip(batches) {
             let summary = BatchSummary::from(header);
             flush_due |= self.active_mut().1.index_batch(position, &summary, interval_bytes);
+            self.was_compacted |= summary.record_count == 0;
             self.epochs.record_append(summary.leader_epoch, summary.base_offset);
             self.apply_to_producers(&summary, batch);
             position += summary.total_bytes as u64;

@@ -173,6 +173,7 @@ impl Log {
             change_suffix(self.segment_dir(), base_offset, suffix, names::CLEANED, names::SWAP)?;
         }
         let replaced = self.segments.replace(at..at + group.len(), Some(cleaned));
+        self.was_compacted = true;
         self.positions.clear();
         self.sync.record_dir_change();
         self.debug_check();

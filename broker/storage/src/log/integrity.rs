@@ -3,7 +3,13 @@
 //! A shortened segment is well formed, so only its neighbours show the loss: recovery point, producer
 //! snapshots, leader epochs and indexes. Truncation therefore removes this evidence before it removes the
 //! records.
+//!
+//! A closed segment ends where the next one begins, because compaction retains its last batch. The exceptions are
+//! a roll right after a truncation into a compacted range, and one across more than 2^31 offsets. The log's
+//! [bounds](super::bounds) record those.
 
+use super::files::Leftovers;
+use super::open::read_error;
 use super::{Log, Recovery};
 use crate::error::{DiskError, IoContext, OpenError};
 use crate::names;
@@ -29,21 +35,105 @@ impl Log {
         Ok(())
     }
 
-    /// Fails if a closed segment is empty although its index has entries.
-    pub(super) fn check_closed_segments(&self, recovery: Recovery) -> Result<(), OpenError> {
-        for (segment, next) in self.segments.iter().zip(&self.segments[1..]) {
-            let was_stored = recovery.trust_written || next.base_offset <= recovery.recovery_point;
-            if was_stored
-                && segment.size_bytes == 0
-                && segment.times.len_bytes() > 0
-                && next.base_offset > self.offsets.start()
+    /// The log start offset according to the bounds and to the directory's checkpoint.
+    pub(super) fn recorded_start(&self, checkpointed: Offset) -> Offset {
+        self.bounds.recorded.map_or(checkpointed, |bounds| bounds.start.max(checkpointed))
+    }
+
+    pub(super) fn no_segments(&self) -> OpenError {
+        OpenError::Corrupt {
+            path: self.dir.clone(),
+            position: 0,
+            reason: "its segments are missing".to_owned(),
+        }
+    }
+
+    /// Fails if a segment is missing or a closed one is incomplete, unless a power loss explains that.
+    pub(super) fn check_segments(&mut self, recovery: Recovery, left: &Leftovers) -> Result<(), OpenError> {
+        if !self.is_metadata_log() {
+            self.check_first_segment(recovery.log_start_offset, left)?;
+        }
+        if recovery.trust_written {
+            self.check_last_segment()?;
+        }
+        let synced = recovery.recovery_point.max(self.log_dir.cleaned_to(&self.partition).unwrap_or(0));
+        for index in self.segments.indexes_from(self.offsets.start()).start..self.segments.len() - 1 {
+            let offsets = self.segments[index].base_offset..self.segment_end(index);
+            if recovery.trust_written || offsets.end <= synced || left.orphans.range(offsets).next().is_some()
             {
-                let path = self.segment_dir().file(segment.base_offset, names::LOG);
-                let reason = "the segment is empty although its index has entries".to_owned();
-                return Err(OpenError::Corrupt { path, position: 0, reason });
+                self.check_boundary(index, left)?;
+                self.segments[index].release();
             }
         }
         Ok(())
+    }
+
+    /// Without bounds, `start` may lag behind retention, and only an orphaned index proves a loss.
+    pub(super) fn check_first_segment(&self, start: Offset, left: &Leftovers) -> Result<(), OpenError> {
+        let end = self.segments[0].base_offset;
+        if start < end && (self.bounds.recorded.is_some() || left.orphans.range(..end).next().is_some()) {
+            return Err(OpenError::Missing { path: self.dir.clone(), start, end });
+        }
+        Ok(())
+    }
+
+    pub(super) fn check_last_segment(&self) -> Result<(), OpenError> {
+        match self.bounds.recorded {
+            Some(bounds) if bounds.active > self.segments.active().base_offset => {
+                Err(OpenError::MissingLastSegment {
+                    path: self.segment_dir().file(bounds.active, names::LOG),
+                })
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Fails unless the closed segment at `index` reaches the next one, or may never have done so.
+    pub(super) fn check_boundary(&mut self, index: usize, left: &Leftovers) -> Result<(), OpenError> {
+        let end = self.segment_end(index);
+        let (dir, segment) = self.segment(index);
+        let path = dir.file(segment.base_offset, names::LOG);
+        let last = segment.last_batch(dir).map_err(|error| match read_error(error) {
+            OpenError::Corrupt { path, position, reason } => {
+                let reason = format!("{reason}; the records from there to offset {end} are missing");
+                OpenError::Corrupt { path, position, reason }
+            }
+            other => other,
+        })?;
+        let start = last.map_or(segment.base_offset, |last| last.next_offset());
+        if start > end {
+            let reason = format!("offset {} belongs to a later segment", start - 1);
+            return Err(OpenError::Corrupt { path, position: segment.size_bytes, reason });
+        }
+        if start == end {
+            return Ok(());
+        }
+        let had_records =
+            segment.last_indexed_offset(dir).is_some_and(|offset| (start..end).contains(&offset))
+                || left.orphans.range(start..end).next().is_some();
+        let is_explained = match self.bounds.recorded {
+            Some(bounds) => end <= bounds.last_gap,
+            None => self.may_follow_gap(index + 1, start)?,
+        };
+        if had_records || !is_explained {
+            return Err(OpenError::Missing { path: self.dir.clone(), start, end });
+        }
+        self.bounds.last_gap = self.bounds.last_gap.max(end);
+        Ok(())
+    }
+
+    /// Judges a gap from `start` to the segment at `index` in a log without bounds. A follower may have copied
+    /// a compacted log without compacting it, but it truncates only where the leader epoch changes.
+    fn may_follow_gap(&mut self, index: usize, start: Offset) -> Result<bool, OpenError> {
+        if self.config.compact || self.log_dir.cleaned_to(&self.partition).is_some() {
+            return Ok(true);
+        }
+        let epoch_before = self.epochs.epoch_at(self.segments[index].base_offset - 1);
+        let (dir, segment) = self.segment(index);
+        let Some(first) = segment.batch_at(dir, 0).map_err(read_error)? else { return Ok(true) };
+        let last = segment.last_batch(dir).ok().flatten().unwrap_or(first.header);
+        Ok(epoch_before != Some(first.header.leader_epoch.into())
+            || last.last_offset() - start > i64::from(i32::MAX))
     }
 
     /// Removes the leader epoch file of a log that is about to be empty. It is rebuilt from the batches if

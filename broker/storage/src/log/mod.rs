@@ -11,13 +11,17 @@
 mod aborted;
 mod admission;
 mod append;
+mod bounds;
 mod clean;
 mod cleanable;
+mod files;
 mod flush;
 mod group_sync;
 mod integrity;
 mod open;
 mod parts;
+mod placeholders;
+mod prefix;
 mod producers;
 mod purged;
 mod read;
@@ -31,24 +35,30 @@ mod timestamps;
 mod transactions;
 mod truncate;
 mod txn_index_recovery;
+mod verify;
 
 pub use aborted::AbortedTransaction;
 pub use append::{AppendInfo, AppendOrigin};
+pub use bounds::sync_log_start;
 pub(crate) use clean::{CleanPlan, SourceSegment};
 pub use cleanable::LogToClean;
 pub use flush::{FlushPlan, sync_through};
 pub use group_sync::sync_together;
 pub use open::{Recovery, RecoveryReport};
+pub(crate) use prefix::IntactPrefix;
 pub(crate) use producers::marker_of;
 pub use read::LogSlice;
 pub use set_aside::SetAsidePlan;
 pub use timestamps::TimestampOffset;
+pub use verify::{Suspicion, Verified, VerifyPlan, verify_range};
 
 use crate::config::LogConfig;
 use crate::error::{DiskError, IoContext, LogError};
 use crate::log_dir::{LogDir, SpaceClaim};
+use crate::names;
 use crate::producer_state::{ProducerStates, RejectedBatches, VerificationGuards};
 use crate::segment::{Segment, SegmentDir};
+use bounds::BoundsState;
 use ottla_types::{LeaderEpoch, Offset, TopicPartition};
 use parking_lot::Mutex;
 use parts::{
@@ -69,6 +79,10 @@ pub struct Log {
     segments: Segments,
     offsets: Offsets,
     purged_offset: Offset,
+    bounds: BoundsState,
+    suspicion: Suspicion,
+    /// True if the log is known to hold the output of compaction, whatever its `cleanup.policy` is now.
+    was_compacted: bool,
     positions: PositionCache,
     sync: SyncState,
     /// Serializes [`sync_through`], and is acquired before the log's own lock.
@@ -251,14 +265,27 @@ impl Log {
 
     fn handle_disk_error(&mut self, error: &DiskError) {
         if self.log_dir.is_confined_to(&self.dir, error) {
-            self.mark_corrupt(error);
+            self.mark_damaged(&error.path, error);
         } else {
             self.log_dir.handle_error(error);
         }
     }
 
     fn mark_corrupt(&mut self, error: &dyn std::error::Error) {
+        if self.offline_reason().is_none() {
+            self.log_dir.count_damaged_log();
+        }
         self.state.transition_to(LogState::Corrupt(error.to_string()));
+    }
+
+    /// Takes the log offline. If `file` is a segment, the next start verifies it before it opens the log.
+    fn mark_damaged(&mut self, file: &Path, error: &dyn std::error::Error) {
+        let segment = file.file_name().and_then(|name| names::segment_offset(name.to_str()?, names::LOG));
+        if let Some(base_offset) = segment.filter(|_| self.offline_reason().is_none()) {
+            // Without the marker, the damage is served until the scrub or a reader finds it again.
+            let _ = self.log_dir.disk().create(&self.dir.join(format!("{}{base_offset}", names::DAMAGED)));
+        }
+        self.mark_corrupt(error);
     }
 
     /// Borrows a segment together with the directory that its methods need.
@@ -285,8 +312,7 @@ impl Log {
         }
         let (dir, active) = self.active_mut();
         let flushed = active.flush_indexes(dir);
-        self.report_disk_error(flushed)?;
         self.segments.iter_mut().for_each(Segment::release_idle);
-        Ok(())
+        Ok(self.report_disk_error(flushed)?)
     }
 }

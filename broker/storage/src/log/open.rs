@@ -1,21 +1,20 @@
 //! Creating, opening and closing a log.
 
-use super::Log;
+use super::bounds::BoundsState;
 use super::parts::{
     DeletedFiles, EpochFile, LogState, Offsets, PositionCache, ProducerSnapshots, Segments, SyncState,
 };
 use super::swap::finish_swaps;
+use super::{Log, Suspicion};
 use crate::checkpoint::{format_partition_metadata, parse_partition_metadata, read_text};
 use crate::config::LogConfig;
-use crate::disk::{DirEntry, Disk, write_all_at};
+use crate::disk::{Disk, write_all_at};
 use crate::error::{DiskError, IoContext, LogError, OpenError, ReadError};
 use crate::log_dir::{LogDir, SpaceClaim};
 use crate::names;
 use crate::producer_state::{ProducerStates, RejectedBatches, VerificationGuards};
-use crate::segment::index_file::IndexFile;
-use crate::segment::{Segment, remove_if_exists};
+use crate::segment::Segment;
 use ottla_types::{Offset, TimestampMs, TopicId, TopicPartition};
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -87,11 +86,15 @@ impl Log {
     ) -> Result<(Self, RecoveryReport), OpenError> {
         let mut log = Self::empty(log_dir, dir, partition, config);
         let entries = finish_swaps(log.segment_dir())?;
-        let orphans = log.load_files(&entries)?;
+        let left = log.register_files(&entries);
+        log.remove_files(&left.obsolete)?;
+        log.bounds.durable_start = recovery.log_start_offset;
+        log.was_compacted = log.log_dir.cleaned_to(&log.partition).is_some();
+        let recovery =
+            Recovery { log_start_offset: log.recorded_start(recovery.log_start_offset), ..recovery };
         if log.segments.is_empty() {
-            if recovery.has_segments {
-                let reason = "its segments are missing".to_owned();
-                return Err(OpenError::Corrupt { path: log.dir, position: 0, reason });
+            if recovery.has_segments || log.bounds.recorded.is_some() {
+                return Err(log.no_segments());
             }
             log.check_end(recovery.log_start_offset, recovery.min_end_offset)?;
             let segment = Segment::create(log.segment_dir(), recovery.log_start_offset, now)?;
@@ -104,15 +107,16 @@ impl Log {
         log.offsets = Offsets::new(start, start);
         log.epochs = EpochFile::load(log.segment_dir())?;
         log.load_purged_offset()?;
-        log.check_closed_segments(recovery)?;
+        log.check_segments(recovery, &left)?;
         let report = log.recover(Recovery { min_end_offset: log.expected_end(recovery), ..recovery })?;
         if log.offsets.end() < start {
             log.truncate_fully_and_start_at(start, now).map_err(open_error)?;
         }
-        // A log that fails to open keeps these indexes, because its missing segments may yet be restored.
-        for path in orphans {
-            remove_if_exists(&**log.log_dir.disk(), &path)?;
+        for &offset in &left.suspects {
+            log.verify_suspect_segment(offset, now).map_err(read_error)?;
         }
+        log.remove_files(&left.evidence)?;
+        log.save_bounds()?;
         log.debug_check();
         // A broker may open more logs than it has file descriptors, and most of them are idle.
         log.release_files();
@@ -154,7 +158,12 @@ impl Log {
         Ok(log)
     }
 
-    fn empty(log_dir: Arc<LogDir>, dir: PathBuf, partition: TopicPartition, config: Arc<LogConfig>) -> Self {
+    pub(super) fn empty(
+        log_dir: Arc<LogDir>,
+        dir: PathBuf,
+        partition: TopicPartition,
+        config: Arc<LogConfig>,
+    ) -> Self {
         Self {
             log_dir,
             dir,
@@ -165,6 +174,9 @@ impl Log {
             segments: Segments::default(),
             offsets: Offsets::default(),
             purged_offset: 0,
+            bounds: BoundsState::default(),
+            suspicion: Suspicion::default(),
+            was_compacted: false,
             positions: PositionCache::default(),
             sync: SyncState::default(),
             sync_lock: Arc::default(),
@@ -175,51 +187,6 @@ impl Log {
             snapshots: ProducerSnapshots::default(),
             deleted_files: DeletedFiles::default(),
         }
-    }
-
-    /// Registers the segments and snapshots in a directory listing, and removes leftover temporary files.
-    /// Returns the indexes that have no `.log` file, which an interrupted deletion leaves behind.
-    fn load_files(&mut self, entries: &[DirEntry]) -> Result<Vec<PathBuf>, DiskError> {
-        let mut segments = Vec::new();
-        let mut snapshots = Vec::new();
-        let mut indexes = BTreeMap::new();
-        for entry in entries.iter().filter(|entry| !entry.is_dir) {
-            let name = &entry.name;
-            if let Some(base_offset) = names::segment_offset(name, names::LOG) {
-                segments.push(Segment::new(base_offset, entry.len_bytes, entry.modified_ms));
-            } else if let Some(offset) = names::segment_offset(name, names::SNAPSHOT) {
-                snapshots.push(offset);
-            } else if [names::DELETED, names::TEMPORARY].iter().any(|suffix| name.ends_with(suffix)) {
-                let path = self.dir.join(name);
-                self.log_dir.disk().remove_file(&path).during("remove", &path)?;
-            } else {
-                for suffix in [names::INDEX, names::TIME_INDEX, names::TXN_INDEX, names::TXN_CHECKSUMS] {
-                    if let Some(base_offset) = names::segment_offset(name, suffix) {
-                        indexes.insert((base_offset, suffix), entry.len_bytes);
-                    }
-                }
-            }
-        }
-        self.segments = Segments::new(segments);
-        self.snapshots = ProducerSnapshots::new(snapshots);
-        for segment in self.segments.iter_mut() {
-            segment.unindexed = segment.size_bytes > 0;
-            if let Some(len) = indexes.remove(&(segment.base_offset, names::INDEX)) {
-                segment.offsets = IndexFile::existing(len);
-                segment.unindexed = false;
-            }
-            if let Some(len) = indexes.remove(&(segment.base_offset, names::TIME_INDEX)) {
-                segment.times = IndexFile::existing(len);
-            }
-            if let Some(len) = indexes.remove(&(segment.base_offset, names::TXN_INDEX)) {
-                segment.aborted = IndexFile::existing(len);
-            }
-            if let Some(len) = indexes.remove(&(segment.base_offset, names::TXN_CHECKSUMS)) {
-                segment.checksums = IndexFile::existing(len);
-            }
-        }
-        let dir = self.segment_dir();
-        Ok(indexes.into_keys().map(|(base_offset, suffix)| dir.file(base_offset, suffix)).collect())
     }
 
     /// Reads the topic id from `partition.metadata`; `None` if the file is missing or malformed.

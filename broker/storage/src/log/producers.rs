@@ -11,7 +11,7 @@ use crate::segment::index::AbortedEntry;
 use crate::segment::index_file::IndexFile;
 use crate::segment::lookup::next_batch;
 use crate::segment::scan::BatchScan;
-use crate::segment::{BatchPosition, SegmentDir, remove_if_exists};
+use crate::segment::{BatchPosition, SegmentDir};
 use ottla_records::control::{ControlRecord, Marker, parse};
 use ottla_records::{BatchHeader, BatchSummary, RecordBatch};
 use ottla_types::{Offset, TimestampMs};
@@ -153,10 +153,7 @@ impl Log {
         // Recovery does not replay the markers below a snapshot, so their index entries must be written first.
         self.segments.iter_mut().try_for_each(|segment| segment.flush_aborted(dir))?;
         for offset in self.snapshots.take(dir, self.offsets.end(), &self.producers, &self.segments)? {
-            // A rename can fail on a full disk, where an unlink does not.
-            if self.deleted_files.add(dir, offset, [names::SNAPSHOT].into_iter(), TimestampMs::MIN).is_err() {
-                remove_if_exists(dir.disk, &dir.file(offset, names::SNAPSHOT))?;
-            }
+            self.deleted_files.add(dir, offset, [names::SNAPSHOT].into_iter(), TimestampMs::MIN)?;
         }
         Ok(())
     }

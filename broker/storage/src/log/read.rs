@@ -1,7 +1,7 @@
 //! The read path, which resolves offsets to a file region for `sendfile`.
 
-use super::Log;
-use crate::disk::{DiskFile, EmptyFile, read_full_at};
+use super::{Log, Suspicion};
+use crate::disk::{DiskFile, MemoryFile, read_full_at};
 use crate::error::{IoContext, LogError, ReadError};
 use crate::names;
 use crate::segment::BatchPosition;
@@ -20,11 +20,14 @@ pub struct LogSlice {
     pub start: Offset,
     /// The offset that follows the last batch.
     pub next_offset: Offset,
+    /// Leads back to the log, if the slice has one.
+    pub suspicion: Option<Suspicion>,
 }
 
 impl LogSlice {
     fn empty(offset: Offset) -> Self {
-        Self { file: Arc::new(EmptyFile), position: 0, bytes: 0, start: offset, next_offset: offset }
+        let file = Arc::new(MemoryFile(Vec::new()));
+        Self { file, position: 0, bytes: 0, start: offset, next_offset: offset, suspicion: None }
     }
 
     #[must_use]
@@ -32,10 +35,19 @@ impl LogSlice {
         self.bytes == 0
     }
 
+    /// Asks the log to verify these batches, because they could not be read or were not accepted.
+    pub fn suspect(&self, error: Option<&io::Error>) {
+        if let Some(suspicion) = &self.suspicion {
+            suspicion.raise(self.start..self.next_offset, error);
+        }
+    }
+
     /// Copies the batches into memory. Fails with `UnexpectedEof` if the log has since been truncated.
     pub fn read(&self) -> io::Result<Vec<u8>> {
         let mut bytes = vec![0; usize::try_from(self.bytes).map_err(io::Error::other)?];
-        if read_full_at(&*self.file, &mut bytes, self.position)? < bytes.len() {
+        let read = read_full_at(&*self.file, &mut bytes, self.position);
+        if read.inspect_err(|error| self.suspect(Some(error)))? < bytes.len() {
+            self.suspect(None);
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
         Ok(bytes)
@@ -77,8 +89,8 @@ impl Log {
         Ok(LogSlice::empty(offset))
     }
 
-    /// Like [`Self::read`], but skips slices that consist only of batches emptied by compaction. Some
-    /// consumers mistake those for a truncated response and keep increasing their fetch size.
+    /// Like [`Self::read`], for a consumer. Omits placeholders, and skips slices of only empty batches, which
+    /// some consumers mistake for a truncated response and keep increasing their fetch size.
     pub fn read_records(
         &mut self,
         offset: Offset,
@@ -86,9 +98,14 @@ impl Log {
         min_one_batch: bool,
         end_offset: Offset,
     ) -> Result<LogSlice, ReadError> {
-        let mut slice = self.read(offset, max_bytes, min_one_batch, end_offset)?;
+        let read = |log: &mut Self, offset| {
+            let slice = log.read(offset, max_bytes, min_one_batch, end_offset)?;
+            let slice = log.without_placeholders(slice);
+            log.report_read_error(slice)
+        };
+        let mut slice = read(self, offset)?;
         while self.has_only_empty_batches(&slice)? && slice.next_offset < end_offset {
-            let following = self.read(slice.next_offset, max_bytes, min_one_batch, end_offset)?;
+            let following = read(self, slice.next_offset)?;
             if following.is_empty() {
                 break;
             }
@@ -105,8 +122,8 @@ impl Log {
             return Ok(false);
         }
         let path = self.segment_dir().file(slice.start, names::LOG);
-        let bytes = slice.read().during("read", &path);
-        let bytes = self.report_disk_error(bytes)?;
+        // The slice reports a failure itself. A shortened file must not take the whole directory offline.
+        let bytes = slice.read().during("read", &path)?;
         let is_empty = |head: &[u8]| BatchHeader::parse(head).is_ok_and(|header| header.record_count == 0);
         Ok(bytes.chunks(HEADER_BYTES).all(is_empty))
     }
@@ -151,7 +168,14 @@ impl Log {
         }
         let file = segment.file(dir)?;
         self.positions.record_read(base_offset, next_offset, position + bytes);
-        Ok(Some(LogSlice { file, position, bytes, start, next_offset }))
+        Ok(Some(LogSlice {
+            file,
+            position,
+            bytes,
+            start,
+            next_offset,
+            suspicion: Some(self.suspicion.clone()),
+        }))
     }
 
     /// The position and base offset of the first batch that ends at or after `offset`.
@@ -200,9 +224,9 @@ impl Log {
     pub(super) fn report_read_error<T>(&mut self, result: Result<T, ReadError>) -> Result<T, ReadError> {
         match &result {
             Err(ReadError::Disk(error)) => self.handle_disk_error(error),
-            Err(error @ ReadError::Corrupt { .. }) if self.state.offline_reason().is_none() => {
+            Err(error @ ReadError::Corrupt { path, .. }) if self.state.offline_reason().is_none() => {
                 tracing::error!(partition = %self.partition, %error, "the log is offline");
-                self.mark_corrupt(error);
+                self.mark_damaged(path, error);
             }
             _ => {}
         }

@@ -119,7 +119,7 @@ impl Log {
         let interval_bytes = self.config.index_interval_bytes;
         let (dir, segment) = self.segment(index);
         segment.load_tail(dir, interval_bytes)?;
-        segment.seal(dir)?;
+        segment.seal_if_space(dir)?;
         Ok(None)
     }
 

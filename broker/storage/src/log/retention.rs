@@ -1,7 +1,7 @@
-//! Segment rolling, retention and `DeleteRecords`.
+//! Segment rolling, retention and `DeleteRecords`. Deleting segments needs no free space.
 
 use super::Log;
-use crate::error::{DiskError, LogError};
+use crate::error::{DiskError, IoContext, LogError};
 use crate::segment::Segment;
 use ottla_types::{Offset, TimestampMs, fail_point};
 
@@ -28,12 +28,28 @@ impl Log {
             active.seal(dir)?;
             active.release_indexes();
         }
+        if self.leaves_gap(base_offset) {
+            self.bounds.last_gap = self.bounds.last_gap.max(base_offset);
+            self.save_bounds()?;
+        }
         let segment = Segment::create(self.segment_dir(), base_offset, now)?;
         self.sync.record_dir_change();
-        if let Some(empty) = self.segments.roll(segment) {
+        let empty = self.segments.roll(segment);
+        self.save_bounds()?;
+        if let Some(empty) = empty {
             self.remove_segment_files(&empty)?;
         }
         self.take_snapshot()
+    }
+
+    /// True unless the active segment's last batch is known to end at `offset`. Only a truncation can leave the
+    /// log end offset above that batch.
+    fn leaves_gap(&mut self, offset: Offset) -> bool {
+        if self.truncations() == 0 {
+            return offset != self.offsets.end();
+        }
+        let (dir, active) = self.active_mut();
+        active.last_batch(dir).ok().flatten().is_none_or(|last| last.next_offset() != offset)
     }
 
     /// Deletes segments below `high_watermark` that exceed `retention.ms` or `retention.bytes` or lie below
@@ -41,7 +57,7 @@ impl Log {
     /// advanced.
     pub fn apply_retention(&mut self, high_watermark: Offset, now: TimestampMs) -> Result<bool, LogError> {
         self.check_online()?;
-        self.deleted_files.take_due(now).remove(&**self.log_dir.disk());
+        self.take_deleted_files(now).remove(&**self.log_dir.disk());
         let mut count = self.segments_below_start();
         if self.config.delete {
             count = count.max(self.expired_segments(now)?).max(self.surplus_segments());
@@ -56,11 +72,14 @@ impl Log {
         let deleted = self.delete_first_segments(count, now);
         self.debug_check();
         self.report_disk_error(deleted)?;
+        if self.log_dir.is_full() {
+            self.take_deleted_files(now).remove(&**self.log_dir.disk());
+        }
         Ok(self.offsets.start() != before)
     }
 
     /// Advances the log start offset for `DeleteRecords` and returns it. The next retention pass deletes the
-    /// segments below it. Fails if `offset` is above the log end offset.
+    /// segments below it. Fails if `offset` is above the log end offset. See [`super::sync_log_start`].
     pub fn delete_records_before(&mut self, offset: Offset) -> Result<Offset, LogError> {
         self.check_online()?;
         if offset > self.offsets.end() {
@@ -84,8 +103,11 @@ impl Log {
     }
 
     fn segments_below_start(&self) -> usize {
-        let last = self.segments.len() - 1;
-        (0..last).take_while(|&index| self.segment_end(index) <= self.offsets.start()).count()
+        // The active segment is worth a roll only when its space is needed.
+        let spares_active = !self.log_dir.is_full() || self.segments.active().size_bytes == 0;
+        (0..self.segments.len() - usize::from(spares_active))
+            .take_while(|&index| self.segment_end(index) <= self.offsets.start())
+            .count()
     }
 
     fn expired_segments(&mut self, now: TimestampMs) -> Result<usize, LogError> {
@@ -135,12 +157,41 @@ impl Log {
     }
 
     fn delete_first_segments(&mut self, count: usize, now: TimestampMs) -> Result<(), DiskError> {
-        if count == self.segments.len() {
-            // The active segment has expired too, and a log must always have one.
-            self.roll_to(self.offsets.end(), now)?;
+        if count < self.segments.len() {
+            return self.delete_closed_segments(count, now);
         }
+        // The active segment has expired too, and a log must always have one.
+        let rolled = self.roll_to(self.offsets.end(), now);
+        match self.report_disk_error(rolled) {
+            Err(error) if error.is_full() => self.delete_all_without_space(now),
+            rolled => rolled.and_then(|()| self.delete_closed_segments(count, now)),
+        }
+    }
+
+    /// Frees the space first, and then writes the producer snapshot that the failed roll could not.
+    fn delete_all_without_space(&mut self, now: TimestampMs) -> Result<(), DiskError> {
+        let end = self.offsets.end();
+        self.raise_log_start(end);
+        self.delete_closed_segments(self.segments.len() - 1, now)?;
+        self.take_deleted_files(now).remove(&**self.log_dir.disk());
+        if self.segments.active().size_bytes > 0 {
+            self.log_dir.release_from_journal(&self.dir)?;
+            // Without the durable start, a power loss would make the emptied segment look damaged.
+            self.log_dir.disk().sync_dir(&self.dir).during("sync", &self.dir)?;
+            self.positions.clear();
+            self.sync.begin_truncation();
+            self.reuse_last_segment(end, now).inspect_err(|error| self.mark_corrupt(error))?;
+            self.retain_snapshots(|offset| offset >= end);
+        }
+        let written = self.take_snapshot();
+        let _ = self.report_disk_error(written);
+        Ok(())
+    }
+
+    fn delete_closed_segments(&mut self, count: usize, now: TimestampMs) -> Result<(), DiskError> {
         let start = self.segments[count].base_offset;
         self.offsets.advance_start(start);
+        self.save_bounds()?;
         for segment in &self.segments.replace(0..count, None) {
             tracing::info!(
                 partition = %self.partition, base_offset = segment.base_offset, bytes = segment.size_bytes,

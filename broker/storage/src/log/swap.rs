@@ -27,12 +27,14 @@ pub(super) fn change_suffix(
 pub(super) fn finish_swaps(dir: SegmentDir<'_>) -> Result<Vec<DirEntry>, OpenError> {
     let disk = dir.disk;
     let entries = disk.list(dir.path).during("list", dir.path)?;
-    let is_cleaner_output =
-        |name: &str| [names::CLEANED, names::SWAP].iter().any(|extra_suffix| name.ends_with(extra_suffix));
+    let is_cleaner_output = |name: &str| {
+        [names::CLEANED, names::SWAP].iter().any(|suffix| name.ends_with(suffix)) && names::is_log_file(name)
+    };
     if !entries.iter().any(|entry| is_cleaner_output(&entry.name)) {
         return Ok(entries);
     }
-    let names: Vec<String> = entries.into_iter().map(|entry| entry.name).collect();
+    let names: Vec<String> =
+        entries.into_iter().map(|entry| entry.name).filter(|name| names::is_log_file(name)).collect();
     let with_suffix =
         |extra_suffix: &'static str| names.iter().filter(move |name| name.ends_with(extra_suffix));
     for name in with_suffix(names::CLEANED) {
@@ -47,7 +49,7 @@ pub(super) fn finish_swaps(dir: SegmentDir<'_>) -> Result<Vec<DirEntry>, OpenErr
     }
     // Any remaining `.swap` files are indexes of a swap that was never committed.
     let left = disk.list(dir.path).during("list", dir.path)?;
-    for entry in left.iter().filter(|entry| entry.name.ends_with(names::SWAP)) {
+    for entry in left.iter().filter(|entry| is_cleaner_output(&entry.name)) {
         remove_if_exists(disk, &dir.path.join(&entry.name))?;
     }
     disk.sync_dir(dir.path).during("sync", dir.path)?;

@@ -33,7 +33,7 @@ impl Log {
         // Checkpoints are lowered first, so that after a crash they never cover records that were removed.
         self.lower_recovery_point(offset)?;
         self.log_dir.lower_cleaned_to(&self.partition, offset)?;
-        self.log_dir.lower_log_start(&self.partition, offset)?;
+        self.lower_log_start(offset)?;
         let cut = self.remove_tail(offset);
         if let Err(error) = &cut {
             // Memory and disk may now disagree, and only recovery can reconcile them.
@@ -62,7 +62,7 @@ impl Log {
         if let Some(cut) = cut {
             end_offset = cut.header.base_offset.min(offset);
             self.log_dir.lower_cleaned_to(&self.partition, end_offset)?;
-            self.log_dir.lower_log_start(&self.partition, end_offset)?;
+            self.lower_log_start(end_offset)?;
             self.lower_recovery_point(end_offset)?;
             if end_offset == 0 {
                 self.remove_epochs_file()?;
@@ -105,7 +105,7 @@ impl Log {
         self.log_dir.release_from_journal(&self.dir)?;
         self.lower_recovery_point(self.offsets.start().min(offset))?;
         self.log_dir.lower_cleaned_to(&self.partition, 0)?;
-        self.log_dir.lower_log_start(&self.partition, offset)?;
+        self.lower_log_start(offset)?;
         self.positions.clear();
         self.sync.begin_truncation();
         self.retain_snapshots(|_| false);
@@ -130,7 +130,11 @@ impl Log {
 
     /// Empties the only remaining segment and renames it to `base_offset`. Deleting it instead could leave a
     /// directory without segments, which recovery treats as data loss.
-    fn reuse_last_segment(&mut self, base_offset: Offset, now: TimestampMs) -> Result<(), DiskError> {
+    pub(super) fn reuse_last_segment(
+        &mut self,
+        base_offset: Offset,
+        now: TimestampMs,
+    ) -> Result<(), DiskError> {
         let (dir, segment) = self.segment(0);
         let old = dir.file(segment.base_offset, names::LOG);
         let file = segment.file(dir)?;
@@ -140,6 +144,7 @@ impl Log {
         for suffix in segment.suffixes().filter(|suffix| *suffix != names::LOG) {
             remove_if_exists(dir.disk, &dir.file(old_base, suffix))?;
         }
+        self.prepare_bounds_for_restart(base_offset)?;
         if old_base != base_offset {
             let new = self.segment_dir().file(base_offset, names::LOG);
             self.log_dir.disk().rename(&old, &new).during("rename", &old)?;
@@ -159,6 +164,7 @@ impl Log {
 
     /// Unlinks a segment's files immediately.
     pub(super) fn remove_segment_files(&mut self, segment: &Segment) -> Result<(), DiskError> {
+        self.lower_active_bound()?;
         self.sync.record_dir_change();
         let dir = self.segment_dir();
         segment
@@ -166,9 +172,10 @@ impl Log {
             .try_for_each(|suffix| remove_if_exists(dir.disk, &dir.file(segment.base_offset, suffix)))
     }
 
-    /// Takes the deleted files that are due, for the caller to remove without the lock.
+    /// Takes the deleted files that are due, for the caller to remove without the lock. On a full volume all
+    /// are due; reads in progress keep their open handles.
     pub(crate) fn take_deleted_files(&mut self, now: TimestampMs) -> DeletedFiles {
-        self.deleted_files.take_due(now)
+        self.deleted_files.take_due(if self.log_dir.is_full() { TimestampMs::MAX } else { now })
     }
 
     /// Deletes a segment, leaving its files to in-flight reads for `file.delete.delay.ms`. The files are

@@ -16,7 +16,10 @@ pub(crate) const PARALLEL_SYNCS: usize = 64;
 
 /// Syncs the file system if that is possible and cheaper than `syncs` separate syncs; returns whether it did.
 pub(crate) fn sync_volume_if_cheaper(log_dir: &LogDir, syncs: usize) -> Result<bool, DiskError> {
-    if syncs < VOLUME_SYNC_MIN_SYNCS || log_dir.unflushed_bytes() > syncs as u64 * BYTES_PER_SYNC {
+    if log_dir.has_links()
+        || syncs < VOLUME_SYNC_MIN_SYNCS
+        || log_dir.unflushed_bytes() > syncs as u64 * BYTES_PER_SYNC
+    {
         return Ok(false);
     }
     match log_dir.disk().sync_volume(log_dir.path()).during("sync", log_dir.path()) {

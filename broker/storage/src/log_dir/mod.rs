@@ -4,24 +4,23 @@
 mod bulk_sync;
 mod flush_journal;
 mod offset_checkpoint;
+pub(crate) mod reserve;
 
 pub(crate) use bulk_sync::{PARALLEL_SYNCS, for_each_in_parallel, sync_volume_if_cheaper};
 pub(crate) use flush_journal::{Tail, replay as replay_journal};
 
 use crate::disk::Disk;
-use crate::error::DiskError;
+use crate::error::{DiskError, is_media_error};
 use crate::names;
 use flush_journal::FlushJournal;
 use offset_checkpoint::OffsetCheckpoint;
 use ottla_types::{Offset, TopicPartition};
+use reserve::RESERVE_BYTES;
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
-
-/// Space preallocated in each log directory and released for essential writes when the volume fills up.
-const RESERVE_BYTES: u64 = 8 << 20;
 
 /// How much of a full volume's reserve a write may use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -42,6 +41,9 @@ pub struct LogDir {
     full: AtomicBool,
     refuses_transactions: AtomicBool,
     had_io_error: bool,
+    /// Set if a log is behind a symbolic link, and may therefore be on another volume.
+    has_links: AtomicBool,
+    damaged_logs: AtomicU64,
     unflushed_bytes: AtomicU64,
     /// Set when a call fails for lack of file descriptors, and cleared by the next maintenance pass.
     lacks_descriptors: AtomicBool,
@@ -89,6 +91,8 @@ impl LogDir {
             full: AtomicBool::new(false),
             refuses_transactions: AtomicBool::new(false),
             had_io_error,
+            has_links: AtomicBool::new(false),
+            damaged_logs: AtomicU64::new(0),
             unflushed_bytes: AtomicU64::new(0),
             lacks_descriptors: AtomicBool::new(false),
             path,
@@ -145,8 +149,7 @@ impl LogDir {
         if self.offline_reason().is_some() || !self.is_full() {
             return;
         }
-        if self.disk.space_bytes(&self.path).is_ok_and(|(free, _)| free >= 2 * RESERVE_BYTES) {
-            set_reserve(&*self.disk, &self.path);
+        if reserve::restore(&*self.disk, &self.path) {
             self.set_full(false);
             tracing::info!(dir = %self.path.display(), "log directory has free space again");
         }
@@ -181,13 +184,37 @@ impl LogDir {
         self.lacks_descriptors.swap(false, Ordering::Relaxed)
     }
 
-    /// True if `error` is about a missing or misplaced file of the log in `log` while the directory itself
-    /// works.
+    pub(crate) fn note_link(&self) {
+        self.has_links.store(true, Ordering::Relaxed);
+    }
+
+    fn has_links(&self) -> bool {
+        self.has_links.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn count_damaged_log(&self) {
+        self.damaged_logs.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub(crate) fn damaged_logs(&self) -> u64 {
+        self.damaged_logs.load(Ordering::Relaxed)
+    }
+
+    /// True if `error` is about a missing, misplaced or unreadable file of the log in `log` while the directory
+    /// itself works. A failed write or sync is never confined, because it makes the page cache untrustworthy.
     pub(crate) fn is_confined_to(&self, log: &Path, error: &DiskError) -> bool {
         use ErrorKind::{IsADirectory, NotADirectory, NotFound, PermissionDenied};
+        let identity = self.path.join(names::META_PROPERTIES);
+        if !error.path.starts_with(log) {
+            return false;
+        }
+        if is_media_error(&error.source) {
+            return ["read", "open", "stat", "list"].contains(&error.action)
+                && !log.ends_with(names::METADATA_DIR)
+                && self.disk.read_all(&identity).is_ok();
+        }
         matches!(error.source.kind(), NotFound | IsADirectory | NotADirectory | PermissionDenied)
-            && error.path.starts_with(log)
-            && self.disk.exists(&self.path.join(names::META_PROPERTIES))
+            && self.disk.exists(&identity)
     }
 
     /// Handles an I/O error. Lack of space marks the directory full, lack of file descriptors is only logged,
@@ -206,8 +233,7 @@ impl LogDir {
         if !self.set_full(true) {
             tracing::warn!(dir = %self.path.display(), "log directory is full: produce requests are refused");
         }
-        // Releasing the reserve leaves space for checkpoints, metadata and the renames of deletions.
-        let _ = self.disk.remove_file(&self.path.join(names::RESERVE));
+        reserve::release(&*self.disk, &self.path, &error.path);
     }
 
     pub(crate) fn recovery_point(&self, partition: &TopicPartition) -> Option<Offset> {
@@ -282,19 +308,4 @@ impl LogDir {
     ) -> Result<(), DiskError> {
         self.cleaned.lower(&*self.disk, partition, offset)
     }
-}
-
-/// Preallocates the reserve if space is plentiful. Returns false if the volume is full.
-pub(crate) fn set_reserve(disk: &dyn Disk, dir: &Path) -> bool {
-    let path = dir.join(names::RESERVE);
-    let Ok((free_bytes, _)) = disk.space_bytes(dir) else { return true };
-    // A crash may have left the file without its allocation.
-    let is_set = disk.open(&path).and_then(|file| file.len()).is_ok_and(|len| len >= RESERVE_BYTES);
-    if !is_set && free_bytes > 4 * RESERVE_BYTES {
-        let made = disk.create(&path).and_then(|file| file.allocate(RESERVE_BYTES));
-        if made.is_err() {
-            let _ = disk.remove_file(&path);
-        }
-    }
-    free_bytes >= RESERVE_BYTES / 4
 }

@@ -44,6 +44,25 @@ impl Segment {
         }
     }
 
+    /// Reads the header of the last batch, without repairing an index.
+    pub(crate) fn last_batch(&mut self, dir: SegmentDir<'_>) -> Result<Option<BatchHeader>, ReadError> {
+        let start = self.last_valid_entry(dir)?.map_or(0, |entry| u64::from(entry.position));
+        let (path, file) = (dir.file(self.base_offset, names::LOG), self.file(dir)?);
+        let mut scan = BatchScan::new(&*file, start, self.size_bytes, self.base_offset);
+        let mut last = None;
+        while let Some(found) = next_batch(&mut scan, &path)? {
+            last = Some(found.header);
+        }
+        Ok(last)
+    }
+
+    /// The highest offset that the offset index or the time index refers to.
+    pub(crate) fn last_indexed_offset(&mut self, dir: SegmentDir<'_>) -> Option<Offset> {
+        let by_offset = self.with_offsets(dir, IndexFile::last).ok().flatten().map(|it| it.relative_offset);
+        let by_time = self.with_times(dir, IndexFile::last).ok().flatten().map(|it| it.relative_offset);
+        by_offset.max(by_time).map(|relative| self.base_offset.saturating_add(i64::from(relative)))
+    }
+
     /// The position at which the batches below `offset` end. Later data, which may be torn, is not parsed.
     pub(crate) fn end_of_durable(&mut self, dir: SegmentDir<'_>, offset: Offset) -> Result<u64, ReadError> {
         let relative = self.relative(offset);
@@ -253,11 +272,11 @@ impl Segment {
         let file = self.file(dir)?;
         let mut scan = BatchScan::new(&*file, 0, self.size_bytes, self.base_offset);
         while let Some(found) = next_batch(&mut scan, &path)? {
-            if self.index_batch(found.position, &BatchSummary::from(&found.header), interval_bytes) {
-                self.flush_indexes(dir)?;
-            }
+            self.index_batch(found.position, &BatchSummary::from(&found.header), interval_bytes);
         }
-        Ok(self.seal(dir)?)
+        self.seal_if_space(dir)?;
+        self.release_indexes();
+        Ok(())
     }
 
     /// Empties the offset and time indexes and resets the state derived from them.
@@ -285,6 +304,7 @@ impl Segment {
         // Without the sync, a power loss could mix the old batches with those that overwrite them.
         file.set_len(position).and_then(|()| file.sync_data()).during("truncate", &path)?;
         self.size_bytes = position;
+        self.placeholders.end = self.placeholders.end.min(position);
         self.truncate_indexes(dir, position, next_offset)?;
         self.load_tail(dir, interval_bytes).map(drop)
     }

@@ -18,6 +18,7 @@ use index_file::{IndexFile, IndexPath};
 use ottla_records::{BatchHeader, BatchSummary};
 use ottla_types::{Offset, TimestampMs};
 use std::io::{self, IoSlice};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -51,6 +52,11 @@ pub(crate) fn remove_if_exists(disk: &dyn Disk, path: &Path) -> Result<(), DiskE
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         other => other.during("remove", path),
     }
+}
+
+/// True for a batch without records from which no producer state is rebuilt.
+pub(crate) fn is_placeholder(batch: &BatchSummary) -> bool {
+    batch.record_count == 0 && (batch.is_control || !batch.has_producer())
 }
 
 /// An open file with its path, for error messages.
@@ -87,6 +93,8 @@ pub(crate) struct Segment {
     used: bool,
     /// True if the segment has batches but its offset index was missing at startup.
     pub(crate) unindexed: bool,
+    /// No placeholder lies outside of these bytes. Unless the range is empty, it starts at a batch.
+    pub(crate) placeholders: Range<u64>,
 }
 
 impl Segment {
@@ -108,6 +116,7 @@ impl Segment {
             file: None,
             used: false,
             unindexed: false,
+            placeholders: 0..size_bytes,
         }
     }
 
@@ -131,6 +140,11 @@ impl Segment {
         let file = dir.disk.open(&path).during("open", &path)?;
         self.file = Some(Arc::clone(&file));
         Ok(file)
+    }
+
+    /// True if the segment was read or written in the last few seconds.
+    pub(crate) fn is_open(&self) -> bool {
+        self.file.is_some()
     }
 
     /// Appends `slices`, rolling back a partial write on failure.
@@ -157,6 +171,11 @@ impl Segment {
         let mut flush_due = false;
         if position == 0 {
             self.first_timestamp = Some(batch.max_timestamp);
+        }
+        if is_placeholder(batch) {
+            let known =
+                if self.placeholders.is_empty() { position..position } else { self.placeholders.clone() };
+            self.placeholders = known.start.min(position)..known.end.max(position + batch.total_bytes as u64);
         }
         // A batch emptied by compaction keeps a timestamp that no record has.
         if let Some(max) = &mut self.max_timestamp
@@ -193,6 +212,20 @@ impl Segment {
     pub(crate) fn seal(&mut self, dir: SegmentDir<'_>) -> Result<(), DiskError> {
         self.push_max_timestamp();
         self.flush_indexes(dir)
+    }
+
+    /// Like [`Self::seal`], but leaves the indexes empty on a full volume. A partial time index would make
+    /// retention take the segment for older than it is.
+    pub(crate) fn seal_if_space(&mut self, dir: SegmentDir<'_>) -> Result<(), DiskError> {
+        match self.seal(dir) {
+            Err(error) if error.is_full() => {
+                let max_timestamp = self.max_timestamp;
+                self.reset_indexes(dir)?;
+                self.max_timestamp = max_timestamp;
+                Ok(())
+            }
+            sealed => sealed,
+        }
     }
 
     /// Writes buffered index entries. The time index is written first: recovery resumes at the last offset

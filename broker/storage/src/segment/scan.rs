@@ -6,7 +6,7 @@
 
 use crate::disk::{DiskFile, read_full_at};
 use crc_fast::{CrcAlgorithm, Digest};
-use ottla_records::{BatchHeader, HEADER_BYTES};
+use ottla_records::{BatchHeader, HEADER_BYTES, crc32c};
 use ottla_types::Offset;
 use std::io;
 
@@ -93,6 +93,11 @@ impl<'a> BatchScan<'a> {
     pub(crate) fn step_checked(&mut self) -> io::Result<ScanStep> {
         let step = self.step()?;
         let ScanStep::Batch { position, header } = &step else { return Ok(step) };
+        let start = (position - self.window_start) as usize;
+        let buffered = self.window.get(start + BEFORE_CRC_BYTES as usize..start + header.total_bytes());
+        if buffered.is_some_and(|bytes| crc32c(bytes) == header.crc) {
+            return Ok(step);
+        }
         match check_crc(self.file, *position, header)? {
             None => Ok(step),
             Some(reason) => {

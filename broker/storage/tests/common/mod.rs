@@ -6,7 +6,7 @@ pub mod workload;
 use ottla_records::RecordBatch;
 use ottla_records::control::{Marker, MarkerOptions, marker_batch};
 use ottla_storage::sim_disk::SimDisk;
-use ottla_storage::{DirsOptions, Disk, LoadReport, LogConfig, LogDirs};
+use ottla_storage::{DirsOptions, Disk, LoadReport, LogConfig, LogDirs, verify_range};
 use ottla_types::{BrokerId, TimestampMs, TopicPartition};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -86,13 +86,19 @@ impl Machine {
     pub fn load(&self) -> (LogDirs, LoadReport) {
         let dirs = LogDirs::open(Arc::new(self.disk.clone()), &self.options()).unwrap();
         let report = dirs.load(1, self.now, &|_, _| Arc::clone(&self.config));
+        dirs.resolve_duplicates(|_| None);
         (dirs, report)
     }
 
-    /// Like [`Self::load`], but asserts that every log loads.
+    /// Like [`Self::load`], but asserts that every log loads and passes a scrub.
     pub fn start(&self) -> LogDirs {
         let (dirs, report) = self.load();
         assert!(report.failed.is_empty(), "{report:?}");
+        for (_, hosted) in dirs.logs() {
+            let end = hosted.log.lock().log_end_offset();
+            verify_range(&hosted.log, 0..end, self.now);
+            assert_eq!(hosted.log.lock().damage(), None);
+        }
         dirs
     }
 

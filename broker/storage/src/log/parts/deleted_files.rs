@@ -4,7 +4,7 @@
 //! where possible.
 
 use crate::disk::Disk;
-use crate::error::{DiskError, IoContext};
+use crate::error::{DiskError, IoContext, is_full};
 use crate::names;
 use crate::segment::{SegmentDir, remove_if_exists};
 use ottla_types::{Offset, TimestampMs};
@@ -32,6 +32,8 @@ impl DeletedFiles {
             match dir.disk.rename(&path, &renamed) {
                 Ok(()) => self.0.push((renamed, due)),
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                // A longer name can need a block, and an unlink never does.
+                Err(error) if is_full(&error) => remove_if_exists(dir.disk, &path)?,
                 Err(error) => return Err(error).during("rename", &path),
             }
         }

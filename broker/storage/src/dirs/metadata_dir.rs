@@ -1,0 +1,28 @@
+//! Finds the log directory that holds the metadata log, whatever the order of `log.dirs`.
+
+use crate::disk::Disk;
+use crate::names;
+use std::cmp::Reverse;
+use std::path::{Path, PathBuf};
+
+/// The directory among `dirs` and `configured` (`metadata.log.dir`) that holds the metadata log or has lost it.
+///
+/// A broker that once ran without that directory has created a second log. The one written last is current.
+#[must_use]
+pub fn find_metadata_dir(disk: &dyn Disk, dirs: &[PathBuf], configured: Option<&Path>) -> Option<PathBuf> {
+    let all = dirs.iter().map(PathBuf::as_path).chain(configured);
+    let replacement = format!("{}.next", names::METADATA_DIR);
+    let holders = all.filter(|dir| {
+        [names::METADATA_DIR, names::METADATA_APPLIED, &replacement]
+            .iter()
+            .any(|name| disk.exists(&dir.join(name)))
+    });
+    holders.min_by_key(|dir| Reverse(last_write_ms(disk, dir))).map(Path::to_owned)
+}
+
+/// The time at which a segment or a snapshot was last written; `None` if the log has no content.
+fn last_write_ms(disk: &dyn Disk, dir: &Path) -> Option<i64> {
+    let entries = disk.list(&dir.join(names::METADATA_DIR)).ok()?.into_iter();
+    let has_records = |name: &str| name.ends_with(names::LOG) || name.ends_with(".checkpoint");
+    entries.filter(|it| it.len_bytes > 0 && has_records(&it.name)).map(|it| it.modified_ms).max()
+}

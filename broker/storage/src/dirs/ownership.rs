@@ -1,0 +1,62 @@
+//! Decides whether a directory that is named like a partition is a log of this broker. Any other directory is
+//! never opened, renamed or removed.
+
+use super::{Dir, LogDirs};
+use crate::disk::Disk;
+use crate::log::Log;
+use crate::names;
+use ottla_types::TopicPartition;
+use std::io;
+use std::path::{Path, PathBuf};
+
+/// A larger number at the end of an unknown directory's name is a date or a time.
+const MAX_PLAUSIBLE_PARTITION: i32 = 199_999;
+
+impl LogDirs {
+    /// Must be called after the replica journal has been read.
+    pub(super) fn is_own_log(&self, dir: &Dir, path: &Path, partition: &TopicPartition) -> bool {
+        if self.journal.lock().has_named(partition) || dir.log_dir.recovery_point(partition).is_some() {
+            return true;
+        }
+        let topic_id = Log::read_topic_id(&*self.disk, path).unwrap_or_default();
+        let is_copy = topic_id.is_some_and(|id| self.journal.lock().note_copy(id, &partition.topic));
+        !is_copy && looks_like_log(&*self.disk, path, partition)
+    }
+}
+
+/// Judges by the content alone: a log has a topic id or, if a crash lost that, no files but those of a log.
+fn looks_like_log(disk: &dyn Disk, path: &Path, partition: &TopicPartition) -> bool {
+    partition.partition <= MAX_PLAUSIBLE_PARTITION
+        && disk.list(path).is_ok_and(|entries| !entries.is_empty())
+        && !is_foreign(disk, path)
+}
+
+/// True if `path` is a file, or a directory without a topic id that contains more than the files of a log.
+pub(super) fn is_foreign(disk: &dyn Disk, path: &Path) -> bool {
+    match disk.list(path) {
+        Ok(entries) => {
+            entries.iter().all(|entry| entry.name != names::PARTITION_METADATA)
+                && entries.iter().any(|entry| !names::is_log_file(&entry.name))
+        }
+        Err(error) => error.kind() == io::ErrorKind::NotADirectory,
+    }
+}
+
+/// The path of some partition's log in the log directory `dir`.
+pub(super) fn any_log_in(disk: &dyn Disk, dir: &Path) -> Option<PathBuf> {
+    let entries = disk.list(dir).ok()?.into_iter();
+    entries.filter(|entry| entry.is_dir && entry.name != names::METADATA_DIR).find_map(|entry| {
+        let (partition, path) = (names::parse_partition_dir(&entry.name)?, dir.join(&entry.name));
+        looks_like_log(disk, &path, &partition).then_some(path)
+    })
+}
+
+/// Removes a deleted partition's directory. Of a symbolic link's target, only the files of the log are removed.
+pub(super) fn remove_log_dir(disk: &dyn Disk, path: &Path) -> io::Result<()> {
+    if disk.is_link(path) {
+        for entry in disk.list(path)?.iter().filter(|it| !it.is_dir && names::is_log_file(&it.name)) {
+            disk.remove_file(&path.join(&entry.name))?;
+        }
+    }
+    disk.remove_dir_all(path)
+}
