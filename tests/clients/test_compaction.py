@@ -6,6 +6,7 @@ import random
 import time
 import urllib.request
 
+import crc32c
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 
@@ -419,22 +420,30 @@ def test_what_the_cleaner_does_is_seen_in_the_metrics(compacting):
 
 
 @pytest.mark.ottla_only("Apache Kafka does not check for this damage")
-def test_a_damaged_log_is_reported_as_uncleanable(start_broker):
-    broker = start_broker({**SETTINGS, "log.cleaner.backoff.ms": 3_600_000})
+@pytest.mark.parametrize("has_valid_crc", [True, False])
+def test_a_log_with_unreadable_records_is_uncleanable_and_a_damaged_one_is_offline(start_broker, has_valid_crc):
+    broker = start_broker({**SETTINGS, "log.cleaner.backoff.ms": 3_600_000, "ottla.scrub.enable": "false"})
     with_topic(broker).close()
     fill(broker.bootstrap, 15, 100)
     roll(broker.bootstrap)
     broker.stop()
     with open(broker.segments("t")[0], "r+b") as file:
-        file.seek(5000)
-        file.write(b"\xff" * 10)
+        first = bytearray(batches.parse(file.read())[0].data)
+        first[61:71] = b"\xff" * 10
+        if has_valid_crc:
+            first[17:21] = crc32c.crc32c(first[21:]).to_bytes(4, "big")
+        file.seek(0)
+        file.write(first)
     broker.settings["log.cleaner.backoff.ms"] = 200
     broker.restart()
 
-    def is_shown():
+    def is_shown(sample):
         with urllib.request.urlopen(f"{broker.http}/metrics", timeout=5) as answer:
-            return "ottla_cleaner_uncleanable_partitions 1" in answer.read().decode()
+            return sample in answer.read().decode()
 
-    eventually(lambda: is_shown() and "cannot be cleaned" in broker.output(400), 20)
+    if not has_valid_crc:
+        eventually(lambda: is_shown("ottla_offline_replicas 1"), 20)
+        return
+    eventually(lambda: is_shown("ottla_cleaner_uncleanable_partitions 1") and "cannot be cleaned" in broker.output(400), 20)
     with broker.wire() as wire:
         assert code(produce(wire, "t", batches.batch([(b"k", b"v")]))) == "NONE"

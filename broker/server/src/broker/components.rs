@@ -20,6 +20,7 @@ use crate::replicas::Replicas;
 use crate::replicas::maintenance::{Inbox, Maintenance};
 use crate::replicas::move_dirs::DirMover;
 use crate::replicas::reporter::ReplicaReporter;
+use crate::replicas::scrub::Scrubber;
 use crate::rpc::Peers;
 use crate::transactions::{Dependencies, MarkerWriter, TransactionCoordinator};
 use ottla_core::diagnostics::ClusterEvents;
@@ -167,6 +168,7 @@ impl Base {
             clock,
             replicas: replicas.clone(),
             dirs: dirs.clone(),
+            suspects: Mutex::default(),
         });
         maintenance.schedule(&mut tasks);
         tasks.spawn(maintenance.clone().flush_on_demand(inbox.flush));
@@ -183,6 +185,10 @@ impl Base {
         let scraped = cleaner.clone();
         self.metrics.add_source(move |out| scraped.write_metrics(out));
         tasks.spawn(cleaner.clone().run());
+
+        let scrubber = Scrubber::new(config, clock, replicas.clone(), dirs.clone());
+        tasks.spawn(scrubber.clone().run());
+        self.metrics.add_source(move |out| scrubber.write_metrics(out));
 
         tasks.spawn(services.groups.clone().follow_metadata());
         tasks.spawn(services.groups.clone().run_timers());

@@ -33,8 +33,9 @@ use crate::rpc::Peers;
 use crate::tls::Tls;
 use components::{Background, Base};
 use ottla_core::fail_point;
-use ottla_storage::{DirsError, DirsOptions, LogDirs};
+use ottla_storage::{DirsError, DirsOptions, Disk, LogDirs, find_metadata_dir};
 use std::io::Write;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;
@@ -96,6 +97,8 @@ impl Broker {
     /// Starts a broker on the current runtime and returns once it serves clients.
     pub async fn start(config: BrokerConfig, levels: Levels, host: Host) -> Result<Self, StartError> {
         warn_of_ignored_settings(&config);
+        let partition_dirs = config.log_dirs.clone();
+        let config = with_metadata_dir_first(config, &*host.disk);
         let config = rack::resolve(config, &*host.disk).await;
         let clock = host.clock;
         let tls = Tls::load(&config, clock)?;
@@ -133,7 +136,7 @@ impl Broker {
         tasks.spawn(tls.watch());
         tasks.spawn(config.quorum.clone().report_unresolved());
         let mode = discovery::discover(&config, &host.disk, &peers, &founding).await?;
-        let dirs = Arc::new(open_dirs(&config, &host, &mode)?);
+        let dirs = Arc::new(open_dirs(&config, partition_dirs, &host, &mode)?);
         rack::cache(&config, &*host.disk);
         peers.set_cluster_id(dirs.cluster_id());
 
@@ -251,16 +254,33 @@ fn bind_all(config: &BrokerConfig) -> Result<Vec<BoundListener>, BindError> {
     config.listeners.iter().map(|at| BoundListener::bind(&at.name, &at.host, at.port, backlog)).collect()
 }
 
-fn open_dirs(config: &BrokerConfig, host: &Host, mode: &BootstrapMode) -> Result<LogDirs, DirsError> {
+/// The files that describe the broker as a whole are kept beside the metadata log, in the first directory.
+fn with_metadata_dir_first(mut config: BrokerConfig, disk: &dyn Disk) -> BrokerConfig {
+    let configured = config.metadata_log_dir.clone();
+    let found = find_metadata_dir(disk, &config.log_dirs, configured.as_deref());
+    if let Some(found) = found.as_ref().filter(|_| configured.is_some() && configured != found) {
+        tracing::warn!(
+            dir = %found.display(),
+            "the metadata log stays where it is; metadata.log.dir only places a new one"
+        );
+    }
+    if let Some(home) = found.or(configured) {
+        config.log_dirs.retain(|dir| *dir != home);
+        config.log_dirs.insert(0, home);
+    }
+    config
+}
+
+fn open_dirs(
+    config: &BrokerConfig,
+    dirs: Vec<PathBuf>,
+    host: &Host,
+    mode: &BootstrapMode,
+) -> Result<LogDirs, DirsError> {
     let cluster_id = match mode {
         BootstrapMode::Standalone => config.cluster_id.clone(),
         BootstrapMode::Rejoin(id) | BootstrapMode::Join(id) | BootstrapMode::Found(id) => Some(id.clone()),
     };
-    let options = DirsOptions {
-        dirs: config.log_dirs.clone(),
-        node_id: config.node_id,
-        cluster_id,
-        boot_id: host.boot_id.clone(),
-    };
-    LogDirs::open(host.disk.clone(), &options)
+    let options = DirsOptions { dirs, node_id: config.node_id, cluster_id, boot_id: host.boot_id.clone() };
+    LogDirs::open_with_metadata_dir(host.disk.clone(), &options, config.metadata_log_dir.as_deref())
 }

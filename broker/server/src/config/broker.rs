@@ -57,8 +57,10 @@ pub struct BrokerConfig {
     pub inter_broker_listener: String,
     /// The seed addresses from `controller.quorum.voters` and `controller.quorum.bootstrap.servers`.
     pub quorum: Seeds,
-    /// Never empty, and free of duplicates.
+    /// Never empty, and free of duplicates. In a started broker, the directory of the metadata log is the first.
     pub log_dirs: Vec<PathBuf>,
+    /// The directory in which a new metadata log is created.
+    pub metadata_log_dir: Option<PathBuf>,
     /// The cluster id to format new log directories with.
     pub cluster_id: Option<String>,
     /// The address of the metrics and health endpoints; `None` disables them.
@@ -141,6 +143,7 @@ impl BrokerConfig {
             inter_broker_listener,
             quorum,
             log_dirs: log_dirs(&settings)?,
+            metadata_log_dir: metadata_log_dir(&settings)?,
             cluster_id: non_empty(settings.explicit_value("ottla.cluster.id")),
             http: http(&settings)?,
             tls: TlsConfig::parse(&settings, &listener_protocols)?,
@@ -176,6 +179,12 @@ impl BrokerConfig {
                 .collect(),
             settings,
         })
+    }
+
+    /// The directories of `log.dirs` and `metadata.log.dir`, each once.
+    pub fn data_dirs(&self) -> Vec<PathBuf> {
+        let separate = self.metadata_log_dir.iter().filter(|dir| !self.log_dirs.contains(dir));
+        self.log_dirs.iter().chain(separate).cloned().collect()
     }
 
     /// The security protocol of the listener `name`, which must be one of `listeners`.
@@ -282,6 +291,14 @@ pub fn log_dirs(settings: &RawSettings) -> Result<Vec<PathBuf>, ConfigError> {
         return Err(settings.problem(key, "at least one data directory is needed"));
     }
     Ok(dirs)
+}
+
+fn metadata_log_dir(settings: &RawSettings) -> Result<Option<PathBuf>, ConfigError> {
+    const KEY: &str = "metadata.log.dir";
+    match non_empty(settings.explicit_value(KEY).map(str::trim)) {
+        Some(dir) if dir.contains(',') => Err(settings.problem(KEY, "must be a single directory")),
+        dir => Ok(dir.map(PathBuf::from)),
+    }
 }
 
 fn http(settings: &RawSettings) -> Result<Option<Endpoint>, ConfigError> {

@@ -9,8 +9,8 @@ use super::truncation::Truncation;
 use crate::network::LogLimit;
 use crate::replicas::{Partition, Role, flush, lock_log};
 use ottla_client::Connection;
-use ottla_core::replication::{Fetcher, FollowerEffect};
-use ottla_storage::Log;
+use ottla_core::replication::{Fetcher, Follower, FollowerEffect};
+use ottla_storage::{AppendError, Log, sync_log_start};
 use ottla_types::{ErrorCode, LeaderEpoch, Offset, TopicIdPartition};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -21,22 +21,34 @@ pub(super) struct EffectTarget {
     pub(super) leader_epoch: LeaderEpoch,
 }
 
+/// The syncs that must complete before the next fetch.
+#[derive(Default)]
+pub(super) struct PendingSyncs {
+    records: Vec<EffectTarget>,
+    /// The log start offset that each follower is about to report.
+    log_starts: Vec<(EffectTarget, Offset)>,
+}
+
 impl ReplicaFetcher {
-    /// Runs all pending effects except syncs, which are collected in `unflushed` and performed together.
+    /// Runs all pending effects except syncs, which are collected in `syncs` and performed together.
     pub(super) async fn run_effects(
         &self,
         connection: Option<&Connection>,
         response: Option<&FetchedPartition>,
-        unflushed: &mut Vec<EffectTarget>,
+        syncs: &mut PendingSyncs,
     ) {
         loop {
-            let Some((id, leader_epoch, effect)) = self.fetcher.lock().next_effect() else { return };
+            let (id, leader_epoch, effect, fetch_offset) = {
+                let mut fetcher = self.fetcher.lock();
+                let Some((id, leader_epoch, effect)) = fetcher.next_effect() else { return };
+                (id, leader_epoch, effect, fetcher.follower(&id).map(Follower::log_end_offset))
+            };
             let Some(replica) = self.context.replicas.get(id) else { continue };
             let target = EffectTarget { replica, leader_epoch };
             match effect {
                 FollowerEffect::Append => {
                     if let Some(response) = response {
-                        self.append(&target, response);
+                        self.append(&target, fetch_offset, response);
                     }
                 }
                 FollowerEffect::Truncate { leader_end } => {
@@ -48,22 +60,58 @@ impl ReplicaFetcher {
                     self.truncate(&target, Truncation::Recopy { log_start_offset, purged_offset }).await
                 }
                 FollowerEffect::ListOffsets => self.fetch_leader_offsets(connection, &target).await,
-                FollowerEffect::Flush => unflushed.push(target),
+                FollowerEffect::Flush => syncs.records.push(target),
                 FollowerEffect::HighWatermarkAdvanced(offset) => {
-                    self.with_log(&target, |_, high_watermark| *high_watermark = offset);
+                    self.with_log(&target, |log, high_watermark| {
+                        *high_watermark = offset.max(log.log_start_offset())
+                    });
                     target.replica.lock().data.wake_all();
                 }
                 FollowerEffect::LogStartAdvanced(offset) => {
                     self.with_log(&target, |log, _| {
                         warn_on_error(&target, log.delete_records_before(offset))
                     });
+                    syncs.log_starts.push((target, offset));
                 }
             }
         }
     }
 
+    pub(super) async fn sync(&self, syncs: PendingSyncs) {
+        self.flush(syncs.records).await;
+        if syncs.log_starts.is_empty() {
+            return;
+        }
+        let logs: Vec<_> =
+            syncs.log_starts.iter().flat_map(|(it, _)| it.replica.lock().log.clone()).collect();
+        let now = self.context.clock.wall_ms();
+        // Success is read from the logs below.
+        let _ =
+            ottla_runtime::spawn_blocking(move || logs.iter().for_each(|log| _ = sync_log_start(log, now)))
+                .await;
+        for (target, offset) in &syncs.log_starts {
+            self.retract_unless_durable(target, *offset);
+        }
+    }
+
+    /// Keeps a follower from confirming a log start offset that its log has not stored.
+    fn retract_unless_durable(&self, target: &EffectTarget, log_start_offset: Offset) {
+        let (id, state) = (&target.replica.id, target.replica.lock());
+        let stored = state.log().map(|log| follower_log(&log));
+        let mut fetcher = self.fetcher.lock();
+        let Some(fetcher) = fetcher.in_epoch(id, target.leader_epoch) else { return };
+        match stored {
+            Ok(log) if log.log_start_offset >= log_start_offset => {}
+            Ok(log) => {
+                fetcher.handle_log_reset(id, log);
+                fetcher.handle_log_failure(self.context.clock.now_ms(), id);
+            }
+            Err(_) => _ = fetcher.unfollow(id),
+        }
+    }
+
     /// Syncs the logs together and lets their followers fetch again.
-    pub(super) async fn flush(&self, targets: Vec<EffectTarget>) {
+    async fn flush(&self, targets: Vec<EffectTarget>) {
         if targets.is_empty() {
             return;
         }
@@ -111,15 +159,29 @@ impl ReplicaFetcher {
         }
     }
 
-    fn append(&self, target: &EffectTarget, response: &FetchedPartition) {
+    fn append(&self, target: &EffectTarget, fetch_offset: Option<Offset>, response: &FetchedPartition) {
         let now = self.context.clock.now();
+        let mut replaced = None;
         let appended = self.with_log(target, |log, _| {
             let before = log.log_end_offset();
-            let appended =
-                warn_on_error(target, log.append_as_follower(response.records.clone(), now.wall_ms));
+            if fetch_offset != Some(before) {
+                // The records were fetched for a log that has been replaced, and would leave a hole in this one.
+                replaced = Some(follower_log(log));
+                return None;
+            }
+            let appended = match log.append_as_follower(response.records.clone(), now.wall_ms) {
+                Err(error @ (AppendError::Batch(_) | AppendError::OutOfOrder { .. })) => {
+                    self.warn_of_invalid_records(target, before, &error);
+                    None
+                }
+                appended => warn_on_error(target, appended),
+            };
             // A partial append counts as progress; the remaining batches are fetched again.
             (appended.is_some() || log.log_end_offset() > before).then(|| follower_log(log))
         });
+        if replaced.is_some() {
+            return self.complete(target, replaced, Fetcher::handle_log_reset);
+        }
         if let Some(topic) = self.context.replicas.topic_by_id(target.replica.id.topic_id) {
             topic.metrics.replication_bytes_in.fetch_add(response.records.len() as u64, Relaxed);
         }
@@ -129,6 +191,16 @@ impl ReplicaFetcher {
         self.complete(target, appended.flatten(), |fetcher, id, log| {
             fetcher.handle_appended(id, &response.fetched, log.log_end_offset, log.latest_epoch);
         });
+    }
+
+    fn warn_of_invalid_records(&self, target: &EffectTarget, offset: Offset, error: &AppendError) {
+        static LIMIT: LogLimit = LogLimit::new();
+        if let Some(suppressed) = LIMIT.pass() {
+            tracing::warn!(
+                replica = %target.replica, leader = %self.leader, offset, %error, suppressed,
+                "the leader sent invalid records; fetching them again, which makes it verify its log"
+            );
+        }
     }
 
     async fn fetch_leader_offsets(&self, connection: Option<&Connection>, target: &EffectTarget) {

@@ -1,6 +1,6 @@
 //! The fetch loop for one leader broker.
 
-use super::effects::EffectTarget;
+use super::effects::PendingSyncs;
 use super::{FetcherContext, requests};
 use crate::replicas::Role;
 use crate::rpc::outage::Outage;
@@ -101,14 +101,14 @@ impl ReplicaFetcher {
 
     async fn run(self: Arc<Self>) {
         let mut connection = None;
-        let mut unflushed = Vec::new();
+        let mut syncs = PendingSyncs::default();
         while !self.stopped.load(Ordering::Acquire) {
             if self.context.registration.epoch().is_none() {
                 tokio::time::sleep(REGISTRATION_POLL_INTERVAL).await;
                 continue;
             }
-            self.run_effects(connection.as_ref(), None, &mut unflushed).await;
-            self.flush(std::mem::take(&mut unflushed)).await;
+            self.run_effects(connection.as_ref(), None, &mut syncs).await;
+            self.sync(std::mem::take(&mut syncs)).await;
             let throttle_delay = self.context.replicas.quotas.follower.wait(self.context.clock.now_ms());
             let (request, next) = {
                 let mut fetcher = self.fetcher.lock();
@@ -118,7 +118,7 @@ impl ReplicaFetcher {
                 (request, fetcher.poll_timeout())
             };
             match request {
-                Some(request) => self.exchange(&mut connection, &request, &mut unflushed).await,
+                Some(request) => self.exchange(&mut connection, &request, &mut syncs).await,
                 None => self.idle(next, throttle_delay).await,
             }
         }
@@ -138,7 +138,7 @@ impl ReplicaFetcher {
         &self,
         connection: &mut Option<Connection>,
         request: &SessionRequest<TopicIdPartition>,
-        unflushed: &mut Vec<EffectTarget>,
+        syncs: &mut PendingSyncs,
     ) {
         let response = self.send_fetch(connection, request).await;
         self.fetch_in_flight.store(false, Ordering::Release);
@@ -162,7 +162,7 @@ impl ReplicaFetcher {
                 &partition.fetched,
             );
             self.update_replicated_offset(&partition);
-            self.run_effects(connection.as_ref(), Some(&partition), unflushed).await;
+            self.run_effects(connection.as_ref(), Some(&partition), syncs).await;
         }
     }
 
@@ -205,10 +205,11 @@ impl ReplicaFetcher {
     }
 }
 
-/// Captures the offsets and epoch that the follower state machine tracks.
+/// Captures the offsets and epoch that the follower state machine tracks. A fetch confirms `DeleteRecords` with
+/// its log start offset, so only the durable one counts.
 pub fn follower_log(log: &Log) -> FollowerLog {
     FollowerLog {
-        log_start_offset: log.log_start_offset(),
+        log_start_offset: log.durable_start_offset(),
         log_end_offset: log.log_end_offset(),
         flushed_offset: log.flushed_offset(),
         latest_epoch: log.latest_epoch().unwrap_or(LeaderEpoch::NONE),

@@ -21,7 +21,7 @@ impl Identity {
         Self {
             incarnation_id: random_uuid(),
             metadata_directory: directories.first().copied().unwrap_or(DirectoryId::ZERO),
-            directories,
+            directories: dirs.partition_directory_ids(),
             previous_run: dirs.previous_run(),
         }
     }

@@ -254,7 +254,7 @@ fn send_file(stream: &TcpStream, slice: &mut LogSlice) -> Result<FileStep, Write
     match stream.try_sendfile(fd, slice.position as usize, length) {
         // The segment was truncated after the read. The frame's length is already sent, so the connection
         // cannot be used any further.
-        Ok(0) => Err(WriteError::FileTooShort { missing: slice.bytes }),
+        Ok(0) => Err(file_error(slice, None)),
         Ok(sent) => {
             slice.position += sent as u64;
             slice.bytes -= sent as u64;
@@ -262,7 +262,7 @@ fn send_file(stream: &TcpStream, slice: &mut LogSlice) -> Result<FileStep, Write
         }
         Err(error) if is_transient(&error) => Ok(FileStep::Sent(0)),
         Err(error) if is_socket_error(&error) => Err(WriteError::Socket(error)),
-        Err(error) => Err(WriteError::File(error)),
+        Err(error) => Err(file_error(slice, Some(error))),
     }
 }
 
@@ -287,13 +287,19 @@ fn take_prefix(part: &mut Part, buffer: &mut [u8]) -> Result<usize, WriteError> 
 
 /// Reads into `buffer`, which must not be longer than `slice`, and advances the slice.
 fn read_prefix(slice: &mut LogSlice, buffer: &mut [u8]) -> Result<usize, WriteError> {
-    let read = slice.file.read_at(buffer, slice.position).map_err(WriteError::File)?;
+    let read = slice.file.read_at(buffer, slice.position).map_err(|error| file_error(slice, Some(error)))?;
     if read == 0 {
-        return Err(WriteError::FileTooShort { missing: slice.bytes });
+        return Err(file_error(slice, None));
     }
     slice.position += read as u64;
     slice.bytes -= read as u64;
     Ok(read)
+}
+
+/// Reports a failed read, or without `error` a premature end of the file, to the slice's log.
+fn file_error(slice: &LogSlice, error: Option<io::Error>) -> WriteError {
+    slice.suspect(error.as_ref());
+    error.map_or(WriteError::FileTooShort { missing: slice.bytes }, WriteError::File)
 }
 
 fn is_transient(error: &io::Error) -> bool {

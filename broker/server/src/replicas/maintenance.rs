@@ -3,11 +3,13 @@
 use crate::config::BrokerConfig;
 use crate::process::clock::Clock;
 use crate::replicas::Replicas;
+use crate::replicas::tasks::Suspect;
 use crate::replicas::{IsrProposal, Outbox, Partition, ReplicaLocation, flush};
 use ottla_core::fail_point;
-use ottla_storage::LogDirs;
+use ottla_storage::{LogDirs, verify_range};
 use ottla_types::settings::BrokerKey;
 use ottla_types::{TopicIdPartition, TopicPartition, broker_key};
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,6 +20,8 @@ use tokio::task::JoinSet;
 const TICK: Duration = Duration::from_millis(500);
 /// The interval at which idle files are closed and full disks are checked for free space.
 const DIRECTORY_CHECK: Duration = Duration::from_secs(2);
+/// The number of suspect ranges, each the size of one fetch, that are verified per tick.
+const SUSPECTS_PER_TICK: usize = 8;
 /// The longest interval between checks for idle producers (Kafka's
 /// `producer.id.expiration.check.interval.ms`).
 const PRODUCER_EXPIRATION_CHECK: Duration = Duration::from_secs(600);
@@ -53,6 +57,8 @@ pub struct Maintenance {
     pub clock: Clock,
     pub replicas: Arc<Replicas>,
     pub dirs: Arc<LogDirs>,
+    /// The ranges that await verification, at most one for each replica.
+    pub suspects: Mutex<BTreeMap<TopicIdPartition, Suspect>>,
 }
 
 impl Maintenance {
@@ -67,11 +73,32 @@ impl Maintenance {
             .clamp(TICK, PRODUCER_EXPIRATION_CHECK);
         let mut every = |interval, job: fn(&Self)| _ = tasks.spawn(self.clone().repeat(interval, job));
         every(TICK, Self::tick);
+        every(TICK, Self::verify_suspects);
         every(retention, Self::enforce_retention);
         every(checkpoint, Self::checkpoint);
         every(high_watermarks, Self::save_high_watermarks);
         every(producers, |this| this.dirs.expire_producers(this.clock.wall_ms()));
-        every(DIRECTORY_CHECK, |this| this.dirs.maintain(this.clock.wall_ms()));
+        every(DIRECTORY_CHECK, Self::check_directories);
+    }
+
+    /// A full volume does not wait for `log.retention.check.interval.ms`.
+    fn check_directories(&self) {
+        let now = self.clock.now();
+        if !self.dirs.full_dirs().is_empty() {
+            let replicas = self.replicas.partitions();
+            replicas
+                .iter()
+                .filter(|replica| replica.is_on_full_disk())
+                .for_each(|replica| replica.clean(now));
+        }
+        self.dirs.maintain(now.wall_ms);
+    }
+
+    fn verify_suspects(&self) {
+        for _ in 0..SUSPECTS_PER_TICK {
+            let Some((_, (log, offsets))) = self.suspects.lock().pop_first() else { return };
+            verify_range(&log, offsets, self.clock.wall_ms());
+        }
     }
 
     fn tick(&self) {
@@ -79,7 +106,9 @@ impl Maintenance {
         let now = self.clock.now();
         let max_transaction_timeout_ms = self.config.settings.get(broker_key!("transaction.max.timeout.ms"));
         for replica in self.replicas.partitions() {
-            replica.tick(now, max_transaction_timeout_ms);
+            if let Some(suspect) = replica.tick(now, max_transaction_timeout_ms) {
+                self.suspects.lock().insert(replica.id, suspect);
+            }
         }
         if let forgotten @ 1.. = self.dirs.limit_producers(self.config.memory.producers()) {
             tracing::warn!(

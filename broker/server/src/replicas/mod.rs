@@ -12,7 +12,9 @@ pub mod partition;
 pub mod quota;
 pub mod read;
 pub mod ready;
+pub mod refetches;
 pub mod reporter;
+pub mod scrub;
 pub mod tasks;
 #[cfg(test)]
 pub mod test_leader;

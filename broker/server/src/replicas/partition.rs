@@ -8,6 +8,7 @@
 //! - Every offset waiter completes when its offset is reached or the role ends, whichever is first.
 
 use super::ready::{ReadyPartitions, Subscribers};
+use super::refetches::Refetches;
 use super::waiters::{DataSignal, DataWaiters, OffsetWaiters};
 use ottla_core::controller::LeaderAndIsr;
 use ottla_core::metadata::LOST_DIRECTORY;
@@ -53,6 +54,7 @@ pub struct ReplicaState {
     pub data: DataWaiters,
     /// Followers to notify of new records and high watermarks.
     pub followers: Subscribers,
+    pub refetches: Refetches,
     /// The oldest open transaction, if its coordinator should have ended it long ago (KIP-664).
     pub late_transaction: Option<OpenTransaction>,
 }
@@ -134,6 +136,7 @@ impl Partition {
             low_watermark: OffsetWaiters::default(),
             data: DataWaiters::default(),
             followers: Subscribers::default(),
+            refetches: Refetches::default(),
             late_transaction: None,
         };
         Arc::new(Self { id, topic, state: Mutex::new(state), outbox })

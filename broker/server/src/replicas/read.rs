@@ -166,6 +166,11 @@ impl ReplicaState {
             probe!(FollowerFetched { fetch_epoch: request.current_leader_epoch, leader });
         }
         let found = read_visible(log, request, leader.high_watermark())?;
+        if let (Reader::Follower { broker, .. }, Some(slice)) = (request.reader, &found.slice)
+            && self.refetches.record(broker, request.fetch_offset, now_ms)
+        {
+            slice.suspect(None);
+        }
         let purged_offset = Some(log.purged_offset()).filter(|purged| request.fetch_offset < *purged);
         Ok(ReadResult { replicated: Some(replicated(leader)), purged_offset, ..found })
     }

@@ -3,8 +3,13 @@
 use super::partition::{Partition, ReplicaLocation, ReplicaState, Role, lock_log};
 use ottla_core::fail_point;
 use ottla_core::group::Timestamps;
-use ottla_types::ErrorCode;
+use ottla_storage::LogHandle;
+use ottla_types::{ErrorCode, Offset};
+use std::ops::Range;
 use std::sync::Arc;
+
+/// Offsets of a log with which a reader had a problem, and which the caller should verify.
+pub type Suspect = (LogHandle, Range<Offset>);
 
 impl Partition {
     /// Deletes segments that exceed the retention limits and advances the log start offset.
@@ -36,7 +41,7 @@ impl Partition {
     /// Shrinks the ISR or retries a proposal, takes a corrupt log offline, enforces `flush.ms` and looks for a
     /// late transaction. The checks share one lock acquisition, because there may be thousands of replicas and
     /// usually nothing is due.
-    pub fn tick(self: &Arc<Self>, now: Timestamps, max_transaction_timeout_ms: i64) {
+    pub fn tick(self: &Arc<Self>, now: Timestamps, max_transaction_timeout_ms: i64) -> Option<Suspect> {
         let mut guard = self.lock();
         let state = &mut *guard;
         if let Role::Leader(leader) = &mut state.role
@@ -46,7 +51,8 @@ impl Partition {
             self.run_effects(state);
         }
         self.check_transactions(state, now, max_transaction_timeout_ms);
-        let Ok(log) = lock_log(&state.log) else { return };
+        let mut log = lock_log(&state.log).ok()?;
+        let suspect = log.take_suspect_offsets();
         let (damage, flush_due) = (log.damage().map(str::to_owned), log.is_flush_due(now.wall_ms));
         drop(log);
         if let Some(reason) = damage {
@@ -54,6 +60,7 @@ impl Partition {
         } else if flush_due {
             self.request_flush();
         }
+        suspect.and_then(|offsets| Some((state.log.clone().ok()?, offsets)))
     }
 
     /// Takes only this replica offline and reports the loss, so that the controller elects another leader.

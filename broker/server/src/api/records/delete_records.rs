@@ -7,17 +7,35 @@ use kafka_protocol::messages::delete_records_response::{
 };
 use kafka_protocol::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
 use ottla_core::fail_point;
+use ottla_storage::{LogHandle, sync_log_start};
 use ottla_types::acl::{Operation, Resource};
-use ottla_types::{ErrorCode, Offset, is_internal_topic};
+use ottla_types::{ErrorCode, Offset, TimestampMs, is_internal_topic};
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 const TO_HIGH_WATERMARK: Offset = -1;
 
-type Pending = Option<oneshot::Receiver<Result<(), ErrorCode>>>;
+/// The work that remains before a partition's deletion is acknowledged.
+struct Pending {
+    log: LogHandle,
+    followers: Option<oneshot::Receiver<Result<(), ErrorCode>>>,
+}
 
-/// Responds once every live replica has advanced its log start offset.
+impl Pending {
+    async fn complete(self, now: TimestampMs, deadline: Instant) -> Result<(), ErrorCode> {
+        let Self { log, followers } = self;
+        let synced = ottla_runtime::spawn_blocking(move || sync_log_start(&log, now)).await;
+        synced.map_err(|_| ErrorCode::KafkaStorageError)?.map_err(|error| error.code())?;
+        let Some(followers) = followers else { return Ok(()) };
+        match tokio::time::timeout_at(deadline, followers).await {
+            Ok(outcome) => outcome.unwrap_or(Err(ErrorCode::NotLeaderOrFollower)),
+            Err(_) => Err(ErrorCode::RequestTimedOut),
+        }
+    }
+}
+
+/// Responds once every live replica has durably advanced its log start offset.
 pub async fn handle(context: &Context, request: DeleteRecordsRequest) -> DeleteRecordsResponse {
     let deadline = Instant::now() + Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
     let mut response = DeleteRecordsResponse::default();
@@ -33,9 +51,7 @@ pub async fn handle(context: &Context, request: DeleteRecordsRequest) -> DeleteR
                     .and_then(|()| delete(context, &topic.name, requested.partition_index, requested.offset))
                 {
                     Ok((low_watermark, wait)) => {
-                        if let Some(wait) = wait {
-                            pending.push((response.topics.len(), result.partitions.len(), wait));
-                        }
+                        pending.push((response.topics.len(), result.partitions.len(), wait));
                         entry.with_low_watermark(low_watermark)
                     }
                     Err(error) => entry.with_low_watermark(-1).with_error_code(error.code()),
@@ -45,12 +61,7 @@ pub async fn handle(context: &Context, request: DeleteRecordsRequest) -> DeleteR
         response.topics.push(result);
     }
     for (topic, partition, wait) in pending {
-        let outcome = match tokio::time::timeout_at(deadline, wait).await {
-            Ok(Ok(outcome)) => outcome,
-            Ok(Err(_)) => Err(ErrorCode::NotLeaderOrFollower),
-            Err(_) => Err(ErrorCode::RequestTimedOut),
-        };
-        if let Err(error) = outcome {
+        if let Err(error) = wait.complete(context.broker.clock.wall_ms(), deadline).await {
             let entry = &mut response.topics[topic].partitions[partition];
             entry.low_watermark = -1;
             entry.error_code = error.code();
@@ -95,8 +106,9 @@ fn delete(
     let low_watermark = leader.low_watermark();
     fail_point!("ack-deletion-before-replication", let low_watermark = start);
     replica.run_effects(state);
-    if low_watermark >= target {
-        return Ok((low_watermark, None));
-    }
-    Ok((target, Some(state.low_watermark.wait_for(target))))
+    let log = state.log.clone().map_err(|_| ErrorCode::KafkaStorageError)?;
+    let followers = (low_watermark < target).then(|| state.low_watermark.wait_for(target));
+    // The followers would otherwise learn the new offset only with the next record or full scan.
+    state.followers.records_available(replica.id);
+    Ok((low_watermark.max(target), Pending { log, followers }))
 }

@@ -8,7 +8,7 @@ pub(super) fn handler_with_file(bytes: usize, claimed: u64, fd: bool) -> Scripte
     file.write_all(&pattern(bytes)).unwrap();
     let file = Arc::new(TestFile { file, fd });
     ScriptedHandler {
-        file: Some(LogSlice { file, position: 6, bytes: claimed, start: 0, next_offset: 1 }),
+        file: Some(LogSlice { file, position: 6, bytes: claimed, start: 0, next_offset: 1, suspicion: None }),
         ..ScriptedHandler::default()
     }
 }

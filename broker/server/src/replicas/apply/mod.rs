@@ -263,7 +263,10 @@ impl ReplicaApplier {
         state: &mut ReplicaState,
         partition: &PartitionImage,
     ) {
-        let high_watermark = self.known_high_watermark(replica, state);
+        let known = self.known_high_watermark(replica, state);
+        // A recreated log is shorter than the one that the high watermark was learned for.
+        let high_watermark =
+            state.log().map_or(known, |log| known.clamp(log.log_start_offset(), log.log_end_offset()));
         let (leader, leader_epoch) = (partition.leader, partition.leader_epoch);
         state.role = Role::Follower { leader, leader_epoch, high_watermark };
         state.unclean_epoch = partition.recovering.then_some(leader_epoch).or(state.unclean_epoch);

@@ -44,6 +44,8 @@ impl ReplicaApplier {
         if replica.lock().log.is_err()
             && (self.retries.contains(&replica.id) || self.can_recreate_empty(image, partition))
         {
+            // The leader epoch may be unchanged, and the fetcher would continue at the end of the old log.
+            self.fetchers.unfollow(&replica.id);
             let log = self.acquire_log(image, topic, replica.id, partition);
             replica.lock().log = log;
         }
@@ -66,6 +68,7 @@ impl ReplicaApplier {
         self.retries.remove(&id);
         match &log {
             Err(CreateError::Disk(error)) if error.is_transient() => _ = self.retries.insert(id),
+            Err(CreateError::Occupied { .. }) => _ = self.retries.insert(id),
             Err(CreateError::Lost { .. } | CreateError::Offline { .. }) if known != LOST_DIRECTORY => {
                 self.outbox.report_location(id, ReplicaLocation::LOST)
             }

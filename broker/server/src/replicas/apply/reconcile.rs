@@ -6,6 +6,14 @@ use ottla_types::TopicId;
 
 impl ReplicaApplier {
     pub(super) fn reconcile_logs(&mut self, image: &Image) {
+        let had_duplicates = self.dirs.resolve_duplicates(|name| {
+            let topic = image.topic_by_name(&name.topic)?;
+            Some((topic.id, topic.partition(name.partition)?.directory(self.me)))
+        });
+        for partition in had_duplicates {
+            // The checkpoint may be that of the other log.
+            self.high_watermarks.remove(&partition);
+        }
         let mut deleted = 0;
         for (partition, topic_id) in self.dirs.inventory() {
             let latest_epoch = self.dirs.get(&partition).and_then(|log| log.lock().latest_epoch());

@@ -89,6 +89,12 @@ pub const ROWS: &[Setting] = &[
     .applied("Time within which a new connection must complete SASL authentication."),
     row("ottla.scram.bootstrap.users.file", Kind::String, "", ANY, Medium, ReadOnly)
         .applied("File of user=password lines, stored as SCRAM users at startup if the cluster has none."),
+    row("ottla.scrub.bytes.per.second", Kind::Long, "8388608", at_least(1024), Medium, ReadOnly)
+        .applied("Maximum rate at which the scrub reads the logs of this broker."),
+    row("ottla.scrub.enable", Kind::Boolean, "true", ANY, Medium, ReadOnly)
+        .applied("Whether the checksums of all stored records are verified in the background."),
+    row("ottla.scrub.interval.ms", Kind::Long, "86400000", at_least(100), Medium, ReadOnly)
+        .applied("Maximum pause between two passes of the scrub; short passes are repeated sooner."),
     row("ottla.shutdown.permit.timeout.ms", Kind::Long, "60000", between(0, 86_400_000), Medium, ReadOnly)
         .applied("Maximum time shutdown waits for a restart permit before it proceeds without one."),
     row("ottla.shutdown.timeout.ms", Kind::Long, "10000", between(0, 3_600_000), Medium, ReadOnly)

@@ -146,7 +146,7 @@ pub const ROWS: &[Setting] = &[
     row("message.max.bytes", Kind::Int, "1048588", at_least(0), High, ClusterWide)
         .applied("Maximum size of a record batch."),
     row("metadata.log.dir", Kind::String, NONE, ANY, High, ReadOnly)
-        .not_implemented("Directory of the metadata log; the first data directory if not set."),
+        .applied("Directory in which a new metadata log is created; the first data directory if not set."),
     row(
         "metadata.log.max.record.bytes.between.snapshots",
         Kind::Long,
