@@ -129,6 +129,16 @@ groups:
         annotations:
           runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottladiskfailed
           summary: 'The disk of broker {{ $labels.broker }} of cluster {{ $labels.cluster }} failed ({{ $labels.dir }})'
+      - alert: OttlaLogDamaged
+        # The second part covers damage that a broker found before its first scrape.
+        expr: >-
+          increase(ottla_damaged_logs_total[1h]) > 0
+          or (ottla_damaged_logs_total > 0 unless ottla_damaged_logs_total offset 1h)
+          or (ottla_damaged_logs_total > 0 and ottla_offline_replicas > 0)
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlalogdamaged
+          summary: 'Broker {{ $labels.broker }} of cluster {{ $labels.cluster }} has found a damaged log'
       - alert: OttlaDiskFull
         expr: ottla_data_dir_full > 0
         labels: {severity: critical}

@@ -51,6 +51,7 @@ def certificate(days_ago, days_left, subject="CN=broker"):
 
 RELOAD_FAILED = series("ottla_tls_reload_failed", broker=1, listener="TLS")
 FREE = series("ottla_data_dir_free_bytes", broker=1, dir="/d")
+DAMAGED, OFFLINE = (series(name, broker=1) for name in ("ottla_damaged_logs_total", "ottla_offline_replicas"))
 HEALTHY = {
     **{name: value for broker in range(BROKERS) for name, value in healthy_broker(broker).items()},
     series("ottla_active_controller", broker=0): lambda minute: minute < ROLL.start,
@@ -70,6 +71,8 @@ HEALTHY = {
     FREE: lambda minute: 800 - minute % 60,
     series("ottla_data_dir_total_bytes", broker=1, dir="/d"): 1000,
     series("ottla_data_dir_offline", broker=1, dir="/d"): 0,
+    DAMAGED: 0,
+    OFFLINE: 0,
     series("ottla_data_dir_full", broker=1, dir="/d"): 0,
     series("ottla_request_memory_available_bytes", broker=1): lambda minute: minute % 3,
     series("process_open_fds", broker=1): 100,
@@ -121,6 +124,8 @@ INCIDENTS = [
     ("BrokerUnreachable", 3, {series("up", broker=1): 0}, {"broker": "1"}, "Broker 1 of cluster prod does not answer Prometheus"),
     ("BrokerRestarts", 4, {series("process_start_time_seconds", broker=1): counter}, {"broker": "1"}, "Broker 1 of cluster prod restarted 4 times in half an hour"),
     ("DiskFailed", 1, {series("ottla_data_dir_offline", **DISK): 1}, DISK, "The disk of broker 1 of cluster prod failed (/d)"),
+    *(("LogDamaged", minutes, changed, {"broker": "1"}, "Broker 1 of cluster prod has found a damaged log")
+      for minutes, changed in ((1, {DAMAGED: 1}), (71, {DAMAGED: lambda minute: minute > 70}), (90, {DAMAGED: 1, OFFLINE: 1}))),
     ("DiskFull", 1, {series("ottla_data_dir_full", **DISK): 1}, DISK, "The disk of broker 1 of cluster prod is full (/d)"),
     ("DiskAlmostFull", 5, {FREE: 50}, DISK, "Broker 1 of cluster prod has 5% of its disk left"),
     ("DiskFillsUp", 62, {FREE: lambda minute: 399 - minute}, DISK, "The disk of broker 1 of cluster prod will be full within a day at this rate"),
