@@ -226,6 +226,8 @@ def test_an_old_epoch_is_fenced_and_a_new_one_starts_at_zero(wire, topic):
 def test_sequences_wrap_around(wire, topic):
     id_, epoch = init_producer(wire)
     last = 2**31 - 1
+    # A partition that has never held a record would wait for sequence 0.
+    produce(wire, topic, batches.batch([b"other"]))
     first = produce(wire, topic, batches.batch([b"a", b"b"], producer=(id_, epoch, last - 1)))
     assert code(first) == "NONE"
     assert code(produce(wire, topic, batches.batch([b"c"], producer=(id_, epoch, 0)))) == "NONE"

@@ -5,12 +5,12 @@ use super::append::{AppendInfo, AppendOrigin};
 use crate::error::AppendError;
 use crate::producer_state::{SequenceCheck, TransactionMarker, Verification};
 use ottla_records::{BatchSummary, RecordBatch, TimestampType};
-use ottla_types::{TimestampMs, TransactionVersion};
+use ottla_types::{ErrorCode, TimestampMs, TransactionVersion};
 
 impl Log {
     /// Validates a batch against the producer state. Returns the original result if it is a duplicate.
     pub(super) fn check_batch(
-        &self,
+        &mut self,
         batch: &RecordBatch,
         origin: AppendOrigin,
         verification: Verification,
@@ -45,7 +45,7 @@ impl Log {
     }
 
     fn check_sequence(
-        &self,
+        &mut self,
         summary: &BatchSummary,
         now: TimestampMs,
     ) -> Result<Option<AppendInfo>, AppendError> {
@@ -57,6 +57,10 @@ impl Log {
         }
         if summary.is_transactional && !self.producers.contains(summary.producer_id) {
             self.guards.validate_first_sequence(summary)?;
+        }
+        if self.log_end_offset() == 0 && self.rejected.awaits_first_batch(summary, now) {
+            self.rejected.record(summary, ErrorCode::NotLeaderOrFollower, now);
+            return Err(AppendError::PredecessorRejected(ErrorCode::NotLeaderOrFollower));
         }
         Ok(match self.producers.validate(summary)? {
             SequenceCheck::Append => None,

@@ -18,6 +18,8 @@ use std::collections::BTreeMap;
 const PRODUCERS_KEPT: usize = 1_000;
 /// The default `delivery.timeout.ms`, after which a client no longer retries the batch.
 const KEPT_MS: i64 = 120_000;
+/// The time for which a new log waits for a producer's first batch. Clients retry within a second.
+const FIRST_BATCH_WAIT_MS: i64 = 5_000;
 
 /// A producer's earliest rejected batch that has not been appended since.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,6 +28,8 @@ struct Rejection {
     sequence: i32,
     code: ErrorCode,
     at: TimestampMs,
+    /// The time of the first rejection in this epoch, whereas `at` is that of the latest.
+    since: TimestampMs,
 }
 
 #[derive(Debug, Default)]
@@ -50,8 +54,9 @@ impl RejectedBatches {
     /// Records that `batch` was rejected with the retriable error `code`.
     pub(crate) fn record(&mut self, batch: &BatchSummary, code: ErrorCode, now: TimestampMs) {
         let id = batch.producer_id;
+        let since = self.rejected_since(batch).unwrap_or(now);
         let rejected =
-            Rejection { epoch: batch.producer_epoch, sequence: batch.base_sequence, code, at: now };
+            Rejection { epoch: batch.producer_epoch, sequence: batch.base_sequence, code, at: now, since };
         match self.producers.get_mut(&id) {
             Some(known) if known.epoch > rejected.epoch => {}
             Some(known) if known.epoch == rejected.epoch && precedes(known.sequence, rejected.sequence) => {
@@ -79,6 +84,21 @@ impl RejectedBatches {
         let is_before =
             rejected.epoch == batch.producer_epoch && precedes(rejected.sequence, batch.base_sequence);
         is_before.then_some(rejected.code)
+    }
+
+    /// Whether a log that has never held a record refuses `batch`, because the producer's first batch may have
+    /// arrived before the replica existed (KAFKA-15591).
+    ///
+    /// The wait is limited, because a producer continues its sequence in a topic that was deleted and created
+    /// again. A sequence error would be fatal for librdkafka there.
+    pub(crate) fn awaits_first_batch(&self, batch: &BatchSummary, now: TimestampMs) -> bool {
+        let is_recent = |since: TimestampMs| now.saturating_sub(since).abs() < FIRST_BATCH_WAIT_MS;
+        batch.base_sequence > 0 && self.rejected_since(batch).is_none_or(is_recent)
+    }
+
+    fn rejected_since(&self, batch: &BatchSummary) -> Option<TimestampMs> {
+        let known = self.producers.get(&batch.producer_id)?;
+        (known.epoch == batch.producer_epoch).then_some(known.since)
     }
 
     /// Clears the producer's entry once the rejected batch, or a later one, has been appended.
@@ -145,6 +165,16 @@ mod tests {
         assert_eq!(rejected.predecessor_error(&batch(1, 2, 2, 0), 1_003), Some(CODE));
         rejected.clear(&batch(2, 0, 1, 0));
         assert!(rejected.is_empty());
+    }
+
+    #[test]
+    fn retries_do_not_prolong_the_wait_for_a_first_batch() {
+        let (mut rejected, end) = (rejected(4), 1_000 + FIRST_BATCH_WAIT_MS);
+        rejected.record(&batch(0, 4, 2, 0), CODE, end - 1);
+        assert!(rejected.awaits_first_batch(&batch(0, 4, 2, 0), end - 1));
+        assert!(!rejected.awaits_first_batch(&batch(0, 0, 2, 0), end - 1));
+        assert!(!rejected.awaits_first_batch(&batch(0, 4, 2, 0), end));
+        assert!(rejected.awaits_first_batch(&batch(1, 4, 2, 0), end));
     }
 
     #[test]
