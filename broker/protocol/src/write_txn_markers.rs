@@ -8,6 +8,9 @@ use kafka_protocol::messages::TopicName;
 pub use kafka_protocol::messages::write_txn_markers_request::WritableTxnMarkerTopic;
 use ottla_types::{ProducerIdAndEpoch, TransactionVersion};
 
+/// The tag of Ottla's own field in the request and the response, far above those that Kafka assigns.
+pub const RECEIPTS_TAG: u16 = 10_000;
+
 const TRANSACTION_VERSION_FROM: i16 = 2;
 /// The encoded size of a marker without topics in version 1.
 const MIN_MARKER_BYTES: usize = 17;
@@ -15,6 +18,8 @@ const MIN_MARKER_BYTES: usize = 17;
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct WriteTxnMarkersRequest {
     pub markers: Vec<WritableMarker>,
+    /// The receipts for markers that the leader has already appended; `None` unless the sender accepts receipts.
+    pub receipts: Option<Bytes>,
 }
 
 /// The outcome of one transaction, with those of its partitions that the receiver leads.
@@ -34,8 +39,15 @@ impl WriteTxnMarkersRequest {
         let mut reader = Reader::new(body, true);
         let count = reader.count(MIN_MARKER_BYTES)?;
         let markers = (0..count).map(|_| decode_marker(&mut reader, version)).collect::<Result<_, _>>()?;
-        reader.skip_tagged_fields()?;
-        Ok(Self { markers })
+        let mut receipts = None;
+        for _ in 0..reader.unsigned_varint()? {
+            let (tag, length) = (reader.unsigned_varint()?, reader.unsigned_varint()?);
+            let field = reader.take(length as usize)?;
+            if tag == u32::from(RECEIPTS_TAG) {
+                receipts = Some(field);
+            }
+        }
+        Ok(Self { markers, receipts })
     }
 
     /// Encodes a request body.
@@ -58,7 +70,12 @@ impl WriteTxnMarkersRequest {
             }
             out.put_u8(0);
         }
-        out.put_u8(0);
+        out.put_u8(self.receipts.is_some().into());
+        if let Some(receipts) = &self.receipts {
+            put_unsigned_varint(out, RECEIPTS_TAG.into());
+            put_unsigned_varint(out, receipts.len() as u32);
+            out.put_slice(receipts);
+        }
     }
 }
 
@@ -97,7 +114,10 @@ mod tests {
             version,
             topics,
         };
-        WriteTxnMarkersRequest { markers: vec![marker(7, vec![topic]), marker(8, Vec::new())] }
+        WriteTxnMarkersRequest {
+            markers: vec![marker(7, vec![topic]), marker(8, Vec::new())],
+            receipts: Some(Bytes::from_static(b"opaque")),
+        }
     }
 
     fn encoded(version: i16) -> Bytes {

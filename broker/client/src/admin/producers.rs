@@ -80,7 +80,9 @@ impl Admin {
         };
         // The marker is sent only once, because a repetition could end the producer's next transaction.
         let (connection, _) = self.leader_of(&at.topic, at.partition, false).await?;
-        let response = connection.write_txn_markers(WriteTxnMarkersRequest { markers: vec![marker] }).await?;
+        let response = connection
+            .write_txn_markers(WriteTxnMarkersRequest { markers: vec![marker], receipts: None })
+            .await?;
         let topics = response.markers.iter().flat_map(|marker| &marker.topics);
         let result = topics.flat_map(|topic| &topic.partitions).next().ok_or_else(|| missing(&what()))?;
         ApiError::check_code(result.error_code).map_err(|error| ClientError::refused(what(), error))

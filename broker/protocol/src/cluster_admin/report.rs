@@ -33,6 +33,10 @@ pub struct BrokerReport {
     pub awaited_members: Vec<AwaitedMember>,
     /// The late transactions of the partitions that it leads, up to a limit.
     pub late_transactions: Vec<LateTransaction>,
+    /// Each cause for which it does not serve partitions that it leads, with the names of some of them.
+    pub unserved_partitions: Vec<(String, String)>,
+    /// The offset of the metadata that it has published; `None` from older versions.
+    pub metadata_offset: Option<u64>,
 }
 
 /// A transaction that has been open in a partition for longer than any coordinator would allow.

@@ -1,6 +1,7 @@
 //! The runtime that the group and transaction coordinators share: each stores its state in a compacted
 //! topic, and runs one shard for each partition of it that this broker leads.
 
+pub mod lease;
 pub mod load;
 
 use crate::metadata::Metadata;
@@ -61,6 +62,12 @@ impl StateTopic {
         {
             tracing::warn!(%error, "{} cannot be created yet; see {}", self.name, self.replication_setting);
         }
+    }
+
+    /// The partitions of which the metadata names `broker` as the leader, whatever the state of their replicas.
+    pub fn assigned_to(self, broker: BrokerId, image: &Image) -> impl Iterator<Item = i32> {
+        let partitions = image.topic_by_name(self.name).into_iter().flat_map(|topic| &topic.partitions);
+        (0..).zip(partitions).filter(move |(_, partition)| partition.leader == broker).map(|(index, _)| index)
     }
 
     /// The replicas that `broker` leads, each with the first epoch of its uninterrupted leadership.

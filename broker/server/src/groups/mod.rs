@@ -89,19 +89,25 @@ impl GroupCoordinator {
         self.context.events.lock().drain()
     }
 
-    /// Like [`Self::shard_of`], but fails with `UnsupportedVersion` if the KIP-848 protocol is disabled.
-    pub fn consumer_shard_of(&self, image: &Image, group_id: &str) -> Result<Arc<Shard>, ErrorCode> {
-        if self.serves_consumer { self.shard_of(image, group_id) } else { Err(ErrorCode::UnsupportedVersion) }
+    /// Fails with `UnsupportedVersion` if the KIP-848 protocol is disabled.
+    pub fn check_consumer_protocol(&self) -> Result<(), ErrorCode> {
+        if self.serves_consumer { Ok(()) } else { Err(ErrorCode::UnsupportedVersion) }
     }
 
     /// The local shard that owns a group.
     ///
     /// # Errors
-    /// `CoordinatorNotAvailable` until `__consumer_offsets` exists, `NotCoordinator` if the shard is on
-    /// another broker.
+    /// `NotCoordinator` if this broker has no such shard, or its lease has expired.
     pub fn shard_of(&self, image: &Image, group_id: &str) -> Result<Arc<Shard>, ErrorCode> {
-        let index = StateTopic::GROUPS.partition_of(image, group_id)?;
-        self.shards.read().get(&index).cloned().ok_or(ErrorCode::NotCoordinator)
+        self.context.registration.lease.check(image)?;
+        let index = StateTopic::GROUPS.partition_of(image, group_id).ok();
+        index.and_then(|index| self.shards.read().get(&index).cloned()).ok_or(ErrorCode::NotCoordinator)
+    }
+
+    /// Whether the shard of this partition of `__consumer_offsets` is open for requests.
+    pub fn is_loaded(&self, partition: i32) -> bool {
+        let shard = self.shards.read().get(&partition).cloned();
+        shard.is_some_and(|shard| shard.is_loaded())
     }
 
     /// Appends transaction markers to a partition of `__consumer_offsets`, like [`Partition::append_markers`].

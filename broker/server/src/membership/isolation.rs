@@ -43,7 +43,8 @@ impl Isolation {
         if !self.isolated.swap(true, Ordering::AcqRel) {
             tracing::warn!(
                 ms = silence.as_millis() as u64,
-                "controller session expired: rejecting writes to partitions that may have a new leader"
+                "controller session expired: rejecting writes to partitions that may have a new leader, \
+                 and the requests of groups and transactions"
             );
         }
         true

@@ -202,7 +202,12 @@ impl Lifecycle {
     async fn heartbeat(&self, request: BrokerHeartbeat) {
         let sent = Instant::now();
         self.update_disk_full(&request);
-        match self.metadata.submit_within(Request::BrokerHeartbeat(request), HEARTBEAT_TIMEOUT).await {
+        let response =
+            self.metadata.submit_with_offset(Request::BrokerHeartbeat(request), HEARTBEAT_TIMEOUT).await;
+        if let Ok((Reply::BrokerHeartbeat(Ok(_)), offset)) = response {
+            self.registration.lease.renew(&self.metadata, offset, sent + self.config.broker_session_timeout);
+        }
+        match response.map(|(reply, _)| reply) {
             Ok(Reply::BrokerHeartbeat(Ok(_))) => self.registration.isolation.renew(sent.into_std()),
             Ok(Reply::BrokerHeartbeat(Err(error))) => {
                 tracing::warn!(%error, "heartbeat refused");

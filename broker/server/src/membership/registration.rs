@@ -1,8 +1,10 @@
 //! The state of this broker's registration, written by the lifecycle and read on the request path.
 
 use super::isolation::Isolation;
+use crate::coordinator::lease::Lease;
 use ottla_core::metadata::Image;
 use ottla_types::{BrokerEpoch, BrokerId};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use tokio::sync::Notify;
 
@@ -12,6 +14,7 @@ pub struct Registration {
     broker_id: BrokerId,
     epoch: AtomicI64,
     pub isolation: Isolation,
+    pub lease: Arc<Lease>,
     /// The last heartbeat reported a full log directory.
     pub(super) is_full: AtomicBool,
     pub(super) heartbeat: Notify,
@@ -23,6 +26,7 @@ impl Registration {
             broker_id,
             epoch: AtomicI64::new(BrokerEpoch::NONE.0),
             isolation: Isolation::default(),
+            lease: Lease::new(broker_id),
             is_full: AtomicBool::new(false),
             heartbeat: Notify::new(),
         }

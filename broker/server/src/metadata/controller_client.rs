@@ -3,8 +3,8 @@
 //! A request is retried when the controller moves, so, as with Kafka's forwarding, it may find its own change
 //! already applied. A client's request returns once this broker has published the resulting metadata.
 
-use super::Metadata;
 use super::node::Event;
+use super::{Metadata, QuorumLeader};
 use crate::rpc::wire::{CallResult, ControllerCall, ForwardedResponse};
 use ottla_core::controller::{Reply, Request};
 use ottla_core::quorum::QuorumStatus;
@@ -36,16 +36,33 @@ impl Metadata {
 
     /// Like [`Metadata::submit`], with a custom time limit for finding the controller.
     pub async fn submit_within(&self, request: Request, timeout: Duration) -> Result<Reply, ErrorCode> {
+        self.submit_with_offset(request, timeout).await.map(|(reply, _)| reply)
+    }
+
+    /// Like [`Metadata::submit_within`], and also returns the metadata offset that the controller had published.
+    pub async fn submit_with_offset(
+        &self,
+        request: Request,
+        timeout: Duration,
+    ) -> Result<(Reply, u64), ErrorCode> {
         match self.call(ControllerCall::Control(Box::new(request)), timeout).await? {
-            CallResult::Control(reply) => Ok(*reply),
+            (CallResult::Control(reply), offset) => Ok((*reply, offset)),
             _ => Err(ErrorCode::UnknownServerError),
         }
+    }
+
+    /// Whether a majority of the voters confirms in time that the published image has every change that was
+    /// committed before this call. It costs an empty entry in the metadata log.
+    pub async fn confirm(&self, timeout: Duration) -> bool {
+        let response =
+            tokio::time::timeout(timeout, self.submit_with_offset(Request::DescribeSessions, timeout));
+        matches!(response.await, Ok(Ok((_, offset))) if self.image().offset() >= offset)
     }
 
     /// The leader's view of the quorum, or the local node's if no leader responds.
     pub async fn quorum_status(&self) -> Option<QuorumStatus> {
         match self.call(ControllerCall::QuorumStatus, STATUS_TIMEOUT).await {
-            Ok(CallResult::Status(status)) => Some(status),
+            Ok((CallResult::Status(status), _)) => Some(status),
             _ => self.send_event(Event::Status).await.ok(),
         }
     }
@@ -68,7 +85,7 @@ impl Metadata {
         receiver.await.map_err(|_| ErrorCode::NotController)
     }
 
-    async fn call(&self, call: ControllerCall, timeout: Duration) -> Result<CallResult, ErrorCode> {
+    async fn call(&self, call: ControllerCall, timeout: Duration) -> Result<(CallResult, u64), ErrorCode> {
         let deadline = Instant::now() + timeout;
         let active_timeout = timeout * ACTIVE_TIMEOUT_FACTOR;
         let awaits_publication =
@@ -82,7 +99,8 @@ impl Metadata {
                 // A local controller whose disk is full or stalled never responds.
                 match tokio::time::timeout(active_timeout, self.call_local(call.clone())).await {
                     Ok(Err(ErrorCode::NotController)) if !self.is_standalone() => {}
-                    result => return result.unwrap_or(Err(ErrorCode::RequestTimedOut)),
+                    Ok(result) => return Ok((result?, self.image().offset())),
+                    Err(_) => return Err(ErrorCode::RequestTimedOut),
                 }
             } else if let Some(peers) = &self.peers
                 && let Some(peer) = hint.take().or(leader).or_else(|| peers.any_peer(attempt))
@@ -93,7 +111,7 @@ impl Metadata {
                 let response = tokio::select! {
                     biased;
                     response = peers.forward(peer, call.clone(), limit) => response.ok(),
-                    () = self.until_replaced(peer), if is_slow => None,
+                    () = self.until_replaced(peer, known) => None,
                 };
                 if let Some(ForwardedResponse { result, offset, leader }) = response {
                     match result {
@@ -105,7 +123,7 @@ impl Metadata {
                             if awaits_publication {
                                 self.catch_up(offset).await;
                             }
-                            return Ok(result);
+                            return Ok((result, offset));
                         }
                     }
                 }
@@ -130,10 +148,12 @@ impl Metadata {
         }
     }
 
-    /// Resolves a second after `peer` has lost the leadership, since its last responses may still be in flight.
-    async fn until_replaced(&self, peer: BrokerId) {
-        let _ =
-            self.watch_controller().wait_for(|now| now.node.is_none_or(|node| node.broker() != peer)).await;
+    /// Resolves a second after the controller has changed from `known` to anything but `peer`, whose last
+    /// responses may still be in flight.
+    async fn until_replaced(&self, peer: BrokerId, known: QuorumLeader) {
+        let is_other =
+            |now: &QuorumLeader| now.node != known.node && now.node.is_none_or(|node| node.broker() != peer);
+        let _ = self.watch_controller().wait_for(is_other).await;
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
 }

@@ -5,6 +5,7 @@
 //! also gets the marker, because the producer may have written to it in the same transaction.
 
 use super::batcher::{Batcher, Exchange, PeerClient};
+use super::receipts::{self, Receipt, Receipts};
 use super::{MarkerWriter, Shard};
 use crate::metadata::Metadata;
 use crate::network::RepeatLimit;
@@ -12,10 +13,13 @@ use crate::rpc::versions::WRITE_TXN_MARKERS_VERSION;
 use kafka_protocol::messages::WriteTxnMarkersResponse;
 use ottla_core::diagnostics::quote;
 use ottla_core::transaction::{Marker, MarkerOutcome};
-use ottla_protocol::write_txn_markers::{WritableMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest};
+use ottla_protocol::write_txn_markers::{
+    RECEIPTS_TAG, WritableMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
+};
 use ottla_protocol::{RequestBody, StrBytes};
 use ottla_types::{BrokerId, ErrorCode, TopicPartition};
 use parking_lot::Mutex;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -49,6 +53,7 @@ impl MarkerSender {
             started: Instant::now(),
             backoff: MIN_BACKOFF,
             failures: Mutex::default(),
+            receipts: Mutex::default(),
         };
         self.attempt(delivery, marker);
     }
@@ -97,6 +102,8 @@ struct Delivery {
     backoff: Duration,
     /// The partitions that need another attempt.
     failures: Mutex<Vec<(TopicPartition, ErrorCode)>>,
+    /// The receipts that the next attempt presents.
+    receipts: Mutex<BTreeMap<TopicPartition, Receipt>>,
 }
 
 /// The share of one leader in an attempt.
@@ -177,18 +184,50 @@ impl Exchange for PartitionLeader {
     }
 
     async fn send(&self, to: BrokerId, parts: &[Part]) -> Option<Vec<ErrorCode>> {
+        let (codes, issued) = self.write(to, parts, &take_receipts(parts)).await?;
+        for (position, (delivery, partition)) in entries(parts).enumerate() {
+            if let Some(receipt) = issued.get(&position) {
+                delivery.receipts.lock().insert(partition.clone(), *receipt);
+            }
+        }
+        Some(codes)
+    }
+}
+
+impl PartitionLeader {
+    async fn write(
+        &self,
+        to: BrokerId,
+        parts: &[Part],
+        presented: &Receipts,
+    ) -> Option<(Vec<ErrorCode>, Receipts)> {
         let markers = parts.iter().map(|part| &part.marker);
         if to == self.client.peers.broker_id() {
-            return Some(self.local.write(markers).await);
+            return Some(self.local.write(markers, Some(presented)).await);
         }
-        let request =
-            RequestBody::WriteTxnMarkers(WriteTxnMarkersRequest { markers: markers.map(to_wire).collect() });
+        let request = RequestBody::WriteTxnMarkers(WriteTxnMarkersRequest {
+            markers: markers.map(to_wire).collect(),
+            receipts: Some(receipts::encode(presented)),
+        });
         let response: WriteTxnMarkersResponse =
             self.client.request(to, &request, WRITE_TXN_MARKERS_VERSION).await?;
         let partitions =
             response.markers.iter().flat_map(|marker| &marker.topics).flat_map(|topic| &topic.partitions);
-        Some(partitions.map(|partition| ErrorCode::from_code(partition.error_code)).collect())
+        let codes: Vec<_> = partitions.map(|partition| ErrorCode::from_code(partition.error_code)).collect();
+        let issued = response.unknown_tagged_fields.get(&RECEIPTS_TAG.into());
+        let issued = issued.map(|bytes| receipts::decode(bytes, codes.len()));
+        Some((codes, issued.unwrap_or_default()))
     }
+}
+
+/// The partitions of a request in their order.
+fn entries(parts: &[Part]) -> impl Iterator<Item = (&Delivery, &TopicPartition)> {
+    parts.iter().flat_map(|part| part.marker.partitions.iter().map(|partition| (&*part.delivery, partition)))
+}
+
+fn take_receipts(parts: &[Part]) -> Receipts {
+    let taken = entries(parts).map(|(delivery, partition)| delivery.receipts.lock().remove(partition));
+    taken.enumerate().filter_map(|(position, receipt)| Some((position, receipt?))).collect()
 }
 
 fn to_wire(marker: &Marker) -> WritableMarker {

@@ -9,6 +9,7 @@ mod marker_sender;
 mod marker_writer;
 mod metrics;
 mod pacer;
+pub mod receipts;
 mod shard;
 mod verification;
 
@@ -17,6 +18,7 @@ pub use shard::Shard;
 
 use crate::config::BrokerConfig;
 use crate::coordinator::StateTopic;
+use crate::coordinator::lease::Lease;
 use crate::coordinator::load::{CONCURRENT_LOADS, Replay};
 use crate::membership::registration::Registration;
 use crate::metadata::Metadata;
@@ -57,6 +59,7 @@ pub struct TransactionCoordinator {
     config: Arc<BrokerConfig>,
     metadata: Arc<Metadata>,
     replicas: Arc<Replicas>,
+    lease: Arc<Lease>,
     context: Arc<ShardContext>,
     shards: RwLock<BTreeMap<i32, Arc<Shard>>>,
     quota: Arc<MemoryQuota>,
@@ -70,7 +73,6 @@ impl TransactionCoordinator {
         let client = PeerClient { metadata: metadata.clone(), peers };
         let context = ShardContext {
             clock,
-            registration,
             markers: MarkerSender::new(client.clone(), markers),
             loads: Arc::new(Semaphore::new(CONCURRENT_LOADS)),
             metrics: TransactionMetrics::default(),
@@ -81,16 +83,18 @@ impl TransactionCoordinator {
             config,
             metadata,
             replicas,
+            lease: registration.lease.clone(),
             context: Arc::new(context),
             shards: RwLock::default(),
             remote: Batcher::new(RemoteCoordinator(client)),
         })
     }
 
-    /// The local shard that owns a transactional id, or `NotCoordinator`.
+    /// The local shard that owns a transactional id. Fails with `NotCoordinator` without one, or without a lease.
     pub fn shard_of(&self, image: &Image, transactional_id: &str) -> Result<Arc<Shard>, ErrorCode> {
+        self.lease.check(image)?;
         let index = StateTopic::TRANSACTIONS.partition_of(image, transactional_id).ok();
-        index.and_then(|index| self.shards.read().get(&index).cloned()).ok_or(ErrorCode::NotCoordinator)
+        index.and_then(|index| self.shard_at(index)).ok_or(ErrorCode::NotCoordinator)
     }
 
     /// Waits for the pacer if this broker coordinates the id and its transaction has not begun.
@@ -103,12 +107,26 @@ impl TransactionCoordinator {
         }
     }
 
-    /// The shards of all partitions that this broker leads, or `CoordinatorLoadInProgress` if one is missing.
+    /// The shards of all partitions that this broker leads.
+    ///
+    /// # Errors
+    /// `CoordinatorNotAvailable` without a lease, and `CoordinatorLoadInProgress` if a shard is missing. The
+    /// transactions that an incomplete list omits would look hanging.
     pub fn led_shards(&self, image: &Image) -> Result<Vec<Arc<Shard>>, ErrorCode> {
-        let led = StateTopic::TRANSACTIONS.led_by(self.config.node_id, image, &self.replicas);
-        let shards = self.shards.read();
-        let shards = led.iter().map(|(replica, _)| shards.get(&replica.id.partition).cloned());
+        self.lease.check(image).map_err(|_| ErrorCode::CoordinatorNotAvailable)?;
+        let led = StateTopic::TRANSACTIONS.assigned_to(self.config.node_id, image);
+        let shards = led.map(|index| self.shard_at(index).filter(|shard| !shard.is_stale()));
         shards.collect::<Option<_>>().ok_or(ErrorCode::CoordinatorLoadInProgress)
+    }
+
+    /// Whether the shard of this partition of `__transaction_state` is open for requests.
+    pub fn is_loaded(&self, partition: i32) -> bool {
+        self.shard_at(partition)
+            .is_some_and(|shard| shard.inspect(|machine| machine.list().map(drop)).is_ok())
+    }
+
+    fn shard_at(&self, partition: i32) -> Option<Arc<Shard>> {
+        self.shards.read().get(&partition).cloned()
     }
 
     fn shards(&self) -> Vec<Arc<Shard>> {

@@ -7,7 +7,6 @@
 use super::marker_sender::MarkerSender;
 use super::metrics::TransactionMetrics;
 use crate::coordinator::load::{Replay, load};
-use crate::membership::registration::Registration;
 use crate::network::{LogLimit, RepeatLimit};
 use crate::process::clock::Clock;
 use crate::replicas::{AppendOptions, Partition, Wait};
@@ -38,7 +37,6 @@ pub type Machine = machine::Shard<oneshot::Sender<Response>>;
 #[derive(Debug)]
 pub(super) struct ShardContext {
     pub clock: Clock,
-    pub registration: Arc<Registration>,
     pub markers: Arc<MarkerSender>,
     pub loads: Arc<Semaphore>,
     pub metrics: TransactionMetrics,
@@ -131,10 +129,7 @@ impl Shard {
     /// Passes a request to the state machine before it returns. The future ends within seconds.
     pub fn submit(self: &Arc<Self>, request: Request) -> impl Future<Output = Response> + use<> {
         let (sender, receiver) = oneshot::channel();
-        // An isolated broker may have been replaced, and must not confirm a transaction that has ended since.
-        if self.context.registration.isolation.check_append(&self.replica).is_ok() {
-            self.update(|machine, now| machine.handle(sender, request, now));
-        }
+        self.update(|machine, now| machine.handle(sender, request, now));
         async { receiver.await.unwrap_or(Err(ErrorCode::NotCoordinator)) }
     }
 

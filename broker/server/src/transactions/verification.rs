@@ -13,6 +13,7 @@ use ottla_core::metadata::Image;
 use ottla_core::transaction::{Operation, PartitionsRequest, Reply, Request};
 use ottla_protocol::StrBytes;
 use ottla_types::{BrokerId, ErrorCode, TopicPartition, TransactionVersion};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
@@ -34,18 +35,26 @@ impl TransactionCoordinator {
             }
             Ok(broker) => {
                 drop(image);
-                let (sender, receiver) = oneshot::channel();
-                self.remote.submit(broker, (request, sender));
-                let response = tokio::time::timeout(REMOTE_TIMEOUT, receiver).await;
-                response
-                    .ok()
-                    .and_then(Result::ok)
-                    .unwrap_or_else(|| vec![ErrorCode::CoordinatorNotAvailable; count])
+                let response = tokio::time::timeout(REMOTE_TIMEOUT, self.ask_remote(broker, request)).await;
+                response.ok().flatten().unwrap_or_else(|| vec![ErrorCode::CoordinatorNotAvailable; count])
             }
         };
         let for_leader =
             |code| if code == ErrorCode::ProducerFenced { ErrorCode::InvalidProducerEpoch } else { code };
         codes.into_iter().map(for_leader).collect()
+    }
+
+    /// Repeats the request for as long as the coordinator responds that its decision awaits replication.
+    async fn ask_remote(&self, broker: BrokerId, request: PartitionsRequest) -> Option<Vec<ErrorCode>> {
+        let request = Arc::new(request);
+        loop {
+            let (sender, receiver) = oneshot::channel();
+            self.remote.submit(broker, (request.clone(), sender));
+            let codes = receiver.await.ok()?;
+            if !codes.contains(&ErrorCode::RequestTimedOut) {
+                return Some(codes);
+            }
+        }
     }
 
     /// Passes the request to a local shard before it returns. If a partition is unknown, none is added.
@@ -96,7 +105,7 @@ impl TransactionCoordinator {
 pub(super) struct RemoteCoordinator(pub PeerClient);
 
 impl Exchange for RemoteCoordinator {
-    type Item = (PartitionsRequest, oneshot::Sender<Vec<ErrorCode>>);
+    type Item = (Arc<PartitionsRequest>, oneshot::Sender<Vec<ErrorCode>>);
 
     fn partition_count((request, _): &Self::Item) -> usize {
         request.partitions.len()

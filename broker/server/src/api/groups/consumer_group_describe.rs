@@ -45,8 +45,9 @@ pub async fn handle(
 }
 
 async fn describe(context: &Context, group: &str) -> Result<GroupDescription, ErrorCode> {
+    context.broker.groups.check_consumer_protocol()?;
     context.authorize(Operation::Describe, Resource::group(group))?;
-    let shard = context.broker.groups.consumer_shard_of(&context.image(), group)?;
+    let shard = context.broker.groups.shard_of(&context.image(), group)?;
     shard.read(|machine| machine.describe_consumer_group(group)).await?.map_err(|error| error.code())
 }
 

@@ -50,11 +50,12 @@ async fn heartbeat(
     context: &Context,
     request: &ConsumerGroupHeartbeatRequest,
 ) -> Result<HeartbeatReply, (ErrorCode, Option<String>)> {
+    context.broker.groups.check_consumer_protocol().map_err(|error| (error, None))?;
     authorize(context, request).map_err(|error| (error, None))?;
     if context.version >= CLIENT_MEMBER_IDS_FROM && request.member_id.is_empty() {
         return Err((ErrorCode::InvalidRequest, Some("MemberId can't be empty.".to_owned())));
     }
-    let shard = context.broker.groups.consumer_shard_of(&context.image(), &request.group_id);
+    let shard = context.broker.groups.shard_of(&context.image(), &request.group_id);
     let shard = shard.map_err(|error| (error, None))?;
     let host = context.client_host();
     let topics = request.subscribed_topic_names.as_ref();

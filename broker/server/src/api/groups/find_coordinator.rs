@@ -81,6 +81,10 @@ async fn find(
     let leader = topic.find_coordinator(&context.broker.metadata, key).await;
     let leader = leader.map_err(|error| (error, "the coordinator's partition has no leader yet"))?;
     let image = context.image();
+    // Another broker checks its own lease, so it may be named even by stale metadata.
+    if leader == context.broker.id() && context.broker.registration.lease.check(&image).is_err() {
+        return Err((ErrorCode::CoordinatorNotAvailable, "this broker has lost contact with the controller"));
+    }
     let endpoint = image.broker(leader).and_then(|broker| broker.endpoint(&context.listener));
     let endpoint = endpoint
         .ok_or((ErrorCode::CoordinatorNotAvailable, "the coordinator has no endpoint on this listener"))?;

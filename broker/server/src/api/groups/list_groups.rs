@@ -20,6 +20,9 @@ pub async fn handle(context: &Context, request: &ListGroupsRequest) -> ListGroup
     let sees_all = context.has_cluster_permission(Operation::Describe);
     let is_visible = |group: &str| sees_all || context.may(Operation::Describe, Resource::group(group));
     let mut response = ListGroupsResponse::default();
+    if context.broker.registration.lease.check(&context.image()).is_err() {
+        return response.with_error_code(ErrorCode::CoordinatorNotAvailable.code());
+    }
     for shard in context.broker.groups.shards() {
         match shard.inspect(|machine| machine.list_groups(&filter)).await {
             Ok(Ok(listed)) => response.groups.extend(

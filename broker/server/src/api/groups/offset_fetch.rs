@@ -52,6 +52,10 @@ async fn fetch(
             }
         }
     }
+    // As in Kafka, the topics that never reach the coordinator are listed last.
+    topics.sort_by_key(|topic| {
+        topic.partitions.first().is_some_and(|it| it.error == ErrorCode::TopicAuthorizationFailed)
+    });
     Ok(topics)
 }
 
@@ -122,6 +126,7 @@ async fn fetch_group(
     let by_id = context.version >= TOPIC_IDS_FROM;
     let mut entry = OffsetFetchResponseGroup::default().with_group_id(group.group_id.clone());
     let mut names: Vec<(Arc<str>, &[i32])> = Vec::new();
+    let mut unknown = Vec::new();
     for topic in group.topics.iter().flatten() {
         let name = if by_id {
             image.topic(TopicId(topic.topic_id)).map(|topic| topic.name.clone())
@@ -130,7 +135,7 @@ async fn fetch_group(
         };
         match name {
             Some(name) => names.push((name, &topic.partition_indexes)),
-            None => entry.topics.push(unknown_id(topic.topic_id, &topic.partition_indexes)),
+            None => unknown.push(unknown_id(topic.topic_id, &topic.partition_indexes)),
         }
     }
     let topics = names.iter().map(|(name, partitions)| FetchTopic { name, partitions: partitions.to_vec() });
@@ -142,12 +147,10 @@ async fn fetch_group(
         require_stable,
     };
     match fetch(context, &image, command).await {
-        Err(error) => {
-            entry.topics.clear();
-            entry.with_error_code(error.code())
-        }
+        Err(error) => entry.with_error_code(error.code()),
         Ok(found) => {
             entry.topics.extend(found.into_iter().filter_map(|topic| topic_response(&image, by_id, topic)));
+            entry.topics.extend(unknown);
             entry
         }
     }

@@ -14,8 +14,13 @@ use ottla_core::metadata::Image;
 use ottla_core::transaction::PartitionsRequest;
 use ottla_types::acl::{Operation, Resource};
 use ottla_types::{ErrorCode, ProducerIdAndEpoch, TopicPartition, TransactionVersion, is_internal_topic};
+use std::time::Duration;
+use tokio::time::{Instant, timeout_at};
 
 const BATCHED_FROM: i16 = 4;
+/// Another broker gets `REQUEST_TIMED_OUT` after this time and asks again, so that one stalled shard does not
+/// hold up the connection that all its transactions share.
+const BROKER_TIMEOUT: Duration = Duration::from_millis(250);
 
 pub async fn handle(context: &Context, request: &AddPartitionsToTxnRequest) -> AddPartitionsToTxnResponse {
     let response = AddPartitionsToTxnResponse::default();
@@ -75,11 +80,18 @@ async fn for_leader(context: &Context, request: &AddPartitionsToTxnRequest) -> V
     });
     let submitted: Vec<_> = submitted.collect();
     let mut all = Vec::with_capacity(submitted.len());
+    let deadline = Instant::now() + BROKER_TIMEOUT;
     for (transaction, codes) in request.transactions.iter().zip(submitted) {
+        let codes = if context.connection.is_broker() {
+            timeout_at(deadline, codes).await.unwrap_or_default()
+        } else {
+            codes.await
+        };
+        let codes = codes.into_iter().chain(std::iter::repeat(ErrorCode::RequestTimedOut));
         all.push(
             AddPartitionsToTxnResult::default()
                 .with_transactional_id(transaction.transactional_id.clone())
-                .with_topic_results(results(&transaction.topics, codes.await.into_iter())),
+                .with_topic_results(results(&transaction.topics, codes)),
         );
     }
     all

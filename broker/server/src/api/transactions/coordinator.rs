@@ -16,10 +16,10 @@ pub(super) async fn execute(
         return Err(ErrorCode::InvalidRequest);
     }
     let broker = &context.broker;
-    let shard = broker.transactions.shard_of(&context.image(), transactional_id)?;
     let mut request =
         Request { transactional_id: transactional_id.into(), producer, operation, new_producer_id: None };
     loop {
+        let shard = broker.transactions.shard_of(&context.image(), transactional_id)?;
         match shard.submit(request.clone()).await.map_err(|error| for_version(context, error))? {
             Reply::Producer(producer) => return Ok(producer),
             Reply::NeedsProducerId => {

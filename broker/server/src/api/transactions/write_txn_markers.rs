@@ -2,25 +2,31 @@
 //! and so do administrators who abort a hanging transaction (KIP-664).
 
 use crate::api::Context;
+use crate::transactions::receipts::{self, Receipts};
 use kafka_protocol::messages::write_txn_markers_response::{
     WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
 };
 use kafka_protocol::messages::{ProducerId as WireProducerId, WriteTxnMarkersResponse};
 use ottla_core::transaction::Marker;
-use ottla_protocol::write_txn_markers::{WritableMarker, WriteTxnMarkersRequest};
+use ottla_protocol::write_txn_markers::{RECEIPTS_TAG, WritableMarker, WriteTxnMarkersRequest};
 use ottla_types::acl::{Operation, Resource};
 use ottla_types::{ErrorCode, TopicPartition};
 use std::iter;
 
 pub async fn handle(context: &Context, request: &WriteTxnMarkersRequest) -> WriteTxnMarkersResponse {
+    let mut response = WriteTxnMarkersResponse::default();
     let results = match authorize(context) {
         Ok(()) => {
-            let mut codes = write(context, request).await.into_iter();
+            let (codes, issued) = write(context, request).await;
+            if request.receipts.is_some() && !issued.is_empty() {
+                response.unknown_tagged_fields.insert(RECEIPTS_TAG.into(), receipts::encode(&issued));
+            }
+            let mut codes = codes.into_iter();
             request.markers.iter().map(|marker| result(marker, &mut codes)).collect()
         }
         Err(error) => request.markers.iter().map(|marker| result(marker, iter::repeat(error))).collect(),
     };
-    WriteTxnMarkersResponse::default().with_markers(results)
+    response.with_markers(results)
 }
 
 fn authorize(context: &Context) -> Result<(), ErrorCode> {
@@ -30,17 +36,20 @@ fn authorize(context: &Context) -> Result<(), ErrorCode> {
     context.authorize(Operation::ClusterAction, Resource::CLUSTER)
 }
 
-async fn write(context: &Context, request: &WriteTxnMarkersRequest) -> Vec<ErrorCode> {
+async fn write(context: &Context, request: &WriteTxnMarkersRequest) -> (Vec<ErrorCode>, Receipts) {
     let markers: Vec<_> = request.markers.iter().map(marker_of).collect();
     // The markers of coordinators are routine, and only those of administrators are audited.
     let audit = (!context.connection.is_broker())
         .then(|| context.begin_audit_of("write transaction markers", || describe(&markers)));
-    let codes = context.broker.markers.write(markers.iter()).await;
+    let count = markers.iter().map(|marker| marker.partitions.len()).sum();
+    let presented = request.receipts.as_ref().filter(|_| context.connection.is_broker());
+    let presented = presented.map(|bytes| receipts::decode(bytes, count));
+    let (codes, issued) = context.broker.markers.write(markers.iter(), presented.as_ref()).await;
     // A marker that timed out is in the log and may yet be committed, so it is audited as unconfirmed.
     if let Some(audit) = audit.filter(|_| !codes.contains(&ErrorCode::RequestTimedOut)) {
         audit.conclude(codes.contains(&ErrorCode::None));
     }
-    codes
+    (codes, issued)
 }
 
 fn describe(markers: &[Marker]) -> String {

@@ -16,7 +16,7 @@ use crate::process::blocking;
 use crate::process::clock::Clock;
 use crate::replicas::{Partition, Wait};
 use ottla_core::diagnostics::GroupEvents;
-use ottla_core::group::coordinator::Progress;
+use ottla_core::group::coordinator::{PROGRESS_INTERVAL_MS, Progress};
 use ottla_core::group::{
     self as machine, CoordinatorResult, GroupSettings, RequestContext, Timestamps, Token,
 };
@@ -86,6 +86,10 @@ impl Shard {
         self.replica.leads_since(self.since_epoch)
     }
 
+    pub(super) fn is_loaded(&self) -> bool {
+        self.markers.is_open()
+    }
+
     /// Waiters are served in order. Yielding to the scheduler before queueing could reorder a client's commits.
     async fn lock(&self) -> MutexGuard<'_, State> {
         let mut state = tokio::task::unconstrained(self.state.lock()).await;
@@ -132,6 +136,11 @@ impl Shard {
     pub(super) async fn fire_timers(self: &Arc<Self>) -> Option<u64> {
         loop {
             let mut state = self.lock().await;
+            if self.context.registration.lease.check(&self.context.metadata.image()).is_err() {
+                // Parked members look for the successor. Heartbeats are refused, so the time counts as a stall.
+                state.parked.clear();
+                return Some(self.context.clock.now_ms() + PROGRESS_INTERVAL_MS);
+            }
             let (machine, progress) = (state.machine.as_mut()?, self.progress()?);
             machine.observe_progress(progress);
             let next = machine.poll_timeout();
@@ -203,10 +212,7 @@ impl Shard {
             blocking::run_if(rebalances.is_some_and(|group_id| state.is_large(group_id)), move || {
                 let machine = state.machine.as_mut().ok_or(ErrorCode::NotCoordinator)?;
                 let outcome = self.context.with_call(|call| operation(machine, call))?;
-                // An isolated broker may have been replaced, and the timeout of the wait sends the member to its successor.
-                let is_immediate = outcome.records.is_empty()
-                    && only_confirms(&outcome.reply)
-                    && !self.context.registration.isolation.is_isolated();
+                let is_immediate = outcome.records.is_empty() && only_confirms(&outcome.reply);
                 let reply = self.apply(&mut state, outcome)?;
                 Ok::<_, ErrorCode>((reply, if is_immediate { Wait::Nothing } else { self.commit() }))
             })?;

@@ -91,7 +91,7 @@ impl Shard {
                 self.committed_in_time(pending.commit).await?;
                 Ok(reply)
             }
-            // Unloading the shard drops the sender.
+            // The sender is dropped when the shard is unloaded or the lease expires.
             None => pending.receiver.await.map_err(|_| ErrorCode::NotCoordinator),
         }
     }

@@ -32,6 +32,10 @@ impl MarkerQueue {
         *self.0.lock() = Some(VecDeque::new());
     }
 
+    pub(super) fn is_open(&self) -> bool {
+        self.0.lock().is_some()
+    }
+
     /// Holds the lock during `append`, so that the writer of a later record always finds the markers queued.
     fn append(
         &self,

@@ -3,6 +3,7 @@
 //! Each event is logged by one broker: metadata changes by the active controller, rebalances by the group's
 //! coordinator, and slow followers by their leaders.
 
+pub(crate) mod availability;
 pub mod quorum;
 mod rebalances;
 
@@ -148,6 +149,7 @@ impl Diagnostics {
             groups,
             awaited_members: self.awaited.lock().overdue(self.clock.now_ms()),
             late_transactions: self.late_transactions(),
+            ..BrokerReport::default()
         }
     }
 

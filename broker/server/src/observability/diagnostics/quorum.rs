@@ -7,11 +7,10 @@ use crate::network::RepeatLimit;
 use crate::rpc::Peers;
 use crate::rpc::handshake;
 use crate::rpc::wire::Handshake;
-use ottla_core::controller::Request;
 use ottla_protocol::cluster_admin::MetadataState;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 /// How long the controller, and then each voter, has to respond.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -32,18 +31,12 @@ pub struct QuorumMonitor {
 impl QuorumMonitor {
     /// Has the controller confirm this broker's metadata, or finds out why it does not.
     pub async fn check(&self) -> MetadataState {
-        let is_confirmed = |within| async move {
-            matches!(
-                timeout(within, self.metadata.submit_within(Request::DescribeSessions, within)).await,
-                Ok(Ok(_))
-            )
-        };
-        if self.metadata.is_standalone() || is_confirmed(PROBE_TIMEOUT).await {
+        if self.metadata.is_standalone() || self.metadata.confirm(PROBE_TIMEOUT).await {
             return MetadataState::Current;
         }
         match self.missing_majority().await {
             Some(reason) => MetadataState::NoQuorum(reason),
-            None if is_confirmed(ELECTION_TIME).await => MetadataState::Current,
+            None if self.metadata.confirm(ELECTION_TIME).await => MetadataState::Current,
             None => MetadataState::Unconfirmed(format!(
                 "no active controller has responded to broker {}",
                 self.config.node_id

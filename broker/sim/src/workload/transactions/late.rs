@@ -76,7 +76,8 @@ impl Instance {
     pub async fn repeat_marker(&mut self, target: &Target) {
         let Some(marker) = self.last_marker(target).filter(|_| self.protocol == Protocol::V2) else { return };
         let Some((leader, _)) = self.session.leader(target).await else { return };
-        let request = RequestBody::WriteTxnMarkers(WriteTxnMarkersRequest { markers: vec![marker] });
+        let request =
+            RequestBody::WriteTxnMarkers(WriteTxnMarkersRequest { markers: vec![marker], receipts: None });
         LateRequest::new(&leader, request, 2).send_after(0).await;
     }
 

@@ -82,6 +82,9 @@ async fn describe_broker(context: &Context) -> BrokerReport {
     report.groups.retain(|group| is_visible(&group.group));
     report.awaited_members.retain(|member| is_visible(&member.group));
     report.late_transactions.retain(|late| context.may_describe_topic(&late.topic));
+    crate::observability::diagnostics::availability::add(&mut report, broker, |topic| {
+        context.may_describe_topic(topic)
+    });
     report
 }
 

@@ -1,0 +1,90 @@
+//! Finds the partitions that this broker leads according to the metadata, but does not serve.
+
+use crate::api::services::Services;
+use crate::process::blocking;
+use crate::replicas::Partition;
+use ottla_core::diagnostics::Examples;
+use ottla_protocol::cluster_admin::BrokerReport;
+use ottla_types::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC, TopicIdPartition};
+use std::collections::BTreeMap;
+
+/// Completes `report`. Every cause is reported, but examples are taken only from visible topics.
+pub fn add(report: &mut BrokerReport, broker: &Services, is_visible: impl Fn(&str) -> bool) {
+    let (image, me) = (broker.metadata.image(), broker.id());
+    let has_lease = broker.registration.lease.check(&image).is_ok();
+    let led = image.partitions_of(me).filter(|id| image.partition(*id).is_some_and(|it| it.leader == me));
+    let mut causes = BTreeMap::<_, Examples>::new();
+    // The lock of a replica may be held during a write.
+    blocking::run_if(true, || {
+        for (id, topic) in led.filter_map(|id| Some((id, image.topic(id.topic_id)?))) {
+            if let Err(cause) = check(broker, id, has_lease) {
+                let examples = causes.entry(cause).or_default();
+                if is_visible(&topic.name) {
+                    examples.add(|| format!("{}-{}", topic.name, id.partition));
+                }
+            }
+        }
+    });
+    report.metadata_offset = Some(image.offset());
+    report.unserved_partitions =
+        causes.into_iter().map(|(cause, names)| (cause.to_owned(), names.to_string())).collect();
+}
+
+fn check(broker: &Services, id: TopicIdPartition, has_lease: bool) -> Result<(), &'static str> {
+    let replica = broker.replicas.get(id).ok_or("the log is not open")?;
+    check_replica(&replica)?;
+    if !has_lease || broker.registration.isolation.check_append(&replica).is_err() {
+        return Err("its controller session has expired");
+    }
+    match &*replica.topic {
+        OFFSETS_TOPIC if !broker.groups.is_loaded(id.partition) => Err("the groups are not loaded"),
+        TRANSACTIONS_TOPIC if !broker.transactions.is_loaded(id.partition) => {
+            Err("the transactions are not loaded")
+        }
+        _ => Ok(()),
+    }
+}
+
+fn check_replica(replica: &Partition) -> Result<(), &'static str> {
+    let state = replica.lock();
+    let log = state.log().ok().filter(|log| log.offline_reason().is_none()).ok_or("the log is offline")?;
+    let leader = state.leader().map_err(|_| "the replica has not become the leader")?;
+    if log.epochs().last().is_some_and(|(epoch, _)| *epoch > leader.leader_epoch()) {
+        return Err("the log has a later leader epoch than the metadata");
+    }
+    // The status of the cluster and of the directories covers a small ISR and a full disk.
+    if leader.latest_offset().is_err() && !leader.is_under_min_isr() {
+        return Err("the high watermark has not caught up since the election");
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::replicas::Role;
+    use crate::replicas::test_leader::{TestLeader, marker};
+    use ottla_records::control::Marker;
+    use ottla_storage::{AppendOrigin, Verification};
+    use ottla_types::{BrokerId, LeaderEpoch};
+
+    #[test]
+    fn each_state_in_which_a_leader_refuses_records_has_a_cause() {
+        let leader = TestLeader::new(&[1]);
+        let (replica, later) = (&leader.replica, LeaderEpoch(1_000));
+        assert_eq!(check_replica(replica), Ok(()));
+        let batch = [marker(0, Marker::Abort).to_batch(0).unwrap()];
+        replica
+            .lock()
+            .log()
+            .unwrap()
+            .append(&batch, AppendOrigin::Coordinator, Verification::Skipped, later, 0)
+            .unwrap();
+        assert_eq!(check_replica(replica), Err("the log has a later leader epoch than the metadata"));
+        replica.lock().role =
+            Role::Follower { leader: BrokerId::NONE, leader_epoch: later, high_watermark: 0 };
+        assert_eq!(check_replica(replica), Err("the replica has not become the leader"));
+        replica.lock().log = Err("damaged".to_owned());
+        assert_eq!(check_replica(replica), Err("the log is offline"));
+    }
+}
