@@ -273,7 +273,9 @@ pub(super) fn bump_epoch(
     bump |= metadata_hash != draft.group().metadata_hash;
     if bump {
         ctx.counters.consumer_rebalances += 1;
-        let epoch = draft.group().epoch + 1;
+        // As in Kafka, epoch 1 of a new group has no topics, so its first assignment has epoch 2.
+        let is_first_assignment = draft.group().epoch == 0 && !draft.group().subscribed_topics().is_empty();
+        let epoch = draft.group().epoch + 1 + i32::from(is_first_assignment);
         let value = GroupValue { epoch, metadata_hash };
         draft.push(Record::ConsumerGroup(Arc::clone(&draft.group().id), Some(value)));
     }

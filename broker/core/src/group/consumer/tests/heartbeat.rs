@@ -7,9 +7,9 @@ use ottla_types::ErrorCode;
 fn the_first_member_gets_everything_at_once() {
     let mut harness = harness();
     let reply = beat(&mut harness, &joins("a", &["topic"]));
-    assert_eq!((reply.member_epoch, reply.heartbeat_interval_ms), (1, 5_000));
+    assert_eq!((reply.member_epoch, reply.heartbeat_interval_ms), (2, 5_000));
     assert_eq!(reply.assignment, Some(partitions(&[("topic", &[0, 1, 2, 3, 4, 5])])));
-    let reply = beat(&mut harness, &beats("a", 1));
+    let reply = beat(&mut harness, &beats("a", 2));
     assert_eq!(reply.assignment, None, "nothing changed");
     assert_eq!(group(&harness).state(), State::Stable);
 }
@@ -26,8 +26,8 @@ fn a_heartbeat_that_changes_nothing_writes_nothing() {
     two_members(&mut harness);
     let before = harness.log.len();
     for _ in 0..3 {
-        beat(&mut harness, &beats("a", 2));
-        beat(&mut harness, &beats("b", 2));
+        beat(&mut harness, &beats("a", 3));
+        beat(&mut harness, &beats("b", 3));
     }
     assert_eq!(harness.log.len(), before);
 }
@@ -36,12 +36,12 @@ fn a_heartbeat_that_changes_nothing_writes_nothing() {
 fn unknown_members_and_wrong_epochs_are_fenced() {
     let mut harness = harness();
     two_members(&mut harness);
-    assert_eq!(refused(&mut harness, &beats("c", 1)), ErrorCode::UnknownMemberId);
-    assert_eq!(refused(&mut harness, &beats("a", 3)), ErrorCode::FencedMemberEpoch);
-    assert_eq!(refused(&mut harness, &beats("a", 1)), ErrorCode::FencedMemberEpoch);
-    let lost = beats("a", 1).owning(&[("topic", &[])]);
-    assert_eq!(beat(&mut harness, &lost).member_epoch, 2, "a lost response is resent");
-    let liar = beats("a", 1).owning(&[("topic", &[0, 1, 2, 3, 4, 5])]);
+    assert_eq!(refused(&mut harness, &beats("c", 2)), ErrorCode::UnknownMemberId);
+    assert_eq!(refused(&mut harness, &beats("a", 4)), ErrorCode::FencedMemberEpoch);
+    assert_eq!(refused(&mut harness, &beats("a", 2)), ErrorCode::FencedMemberEpoch);
+    let lost = beats("a", 2).owning(&[("topic", &[])]);
+    assert_eq!(beat(&mut harness, &lost).member_epoch, 3, "a lost response is resent");
+    let liar = beats("a", 2).owning(&[("topic", &[0, 1, 2, 3, 4, 5])]);
     assert_eq!(refused(&mut harness, &liar), ErrorCode::FencedMemberEpoch);
 }
 
@@ -50,7 +50,7 @@ fn a_member_may_rejoin_under_its_id() {
     let mut harness = harness();
     two_members(&mut harness);
     let reply = beat(&mut harness, &joins("a", &["topic"]));
-    assert_eq!(reply.member_epoch, 2);
+    assert_eq!(reply.member_epoch, 3);
     assert_eq!(reply.assignment.map(|known| known.values().map(|p| p.len()).sum()), Some(3));
 }
 
@@ -83,8 +83,8 @@ fn a_leaving_member_frees_its_partitions_for_the_others() {
     two_members(&mut harness);
     beat(&mut harness, &beats("b", LEAVE_EPOCH));
     assert_eq!(group(&harness).members().len(), 1);
-    let a = beat(&mut harness, &beats("a", 2));
-    assert_eq!((a.member_epoch, a.assignment), (3, Some(partitions(&[("topic", &[0, 1, 2, 3, 4, 5])]))));
+    let a = beat(&mut harness, &beats("a", 3));
+    assert_eq!((a.member_epoch, a.assignment), (4, Some(partitions(&[("topic", &[0, 1, 2, 3, 4, 5])]))));
     assert_eq!(refused(&mut harness, &beats("b", LEAVE_EPOCH)), ErrorCode::UnknownMemberId);
 }
 
@@ -96,10 +96,10 @@ fn a_static_member_that_rejoins_keeps_its_partitions_without_a_rebalance() {
     let epoch = group(&harness).epoch();
     let back = beat(&mut harness, &joins("a2", &["topic"]).instance("a"));
     assert_eq!(back.assignment, Some(partitions(&[("topic", &[0, 1, 2, 3, 4, 5])])));
-    assert_eq!((group(&harness).epoch(), back.member_epoch), (epoch, 1));
-    assert_eq!(refused(&mut harness, &beats("a1", 1).instance("a")), ErrorCode::FencedInstanceId);
+    assert_eq!((group(&harness).epoch(), back.member_epoch), (epoch, 2));
+    assert_eq!(refused(&mut harness, &beats("a1", 2).instance("a")), ErrorCode::FencedInstanceId);
     harness.reload();
-    beat(&mut harness, &beats("a2", 1).instance("a"));
+    beat(&mut harness, &beats("a2", 2).instance("a"));
     group(&harness).assert_consistent();
 }
 
@@ -111,7 +111,7 @@ fn an_unreleased_instance_id_is_refused() {
         refused(&mut harness, &joins("a2", &["topic"]).instance("a")),
         ErrorCode::UnreleasedInstanceId
     );
-    assert_eq!(refused(&mut harness, &beats("a2", 1).instance("b")), ErrorCode::UnknownMemberId);
+    assert_eq!(refused(&mut harness, &beats("a2", 2).instance("b")), ErrorCode::UnknownMemberId);
 }
 
 #[test]
@@ -122,8 +122,8 @@ fn group_state_survives_a_reload() {
     harness.reload();
     assert_eq!(harness.shard.describe_consumer_group("g").unwrap(), before);
     let log = harness.log.len();
-    beat(&mut harness, &beats("a", 2));
-    beat(&mut harness, &beats("b", 2));
+    beat(&mut harness, &beats("a", 3));
+    beat(&mut harness, &beats("b", 3));
     assert_eq!(harness.log.len(), log, "a reload causes no rebalance");
 }
 
@@ -147,12 +147,12 @@ fn commits_need_the_epoch_or_partitions_held_since_it() {
     let none = ottla_types::ProducerId::NONE;
     let mut commit =
         |member, epoch, partition| harness.commit_as("g", from(member, epoch), ("topic", partition, 5), none);
-    assert_eq!(commit("a", 2, of_a), ErrorCode::None);
-    assert_eq!(commit("a", 1, of_a), ErrorCode::None, "owned since epoch 1");
-    assert_eq!(commit("a", 1, of_b), ErrorCode::StaleMemberEpoch, "already revoked");
-    assert_eq!(commit("a", 3, of_a), ErrorCode::StaleMemberEpoch);
-    assert_eq!(commit("b", 1, of_b), ErrorCode::StaleMemberEpoch);
-    assert_eq!(commit("c", 2, of_a), ErrorCode::UnknownMemberId);
+    assert_eq!(commit("a", 3, of_a), ErrorCode::None);
+    assert_eq!(commit("a", 2, of_a), ErrorCode::None, "owned since epoch 2");
+    assert_eq!(commit("a", 2, of_b), ErrorCode::StaleMemberEpoch, "already revoked");
+    assert_eq!(commit("a", 4, of_a), ErrorCode::StaleMemberEpoch);
+    assert_eq!(commit("b", 2, of_b), ErrorCode::StaleMemberEpoch);
+    assert_eq!(commit("c", 3, of_a), ErrorCode::UnknownMemberId);
     assert_eq!(commit("", -1, of_a), ErrorCode::UnknownMemberId);
 }
 
@@ -174,13 +174,13 @@ fn targets_are_not_computed_more_often_than_the_interval() {
     beat(&mut harness, &joins("a", &["topic"]));
     harness.advance(400);
     let b = beat(&mut harness, &joins("b", &["topic"]));
-    assert_eq!((b.member_epoch, b.assignment), (1, Some(partitions(&[]))));
+    assert_eq!((b.member_epoch, b.assignment), (2, Some(partitions(&[]))));
     assert_eq!(group(&harness).state(), State::Assigning);
     beat(&mut harness, &joins("c", &["topic"]));
     harness.advance(600);
     assert_eq!(group(&harness).state(), State::Reconciling, "one target for both newcomers");
     assert_eq!(
-        beat(&mut harness, &beats("a", 1)).assignment.map(|a| a.values().map(|p| p.len()).sum()),
+        beat(&mut harness, &beats("a", 2)).assignment.map(|a| a.values().map(|p| p.len()).sum()),
         Some(2)
     );
 }

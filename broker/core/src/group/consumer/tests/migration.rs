@@ -139,8 +139,8 @@ fn a_classic_client_may_join_a_consumer_group() {
     let joined = harness.joined(classic(&first.member_id, &[]).with_known_id_required());
     assert_eq!((joined.error, &*joined.leader), (ErrorCode::None, ""));
     assert_eq!(synced(&mut harness, &joined), Vec::<i32>::new());
-    let kept = beat(&mut harness, &beats("new", 1)).assignment.unwrap();
-    let revoked = crate::group::harness::Beat { owned: Some(kept), ..beats("new", 1) };
+    let kept = beat(&mut harness, &beats("new", 2)).assignment.unwrap();
+    let revoked = crate::group::harness::Beat { owned: Some(kept), ..beats("new", 2) };
     beat(&mut harness, &revoked);
     assert_eq!(
         harness.heartbeat("g", &joined.member_id, joined.generation_id),

@@ -30,19 +30,19 @@ fn refused(harness: &mut Harness, beat: &Beat<'_>) -> ErrorCode {
     harness.beat(beat).unwrap_err()
 }
 
-/// Creates a stable group at epoch 2 in which `a` owns partitions 0 to 2 and `b` owns the rest.
+/// Creates a stable group at epoch 3 in which `a` owns partitions 0 to 2 and `b` owns the rest.
 fn two_members(harness: &mut Harness) {
     let a = beat(harness, &joins("a", &["topic"]));
     assert_eq!(a.assignment, Some(partitions(&[("topic", &[0, 1, 2, 3, 4, 5])])));
     beat(harness, &joins("b", &["topic"]));
-    let a = beat(harness, &beats("a", 1));
+    let a = beat(harness, &beats("a", 2));
     let keeps = a.assignment.expect("a receives a smaller assignment");
     let (id, kept) = keeps.iter().next().unwrap();
-    assert_eq!((a.member_epoch, kept.len()), (1, 3), "a must revoke three first");
+    assert_eq!((a.member_epoch, kept.len()), (2, 3), "a must revoke three first");
     let owned = [(*id, kept.clone())].into();
-    let a = beat(harness, &Beat { owned: Some(owned), ..beats("a", 1) });
-    assert_eq!(a.member_epoch, 2);
-    let b = beat(harness, &beats("b", 2));
+    let a = beat(harness, &Beat { owned: Some(owned), ..beats("a", 2) });
+    assert_eq!(a.member_epoch, 3);
+    let b = beat(harness, &beats("b", 3));
     assert_eq!(b.assignment.map(|b| b.values().map(|p| p.len()).sum::<usize>()), Some(3));
     assert_eq!(group(harness).state(), State::Stable);
     group(harness).assert_consistent();

@@ -44,10 +44,10 @@ fn a_new_topic_that_matches_is_assigned_after_a_while() {
     beat(&mut harness, &regex("a", "top.*"));
     harness.advance(1_000);
     harness.topics.set("topper", 1);
-    assert_eq!(beat(&mut harness, &beats("a", 1)).assignment, None, "not more than once in ten seconds");
+    assert_eq!(beat(&mut harness, &beats("a", 2)).assignment, None, "not more than once in ten seconds");
     harness.advance(9_000);
-    let reply = beat(&mut harness, &beats("a", 1));
-    assert_eq!(reply.member_epoch, 2);
+    let reply = beat(&mut harness, &beats("a", 2));
+    assert_eq!(reply.member_epoch, 3);
     assert_eq!(reply.assignment, Some(partitions(&[("topic", &[0, 1, 2, 3, 4, 5]), ("topper", &[0])])));
     harness.reload();
     assert!(group(&harness).is_subscribed_to("topper"));
@@ -57,7 +57,7 @@ fn a_new_topic_that_matches_is_assigned_after_a_while() {
 fn an_unused_expression_is_deleted() {
     let mut harness = harness();
     beat(&mut harness, &regex("a", "top.*"));
-    let changed = Beat { regex: Some(""), topics: Some(vec!["topic"]), ..beats("a", 1) };
+    let changed = Beat { regex: Some(""), topics: Some(vec!["topic"]), ..beats("a", 2) };
     beat(&mut harness, &changed);
     assert!(group(&harness).regexes.is_empty());
     harness.reload();
@@ -69,17 +69,17 @@ fn adding_partitions_or_deleting_a_topic_changes_the_assignment() {
     let mut harness = harness();
     beat(&mut harness, &joins("a", &["topic", "later"]));
     harness.topics.set("topic", 7);
-    let reply = beat(&mut harness, &beats("a", 1));
+    let reply = beat(&mut harness, &beats("a", 2));
     assert_eq!(reply.assignment, Some(partitions(&[("topic", &[0, 1, 2, 3, 4, 5, 6])])));
     harness.topics.set("later", 1);
-    let reply = beat(&mut harness, &beats("a", 2));
-    assert_eq!(reply.member_epoch, 3);
+    let reply = beat(&mut harness, &beats("a", 3));
+    assert_eq!(reply.member_epoch, 4);
     harness.topics.topics.remove("topic");
     harness.topics.version += 1;
-    let reply = beat(&mut harness, &beats("a", 3));
+    let reply = beat(&mut harness, &beats("a", 4));
     assert_eq!(reply.assignment, Some(partitions(&[("later", &[0])])), "what does not exist is not assigned");
-    let reply = beat(&mut harness, &beats("a", 3).owning(&[("later", &[0])]));
-    assert_eq!(reply.member_epoch, 4);
+    let reply = beat(&mut harness, &beats("a", 4).owning(&[("later", &[0])]));
+    assert_eq!(reply.member_epoch, 5);
 }
 
 #[test]
@@ -132,7 +132,7 @@ fn an_expression_that_becomes_too_expensive_fails_only_its_own_member() {
     add_long_names(&mut harness);
     beat(&mut harness, &regex("b", "other"));
     assert!(group(&harness).is_subscribed_to("topic"));
-    assert_eq!(refused(&mut harness, &beats("a", 1)), ErrorCode::InvalidRegularExpression);
+    assert_eq!(refused(&mut harness, &beats("a", 2)), ErrorCode::InvalidRegularExpression);
 }
 
 #[test]

@@ -8,10 +8,10 @@ fn a_silent_member_is_removed_after_its_session_timeout() {
     let mut harness = harness();
     two_members(&mut harness);
     harness.advance(40_000);
-    beat(&mut harness, &beats("a", 2));
+    beat(&mut harness, &beats("a", 3));
     harness.advance(5_000);
-    assert_eq!(refused(&mut harness, &beats("b", 2)), ErrorCode::UnknownMemberId);
-    let a = beat(&mut harness, &beats("a", 2));
+    assert_eq!(refused(&mut harness, &beats("b", 3)), ErrorCode::UnknownMemberId);
+    let a = beat(&mut harness, &beats("a", 3));
     assert_eq!(a.assignment, Some(partitions(&[("topic", &[0, 1, 2, 3, 4, 5])])));
 }
 
@@ -24,9 +24,9 @@ fn a_group_may_have_its_own_session_timeout() {
     harness.shard.set_settings(harness.settings.clone().into());
     two_members(&mut harness);
     harness.advance(49_999);
-    beat(&mut harness, &beats("a", 2));
+    beat(&mut harness, &beats("a", 3));
     harness.advance(1);
-    assert_eq!(refused(&mut harness, &beats("b", 2)), ErrorCode::UnknownMemberId);
+    assert_eq!(refused(&mut harness, &beats("b", 3)), ErrorCode::UnknownMemberId);
 }
 
 #[test]
@@ -35,12 +35,12 @@ fn a_member_that_does_not_revoke_in_time_is_removed() {
     beat(&mut harness, &joins("a", &["topic"]));
     beat(&mut harness, &joins("b", &["topic"]));
     for _ in 0..12 {
-        beat(&mut harness, &beats("a", 1));
-        beat(&mut harness, &beats("b", 2));
+        beat(&mut harness, &beats("a", 2));
+        beat(&mut harness, &beats("b", 3));
         harness.advance(5_000);
     }
-    assert_eq!(refused(&mut harness, &beats("a", 1)), ErrorCode::UnknownMemberId);
-    let b = beat(&mut harness, &beats("b", 2));
+    assert_eq!(refused(&mut harness, &beats("a", 2)), ErrorCode::UnknownMemberId);
+    let b = beat(&mut harness, &beats("b", 3));
     assert_eq!(b.assignment, Some(partitions(&[("topic", &[0, 1, 2, 3, 4, 5])])));
 }
 
@@ -49,13 +49,13 @@ fn the_revocation_timer_restarts_after_a_reload() {
     let mut harness = harness();
     beat(&mut harness, &joins("a", &["topic"]));
     beat(&mut harness, &joins("b", &["topic"]));
-    beat(&mut harness, &beats("a", 1));
+    beat(&mut harness, &beats("a", 2));
     harness.reload();
     for _ in 0..12 {
-        beat(&mut harness, &beats("a", 1));
+        beat(&mut harness, &beats("a", 2));
         harness.advance(5_000);
     }
-    assert_eq!(refused(&mut harness, &beats("a", 1)), ErrorCode::UnknownMemberId);
+    assert_eq!(refused(&mut harness, &beats("a", 2)), ErrorCode::UnknownMemberId);
 }
 
 #[test]
