@@ -12,12 +12,15 @@ use ottla_client::{
 use ottla_core::diagnostics::{Examples, quote};
 use serde_json::json;
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 
 const WATCH_INTERVAL: Duration = Duration::from_secs(2);
 /// A broker that takes longer to respond is reported as a problem.
 const TIMEOUT: Duration = Duration::from_secs(5);
+/// A broker has this long to apply the latest metadata and to open what it leads.
+const SETTLE_TIME: Duration = Duration::from_secs(2);
+const SETTLE_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Args)]
 pub(crate) struct HealthArgs {
@@ -102,8 +105,7 @@ async fn check(args: &HealthArgs) -> Result<Vec<Problem>, ClientError> {
     let mut problems: Vec<Problem> =
         status.brokers.iter().filter(|broker| broker.fenced).map(fenced).collect();
     let mut reports = BTreeMap::new();
-    let unfenced = status.brokers.iter().filter(|broker| !broker.fenced).map(|broker| broker.id);
-    for (id, result) in reports_of(&admin, unfenced).await {
+    for (id, result) in settled_reports(&admin, &status).await {
         match result {
             Ok(report) => drop(reports.insert(id, report)),
             Err(error) => problems.push(problem(
@@ -115,10 +117,50 @@ async fn check(args: &HealthArgs) -> Result<Vec<Problem>, ClientError> {
     }
     problems.extend(reports.iter().flat_map(|(id, report)| directories(*id, report)));
     problems.extend(partitions(&status));
+    problems.extend(reports.iter().flat_map(|(id, report)| unserved(*id, report, &status)));
     problems.extend(status.brokers.iter().filter_map(|broker| slow_follower(broker, &reports)));
     problems.extend(reports.values().flat_map(|report| groups(report, args.max_lag)));
     problems.extend(reports.values().flat_map(|report| &report.late_transactions).map(late_transaction));
     Ok(problems)
+}
+
+/// The reports of the unfenced brokers. Those that may be in the middle of a change are asked again.
+async fn settled_reports(
+    admin: &Admin,
+    status: &ClusterStatus,
+) -> BTreeMap<i32, Result<BrokerReport, ClientError>> {
+    let unfenced = status.brokers.iter().filter(|broker| !broker.fenced);
+    let mut pending: Vec<i32> = unfenced.map(|broker| broker.id).collect();
+    let (mut reports, mut deadline) = (BTreeMap::new(), None);
+    loop {
+        reports.extend(reports_of(admin, pending.clone()).await);
+        pending
+            .retain(|id| reports[id].as_ref().is_ok_and(|report| unserved(*id, report, status).count() > 0));
+        if pending.is_empty() || Instant::now() >= *deadline.get_or_insert(Instant::now() + SETTLE_TIME) {
+            return reports;
+        }
+        tokio::time::sleep(SETTLE_INTERVAL).await;
+    }
+}
+
+/// A broker with stale metadata does not know all partitions that it should serve.
+fn unserved(id: i32, report: &BrokerReport, status: &ClusterStatus) -> impl Iterator<Item = Problem> {
+    let stale = report.metadata_offset.filter(|offset| *offset < status.metadata_offset).map(|offset| {
+        problem(
+            format!("broker {id} has stale metadata"),
+            format!("it is at offset {offset}, and the controller at {}", status.metadata_offset),
+            format!(
+                "check the disk of broker {id} and its network to the other brokers; `ottla cluster quorum`"
+            ),
+        )
+    });
+    stale.into_iter().chain(report.unserved_partitions.iter().map(move |(cause, names)| {
+        problem(
+            format!("broker {id} does not serve partitions that it leads, because {cause}"),
+            names,
+            format!("look for these partitions in the log of broker {id}, and see docs/recovery.md"),
+        )
+    }))
 }
 
 /// Queries the brokers concurrently, so that several hung brokers cost only one timeout.
