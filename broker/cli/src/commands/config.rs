@@ -173,7 +173,7 @@ async fn alter(
     changes: Vec<(String, AlterOp)>,
     dry_run: bool,
 ) -> anyhow::Result<()> {
-    let admin = Admin::new(connect.connect().await?);
+    let admin = Admin::confirmed(connect.connect().await?).await?;
     admin.alter_configs(resource, &changes, dry_run).await?;
     let verb = if dry_run { "would be changed" } else { "changed" };
     Ok(output::line(&format!("{} {verb}", output::count(changes.len(), "setting")))?)

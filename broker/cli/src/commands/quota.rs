@@ -107,7 +107,7 @@ impl AlterArgs {
         if entity == QuotaEntity::default() {
             bail!("name the entity with --user, --client-id, --ip or one of their defaults");
         }
-        Ok((Admin::new(self.connect.connect().await?), entity))
+        Ok((Admin::confirmed(self.connect.connect().await?).await?, entity))
     }
 
     async fn apply(&self, admin: &Admin, change: QuotaChange, verb: &str) -> anyhow::Result<()> {

@@ -86,7 +86,7 @@ pub(crate) async fn run(args: UserArgs) -> anyhow::Result<()> {
 }
 
 async fn create(args: PasswordArgs) -> anyhow::Result<()> {
-    let (admin, user) = (args.connect.admin_with_quorum().await?, &args.user);
+    let (admin, user) = (Admin::confirmed(args.connect.connect().await?).await?, &args.user);
     let exists = !mechanisms_of(&admin, user).await?.is_empty();
     ensure!(!exists, "user {user} already exists; use `ottla user set-password` to change the password");
     store_password(&admin, &args, ScramMechanism::ALL.to_vec()).await?;
@@ -95,7 +95,7 @@ async fn create(args: PasswordArgs) -> anyhow::Result<()> {
 }
 
 async fn set_password(args: PasswordArgs) -> anyhow::Result<()> {
-    let (admin, user) = (args.connect.admin_with_quorum().await?, &args.user);
+    let (admin, user) = (Admin::confirmed(args.connect.connect().await?).await?, &args.user);
     let present = mechanisms_of(&admin, user).await?;
     ensure!(!present.is_empty(), "no such user: {user}; use `ottla user create`");
     store_password(&admin, &args, present).await?;
@@ -150,7 +150,7 @@ async fn list(args: ListArgs) -> anyhow::Result<()> {
 }
 
 async fn delete(args: DeleteArgs) -> anyhow::Result<()> {
-    let admin = args.connect.admin_with_quorum().await?;
+    let admin = Admin::confirmed(args.connect.connect().await?).await?;
     for user in &args.users {
         let present = mechanisms_of(&admin, user).await?;
         ensure!(!present.is_empty(), "no such user: {user}");

@@ -5,6 +5,7 @@ use crate::client::Backoff;
 use crate::connection::Connection;
 use crate::error::ClientError;
 use kafka_protocol::messages::FindCoordinatorRequest;
+use ottla_types::ErrorCode;
 use std::fmt;
 use std::time::Instant;
 
@@ -47,6 +48,13 @@ impl Admin {
         loop {
             match call().await {
                 Err(error) if error.is_retriable() && Instant::now() < deadline => {
+                    if matches!(
+                        error.code(),
+                        Some(ErrorCode::CoordinatorNotAvailable | ErrorCode::NotCoordinator)
+                    ) {
+                        // The broker that named the coordinator may have stale metadata.
+                        self.leave_stale_broker(deadline).await;
+                    }
                     backoff.wait(&self.client, error).await
                 }
                 done => return done,

@@ -2,7 +2,8 @@
 //!
 //! A coordinator lists a partition from before the transaction's first write until after its marker. So a
 //! transaction hangs if it is open in the partition both before and after the coordinators have denied it.
-//! This holds at any age, provided that every coordinator has answered and has hidden nothing.
+//! This holds at any age, provided that every coordinator has answered from current metadata and has hidden
+//! nothing.
 
 use super::{Admin, ProducerState, TransactionDescription, TransactionFilter, text};
 use crate::error::{ApiError, ClientError};
@@ -61,18 +62,27 @@ impl Admin {
         &self,
         filter: &TransactionFilter,
     ) -> Result<BTreeMap<ProducerId, TransactionDescription>, ClientError> {
+        self.confirm_metadata().await?;
         let coordinators = self.transaction_coordinators().await?;
         let brokers: BTreeSet<i32> = coordinators.iter().map(|(broker, _)| *broker).collect();
         if brokers.iter().any(|broker| *broker < 0) {
             return Err(coordinator_unavailable("has a partition without a leader"));
         }
+        // A broker omits the partitions that it does not yet know it leads.
+        for broker in &brokers {
+            self.confirm_broker(*broker).await?;
+        }
         let listings = self.list_transactions_of(brokers, filter).await?;
+        self.confirm_metadata().await?;
         if self.transaction_coordinators().await? != coordinators {
             return Err(coordinator_unavailable("has changed its leaders during the check"));
         }
         let mut known = BTreeMap::new();
         for listing in listings {
             match self.describe_transaction(&listing.transactional_id).await {
+                Ok(described) if described.coordinator != listing.coordinator => {
+                    return Err(coordinator_unavailable("has changed its leaders during the check"));
+                }
                 Ok(described) => drop(known.insert(described.producer.id, described)),
                 Err(error) if error.code() == Some(ErrorCode::TransactionalIdNotFound) => {}
                 Err(error) => return Err(error),

@@ -4,6 +4,7 @@ mod acls;
 mod batch;
 mod cluster;
 mod configs;
+mod confirm;
 mod control;
 mod coordinator;
 mod features;
@@ -61,7 +62,7 @@ impl Admin {
         &self.client
     }
 
-    /// Sends to the controller, retrying after a disconnect or while `code_of` yields `NOT_CONTROLLER`.
+    /// Sends to the controller, retrying if it disconnects or hangs, or while `code_of` yields `NOT_CONTROLLER`.
     async fn send_to_controller<R>(
         &self,
         request: R,
@@ -75,17 +76,22 @@ impl Admin {
         loop {
             let sent = match self.client.controller().await {
                 Ok(controller) => {
-                    controller.send_with(request.clone(), i16::MAX, Duration::from_secs(30)).await
+                    let response = controller.send_with(request.clone(), i16::MAX, Duration::from_secs(30));
+                    self.client.unless_hung(controller.address(), response).await
                 }
                 Err(error) => Err(error),
             };
             let moved = match &sent {
                 Ok(response) => ErrorCode::from_code(code_of(response)) == ErrorCode::NotController,
-                Err(ClientError::Closed { .. }) => true,
+                Err(ClientError::Closed { .. } | ClientError::TimedOut { .. }) => true,
                 Err(_) => false,
             };
             if !moved || Instant::now() >= deadline {
                 return sent;
+            }
+            if sent.is_ok() {
+                // A broker that is cut off from the controller keeps naming itself.
+                self.leave_stale_broker(deadline).await;
             }
             backoff.wait(&self.client, "the cluster has no active controller").await;
         }

@@ -114,7 +114,7 @@ async fn list(args: ListArgs) -> anyhow::Result<()> {
 
 async fn add(args: AddArgs) -> anyhow::Result<()> {
     let acls = args.entry.acls().map_err(|error| anyhow!(error))?;
-    let results = Admin::new(args.connect.connect().await?).create_acls(&acls).await?;
+    let results = Admin::confirmed(args.connect.connect().await?).await?.create_acls(&acls).await?;
     let mut failed = BTreeSet::new();
     for (acl, result) in acls.iter().zip(results) {
         match result {
@@ -132,7 +132,7 @@ async fn remove(args: RemoveArgs) -> anyhow::Result<()> {
         args.entry.acls().map_err(|error| anyhow!(error))?.into_iter().map(AclFilter::from).collect()
     };
     let (mut removed, mut failed) = (BTreeSet::new(), BTreeSet::new());
-    for result in Admin::new(args.connect.connect().await?).delete_acls(&filters).await? {
+    for result in Admin::confirmed(args.connect.connect().await?).await?.delete_acls(&filters).await? {
         match result {
             Ok(acls) => removed.extend(acls),
             Err(error) => drop(failed.insert(error.to_string())),

@@ -290,7 +290,7 @@ fn reasons(reasons: &Reasons) -> anyhow::Result<()> {
 }
 
 pub(super) async fn cordon(brokers: &[i32], cordoned: bool, connect: &ConnectArgs) -> anyhow::Result<()> {
-    let admin = Admin::new(connect.connect().await?);
+    let admin = Admin::confirmed(connect.connect().await?).await?;
     for &broker in brokers {
         admin.cordon(broker, cordoned).await?;
         let what = if cordoned { "cordoned" } else { "uncordoned" };
@@ -300,7 +300,7 @@ pub(super) async fn cordon(brokers: &[i32], cordoned: bool, connect: &ConnectArg
 }
 
 pub(super) async fn unregister(broker: i32, force: bool, connect: &ConnectArgs) -> anyhow::Result<()> {
-    let admin = Admin::new(connect.connect().await?);
+    let admin = Admin::confirmed(connect.connect().await?).await?;
     if force {
         eprintln!("FORCED: abandoning all replicas on broker {broker}");
         admin.force_unregister(broker).await?;

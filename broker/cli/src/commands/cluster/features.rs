@@ -32,7 +32,7 @@ pub(super) async fn run(args: FeaturesArgs) -> anyhow::Result<()> {
     if args.set.is_empty() {
         return list(&args.connect.admin().await?, &args.output).await;
     }
-    args.connect.admin_with_quorum().await?.update_features(&args.set, args.downgrade).await?;
+    Admin::confirmed(args.connect.connect().await?).await?.update_features(&args.set, args.downgrade).await?;
     Ok(args.set.iter().try_for_each(|(name, level)| output::line(&format!("{name}: level {level}")))?)
 }
 

@@ -74,14 +74,14 @@ impl Placement {
 }
 
 pub(super) async fn rebalance(topics: Vec<String>, args: MoveArgs) -> anyhow::Result<()> {
-    let admin = args.connect.admin_with_quorum().await?;
+    let admin = Admin::confirmed(args.connect.connect().await?).await?;
     let current = Placement::of(&admin, &topics).await?;
     let moves = placement::rebalance(&current.brokers, &current.replicas, SEED);
     run_plan(&admin, &current, moves, &args).await
 }
 
 pub(super) async fn drain(leaving: Vec<i32>, args: MoveArgs) -> anyhow::Result<()> {
-    let admin = args.connect.admin_with_quorum().await?;
+    let admin = Admin::confirmed(args.connect.connect().await?).await?;
     let current = Placement::of(&admin, &[]).await?;
     let ids: Vec<BrokerId> = leaving.iter().copied().map(BrokerId).collect();
     if let Some(unknown) = ids.iter().find(|id| {
@@ -291,7 +291,7 @@ pub(super) async fn elect_leaders(
     unclean: bool,
     connect: ConnectArgs,
 ) -> anyhow::Result<()> {
-    let admin = connect.admin_with_quorum().await?;
+    let admin = Admin::confirmed(connect.connect().await?).await?;
     let partitions =
         if topics.is_empty() { None } else { Some(Placement::of(&admin, &topics).await?.partitions) };
     if unclean && partitions.is_none() {
@@ -304,7 +304,7 @@ pub(super) async fn elect_leaders(
 }
 
 pub(super) async fn moves(cancel: bool, output: OutputArgs, connect: ConnectArgs) -> anyhow::Result<()> {
-    let admin = connect.admin_with_quorum().await?;
+    let admin = Admin::confirmed(connect.connect().await?).await?;
     let moving = admin.reassignments().await?;
     if cancel {
         let cancelled: Vec<_> = moving.iter().map(|moving| (moving.partition.clone(), None)).collect();

@@ -125,7 +125,7 @@ async fn list(args: ListArgs) -> anyhow::Result<()> {
 }
 
 async fn delete(args: DeleteArgs) -> anyhow::Result<()> {
-    let admin = Admin::new(args.connect.connect().await?);
+    let admin = Admin::confirmed(args.connect.connect().await?).await?;
     let mut failed = Vec::new();
     for group in &args.groups {
         match admin.delete_group(group).await {
@@ -140,7 +140,7 @@ async fn delete(args: DeleteArgs) -> anyhow::Result<()> {
 }
 
 async fn delete_offsets(args: DeleteOffsetsArgs) -> anyhow::Result<()> {
-    let admin = Admin::new(args.connect.connect().await?);
+    let admin = Admin::confirmed(args.connect.connect().await?).await?;
     let committed = admin.group_offsets(&args.group).await?;
     let chosen = |at: &&TopicPartition| args.topics.iter().any(|selection| selection.has(at));
     let partitions: Vec<TopicPartition> = committed.keys().filter(chosen).cloned().collect();

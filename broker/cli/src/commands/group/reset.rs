@@ -76,7 +76,7 @@ pub(crate) struct ResetArgs {
 }
 
 pub(super) async fn run(args: ResetArgs) -> anyhow::Result<()> {
-    let admin = Admin::new(args.connect.connect().await?);
+    let admin = Admin::confirmed(args.connect.connect().await?).await?;
     let current: BTreeMap<TopicPartition, i64> = admin
         .group_offsets(&args.group)
         .await?

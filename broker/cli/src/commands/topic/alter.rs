@@ -45,7 +45,7 @@ pub(crate) struct AlterArgs {
 pub(super) async fn run(args: AlterArgs) -> anyhow::Result<()> {
     let assignment = args.assign.as_deref().map(assignments).transpose().map_err(anyhow::Error::msg);
     let assignment = assignment.context("--assign")?;
-    let admin = Admin::new(args.connect.connect().await?);
+    let admin = Admin::confirmed(args.connect.connect().await?).await?;
     if let Some((name, Err(error))) = admin.describe_topics(std::slice::from_ref(&args.name)).await?.pop() {
         bail!("{name}: {error}; see `ottla topic list`");
     }

@@ -60,7 +60,7 @@ pub(super) async fn run(args: CreateArgs) -> anyhow::Result<()> {
             configs: args.configs.clone(),
         })
         .collect();
-    let admin = Admin::new(args.connect.connect().await?);
+    let admin = Admin::confirmed(args.connect.connect().await?).await?;
     let created = admin.create_topics(&topics, args.dry_run).await?;
     let mut failed = Vec::new();
     let mut rows = Vec::new();

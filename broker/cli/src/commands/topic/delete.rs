@@ -24,7 +24,7 @@ pub(crate) struct DeleteArgs {
 }
 
 pub(super) async fn run(args: DeleteArgs) -> anyhow::Result<()> {
-    let admin = Admin::new(args.connect.connect().await?);
+    let admin = Admin::confirmed(args.connect.connect().await?).await?;
     if !args.yes && !confirmed(&args.names)? {
         bail!("nothing was deleted");
     }
@@ -88,7 +88,7 @@ fn before(text: &str) -> Result<i64, String> {
 }
 
 pub(super) async fn trim(args: TrimArgs) -> anyhow::Result<()> {
-    let admin = Admin::new(args.connect.connect().await?);
+    let admin = Admin::confirmed(args.connect.connect().await?).await?;
     let mut partitions = args.partition;
     if partitions.is_empty() {
         for (name, described) in admin.describe_topics(std::slice::from_ref(&args.name)).await? {

@@ -35,7 +35,7 @@ pub(crate) struct AbortArgs {
 }
 
 pub(super) async fn find(args: FindArgs) -> anyhow::Result<()> {
-    let admin = args.connect.admin().await?;
+    let admin = Admin::confirmed(args.connect.connect().await?).await?;
     let mut open = args.scope.producers(&admin).await?;
     open.retain(|state| state.transaction_start_offset.is_some());
     let hanging =
@@ -54,7 +54,7 @@ pub(super) async fn find(args: FindArgs) -> anyhow::Result<()> {
 }
 
 pub(super) async fn abort(args: AbortArgs) -> anyhow::Result<()> {
-    let admin = Admin::new(args.connect.connect().await?);
+    let admin = Admin::confirmed(args.connect.connect().await?).await?;
     let (at, offset) = (TopicPartition::new(args.topic, args.partition), args.start_offset);
     let mut open = admin.describe_producers(&[at.clone()].into()).await?;
     open.retain(|state| state.transaction_start_offset == Some(offset));

@@ -154,7 +154,7 @@ async fn describe(args: DescribeArgs) -> anyhow::Result<()> {
 }
 
 async fn terminate(args: TerminateArgs) -> anyhow::Result<()> {
-    let (admin, id) = (Admin::new(args.connect.connect().await?), &args.transactional_id);
+    let (admin, id) = (Admin::confirmed(args.connect.connect().await?).await?, &args.transactional_id);
     // Fencing a mistyped id would create it.
     let found = admin.describe_transaction(id).await?;
     admin.fence_producer(id, found.timeout_ms).await?;

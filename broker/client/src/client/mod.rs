@@ -1,5 +1,7 @@
 //! The metadata cache and connection pool shared by the admin client, producer and consumer.
 
+mod failover;
+
 use crate::connection::Connection;
 use crate::error::{ApiError, ClientError};
 use crate::options::ClientOptions;
@@ -88,27 +90,9 @@ impl Client {
         if let Some(open) = self.any_open().await {
             return Ok(open);
         }
-        let (mut tried, mut last) = (Vec::new(), None);
-        let known: Vec<String> = {
-            let state = self.inner.state.lock().await;
-            self.inner.bootstrap.iter().chain(state.brokers.values()).cloned().collect()
-        };
-        for address in known {
-            match Connection::open(&address, &self.inner.options).await {
-                Ok(connection) => {
-                    self.inner.state.lock().await.first = Some(connection.clone());
-                    return Ok(connection);
-                }
-                Err(error) => {
-                    tried.push(error.to_string());
-                    last = Some(error);
-                }
-            }
-        }
-        Err(match (tried.len(), last) {
-            (1, Some(only)) => only,
-            _ => ClientError::NoBroker { tried },
-        })
+        let connection = self.dial_any(self.addresses().await).await?;
+        self.prefer(connection.clone()).await;
+        Ok(connection)
     }
 
     /// Prefers the bootstrap connection while it is open.
@@ -152,12 +136,25 @@ impl Client {
         Ok(connection)
     }
 
-    /// Returns a connection to the advertised controller, or to any broker if none is advertised.
+    /// Returns a connection to the advertised controller, or to any broker if none is advertised. If the
+    /// controller hangs, this waits for its successor.
     pub async fn controller(&self) -> Result<Connection, ClientError> {
-        let response = self.refresh(Some(&[])).await?;
-        match *response.controller_id {
-            id if id >= 0 => self.broker(id).await,
-            _ => self.any().await,
+        let deadline = Instant::now() + self.inner.options.retry_timeout;
+        loop {
+            match self.advertised_controller().await {
+                Err(ClientError::TimedOut { .. }) if Instant::now() < deadline => {}
+                result => return result,
+            }
+        }
+    }
+
+    async fn advertised_controller(&self) -> Result<Connection, ClientError> {
+        let any = self.any().await?;
+        let id = *self.unless_hung(any.address(), self.refresh(Some(&[]))).await?.controller_id;
+        let address = self.inner.state.lock().await.brokers.get(&id).cloned();
+        match address {
+            Some(address) => self.unless_hung(&address, self.broker(id)).await,
+            None => self.any().await,
         }
     }
 

@@ -1,0 +1,212 @@
+"""A broker that is cut off from the others, or hangs, while clients and administrators still reach it."""
+
+import contextlib
+import signal
+from concurrent.futures import ThreadPoolExecutor
+from types import SimpleNamespace
+
+import pytest
+from confluent_kafka import Consumer, KafkaException, TopicPartition
+
+from harness import batches
+from harness.relays import RelayedCluster
+from harness.transactions import COMMIT, GROUP_KEY, STATE_TOPIC, TRANSACTION_KEY, TV1, Client
+from harness.waiting import eventually
+from harness.wire import error_name, produce
+from test_cluster_durability import create
+from test_cluster_incidents import ottla
+from test_groups_wire import code, commit, heartbeat, is_ready, join, stable
+
+pytestmark = [
+    pytest.mark.ottla_only("Kafka's coordinators have no lease"),
+    pytest.mark.own_security("relays a listener of its own"),
+    pytest.mark.timeout(180),
+]
+
+SETTINGS = {
+    "broker.session.timeout.ms": 3000,
+    "broker.heartbeat.interval.ms": 300,
+    "offsets.topic.num.partitions": 3,
+    "transaction.state.log.num.partitions": 3,
+    "group.min.session.timeout.ms": 1000,
+    "group.consumer.heartbeat.interval.ms": 500,
+    "group.consumer.min.heartbeat.interval.ms": 500,
+}
+
+
+@pytest.fixture
+def cluster():
+    with RelayedCluster(settings=SETTINGS) as item:
+        yield item
+
+
+def key_at(cluster, number, key_type, prefix="key"):
+    """A group or transactional id that the broker coordinates."""
+    body = {"KeyType": key_type, "CoordinatorKeys": [f"{prefix}-{index}" for index in range(10)]}
+    with cluster.brokers[number].wire() as wire:
+        keys = eventually(lambda: [row["Key"] for row in wire.call("FindCoordinator", body, 4)["Coordinators"] if row["NodeId"] == number])
+        eventually(lambda: cluster.is_whole(STATE_TOPIC if key_type == TRANSACTION_KEY else "__consumer_offsets"), 30)
+        eventually(lambda: key_type == TRANSACTION_KEY or is_ready(wire, keys[0]))
+    return keys[0]
+
+
+def roles(cluster):
+    """The ids of the brokers, with the controller first."""
+    controller = cluster.controller()
+    return sorted(cluster.brokers, key=lambda number: number != controller)
+
+
+def isolate(cluster, number):
+    cluster.isolated.add(number)
+    cluster.wait_unlisted(number)
+    eventually(lambda: "controller session expired" in cluster.brokers[number].output(500), 30)
+
+
+def errors_in(value):
+    """The names of the errors at any depth of a response."""
+    if isinstance(value, dict):
+        own = {error_name(item) for key, item in value.items() if key.endswith("ErrorCode") and item}
+        return own | errors_in(list(value.values()))
+    return set().union(*map(errors_in, value)) if isinstance(value, list) else set()
+
+
+def join_request(group, member):
+    timeouts = {"SessionTimeoutMs": 60_000, "RebalanceTimeoutMs": 60_000}
+    return {"GroupId": group, "MemberId": member, "ProtocolType": "consumer", "Protocols": [{"Name": "range", "Metadata": b""}], **timeouts}
+
+
+def coordinator_requests(group, joined, producer):
+    member = {"GroupId": group, "MemberId": joined["MemberId"], "GenerationId": joined["GenerationId"]}
+    offsets = {"GroupId": group, "Topics": [{"Name": "t", "Partitions": [{"PartitionIndex": 0, "CommittedOffset": 1}]}]}
+    return [
+        ("JoinGroup", join_request(group, ""), 9),
+        ("SyncGroup", member, 5),
+        ("Heartbeat", member, 4),
+        ("LeaveGroup", {"GroupId": group, "Members": [{"MemberId": joined["MemberId"]}]}, 5),
+        ("ConsumerGroupHeartbeat", {"GroupId": group, "MemberId": "member", "MemberEpoch": 2}, 1),
+        ("ConsumerGroupDescribe", {"GroupIds": [group]}, 1),
+        ("DescribeGroups", {"Groups": [group]}, 5),
+        ("DeleteGroups", {"GroupsNames": [group]}, 2),
+        ("OffsetCommit", offsets, 9),
+        ("OffsetFetch", {"Groups": [{"GroupId": group, "Topics": None}]}, 9),
+        ("OffsetDelete", {"GroupId": group, "Topics": [{"Name": "t", "Partitions": [{"PartitionIndex": 0}]}]}, 0),
+        ("TxnOffsetCommit", producer.identity | offsets, 4),
+        ("InitProducerId", producer.identity | {"TransactionTimeoutMs": 60_000}, 4),
+        ("AddPartitionsToTxn", producer.add_request(("t", 0)), 3),
+        ("AddOffsetsToTxn", producer.identity | {"GroupId": group}, 3),
+        ("EndTxn", producer.identity | {"Committed": False}, 4),
+        ("DescribeTransactions", {"TransactionalIds": [producer.transactional_id]}, 0),
+    ]
+
+
+def test_an_isolated_broker_answers_for_no_coordinator_and_tears_no_transaction(cluster):
+    first, second, number = roles(cluster)
+    victim = cluster.brokers[number]
+    create(cluster, [first, second])
+    create(cluster, [number, first, second], topic="led")
+    group, transactional_id = key_at(cluster, number, GROUP_KEY), key_at(cluster, number, TRANSACTION_KEY)
+    with victim.wire() as wire, victim.wire() as newcomer, Client(cluster.brokers[first].bootstrap) as client:
+        joined = stable(wire, group, session_ms=60_000, rebalance_ms=60_000)
+        parked = newcomer.send("JoinGroup", join_request(group, join(wire, group)["MemberId"]), 9)
+        isolate(cluster, number)
+        assert code(newcomer.receive(parked)) == "NOT_COORDINATOR"
+        producer = client.producer(transactional_id, TV1)
+        producer.write("t", "live")
+        for request in coordinator_requests(group, joined, producer):
+            assert errors_in(wire.call(*request)) == {"NOT_COORDINATOR"}, request
+        lookups = [("FindCoordinator", {"Key": key, "KeyType": kind}, 3) for kind, key in enumerate([group, transactional_id])]
+        for request in [("ListGroups",), ("ListTransactions",), *lookups]:
+            assert code(wire.call(*request)) == "COORDINATOR_NOT_AVAILABLE", request
+        assert code(produce(wire, "led", batches.batch([b"x"]), acks=1)) == "NOT_LEADER_OR_FOLLOWER"
+
+        status, text = ottla(victim, "transaction", "abort", "--topic", "t", "--partition", "0", "--start-offset", "0")
+        assert status == 1 and "is not hanging" in text, text
+        producer.finish(COMMIT)
+        assert client.read("t") == ["live"]
+        cluster.isolated.clear()
+        eventually(lambda: code(wire.call("ListTransactions")) == "NONE", 30)
+
+
+def test_commands_follow_the_successor_of_a_hung_controller_which_then_serves_no_old_offset(cluster):
+    number, other, third = roles(cluster)
+    victim = cluster.brokers[number]
+    create(cluster, [other, third])
+    group = key_at(cluster, number, GROUP_KEY)
+    with victim.wire() as wire, Client(cluster.brokers[other].bootstrap) as client:
+        assert code(commit(wire, group, "t", 10)) == "NONE"
+        victim.signal(signal.SIGSTOP)
+        cluster.isolated.add(number)
+        hung_first = SimpleNamespace(bootstrap=f"{victim.bootstrap},{cluster.brokers[other].bootstrap}")
+        # With this timeout, a command that waits for the hung broker outlasts the test.
+        status, text = ottla(hung_first, "config", "set", "topic/t", "retention.ms=123456", "--request-timeout", "600")
+        assert status == 0, text
+        cluster.wait_unlisted(number)
+        assert code(client.request(lambda: commit(client.coordinator(group, GROUP_KEY), group, "t", 20))) == "NONE"
+        victim.signal(signal.SIGCONT)
+        seen = set()
+
+        def has_noticed():
+            seen.add(code(wire.call("OffsetFetch", {"GroupId": group, "Topics": None}, 7)))
+            return "no quorum" in victim.output(500)
+
+        eventually(has_noticed, 30)
+        assert seen == {"NOT_COORDINATOR"}
+
+
+def test_health_names_a_leader_that_is_cut_off_before_its_session_expires():
+    with RelayedCluster(settings={"broker.session.timeout.ms": 600_000, "replica.lag.time.max.ms": 600_000}) as cluster:
+        first, second, number = roles(cluster)
+        create(cluster, [number, first, second])
+        cluster.isolated.add(number)
+        status, text = ottla(cluster.brokers[first], "cluster", "health")
+        assert status == 1 and f"broker {number} has stale metadata" in text, text
+
+
+CHANGES = [
+    "topic create new", "topic alter t --partitions 2", "topic delete t", "config set topic/t retention.ms=1",
+    "group delete g", "group reset-offsets g --topic t --to-latest --execute", "transaction terminate x",
+    "transaction find-hanging", "transaction abort --topic t --partition 0 --start-offset 0", "cluster cordon 1",
+    "cluster unregister 2 --force", "cluster features --set transaction.version=0 --downgrade",
+]
+
+
+def test_no_command_changes_anything_without_a_quorum_and_members_outlast_the_outage(cluster):
+    number = roles(cluster)[-1]
+    broker = cluster.brokers[number]
+    create(cluster, [number])
+    group = key_at(cluster, number, GROUP_KEY)
+    with broker.wire() as wire, ThreadPoolExecutor(len(CHANGES)) as pool:
+        joined = stable(wire, group, session_ms=3000)
+        member = (group, joined["MemberId"], joined["GenerationId"])
+        cluster.isolated.update(cluster.brokers)
+        eventually(lambda: heartbeat(wire, *member) == "NOT_COORDINATOR", 30)
+        # Each command waits for several probes of the quorum, which together exceed the member's session timeout.
+        for line, (status, text) in zip(CHANGES, pool.map(lambda line: ottla(broker, *line.split()), CHANGES), strict=True):
+            assert status == 1 and "the metadata may be stale: no quorum" in text, (line, text)
+    cluster.isolated.clear()
+    with Client(cluster.bootstrap) as client:
+        eventually(lambda: heartbeat(client.coordinator(group, GROUP_KEY), *member) == "NONE", 30)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("group_protocol", ["classic", "consumer"])
+def test_a_subscribed_consumer_moves_to_the_successor_and_finds_the_offset_of_a_transaction(cluster, group_protocol):
+    first, second, number = roles(cluster)
+    create(cluster, [first, second])
+    group, transactional_id = key_at(cluster, number, GROUP_KEY), key_at(cluster, first, TRANSACTION_KEY)
+    settings = {"group.id": group, "group.protocol": group_protocol, "enable.auto.commit": False}
+    consumer = Consumer({"bootstrap.servers": cluster.brokers[number].bootstrap, **settings})
+    with contextlib.closing(consumer), Client(cluster.brokers[first].bootstrap) as client:
+        consumer.subscribe(["t"])
+        eventually(lambda: consumer.poll(0.1) or consumer.assignment(), 30)
+        isolate(cluster, number)
+        producer = client.producer(transactional_id)
+        producer.send_offset(group, "t", 20)
+        producer.finish(COMMIT)
+
+        def answer():
+            with contextlib.suppress(KafkaException):
+                return consumer.committed([TopicPartition("t", 0)], 5)
+            return None
+
+        assert eventually(answer, 60)[0].offset == 20
