@@ -37,6 +37,7 @@ pub const BUGS: &[(&str, Profile, u64)] = &[
     ("failover-waits-for-replicas", LargeTopics, 1),
     ("respond-to-group-before-replication", Groups, 0),
     ("ignore-generation", Groups, 0),
+    ("coordinate-without-lease", Groups, 0),
     ("produce-keeps-budget", Overload, 0),
     ("ignore-marker-epoch", Transactions, 0),
     ("reuse-verification-guard", Transactions, 2),

@@ -2,6 +2,7 @@
 
 use crate::coverage::Coverage;
 use crate::invariants::compaction::Compaction;
+use crate::invariants::coordinators::Replacements;
 use crate::invariants::transactions::atomicity::Transactions;
 use crate::invariants::transactions::coordinator::Decisions;
 use crate::invariants::transactions::isolation::PartitionTransactions;
@@ -34,6 +35,7 @@ pub struct History {
     pub isr_expansion: Option<(BrokerId, BrokerId)>,
     pub transactions: Transactions,
     pub decisions: Decisions,
+    pub replacements: Replacements,
     pub consumed_records: u64,
     pub offset_commits: u64,
     pub coverage: Coverage,

@@ -32,6 +32,8 @@ pub enum Fault {
     IsolateCoordinator,
     /// As `KillCoordinator`, but the broker only stops receiving metadata, and so misses its replacement.
     DelayCoordinatorMetadata,
+    /// A coordinator is separated from the other brokers for several session timeouts, and clients still reach it.
+    StrandCoordinator,
     /// The process is killed in the middle of one of its next disk operations.
     KillDuringWrite,
     /// The process or the machine stops within the next compaction pass, or while it completes a move.
@@ -193,7 +195,7 @@ impl Profile {
                 Kill, KillLeader, PartitionFromController, PartitionFromLeader, DelayMetadata, FullDisk,
                 FullDisk, StallJoiningFollower, StallJoiningFollower,
             ], often),
-            Self::Groups => (vec![Kill, KillLeader, Pause, Isolate, JitterAndResets], seldom),
+            Self::Groups => (vec![Kill, KillLeader, Pause, Isolate, StrandCoordinator, JitterAndResets], seldom),
             Self::Scaling => (vec![Kill, Restart, Partition], 500..4_000),
             Self::Disks => (vec![
                 Wipe, WipeAndKill, WipeAndKill, PowerLoss, PowerLossAndPartition, PowerLossAndKill,
@@ -211,7 +213,7 @@ impl Profile {
             Self::Latency => (vec![Jitter], seldom),
             Self::Transactions => ([
                 vec![KillCoordinator, DelayTransactionRequests, DelayTransactionRequests],
-                subset(&[IsolateCoordinator], 0.5),
+                subset(&[IsolateCoordinator, StrandCoordinator], 0.5),
                 vec![DelayCoordinatorMetadata; 3],
                 subset(&mixed, 0.1),
             ].concat(), seldom),

@@ -6,6 +6,7 @@
 pub mod availability;
 pub mod clients;
 pub mod compaction;
+pub mod coordinators;
 mod copies;
 pub mod directories;
 pub mod groups;
@@ -113,6 +114,7 @@ fn observe_image(history: &mut History, profile: Profile, image: &Image) {
         let before = std::mem::replace(&mut history.image, image.clone());
         metadata::changes_are_valid(&before, image);
         metadata::ready_brokers_have_a_full_quorum(history, image);
+        history.replacements.observe(&before, image, history.controllers.len());
         permits::check(&before, image);
         availability::check(profile, &before, image);
         history.partitions.keys().for_each(|id| copies::electable_replicas_are_complete(history, *id));

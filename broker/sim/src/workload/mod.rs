@@ -6,6 +6,7 @@ mod group;
 mod maintenance;
 mod producer;
 mod session;
+mod straggler;
 mod transactions;
 
 pub use session::{MAIN_TOPIC, TRIMMED_TOPIC};
@@ -15,7 +16,7 @@ use crate::scenario::{DEADLINE_MS, Scenario, WORKLOAD_END_MS, is_before_recovery
 use crate::system::now_ms;
 use admin::Administrator;
 use consumer::Isolation;
-use ottla_types::{Offset, TopicIdPartition};
+use ottla_types::{BrokerId, Offset, TopicIdPartition};
 use rand::{random_bool, random_range};
 use session::{COMPACTED_TOPIC, Session, Target, sleep_ms};
 use std::collections::BTreeMap;
@@ -38,6 +39,9 @@ pub async fn run(scenario: Scenario, history: SharedHistory) {
     }
     let administrator = tokio::spawn(administrator.run());
     let groups = if scenario.has_groups { group::start(&session) } else { Vec::new() };
+    for broker in (1..=scenario.brokers).filter(|_| scenario.has_groups || scenario.has_transactions) {
+        tokio::spawn(straggler::run(session.fork(), BrokerId(broker)));
+    }
     let members =
         scenario.has_transactions.then(|| tokio::spawn(transactions::run(session.fork())).abort_handle());
 

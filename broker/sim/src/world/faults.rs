@@ -3,9 +3,10 @@
 use super::{Trigger, World};
 use crate::coverage;
 use crate::history::History;
+use crate::invariants::coordinators::coordinators;
 use crate::network::CLIENTS;
 use crate::process::Volume;
-use crate::scenario::{Fault, LOG_DIRS, is_before_recovery};
+use crate::scenario::{Fault, LOG_DIRS, WORKLOAD_END_MS, is_before_recovery};
 use crate::system::now_ms;
 use ottla_server::probe::Event;
 use ottla_storage::sim_disk::SimDisk;
@@ -70,6 +71,8 @@ impl World {
             Disaster(_) => is_healthy,
             PowerLossOfAll | PowerLossAtCommit => is_on_disk,
             Wipe | WipeAndKill | Blackout => is_healthy,
+            // Two long isolations at once would only leave the cluster without a quorum.
+            StrandCoordinator => is_healthy,
             _ => true,
         }
     }
@@ -84,6 +87,7 @@ impl World {
             Fault::KillCoordinator => self.at_next_decision(Self::kill, ms),
             Fault::IsolateCoordinator => self.at_next_decision(Self::isolate, ms * 3 / 2),
             Fault::DelayCoordinatorMetadata => self.at_next_decision(Self::delay_metadata, ms),
+            Fault::StrandCoordinator => self.strand_coordinator(ms)?,
             Fault::KillDuringWrite => host.kill_during_write(),
             Fault::CrashDuringMaintenance => {
                 *self.ambush.borrow_mut() = Ambush::Waiting(broker, host.volume.disk.clone())
@@ -156,6 +160,12 @@ impl World {
 
     fn isolate(&mut self, broker: BrokerId, ms: u64) {
         self.hosts.keys().for_each(|other| self.partition(broker, *other, true, ms));
+    }
+
+    fn strand_coordinator(&mut self, ms: u64) -> Option<()> {
+        let coordinator = coordinators(&self.history.lock().image).choose(&mut rng())?;
+        self.isolate(coordinator.broker, (9_000 + ms).min(WORKLOAD_END_MS - now_ms()));
+        Some(())
     }
 
     fn delay_metadata(&mut self, broker: BrokerId, ms: u64) {

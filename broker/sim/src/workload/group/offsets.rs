@@ -47,7 +47,7 @@ impl Member {
         let (sent_ms, is_current) =
             (now_ms(), self.session.is_current_group_coordinator(coordinator, self.group.id));
         let offset = target.fetch_offset(coordinator, self.group.id.into(), false).await?;
-        // As in Kafka, a coordinator that has not yet learned of its successor serves its own last offsets.
+        // A replaced coordinator serves its own last offsets until its lease ends, which `straggler` checks.
         let not_before_ms = if is_current { sent_ms } else { 0 };
         self.group
             .with_partition(target.id.partition, |partition| partition.check_fetched(offset, not_before_ms));

@@ -117,7 +117,7 @@ impl Instance {
     /// Waits until no transaction has a pending offset (KIP-447), and returns the committed one.
     pub async fn fetch_offset(&mut self, input: &Target) -> Offset {
         loop {
-            // As in Kafka, a coordinator that has not yet learned of its successor serves its own last offsets.
+            // A replaced coordinator serves its own last offsets until its lease ends, which `straggler` checks.
             if let Some(coordinator) = self.session.coordinator(CoordinatorType::Group, &self.name).await
                 && self.session.is_current_group_coordinator(&coordinator, &self.name)
                 && let Ok(offset) = input.fetch_offset(&coordinator, self.name.clone(), true).await
