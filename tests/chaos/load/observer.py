@@ -1,14 +1,17 @@
 """Polls the committed offsets and the assignments of groups, as an administrator would."""
 
+import contextlib
 import random
 import struct
 import threading
 import time
 
 from world import tls
+from world.cluster import SETTINGS
 from world.groups import TIMEOUT, fetch_offsets, find_coordinator
 
 CLASSIC, CONSUMER = ("rd", "java-classic"), ("java-consumer",)
+SESSION_SECONDS = SETTINGS["broker.session.timeout.ms"] / 1000
 
 
 class Observing(threading.Thread):
@@ -30,8 +33,16 @@ class Observing(threading.Thread):
                     self.job.journal.note(self.name, "trouble", e=repr(error))
 
     def _look(self, address, group):
-        # A coordinator that does not know that it was replaced returns old offsets, which is a known limit. The
-        # observation therefore begins before the lookup, and no broker is taken at its word about itself.
+        self._ask_directly(address, group)
+        self._ask_coordinator(address, group)
+
+    def _ask_directly(self, address, group):
+        """Any broker that answers, even a replaced coordinator, must know the commits of a session timeout ago."""
+        with tls.connect(address, timeout=TIMEOUT) as wire, contextlib.suppress(AssertionError):
+            self._offsets(wire, group, time.time() - SESSION_SECONDS)
+
+    def _ask_coordinator(self, address, group):
+        """A coordinator that another broker names must know every commit from before the lookup."""
         since = time.time()
         coordinator = find_coordinator(address, group)
         others = [other for other in self.addresses if other != address]
