@@ -1,5 +1,6 @@
 //! Command-line arguments and their environment variables.
 
+use crate::recovery::PodTask;
 use crate::release::Hook;
 use clap::{Parser, Subcommand, ValueEnum};
 
@@ -13,13 +14,19 @@ pub struct Cli {
     pub args: Args,
 }
 
-/// The commands of the chart's hook Jobs.
+/// The commands of the chart's hook Jobs, and of the init containers of a recovery.
 #[derive(Debug, Clone, Subcommand)]
 pub enum Command {
     /// Apply the Cluster and the Topics of a Helm release's values.
     Apply(Hook),
     /// Delete the Cluster and the Topics of a release that Helm is uninstalling.
     Remove(Hook),
+    /// Inspect or recover the volume of a broker pod.
+    #[command(hide = true)]
+    RecoverVolume(PodTask),
+    /// Wait until a recovery allows the pod's broker to start.
+    #[command(hide = true)]
+    AwaitRecovery(PodTask),
 }
 
 #[derive(Debug, Clone, clap::Args)]

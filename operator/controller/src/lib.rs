@@ -16,6 +16,7 @@ mod fault;
 pub mod http;
 pub mod lease;
 pub mod metrics;
+pub mod recovery;
 pub mod release;
 mod results;
 pub mod run;

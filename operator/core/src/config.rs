@@ -62,8 +62,8 @@ impl ClusterConfig {
 pub struct ConfigInputs<'a> {
     pub cluster: &'a str,
     pub namespace: &'a str,
-    /// The metadata quorum has already been bootstrapped.
-    pub is_founded: bool,
+    /// The number of brokers that must all be empty to found the cluster, or `None` if it already exists.
+    pub founders: Option<i32>,
     /// The current number of brokers, including those that are being drained.
     pub brokers: i32,
 }
@@ -110,10 +110,14 @@ fn defaults(replicas: i32) -> Properties {
 }
 
 fn managed_settings(spec: &ClusterSpec, inputs: ConfigInputs<'_>) -> Properties {
-    let ConfigInputs { cluster, namespace, is_founded, .. } = inputs;
+    let ConfigInputs { cluster, namespace, founders, .. } = inputs;
     let kafka = names::KAFKA_PORT;
-    let founders =
-        if is_founded && !spec.storage.ephemeral { UNREACHABLE_FOUNDING_BROKERS } else { spec.replicas };
+    let electorate = match founders {
+        _ if spec.storage.ephemeral => spec.replicas,
+        // Brokers found a cluster with a majority, and the smallest majority of 2n - 1 is n.
+        Some(all) => all.saturating_mul(2) - 1,
+        None => UNREACHABLE_FOUNDING_BROKERS,
+    };
     let permit_timeout_ms = (spec.pod_template.termination_grace_period_seconds - STOP_SECONDS).max(5) * 1000;
     [
         // An empty host means every IPv4 and IPv6 address.
@@ -123,7 +127,7 @@ fn managed_settings(spec: &ClusterSpec, inputs: ConfigInputs<'_>) -> Properties 
             "controller.quorum.bootstrap.servers",
             format!("{}.{namespace}.svc:{kafka}", names::headless(cluster)),
         ),
-        ("ottla.founding.brokers", founders.to_string()),
+        ("ottla.founding.brokers", electorate.to_string()),
         ("ottla.http.listener", format!(":{}", names::HTTP_PORT)),
         ("ottla.shutdown.permit.timeout.ms", permit_timeout_ms.to_string()),
     ]
@@ -159,7 +163,7 @@ mod tests {
     use super::*;
 
     fn inputs(is_founded: bool) -> ConfigInputs<'static> {
-        ConfigInputs { cluster: "prod", namespace: "shop", is_founded, brokers: 0 }
+        ConfigInputs { cluster: "prod", namespace: "shop", founders: (!is_founded).then_some(3), brokers: 0 }
     }
 
     fn spec(json: serde_json::Value) -> ClusterSpec {
@@ -193,7 +197,7 @@ mod tests {
     fn bootstrapping_is_disabled_after_the_first_time_without_a_restart() {
         let spec = spec(serde_json::json!({}));
         let (new, founded) = (resolve(&spec, inputs(false)), resolve(&spec, inputs(true)));
-        assert_eq!(new.file["ottla.founding.brokers"], "3");
+        assert_eq!(new.file["ottla.founding.brokers"], "5");
         assert_eq!(founded.file["ottla.founding.brokers"], "1000");
         assert_eq!(new.restart, founded.restart);
     }

@@ -3,7 +3,7 @@
 //! They are derived from two stored statuses, so each is published once, also across restarts of the
 //! operator.
 
-use crate::cluster::{ClusterStatus, StepStatus};
+use crate::cluster::{ClusterStatus, RecoveryPhase, RecoveryPlan, StepStatus};
 use crate::conditions::{find, is_true};
 use crate::plan::WaitReason;
 
@@ -39,6 +39,9 @@ fn warning(reason: impl Into<String>, note: impl Into<String>) -> Event {
 #[must_use]
 pub fn between(before: &ClusterStatus, after: &ClusterStatus) -> Vec<Event> {
     let mut events = Vec::from_iter(progress(before, after));
+    if let Some(plan) = executing(after).filter(|plan| executing(before) != Some(plan)) {
+        events.push(warning("RecoveryAccepted", format!("executing {}: {}", plan.id, plan.summary)));
+    }
     let flipped = |kind| {
         find(&after.conditions, kind)
             .filter(|_| is_true(&before.conditions, kind) != is_true(&after.conditions, kind))
@@ -71,6 +74,10 @@ pub fn between(before: &ClusterStatus, after: &ClusterStatus) -> Vec<Event> {
         (None, None) => {}
     }
     events
+}
+
+fn executing(status: &ClusterStatus) -> Option<&RecoveryPlan> {
+    status.recovery.as_ref().filter(|recovery| recovery.phase == RecoveryPhase::Executing)?.plan.as_ref()
 }
 
 fn progress(before: &ClusterStatus, after: &ClusterStatus) -> Option<Event> {

@@ -41,6 +41,14 @@ pub const VOLUME_FINALIZER: &str = "ottla.dev/volume-replacement";
 pub const RETRIED_AT: &str = "ottla.dev/retried-at";
 /// Path of the broker's binary in the image.
 pub const BINARY: &str = "/ottla";
+/// Path of the operator's binary in the image.
+pub const OPERATOR_BINARY: &str = "/ottla-operator";
+/// The pod annotation that holds a [`crate::objects::RecoveryTask`].
+pub const RECOVERY_TASK: &str = "ottla.dev/recovery-task";
+/// Name of the init container that inspects or recovers a volume.
+pub const RECOVERY_CONTAINER: &str = "ottla-recovery";
+/// Name of the init container that keeps a broker stopped during a recovery.
+pub const RECOVERY_WAIT_CONTAINER: &str = "ottla-recovery-wait";
 /// Name of the volume that is mounted at [`CONFIG_PATH`].
 pub const CONFIG_VOLUME: &str = "config";
 /// Name of the downward API volume that is mounted at [`POD_PATH`].
@@ -151,6 +159,15 @@ pub fn broker_address(cluster: &str, namespace: &str, broker: i32) -> String {
     format!("{}.{}.{namespace}.svc:{KAFKA_PORT}", pod(cluster, broker), headless(cluster))
 }
 
+/// The Cluster and the namespace in a broker's address or host name, if it has the form of [`broker_address`].
+#[must_use]
+pub fn cluster_of(address: &str) -> Option<(&str, &str)> {
+    match address.split(['.', ':']).collect::<Vec<_>>()[..] {
+        [_, service, namespace, "svc", ..] => Some((service.strip_suffix("-brokers")?, namespace)),
+        _ => None,
+    }
+}
+
 #[must_use]
 pub fn config_map(cluster: &str) -> String {
     format!("{cluster}-config")
@@ -212,6 +229,13 @@ pub fn selector_text(cluster: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_cluster_is_parsed_from_the_address_of_a_broker() {
+        assert_eq!(cluster_of(&broker_address("prod", "shop", 1)), Some(("prod", "shop")));
+        assert_eq!(cluster_of("a-0.a-brokers.b.svc.cluster.local"), Some(("a", "b")));
+        assert_eq!(cluster_of("kafka.example.com"), None);
+    }
 
     #[test]
     fn the_broker_id_is_parsed_from_pod_and_claim_names() {

@@ -1,10 +1,10 @@
 //! The observed state of a cluster, in Kubernetes and at its brokers. A plan depends on nothing else.
 
 use crate::certificates::CertificatesView;
-use crate::cluster::{Cluster, ListenerType};
+use crate::cluster::{Cluster, ListenerType, VolumeReport};
 use crate::config::Properties;
 use crate::listeners::InterBroker;
-use crate::objects::ClaimTemplate;
+use crate::objects::{ClaimTemplate, RecoveryTask};
 use k8s_openapi::jiff::Timestamp;
 use std::collections::BTreeMap;
 
@@ -56,6 +56,8 @@ pub struct StatefulSetView {
     pub claim: Option<ClaimTemplate>,
     /// The inter-broker listener of the pod template.
     pub inter_broker: InterBroker,
+    /// The recovery task of the pod template.
+    pub recovery: Option<RecoveryTask>,
     pub is_terminating: bool,
 }
 
@@ -83,6 +85,8 @@ pub struct PodView {
     pub is_ready: bool,
     /// The broker container is running.
     pub is_running: bool,
+    /// The broker container has ended at least once.
+    pub has_exited: bool,
     pub is_terminating: bool,
     /// The reason why the pod cannot be scheduled or started.
     pub problem: Option<String>,
@@ -97,6 +101,10 @@ pub struct PodView {
     pub has_volume_finalizer: bool,
     /// The value of the label `spec.rack.topologyKey`.
     pub rack: Option<String>,
+    /// The recovery task with which the pod was created.
+    pub recovery: Option<RecoveryTask>,
+    /// The result of that task, once the pod has done its part.
+    pub volume_report: Option<VolumeReport>,
 }
 
 /// The observed state of a broker's PersistentVolumeClaim.
@@ -198,6 +206,12 @@ pub struct PartitionView {
 }
 
 impl Observed<'_> {
+    /// True if the brokers of this Cluster resource are known to have had a quorum.
+    #[must_use]
+    pub fn is_founded(&self) -> bool {
+        self.brokers.is_ok() || self.cluster.status.as_ref().is_some_and(|status| status.cluster_id.is_some())
+    }
+
     /// True if the broker's pod is ready, and the broker is in sync with all its replicas.
     #[must_use]
     pub fn is_available(&self, broker: i32) -> bool {

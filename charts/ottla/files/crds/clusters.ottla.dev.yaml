@@ -3348,6 +3348,38 @@ spec:
                     minLength: 1
                     type: string
                 type: object
+              recovery:
+                description: >-
+                  Recovers the cluster after volumes were lost or restored. The condition
+                  `Stalled` names the values to set. They apply to one incident only, and may stay in the
+                  spec afterwards.
+                nullable: true
+                properties:
+                  acceptPlan:
+                    description: >-
+                      The value of `status.recovery.plan.id`. This executes the plan and accepts the
+                      loss that it describes.
+                    nullable: true
+                    pattern: ^plan-[0-9a-f]{16}$
+                    type: string
+                  incident:
+                    description: >-
+                      The value of `status.recovery.incident`. If the cluster has no quorum, the
+                      operator stops all brokers, inspects their volumes without changing them, and shows a
+                      plan. Any other value has no effect.
+                    pattern: ^incident-[0-9a-f]{16}$
+                    type: string
+                  metadataBackup:
+                    description: >-
+                      Absolute path of a metadata backup to recover from, in a volume of
+                      `podTemplate.volumeMounts`. If not set, the newest metadata on the brokers' volumes is used.
+                    maxLength: 500
+                    nullable: true
+                    pattern: ^/[-A-Za-z0-9_./:+]+$
+                    type: string
+                required:
+                - incident
+                type: object
               replicas:
                 default: 3
                 description: >-
@@ -3907,6 +3939,122 @@ spec:
                 default: ""
                 description: Ready and desired brokers, such as `3/3`.
                 type: string
+              recovery:
+                description: >-
+                  The current incident, if the brokers have no quorum or one of them cannot use
+                  its metadata log.
+                nullable: true
+                properties:
+                  incident:
+                    description: >-
+                      The value for `spec.recovery.incident`. Every incident of every Cluster has
+                      another one.
+                    type: string
+                  phase:
+                    description: Progress of the recovery.
+                    enum:
+                    - Waiting
+                    - Inspecting
+                    - Planned
+                    - Executing
+                    type: string
+                  plan:
+                    description: The recovery that the operator proposes or executes.
+                    nullable: true
+                    properties:
+                      action:
+                        description: The kind of change.
+                        enum:
+                        - NewQuorum
+                        - Rejoin
+                        type: string
+                      broker:
+                        description: Id of the broker whose volume is changed.
+                        format: int32
+                        type: integer
+                      id:
+                        description: The value for `spec.recovery.acceptPlan`.
+                        type: string
+                      summary:
+                        description: The effect of the plan, and what may be lost.
+                        type: string
+                    required:
+                    - action
+                    - broker
+                    - id
+                    - summary
+                    type: object
+                  since:
+                    description: Time at which the operator first observed the incident.
+                    format: date-time
+                    type: string
+                  volumes:
+                    description: Contents of the inspected volumes, ordered by broker id.
+                    items:
+                      description: Contents of one broker's volume.
+                      properties:
+                        broker:
+                          description: Id of the broker.
+                          format: int32
+                          type: integer
+                        clusterId:
+                          description: Id of the cluster to which the volume belongs.
+                          nullable: true
+                          type: string
+                        error:
+                          description: Reason why the volume could not be inspected.
+                          nullable: true
+                          type: string
+                        generation:
+                          description: Number of earlier recoveries in the history of the metadata log.
+                          format: int64
+                          type: integer
+                        logs:
+                          description: Number of partition logs.
+                          format: int64
+                          type: integer
+                        metadataEpoch:
+                          description: Last epoch of the metadata log.
+                          format: int64
+                          type: integer
+                        metadataOffset:
+                          description: Last offset of the metadata log.
+                          format: int64
+                          type: integer
+                        partitionsAtRisk:
+                          description: >-
+                            The first few partitions of both kinds. The log of the pod's container
+                            `ottla-recovery` names all.
+                          items:
+                            type: string
+                          type: array
+                        partitionsOutOfSync:
+                          description: Number of partitions whose replica on this volume was not in sync.
+                          format: int64
+                          type: integer
+                        partitionsWithoutCopy:
+                          description: Number of partitions that have no replica on this volume.
+                          format: int64
+                          type: integer
+                        source:
+                          description: "Origin of the metadata in a recovery from this volume: `metadata-log`, `backup` or `partition-logs`. Absent if there is nothing to recover."
+                          nullable: true
+                          type: string
+                      required:
+                      - broker
+                      - generation
+                      - logs
+                      - metadataEpoch
+                      - metadataOffset
+                      - partitionsOutOfSync
+                      - partitionsWithoutCopy
+                      type: object
+                    type: array
+                required:
+                - incident
+                - phase
+                - since
+                type: object
               replicas:
                 default: 0
                 description: Number of existing broker pods.
@@ -3939,7 +4087,7 @@ spec:
                   kind:
                     description: >-
                       Create, Roll, ScaleUp, ScaleDown, Spread, Hibernate, Wake, StorageResize,
-                      VolumeReplacement, ListenerSetup or CertificateRenewal.
+                      VolumeReplacement, ListenerSetup, CertificateRenewal or Recovery.
                     type: string
                   message:
                     default: ""

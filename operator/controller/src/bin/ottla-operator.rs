@@ -21,7 +21,7 @@ fn main() -> anyhow::Result<()> {
     let result = runtime.block_on(async {
         let Some(command) = command else { return run::run(args, stop).await };
         tokio::select! {
-            result = run_hook(command) => result,
+            result = run_command(command) => result,
             () = stop => anyhow::bail!("interrupted by a signal"),
         }
     });
@@ -30,11 +30,16 @@ fn main() -> anyhow::Result<()> {
     result
 }
 
-async fn run_hook(command: Command) -> anyhow::Result<()> {
-    let client = kube::Client::try_default().await?;
+async fn run_command(command: Command) -> anyhow::Result<()> {
+    let client = kube::Client::try_default;
     let result = match command {
-        Command::Apply(hook) => release::apply(client, &hook).await,
-        Command::Remove(hook) => release::uninstall(client, &hook).await,
+        Command::Apply(hook) => release::apply(client().await?, &hook).await,
+        Command::Remove(hook) => release::uninstall(client().await?, &hook).await,
+        Command::RecoverVolume(task) => tokio::task::spawn_blocking(move || task.recover_volume()).await?,
+        Command::AwaitRecovery(task) => {
+            task.await_recovery().await;
+            Ok(())
+        }
     };
     // The chain of causes repeats the API server's message as a debug dump.
     result.map_err(|error| anyhow::anyhow!("{error}"))

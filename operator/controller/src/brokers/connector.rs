@@ -4,6 +4,7 @@ use super::kafka::{KafkaBrokers, text};
 use super::{AdminFuture, Brokers, Connector, Credentials, Target};
 use futures::FutureExt;
 use ottla_client::{Admin, Client, ClientOptions, Connection};
+use ottla_operator_core::names;
 use ottla_security::certificates::CertificateInfo;
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -37,6 +38,7 @@ impl Connector for KafkaConnector {
             let options = options(target.credentials.clone());
             let admin =
                 Admin::new(Client::connect(&target.addresses.join(","), options).await.map_err(text)?);
+            check_addresses(admin.client(), &target).await?;
             self.clients().insert(key.to_owned(), (target, admin.clone()));
             Ok(Arc::new(KafkaBrokers { admin }) as Arc<dyn Brokers>)
         }
@@ -55,6 +57,17 @@ impl Connector for KafkaConnector {
 
     fn forget(&self, key: &str) {
         self.clients().remove(key);
+    }
+}
+
+/// Brokers that start from copied volumes list the original's brokers until each has registered again or is
+/// fenced. A client that followed those addresses would change the original cluster.
+async fn check_addresses(client: &Client, target: &Target) -> Result<(), String> {
+    let ours = target.addresses.first().and_then(|address| names::cluster_of(address));
+    let brokers = client.refresh(Some(&[])).await.map_err(text)?.brokers;
+    match brokers.iter().find(|one| names::cluster_of(&one.host).is_some_and(|theirs| Some(theirs) != ours)) {
+        Some(one) => Err(format!("broker {} is still registered at {}", *one.node_id, one.host.as_str())),
+        None => Ok(()),
     }
 }
 

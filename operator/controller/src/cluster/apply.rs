@@ -46,6 +46,10 @@ pub(super) async fn apply(
     }
     let is_recreating = observation.set.as_ref().is_some_and(|set| set.is_terminating);
     if let Some(shape) = plan.shape.as_ref().filter(|_| !cannot_hibernate && !is_recreating) {
+        // The pods are deleted first: once the StatefulSet has shrunk, no later plan would repeat this.
+        if let Some(Disruption::Recreate(brokers)) = plan.disruption.as_ref().filter(|_| can_start_pods) {
+            record(&mut outcome, restart::without_quorum(context, cluster, observation, brokers).await)?;
+        }
         let is_current =
             can_start_pods && apply_set(context, cluster, observation, shape, &mut outcome).await?;
         match &plan.disruption {

@@ -10,6 +10,9 @@ use ottla_operator_core::names;
 use ottla_operator_core::quantity::is_larger;
 use ottla_operator_core::status::RefusalReason;
 
+/// The exit code of a program that does not know its arguments.
+const USAGE_ERROR: i32 = 2;
+
 /// Explains why a pod is not scheduled or one of its containers is not running.
 pub(super) fn pod_problem(pod: &Pod) -> Option<String> {
     let status = pod.status.as_ref().filter(|_| pod.metadata.deletion_timestamp.is_none())?;
@@ -30,6 +33,11 @@ fn container_problem(container: &ContainerStatus) -> Option<String> {
     let (name, state) = (&container.name, container.state.as_ref().filter(|_| !container.ready)?);
     let previous = container.last_state.as_ref().and_then(|state| state.terminated.as_ref());
     if let Some(exit) = state.terminated.as_ref().or(previous).filter(|exit| exit.exit_code != 0) {
+        if name == names::RECOVERY_CONTAINER && exit.exit_code == USAGE_ERROR {
+            return Some(
+                "the brokers' image cannot recover volumes; set spec.image to a newer one".to_owned(),
+            );
+        }
         let last_line = exit.message.as_deref().and_then(|log| log.lines().next_back());
         let cause = exit
             .reason

@@ -9,7 +9,7 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{ContainerStatus, PersistentVolumeClaim, Pod, PodSpec};
 use kube::ResourceExt;
 use kube::api::ListParams;
-use ottla_operator_core::cluster::{Cluster, TlsMode, UpdateStrategy};
+use ottla_operator_core::cluster::{Cluster, TlsMode, UpdateStrategy, VolumeReport};
 use ottla_operator_core::listeners::InterBroker;
 use ottla_operator_core::names;
 use ottla_operator_core::objects::{self, ClaimTemplate};
@@ -196,6 +196,7 @@ fn set_view(set: &StatefulSet) -> StatefulSetView {
         is_settled: generation.is_some() && generation == set.metadata.generation,
         claim: claim.and_then(|claim| Some(ClaimTemplate { size: size(claim)?, class: class(claim) })),
         inter_broker: InterBroker::from_annotation(annotation(names::INTER_BROKER).as_deref()),
+        recovery: annotation(names::RECOVERY_TASK).and_then(|task| task.parse().ok()),
         is_terminating: set.metadata.deletion_timestamp.is_some(),
     }
 }
@@ -249,6 +250,11 @@ pub(super) fn pod_view(pod: &Pod, topology: Option<&str>) -> PodView {
         image: pod.spec.as_ref().and_then(broker_image).unwrap_or_default(),
         is_ready: is("Ready") && !is_terminating,
         is_running: running.is_some(),
+        has_exited: broker.is_some_and(|container| {
+            container.state.iter().chain(&container.last_state).any(|state| state.terminated.is_some())
+        }),
+        recovery: annotation(names::RECOVERY_TASK).and_then(|task| task.parse().ok()),
+        volume_report: volume_report(pod),
         is_terminating,
         problem: diagnose::pod_problem(pod),
         has_volume_finalizer: pod.finalizers().iter().any(|name| name == names::VOLUME_FINALIZER),
@@ -258,6 +264,13 @@ pub(super) fn pod_view(pod: &Pod, topology: Option<&str>) -> PodView {
         certificates_hash: annotation(names::CERTIFICATES_HASH),
         rack: topology.and_then(|key| pod.metadata.labels.as_ref()?.get(key).cloned()),
     }
+}
+
+fn volume_report(pod: &Pod) -> Option<VolumeReport> {
+    let containers = pod.status.as_ref()?.init_container_statuses.as_ref()?;
+    let container = containers.iter().find(|container| container.name == names::RECOVERY_CONTAINER)?;
+    let exit = container.state.as_ref()?.terminated.as_ref().filter(|exit| exit.exit_code == 0)?;
+    serde_json::from_str(exit.message.as_ref()?).ok()
 }
 
 fn broker_container(pod: &Pod) -> Option<&ContainerStatus> {

@@ -4,7 +4,7 @@
 use super::observe::{Observation, pod_view};
 use super::volumes;
 use crate::brokers::{PERMIT_DURATION_MS, PERMIT_PREFIX};
-use crate::context::{Context, ReconcileError};
+use crate::context::{Context, ReconcileError, ignore_not_found};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kube::api::{Api, DeleteParams, Preconditions};
@@ -12,6 +12,28 @@ use ottla_client::{PermitDecision, PermitRequest, ReasonKind, Reasons, SingleRep
 use ottla_operator_core::cluster::{Cluster, SingleReplica};
 use ottla_operator_core::names;
 use ottla_operator_core::plan::{Restart, WaitReason};
+
+/// A broker without a quorum would wait in vain for a permit. Killing it loses no written record.
+const NO_QUORUM_GRACE_SECONDS: u32 = 5;
+
+/// Deletes the pods of brokers that no controller can give a permit. A pod that has changed since the
+/// observation may have found a quorum, and causes a conflict.
+pub(super) async fn without_quorum(
+    context: &Context,
+    cluster: &Cluster,
+    observation: &Observation,
+    brokers: &[i32],
+) -> Result<(), ReconcileError> {
+    let api = context.api::<Pod>(cluster);
+    for pod in brokers.iter().filter_map(|broker| observation.pods.get(broker)) {
+        let (uid, resource_version) = (Some(pod.uid.clone()), Some(pod.resource_version.clone()));
+        let params = DeleteParams::default()
+            .preconditions(Preconditions { uid, resource_version })
+            .grace_period(NO_QUORUM_GRACE_SECONDS);
+        ignore_not_found(context.write("Pod", api.delete(&pod.name, &params)).await)?;
+    }
+    Ok(())
+}
 
 /// Restarts the first of `choices` that gets a permit. If none does, returns the first refusal.
 pub(super) async fn first_permitted(

@@ -3,6 +3,7 @@
 
 mod listeners;
 mod pods;
+mod recovery;
 mod security;
 mod services;
 mod status;
@@ -15,6 +16,7 @@ pub use listeners::{
     ListenerType, OAuth, TrafficPolicy,
 };
 pub use pods::{NetworkPolicySpec, PodTemplate};
+pub use recovery::{Recovery, RecoveryAction, RecoveryPhase, RecoveryPlan, RecoveryStatus, VolumeReport};
 pub use security::{Authorization, CaSpec, IssuerRef, Tls};
 pub use services::{IpFamily, IpFamilyPolicy, ServiceTemplate, Services};
 pub use status::{
@@ -168,6 +170,11 @@ pub struct ClusterSpec {
     /// Controls the NetworkPolicy of the broker pods.
     #[serde(default)]
     pub network_policy: NetworkPolicySpec,
+
+    /// Recovers the cluster after volumes were lost or restored. The condition `Stalled` names the values to
+    /// set. They apply to one incident only, and may stay in the spec afterwards.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recovery: Option<Recovery>,
 
     /// Stops all brokers and keeps their volumes. When set back to false, the cluster resumes with all its
     /// data.

@@ -1,6 +1,6 @@
 //! The status subresource of a Cluster.
 
-use super::AuthenticationType;
+use super::{AuthenticationType, RecoveryStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::KubeSchema;
 use schemars::JsonSchema;
@@ -58,6 +58,9 @@ pub struct ClusterStatus {
     /// The operation in progress, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub step: Option<StepStatus>,
+    /// The current incident, if the brokers have no quorum or one of them cannot use its metadata log.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recovery: Option<RecoveryStatus>,
     /// Ids of new brokers onto which partitions are being rebalanced.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub spreading: Vec<i32>,
@@ -210,7 +213,7 @@ pub struct PartitionCounts {
 #[serde(rename_all = "camelCase")]
 pub struct StepStatus {
     /// Create, Roll, ScaleUp, ScaleDown, Spread, Hibernate, Wake, StorageResize, VolumeReplacement,
-    /// ListenerSetup or CertificateRenewal.
+    /// ListenerSetup, CertificateRenewal or Recovery.
     pub kind: String,
     /// Id of the broker that the operation currently affects.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -9,6 +9,7 @@ mod external;
 mod network;
 mod ownership;
 mod pod;
+mod recovery;
 mod stateful_set;
 #[cfg(test)]
 mod tests;
@@ -18,6 +19,7 @@ pub use external::{ExternalObjects, TlsRoute, listener_type};
 pub use network::{disruption_budget, network_policy, services};
 pub use ownership::{is_managed, is_owned};
 pub use pod::restart_hash;
+pub use recovery::RecoveryTask;
 pub use stateful_set::{ClaimTemplate, StatefulSetShape, stateful_set};
 
 use crate::cluster::Cluster;

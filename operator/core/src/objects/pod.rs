@@ -1,6 +1,6 @@
 //! Builds the broker pod template and its restart hash.
 
-use super::StatefulSetShape;
+use super::{RecoveryTask, StatefulSetShape};
 use crate::certificates::CA_CERTIFICATE;
 use crate::cluster::{Cluster, ClusterSpec, PodTemplate, Rack, TlsMode};
 use crate::config::{ClusterConfig, Properties};
@@ -21,6 +21,10 @@ const USER: i64 = 65532;
 
 /// The file of the downward API volume that names the rack.
 const RACK: &str = "rack";
+
+/// After a recovery, elections wait this long for the logs of the other brokers, whose DNS caches may hold the
+/// survivor's previous address for 30 seconds.
+const RECOVERY_ELECTION_TIMEOUT: (&str, u32) = ("ottla.unclean.recovery.timeout.ms", 60_000);
 
 /// The inputs of the restart hash. Renaming or reordering a field restarts every broker on operator upgrade.
 #[derive(serde::Serialize)]
@@ -63,6 +67,12 @@ pub(super) fn template(cluster: &Cluster, shape: &StatefulSetShape) -> PodTempla
     annotations.insert(names::RESTART_HASH.to_owned(), shape.hash.clone());
     annotations.extend(shape.inter_broker.annotation().map(|value| (names::INTER_BROKER.to_owned(), value)));
     let (secret_volumes, secret_mounts) = secret_volumes(cluster, shape.inter_broker.mode);
+    let broker = container(cluster, shape, secret_mounts);
+    let mut init_containers: Vec<Container> = extra.init_containers.iter().map(additional).collect();
+    if let Some(task) = &shape.recovery {
+        annotations.insert(names::RECOVERY_TASK.to_owned(), task.to_json());
+        init_containers.extend(task.containers(&broker, &config_file(cluster, shape)));
+    }
     let spreads = extra.topology_spread_constraints.clone();
     PodTemplateSpec {
         metadata: Some(ObjectMeta {
@@ -82,11 +92,8 @@ pub(super) fn template(cluster: &Cluster, shape: &StatefulSetShape) -> PodTempla
             priority_class_name: extra.priority_class_name.clone(),
             image_pull_secrets: non_empty(extra.image_pull_secrets.clone(), Vec::is_empty),
             topology_spread_constraints: Some(spreads.unwrap_or_else(|| spread(&name))),
-            containers: [container(cluster, shape, secret_mounts)]
-                .into_iter()
-                .chain(extra.sidecars.iter().map(additional))
-                .collect(),
-            init_containers: non_empty(extra.init_containers.iter().map(additional).collect(), Vec::is_empty),
+            containers: [broker].into_iter().chain(extra.sidecars.iter().map(additional)).collect(),
+            init_containers: non_empty(init_containers, Vec::is_empty),
             volumes: Some([volumes(cluster), secret_volumes].concat()),
             ..PodSpec::default()
         }),
@@ -149,16 +156,18 @@ fn container(cluster: &Cluster, shape: &StatefulSetShape, secret_mounts: Vec<Vol
     mounts.extend_from_slice(&extra.volume_mounts);
     let mut security = restricted(extra.container_security_context.clone().unwrap_or_default());
     security.read_only_root_filesystem.get_or_insert(true);
-    let file = if listeners::is_plaintext_only(cluster, shape.inter_broker) {
-        config_path(names::CONFIG_FILE)
-    } else {
-        config_path(&names::broker_config_file("$(POD_NAME)"))
-    };
+    let mut args = vec!["broker".to_owned(), "--config".to_owned(), config_file(cluster, shape)];
+    let (key, timeout_ms) = RECOVERY_ELECTION_TIMEOUT;
+    if matches!(shape.recovery, Some(RecoveryTask::NewQuorum { .. }))
+        && !cluster.spec.config.contains_key(key)
+    {
+        args.extend(["--set".to_owned(), format!("{key}={timeout_ms}")]);
+    }
     Container {
         name: names::CONTAINER.to_owned(),
         image: Some(shape.image.clone()),
         command: Some(vec![names::BINARY.to_owned()]),
-        args: Some(vec!["broker".to_owned(), "--config".to_owned(), file]),
+        args: Some(args),
         env: Some(environment(cluster, shape.inter_broker)),
         ports: Some(ports(cluster)),
         resources: Some(cluster.spec.resources.clone()),
@@ -169,6 +178,14 @@ fn container(cluster: &Cluster, shape: &StatefulSetShape, secret_mounts: Vec<Vol
         // The operator copies the error of a broker that exits into the status of its Cluster.
         termination_message_policy: Some("FallbackToLogsOnError".to_owned()),
         ..Container::default()
+    }
+}
+
+fn config_file(cluster: &Cluster, shape: &StatefulSetShape) -> String {
+    if listeners::is_plaintext_only(cluster, shape.inter_broker) {
+        config_path(names::CONFIG_FILE)
+    } else {
+        config_path(&names::broker_config_file("$(POD_NAME)"))
     }
 }
 

@@ -1,6 +1,6 @@
 //! Builds the StatefulSet. The update strategy is `OnDelete`, because the operator restarts brokers itself.
 
-use super::{meta, pod};
+use super::{RecoveryTask, meta, pod};
 use crate::cluster::{Cluster, Storage};
 use crate::listeners::InterBroker;
 use crate::names;
@@ -24,6 +24,8 @@ pub struct StatefulSetShape {
     /// The template for the claims of new brokers.
     pub claim: ClaimTemplate,
     pub inter_broker: InterBroker,
+    /// The task of new pods during a recovery. The restart hash does not cover it.
+    pub recovery: Option<RecoveryTask>,
 }
 
 /// The variable part of a StatefulSet's `volumeClaimTemplates`.

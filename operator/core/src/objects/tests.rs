@@ -16,12 +16,13 @@ fn shape() -> StatefulSetShape {
         hash: "h".into(),
         claim: ClaimTemplate { size: "10Gi".into(), class: None },
         inter_broker: Default::default(),
+        recovery: None,
     }
 }
 
 fn hash(spec: serde_json::Value) -> String {
     let cluster = cluster(spec);
-    let inputs = config::ConfigInputs { cluster: "prod", namespace: "shop", is_founded: true, brokers: 3 };
+    let inputs = config::ConfigInputs { cluster: "prod", namespace: "shop", founders: None, brokers: 3 };
     let config = config::resolve(&cluster.spec, inputs);
     restart_hash(&cluster.spec, "ottla:1", &config)
 }

@@ -6,9 +6,11 @@
 
 mod certificates;
 mod claims;
+mod founding;
 mod listeners;
 mod moves;
 mod operation;
+mod recovery;
 mod replace;
 mod roll;
 mod settings;
@@ -21,11 +23,12 @@ pub(crate) use moves::placement_brokers;
 pub use operation::{Operation, OperationKind, WaitReason};
 
 use crate::certificates::CaKind;
-use crate::cluster::{SingleReplica, TlsMode};
+use crate::cluster::{RecoveryStatus, SingleReplica, TlsMode};
 use crate::config::{self, ClusterConfig, ConfigInputs, Properties};
 use crate::listeners::Listeners;
 use crate::objects::{self, Certificate, ExternalObjects, StatefulSetShape};
 use crate::observed::{ClaimView, Observed, PermitScope};
+use crate::status::Refusal;
 use crate::validate::{self, FieldError};
 use kube::ResourceExt;
 use std::collections::BTreeSet;
@@ -37,6 +40,10 @@ pub struct Plan {
     pub invalid: Vec<FieldError>,
     /// The reason why volumes cannot match `spec.storage` until an administrator intervenes.
     pub storage_blocked: Option<String>,
+    /// The incident to report in the status.
+    pub recovery: Option<RecoveryStatus>,
+    /// The decision or repair for which the recovery from that incident waits.
+    pub recovery_blocked: Option<Refusal>,
     /// The StatefulSet to apply, or `None` if the Cluster is paused, invalid or being deleted.
     pub shape: Option<StatefulSetShape>,
     /// The StatefulSet is deleted without its pods and created again, because its claim template is
@@ -130,6 +137,8 @@ pub enum Disruption {
     Remove { broker: i32 },
     /// Stops all brokers. [`Plan::shape`] has zero replicas.
     Hibernate,
+    /// Deletes the pods of these brokers without a permit, because they are not part of a working quorum.
+    Recreate(Vec<i32>),
 }
 
 /// The deletion of a pod, which the StatefulSet then recreates from its current template.
@@ -156,14 +165,14 @@ pub struct Restart {
 #[must_use]
 pub fn next(observed: &Observed<'_>) -> Plan {
     let cluster = observed.cluster;
-    let status = cluster.status.as_ref();
     let mut plan =
         Plan { invalid: validate::cluster(cluster), replicas: cluster.spec.replicas, ..Plan::default() };
-    let is_founded = status.is_some_and(|status| status.cluster_id.is_some()) || observed.brokers.is_ok();
+    plan.recovery = recovery::status(observed);
     let namespace = cluster.namespace().unwrap_or_default();
     let size = size::decide(observed);
     let name = cluster.name_any();
-    let inputs = ConfigInputs { cluster: &name, namespace: &namespace, is_founded, brokers: size.current };
+    let founders = founding::founders(observed, &size);
+    let inputs = ConfigInputs { cluster: &name, namespace: &namespace, founders, brokers: size.current };
     plan.config = config::resolve(&cluster.spec, inputs);
     plan.listeners = Listeners::resolve(observed, size.current.max(cluster.spec.replicas));
     let has_shared_readers = observed.pods.values().any(|pod| pod.inter_broker.mode == TlsMode::Disabled);
@@ -183,8 +192,11 @@ pub fn next(observed: &Observed<'_>) -> Plan {
             hash,
             claim: claims::template(observed),
             inter_broker: plan.listeners.inter_broker,
+            recovery: None,
         });
         listeners::plan(observed, &mut plan);
+        recovery::plan(observed, size.replicas, &mut plan);
+        founding::plan(observed, &size, &mut plan);
         settings::plan(observed, &mut plan);
         size::plan(observed, &size, &mut plan);
         moves::plan(observed, &size, &mut plan);

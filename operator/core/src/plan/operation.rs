@@ -26,6 +26,7 @@ pub enum OperationKind {
     VolumeReplacement,
     ListenerSetup,
     CertificateRenewal,
+    Recovery,
 }
 
 /// The reason why an operation is waiting.
@@ -125,6 +126,7 @@ impl OperationKind {
             Self::VolumeReplacement => "VolumeReplacement",
             Self::ListenerSetup => "ListenerSetup",
             Self::CertificateRenewal => "CertificateRenewal",
+            Self::Recovery => "Recovery",
         }
     }
 }

@@ -16,6 +16,7 @@ pub(super) fn restarts(observed: &Observed<'_>, hash: &str, listeners: &Listener
         let actual = observed.brokers.as_ref().ok()?.brokers.get(&broker)?.advertised.as_ref()?;
         Some(*actual != listeners.advertised(observed.cluster, broker, pod.node_ip.as_ref()?)?)
     };
+    let has_recovered = observed.pods.keys().all(|broker| observed.is_available(*broker));
     let reason = |broker: i32, pod: &PodView| {
         if pod.hash.as_deref() != Some(hash) {
             Some("the config, image or pod template has changed".to_owned())
@@ -23,6 +24,8 @@ pub(super) fn restarts(observed: &Observed<'_>, hash: &str, listeners: &Listener
             Some("kubectl rollout restart".to_owned())
         } else if has_moved(broker, pod) == Some(true) {
             Some("an advertised address has changed".to_owned())
+        } else if pod.recovery.is_some() && has_recovered {
+            Some("the pod still has the init containers of a recovery".to_owned())
         } else {
             None
         }
@@ -31,7 +34,8 @@ pub(super) fn restarts(observed: &Observed<'_>, hash: &str, listeners: &Listener
 }
 
 pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
-    if size.is_hibernating || plan.disruption.is_some() {
+    let is_recovering = plan.shape.as_ref().is_some_and(|shape| shape.recovery.is_some());
+    if size.is_hibernating || is_recovering || plan.disruption.is_some() {
         return;
     }
     let due: BTreeMap<i32, String> = plan.restarts.iter().cloned().collect();
@@ -81,7 +85,10 @@ pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
 /// True if a pod that is deleted now would be recreated from the desired template.
 fn is_settled(observed: &Observed<'_>, plan: &Plan) -> bool {
     let wanted = plan.shape.as_ref().map(|shape| shape.hash.as_str());
-    observed.set.as_ref().is_some_and(|set| set.is_active() && Some(set.hash.as_str()) == wanted)
+    observed
+        .set
+        .as_ref()
+        .is_some_and(|set| set.is_active() && set.recovery.is_none() && Some(set.hash.as_str()) == wanted)
 }
 
 /// Finds an outdated pod whose broker is not running, and which therefore needs no permit.

@@ -3,7 +3,7 @@
 //! A scale-down removes one broker at a time, highest id first, and only after the cluster reports that the
 //! broker hosts no replica and is not a voter. Restoring `spec.replicas` cancels it at any point.
 
-use super::{Disruption, Operation, OperationKind, Plan, Step, WaitReason};
+use super::{Disruption, Operation, OperationKind, Plan, Step, WaitReason, founding};
 use crate::observed::{BrokerView, Observed};
 
 /// The size of the cluster in this reconciliation.
@@ -24,6 +24,7 @@ pub(super) fn decide(observed: &Observed<'_>) -> Size {
     // After hibernation or a deleted StatefulSet, the status supplies the size, so no undrained broker is
     // dropped.
     let current = if set > 0 { set } else { last_known_size(observed) };
+    let current = if founding::can_shrink(observed) { current.min(spec.replicas) } else { current };
     // Registered brokers without a pod are removed too, or they would keep their seats in the quorum.
     let registered = observed.brokers.as_ref().ok().and_then(|view| view.brokers.keys().next_back().copied());
     let highest = current.max(registered.map_or(0, |id| id + 1));
@@ -203,7 +204,7 @@ fn label_racks(observed: &Observed<'_>, plan: &mut Plan) {
 
 /// Keeps work in progress until its last broker is available.
 pub(super) fn await_brokers(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
-    use OperationKind::{Create, Roll, ScaleUp, Spread, VolumeReplacement, Wake};
+    use OperationKind::{Create, Recovery, Roll, ScaleUp, Spread, VolumeReplacement, Wake};
     let is_created = |id: i32| {
         observed.pods.contains_key(&id)
             && (observed.cluster.spec.storage.ephemeral || observed.claims.contains_key(&id))
@@ -214,7 +215,7 @@ pub(super) fn await_brokers(observed: &Observed<'_>, size: &Size, plan: &mut Pla
     let pending: Vec<i32> = (0..size.replicas).filter(|id| !observed.is_available(*id)).collect();
     let Some(&broker) = pending.first() else { return };
     let previous = observed.cluster.status.as_ref().and_then(|status| status.step.as_ref());
-    let continued = [Create, Wake, ScaleUp, Spread, Roll, VolumeReplacement]
+    let continued = [Create, Wake, ScaleUp, Spread, Roll, VolumeReplacement, Recovery]
         .into_iter()
         .find(|kind| previous.is_some_and(|step| step.kind == kind.as_str()))
         // The rebalancing onto the first new brokers can end before the last one has started.
@@ -222,7 +223,7 @@ pub(super) fn await_brokers(observed: &Observed<'_>, size: &Size, plan: &mut Pla
     let has_unregistered =
         observed.brokers.as_ref().is_ok_and(|view| pending.iter().any(|id| !view.brokers.contains_key(id)));
     let Some(kind) = continued.or(has_unregistered.then_some(ScaleUp)) else { return };
-    let wait = if matches!(kind, Roll | VolumeReplacement) {
+    let wait = if matches!(kind, Roll | VolumeReplacement | Recovery) {
         WaitReason::BrokerNotBack
     } else {
         WaitReason::PodMissing

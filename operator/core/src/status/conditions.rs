@@ -55,7 +55,8 @@ pub(super) fn update(
 fn stall(plan: &Plan, outcome: &PlanOutcome) -> Option<Refusal> {
     let invalid = plan.invalid.iter().map(|invalid| RefusalReason::InvalidSpec.with(invalid.to_string()));
     let storage = plan.storage_blocked.iter().map(|message| RefusalReason::StorageBlocked.with(message));
-    let all = invalid.chain(outcome.refusals.iter().cloned()).chain(storage);
+    let all =
+        invalid.chain(outcome.refusals.iter().cloned()).chain(storage).chain(plan.recovery_blocked.clone());
     all.reduce(|first, next| first.reason.with(format!("{}; {}", first.message, next.message)))
 }
 

@@ -52,6 +52,12 @@ pub enum RefusalReason {
     InvalidCertificate,
     /// The CustomResourceDefinition of cert-manager or of the Gateway API is not installed.
     MissingApi,
+    /// The brokers have had no quorum for a while, and no recovery is requested.
+    NoQuorum,
+    /// A recovery plan waits to be accepted.
+    RecoveryPlanned,
+    /// The inspected volumes allow no recovery.
+    RecoveryBlocked,
 }
 
 impl RefusalReason {
@@ -67,6 +73,9 @@ impl RefusalReason {
             Self::StorageBlocked => "StorageBlocked",
             Self::InvalidCertificate => "InvalidCertificate",
             Self::MissingApi => "MissingApi",
+            Self::NoQuorum => "NoQuorum",
+            Self::RecoveryPlanned => "RecoveryPlanned",
+            Self::RecoveryBlocked => "RecoveryBlocked",
         }
     }
 
@@ -107,6 +116,7 @@ pub fn compute(observed: &Observed<'_>, plan: &Plan, outcome: &PlanOutcome, now:
         brokers: brokers(observed, plan, &before.brokers),
         partitions: view.map(partitions),
         step: operation.as_ref().map(|operation| step(operation, observed, before.step.as_ref(), now)),
+        recovery: plan.recovery.clone(),
         spreading: before.spreading,
         leaving: before.leaving,
         dynamic_config_keys: before.dynamic_config_keys,

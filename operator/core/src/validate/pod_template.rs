@@ -71,7 +71,9 @@ fn mount(mount: &VolumeMount, cluster: &Cluster) -> Option<String> {
 }
 
 fn container(container: &Container, cluster: &Cluster) -> Option<String> {
-    if container.name == names::CONTAINER {
+    if [names::CONTAINER, names::RECOVERY_CONTAINER, names::RECOVERY_WAIT_CONTAINER]
+        .contains(&&*container.name)
+    {
         return Some(format!("the name {} is reserved", container.name));
     }
     if container.image.as_deref().is_none_or(str::is_empty) {

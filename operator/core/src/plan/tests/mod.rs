@@ -1,5 +1,7 @@
 mod model;
 mod model_security;
+mod model_volumes;
+mod recovery;
 mod reporting;
 mod security;
 mod storage;

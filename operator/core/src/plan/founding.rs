@@ -1,0 +1,46 @@
+//! Keeps empty brokers from founding a new cluster beside a volume of an earlier one.
+//!
+//! A Cluster without a status may be new or restored, and only a broker can tell what is on its volume. A
+//! cluster is therefore founded only with the votes of all brokers, and a broker with data never votes.
+
+use super::size::Size;
+use super::{Disruption, Plan};
+use crate::observed::Observed;
+
+/// The number of brokers that must be running and empty, or `None` if the cluster already exists.
+pub(super) fn founders(observed: &Observed<'_>, size: &Size) -> Option<i32> {
+    let bound =
+        observed.claims.iter().filter(|(_, claim)| claim.is_bound).map(|(id, _)| id.saturating_add(1));
+    (!observed.is_founded()).then(|| bound.fold(size.replicas.max(observed.cluster.spec.replicas), i32::max))
+}
+
+/// True if the brokers above `spec.replicas` need no drain, because none of them has ever had a volume.
+pub(super) fn can_shrink(observed: &Observed<'_>) -> bool {
+    let spec = &observed.cluster.spec;
+    !observed.is_founded()
+        && !spec.storage.ephemeral
+        && !observed.pods.values().any(|pod| pod.is_ready)
+        && !observed.claims.range(spec.replicas..).any(|(_, claim)| claim.is_bound)
+}
+
+pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
+    if observed.is_founded() || size.is_hibernating || observed.cluster.spec.storage.ephemeral {
+        return;
+    }
+    if observed.set.as_ref().is_some_and(|set| size.replicas < set.replicas) {
+        // Brokers read the number of founders only when they start.
+        plan.disruption = Some(Disruption::Recreate(observed.pods.keys().copied().collect()));
+    }
+    let mut surplus = observed.claims.range(observed.cluster.spec.replicas..).rev();
+    // Brokers with data need no founding, so the claim is reported only once they have failed to form a quorum.
+    if let Some((id, claim)) = surplus.find(|(_, claim)| claim.is_bound)
+        && plan.recovery_blocked.is_some()
+    {
+        plan.storage_blocked = Some(format!(
+            "no new cluster is founded while {} may hold an earlier one: raise spec.replicas to {}, or create \
+             the Cluster under another name",
+            claim.name,
+            id.saturating_add(1)
+        ));
+    }
+}
