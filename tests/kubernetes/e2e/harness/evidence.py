@@ -23,7 +23,7 @@ def _keep_namespace(namespace: str, folder: Path) -> None:
     folder.mkdir(parents=True, exist_ok=True)
     for pod in pods:
         name = pod["metadata"]["name"]
-        for container in pod["spec"]["containers"]:
+        for container in pod["spec"].get("initContainers", []) + pod["spec"]["containers"]:
             for previous, suffix in (("false", "log"), ("true", "previous.log")):
                 with contextlib.suppress(api.Refused):
                     log = api.read(f"{api.path_of(namespace, 'pods', name)}/log", container=container["name"],
