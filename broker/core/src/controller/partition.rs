@@ -244,7 +244,12 @@ impl<'a> PartitionUpdate<'a> {
         };
         // A new leader epoch fences the replicas that are removed.
         let drops_replica = old.replicas.iter().any(|replica| !self.replicas.contains(replica));
-        let bumps_epoch = self.leader != old.leader || drops_replica;
+        // A new epoch also makes the leader forget the position of a lost log, with which it would rejoin the ISR.
+        let loses_log = !self.leader.is_none()
+            && self.lost.is_some_and(|broker| {
+                self.directory(broker) == LOST_DIRECTORY && old.directory(broker) != LOST_DIRECTORY
+            });
+        let bumps_epoch = self.leader != old.leader || drops_replica || loses_log;
         let directories = self.directories();
         PartitionChange {
             partition: self.index,
