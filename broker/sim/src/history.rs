@@ -100,12 +100,6 @@ impl PartitionHistory {
     pub fn committed_id(&self, offset: Offset) -> Option<RecordId> {
         self.committed.get(offset as usize).map(|(record, _)| record.id)
     }
-
-    /// Whether a replica has this record of an abandoned epoch only because it is below the log start offset.
-    /// A follower does not truncate there, and forgets its log start offset if it crashes before a checkpoint.
-    pub fn has_returned(&self, record: &Record) -> bool {
-        record.offset < self.log_start_offset && record.epoch < self.committed[record.offset as usize].0.epoch
-    }
 }
 
 /// The effective value of a numeric topic setting.

@@ -16,7 +16,7 @@ pub fn acked_is_committed(partition: &PartitionHistory, offset: Offset, id: Reco
 pub fn consumed_is_committed(partition: &PartitionHistory, position: Offset, record: Record) {
     assert!(record.offset >= position, "a consumer at {position} received {record:?}");
     assert!(
-        partition.committed_id(record.offset) == Some(record.id) || partition.has_returned(&record),
+        partition.committed_id(record.offset) == Some(record.id),
         "a consumed record is not committed: {record:?}"
     );
 }

@@ -19,10 +19,10 @@ pub fn move_loses_nothing(old: &Log, new: &Log) {
     );
 }
 
-/// No other directory has a log that the next start could take for the current one.
+/// No other working directory has a log that the next start could take for the current one.
 pub fn log_is_unique(log: &Log, replica: &str) {
     let paths = LOG_DIRS.map(|dir| Path::new(dir).join(log.partition().to_string()));
-    let found: Vec<_> = paths.iter().filter(|path| log.log_dir().disk().exists(path)).collect();
+    let found: Vec<_> = paths.iter().filter(|path| log.log_dir().disk().list(path).is_ok()).collect();
     assert_eq!(found, [log.dir()], "{replica} is not in exactly one directory");
 }
 

@@ -93,9 +93,7 @@ impl Stored {
                 });
                 continue;
             };
-            if !partition.has_returned(stored) {
-                assert_eq!(stored, committed, "{} has a record that was not committed", self.replica);
-            }
+            assert_eq!(stored, committed, "{} has a record that was not committed", self.replica);
         }
     }
 

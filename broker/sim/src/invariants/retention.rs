@@ -59,14 +59,12 @@ pub fn start_is_justified(partition: &PartitionHistory, start: Offset, replica: 
     );
 }
 
-/// When DeleteRecords succeeds, the replicas that were in sync throughout the request have executed it.
+/// When DeleteRecords succeeds, the replicas that were in sync throughout the request have made it durable.
 pub fn deletion_is_replicated(in_sync: &[(BrokerId, LogHandle)], offset: Offset) {
     for (broker, log) in in_sync {
-        let log = log.lock();
-        let start = log.log_start_offset();
-        // An offline log serves nothing until a restart, which may forget the deletion anyway.
+        let start = log.lock().durable_start_offset();
         assert!(
-            start >= offset || log.offline_reason().is_some(),
+            start >= offset,
             "DeleteRecords to {offset} succeeded while broker {broker} starts at {start}"
         );
     }

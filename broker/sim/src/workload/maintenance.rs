@@ -42,7 +42,7 @@ pub async fn delete_records(mut session: Session) -> Option<()> {
     if error == ErrorCode::OffsetOutOfRange {
         history.coverage.count(Path::DeletionRefused);
     } else if error.is_none() && before == after && address(after.leader.0).to_string() == leader.address() {
-        // A broker that has crashed since may have forgotten the deletion.
+        // The handle of a log that was moved or reopened since shows an earlier state.
         in_sync.retain(|(_, log)| still_in_sync.iter().any(|(_, current)| Arc::ptr_eq(log, current)));
         deletion_is_replicated(&in_sync, offset);
         history.coverage.count(Path::DeletionAcknowledged);

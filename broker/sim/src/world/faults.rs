@@ -194,10 +194,18 @@ impl World {
         let mut history = self.history.lock();
         history.brokers.get(&broker).filter(|state| !state.logs.is_empty())?;
         let host = self.hosts.get_mut(&broker).filter(|host| host.is_healthy())?;
-        host.fail_directory(LOG_DIRS[random_range(1..self.scenario.log_dirs)]);
+        let dir = LOG_DIRS[random_range(1..self.scenario.log_dirs)];
+        host.fail_directory(dir);
         history.coverage.count(coverage::Path::DirectoryFailed);
         drop(history);
-        self.after(ms, move |world| world.kill(broker, 500));
+        self.after(ms, move |world| {
+            world.kill(broker, 500);
+            // A broker that starts without the directory may copy its logs again, and then finds both copies.
+            if is_before_recovery() && random_bool(0.5) {
+                world.hosts.entry(broker).and_modify(|host| host.fail_directory(dir));
+                world.after(2_000, move |world| world.kill(broker, 500));
+            }
+        });
         Some(())
     }
 

@@ -2,7 +2,7 @@
 
 use crate::network::{HostId, SharedNetwork, address};
 use crate::process::{Process, Volume};
-use crate::scenario::{LOG_DIRS, Scenario};
+use crate::scenario::{LOG_DIRS, Profile, Scenario};
 use crate::system::{HostClock, now_ms};
 use ottla_server::config::{BrokerConfig, Sources};
 use ottla_server::observability::logging::Levels;
@@ -162,8 +162,7 @@ impl Host {
         self.volume.disk.fail_path(dir.as_ref());
     }
 
-    /// Also repairs a failed directory. A broker that starts without one copies its logs into the others, and
-    /// can prefer the stale logs when the directory returns.
+    /// Also repairs a failed directory.
     pub fn kill(&mut self, down_ms: u64) {
         // A killed process runs no destructors, so those that run here must not reach the disk.
         self.volume.disk.crash_at(0);
@@ -202,6 +201,7 @@ fn configuration(id: BrokerId, machine: HostId, scenario: &Scenario) -> BrokerCo
     flags.extend(
         scenario.are_moves_slow.then(|| "replica.alter.log.dirs.io.max.bytes.per.second=40000".to_owned()),
     );
+    flags.extend((scenario.profile == Profile::Disasters).then(|| "ottla.scrub.interval.ms=1000".to_owned()));
     flags.extend(scenario.is_flushed.then(|| "log.flush.interval.messages=1".to_owned()));
     BrokerConfig::load(&Sources { flags, ..Sources::default() }).expect("the settings are valid")
 }
