@@ -148,7 +148,7 @@ def test_a_deleted_key_does_not_return_with_an_old_log(cluster, cause):
     elect(cluster, PREFERRED, 3)
     put(b"other", b"new")
     with Client(cluster.brokers[3].bootstrap) as client:
-        assert set(client.read("t")) == {b"new"}
+        assert set(client.read("t")) == {"new"}
 
 
 def test_records_that_an_unclean_election_drops_are_set_aside(cluster):
