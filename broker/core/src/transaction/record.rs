@@ -3,6 +3,7 @@
 
 use super::state::{State, Transaction};
 use crate::coordinator::codec::{Reader, RecordError, Writer};
+use crate::recovery::Generation;
 use bytes::Bytes;
 use ottla_types::{ProducerEpoch, ProducerId, ProducerIdAndEpoch, TopicPartition, TransactionVersion};
 use std::sync::Arc;
@@ -16,6 +17,8 @@ const CLIENT_TRANSACTION_VERSION: u32 = 2;
 /// Kafka keeps this epoch only in memory, and so fences a producer that repeats InitProducerId at a new
 /// coordinator. Its tools skip the unknown tag.
 const PREVIOUS_PRODUCER_EPOCH: u32 = 10_000;
+/// Ottla's own tag, which only a recovered cluster writes.
+const GENERATION: u32 = 10_001;
 
 /// The key and value of a record. A tombstone has no value.
 pub type EncodedRecord = (Bytes, Option<Bytes>);
@@ -62,6 +65,7 @@ fn encode_value(transaction: &Transaction, level: TransactionVersion) -> Bytes {
         (NEXT_PRODUCER_ID, &next.0.to_be_bytes(), !next.is_none()),
         (CLIENT_TRANSACTION_VERSION, &version.to_be_bytes(), version != 0),
         (PREVIOUS_PRODUCER_EPOCH, &previous.epoch.0.to_be_bytes(), !previous.epoch.is_none()),
+        (GENERATION, &transaction.generation.0.to_be_bytes(), transaction.generation.0 != 0),
     ];
     let tags = tags.iter().filter(|(.., is_set)| *is_set).map(|(tag, body, _)| (*tag, *body));
     let is_flexible = level >= TransactionVersion::V1 || tags.clone().next().is_some();
@@ -103,6 +107,7 @@ fn decode_value(bytes: &[u8]) -> Result<Transaction, RecordError> {
         previous_producer: ProducerIdAndEpoch::NONE,
         next_producer_id: ProducerId::NONE,
         version: TransactionVersion::V0,
+        generation: Generation(0),
     };
     reader.tags(|tag, body| {
         match tag {
@@ -116,6 +121,7 @@ fn decode_value(bytes: &[u8]) -> Result<Transaction, RecordError> {
             PREVIOUS_PRODUCER_EPOCH => {
                 transaction.previous_producer.epoch = ProducerEpoch(body.i16("previous producer epoch")?);
             }
+            GENERATION => transaction.generation = Generation(body.i64("generation")?.cast_unsigned()),
             _ => {}
         }
         Ok(())

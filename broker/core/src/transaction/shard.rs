@@ -15,6 +15,7 @@ use super::transition::{self, Decision};
 use super::waiting::{Held, Parked, Waiting};
 use crate::fail_point;
 use crate::group::Timestamps;
+use crate::recovery::Generation;
 use ottla_types::{ErrorCode, LeaderEpoch, TransactionVersion};
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -161,7 +162,9 @@ impl<T> Shard<T> {
         }
         let current = entry.map(|entry| &entry.transaction);
         let mut sequence = entry.map_or(self.removed, |entry| entry.sequence);
-        let Decision { next, mut response } = transition::decide(current, &parked.request, at.wall_ms);
+        let generation = Generation::of_leader_epoch(self.coordinator_epoch);
+        let Decision { next, mut response } =
+            transition::decide(current, &parked.request, generation, at.wall_ms);
         match next {
             Some(next) if self.store.quota().admits(id, current, &next) => {
                 sequence = self.write(id, next, at)

@@ -1,5 +1,6 @@
 //! The persistent state of one transactional id (Kafka's `TransactionMetadata`).
 
+use crate::recovery::Generation;
 use ottla_types::{ProducerId, ProducerIdAndEpoch, TimestampMs, TopicPartition, TransactionVersion};
 
 /// The phase of an id's latest transaction. The discriminants are those of the log format.
@@ -71,6 +72,9 @@ pub struct Transaction {
     pub last_update_ms: TimestampMs,
     /// The protocol of the latest transaction.
     pub version: TransactionVersion,
+    /// The generation of the cluster in which the producer was initialized. After a recovery, this state may be
+    /// older than the partitions, which then know later epochs of the same producer id.
+    pub generation: Generation,
 }
 
 impl Transaction {

@@ -144,3 +144,20 @@ fn a_shard_answers_nothing_before_it_is_loaded() {
     assert_eq!(driver.responses[&token], Err(ErrorCode::CoordinatorLoadInProgress));
     assert_eq!(driver.shard.describe(ID), Err(ErrorCode::CoordinatorLoadInProgress));
 }
+
+#[test]
+fn the_first_initialization_after_a_recovery_replaces_the_producer_id() {
+    let mut driver = Driver::at_epoch(5);
+    driver.epoch = crate::recovery::Generation(1).first_leader_epoch();
+    let mut after_failover = |producer, operation| {
+        driver.fail_over(driver.log.len());
+        driver.replicate();
+        driver.write_markers();
+        driver.call(producer, operation).unwrap();
+        driver.state().producer
+    };
+    assert_eq!(after_failover(producer(0, 5), abort(V2)), producer(0, 6));
+    let replaced = after_failover(NEW, INIT);
+    assert!(replaced.id.0 > 0 && replaced.epoch.0 == 0, "{replaced:?}");
+    assert_eq!(after_failover(NEW, INIT), producer(replaced.id.0, 1));
+}
