@@ -135,7 +135,7 @@ def test_a_late_broker_with_another_history_exits_alone_and_rejoins_without_mixi
     assert [stored(path) for path in three.data_dirs[0].glob("t-0.*-stray")] == [["a", "newer"]]
 
 
-def test_a_follower_with_a_rolled_back_or_lost_metadata_log_returns_and_a_clone_is_refused(cluster, tmp_path, start_broker):
+def test_a_lost_or_rolled_back_metadata_log_is_refilled_and_a_clone_is_refused(cluster, tmp_path, start_broker):
     victim = cluster.brokers[cluster.controller() % 3 + 1]
     snapshot(victim, tmp_path / "old")
     create(cluster, "only", [victim.node_id])
@@ -175,7 +175,7 @@ def test_a_rolled_back_sole_voter_defers_to_the_newer_broker(tmp_path):
 def test_logs_on_several_brokers_are_gathered_without_their_metadata(cluster, tmp_path, has_backup):
     one, two, three = cluster.brokers.values()
     ottla("cluster", "backup", tmp_path / "backup", "-b", two.bootstrap)
-    create(cluster, "spread", [2], [3, 2], [1], [3])
+    create(cluster, "spread", [2], [3], [1], [3])
     for partition in range(4):
         write(one, "spread", "old", partition, producer=new_producer(one))
     one.stop()
@@ -185,7 +185,7 @@ def test_logs_on_several_brokers_are_gathered_without_their_metadata(cluster, tm
         shutil.rmtree(broker.data_dirs[0] / METADATA)
     (three.data_dirs[0] / "meta.properties").unlink()
     plan = recover(one, "--execute", *(["--from-backup", tmp_path / "backup"] if has_backup else []))
-    recover(three, "--rejoin", "--set", f"cluster.id={plan['cluster_id']}", "--execute")
+    recover(three, "--rejoin", "--set", f"ottla.cluster.id={plan['cluster_id']}", "--execute")
     launch_first(one)
     start(two, three)
     for partition in range(4):
@@ -232,3 +232,28 @@ def test_a_snapshot_larger_than_a_request_reaches_a_new_broker():
                 alter_config(wire, 2, f"t{number}", {key: value})
         with cluster.add(2).wire() as wire:
             assert describe_config(wire, 2, "t11")[1][key]["Value"] == value
+
+
+@pytest.mark.long
+def test_a_broker_that_ran_through_a_recovery_exits_once_and_then_joins(cluster):
+    one, two, three = cluster.brokers.values()
+    kill(one, two)
+    recover(one, "--execute")
+    start(one)
+    assert three.wait_exit(40) == 1
+    assert "start this broker again" in three.output(1)
+    start(two, three)
+    assert_healed(cluster, ["a"])
+
+
+@pytest.mark.long
+def test_a_longer_log_that_arrives_after_the_election_keeps_its_records_aside(cluster):
+    one, two, three = cluster.brokers.values()
+    one.stop()
+    write(two, "t", "b")
+    kill(two, three)
+    assert recover(one, "--execute")["out_of_sync"] == ["t-0"]
+    expect(one.restart(), "t", ["a"])
+    start(two, three)
+    assert_healed(cluster, ["a"])
+    assert [stored(path) for path in two.data_dirs[0].glob("t-0.*-stray")] == [["b"]]

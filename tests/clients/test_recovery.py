@@ -139,7 +139,8 @@ def test_partition_logs_alone_bring_back_records_and_committed_offsets(start_bro
 
     with broker.wire() as wire:
         eventually(lambda: wire.call("FindCoordinator", {"Key": "g"}, 1)["ErrorCode"] == 0)
-        commit = {"GroupId": "g", "Topics": [{"Name": "t", "Partitions": [{"PartitionIndex": 0, "CommittedOffset": 1}]}]}
+        offsets = [{"PartitionIndex": 0, "CommittedOffset": 1}]
+        commit = {"GroupId": "g", "Topics": [{"Name": "t", "Partitions": offsets}]}
         eventually(lambda: wire.call("OffsetCommit", commit, 5) and committed() == 1)
     broker.stop()
     for path in broker.data_dirs[0].iterdir():
@@ -154,7 +155,7 @@ def test_partition_logs_alone_bring_back_records_and_committed_offsets(start_bro
     with broker.wire() as wire:
         assert describe_config(wire, 2, "t")[1]["retention.ms"]["Value"] == "-1"
     ottla("cluster", "health", "-b", broker.bootstrap, status=1)
-    ottla("cluster", "elect-leaders", "--unclean", "-b", broker.bootstrap)
+    ottla("cluster", "elect-leaders", "--unclean", "--topic", "t", "-b", broker.bootstrap)
     write(broker, "t", "d", 1)
 
 
@@ -184,7 +185,7 @@ def test_the_intact_prefix_of_the_last_replica_is_kept(start_broker, was_elected
     os.truncate(segment, segment.stat().st_size - 3)
     ottla("cluster", "health", "-b", broker.restart().bootstrap, status=1)
     if was_elected_empty:
-        ottla("cluster", "elect-leaders", "--unclean", "-b", broker.bootstrap)
+        ottla("cluster", "elect-leaders", "--unclean", "--topic", "t", "-b", broker.bootstrap)
         expect(broker, "t", [])
     broker.stop()
     strays = [f"--adopt-stray={path}" for path in recover(broker)["stray_logs"]]

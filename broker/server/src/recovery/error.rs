@@ -13,7 +13,7 @@ pub enum RecoverError {
     Empty(PathBuf),
     #[error("the backup is of cluster {backup}, but this broker belongs to cluster {ours}")]
     OtherCluster { backup: String, ours: String },
-    #[error("meta.properties is missing; set cluster.id to the id that `ottla cluster info` shows")]
+    #[error("meta.properties is missing; set ottla.cluster.id to the id that `ottla cluster info` shows")]
     UnknownCluster,
     #[error(
         "no other broker is configured, so there is no cluster to rejoin; pass the broker's configuration"
