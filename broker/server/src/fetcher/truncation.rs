@@ -4,6 +4,7 @@
 use super::effects::{EffectTarget, warn_on_error};
 use super::replica_fetcher::{ReplicaFetcher, follower_log};
 use crate::network::LogLimit;
+use ottla_core::recovery::Generation;
 use ottla_core::replication::{EpochEnd, Fetcher, FollowerLog, truncation_offset};
 use ottla_storage::{Log, LogError, SetAsidePlan};
 use ottla_types::{LeaderEpoch, Offset, TimestampMs};
@@ -67,7 +68,11 @@ impl ReplicaFetcher {
         // The stored high watermark can be seconds old, so an unclean leader may lack committed records above it.
         let is_unclean = target.replica.lock().unclean_epoch == Some(target.leader_epoch);
         let committed = self.with_log(target, |log, high_watermark| {
-            truncation.committed(log, if is_unclean { Offset::MAX } else { *high_watermark })
+            let generation = Generation::of_leader_epoch;
+            let predates_recovery =
+                log.latest_epoch().is_some_and(|epoch| generation(epoch) < generation(target.leader_epoch));
+            truncation
+                .committed(log, if is_unclean || predates_recovery { Offset::MAX } else { *high_watermark })
         })?;
         if committed.is_empty() {
             return self.apply_truncation(target, truncation);
