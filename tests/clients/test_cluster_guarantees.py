@@ -3,21 +3,25 @@
 import shutil
 
 import pytest
+from test_cluster import code
+from test_cluster_durability import create, end_offset, kill, kill_all, start, write
 
 from harness import batches
 from harness.cluster import Cluster
 from harness.disks import simulate_reboot
 from harness.transactions import Client
 from harness.wire import produce
-from test_cluster import code
-from test_cluster_durability import create, end_offset, kill, kill_all, start, write
 
 pytestmark = [pytest.mark.ottla_only("unclean recovery and the files of a data directory"), pytest.mark.timeout(180)]
 
 
 @pytest.mark.parametrize(
     ("event", "is_kept"),
-    [("kill", True), pytest.param("power", True, marks=pytest.mark.long), pytest.param("disk", False, marks=pytest.mark.long)],
+    [
+        ("kill", True),
+        pytest.param("power", True, marks=pytest.mark.long),
+        pytest.param("disk", False, marks=pytest.mark.long),
+    ],
 )
 def test_a_record_with_acks_1_needs_only_the_leader_and_lasts_as_long_as_its_log(event, is_kept):
     with Cluster() as cluster:

@@ -7,15 +7,15 @@ from types import SimpleNamespace
 
 import pytest
 from confluent_kafka import Consumer, KafkaException, TopicPartition
+from test_cluster_durability import create
+from test_cluster_incidents import ottla
+from test_groups_wire import code, commit, heartbeat, is_ready, join, stable
 
 from harness import batches
 from harness.relays import RelayedCluster
 from harness.transactions import COMMIT, GROUP_KEY, STATE_TOPIC, TRANSACTION_KEY, TV1, Client
 from harness.waiting import eventually
 from harness.wire import error_name, produce
-from test_cluster_durability import create
-from test_cluster_incidents import ottla
-from test_groups_wire import code, commit, heartbeat, is_ready, join, stable
 
 pytestmark = [
     pytest.mark.ottla_only("Kafka's coordinators have no lease"),
@@ -44,7 +44,11 @@ def key_at(cluster, number, key_type, prefix="key"):
     """A group or transactional id that the broker coordinates."""
     body = {"KeyType": key_type, "CoordinatorKeys": [f"{prefix}-{index}" for index in range(10)]}
     with cluster.brokers[number].wire() as wire:
-        keys = eventually(lambda: [row["Key"] for row in wire.call("FindCoordinator", body, 4)["Coordinators"] if row["NodeId"] == number])
+        keys = eventually(
+            lambda: [
+                row["Key"] for row in wire.call("FindCoordinator", body, 4)["Coordinators"] if row["NodeId"] == number
+            ]
+        )
         eventually(lambda: cluster.is_whole(STATE_TOPIC if key_type == TRANSACTION_KEY else "__consumer_offsets"), 30)
         eventually(lambda: key_type == TRANSACTION_KEY or is_ready(wire, keys[0]))
     return keys[0]
@@ -72,7 +76,13 @@ def errors_in(value):
 
 def join_request(group, member):
     timeouts = {"SessionTimeoutMs": 60_000, "RebalanceTimeoutMs": 60_000}
-    return {"GroupId": group, "MemberId": member, "ProtocolType": "consumer", "Protocols": [{"Name": "range", "Metadata": b""}], **timeouts}
+    return {
+        "GroupId": group,
+        "MemberId": member,
+        "ProtocolType": "consumer",
+        "Protocols": [{"Name": "range", "Metadata": b""}],
+        **timeouts,
+    }
 
 
 def coordinator_requests(group, joined, producer):
@@ -80,7 +90,7 @@ def coordinator_requests(group, joined, producer):
     offsets = {"GroupId": group, "Topics": [{"Name": "t", "Partitions": [{"PartitionIndex": 0, "CommittedOffset": 1}]}]}
     return [
         ("JoinGroup", join_request(group, ""), 9),
-        ("SyncGroup", member, 5),
+        ("SyncGroup", member, 4),
         ("Heartbeat", member, 4),
         ("LeaveGroup", {"GroupId": group, "Members": [{"MemberId": joined["MemberId"]}]}, 5),
         ("ConsumerGroupHeartbeat", {"GroupId": group, "MemberId": "member", "MemberEpoch": 2}, 1),
@@ -114,7 +124,9 @@ def test_an_isolated_broker_answers_for_no_coordinator_and_tears_no_transaction(
         producer.write("t", "live")
         for request in coordinator_requests(group, joined, producer):
             assert errors_in(wire.call(*request)) == {"NOT_COORDINATOR"}, request
-        lookups = [("FindCoordinator", {"Key": key, "KeyType": kind}, 3) for kind, key in enumerate([group, transactional_id])]
+        lookups = [
+            ("FindCoordinator", {"Key": key, "KeyType": kind}, 3) for kind, key in enumerate([group, transactional_id])
+        ]
         for request in [("ListGroups",), ("ListTransactions",), *lookups]:
             assert code(wire.call(*request)) == "COORDINATOR_NOT_AVAILABLE", request
         assert code(produce(wire, "led", batches.batch([b"x"]), acks=1)) == "NOT_LEADER_OR_FOLLOWER"
@@ -163,10 +175,18 @@ def test_health_names_a_leader_that_is_cut_off_before_its_session_expires():
 
 
 CHANGES = [
-    "topic create new", "topic alter t --partitions 2", "topic delete t", "config set topic/t retention.ms=1",
-    "group delete g", "group reset-offsets g --topic t --to-latest --execute", "transaction terminate x",
-    "transaction find-hanging", "transaction abort --topic t --partition 0 --start-offset 0", "cluster cordon 1",
-    "cluster unregister 2 --force", "cluster features --set transaction.version=0 --downgrade",
+    "topic create new",
+    "topic alter t --partitions 2",
+    "topic delete t",
+    "config set topic/t retention.ms=1",
+    "group delete g",
+    "group reset-offsets g --topic t --to-latest --execute",
+    "transaction terminate x",
+    "transaction find-hanging",
+    "transaction abort --topic t --partition 0 --start-offset 0",
+    "cluster cordon 1",
+    "cluster unregister 2 --force",
+    "cluster features --set transaction.version=0 --downgrade",
 ]
 
 
@@ -181,7 +201,9 @@ def test_no_command_changes_anything_without_a_quorum_and_members_outlast_the_ou
         cluster.isolated.update(cluster.brokers)
         eventually(lambda: heartbeat(wire, *member) == "NOT_COORDINATOR", 30)
         # Each command waits for several probes of the quorum, which together exceed the member's session timeout.
-        for line, (status, text) in zip(CHANGES, pool.map(lambda line: ottla(broker, *line.split()), CHANGES), strict=True):
+        for line, (status, text) in zip(
+            CHANGES, pool.map(lambda line: ottla(broker, *line.split()), CHANGES), strict=True
+        ):
             assert status == 1 and "the metadata may be stale: no quorum" in text, (line, text)
     cluster.isolated.clear()
     with Client(cluster.bootstrap) as client:

@@ -2,9 +2,10 @@
 
 import uuid
 
+from test_groups_wire import beat, code, enter, group, partitions_of  # noqa: F401, a fixture
+
 from harness.waiting import eventually
 from harness.wire import create_topic, topic_id
-from test_groups_wire import beat, code, enter, group, partitions_of  # noqa: F401, a fixture
 
 # ruff: noqa: F811
 
@@ -21,7 +22,9 @@ def test_a_new_group_assigns_in_epoch_2_and_a_static_member_returns_to_its_epoch
 
 
 def test_a_new_group_whose_expression_matches_nothing_stays_in_epoch_1(wire, group):
-    answer = beat(wire, group, "member", 0, SubscribedTopicRegex="nothing.*", TopicPartitions=[], RebalanceTimeoutMs=10_000)
+    answer = beat(
+        wire, group, "member", 0, SubscribedTopicRegex="nothing.*", TopicPartitions=[], RebalanceTimeoutMs=10_000
+    )
     assert (code(answer), answer["MemberEpoch"]) == ("NONE", 1)
 
 
@@ -29,7 +32,10 @@ def test_offsets_of_unknown_topic_ids_are_listed_last(wire, group, topic):
     unknown, known = uuid.uuid4(), topic_id(wire, topic)
     topics = [{"TopicId": id_, "PartitionIndexes": [0]} for id_ in (unknown, known)]
     rows = wire.call("OffsetFetch", {"Groups": [{"GroupId": group, "Topics": topics}]}, 10)["Groups"][0]["Topics"]
-    assert [(row["TopicId"], code(row["Partitions"][0])) for row in rows] == [(known, "NONE"), (unknown, "UNKNOWN_TOPIC_ID")]
+    assert [(row["TopicId"], code(row["Partitions"][0])) for row in rows] == [
+        (known, "NONE"),
+        (unknown, "UNKNOWN_TOPIC_ID"),
+    ]
 
 
 def test_a_broker_without_the_offsets_topic_is_not_the_coordinator(start_broker):

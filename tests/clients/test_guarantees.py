@@ -1,10 +1,11 @@
 """Statements of docs/guarantees.md about what is not protected. A change in any of them must reach that page."""
 
+from test_groups_wire import code, commit, committed, group, stable  # noqa: F401, a fixture
+from test_produce import init_producer
+
 from harness import batches
 from harness.transactions import ABORT, COMMIT, READ_COMMITTED, TV1
 from harness.wire import produce
-from test_groups_wire import code, commit, committed, group, stable  # noqa: F401, a fixture
-from test_produce import init_producer
 
 
 def test_a_delayed_tv1_commit_ends_the_next_transaction_early(client, name, topic):
@@ -34,7 +35,9 @@ def test_delete_records_removes_a_part_of_a_transaction(wire, client, name, topi
     for value in ("deleted", "kept"):
         producer.write(topic, value)
     producer.finish(COMMIT)
-    wire.call("DeleteRecords", Topics=[{"Name": topic, "Partitions": [{"PartitionIndex": 0, "Offset": 1}]}], TimeoutMs=15_000)
+    wire.call(
+        "DeleteRecords", Topics=[{"Name": topic, "Partitions": [{"PartitionIndex": 0, "Offset": 1}]}], TimeoutMs=15_000
+    )
     answer = client.fetch(topic, 1, isolation_level=READ_COMMITTED)
     first, _marker = batches.parse(answer["Records"])
     assert (answer["LogStartOffset"], first.records()[0][3]) == (1, b"kept")

@@ -1,13 +1,13 @@
 """`ottla cluster health` names partitions that have a leader in the metadata and are not served all the same."""
 
 import pytest
+from test_cluster_incidents import ottla
+from test_transactions_lifecycle import make_unreadable
 
 from harness.disks import without_descriptors
 from harness.transactions import STATE_TOPIC, Client
 from harness.waiting import eventually
 from harness.wire import call_private, create_topic
-from test_cluster_incidents import ottla
-from test_transactions_lifecycle import make_unreadable
 
 pytestmark = pytest.mark.ottla_only("Ottla's own command")
 

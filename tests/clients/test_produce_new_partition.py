@@ -2,12 +2,12 @@
 
 import pytest
 from confluent_kafka import Producer
+from test_produce import code, init_producer
 
 from conftest import wait_for_leader
 from harness import batches
 from harness.waiting import eventually
 from harness.wire import create_topic, produce
-from test_produce import code, init_producer
 
 
 @pytest.mark.ottla_only("Kafka 4.3 accepts any first sequence (KAFKA-15591)")
@@ -24,6 +24,7 @@ def test_a_second_batch_cannot_overtake_one_that_arrived_before_the_partition_ex
     assert client.read(name) == ["0", "1"]
 
 
+@pytest.mark.long
 def test_librdkafka_continues_its_sequence_in_a_topic_that_was_created_again(bootstrap, wire, client, topic):
     producer = Producer({"bootstrap.servers": bootstrap, "enable.idempotence": True})
     producer.produce(topic, b"before")

@@ -1,17 +1,34 @@
-"""A cluster whose brokers reach each other through relays, so that a test can cut one off while clients still reach it."""
+"""Brokers that reach each other through relays, so that one can be cut off while clients still reach it."""
 
 import contextlib
 import select
 import socket
+import struct
 import threading
 from pathlib import Path
 
 from .brokers import free_ports
 from .cluster import Cluster
 
+NETLINK_SOCK_DIAG, SOCK_DIAG_BY_FAMILY, NLM_F_REQUEST, ANY = 4, 20, 1, 0xFFFF_FFFF
+HEADER, INODE = struct.Struct("IHH8x"), struct.Struct("68xI")
+
+
+def _peer_inode(connection):
+    """The inode of the other end of a local connection, by sock_diag(7). Reading /proc/net/tcp can take seconds."""
+    hosts, ports = zip(connection.getpeername(), connection.getsockname(), strict=True)
+    socket_id = struct.pack("!HH16s16s4xII", *ports, *map(socket.inet_aton, hosts), ANY, ANY)
+    request = struct.pack("BBI", socket.AF_INET, socket.IPPROTO_TCP, ANY) + socket_id
+    with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, NETLINK_SOCK_DIAG) as kernel:
+        kernel.send(HEADER.pack(HEADER.size + len(request), SOCK_DIAG_BY_FAMILY, NLM_F_REQUEST) + request)
+        response = kernel.recv(1024)
+    return (
+        INODE.unpack_from(response, HEADER.size)[0] if HEADER.unpack_from(response)[1] == SOCK_DIAG_BY_FAMILY else None
+    )
+
 
 class RelayedCluster(Cluster):
-    """The relays hold back all traffic from and to the brokers in `isolated`, and deliver it afterwards as TCP would."""
+    """The relays hold back all traffic from and to the brokers in `isolated`, and deliver it later as TCP would."""
 
     def __init__(self, size=3, settings=None):
         super().__init__(size, settings)
@@ -46,7 +63,11 @@ class RelayedCluster(Cluster):
                     threading.Thread(target=self._relay, args=(server.accept()[0], target), daemon=True).start()
 
     def _relay(self, incoming, target):
-        with contextlib.suppress(OSError), incoming, socket.create_connection(("127.0.0.1", target.ports[2])) as outgoing:
+        with (
+            contextlib.suppress(OSError),
+            incoming,
+            socket.create_connection(("127.0.0.1", target.ports[2])) as outgoing,
+        ):
             ends, peers = {self._source(incoming), target.node_id}, {incoming: outgoing, outgoing: incoming}
             for end in peers:
                 end.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
@@ -60,12 +81,10 @@ class RelayedCluster(Cluster):
 
     def _source(self, incoming):
         """The broker whose process has the other end of a connection."""
-        ports = [f"{address[1]:04X}" for address in (incoming.getpeername(), incoming.getsockname())]
-        rows = (line.split() for line in Path("/proc/net/tcp").read_text().splitlines())
-        names = {f"socket:[{row[9]}]" for row in rows if [row[1][-4:], row[2][-4:]] == ports}
+        name = f"socket:[{_peer_inode(incoming)}]"
         for number, broker in self.brokers.items():
             for descriptor in Path(f"/proc/{broker.pid}/fd").iterdir() if broker.is_running else ():
                 with contextlib.suppress(OSError):
-                    if str(descriptor.readlink()) in names:
+                    if str(descriptor.readlink()) == name:
                         return number
         raise ConnectionError("no broker has this connection")

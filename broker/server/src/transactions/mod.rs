@@ -15,6 +15,7 @@ mod verification;
 
 pub use marker_writer::MarkerWriter;
 pub use shard::Shard;
+pub use verification::ASKS_AGAIN_TAG;
 
 use crate::config::BrokerConfig;
 use crate::coordinator::StateTopic;

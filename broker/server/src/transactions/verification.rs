@@ -17,6 +17,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
+/// An empty tagged field, by which a leader announces that it repeats a request after `REQUEST_TIMED_OUT`.
+pub const ASKS_AGAIN_TAG: i32 = 10_000;
+
 /// The longest wait for another broker, including the time in the queue.
 const REMOTE_TIMEOUT: Duration = Duration::from_secs(6);
 
@@ -123,7 +126,9 @@ impl Exchange for RemoteCoordinator {
 
     async fn send(&self, to: BrokerId, items: &[Self::Item]) -> Option<Vec<ErrorCode>> {
         let transactions = items.iter().map(|(request, _)| to_wire(request));
-        let request = AddPartitionsToTxnRequest::default().with_transactions(transactions.collect());
+        let request = AddPartitionsToTxnRequest::default()
+            .with_transactions(transactions.collect())
+            .with_unknown_tagged_field(ASKS_AGAIN_TAG, bytes::Bytes::new());
         let response: AddPartitionsToTxnResponse =
             self.0.request(to, &request.into(), ADD_PARTITIONS_TO_TXN_VERSION).await?;
         let topics = response.results_by_transaction.iter().flat_map(|result| &result.topic_results);

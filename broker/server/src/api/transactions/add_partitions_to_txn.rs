@@ -5,6 +5,7 @@
 
 use super::coordinator::for_version;
 use crate::api::Context;
+use crate::transactions::ASKS_AGAIN_TAG;
 use kafka_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
 use kafka_protocol::messages::add_partitions_to_txn_response::{
     AddPartitionsToTxnPartitionResult, AddPartitionsToTxnResult, AddPartitionsToTxnTopicResult,
@@ -18,7 +19,7 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
 const BATCHED_FROM: i16 = 4;
-/// Another broker gets `REQUEST_TIMED_OUT` after this time and asks again, so that one stalled shard does not
+/// A leader that asks again gets `REQUEST_TIMED_OUT` after this time, so that one stalled shard does not
 /// hold up the connection that all its transactions share.
 const BROKER_TIMEOUT: Duration = Duration::from_millis(250);
 
@@ -82,7 +83,7 @@ async fn for_leader(context: &Context, request: &AddPartitionsToTxnRequest) -> V
     let mut all = Vec::with_capacity(submitted.len());
     let deadline = Instant::now() + BROKER_TIMEOUT;
     for (transaction, codes) in request.transactions.iter().zip(submitted) {
-        let codes = if context.connection.is_broker() {
+        let codes = if request.unknown_tagged_fields.contains_key(&ASKS_AGAIN_TAG) {
             timeout_at(deadline, codes).await.unwrap_or_default()
         } else {
             codes.await

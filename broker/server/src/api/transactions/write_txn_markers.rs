@@ -42,8 +42,7 @@ async fn write(context: &Context, request: &WriteTxnMarkersRequest) -> (Vec<Erro
     let audit = (!context.connection.is_broker())
         .then(|| context.begin_audit_of("write transaction markers", || describe(&markers)));
     let count = markers.iter().map(|marker| marker.partitions.len()).sum();
-    let presented = request.receipts.as_ref().filter(|_| context.connection.is_broker());
-    let presented = presented.map(|bytes| receipts::decode(bytes, count));
+    let presented = request.receipts.as_ref().map(|bytes| receipts::decode(bytes, count));
     let (codes, issued) = context.broker.markers.write(markers.iter(), presented.as_ref()).await;
     // A marker that timed out is in the log and may yet be committed, so it is audited as unconfirmed.
     if let Some(audit) = audit.filter(|_| !codes.contains(&ErrorCode::RequestTimedOut)) {
