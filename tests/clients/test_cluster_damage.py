@@ -5,14 +5,14 @@ import os
 import shutil
 
 import pytest
+from test_cluster_durability import create, end_offset, kill, kill_all, on_leader, write
+from test_storage_faults import VALUE, delete_records, flip
 
 from harness import batches
 from harness.cluster import Cluster
 from harness.transactions import Client
 from harness.waiting import eventually
 from harness.wire import fetch, list_offset, produce
-from test_cluster_durability import create, end_offset, kill, kill_all, on_leader, write
-from test_storage_faults import VALUE, delete_records, flip
 
 pytestmark = [pytest.mark.ottla_only("Kafka does not repair a damaged replica"), pytest.mark.timeout(300)]
 

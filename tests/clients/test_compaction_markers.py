@@ -5,12 +5,12 @@ import asyncio
 import aiokafka
 import kafka
 import pytest
+from test_compaction import SETTINGS, with_topic
 
 from harness import batches
 from harness.transactions import COMMIT, Client, code
 from harness.waiting import eventually
 from harness.wire import produce
-from test_compaction import SETTINGS, with_topic
 
 pytestmark = [
     pytest.mark.ottla_only("Kafka retains the last marker of a KIP-890 producer as an empty control batch"),

@@ -4,6 +4,7 @@ import os
 import shutil
 
 import pytest
+from test_groups_metrics import scrape
 
 from conftest import wait_for_leader
 from harness import batches
@@ -11,7 +12,6 @@ from harness.disks import fill, simulate_reboot, small_disk
 from harness.transactions import code
 from harness.waiting import eventually
 from harness.wire import alter_config, create_topic, fetch, list_offset, produce
-from test_groups_metrics import scrape
 
 pytestmark = pytest.mark.ottla_only("the files of a log directory")
 

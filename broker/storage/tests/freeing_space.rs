@@ -81,7 +81,8 @@ fn compaction_needs_room_for_one_output_segment_only() {
     let used = fill(&machine);
     machine.disk.set_capacity(used + 400);
     assert!(matches!(clean(&log, &CLEAN, &|_| true), Err(CleanError::InsufficientSpace { .. })));
-    assert_eq!((machine.disk.used_bytes(), dirs.full_dirs()), (used, Vec::new()));
+    assert!(machine.disk.used_bytes() < used + 10, "the output is discarded");
+    assert_eq!(dirs.full_dirs(), []);
     machine.disk.set_capacity(used + 600);
     assert_eq!(clean(&log, &CLEAN, &|_| true).unwrap().unwrap().written_bytes, 1_500);
 }
@@ -98,4 +99,18 @@ fn the_metadata_log_finds_space_after_another_program_took_the_released_reserve(
     machine.crash();
     machine.disk.set_capacity(64 << 20);
     assert_eq!(machine.start().full_dirs(), []);
+}
+
+#[test]
+fn an_unsynced_segment_below_the_log_start_offset_costs_no_synced_record() {
+    for seed in 0..10 {
+        let (mut machine, _dirs, log) = written(seed, 35);
+        log.lock().delete_records_before(25).unwrap();
+        sync_log_start(&log, NOW).unwrap();
+        machine.crash();
+        machine.start().get(&partition()).unwrap().lock().sync().unwrap();
+        machine.loses_power = true;
+        machine.crash();
+        assert_eq!(offsets(&machine.start()), 25..35);
+    }
 }

@@ -44,9 +44,7 @@ impl RetainPolicy<'_> {
     /// True if the producer's state is rebuilt from this batch, which is then retained even if empty.
     pub(crate) fn is_last_of_producer(&self, header: &BatchHeader) -> bool {
         let last = self.producers.get(&ProducerId(header.producer_id));
-        last.is_some_and(|last| {
-            last.last_offset == Some(header.last_offset()) && last.epoch.0 >= header.producer_epoch
-        })
+        last.is_some_and(|last| last.last_offset == Some(header.last_offset()))
     }
 }
 
@@ -55,7 +53,6 @@ mod tests {
     use super::super::key_map::MapLimits;
     use super::*;
     use ottla_records::{BuilderOptions, RecordBatch, RecordBatchBuilder};
-    use ottla_types::ProducerEpoch;
 
     fn batch(base_offset: Offset, control: bool) -> RecordBatch {
         let options = BuilderOptions {
@@ -133,16 +130,15 @@ mod tests {
     #[test]
     fn the_last_batch_of_a_producer_is_retained() {
         let latest = map(&[], 0);
-        let is_last = |last_offset, epoch, batch: &RecordBatch| {
-            let last = LastBatch { last_offset, epoch: ProducerEpoch(epoch) };
+        let is_last = |last_offset, batch: &RecordBatch| {
+            let last = LastBatch { last_offset };
             let producers = BTreeMap::from([(ProducerId(7), last)]);
             RetainPolicy { latest: &latest, producers: &producers, replicated_offset: 0, now: 0 }
                 .is_last_of_producer(&batch.header)
         };
-        assert!(is_last(Some(12), 2, &batch(10, false)));
-        assert!(!is_last(Some(13), 2, &batch(10, false)));
-        assert!(!is_last(None, 2, &batch(10, true)), "no state is rebuilt from an emptied marker");
-        assert!(!is_last(None, 3, &batch(10, true)));
-        assert!(!is_last(None, 2, &batch(10, false)));
+        assert!(is_last(Some(12), &batch(10, false)));
+        assert!(!is_last(Some(13), &batch(10, false)));
+        assert!(!is_last(None, &batch(10, true)), "no state is rebuilt from an emptied marker");
+        assert!(!is_last(None, &batch(10, false)));
     }
 }

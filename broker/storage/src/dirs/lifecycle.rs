@@ -122,6 +122,10 @@ impl LogDirs {
         if !self.disk.exists(&path) && !self.disk.is_link(&path) {
             return Ok(());
         }
+        if self.disk.list(&path).is_ok_and(|entries| entries.is_empty()) && !self.disk.is_link(&path) {
+            // A creation was interrupted before its first file.
+            return self.disk.remove_dir_all(&path).during("remove", &path);
+        }
         // Replay would not find the log under its new name. A failure here must not keep a damaged log in use.
         let _ = self.dirs[dir].log_dir.release_from_journal(&path);
         let stray = root.join(unique_dir_name(partition, names::STRAY_DIR));

@@ -149,8 +149,9 @@ fn lock_dir(disk: &dyn Disk, path: &Path) -> Result<Result<LockedDir, DiskError>
             Some(log) => Err(DirsError::Meta {
                 path: path.join(names::META_PROPERTIES),
                 reason: format!(
-                    "the file is missing although the directory holds {}; restore it, or see `ottla recover` \
-                     in docs/recovery.md",
+                    "the file is missing although the directory holds the {} log {}; restore it, or see \
+                     `ottla recover` in docs/recovery.md",
+                    if log.ends_with(names::METADATA_DIR) { "metadata" } else { "partition" },
                     log.display()
                 ),
             }),

@@ -110,7 +110,7 @@ impl Log {
         log.check_segments(recovery, &left)?;
         let report = log.recover(Recovery { min_end_offset: log.expected_end(recovery), ..recovery })?;
         if log.offsets.end() < start {
-            log.truncate_fully_and_start_at(start, now).map_err(open_error)?;
+            log.restart_at(start, now)?;
         }
         for &offset in &left.suspects {
             log.verify_suspect_segment(offset, now).map_err(read_error)?;
@@ -228,16 +228,6 @@ impl Log {
     pub(crate) fn detach(&mut self, reason: &'static str) {
         self.state.transition_to(LogState::Detached(reason));
         self.release_files();
-    }
-}
-
-pub(super) fn open_error(error: LogError) -> OpenError {
-    match error {
-        LogError::Disk(error) | LogError::Read(ReadError::Disk(error)) => OpenError::Disk(error),
-        LogError::Offline { path, reason } | LogError::Read(ReadError::Offline { path, reason }) => {
-            OpenError::Offline { dir: path, reason }
-        }
-        LogError::Read(error) => read_error(error),
     }
 }
 

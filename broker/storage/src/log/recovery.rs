@@ -42,7 +42,8 @@ impl Log {
         }
         self.epochs.truncate_from_end(self.offsets.end());
         let end = self.offsets.end();
-        let recovery_point = recovery.recovery_point.clamp(self.offsets.start().min(end), end);
+        // Segments below the log start offset are synced too, or their torn ends would cut off later records.
+        let recovery_point = recovery.recovery_point.clamp(self.segments[0].base_offset.min(end), end);
         let dirty = &self.segments[self.segments.indexes_from(recovery_point)];
         let dirty_bytes =
             if recovery_point < end { dirty.iter().map(|segment| segment.size_bytes).sum() } else { 0 };
@@ -82,13 +83,18 @@ impl Log {
     ) -> Result<Option<InvalidTail>, OpenError> {
         let following = self.segments.get(index + 1).map(|next| next.base_offset);
         let had_io_error = self.log_dir.had_io_error();
+        let is_durable_part_deleted = recovery_point <= self.offsets.start();
         let (dir, segment) = self.segment(index);
         let path = dir.file(segment.base_offset, names::LOG);
         let start = if recovery_point <= segment.base_offset {
             0
         } else {
             // Data below the recovery point was durable, so an error here is corruption and not a torn write.
-            segment.end_of_durable(dir, recovery_point).map_err(read_error)?
+            match segment.end_of_durable(dir, recovery_point) {
+                // Retention on a full volume empties the segment, and cannot lower the checkpoint first.
+                Err(ReadError::Corrupt { .. }) if is_durable_part_deleted => 0,
+                end => end.map_err(read_error)?,
+            }
         };
         let file = segment.file(dir)?;
         let mut scan = BatchScan::new(&*file, start, segment.size_bytes, segment.base_offset);

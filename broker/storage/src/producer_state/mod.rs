@@ -140,7 +140,6 @@ pub struct CompletedTransaction {
 pub(crate) struct LastBatch {
     /// The last offset of the producer's latest data batch, if known.
     pub(crate) last_offset: Option<Offset>,
-    pub(crate) epoch: ProducerEpoch,
 }
 
 /// All producers of one partition.
@@ -310,7 +309,7 @@ impl ProducerStates {
     pub(crate) fn last_batches(&self) -> impl Iterator<Item = (ProducerId, LastBatch)> + '_ {
         self.producers.iter().map(|(&producer_id, producer)| {
             let last_offset = producer.batches.last().map(|batch| batch.last_offset);
-            (producer_id, LastBatch { last_offset, epoch: producer.epoch })
+            (producer_id, LastBatch { last_offset })
         })
     }
 

@@ -121,7 +121,9 @@ impl Machine {
         dirs.maintain(self.now + 1_000);
         let names = |dir: &PathBuf| self.disk.list(dir).unwrap().into_iter().map(|entry| entry.name);
         let all: Vec<String> = self.dirs.iter().flat_map(names).collect();
-        let logs = all.iter().filter(|name| **name == partition().to_string()).count();
+        // An empty directory is not known to be a log, and stays until its partition is created.
+        let listings = self.dirs.iter().flat_map(|dir| self.disk.list(&dir.join(partition().to_string())));
+        let logs = listings.filter(|files| !files.is_empty()).count();
         assert_eq!(logs, dirs.logs().len(), "{trace}: {all:?}");
         let left = all.iter().any(|name| name.ends_with("-delete") || name.ends_with("-future"));
         assert!(!left, "{trace}: {all:?}");

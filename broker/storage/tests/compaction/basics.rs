@@ -192,7 +192,7 @@ fn the_last_batch_of_a_segment_is_retained_even_if_empty() {
 }
 
 #[test]
-fn corruption_aborts_the_pass_and_leaves_the_log_online() {
+fn corruption_aborts_the_pass_and_takes_the_log_offline() {
     let disk = new_disk();
     let log = open(&disk, config());
     append(&log, &[("a", Some("1"))]);
@@ -203,7 +203,7 @@ fn corruption_aborts_the_pass_and_leaves_the_log_online() {
     let error = clean_now(&log, &options(NOW)).unwrap_err();
     assert!(matches!(error, CleanError::Corrupt { position: 68.., .. }), "{error}");
     assert!(!error.is_transient());
-    assert_eq!(log.lock().offline_reason(), None);
+    assert!(log.lock().damage().unwrap().contains("CRC"));
     assert!(!names(&disk).iter().any(|name| name.contains("cleaned")));
 }
 
@@ -252,9 +252,9 @@ fn cleaning_requires_space_for_a_copy() {
     append(&log, &[("a", Some("2"))]);
     roll(&log);
     append(&log, &[("z", Some("1"))]);
-    disk.set_capacity(10 << 20);
+    disk.set_capacity(disk.used_bytes() + 50);
     assert!(matches!(clean_now(&log, &options(NOW)), Err(CleanError::InsufficientSpace { .. })));
-    disk.set_capacity(64 << 20);
+    disk.set_capacity(disk.used_bytes() + 100);
     assert!(clean_now(&log, &options(NOW)).unwrap().is_some());
 }
 

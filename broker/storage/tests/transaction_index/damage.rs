@@ -83,9 +83,9 @@ fn edit(disk: &SimDisk, name: &str, change: impl FnOnce(&mut Vec<u8>)) {
     file.sync_data().unwrap();
 }
 
-/// Makes the first segment unreadable, so that a log which is scanned fails to open.
+/// Makes the first batch unreadable, so that a log which is scanned fails to open.
 fn forbid_scan(disk: &SimDisk) {
-    edit(disk, &files(disk, ".log")[0], |bytes| bytes.fill(0xff));
+    edit(disk, &files(disk, ".log")[0], |bytes| bytes[..61].fill(0xff));
 }
 
 fn after_reboot(log: &Log) -> Recovery {
