@@ -172,7 +172,7 @@ fn truncation_rolls_back_producer_state() {
         log.truncate_to(offset, NOW).unwrap();
         let next = i32::try_from(offset).unwrap();
         let gap = append(&mut log, batch(7, 0, next + 2, false));
-        assert_eq!(gap.is_err(), offset > 0, "at {offset}");
+        assert!(gap.is_err(), "at {offset}");
         if offset > 0 {
             assert_eq!(append(&mut log, batch(7, 0, next, false)).unwrap(), (offset, false));
         }
