@@ -2,6 +2,7 @@
 
 use super::kafka::{KafkaBrokers, text};
 use super::{AdminFuture, Brokers, Connector, Credentials, Target};
+use crate::context::key;
 use futures::FutureExt;
 use ottla_client::{Admin, Client, ClientOptions, Connection};
 use ottla_operator_core::names;
@@ -63,9 +64,9 @@ impl Connector for KafkaConnector {
 /// Brokers that start from copied volumes list the original's brokers until each has registered again or is
 /// fenced. A client that followed those addresses would change the original cluster.
 async fn check_addresses(client: &Client, target: &Target) -> Result<(), String> {
-    let ours = target.addresses.first().and_then(|address| names::cluster_of(address));
+    let is_foreign = |(name, namespace)| key(namespace, name) != target.cluster;
     let brokers = client.refresh(Some(&[])).await.map_err(text)?.brokers;
-    match brokers.iter().find(|one| names::cluster_of(&one.host).is_some_and(|theirs| Some(theirs) != ours)) {
+    match brokers.iter().find(|one| names::cluster_of(&one.host).is_some_and(is_foreign)) {
         Some(one) => Err(format!("broker {} is still registered at {}", *one.node_id, one.host.as_str())),
         None => Ok(()),
     }

@@ -111,6 +111,9 @@ pub(crate) async fn connect(
         None | Some(TlsMode::Disabled) => None,
         Some(_) => Some(load(context, &namespace, &name).await?),
     };
-    let key = format!("{}/{purpose}", key(&namespace, &name));
-    context.connector.connect(&key, Target { addresses, credentials }).await
+    let cluster = key(&namespace, &name);
+    context
+        .connector
+        .connect(&format!("{cluster}/{purpose}"), Target { cluster, addresses, credentials })
+        .await
 }

@@ -105,6 +105,8 @@ pub trait Brokers: Send + Sync {
 /// Where and how to connect to a cluster.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Target {
+    /// The Cluster to which the brokers must belong, as `namespace/name`.
+    pub cluster: String,
     /// The bootstrap addresses, as `host:port`.
     pub addresses: Vec<String>,
     /// `None` connects in plaintext.

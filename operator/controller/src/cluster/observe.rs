@@ -140,7 +140,8 @@ async fn query_brokers(context: &Context, cluster: &Cluster, observation: &mut O
         let uses_tls = tls_modes(observation).all(|mode| mode != TlsMode::Disabled);
         let credentials =
             uses_tls.then(|| context.credentials.get(&namespace, &name, authority)).transpose()?;
-        let admin = context.connector.connect(&key, Target { addresses, credentials }).await?;
+        let admin =
+            context.connector.connect(&key, Target { cluster: key.clone(), addresses, credentials }).await?;
         Ok((describe(&*admin, cluster, &observation.pods).await?, admin))
     };
     let timed_out = |_| Err(format!("the brokers did not respond within {OBSERVE_TIMEOUT:?}"));

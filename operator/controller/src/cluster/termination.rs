@@ -118,10 +118,11 @@ async fn permit_all(
     if addresses.is_empty() {
         return Ok(());
     }
-    let key = format!("{}/cleanup", key(namespace, name));
+    let cluster = key(namespace, name);
+    let key = format!("{cluster}/cleanup");
     let uses_tls = pods.iter().all(|pod| pod_view(pod, None).inter_broker.mode != TlsMode::Disabled);
     let credentials = if uses_tls { Some(credentials::load(context, namespace, name).await?) } else { None };
-    let admin = context.connector.connect(&key, Target { addresses, credentials }).await?;
+    let admin = context.connector.connect(&key, Target { cluster, addresses, credentials }).await?;
     let result = context.write("permit all", admin.permit_all(reason.to_owned())).await;
     if result.is_err() {
         context.connector.forget(&key);
