@@ -171,7 +171,14 @@ mod tests {
     fn executes(node_id: i32, outcome: &str, metadata_offset: i64) -> Option<bool> {
         let fingerprint = output("planned", 7).into_report(1).fingerprint();
         let (plan, address) = ("p".to_owned(), String::new());
-        let task = RecoveryTask::NewQuorum { plan, broker: 1, fingerprint, address, backup: None };
+        let task = RecoveryTask::NewQuorum {
+            plan,
+            broker: 1,
+            fingerprint,
+            address,
+            backup: None,
+            has_other_logs: false,
+        };
         let mut has_executed = false;
         let result = PodTask { task, config: String::new(), node_id }.perform(|args| {
             has_executed |= args.contains(&"--execute");

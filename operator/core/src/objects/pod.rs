@@ -158,7 +158,7 @@ fn container(cluster: &Cluster, shape: &StatefulSetShape, secret_mounts: Vec<Vol
     security.read_only_root_filesystem.get_or_insert(true);
     let mut args = vec!["broker".to_owned(), "--config".to_owned(), config_file(cluster, shape)];
     let (key, timeout_ms) = RECOVERY_ELECTION_TIMEOUT;
-    if matches!(shape.recovery, Some(RecoveryTask::NewQuorum { .. }))
+    if matches!(shape.recovery, Some(RecoveryTask::NewQuorum { has_other_logs: true, .. }))
         && !cluster.spec.config.contains_key(key)
     {
         args.extend(["--set".to_owned(), format!("{key}={timeout_ms}")]);

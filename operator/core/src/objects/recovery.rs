@@ -16,7 +16,15 @@ pub enum RecoveryTask {
     Inspect { incident: String, backup: Option<String> },
     /// Makes `broker` the only voter if its volume still has the `fingerprint`. The other brokers start when
     /// it listens at `address`, since a majority of them could otherwise revive the old quorum.
-    NewQuorum { plan: String, broker: i32, fingerprint: String, address: String, backup: Option<String> },
+    NewQuorum {
+        plan: String,
+        broker: i32,
+        fingerprint: String,
+        address: String,
+        backup: Option<String>,
+        /// Other volumes have partition logs too, for which elections should wait.
+        has_other_logs: bool,
+    },
     /// Sets the metadata log of `broker` aside. The other brokers start as usual.
     Rejoin { plan: String, broker: i32 },
 }

@@ -127,8 +127,17 @@ impl Planner<'_> {
                 let fingerprint = survivor.map(|volume| volume.fingerprint()).unwrap_or_default();
                 let namespace = cluster.namespace().unwrap_or_default();
                 let address = names::broker_address(&cluster.name_any(), &namespace, broker);
+                let has_other_logs =
+                    self.status.volumes.iter().any(|one| one.broker != broker && one.logs > 0);
                 let plan = self.execute(proposed);
-                return RecoveryTask::NewQuorum { plan, broker, fingerprint, address, backup };
+                return RecoveryTask::NewQuorum {
+                    plan,
+                    broker,
+                    fingerprint,
+                    address,
+                    backup,
+                    has_other_logs,
+                };
             }
             Ok(proposed) => {
                 let RecoveryPlan { id, summary, .. } = &proposed;

@@ -165,6 +165,18 @@ fn a_later_epoch_outranks_a_longer_log_and_the_loss_is_named() {
 }
 
 #[test]
+fn elections_wait_longer_only_if_another_volume_has_logs() {
+    for logs in [0, 4] {
+        let mut model = planned();
+        model.pods.get_mut(&0).unwrap().volume_report.as_mut().unwrap().logs = logs;
+        model.reconcile(usize::MAX);
+        model.follow_advice();
+        let set = objects::stateful_set(&model.cluster, &next(&model.observe()).shape.unwrap());
+        assert_eq!(json!(set).to_string().contains("ottla.unclean.recovery.timeout.ms"), logs > 0);
+    }
+}
+
+#[test]
 fn empty_volumes_and_volumes_of_different_clusters_get_no_plan() {
     let mixed = plan_with(|volume| {
         (volume.source, volume.cluster_id) =
