@@ -7,7 +7,7 @@ from test_groups_wire import beat, code, enter, group, partitions_of  # noqa: F4
 from harness.waiting import eventually
 from harness.wire import create_topic, topic_id
 
-# ruff: noqa: F811
+# ruff: noqa: F811  # Arguments name the imported fixture.
 
 
 def test_a_new_group_assigns_in_epoch_2_and_a_static_member_returns_to_its_epoch(wire, group):
