@@ -171,7 +171,7 @@ impl Log {
         // leave that transaction open forever.
         let first_offset = self.segments[0].base_offset;
         let newest = self.snapshots.load(self.segment_dir(), limit).filter(|(at, _)| *at >= first_offset);
-        let (start, states) = newest.unwrap_or((self.offsets.start(), ProducerStates::default()));
+        let (start, states) = newest.unwrap_or((first_offset, ProducerStates::default()));
         self.producers = states;
         self.replay_batches(start)
     }

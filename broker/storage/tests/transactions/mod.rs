@@ -194,12 +194,14 @@ fn only_a_new_leader_epoch_revokes_the_guards() {
 #[test]
 fn a_later_batch_does_not_overtake_one_whose_verification_failed() {
     let log = fixture();
+    // An empty log would wait for sequence 0.
+    log.write(other(8), 0);
     log.guard(0, 4, V1);
     assert_eq!(log.verified(0, 5, log.guard(0, 5, V1)), Err(OutOfOrderSequenceNumber));
     log.with(|log| log.record_rejected(&batch(producer(0), 4).header, NotEnoughReplicas, NOW));
     assert_eq!(log.verified(0, 5, log.guard(0, 5, V1)), Err(NotEnoughReplicas));
-    assert_eq!(log.verified(0, 4, log.guard(0, 4, V1)), Ok(0));
-    assert_eq!(log.verified(0, 5, None), Ok(1));
+    assert_eq!(log.verified(0, 4, log.guard(0, 4, V1)), Ok(1));
+    assert_eq!(log.verified(0, 5, None), Ok(2));
 }
 
 #[test]
