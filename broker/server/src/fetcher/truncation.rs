@@ -100,7 +100,7 @@ impl ReplicaFetcher {
             if from != to
                 && let Some(suppressed) = LIMIT.pass()
             {
-                tracing::info!(target: "ottla_server::fetcher::effects", %replica, from, to, fully, suppressed, "truncating to match the leader");
+                tracing::info!(%replica, from, to, fully, suppressed, "truncating to match the leader");
             }
             *high_watermark = (*high_watermark).clamp(log.log_start_offset(), to);
             (done.is_some() || from != to || bytes != log.size_bytes()).then(|| follower_log(log))

@@ -256,6 +256,13 @@ def all_series(tour: Tour) -> None:
     eventually(is_complete, WAIT_SECONDS)
 
 
+def recovery(tour: Tour) -> None:
+    running, stopped = tour.cluster.brokers[1], tour.cluster.brokers[3]
+    tour.show("cluster backup", str(running.folder / "backup"))
+    tour.show("recover", f"--config {stopped.config_path}")
+    tour.exit_code("recover of a directory in use", "recover --config", running.config_path)
+
+
 def log_files(tour: Tour) -> None:
     """A broker writes its indexes and producer snapshots when it stops."""
     folder = tour.cluster.brokers[3].partition_dir("orders")
@@ -278,6 +285,7 @@ STEPS = [
     compaction,
     stopped_broker,
     all_series,
+    recovery,
     log_files,
 ]
 
