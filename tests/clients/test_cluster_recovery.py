@@ -257,3 +257,19 @@ def test_a_longer_log_that_arrives_after_the_election_keeps_its_records_aside(cl
     start(two, three)
     assert_healed(cluster, ["a"])
     assert [stored(path) for path in two.data_dirs[0].glob("t-0.*-stray")] == [["b"]]
+
+
+def test_voters_that_were_only_suspended_stop_when_they_find_the_recovered_cluster(cluster):
+    survivor, *others = cluster.brokers.values()
+    for broker in others:
+        broker.signal(signal.SIGSTOP)
+    survivor.kill()
+    recover(survivor, "--execute")
+    start(survivor)
+    for broker in others:
+        broker.signal(signal.SIGCONT)
+    for broker in others:
+        assert broker.wait_exit() == 1
+        assert "recovered on another broker" in broker.output(1)
+    start(*others)
+    assert_healed(cluster, ["a"])

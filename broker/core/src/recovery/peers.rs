@@ -35,7 +35,8 @@ pub enum Verdict {
     Behind(BrokerId),
 }
 
-/// Judges the log `own`, which ends at `last_index`. A quorum that has a leader is never superseded.
+/// Judges the log `own`, which ends at `last_index`. A quorum that has a leader is superseded only by a
+/// later one that has a leader too.
 #[must_use]
 pub fn judge(own: LogSummary, last_index: u64, peers: &[PeerLog]) -> Option<Verdict> {
     if peers.iter().any(|peer| peer.log.node == own.node) {
@@ -44,12 +45,15 @@ pub fn judge(own: LogSummary, last_index: u64, peers: &[PeerLog]) -> Option<Verd
     let generation = Generation::of_offset(own.committed);
     let generation_of = |peer: &PeerLog| Generation::of_offset(peer.log.committed);
     let newest = peers.iter().map(generation_of).max()?;
-    if newest > generation && !peers.iter().any(|peer| peer.is_leader && generation_of(peer) < newest) {
+    let newest_led = peers.iter().filter(|peer| peer.is_leader).map(generation_of).max();
+    if newest > generation && newest_led.is_none_or(|led| led == newest) {
         return Some(Verdict::Superseded(newest));
     }
     peers.iter().filter(|_| own.is_sole_voter).find_map(|peer| {
         let broker = peer.log.node.broker();
-        if peer.log.is_sole_voter || (peer.is_leader && generation_of(peer) != generation) {
+        let is_rival =
+            if generation_of(peer) == generation { peer.log.is_sole_voter } else { peer.is_leader };
+        if is_rival {
             return Some(Verdict::SecondQuorum(broker));
         }
         (peer.log.committed > last_index).then_some(Verdict::Behind(broker))
@@ -71,7 +75,13 @@ mod tests {
             (log(1, 9, false), vec![leads(log(2, 50, false))], None),
             (log(1, 9, false), vec![follows(log(1, 9, false))], Some(Verdict::Cloned)),
             (log(1, 9, false), vec![leads(log(2, new, true))], Some(Verdict::Superseded(Generation(1)))),
-            (log(1, 9, false), vec![leads(log(2, new, true)), leads(log(3, 9, false))], None),
+            (log(1, 9, false), vec![follows(log(2, new, true)), leads(log(3, 9, false))], None),
+            (
+                log(1, 9, false),
+                vec![leads(log(2, new, true)), leads(log(3, 9, false))],
+                Some(Verdict::Superseded(Generation(1))),
+            ),
+            (log(1, new, true), vec![follows(log(2, 9, true))], None),
             (log(1, 9, true), vec![follows(log(2, 9, false))], None),
             (log(1, 9, true), vec![follows(log(2, 10, false))], Some(Verdict::Behind(other))),
             (log(1, new, true), vec![follows(log(2, 9, false))], None),

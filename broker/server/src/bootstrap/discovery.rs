@@ -14,7 +14,7 @@ use crate::config::BrokerConfig;
 use crate::metadata::Metadata;
 use crate::rpc::wire::{Handshake, HandshakeResponse};
 use crate::rpc::{Peers, handshake};
-use ottla_core::recovery::{PeerLog, Verdict, judge};
+use ottla_core::recovery::{Generation, PeerLog, Verdict, judge};
 use ottla_storage::{Disk, MetaProperties};
 use ottla_types::{BrokerId, Uuid, base64_uuid, random_uuid};
 use parking_lot::Mutex;
@@ -33,6 +33,7 @@ const REJOIN_HANDSHAKE_TIMEOUT: Duration = Duration::from_millis(300);
 const FOUNDING_DELAY: Duration = Duration::from_secs(1);
 /// The pause between the handshakes of [`probe_seeds`].
 const PROBE_INTERVAL: Duration = Duration::from_millis(200);
+const RIVAL_PROBE_INTERVAL: Duration = Duration::from_secs(2);
 /// The interval between warnings while too few brokers are reachable.
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -312,6 +313,8 @@ pub async fn probe(seeds: &Seeds, peers: &Peers) -> Vec<PeerLog> {
 /// address. After a restart of the whole cluster, every broker may have a new address. A broker whose log ends with
 /// the leader's unregistration needs the address to acknowledge that entry, or it never receives the next
 /// registration.
+///
+/// The controller also probes while brokers are missing, because one of them may lead a recovered cluster.
 pub async fn probe_seeds(seeds: Seeds, peers: Arc<Peers>, metadata: Arc<Metadata>) {
     if seeds.is_empty() {
         return;
@@ -319,10 +322,15 @@ pub async fn probe_seeds(seeds: Seeds, peers: Arc<Peers>, metadata: Arc<Metadata
     let is_reachable = |leader: BrokerId| {
         leader == peers.broker_id() || (peers.addresses().address(leader).is_some() && !peers.is_down(leader))
     };
+    let mut probed = Instant::now();
     loop {
         let has_leader = metadata.controller().node.is_some_and(|leader| is_reachable(leader.broker()));
-        if !has_leader || peers.addresses().has_unregistered_moves() {
-            let logs = probe(&seeds, &peers).await;
+        let seeks_rival = probed.elapsed() >= RIVAL_PROBE_INTERVAL && controls_a_part(&seeds, &metadata);
+        if !has_leader || seeks_rival || peers.addresses().has_unregistered_moves() {
+            let mut logs = probe(&seeds, &peers).await;
+            probed = Instant::now();
+            // A recovered broker that does not lead yet exits when it finds this quorum.
+            logs.retain(|peer| peer.is_leader || metadata.controller().node.is_none());
             if let Some(own) = peers.process().log
                 && let Some(Verdict::Superseded(generation)) = judge(own, own.committed, &logs)
             {
@@ -331,6 +339,16 @@ pub async fn probe_seeds(seeds: Seeds, peers: Arc<Peers>, metadata: Arc<Metadata
         }
         tokio::time::sleep(PROBE_INTERVAL).await;
     }
+}
+
+/// True if this broker is the controller, and others are fenced or have not joined.
+fn controls_a_part(seeds: &Seeds, metadata: &Metadata) -> bool {
+    let (me, image) = (metadata.broker_id(), metadata.image());
+    let is_alone = image.brokers().len() == 1
+        && seeds.reach_beyond(me)
+        && Generation::of_offset(image.offset()) > Generation(0);
+    metadata.controller().node.is_some_and(|leader| leader.broker() == me)
+        && (is_alone || image.brokers().values().any(|broker| broker.fenced))
 }
 
 #[cfg(test)]

@@ -25,7 +25,9 @@ impl Running {
         let lacked_entries = quorum.lacks_entries();
         match quorum.step_checked(message, is_metadata) {
             Err(error @ StepError::EntriesLost { .. }) => return Err(NodeError::EntriesLost(error)),
-            Err(StepError::Superseded(generation)) => return self.follow_recovery(generation),
+            Err(StepError::Superseded(generation)) if !quorum.has_leader() => {
+                return self.follow_recovery(generation);
+            }
             Err(StepError::Forked { is_leader: true, .. })
                 if !quorum.is_log_confirmed() && !quorum.has_leader() =>
             {
@@ -53,10 +55,7 @@ impl Running {
     /// exits instead, because it would take the topics that the new metadata lacks for deleted ones.
     pub(super) fn follow_recovery(&mut self, generation: Generation) -> Result<(), NodeError> {
         let node = &mut self.node;
-        if generation <= node.quorum.generation()
-            || node.quorum.has_leader()
-            || node.quorum.summary().committed == 0
-        {
+        if generation <= node.quorum.generation() || node.quorum.summary().committed == 0 {
             return Ok(());
         }
         if node.quorum.is_log_confirmed() {
