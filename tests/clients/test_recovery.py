@@ -9,6 +9,7 @@ import pytest
 
 from harness import acls
 from harness.brokers import Ottla
+from harness.disks import fill, small_disk
 from harness.recovery import METADATA, expect, files, new_producer, ottla, recover, refusal, write
 from harness.waiting import eventually
 from harness.wire import call_private, create_topic, describe_config
@@ -192,3 +193,28 @@ def test_the_intact_prefix_of_the_last_replica_is_kept(start_broker, was_elected
     recover(broker, *strays, "--keep-intact-prefix", "t-0", "--execute")
     write(broker.restart(), "t", "d")
     expect(broker, "t", ["a", "b", "d"])
+
+
+@pytest.mark.root
+def test_a_full_volume_is_recovered_from_its_reserve(start_broker):
+    with small_disk(40) as disk:
+        broker = start_broker(data_dirs=[disk / "data"])
+        create(broker, "t", "a")
+        broker.kill()
+        fill(disk)
+        assert recover(broker, "--execute")["outcome"] == "executed"
+        expect(broker.restart(), "t", ["a"])
+
+
+def test_a_mistaken_rejoin_is_refused_or_can_be_undone(start_broker):
+    broker = start_broker()
+    create(broker, "t", "a")
+    broker.stop()
+    voters = f"controller.quorum.voters=1@{broker.bootstrap}"
+    assert "no cluster to rejoin" in refusal(broker, "--rejoin", "--set", voters)
+    recover(broker, "--rejoin", "--execute", "--set", f"{voters},2@127.0.0.1:{broker.ports[2]}")
+    (former,) = broker.data_dirs[0].glob(f"{METADATA}.*.old")
+    assert any(str(former) in warning for warning in recover(broker)["warnings"])
+    shutil.rmtree(broker.data_dirs[0] / METADATA)
+    former.rename(broker.data_dirs[0] / METADATA)
+    expect(broker.restart(), "t", ["a"])

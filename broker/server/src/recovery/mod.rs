@@ -116,6 +116,7 @@ pub fn run(config: &BrokerConfig, host: &Host, options: &Options) -> Result<Repo
     if !options.execute {
         return Ok(report);
     }
+    survey.release_reserves(&**disk);
     let token = options.token.as_ref();
     if let Some(replacement) = replacement {
         let mut notes = Notes { is_forked: false, ..survey.notes.clone() };

@@ -153,6 +153,13 @@ fn choose_source(
     report.warnings.push(
         "there is no metadata, so users, ACLs, quotas and settings are lost; prefer a broker with a metadata log, or --from-backup".to_owned(),
     );
+    report.warnings.extend(survey.former_metadata.iter().map(|path| {
+        format!(
+            "{} is an earlier metadata log; to use it, put it in place of {}",
+            path.display(),
+            names::METADATA_DIR
+        )
+    }));
     Ok(first_image(&survey.cluster_id.clone().unwrap_or_else(|| base64_uuid(random_uuid()))))
 }
 

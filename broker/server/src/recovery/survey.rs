@@ -39,6 +39,8 @@ pub(super) struct Survey {
     pub notes: Notes,
     pub logs: Vec<FoundLog>,
     strays: Vec<PathBuf>,
+    /// The metadata log that was set aside last.
+    pub former_metadata: Option<PathBuf>,
     _locks: Vec<Box<dyn DiskLock>>,
 }
 
@@ -57,13 +59,14 @@ impl Survey {
             directory_ids: BTreeMap::new(),
             node_id: config.node_id,
             cluster_id: config.cluster_id.clone(),
-            has_peers: !config.quorum.is_empty(),
+            has_peers: config.quorum.names_other_than(config.node_id),
             metadata,
             applied_offset: MetadataLog::inspect_applied_index(disk, &root),
             notes: Notes::read(disk, &root),
             root,
             logs: Vec::new(),
             strays: Vec::new(),
+            former_metadata: None,
             _locks,
         };
         let is_id_configured =
@@ -107,6 +110,8 @@ impl Survey {
                 |file: &ottla_storage::DirEntry| names::segment_offset(&file.name, names::LOG).is_some();
             if entry.name.ends_with(names::STRAY_DIR) {
                 self.strays.push(path);
+            } else if entry.name.starts_with(names::METADATA_DIR) && entry.name.ends_with(".old") {
+                self.former_metadata = Some(path);
             } else if let Some(partition) = names::parse_partition_dir(&entry.name)
                 && disk.list(&path).is_ok_and(|files| files.iter().any(is_segment))
             {
@@ -116,6 +121,17 @@ impl Survey {
             }
         }
         Ok(())
+    }
+
+    /// Makes room on full volumes. The broker restores its reserves when it has space again.
+    pub fn release_reserves(&self, disk: &dyn Disk) {
+        for dir in &self.dirs {
+            for (name, needed_bytes) in [(names::RESERVE, 8 << 20), (names::METADATA_RESERVE, 256 << 10)] {
+                if disk.space_bytes(dir).is_ok_and(|(free_bytes, _)| free_bytes < needed_bytes) {
+                    let _ = disk.remove_file(&dir.join(name));
+                }
+            }
+        }
     }
 
     pub fn has_metadata(&self) -> bool {
