@@ -145,11 +145,12 @@ impl Connection {
         Ok(response)
     }
 
-    /// A TLS listener closes a plaintext connection at its first request.
+    /// A TLS listener closes a plaintext connection at its first request, and so does a starting broker.
     fn explain_close(&self, error: ClientError) -> ClientError {
         match error {
             ClientError::Closed { address, reason } if self.peer_certificate.is_none() => {
-                let hint = "if the listener uses TLS, set security.protocol to SSL or SASL_SSL";
+                let hint = "if the listener uses TLS, set security.protocol to SSL or SASL_SSL; otherwise the \
+                    broker may still be starting, or waiting for a metadata quorum";
                 let reason = reason.map_or(hint.to_owned(), |reason| format!("{reason}; {hint}"));
                 ClientError::Closed { address, reason: Some(reason) }
             }

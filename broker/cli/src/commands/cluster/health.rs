@@ -54,7 +54,7 @@ pub(crate) async fn run(args: HealthArgs) -> anyhow::Result<()> {
             vec![problem(
                 "the cluster does not respond",
                 error.to_string(),
-                "check --bootstrap, and the processes and logs of the brokers",
+                "check --bootstrap, and the processes and logs of the brokers; after lost disks, see docs/recovery.md",
             )]
         });
         let summaries = Some(problems.iter().map(|problem| problem.summary.clone()).collect::<Vec<_>>());

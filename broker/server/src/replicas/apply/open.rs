@@ -20,7 +20,19 @@ impl ReplicaApplier {
         partition: &PartitionImage,
     ) -> Arc<Partition> {
         let log = self.acquire_log(image, topic, id, partition);
-        if let Err(reason) = &log {
+        let directory = partition.directory(self.me);
+        let is_disk_replaced = !directory.is_zero()
+            && directory != LOST_DIRECTORY
+            && !self.dirs.directory_ids().contains(&directory)
+            && self.dirs.offline_dirs().is_empty();
+        if log.is_err() && is_disk_replaced && partition.replicas.len() > 1 {
+            let (topic, partition) = (&*topic.name, id.partition);
+            tracing::warn!(
+                topic,
+                partition,
+                "a replica was on another disk, and is copied once its partition has a leader"
+            );
+        } else if let Err(reason) = &log {
             let will_retry = self.retries.contains(&id);
             tracing::error!(
                 topic = &*topic.name,
