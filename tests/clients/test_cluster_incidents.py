@@ -242,26 +242,17 @@ def test_an_advertised_name_that_clients_cannot_resolve(start_broker):
     reported(broker, cause)
 
 
-def test_an_advertised_name_that_brokers_cannot_resolve(cluster):
+@pytest.mark.parametrize("keeps_port", [False, True])
+def test_an_advertised_name_that_brokers_cannot_resolve(cluster, keeps_port):
     kill(cluster, 3)
     broken = cluster.brokers[3]
     broken.settings["advertised.listeners"] = "PLAINTEXT://kafka-3.invalid:9092"
-    # On its old port, the peers might reconnect before they learn the new name. The next test covers that order.
-    broken.settings["listeners"] = f"PLAINTEXT://127.0.0.1:{free_ports(1)[0]}"
+    # On its old port, the peers might reconnect before they learn the new name.
+    if not keeps_port:
+        broken.settings["listeners"] = f"PLAINTEXT://127.0.0.1:{free_ports(1)[0]}"
     broken.launch()
     assert logged(cluster, "WARN.*cannot connect to broker 3 at kafka-3.invalid:9092.*advertised.listeners")
     reported(cluster, "broker 3.*kafka-3.invalid:9092(.|\n)*advertised.listeners")
-
-
-def test_an_advertised_name_that_only_replica_fetchers_use(cluster):
-    kill(cluster, 3)
-    # Without broker 2, the registration commits only after broker 1 has reconnected to the old address.
-    cluster.brokers[2].kill()
-    cluster.brokers[3].settings["advertised.listeners"] = "PLAINTEXT://kafka-3.invalid:9092"
-    cluster.brokers[3].restart()
-    reported(cluster, "broker 3 does not respond")
-    cluster.create("led-by-3", -1, -1, cut_off=[3], assignments=[{"PartitionIndex": 0, "BrokerIds": [3, 1]}])
-    assert logged(cluster, "WARN.*cannot connect to broker 3 at kafka-3.invalid:9092.*advertised.listeners")
 
 
 def test_every_counter_of_a_topic_counts(cluster):
