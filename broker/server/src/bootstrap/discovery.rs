@@ -296,6 +296,7 @@ pub async fn probe(seeds: &Seeds, peers: &Peers) -> Vec<PeerLog> {
     responses.retain(|(_, response)| response.cluster_id == request.cluster_id);
     let has_quorum = responses.iter().any(|(_, response)| response.leader.is_some());
     let (own_id, mut advertised, mut logs) = (peers.process().id, Vec::new(), Vec::new());
+    advertised.extend(leader_outside_seeds(request.from, &responses));
     for (address, response) in responses {
         record_addresses(peers, request.from, &address, &response);
         if let Some(process) = response.process.filter(|process| process.id != own_id) {
@@ -307,6 +308,18 @@ pub async fn probe(seeds: &Seeds, peers: &Peers) -> Vec<PeerLog> {
     }
     peers.confirm_addresses(&advertised, has_quorum);
     logs
+}
+
+/// The address of a leader that is no seed, according to the seed with the newest metadata. If the leader has
+/// moved, this broker needs the address to receive the metadata that contains it.
+fn leader_outside_seeds(
+    me: BrokerId,
+    responses: &[(String, HandshakeResponse)],
+) -> Option<(BrokerId, String)> {
+    let mut others = responses.iter().map(|(_, response)| response).filter(|response| response.node != me);
+    let newest = others.clone().max_by_key(|response| Some(response.process.as_ref()?.log?.committed))?;
+    let leader = newest.leader.filter(|leader| *leader != me && others.all(|seed| seed.node != *leader))?;
+    Some((leader, newest.addresses.get(&leader)?.clone()))
 }
 
 /// Probes the seeds while the quorum leader is unknown or unreachable, or a broker is not at its registered
