@@ -273,3 +273,23 @@ def test_voters_that_were_only_suspended_stop_when_they_find_the_recovered_clust
         assert "recovered on another broker" in broker.output(1)
     start(*others)
     assert_healed(cluster, ["a"])
+
+
+def test_the_logs_of_two_independent_recoveries_are_not_joined(cluster):
+    one, two, three = cluster.brokers.values()
+    kill(one, two, three)
+    for broker, records in ((one, "b"), (two, "cd")):
+        broker.settings["ottla.unclean.recovery.timeout.ms"] = 100
+        recover(broker, "--execute")
+        start(broker)
+        with broker.wire() as wire:
+            alter_config(wire, 2, "t", {"min.insync.replicas": 1})
+        for record in records:
+            write(broker, "t", record)
+        broker.kill()
+    recover(two, "--execute")
+    start(two)
+    expect(two, "t", ["a", "c", "d"])
+    start(one, three)
+    assert_healed(cluster, ["a", "c", "d"])
+    assert [stored(stray) for stray in one.data_dirs[0].glob("t-0.*-stray")] == [["b"]]

@@ -53,6 +53,7 @@ struct Adopter {
     draft: Draft,
     broker: BrokerId,
     changes_left: i32,
+    salt: u64,
     result: Adoption,
 }
 
@@ -62,6 +63,7 @@ impl Controller {
             draft: self.draft(),
             broker: report.broker,
             changes_left: MAX_CHANGES,
+            salt: self.random.next_u64(),
             result: Adoption::default(),
         };
         for log in &report.logs {
@@ -172,8 +174,9 @@ impl Adopter {
     fn create_partitions(&mut self, id: TopicId, count: i32, log: &ReportedLog) -> Result<(), ApiError> {
         let existing = self.draft.image.topic(id).map_or(0, |topic| topic.partitions.len() as i32);
         self.spend(count - existing, log)?;
-        let epoch =
-            Generation::of_offset(self.draft.image.offset()).first_leader_epoch().max(log.latest_epoch);
+        let epoch = Generation::of_offset(self.draft.image.offset())
+            .starting_leader_epoch(self.salt)
+            .max(log.latest_epoch);
         let placeholder = |partition| record::Partition {
             partition,
             replicas: vec![self.broker.0],
@@ -201,7 +204,8 @@ impl Adopter {
                 new.directories.push(log.directory);
             }
         }
-        if old.leader.is_none() && log.is_intact {
+        let is_partial_copy = old.adding.contains(&self.broker) && !log.is_repaired;
+        if old.leader.is_none() && log.is_intact && !is_partial_copy {
             if log.is_repaired {
                 // A clean election would truncate the repaired log without comparing it.
                 new.last_known_elr.append(&mut new.elr);

@@ -7,7 +7,7 @@ use ottla_types::{LeaderEpoch, ProducerId, TimestampMs};
 
 /// A generation has room for 100 metadata entries a second during 20 years.
 const OFFSET_BITS: u32 = 36;
-/// A generation has room for half a million elections in each partition.
+/// A generation has room for at least a quarter of a million elections in each partition.
 const LEADER_EPOCH_BITS: u32 = 19;
 /// Keeps terms and offsets within the limits that nodes accept from each other.
 const LAST: u64 = 1_000;
@@ -43,6 +43,14 @@ impl Generation {
     #[must_use]
     pub fn first_leader_epoch(self) -> LeaderEpoch {
         LeaderEpoch((self.0.min(LAST) << LEADER_EPOCH_BITS) as i32)
+    }
+
+    /// An epoch in the first half of the generation. Two brokers that are recovered independently begin the same
+    /// generation, and replicas would take records of the same epoch for the same records.
+    #[must_use]
+    pub fn starting_leader_epoch(self, salt: u64) -> LeaderEpoch {
+        let skipped = if self.0 == 0 { 0 } else { salt % (1 << (LEADER_EPOCH_BITS - 1)) };
+        LeaderEpoch(self.first_leader_epoch().0 + skipped as i32)
     }
 }
 

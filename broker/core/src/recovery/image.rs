@@ -83,11 +83,15 @@ pub fn next_image(
     for id in replaced {
         kept.replay(&RemoveTopic { topic_id: topic_id_bytes(*id) }.into())?;
     }
+    // Of two recoveries within a few hours, the later one usually gets the higher epochs.
+    let first_epoch = generation.starting_leader_epoch(now.unsigned_abs() / 100).0;
     let mut image = source.deletions_only();
     for mut record in kept.to_records() {
         match &mut record.kind {
             Some(Kind::RegisterBroker(_) | Kind::VotePreference(_) | Kind::GrantPermit(_)) => continue,
-            Some(Kind::Partitions(topic)) => topic.partitions.iter_mut().for_each(|it| reset(it, generation)),
+            Some(Kind::Partitions(topic)) => {
+                topic.partitions.iter_mut().for_each(|it| reset(it, first_epoch))
+            }
             _ => {}
         }
         image.replay(&record)?;
@@ -98,8 +102,9 @@ pub fn next_image(
     Ok(image)
 }
 
-fn reset(partition: &mut Partition, generation: Generation) {
-    let first_epoch = generation.first_leader_epoch().0;
+fn reset(partition: &mut Partition, first_epoch: i32) {
+    // Only replicas that are still being copied remain marked, which bars them from the election.
+    partition.adding.retain(|id| !partition.isr.contains(id));
     partition.leader = BrokerId::NONE.0;
     partition.leader_epoch = first_epoch.max(partition.leader_epoch.saturating_add(1));
     partition.partition_epoch = first_epoch.max(partition.partition_epoch.saturating_add(1));

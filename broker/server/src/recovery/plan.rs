@@ -114,7 +114,8 @@ pub(super) fn new_quorum(
             generation.first_leader_epoch(),
             image.next_producer_id()
         ),
-        "Elect the longest available log of each partition at the next start.".to_owned(),
+        "Elect the longest log of each partition, even one that was out of sync, among the brokers that start \
+         within ottla.unclean.recovery.timeout.ms.".to_owned(),
     ]);
     if survey.notes.is_forked {
         report.warnings.push(

@@ -55,3 +55,29 @@ fn a_follower_that_loses_its_log_raises_the_leader_epoch_once() {
         assert_eq!(partition(&controller, key).leader_epoch.0, 1);
     }
 }
+
+#[test]
+fn after_a_recovery_the_unfinished_copy_of_a_reassignment_is_no_candidate() {
+    use crate::recovery::{Generation, next_image};
+    let mut controller = cluster(2);
+    let key = create(&mut controller, "t", &[&[1]], &[])[0];
+    let name = ottla_types::TopicPartition::new("t", 0);
+    let moves = vec![(name.clone(), Some(ids(&[2])))];
+    controller.handle(0, Request::Reassign { moves, allow_replication_factor_change: false });
+    let recovered = next_image(controller.image(), &[].into(), Generation(1), 0).unwrap();
+    let mut controller = Controller::new(recovered, 0, config(8));
+    for id in [2, 1] {
+        let logs = vec![ReportedLog {
+            partition: name.clone(),
+            topic_id: Some(key.topic_id),
+            directory: directory(id),
+            latest_epoch: 0.into(),
+            is_intact: true,
+            is_repaired: false,
+        }];
+        let next_producer_id = ottla_types::ProducerId(0);
+        let report = LogReport { broker: BrokerId(id), follows_recovery: true, next_producer_id, logs };
+        controller.handle(0, Request::ReportLogs(report));
+    }
+    assert_eq!(partition(&controller, key).last_known_elr, ids(&[1]));
+}
