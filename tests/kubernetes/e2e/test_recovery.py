@@ -12,7 +12,8 @@ from harness.release import Release
 from harness.security import SCRAM, add_user, scram_client, send, trusted
 from harness.waiting import eventually
 
-pytestmark = [pytest.mark.operator, pytest.mark.long, pytest.mark.timeout(900)]
+# A test runs up to two clusters of its own, and several such tests at once starve a small machine.
+pytestmark = [pytest.mark.operator, pytest.mark.long, pytest.mark.timeout(900), pytest.mark.xdist_group("recovery")]
 
 RECORDS = sorted(f"record-{number}" for number in range(30))
 
