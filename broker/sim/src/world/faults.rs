@@ -6,7 +6,7 @@ use crate::history::History;
 use crate::invariants::coordinators::coordinators;
 use crate::network::CLIENTS;
 use crate::process::Volume;
-use crate::scenario::{Fault, LOG_DIRS, WORKLOAD_END_MS, is_before_recovery};
+use crate::scenario::{FAULT_PHASE_MS, Fault, LOG_DIRS, WORKLOAD_END_MS, is_before_recovery};
 use crate::system::now_ms;
 use ottla_server::probe::Event;
 use ottla_storage::sim_disk::SimDisk;
@@ -164,7 +164,10 @@ impl World {
 
     fn strand_coordinator(&mut self, ms: u64) -> Option<()> {
         let coordinator = coordinators(&self.history.lock().image).choose(&mut rng())?;
-        self.isolate(coordinator.broker, (9_000 + ms).min(WORKLOAD_END_MS - now_ms()));
+        let ms = (7_000 + ms).min(WORKLOAD_END_MS - now_ms());
+        self.isolate(coordinator.broker, ms);
+        // Another fault would take the majority that replaces the coordinator.
+        self.advance(ms.min(FAULT_PHASE_MS.end.saturating_sub(now_ms())));
         Some(())
     }
 
