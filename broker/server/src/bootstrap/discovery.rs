@@ -25,6 +25,7 @@ use std::time::{Duration, Instant};
 /// The pause between two rounds of handshakes.
 const ROUND_INTERVAL: Duration = Duration::from_millis(25);
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_millis(500);
+const MAX_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Shorter, because a restarting member must not be held up by peers that are down.
 const REJOIN_HANDSHAKE_TIMEOUT: Duration = Duration::from_millis(300);
 
@@ -172,7 +173,7 @@ pub async fn discover(
         if let Some(mode) = election.run_round().await? {
             return Ok(mode);
         }
-        tokio::time::sleep(ROUND_INTERVAL).await;
+        tokio::time::sleep((election.started.elapsed() / 10).clamp(ROUND_INTERVAL, PROBE_INTERVAL)).await;
     }
 }
 
@@ -211,7 +212,8 @@ impl Election<'_> {
         let handshake =
             Handshake { from: self.me, cluster_id: None, candidate, wants_grant: candidate.is_some() };
         let addresses = self.seeds.addresses().await;
-        let responses = handshake::all(self.peers, &addresses, &handshake, HANDSHAKE_TIMEOUT).await;
+        let timeout = handshake_timeout(HANDSHAKE_TIMEOUT, self.started.elapsed());
+        let responses = handshake::all(self.peers, &addresses, &handshake, timeout).await;
         for (address, response) in &responses {
             record_addresses(self.peers, self.me, address, response);
             if let Some(cluster_id) = &response.cluster_id {
@@ -276,6 +278,11 @@ impl Election<'_> {
 }
 
 /// Records the responder's address, and those of its peers that were unknown here.
+/// The timeout grows with the wait, because a TLS handshake on a busy machine may never fit into the first one.
+fn handshake_timeout(first: Duration, waited: Duration) -> Duration {
+    (waited / 4).clamp(first, MAX_HANDSHAKE_TIMEOUT)
+}
+
 fn record_addresses(peers: &Peers, me: BrokerId, address: &str, response: &HandshakeResponse) {
     if response.node == me {
         return;
@@ -289,10 +296,10 @@ fn record_addresses(peers: &Peers, me: BrokerId, address: &str, response: &Hands
 }
 
 /// Refreshes the peers' addresses from the seeds, and returns the metadata logs of the other processes there.
-pub async fn probe(seeds: &Seeds, peers: &Peers) -> Vec<PeerLog> {
+pub async fn probe(seeds: &Seeds, peers: &Peers, waited: Duration) -> Vec<PeerLog> {
     let request = Handshake::new(peers.broker_id(), peers.cluster_id());
-    let mut responses =
-        handshake::all(peers, &seeds.addresses().await, &request, REJOIN_HANDSHAKE_TIMEOUT).await;
+    let timeout = handshake_timeout(REJOIN_HANDSHAKE_TIMEOUT, waited);
+    let mut responses = handshake::all(peers, &seeds.addresses().await, &request, timeout).await;
     responses.retain(|(_, response)| response.cluster_id == request.cluster_id);
     let has_quorum = responses.iter().any(|(_, response)| response.leader.is_some());
     let (own_id, mut advertised, mut logs) = (peers.process().id, Vec::new(), Vec::new());
@@ -335,12 +342,15 @@ pub async fn probe_seeds(seeds: Seeds, peers: Arc<Peers>, metadata: Arc<Metadata
     let is_reachable = |leader: BrokerId| {
         leader == peers.broker_id() || (peers.addresses().address(leader).is_some() && !peers.is_down(leader))
     };
-    let mut probed = Instant::now();
+    let [mut probed, mut led] = [Instant::now(); 2];
     loop {
         let has_leader = metadata.controller().node.is_some_and(|leader| is_reachable(leader.broker()));
+        if has_leader {
+            led = Instant::now();
+        }
         let seeks_rival = probed.elapsed() >= RIVAL_PROBE_INTERVAL && controls_a_part(&seeds, &metadata);
         if !has_leader || seeks_rival || peers.addresses().has_unregistered_moves() {
-            let mut logs = probe(&seeds, &peers).await;
+            let mut logs = probe(&seeds, &peers, led.elapsed()).await;
             probed = Instant::now();
             // A recovered broker that does not lead yet exits when it finds this quorum.
             logs.retain(|peer| peer.is_leader || metadata.controller().node.is_none());

@@ -37,7 +37,7 @@ pub async fn open(
     let committed = MetadataLog::inspect_applied_index(&**log_dir.disk(), log_dir.path());
     let deadline = Instant::now() + RECOVERY_WAIT;
     while let Some(peers) = parts.peers.as_ref().filter(|_| Instant::now() < deadline) {
-        let logs = discovery::probe(&parts.config.quorum, peers).await;
+        let logs = discovery::probe(&parts.config.quorum, peers, Duration::ZERO).await;
         if let Some(Verdict::Superseded(_)) =
             judge(LogSummary { node, committed, is_sole_voter: false }, committed, &logs)
         {
@@ -70,7 +70,11 @@ pub async fn confirm(
     }
     // Of two sole voters that start together, at least one must see the other.
     peers.describe_log(own);
-    match judge(own, stored.offset().max(own.committed), &discovery::probe(seeds, peers).await) {
+    match judge(
+        own,
+        stored.offset().max(own.committed),
+        &discovery::probe(seeds, peers, Duration::ZERO).await,
+    ) {
         None => Ok(None),
         Some(Verdict::Superseded(generation)) => Ok(Some(generation)),
         Some(Verdict::Cloned) => Err(StartError::Cloned(parts.config.node_id)),
