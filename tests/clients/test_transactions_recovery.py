@@ -35,3 +35,20 @@ def test_a_producer_is_not_fenced_by_a_partition_that_is_newer_than_its_coordina
     broker.write_config()
     recover(broker, "--execute")
     assert commit_each(broker.restart(), "e") == list("abcde")
+
+
+def test_a_cut_transaction_log_gives_no_producer_epoch_twice(start_broker):
+    broker = start_broker({"transaction.state.log.num.partitions": 1})
+    with broker.wire() as wire:
+        create_topic(wire, "t")
+    commit_each(broker, "a")
+    broker.stop()
+    (segment,) = broker.segments("__transaction_state")
+    intact_bytes = segment.stat().st_size
+    commit_each(broker.restart(), "b")
+    broker.stop()
+    content = bytearray(segment.read_bytes())
+    content[intact_bytes + 70] ^= 1
+    segment.write_bytes(content)
+    assert recover(broker, "--keep-intact-prefix", "__transaction_state-0", "--execute")["mode"] == "new-quorum"
+    assert commit_each(broker.restart(), "c") == list("abc")

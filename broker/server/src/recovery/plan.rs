@@ -149,6 +149,12 @@ fn choose_source(
         return Ok(image);
     }
     if survey.has_metadata() {
+        if survey.metadata.image.brokers().len() > 1 {
+            report.warnings.push(
+                "changes that this broker has missed are undone, even a longer retention; start the brokers with a \
+                 high log.retention.check.interval.ms until you have checked the settings".to_owned(),
+            );
+        }
         return Ok(survey.metadata.image.clone());
     }
     report.warnings.push(
