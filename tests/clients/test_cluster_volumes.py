@@ -6,6 +6,7 @@ import signal
 import urllib.request
 
 import pytest
+from test_cluster_durability import MINIMUM, create, end_offset, kill, kill_all, on_leader, start, write
 
 from harness import batches
 from harness.cluster import Cluster
@@ -13,7 +14,6 @@ from harness.disks import simulate_reboot
 from harness.transactions import Client
 from harness.waiting import eventually
 from harness.wire import produce
-from test_cluster_durability import MINIMUM, create, end_offset, kill, kill_all, on_leader, start, write
 
 pytestmark = [pytest.mark.ottla_only("the files of a data directory"), pytest.mark.timeout(300)]
 
