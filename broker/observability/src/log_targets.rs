@@ -28,7 +28,6 @@ const FORMER_TARGETS: &[(&str, &[&str])] = &[
     ("ottla_server::cluster::isolation", &["ottla_server::membership::isolation"]),
     ("ottla_server::cluster::promise", &["ottla_server::bootstrap::founding_vote"]),
     ("ottla_server::cluster::targets", &["ottla_server::bootstrap::seeds"]),
-    ("ottla_server::fetcher::effects", &["ottla_server::fetcher::truncation"]),
     ("ottla_server::groups::load", &["ottla_server::coordinator::load", "ottla_server::groups::shard::load"]),
     ("ottla_server::handlers", &["ottla_server::api"]),
     (

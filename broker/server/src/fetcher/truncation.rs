@@ -11,6 +11,9 @@ use ottla_types::{LeaderEpoch, Offset, TimestampMs};
 use std::ops::Range;
 use std::sync::atomic::Ordering::Relaxed;
 
+/// The log target by which filters select truncations.
+const EFFECTS_TARGET: &str = "ottla_server::fetcher::effects";
+
 /// The `FollowerEffect` variants of the same names describe the causes.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Truncation {
@@ -100,7 +103,7 @@ impl ReplicaFetcher {
             if from != to
                 && let Some(suppressed) = LIMIT.pass()
             {
-                tracing::info!(%replica, from, to, fully, suppressed, "truncating to match the leader");
+                tracing::info!(target: EFFECTS_TARGET, %replica, from, to, fully, suppressed, "truncating to match the leader");
             }
             *high_watermark = (*high_watermark).clamp(log.log_start_offset(), to);
             (done.is_some() || from != to || bytes != log.size_bytes()).then(|| follower_log(log))
