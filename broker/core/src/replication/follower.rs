@@ -197,6 +197,8 @@ impl Follower {
         }
         let FetchResult { log_start_offset, purged_offset, .. } = *fetched;
         fail_point!("continue-stale-log", let purged_offset = 0);
+        // Copying the log again would hide this bug of the cleaner.
+        fail_point!("drop-unreplicated-tombstones", let purged_offset = 0);
         if purged_offset > self.log.log_end_offset && purged_offset != self.log.purged_offset {
             self.stage = Stage::Busy;
             effects.push(FollowerEffect::Recopy { log_start_offset, purged_offset });

@@ -135,6 +135,7 @@ impl Apply for ReplicaApplier {
 impl ReplicaApplier {
     /// False if the image predates this process, or if another process has taken over its broker id.
     fn is_registered_in(&self, image: &Image) -> bool {
+        fail_point!("act-on-old-metadata", return true);
         image.broker(self.me).is_some_and(|me| me.incarnation_id == self.incarnation_id)
     }
 
