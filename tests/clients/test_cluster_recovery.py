@@ -293,3 +293,33 @@ def test_the_logs_of_two_independent_recoveries_are_not_joined(cluster):
     start(one, three)
     assert_healed(cluster, ["a", "c", "d"])
     assert [stored(stray) for stray in one.data_dirs[0].glob("t-0.*-stray")] == [["b"]]
+
+
+@pytest.mark.long
+def test_a_retention_that_old_metadata_restores_can_be_raised_before_it_deletes(cluster):
+    def set_retention(broker, value):
+        with broker.wire() as wire:
+            eventually(lambda: alter_config(wire, 2, "old", {"retention.ms": value})["ErrorCode"] == 0, 40)
+        eventually(lambda: retention(broker) == value)
+
+    def retention(broker):
+        with broker.wire() as wire:
+            return int(describe_config(wire, 2, "old")[1]["retention.ms"]["Value"])
+
+    stale, two, three = brokers = list(cluster.brokers.values())
+    cluster.create("old", configs={"retention.ms": "1"})
+    stale.stop()
+    set_retention(two, -1)
+    eventually(lambda: retention(three) == -1)
+    write(two, "old", "kept")
+    kill(two, three)
+    assert "log.retention.check.interval.ms" in " ".join(recover(stale, "--execute")["warnings"])
+    for broker in brokers:
+        broker.settings["log.retention.check.interval.ms"] = 3_600_000
+        broker.settings["ottla.unclean.recovery.timeout.ms"] = 60_000
+    launch_first(stale)
+    start(two, three)
+    eventually(lambda: cluster.is_whole("old"), 60)
+    assert retention(stale) == 1
+    set_retention(stale, -1)
+    expect(stale, "old", ["kept"])
