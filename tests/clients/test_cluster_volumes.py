@@ -82,6 +82,34 @@ def test_a_volume_that_was_rolled_back_without_a_reboot_does_not_lead(cluster, e
     assert end_offset(cluster) == 20
 
 
+def roll_back_in_place(broker):
+    """Keeps the files that have not changed, as rsync does."""
+    identity, kept = broker.data_dirs[0] / "meta.properties", broker.folder / "meta.properties"
+    identity.rename(kept)
+    roll_back(broker)
+    kept.rename(identity)
+
+
+@pytest.mark.parametrize("is_other_late", [False, True])
+def test_a_volume_that_was_reverted_in_place_leads_only_without_another_replica(is_other_late):
+    with Cluster(3, {**SETTINGS, "ottla.unclean.recovery.timeout.ms": 300 if is_other_late else 600_000}) as cluster:
+        create(cluster, [1, 2])
+        write(cluster, 10)
+        take_snapshot(cluster.brokers[1])
+        write(cluster, 10)
+        kill_all(cluster)
+        roll_back_in_place(cluster.brokers[1])
+        start(cluster, 1, 3)
+        cluster.wait_unlisted(2)
+        eventually(lambda: cluster.leader("t") == (1 if is_other_late else -1))
+        start(cluster, 2)
+        eventually(lambda: cluster.is_whole("t"), 60)
+        aside = [path.read_bytes() for path in cluster.brokers[2].data_dirs[0].glob("t-0.*-stray/*.log")]
+        offsets = [batch.base_offset for data in aside for batch in batches.parse(data)]
+        assert [*range(end_offset(cluster)), *offsets] == list(range(20))
+        assert bool(aside) == is_other_late
+
+
 def test_a_replica_that_stopped_cleanly_leads_alone_after_a_reboot(cluster):
     create(cluster, [1, 2])
     write(cluster, 5)

@@ -7,6 +7,7 @@
 //! Invariants:
 //! - The leader is in the ISR.
 //! - An election is clean unless an unclean one was requested or results from unclean recovery.
+//! - An eligible replica whose process was killed is not preferred to another before their logs are compared.
 //! - A replica whose directory is offline leaves the ISR and is not elected, so an empty disk never replaces
 //!   data.
 
@@ -40,6 +41,8 @@ pub(super) struct PartitionUpdate<'a> {
     pub removing: Vec<BrokerId>,
     /// A broker that may have lost what it had not flushed.
     pub unclean_shutdown: Option<BrokerId>,
+    /// A broker that was killed, and whose disk claims to have lost nothing.
+    pub killed: Option<BrokerId>,
     /// A broker that has lost its copy of the partition entirely.
     pub lost: Option<BrokerId>,
     /// New directory assignments of replicas.
@@ -49,7 +52,7 @@ pub(super) struct PartitionUpdate<'a> {
     pub accept_total_loss: bool,
     /// Brokers that lead only if no other in-sync replica can.
     pub deprioritized: Vec<BrokerId>,
-    /// The result of comparing the replicas' logs; it is elected if no clean election is possible.
+    /// The result of comparing the replicas' logs; it is elected unless a replica can lead without that.
     pub longest_log: Option<BrokerId>,
     /// The leader may commit with the resulting ISR without another request to the controller.
     pub is_confirmed: bool,
@@ -76,6 +79,7 @@ impl<'a> PartitionUpdate<'a> {
             adding: partition.adding.clone(),
             removing: partition.removing.clone(),
             unclean_shutdown: None,
+            killed: None,
             lost: None,
             assigned: Vec::new(),
             recovering: partition.recovering,
@@ -136,6 +140,7 @@ impl<'a> PartitionUpdate<'a> {
         eligible.extend(self.partition.isr.iter().filter(|broker| !self.partition.elr.contains(broker)));
         let unclean = self
             .unclean_shutdown
+            .or(self.killed)
             .filter(|broker| eligible.contains(broker) && !self.last_known_elr.contains(broker));
         self.last_known_elr.extend(unclean);
         eligible.retain(|broker| {
@@ -164,9 +169,19 @@ impl<'a> PartitionUpdate<'a> {
     }
 
     fn can_lead(&self, broker: BrokerId) -> bool {
-        let is_in_sync = self.isr.contains(&broker) || (self.isr.is_empty() && self.elr.contains(&broker));
+        let is_eligible = || self.elr.contains(&broker) && !self.awaits_comparison(broker);
+        let is_in_sync = self.isr.contains(&broker) || (self.isr.is_empty() && is_eligible());
         fail_point!("elect-outside-isr", let is_in_sync = true);
         is_in_sync && self.is_acceptable(broker)
+    }
+
+    /// A volume that was reverted in place looks like that of a killed process, and only another log can show it.
+    fn awaits_comparison(&self, broker: BrokerId) -> bool {
+        fail_point!("trust-restored-volume", return false);
+        let longest = self.longest_log.filter(|longest| self.elr.contains(longest));
+        self.last_known_elr.contains(&broker)
+            && self.elr.len() > 1
+            && longest.map_or(!self.accept_total_loss, |longest| longest != broker)
     }
 
     fn elect(&mut self) {
@@ -180,6 +195,7 @@ impl<'a> PartitionUpdate<'a> {
             if !self.isr.contains(&leader) {
                 self.isr = vec![leader];
                 self.elr.retain(|&broker| broker != leader);
+                self.last_known_elr.retain(|&broker| broker != leader);
             }
             return;
         }
@@ -230,7 +246,7 @@ impl<'a> PartitionUpdate<'a> {
         if self.isr.len() >= self.min_insync_replicas.min(self.replicas.len()) {
             self.elr.clear();
         }
-        self.last_known_elr.clear();
+        self.last_known_elr.retain(|broker| self.elr.contains(broker));
     }
 
     fn difference(&self) -> PartitionChange {

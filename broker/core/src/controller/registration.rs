@@ -67,7 +67,12 @@ impl Controller {
                     && !misses_shutdown
                     && request.directories.iter().all(|directory| known.is_online(*directory))
             });
-            self.end_previous_incarnation(&mut draft, id, known.as_deref(), was_clean);
+            let cause = match (was_clean, request.was_killed) {
+                (true, false) => RemovalCause::Unavailable,
+                (true, true) => RemovalCause::Killed,
+                (false, _) => RemovalCause::UncleanShutdown,
+            };
+            self.end_previous_incarnation(&mut draft, id, known.as_deref(), cause);
             if known.is_some_and(|known| !known.fenced) {
                 // No controller noticed this broker's failure, so the silent ones may have failed with it.
                 self.sessions.suspect_silent(now_ms);
@@ -86,22 +91,18 @@ impl Controller {
         draft: &mut Draft,
         id: BrokerId,
         previous: Option<&BrokerImage>,
-        was_clean: bool,
+        cause: RemovalCause,
     ) {
         // A machine that rebooted before any controller noticed points to an outage of the whole cluster.
         // Brokers that have not contacted this controller must not inherit its partitions; a heartbeat
         // unfences the live ones.
-        let suspects_outage = !was_clean && previous.is_some_and(|previous| !previous.fenced);
+        let suspects_outage =
+            cause == RemovalCause::UncleanShutdown && previous.is_some_and(|previous| !previous.fenced);
         let absent = self.mark_fenced(draft, |session| suspects_outage && !session.has_heartbeat);
         if let Some(previous) = previous {
             lose_unplaced_replicas(draft, self, previous);
         }
-        sweep::remove_from_isrs(
-            draft,
-            &self.config,
-            id,
-            if was_clean { RemovalCause::Unavailable } else { RemovalCause::UncleanShutdown },
-        );
+        sweep::remove_from_isrs(draft, &self.config, id, cause);
         for other in absent {
             sweep::remove_from_isrs(draft, &self.config, other, RemovalCause::Unavailable);
         }

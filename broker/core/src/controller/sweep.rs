@@ -61,6 +61,8 @@ pub(super) enum RemovalCause {
     Unavailable,
     /// The broker hands over to leaders that must not pause for a confirmation.
     ControlledShutdown,
+    /// The broker restarted after a kill. It stays in the ELRs, but its logs are compared before it leads.
+    Killed,
     /// The broker restarted and may have lost unflushed records, so it also leaves the ELRs.
     UncleanShutdown,
 }
@@ -78,16 +80,19 @@ pub(super) fn remove_from_isrs(
         let Some(partition) = draft.image.partition(key) else { continue };
         let is_affected = partition.leader == broker
             || partition.isr.contains(&broker)
-            || (cause == RemovalCause::UncleanShutdown && partition.elr.contains(&broker));
+            || (matches!(cause, RemovalCause::Killed | RemovalCause::UncleanShutdown)
+                && partition.elr.contains(&broker));
         if !is_affected {
             continue;
         }
         let policy = policies.get(config, &draft.image, key.topic_id);
         let mut update = update(&draft.image, partition, key, policy);
-        if cause == RemovalCause::UncleanShutdown {
-            update.unclean_shutdown = Some(broker);
+        match cause {
+            RemovalCause::Unavailable => {}
+            RemovalCause::ControlledShutdown => update.is_confirmed = true,
+            RemovalCause::Killed => update.killed = Some(broker),
+            RemovalCause::UncleanShutdown => update.unclean_shutdown = Some(broker),
         }
-        update.is_confirmed = cause == RemovalCause::ControlledShutdown;
         apply(draft, key, update.build());
     }
 }

@@ -6,6 +6,9 @@
 //! [`ControllerConfig::unclean_recovery_timeout_ms`] after a majority of the last ISR has reported, because
 //! any two majorities share a replica: what a majority of the disks holds is kept.
 //!
+//! Eligible replicas whose processes were killed are compared too, because one of their volumes may have been
+//! reverted. Two of their logs suffice, and one after the same timeout.
+//!
 //! [`ControllerConfig::unclean_recovery_timeout_ms`]: super::Rules::unclean_recovery_timeout_ms
 
 use super::Controller;
@@ -17,6 +20,8 @@ use ottla_types::{BrokerId, LeaderEpoch, Offset, TopicIdPartition};
 
 /// How many of a log's newest leader epochs are reported.
 const EPOCHS_REPORTED: usize = 4;
+/// This many logs include a complete one if a single volume was reverted.
+const ELIGIBLE_LOGS_COMPARED: usize = 2;
 
 /// The end of a replica's log while its partition has no leader.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -86,12 +91,17 @@ impl Controller {
                 continue;
             };
             let policy = policies.get(&self.config, &draft.image, key.topic_id);
-            let reports = self.log_reports(&draft.image, key, partition);
-            if reports.is_empty() || !(policy.unclean_election || has_majority(partition, &reports)) {
+            let mut reports = self.log_reports(&draft.image, key, partition);
+            let is_clean = partition.elr.iter().any(|id| is_available(&draft.image, partition, *id));
+            reports.retain(|(id, _)| !is_clean || partition.elr.contains(id));
+            if reports.is_empty()
+                || !(is_clean || policy.unclean_election || has_majority(partition, &reports))
+            {
                 continue;
             }
             let since_ms = waiting.get(&key).copied().unwrap_or(now_ms);
-            if reports.len() < partition.replicas.len()
+            let wanted = if is_clean { ELIGIBLE_LOGS_COMPARED } else { partition.replicas.len() };
+            if reports.len() < wanted
                 && now_ms < since_ms.saturating_add(self.config.unclean_recovery_timeout_ms)
             {
                 self.recoverable_since_ms.insert(key, since_ms);
@@ -99,6 +109,8 @@ impl Controller {
             }
             let mut update = sweep::update(&draft.image, partition, key, policy);
             update.longest_log = longest_log(partition, &reports);
+            // Without a comparison, followers must keep what they truncate.
+            update.recovering |= reports.len() < wanted;
             let change = update.build();
             sweep::apply(draft, key, change);
         }
@@ -112,14 +124,20 @@ impl Controller {
         partition: &PartitionImage,
     ) -> Vec<Report<'_>> {
         let report = |&id: &BrokerId| {
-            image
-                .broker(id)
-                .filter(|broker| broker.is_active() && broker.is_online(partition.directory(id)))?;
             let log = self.sessions.get(id)?.leaderless_logs.get(&key)?;
             (log.current_leader_epoch == partition.leader_epoch).then_some((id, log))
         };
-        partition.replicas.iter().filter_map(report).collect()
+        partition
+            .replicas
+            .iter()
+            .filter(|id| is_available(image, partition, **id))
+            .filter_map(report)
+            .collect()
     }
+}
+
+fn is_available(image: &Image, partition: &PartitionImage, id: BrokerId) -> bool {
+    image.broker(id).is_some_and(|broker| broker.is_active() && broker.is_online(partition.directory(id)))
 }
 
 /// True if more than half of the replicas that once had every committed record have reported.

@@ -130,7 +130,8 @@ pub struct PartitionImage {
     /// Eligible leader replicas: outside the ISR, but with every committed record (KIP-966).
     pub elr: Vec<BrokerId>,
     /// Until a leader has confirmed its ISR: former members of the ISR or ELR that shut down uncleanly. They
-    /// had every committed record and may have lost those that were not flushed (KIP-966).
+    /// had every committed record and may have lost those that were not flushed (KIP-966). One that is
+    /// also in the ELR was only killed, and stays here until it leads, has caught up or leaves the ELR.
     pub last_known_elr: Vec<BrokerId>,
     /// The data directory of each replica, in the order of `replicas`; zero if not known.
     pub directories: Vec<DirectoryId>,
@@ -142,6 +143,8 @@ pub struct PartitionImage {
     pub partition_epoch: PartitionEpoch,
     /// The leader was elected uncleanly and has not recovered yet (Kafka's `LeaderRecoveryState`).
     pub recovering: bool,
+    /// The latest leader epoch whose leader may have lacked committed records; 0 if none is known.
+    pub unclean_epoch: LeaderEpoch,
 }
 
 impl PartitionImage {

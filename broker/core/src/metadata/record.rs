@@ -183,6 +183,9 @@ pub struct Partition {
     pub directories: Bytes,
     #[prost(bool, tag = "12")]
     pub recovering: bool,
+    /// Replay derives this from the elections. A build that omits it from a snapshot loses no other state.
+    #[prost(int32, tag = "13")]
+    pub unclean_epoch: i32,
 }
 
 /// Adds partitions to a topic.

@@ -299,6 +299,15 @@ fn partition_image(record: &Partition) -> Result<PartitionImage, ReplayError> {
         leader_epoch: LeaderEpoch(record.leader_epoch),
         partition_epoch: PartitionEpoch(record.partition_epoch),
         recovering: record.recovering,
+        unclean_epoch: LeaderEpoch(record.unclean_epoch),
+    })
+}
+
+/// A leader without followers never reports its recovery, so the flag may still be set by an earlier election.
+fn is_unclean_election(before: &PartitionImage, change: &PartitionChange) -> bool {
+    change.leader.map(BrokerId).filter(|leader| !leader.is_none()).is_some_and(|leader| {
+        let was_complete = before.isr.contains(&leader) || before.elr.contains(&leader);
+        change.recovering.unwrap_or(before.recovering && !was_complete)
     })
 }
 
@@ -306,6 +315,9 @@ pub(crate) fn change_partition(
     partition: &mut PartitionImage,
     change: &PartitionChange,
 ) -> Result<(), ReplayError> {
+    if is_unclean_election(partition, change) {
+        partition.unclean_epoch = partition.leader_epoch.next();
+    }
     for (field, new) in [
         (&mut partition.isr, &change.isr),
         (&mut partition.replicas, &change.replicas),

@@ -162,6 +162,7 @@ pub(crate) fn partition_record(index: i32, partition: &PartitionImage) -> Partit
         last_known_elr: broker_list(&partition.last_known_elr),
         directories: directory_bytes(&partition.directories),
         recovering: partition.recovering,
+        unclean_epoch: partition.unclean_epoch.0,
     }
 }
 

@@ -69,13 +69,12 @@ impl ReplicaFetcher {
         truncation: Truncation,
     ) -> Option<FollowerLog> {
         // The stored high watermark can be seconds old, so an unclean leader may lack committed records above it.
-        let is_unclean = target.replica.lock().unclean_epoch == Some(target.leader_epoch);
+        let unclean_epoch = target.replica.lock().unclean_epoch;
         let committed = self.with_log(target, |log, high_watermark| {
-            let generation = Generation::of_leader_epoch;
-            let predates_recovery =
-                log.latest_epoch().is_some_and(|epoch| generation(epoch) < generation(target.leader_epoch));
-            truncation
-                .committed(log, if is_unclean || predates_recovery { Offset::MAX } else { *high_watermark })
+            let recovery = Generation::of_leader_epoch(target.leader_epoch).first_leader_epoch();
+            let may_be_committed = unclean_epoch == Some(target.leader_epoch)
+                || log.latest_epoch().is_some_and(|epoch| Some(epoch) < unclean_epoch || epoch < recovery);
+            truncation.committed(log, if may_be_committed { Offset::MAX } else { *high_watermark })
         })?;
         if committed.is_empty() {
             return self.apply_truncation(target, truncation);

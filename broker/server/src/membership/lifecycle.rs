@@ -3,6 +3,7 @@
 //! A heartbeat is sent every `broker.heartbeat.interval.ms`, and immediately when:
 //! - the controller changes;
 //! - another broker's connection to this one breaks, so that this one may be suspected;
+//! - an election waits for the end of one of this broker's logs;
 //! - metadata is published during a controlled shutdown, which waits until all brokers have seen it.
 
 use super::identity::Identity;
@@ -171,6 +172,8 @@ impl Lifecycle {
         let mut controller = self.metadata.watch_controller();
         let mut published = self.metadata.watch_published();
         controller.mark_unchanged();
+        published.mark_changed();
+        let mut reported_offset = 0;
         loop {
             let due = Instant::now() + interval;
             loop {
@@ -182,14 +185,22 @@ impl Lifecycle {
                         Err(_) => return,
                     },
                     changed = published.changed() => match changed {
-                        Ok(()) if self.is_any_broker_leaving() => break,
+                        Ok(()) if self.is_any_broker_leaving() || self.has_logs_to_report(reported_offset) => break,
                         Ok(()) => {}
                         Err(_) => return,
                     },
                 }
             }
-            self.heartbeat(self.heartbeat_request()).await;
+            let request = self.heartbeat_request();
+            reported_offset = request.metadata_offset;
+            self.heartbeat(request).await;
         }
+    }
+
+    fn has_logs_to_report(&self, reported_offset: u64) -> bool {
+        let image = self.metadata.image();
+        image.offset() > reported_offset
+            && ReplicaLogInfo::wanted_from(&image, self.config.node_id).next().is_some()
     }
 
     /// True if a controlled shutdown is waiting for all brokers to report the new metadata offset.

@@ -52,6 +52,7 @@ impl TestLeader {
             removing: Vec::new(),
             elr: Vec::new(),
             last_known_elr: Vec::new(),
+            unclean_epoch: LeaderEpoch(0),
             directories: Vec::new(),
             recovering: false,
         };

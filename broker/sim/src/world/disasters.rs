@@ -62,10 +62,11 @@ impl World {
     fn roll_back(&mut self, broker: BrokerId, age_ms: u64) -> Option<()> {
         let disk = &self.hosts[&broker].volume.disk;
         // A snapshot of a frozen file system has all of the page cache.
-        if random_bool(0.7) {
+        let is_frozen = random_bool(0.7);
+        if is_frozen {
             disk.sync_volume(crate::scenario::LOG_DIRS[0].as_ref()).ok()?;
         }
-        let snapshot = disk.snapshot();
+        let snapshot = if is_frozen && random_bool(0.5) { disk.snapshot_in_place() } else { disk.snapshot() };
         self.advance(age_ms);
         self.advance_until(Self::check_health);
         self.kill(broker, 50);

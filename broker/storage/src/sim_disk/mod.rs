@@ -48,6 +48,12 @@ impl SimDisk {
         snapshot
     }
 
+    /// Like [`Self::snapshot`], for a volume that is reverted without another mount, and so keeps its identity.
+    #[must_use]
+    pub fn snapshot_in_place(&self) -> Self {
+        Self { restores: self.restores, ..self.snapshot() }
+    }
+
     /// Mounts a separate file system at `root`. It has its own journal, and renames cannot cross it. Mounts
     /// must not be nested.
     pub fn mount(&self, root: &Path) {

@@ -107,3 +107,45 @@ fn a_broker_that_was_unregistered_does_not_return_as_eligible() {
     start(&mut controller, 0, 2);
     assert_eq!(state(&controller, key), (1, vec![1], vec![]));
 }
+
+/// The brokers `ids` register after all three were killed, and the sessions of the others end.
+fn after_kills(minimum: &str, ids: &[i32]) -> (Controller, TopicIdPartition) {
+    let mut controller = cluster(3);
+    for id in 1..=3 {
+        controller.handle(0, Request::RegisterBroker(restart(&controller, id)));
+        controller.handle(0, Request::BrokerHeartbeat(heartbeat(&controller, id)));
+    }
+    let key = create(&mut controller, "t", &[&[1, 2, 3]], &[("min.insync.replicas", minimum)])[0];
+    for &id in ids {
+        let incarnation_id = Uuid::from_u128(100 + id as u128);
+        let request = RegisterBroker { incarnation_id, was_killed: true, ..restart(&controller, id) };
+        controller.handle(0, Request::RegisterBroker(request));
+    }
+    (1..=3).for_each(|id| fence(&mut controller, id));
+    (controller, key)
+}
+
+#[test]
+fn of_two_killed_replicas_the_longer_one_is_elected_cleanly_and_at_once() {
+    for minimum in ["1", "2", "3"] {
+        for order in [[1, 2], [2, 1]] {
+            let (mut controller, key) = after_kills(minimum, &order);
+            let leaders =
+                order.map(|id| report(&mut controller, 0, key, id, (&[(0, 0)], 10 * i64::from(id))));
+            assert_eq!(leaders, [-1, 2], "{minimum} {order:?}");
+            assert!(!partition(&controller, key).recovering);
+        }
+    }
+}
+
+#[test]
+fn a_killed_replica_leads_alone_after_the_timeout_and_before_one_that_lost_power() {
+    let (mut controller, key) = after_kills("2", &[1]);
+    report(&mut controller, 0, key, 2, (&[(0, 0), (1, 5)], 6));
+    assert_eq!(
+        [0, 4_999, 5_000].map(|now| report(&mut controller, now, key, 1, (&[(0, 0)], 50))),
+        [-1, -1, 1]
+    );
+    assert_eq!(state(&controller, key), (1, vec![1], vec![3]));
+    assert_eq!(partition(&controller, key).unclean_epoch, partition(&controller, key).leader_epoch);
+}

@@ -43,10 +43,10 @@ pub(super) enum FormerMembers {
 
 impl FormerMembers {
     pub(super) fn of(state: &PartitionImage) -> Self {
-        match (&state.last_known_elr[..], &state.elr[..]) {
-            ([], []) => Self::None,
-            ([], _) => Self::Eligible,
-            _ => Self::Unclean,
+        match &state.elr[..] {
+            elr if state.last_known_elr.iter().any(|broker| !elr.contains(broker)) => Self::Unclean,
+            [] => Self::None,
+            _ => Self::Eligible,
         }
     }
 }

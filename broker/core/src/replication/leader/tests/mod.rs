@@ -35,6 +35,7 @@ fn state(isr: &[i32]) -> PartitionImage {
         removing: Vec::new(),
         elr: Vec::new(),
         last_known_elr: Vec::new(),
+        unclean_epoch: LeaderEpoch(0),
         directories: Vec::new(),
         recovering: false,
         isr: ids(isr),

@@ -165,6 +165,8 @@ fn nothing_is_committed_without_an_eligible_replica_until_the_isr_is_confirmed()
 fn below_the_minimum_only_an_unclean_former_member_needs_a_confirmation() {
     let eligible = PartitionImage { elr: ids(&[2]), ..state(&[1]) };
     assert!(!leader_of(&eligible, config()).has_open_proposal());
+    let killed = PartitionImage { last_known_elr: ids(&[2]), ..eligible.clone() };
+    assert!(!leader_of(&killed, config()).has_open_proposal());
     let unclean = PartitionImage { last_known_elr: ids(&[3]), ..eligible };
     assert!(leader_of(&unclean, config()).has_open_proposal());
 }
