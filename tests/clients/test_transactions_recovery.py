@@ -1,9 +1,11 @@
 """Transactional producers in a cluster that was recovered from logs of different moments."""
 
+import os
 import shutil
 
 import pytest
 
+from harness.disks import simulate_reboot
 from harness.recovery import recover
 from harness.transactions import COMMIT, Client
 from harness.wire import create_topic
@@ -37,7 +39,8 @@ def test_a_producer_is_not_fenced_by_a_partition_that_is_newer_than_its_coordina
     assert commit_each(broker.restart(), "e") == list("abcde")
 
 
-def test_a_cut_transaction_log_gives_no_producer_epoch_twice(start_broker):
+@pytest.mark.parametrize("end", ["stop", "kill"])
+def test_a_cut_transaction_log_gives_no_producer_epoch_twice(start_broker, end):
     broker = start_broker({"transaction.state.log.num.partitions": 1})
     with broker.wire() as wire:
         create_topic(wire, "t")
@@ -46,9 +49,33 @@ def test_a_cut_transaction_log_gives_no_producer_epoch_twice(start_broker):
     (segment,) = broker.segments("__transaction_state")
     intact_bytes = segment.stat().st_size
     commit_each(broker.restart(), "b")
-    broker.stop()
+    getattr(broker, end)()
     content = bytearray(segment.read_bytes())
     content[intact_bytes + 70] ^= 1
     segment.write_bytes(content)
-    assert recover(broker, "--keep-intact-prefix", "__transaction_state-0", "--execute")["mode"] == "new-quorum"
+    assert recover(broker, "--keep-intact-prefix", "__transaction_state-0", "--execute")["mode"] == "repair"
     assert commit_each(broker.restart(), "c") == list("abc")
+
+
+def test_each_power_loss_gives_a_new_producer_id_and_a_restart_does_not(start_broker):
+    def producer_id():
+        with broker.wire() as wire:
+            return wire.call("DescribeTransactions", TransactionalIds=["x"])["TransactionStates"][0]["ProducerId"]
+
+    broker = start_broker({"transaction.state.log.num.partitions": 1})
+    with broker.wire() as wire:
+        create_topic(wire, "t")
+    expected = commit_each(broker, "a")
+    for before, after in ("bc", "de"):
+        known = producer_id()
+        broker.stop()
+        (segment,) = broker.segments("__transaction_state")
+        synced_bytes = segment.stat().st_size
+        commit_each(broker.restart(), before)
+        assert producer_id() == known
+        broker.kill()
+        simulate_reboot(broker)
+        os.truncate(segment, synced_bytes)
+        expected += [before, after]
+        assert commit_each(broker.restart(), after) == expected
+        assert producer_id() > known

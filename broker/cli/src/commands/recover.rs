@@ -7,7 +7,7 @@ use anyhow::Context;
 use clap::Args;
 use ottla_server::process::Host;
 use ottla_server::recovery::{self, Mode, Options, Outcome, Report};
-use ottla_types::{TRANSACTIONS_TOPIC, TopicPartition, limits};
+use ottla_types::{TopicPartition, limits};
 use serde_json::json;
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -75,16 +75,10 @@ pub(crate) fn run(args: RecoverArgs) -> anyhow::Result<()> {
 fn recover(args: RecoverArgs) -> anyhow::Result<Report> {
     let repairs = !args.adopt_stray.is_empty() || !args.keep_intact_prefix.is_empty();
     let read = |path: &PathBuf| read_backup(path).with_context(|| format!("cannot read {}", path.display()));
-    // A coordinator that has lost records would assign producer epochs again, unless a new generation begins.
-    let is_of_transactions =
-        |name: &std::ffi::OsStr| name.to_string_lossy().starts_with(&format!("{TRANSACTIONS_TOPIC}-"));
-    let repairs_transactions =
-        args.keep_intact_prefix.iter().any(|partition| &*partition.topic == TRANSACTIONS_TOPIC)
-            || args.adopt_stray.iter().filter_map(|path| path.file_name()).any(is_of_transactions);
     let options = Options {
         mode: match args.from_backup {
             None if args.rejoin => Mode::Rejoin,
-            None if repairs && !repairs_transactions => Mode::Repair,
+            None if repairs => Mode::Repair,
             _ => Mode::NewQuorum,
         },
         backup: args.from_backup.as_ref().map(read).transpose()?,

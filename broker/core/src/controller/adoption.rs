@@ -205,7 +205,12 @@ impl Adopter {
             }
         }
         let is_partial_copy = old.adding.contains(&self.broker) && !log.is_repaired;
-        if old.leader.is_none() && log.is_intact && !is_partial_copy {
+        // The broker was killed as the only in-sync replica, and must not resume as if nothing were lost.
+        let resigns = log.is_repaired && log.is_intact && old.leader == self.broker;
+        if resigns {
+            new.isr.clear();
+        }
+        if (old.leader.is_none() || resigns) && log.is_intact && !is_partial_copy {
             if log.is_repaired {
                 // A clean election would truncate the repaired log without comparing it.
                 new.last_known_elr.append(&mut new.elr);
@@ -217,6 +222,8 @@ impl Adopter {
         }
         if new != *old {
             let change = PartitionChange {
+                leader: resigns.then_some(BrokerId::NONE.0),
+                isr: resigns.then(|| brokers(&new.isr)),
                 replicas: Some(brokers(&new.replicas)),
                 directories: Some(directory_bytes(&new.directories)),
                 elr: Some(brokers(&new.elr)),

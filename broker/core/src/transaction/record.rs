@@ -3,9 +3,10 @@
 
 use super::state::{State, Transaction};
 use crate::coordinator::codec::{Reader, RecordError, Writer};
-use crate::recovery::Generation;
 use bytes::Bytes;
-use ottla_types::{ProducerEpoch, ProducerId, ProducerIdAndEpoch, TopicPartition, TransactionVersion};
+use ottla_types::{
+    LeaderEpoch, ProducerEpoch, ProducerId, ProducerIdAndEpoch, TopicPartition, TransactionVersion,
+};
 use std::sync::Arc;
 
 const KEY_TYPE: i16 = 0;
@@ -17,8 +18,8 @@ const CLIENT_TRANSACTION_VERSION: u32 = 2;
 /// Kafka keeps this epoch only in memory, and so fences a producer that repeats InitProducerId at a new
 /// coordinator. Its tools skip the unknown tag.
 const PREVIOUS_PRODUCER_EPOCH: u32 = 10_000;
-/// Ottla's own tag, which only a recovered cluster writes.
-const GENERATION: u32 = 10_001;
+/// Ottla's own tag, which is written only after an unclean election.
+const UNCLEAN_EPOCH: u32 = 10_002;
 
 /// The key and value of a record. A tombstone has no value.
 pub type EncodedRecord = (Bytes, Option<Bytes>);
@@ -65,7 +66,7 @@ fn encode_value(transaction: &Transaction, level: TransactionVersion) -> Bytes {
         (NEXT_PRODUCER_ID, &next.0.to_be_bytes(), !next.is_none()),
         (CLIENT_TRANSACTION_VERSION, &version.to_be_bytes(), version != 0),
         (PREVIOUS_PRODUCER_EPOCH, &previous.epoch.0.to_be_bytes(), !previous.epoch.is_none()),
-        (GENERATION, &transaction.generation.0.to_be_bytes(), transaction.generation.0 != 0),
+        (UNCLEAN_EPOCH, &transaction.unclean_epoch.0.to_be_bytes(), transaction.unclean_epoch.0 != 0),
     ];
     let tags = tags.iter().filter(|(.., is_set)| *is_set).map(|(tag, body, _)| (*tag, *body));
     let is_flexible = level >= TransactionVersion::V1 || tags.clone().next().is_some();
@@ -107,7 +108,7 @@ fn decode_value(bytes: &[u8]) -> Result<Transaction, RecordError> {
         previous_producer: ProducerIdAndEpoch::NONE,
         next_producer_id: ProducerId::NONE,
         version: TransactionVersion::V0,
-        generation: Generation(0),
+        unclean_epoch: LeaderEpoch(0),
     };
     reader.tags(|tag, body| {
         match tag {
@@ -121,7 +122,7 @@ fn decode_value(bytes: &[u8]) -> Result<Transaction, RecordError> {
             PREVIOUS_PRODUCER_EPOCH => {
                 transaction.previous_producer.epoch = ProducerEpoch(body.i16("previous producer epoch")?);
             }
-            GENERATION => transaction.generation = Generation(body.i64("generation")?.cast_unsigned()),
+            UNCLEAN_EPOCH => transaction.unclean_epoch = LeaderEpoch(body.i32("unclean epoch")?),
             _ => {}
         }
         Ok(())

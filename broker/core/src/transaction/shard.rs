@@ -66,6 +66,8 @@ pub struct Stats {
 pub struct Shard<T> {
     config: Config,
     coordinator_epoch: LeaderEpoch,
+    /// The latest epoch at whose start the log may have lost committed records.
+    unclean_epoch: LeaderEpoch,
     is_loaded: bool,
     store: Store,
     waiting: Waiting<T>,
@@ -89,6 +91,7 @@ impl<T> Shard<T> {
         Self {
             config,
             coordinator_epoch,
+            unclean_epoch: Generation::of_leader_epoch(coordinator_epoch).first_leader_epoch(),
             is_loaded: false,
             store: Store::new(quota),
             waiting: Waiting::new(),
@@ -101,6 +104,13 @@ impl<T> Shard<T> {
             expire_at_ms: u64::MAX,
             counters: Counters::default(),
         }
+    }
+
+    /// Takes account of the partition's last unclean election.
+    #[must_use]
+    pub fn with_unclean_epoch(mut self, epoch: LeaderEpoch) -> Self {
+        self.unclean_epoch = self.unclean_epoch.max(epoch);
+        self
     }
 
     /// Adopts the finalized level of `transaction.version`.
@@ -162,9 +172,8 @@ impl<T> Shard<T> {
         }
         let current = entry.map(|entry| &entry.transaction);
         let mut sequence = entry.map_or(self.removed, |entry| entry.sequence);
-        let generation = Generation::of_leader_epoch(self.coordinator_epoch);
         let Decision { next, mut response } =
-            transition::decide(current, &parked.request, generation, at.wall_ms);
+            transition::decide(current, &parked.request, self.unclean_epoch, at.wall_ms);
         match next {
             Some(next) if self.store.quota().admits(id, current, &next) => {
                 sequence = self.write(id, next, at)

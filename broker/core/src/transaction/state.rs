@@ -1,7 +1,8 @@
 //! The persistent state of one transactional id (Kafka's `TransactionMetadata`).
 
-use crate::recovery::Generation;
-use ottla_types::{ProducerId, ProducerIdAndEpoch, TimestampMs, TopicPartition, TransactionVersion};
+use ottla_types::{
+    LeaderEpoch, ProducerId, ProducerIdAndEpoch, TimestampMs, TopicPartition, TransactionVersion,
+};
 
 /// The phase of an id's latest transaction. The discriminants are those of the log format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -72,9 +73,9 @@ pub struct Transaction {
     pub last_update_ms: TimestampMs,
     /// The protocol of the latest transaction.
     pub version: TransactionVersion,
-    /// The generation of the cluster in which the producer was initialized. After a recovery, this state may be
-    /// older than the partitions, which then know later epochs of the same producer id.
-    pub generation: Generation,
+    /// The last unclean election of this log before the producer was initialized, or 0. After another one, this
+    /// state may be older than the partitions, which then know later epochs of the same producer id.
+    pub unclean_epoch: LeaderEpoch,
 }
 
 impl Transaction {

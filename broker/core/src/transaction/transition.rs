@@ -6,9 +6,9 @@
 
 use super::request::{Operation, Reply, Request, Response};
 use super::state::{State, Transaction};
-use crate::recovery::Generation;
 use ottla_types::{
-    ErrorCode, ProducerEpoch, ProducerId, ProducerIdAndEpoch, TimestampMs, TopicPartition, TransactionVersion,
+    ErrorCode, LeaderEpoch, ProducerEpoch, ProducerId, ProducerIdAndEpoch, TimestampMs, TopicPartition,
+    TransactionVersion,
 };
 
 /// Only markers carry this epoch. No client receives it, so that every client can be fenced.
@@ -38,15 +38,17 @@ impl Decision {
 pub(super) fn decide(
     current: Option<&Transaction>,
     request: &Request,
-    generation: Generation,
+    unclean_epoch: LeaderEpoch,
     now: TimestampMs,
 ) -> Decision {
     let decided = match (current, &request.operation) {
-        (None, Operation::Init { timeout_ms }) => Ok(initialize(None, request, *timeout_ms, generation, now)),
+        (None, Operation::Init { timeout_ms }) => {
+            Ok(initialize(None, request, *timeout_ms, unclean_epoch, now))
+        }
         (None, _) => Err(ErrorCode::InvalidProducerIdMapping),
         (Some(current), _) if current.state.is_prepared() => Err(ErrorCode::ConcurrentTransactions),
         (Some(current), Operation::Init { timeout_ms }) => {
-            reinitialize(current, request, *timeout_ms, generation, now)
+            reinitialize(current, request, *timeout_ms, unclean_epoch, now)
         }
         (Some(current), Operation::Add { partitions, version }) => {
             check_owner(current, request.producer).map(|()| add(current, partitions, *version, now))
@@ -97,7 +99,7 @@ fn initialize(
     producer: Option<ProducerIdAndEpoch>,
     request: &Request,
     timeout_ms: i32,
-    generation: Generation,
+    unclean_epoch: LeaderEpoch,
     now: TimestampMs,
 ) -> Decision {
     let Some(producer) = usable(producer, request) else { return Decision::needs_producer_id() };
@@ -111,7 +113,7 @@ fn initialize(
         start_ms: -1,
         last_update_ms: now,
         version: TransactionVersion::V0,
-        generation,
+        unclean_epoch,
     })
 }
 
@@ -120,13 +122,13 @@ fn reinitialize(
     current: &Transaction,
     request: &Request,
     timeout_ms: i32,
-    generation: Generation,
+    unclean_epoch: LeaderEpoch,
     now: TimestampMs,
 ) -> Result<Decision, ErrorCode> {
-    // Any epoch of an id from before a recovery may have been used already, so that id is replaced.
-    let kept = (current.generation >= generation).then_some(current.producer);
+    // Any epoch of an id from before a loss of records may have been used, so that id is replaced.
+    let kept = (current.unclean_epoch >= unclean_epoch).then_some(current.producer);
     if missed_bump(current, request.producer) {
-        return Ok(initialize(kept, request, timeout_ms, generation, now));
+        return Ok(initialize(kept, request, timeout_ms, unclean_epoch, now));
     }
     // Unlike in Kafka, a fenced producer cannot abort the transaction of its successor this way.
     if !request.producer.id.is_none() && check_owner(current, request.producer).is_err() {
@@ -136,7 +138,7 @@ fn reinitialize(
         let next = Some(prepare_with_bump(current, false, request.producer, now));
         return Ok(Decision { next, response: Err(ErrorCode::ConcurrentTransactions) });
     }
-    Ok(initialize(kept.map(bumped), request, timeout_ms, generation, now))
+    Ok(initialize(kept.map(bumped), request, timeout_ms, unclean_epoch, now))
 }
 
 fn add(

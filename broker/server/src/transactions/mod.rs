@@ -166,8 +166,12 @@ impl TransactionCoordinator {
             let shard = shards
                 .entry(replica.id.partition)
                 .or_insert_with(|| {
-                    let machine =
-                        |epoch| machine::Shard::new(machine_config(&self.config), epoch, self.quota.clone());
+                    let unclean_epoch =
+                        image.partition(replica.id).map_or(since_epoch, |it| it.unclean_epoch);
+                    let machine = |epoch| {
+                        machine::Shard::new(machine_config(&self.config), epoch, self.quota.clone())
+                            .with_unclean_epoch(unclean_epoch)
+                    };
                     let shard = Arc::new(Shard::new(replica, since_epoch, machine, self.context.clone()));
                     tasks.spawn(shard.clone().run());
                     shard

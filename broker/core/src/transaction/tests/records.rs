@@ -19,7 +19,7 @@ fn transaction() -> impl Strategy<Value = Transaction> {
             partitions,
         )| {
             Transaction {
-                generation: Default::default(),
+                unclean_epoch: LeaderEpoch(0),
                 producer,
                 previous_producer,
                 next_producer_id: next.id,
@@ -73,7 +73,7 @@ fn a_transaction_with_every_tagged_field_keeps_its_bytes() {
             state,
             partitions: vec![partition(7), partition(8)],
             last_update_ms: 9,
-            generation: Default::default(),
+            unclean_epoch: LeaderEpoch(0),
             start_ms: 10,
             version: V2,
         };
