@@ -7,13 +7,14 @@ import urllib.request
 
 import pytest
 from test_cluster_durability import MINIMUM, create, end_offset, kill, kill_all, on_leader, start, write
+from test_storage_faults import delete_records
 
 from harness import batches
 from harness.cluster import Cluster
 from harness.disks import simulate_reboot
 from harness.transactions import Client
 from harness.waiting import eventually
-from harness.wire import produce
+from harness.wire import list_offset, produce
 
 pytestmark = [pytest.mark.ottla_only("the files of a data directory"), pytest.mark.timeout(300)]
 
@@ -196,3 +197,16 @@ def test_records_that_an_unclean_election_drops_are_set_aside(cluster):
     assert "committed records were set aside" in former.output()
     with urllib.request.urlopen(f"{former.http}/metrics") as response:
         assert "ottla_records_set_aside_total 4" in response.read().decode().splitlines()
+
+
+@pytest.mark.parametrize(("minimum", "timeout_ms", "answer"), [(1, 30_000, "NONE"), (2, 200, "REQUEST_TIMED_OUT")])
+def test_a_deletion_is_acknowledged_only_if_no_replica_that_missed_it_can_lead(cluster, minimum, timeout_ms, answer):
+    create(cluster, [1, 2], {MINIMUM: minimum})
+    write(cluster, 5)
+    kill(cluster, 2)
+    with cluster.brokers[1].wire() as wire:
+        assert delete_records(wire, 3, timeout_ms) == answer
+    start(cluster, 2)
+    eventually(lambda: cluster.is_whole("t"), 60)
+    kill(cluster, 1)
+    assert on_leader(cluster, lambda wire: list_offset(wire, "t", -2))["Offset"] == 3

@@ -216,13 +216,15 @@ impl Leader {
     }
 
     /// True if the follower is eligible, still fetching, and has every committed record. That includes all
-    /// records of earlier epochs, which a previous leader may have committed.
+    /// records of earlier epochs, which a previous leader may have committed. It must also have deleted
+    /// what this log has, or its election would undo an acknowledged DeleteRecords.
     pub(super) fn may_join(&self, now_ms: u64, follower: &FollowerProgress) -> bool {
         let has_all = follower
             .log_end_offset
             .is_some_and(|end| end >= self.high_watermark && end >= self.epoch_start_offset);
         fail_point!("join-isr-too-early", let has_all = true);
         has_all
+            && follower.log_start_offset >= Some(self.log_start_offset)
             && !self.isr.contains(&follower.broker)
             && follower.is_eligible()
             && follower.is_fetching(now_ms, self.config.replica_lag_time_max_ms)

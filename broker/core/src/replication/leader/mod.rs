@@ -279,12 +279,14 @@ impl Leader {
         }
     }
 
-    /// The lowest log start among this replica and the live followers; -1 while one of them is unknown.
+    /// The lowest log start among this replica and the live followers; -1 while one of them is unknown. While a
+    /// replica outside the ISR can be elected, all followers count.
     #[must_use]
     pub fn low_watermark(&self) -> Offset {
+        let counts_all = self.is_under_min_isr() || self.must_confirm_isr();
         self.followers
             .iter()
-            .filter(|follower| follower.status.is_some_and(|status| !status.fenced))
+            .filter(|follower| counts_all || follower.status.is_some_and(|status| !status.fenced))
             .map(|follower| follower.log_start_offset.unwrap_or(-1))
             .fold(self.log_start_offset, Offset::min)
     }

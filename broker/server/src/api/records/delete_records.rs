@@ -22,24 +22,28 @@ struct Pending {
     followers: Option<oneshot::Receiver<Result<(), ErrorCode>>>,
 }
 
-impl Pending {
-    async fn complete(self, now: TimestampMs, deadline: Instant) -> Result<(), ErrorCode> {
-        let Self { log, followers } = self;
-        let synced = ottla_runtime::spawn_blocking(move || sync_log_start(&log, now)).await;
-        synced.map_err(|_| ErrorCode::KafkaStorageError)?.map_err(|error| error.code())?;
-        let Some(followers) = followers else { return Ok(()) };
-        match tokio::time::timeout_at(deadline, followers).await {
-            Ok(outcome) => outcome.unwrap_or(Err(ErrorCode::NotLeaderOrFollower)),
+/// Syncs the new log start offsets while the followers do the same. Returns one outcome for each partition.
+async fn complete(pending: Vec<Pending>, now: TimestampMs, deadline: Instant) -> Vec<Result<(), ErrorCode>> {
+    let logs: Vec<LogHandle> = pending.iter().map(|it| it.log.clone()).collect();
+    let sync =
+        move || logs.iter().map(|log| sync_log_start(log, now).map_err(|error| error.code())).collect();
+    let synced = ottla_runtime::spawn_blocking(sync).await;
+    let mut outcomes = synced.unwrap_or_else(|_| vec![Err(ErrorCode::KafkaStorageError); pending.len()]);
+    for (outcome, Pending { followers, .. }) in outcomes.iter_mut().zip(pending) {
+        let Some(followers) = followers.filter(|_| outcome.is_ok()) else { continue };
+        *outcome = match tokio::time::timeout_at(deadline, followers).await {
+            Ok(replicated) => replicated.unwrap_or(Err(ErrorCode::NotLeaderOrFollower)),
             Err(_) => Err(ErrorCode::RequestTimedOut),
-        }
+        };
     }
+    outcomes
 }
 
-/// Responds once every live replica has durably advanced its log start offset.
+/// Responds once every replica that is live or can be elected has durably advanced its log start offset.
 pub async fn handle(context: &Context, request: DeleteRecordsRequest) -> DeleteRecordsResponse {
     let deadline = Instant::now() + Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
     let mut response = DeleteRecordsResponse::default();
-    let mut pending = Vec::new();
+    let (mut places, mut pending) = (Vec::new(), Vec::new());
     for topic in &request.topics {
         let authorized = context.authorize(Operation::Delete, Resource::topic(&topic.name));
         let mut result = DeleteRecordsTopicResult::default().with_name(topic.name.clone());
@@ -51,7 +55,8 @@ pub async fn handle(context: &Context, request: DeleteRecordsRequest) -> DeleteR
                     .and_then(|()| delete(context, &topic.name, requested.partition_index, requested.offset))
                 {
                     Ok((low_watermark, wait)) => {
-                        pending.push((response.topics.len(), result.partitions.len(), wait));
+                        places.push((response.topics.len(), result.partitions.len()));
+                        pending.push(wait);
                         entry.with_low_watermark(low_watermark)
                     }
                     Err(error) => entry.with_low_watermark(-1).with_error_code(error.code()),
@@ -60,8 +65,9 @@ pub async fn handle(context: &Context, request: DeleteRecordsRequest) -> DeleteR
         }
         response.topics.push(result);
     }
-    for (topic, partition, wait) in pending {
-        if let Err(error) = wait.complete(context.broker.clock.wall_ms(), deadline).await {
+    let outcomes = complete(pending, context.broker.clock.wall_ms(), deadline).await;
+    for ((topic, partition), outcome) in places.into_iter().zip(outcomes) {
+        if let Err(error) = outcome {
             let entry = &mut response.topics[topic].partitions[partition];
             entry.low_watermark = -1;
             entry.error_code = error.code();

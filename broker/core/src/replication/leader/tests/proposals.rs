@@ -170,3 +170,13 @@ fn below_the_minimum_only_an_unclean_former_member_needs_a_confirmation() {
     let unclean = PartitionImage { last_known_elr: ids(&[3]), ..eligible };
     assert!(leader_of(&unclean, config()).has_open_proposal());
 }
+
+#[test]
+fn a_follower_joins_only_after_it_has_deleted_what_the_leader_has() {
+    let position = LogPosition { log_start_offset: 8, ..log(10, 10) };
+    let mut leader = Leader::new(0, (BrokerId(1), EPOCH), config(), &state(&[1, 2]), position, &alive);
+    for (log_start_offset, joins) in [(7, false), (8, true)] {
+        leader.handle_follower_fetch(1, FollowerFetch { log_start_offset, ..fetch(3, 10) }).unwrap();
+        assert_eq!(leader.has_open_proposal(), joins);
+    }
+}
