@@ -109,7 +109,7 @@ async fn load(parts: &NodeDependencies<'_>, me: NodeId, mode: &BootstrapMode) ->
     let quorum_config = QuorumConfig { applied_before: log.applied_index(), ..quorum_config(config, me) };
     let tick_ms = quorum_config.tick_ms;
     let mut quorum = Quorum::start(quorum_config, recovered)?;
-    if let Some(generation) = stored_log::confirm(parts, mode, quorum.summary(), &log_dir, &stored).await?
+    if let Some(generation) = stored_log::confirm(parts, mode, &mut quorum, &log_dir, &stored).await?
         && stored.offset() > 0
     {
         log = notes::start_over(&log_dir, clock.wall_ms())?;

@@ -5,6 +5,7 @@ use super::error::StartError;
 use super::quorum::NodeDependencies;
 use crate::recovery::notes::{self, Notes};
 use ottla_core::metadata::{Image, NodeId};
+use ottla_core::quorum::Quorum;
 use ottla_core::recovery::{Generation, LogSummary, Verdict, judge};
 use ottla_storage::{LogDir, MetadataLog, MetadataLogError, OpenError, RecoveredMetadata};
 use std::sync::Arc;
@@ -56,12 +57,12 @@ pub async fn open(
 pub async fn confirm(
     parts: &NodeDependencies<'_>,
     mode: &BootstrapMode,
-    own: LogSummary,
+    quorum: &mut Quorum,
     log_dir: &LogDir,
     stored: &Image,
 ) -> Result<Option<Generation>, StartError> {
     let (Some(peers), BootstrapMode::Rejoin(_)) = (&parts.peers, mode) else { return Ok(None) };
-    let seeds = &parts.config.quorum;
+    let (seeds, own) = (&parts.config.quorum, quorum.summary());
     if seeds.reach_beyond(parts.config.node_id) && peers.has_moved_since(stored) {
         tracing::info!(
             "this broker has a new address: locating the others through the controller.quorum settings"
@@ -70,11 +71,9 @@ pub async fn confirm(
     }
     // Of two sole voters that start together, at least one must see the other.
     peers.describe_log(own);
-    match judge(
-        own,
-        stored.offset().max(own.committed),
-        &discovery::probe(seeds, peers, Duration::ZERO).await,
-    ) {
+    let logs = discovery::probe(seeds, peers, Duration::ZERO).await;
+    logs.iter().for_each(|peer| quorum.expect_committed(peer.log.committed));
+    match judge(own, stored.offset().max(own.committed), &logs) {
         None => Ok(None),
         Some(Verdict::Superseded(generation)) => Ok(Some(generation)),
         Some(Verdict::Cloned) => Err(StartError::Cloned(parts.config.node_id)),

@@ -37,6 +37,8 @@ pub struct Quorum {
     history: History,
     /// A committed index that the log has lost. No log that ends before it gets this node's vote.
     required_index: u64,
+    /// A commit index that another node has reported, and the ticks for which elections still wait for it.
+    reported_commit: Option<(u64, u32)>,
     /// The term of the last hard state that was written or recovered.
     stored_term: u64,
     /// The pending write has failed and may take arbitrarily long.
@@ -100,6 +102,7 @@ impl Quorum {
             silent_ticks: BTreeMap::new(),
             history,
             required_index: 0,
+            reported_commit: None,
             stored_term,
             is_stalled: false,
             config,
@@ -189,7 +192,11 @@ impl Quorum {
             *ticks += 1;
             *ticks <= timeout
         });
-        if self.lacks_entries() && self.raft.raft.state == StateRole::Follower {
+        self.reported_commit =
+            self.reported_commit.and_then(|(index, ticks)| Some((index, ticks.checked_sub(1)?)));
+        let is_incomplete =
+            self.lacks_entries() || self.raft.raft.raft_log.last_index() < self.reported_index();
+        if is_incomplete && self.raft.raft.state == StateRole::Follower {
             // The leader's lease expires as usual, but this node must not campaign.
             self.raft.raft.election_elapsed += 1;
             return;

@@ -11,7 +11,22 @@ use crate::recovery::{Generation, LogSummary};
 use ottla_types::random::mix;
 use raft::eraftpb::{Message, MessageType};
 
+/// A reported commit index is unverified, and the node that has it may be unable to lead.
+const REPORTED_COMMIT_TICKS: u32 = 100;
+
 impl Quorum {
+    /// Keeps a starting node from electing a log that ends before what another node has committed. This node may
+    /// have acknowledged those entries before its disk was rolled back.
+    pub fn expect_committed(&mut self, index: u64) {
+        if Generation::of_offset(index) == self.generation() && index > self.reported_index() {
+            self.reported_commit = Some((index, REPORTED_COMMIT_TICKS));
+        }
+    }
+
+    pub(super) fn reported_index(&self) -> u64 {
+        self.reported_commit.map_or(0, |(index, _)| index)
+    }
+
     /// The number of recoveries that this node's log descends from.
     #[must_use]
     pub fn generation(&self) -> Generation {
@@ -59,7 +74,8 @@ impl Quorum {
         let would_get_vote =
             matches!(message.get_msg_type(), MessageType::MsgRequestVote | MessageType::MsgRequestPreVote)
                 && raft.raft_log.is_up_to_date(message.index, message.log_term);
-        let is_complete = !lacks_committed && message.index >= own.committed.max(self.required_index);
+        let is_complete = !lacks_committed
+            && message.index >= own.committed.max(self.required_index).max(self.reported_index());
         require(!would_get_vote || is_complete, "the candidate lacks committed entries")
     }
 

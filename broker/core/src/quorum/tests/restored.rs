@@ -110,3 +110,38 @@ fn a_member_is_active_for_one_election_timeout_after_each_response() {
         assert!(!is_active(&mut network, 1) && !is_active(&mut network, 2), "phase {phase}");
     }
 }
+
+/// Node 1 has forgotten an entry that only node 0 has too, and all three start together.
+fn with_rolled_back_voter(seed: u64) -> Network {
+    let mut network = three(seed);
+    let old = network.peers[&node(1)].disk.clone();
+    network.crash(node(2));
+    let index = network.propose("committed").unwrap();
+    network.ticks(5);
+    (0..2).for_each(|id| network.crash(node(id)));
+    network.deliver();
+    restore(&mut network, 1, &old);
+    quorum(&mut network, 1).expect_committed(index);
+    [0, 2].into_iter().for_each(|id| network.start(node(id)));
+    network
+}
+
+#[test]
+fn a_rolled_back_voter_elects_the_node_that_has_reported_more() {
+    for seed in 0..30 {
+        let mut network = with_rolled_back_voter(seed);
+        network.ticks(150);
+        assert_eq!([0, 1, 2].map(|id| texts(&network, id)), [["committed"]; 3], "seed {seed}");
+    }
+}
+
+#[test]
+fn a_rolled_back_voter_elects_an_incomplete_log_if_that_node_stays_away() {
+    let mut network = with_rolled_back_voter(1);
+    network.crash(node(0));
+    network.history.clear();
+    network.ticks(90);
+    assert_eq!(network.leader(), None);
+    network.ticks(150);
+    assert!(network.leader().is_some() && texts(&network, 1).is_empty());
+}
