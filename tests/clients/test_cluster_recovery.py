@@ -155,6 +155,12 @@ def test_a_lost_or_rolled_back_metadata_log_is_refilled_and_a_clone_is_refused(c
     assert_healed(cluster, ["a"])
 
 
+def test_a_broker_with_a_zeroed_identity_takes_no_part_in_founding(cluster):
+    kill(*cluster.brokers.values())
+    (cluster.brokers[1].data_dirs[0] / "meta.properties").write_bytes(bytes(100))
+    assert "meta.properties: version is missing" in exit_message(cluster.brokers[1])
+
+
 def test_a_rolled_back_sole_voter_defers_to_the_newer_broker(tmp_path):
     with Cluster(2) as cluster:
         voter, other = cluster.brokers.values()

@@ -15,7 +15,7 @@ use crate::metadata::Metadata;
 use crate::rpc::wire::{Handshake, HandshakeResponse};
 use crate::rpc::{Peers, handshake};
 use ottla_core::recovery::{Generation, PeerLog, Verdict, judge};
-use ottla_storage::{Disk, MetaProperties};
+use ottla_storage::{DirsError, Disk, MetaProperties};
 use ottla_types::{BrokerId, Uuid, base64_uuid, random_uuid};
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
@@ -60,6 +60,8 @@ pub enum DiscoveryError {
          founded a new cluster, it may be the last copy (see docs/recovery.md)"
     )]
     OtherCluster { ours: String, theirs: String, peer: BrokerId, address: String },
+    #[error(transparent)]
+    Identity(#[from] DirsError),
     #[error("founding.json: {0}")]
     Disk(#[from] std::io::Error),
 }
@@ -140,7 +142,7 @@ pub async fn discover(
     for (id, address) in seeds.voters() {
         peers.addresses().record(*id, address);
     }
-    let on_disk = config.data_dirs().iter().find_map(|dir| MetaProperties::read_cluster_id(&**disk, dir));
+    let on_disk = MetaProperties::find_cluster_id(&**disk, &config.data_dirs())?;
     let Some(dir) = config.log_dirs.first() else { return Ok(BootstrapMode::Standalone) };
     let vote_file = VoteFile::open(disk.clone(), dir)?;
     let founding = vote_file.founding().map(str::to_owned);

@@ -1,12 +1,13 @@
 //! The `meta.properties` file, which ties a log directory to a cluster and a broker.
 
+use crate::DirsError;
 use crate::checkpoint::{Durability, format_properties, parse_properties, read_text, replace_file};
 use crate::disk::Disk;
 use crate::error::DiskError;
 use crate::names;
 use ottla_types::{BrokerId, DirectoryId};
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// The identity of a formatted log directory, in version 1 of Kafka's format.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,11 +25,14 @@ impl MetaProperties {
         Ok(text.map(|text| Self::parse(&text)))
     }
 
-    /// Reads only the cluster id, so that a directory with an otherwise damaged file is not mistaken for
-    /// empty.
-    pub fn read_cluster_id(disk: &dyn Disk, dir: &Path) -> Option<String> {
-        let text = read_text(disk, &dir.join(names::META_PROPERTIES)).ok()??;
-        parse_properties(&text).remove("cluster.id")
+    /// The cluster of the first of `dirs` that has a readable file. A malformed one is an error, because its
+    /// broker must not pass for an empty one.
+    pub fn find_cluster_id(disk: &dyn Disk, dirs: &[PathBuf]) -> Result<Option<String>, DirsError> {
+        let found = dirs.iter().find_map(|dir| Some((dir, Self::read(disk, dir).ok()??)));
+        let Some((dir, meta)) = found else { return Ok(None) };
+        let meta =
+            meta.map_err(|reason| DirsError::Meta { path: dir.join(names::META_PROPERTIES), reason })?;
+        Ok(Some(meta.cluster_id))
     }
 
     fn parse(text: &str) -> Result<Self, String> {
