@@ -21,10 +21,7 @@ impl ReplicaApplier {
     ) -> Arc<Partition> {
         let log = self.acquire_log(image, topic, id, partition);
         let directory = partition.directory(self.me);
-        let is_disk_replaced = !directory.is_zero()
-            && directory != LOST_DIRECTORY
-            && !self.dirs.directory_ids().contains(&directory)
-            && self.dirs.offline_dirs().is_empty();
+        let is_disk_replaced = directory != LOST_DIRECTORY && self.is_lost(directory);
         if log.is_err() && is_disk_replaced && partition.replicas.len() > 1 {
             let (topic, partition) = (&*topic.name, id.partition);
             tracing::warn!(
@@ -102,15 +99,19 @@ impl ReplicaApplier {
     /// unclean election chose this one. Images that predate this incarnation never qualify.
     fn can_recreate_empty(&self, image: &Image, partition: &PartitionImage) -> bool {
         let directory = partition.directory(self.me);
-        let is_lost = !directory.is_zero() && !self.dirs.directory_ids().contains(&directory);
         let is_current_image = self.is_registered_in(image);
         let has_other_leader =
             !partition.leader.is_none() && partition.leader != self.me && !partition.isr.contains(&self.me);
         let is_unclean_leader =
             partition.leader == self.me && partition.recovering && directory == LOST_DIRECTORY;
+        self.is_lost(directory) && is_current_image && (has_other_leader || is_unclean_leader)
+    }
+
+    /// Whether a replica that the metadata places in `directory` has permanently lost its log.
+    fn is_lost(&self, directory: DirectoryId) -> bool {
         // A failed disk may return with its data after the next restart.
-        let disk_may_return = directory != LOST_DIRECTORY && !self.dirs.offline_dirs().is_empty();
-        is_lost && is_current_image && (has_other_leader || is_unclean_leader) && !disk_may_return
+        let may_return = directory != LOST_DIRECTORY && !self.dirs.offline_dirs().is_empty();
+        !directory.is_zero() && !self.dirs.directory_ids().contains(&directory) && !may_return
     }
 
     fn recreate_log(
