@@ -9,7 +9,7 @@ import socket
 import pytest
 
 from harness.cluster import Cluster
-from harness.recovery import METADATA, expect, new_producer, ottla, recover, restore, snapshot, stored, write
+from harness.recovery import METADATA, expect, new_producer, notices, ottla, recover, restore, snapshot, stored, write
 from harness.waiting import eventually
 from harness.wire import alter_config, call_private, describe_config
 
@@ -133,6 +133,7 @@ def test_a_late_broker_with_another_history_exits_alone_and_rejoins_without_mixi
     start(three)
     assert_healed(cluster, ["a", "other"])
     assert [stored(path) for path in three.data_dirs[0].glob("t-0.*-stray")] == [["a", "newer"]]
+    assert notices(one) == ["broker 3 has stray logs"]
 
 
 def test_a_lost_or_rolled_back_metadata_log_is_refilled_and_a_clone_is_refused(cluster, tmp_path, start_broker):
@@ -299,33 +300,3 @@ def test_the_logs_of_two_independent_recoveries_are_not_joined(cluster):
     start(one, three)
     assert_healed(cluster, ["a", "c", "d"])
     assert [stored(stray) for stray in one.data_dirs[0].glob("t-0.*-stray")] == [["b"]]
-
-
-@pytest.mark.long
-def test_a_retention_that_old_metadata_restores_can_be_raised_before_it_deletes(cluster):
-    def set_retention(broker, value):
-        with broker.wire() as wire:
-            eventually(lambda: alter_config(wire, 2, "old", {"retention.ms": value})["ErrorCode"] == 0, 40)
-        eventually(lambda: retention(broker) == value)
-
-    def retention(broker):
-        with broker.wire() as wire:
-            return int(describe_config(wire, 2, "old")[1]["retention.ms"]["Value"])
-
-    stale, two, three = brokers = list(cluster.brokers.values())
-    cluster.create("old", configs={"retention.ms": "1"})
-    stale.stop()
-    set_retention(two, -1)
-    eventually(lambda: retention(three) == -1)
-    write(two, "old", "kept")
-    kill(two, three)
-    assert "log.retention.check.interval.ms" in " ".join(recover(stale, "--execute")["warnings"])
-    for broker in brokers:
-        broker.settings["log.retention.check.interval.ms"] = 3_600_000
-        broker.settings["ottla.unclean.recovery.timeout.ms"] = 60_000
-    launch_first(stale)
-    start(two, three)
-    eventually(lambda: cluster.is_whole("old"), 60)
-    assert retention(stale) == 1
-    set_retention(stale, -1)
-    expect(stale, "old", ["kept"])

@@ -139,6 +139,21 @@ groups:
         annotations:
           runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlalogdamaged
           summary: 'Broker {{ $labels.broker }} of cluster {{ $labels.cluster }} has found a damaged log'
+      - alert: OttlaRecordsSetAside
+        expr: >-
+          increase(ottla_records_set_aside_total[1h]) > 0
+          or (ottla_records_set_aside_total > 0 unless ottla_records_set_aside_total offset 1h)
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlarecordssetaside
+          summary: 'Broker {{ $labels.broker }} of cluster {{ $labels.cluster }} has set committed records aside'
+      - alert: OttlaCleanupPaused
+        expr: max by (namespace, cluster) (ottla_cleanup_paused) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/alerts.md#ottlacleanuppaused
+          summary: 'Retention and compaction of cluster {{ $labels.cluster }} are paused'
       - alert: OttlaDiskFull
         expr: ottla_data_dir_full > 0
         labels: {severity: critical}

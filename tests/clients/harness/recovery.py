@@ -28,6 +28,12 @@ def refusal(broker, *arguments):
     return ottla("recover", "--config", broker.config_path, "--execute", *arguments, status=1)
 
 
+def notices(broker):
+    """The summaries of what `ottla cluster health` notes once the cluster is healthy."""
+    report = eventually(lambda: json.loads(ottla("cluster", "health", "-b", broker.bootstrap, "-o", "json")), 40)
+    return [notice["summary"] for notice in report["notices"]]
+
+
 def files(broker):
     return {path: path.read_bytes() for path in broker.data_dirs[0].rglob("*") if path.is_file()}
 

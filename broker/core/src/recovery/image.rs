@@ -1,11 +1,12 @@
 //! Reads the metadata from a log or a backup, and derives the first image of the next generation.
 
 use super::{Generation, producer_id_after};
-use crate::metadata::record::{Kind, Partition, ProducerIds, RemoveTopic, topic_id_bytes};
-use crate::metadata::{self, DecodeError, Image, ImageDelta, ReplayError};
+use crate::metadata::record::{Config, Kind, Partition, ProducerIds, RemoveTopic, topic_id_bytes};
+use crate::metadata::{self, ConfigResource, DecodeError, Image, ImageDelta, ReplayError};
 use crate::quorum::Recovered;
 use bytes::Bytes;
 use ottla_records::crc32c_parts;
+use ottla_types::settings::CLEANUP_PAUSED;
 use ottla_types::{BrokerId, TimestampMs, TopicId};
 use std::collections::BTreeSet;
 
@@ -100,6 +101,16 @@ pub fn next_image(
     image.replay(&ProducerIds { broker_id: -1, broker_epoch: -1, next_producer_id }.into())?;
     image.set_offset(generation.first_offset());
     Ok(image)
+}
+
+/// Suspends retention and compaction on all brokers, whose settings may have been relaxed since `image`.
+pub fn pause_cleanup(image: &mut Image, brokers: impl Iterator<Item = BrokerId>) -> Result<(), ReplayError> {
+    let overrides = brokers.map(|id| (ConfigResource::broker(id), None));
+    for (resource, value) in overrides.chain([(ConfigResource::all_brokers(), Some(true.to_string()))]) {
+        let (resource_type, key) = (resource.kind.id(), CLEANUP_PAUSED.to_owned());
+        image.replay(&Config { resource_type, resource_name: resource.name, key, value }.into())?;
+    }
+    Ok(())
 }
 
 fn reset(partition: &mut Partition, first_epoch: i32) {

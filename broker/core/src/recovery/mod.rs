@@ -9,5 +9,5 @@ mod image;
 mod peers;
 
 pub use generation::{Generation, producer_id_after};
-pub use image::{BackupError, Replayed, decode_backup, encode_backup, next_image, replay};
+pub use image::{BackupError, Replayed, decode_backup, encode_backup, next_image, pause_cleanup, replay};
 pub use peers::{LogSummary, PeerLog, Verdict, judge};

@@ -37,6 +37,10 @@ pub struct BrokerReport {
     pub unserved_partitions: Vec<(String, String)>,
     /// The offset of the metadata that it has published; `None` from older versions.
     pub metadata_offset: Option<u64>,
+    /// The value of `ottla.cleanup.paused`.
+    pub is_cleanup_paused: bool,
+    /// The paths of some of its stray logs; empty if it has none.
+    pub stray_logs: String,
 }
 
 /// A transaction that has been open in a partition for longer than any coordinator would allow.

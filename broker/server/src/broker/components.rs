@@ -21,6 +21,7 @@ use crate::replicas::maintenance::{Inbox, Maintenance};
 use crate::replicas::move_dirs::DirMover;
 use crate::replicas::reporter::ReplicaReporter;
 use crate::replicas::scrub::Scrubber;
+use crate::replicas::topic_settings::is_cleanup_paused;
 use crate::rpc::Peers;
 use crate::transactions::{Dependencies, MarkerWriter, TransactionCoordinator};
 use ottla_core::diagnostics::ClusterEvents;
@@ -77,6 +78,12 @@ impl Base {
         group_metrics.register(metrics);
         let scraped = metadata.clone();
         metrics.add_gauge("ottla_acls", "ACLs in the cluster.", move || scraped.image().acls().len() as f64);
+        let (scraped, settings) = (metadata.clone(), config.clone());
+        metrics.add_gauge(
+            "ottla_cleanup_paused",
+            "1 while retention and compaction are paused.",
+            move || f64::from(is_cleanup_paused(&scraped.image(), &settings)),
+        );
         let scraped = replicas.clone();
         metrics.add_source(move |out| {
             let name = "ottla_records_set_aside_total";

@@ -22,7 +22,8 @@ impl Cleaner {
         let mut scan = ScanSummary::default();
         let mut best: Option<Candidate> = None;
         for topic in self.replicas.topics() {
-            if !topic.settings.load().log.compact {
+            let settings = topic.settings.load();
+            if !settings.log.compact || settings.is_cleanup_paused {
                 continue;
             }
             for partition in topic.partitions() {

@@ -6,8 +6,9 @@ use crate::metadata::recovery::first_image;
 use bytes::Bytes;
 use ottla_core::metadata::{Image, NodeId};
 use ottla_core::quorum::Recovered;
-use ottla_core::recovery::{Generation, decode_backup, next_image};
+use ottla_core::recovery::{Generation, decode_backup, next_image, pause_cleanup};
 use ottla_storage::{Disk, MetaProperties, RecoveredMetadata, names, salvage};
+use ottla_types::settings::CLEANUP_PAUSED;
 use ottla_types::{DirectoryId, TimestampMs, TopicId, TopicPartition, base64_uuid, random_uuid};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -94,8 +95,16 @@ pub(super) fn new_quorum(
         .next()
         .ok_or(RecoverError::LastGeneration)?;
     let replaced = replaced_topics(survey, &source, report);
-    let image = next_image(&source, &replaced, generation, now)?;
+    let mut image = next_image(&source, &replaced, generation, now)?;
     describe_partitions(survey, &source, &image, report);
+    // Topics that are rebuilt from their logs have settings under which nothing expires.
+    if report.source != Source::PartitionLogs {
+        pause_cleanup(&mut image, source.brokers().keys().copied())?;
+        report.steps.push(format!(
+            "Pause retention and compaction. Check the topics' settings, and then run \
+             `ottla config delete brokers {CLEANUP_PAUSED}`."
+        ));
+    }
 
     let mut replacement = Replacement::new(survey, source.cluster_id(), report);
     let known = survey.directory_ids.get(&survey.root).copied();
@@ -143,16 +152,14 @@ fn choose_source(
                     .to_owned(),
             );
         }
-        report.warnings.push(
-            "users, ACLs and settings return to those of the backup, even a shorter retention".to_owned(),
-        );
+        report.warnings.push("users, ACLs and settings return to those of the backup".to_owned());
         return Ok(image);
     }
     if survey.has_metadata() {
         if survey.metadata.image.brokers().len() > 1 {
             report.warnings.push(
-                "changes that this broker has missed are undone, even a longer retention; start the brokers with a \
-                 high log.retention.check.interval.ms until you have checked the settings".to_owned(),
+                "changes of topics, settings, users and ACLs that this broker has missed are undone"
+                    .to_owned(),
             );
         }
         return Ok(survey.metadata.image.clone());
@@ -189,10 +196,11 @@ fn describe_partitions(survey: &Survey, source: &Image, image: &Image, report: &
     for topic in image.topic_ids().values().filter_map(|id| source.topic(*id)) {
         for (index, partition) in (0..).zip(&topic.partitions) {
             let name = TopicPartition::new(&*topic.name, index);
-            let mut complete = partition.isr.iter().chain(&partition.elr).chain(&partition.last_known_elr);
+            let complete = [&partition.isr[..], &partition.elr, &partition.last_known_elr].concat();
             if !held.remove(&name) {
                 report.without_copy.push(name.to_string());
-            } else if !complete.any(|id| *id == survey.node_id) {
+            } else if !source.brokers().is_empty() && !complete.contains(&survey.node_id) {
+                // Without brokers, the metadata is that of a recovery, which has cleared the ISRs.
                 report.out_of_sync.push(name.to_string());
             }
         }

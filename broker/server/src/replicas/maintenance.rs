@@ -1,6 +1,7 @@
 //! Background work on the local replicas: flushes, retention, checkpoints and the leaders' timers.
 
 use crate::config::BrokerConfig;
+use crate::network::RepeatLimit;
 use crate::process::clock::Clock;
 use crate::replicas::Replicas;
 use crate::replicas::tasks::Suspect;
@@ -119,6 +120,14 @@ impl Maintenance {
     }
 
     fn enforce_retention(&self) {
+        static LIMIT: RepeatLimit = RepeatLimit::new();
+        if self.replicas.topics().iter().any(|topic| topic.settings.load().is_cleanup_paused)
+            && LIMIT.pass(()).is_some()
+        {
+            tracing::warn!(
+                "retention and compaction are paused by ottla.cleanup.paused; see docs/recovery.md"
+            );
+        }
         let now = self.clock.now();
         for replica in self.replicas.partitions() {
             replica.clean(now);

@@ -7,14 +7,16 @@ use ottla_core::replication;
 use ottla_records::validate::{ProduceRules, TargetCompression};
 use ottla_records::{Compression, TimestampType};
 use ottla_storage::LogConfig;
-use ottla_types::settings::{TopicKey, Value};
-use ottla_types::{BrokerId, TimestampMs, topic_key};
+use ottla_types::settings::{CLEANUP_PAUSED, TopicKey, Value};
+use ottla_types::{BrokerId, TimestampMs, broker_key, is_internal_topic, topic_key};
 use std::sync::Arc;
 
 /// The effective settings of one topic on this broker.
 #[derive(Debug, Clone)]
 pub struct TopicSettings {
     pub log: Arc<LogConfig>,
+    /// The cleaner skips the topic, and `log` has unlimited retention.
+    pub is_cleanup_paused: bool,
     pub replication: replication::LeaderConfig,
     pub throttled_leaders: ThrottledReplicas,
     pub throttled_followers: ThrottledReplicas,
@@ -45,14 +47,16 @@ impl TopicSettings {
         let timestamp_type =
             if log_append_time { TimestampType::LogAppendTime } else { TimestampType::CreateTime };
         let flush_messages = settings.get(topic_key!("flush.messages"));
+        let is_cleanup_paused = is_cleanup_paused(image, config) && !is_internal_topic(topic);
+        let retention = |key| if is_cleanup_paused { -1 } else { settings.get(key) };
         let log = LogConfig {
             segment_bytes: settings.get(topic_key!("segment.bytes")),
             segment_ms: settings.get(topic_key!("segment.ms")),
             segment_jitter_ms: settings.get(topic_key!("segment.jitter.ms")),
             segment_index_bytes: settings.get(topic_key!("segment.index.bytes")),
             index_interval_bytes: settings.get(topic_key!("index.interval.bytes")),
-            retention_ms: settings.get(topic_key!("retention.ms")),
-            retention_bytes: settings.get(topic_key!("retention.bytes")),
+            retention_ms: retention(topic_key!("retention.ms")),
+            retention_bytes: retention(topic_key!("retention.bytes")),
             delete: has_policy("delete"),
             compact: has_policy("compact"),
             delete_retention_ms: settings.get(topic_key!("delete.retention.ms")),
@@ -84,6 +88,7 @@ impl TopicSettings {
         let throttled = |key| ThrottledReplicas::parse(&settings.get::<String>(key));
         Self {
             log: Arc::new(log),
+            is_cleanup_paused,
             replication,
             throttled_leaders: throttled(topic_key!("leader.replication.throttled.replicas")),
             throttled_followers: throttled(topic_key!("follower.replication.throttled.replicas")),
@@ -95,6 +100,11 @@ impl TopicSettings {
     pub fn produce_rules(&self, now: TimestampMs) -> ProduceRules {
         ProduceRules { now, ..self.rules }
     }
+}
+
+/// The effective value of `ottla.cleanup.paused` on this broker.
+pub fn is_cleanup_paused(image: &Image, config: &BrokerConfig) -> bool {
+    image.broker_config(broker_key!(CLEANUP_PAUSED), config.node_id, &config.static_settings)
 }
 
 fn target_compression(settings: &Resolver<'_>) -> TargetCompression {

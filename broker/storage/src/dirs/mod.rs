@@ -34,6 +34,7 @@ pub use previous_run::PreviousRun;
 use crate::disk::{Disk, DiskLock};
 use crate::log::Log;
 use crate::log_dir::LogDir;
+use crate::names;
 use future::FutureLog;
 use ottla_types::{BrokerEpoch, DirectoryId, Offset, TimestampMs, TopicId, TopicPartition};
 use parking_lot::{Mutex, RwLock};
@@ -125,6 +126,21 @@ impl LogDirs {
     #[must_use]
     pub fn damaged_logs(&self) -> u64 {
         self.dirs.iter().map(|dir| dir.log_dir.damaged_logs()).sum()
+    }
+
+    /// Lists the logs and the ends of logs that were set aside, and that no administrator has removed yet.
+    #[must_use]
+    pub fn stray_logs(&self) -> Vec<(TopicPartition, PathBuf)> {
+        let mut strays = Vec::new();
+        for root in self.online().map(|dir| dir.log_dir.path()) {
+            for entry in self.disk.list(root).unwrap_or_default() {
+                let marked = |suffix| names::parse_marked_dir(&entry.name, suffix);
+                let partition = marked(names::STRAY_DIR).or_else(|| marked(names::CUT_DIR));
+                strays.extend(partition.map(|partition| (partition, root.join(&entry.name))));
+            }
+        }
+        strays.sort();
+        strays
     }
 
     /// The directories that reject appends for lack of space.

@@ -16,6 +16,9 @@ mod validate;
 
 pub use key::{BrokerKey, Key, TopicKey, Value};
 
+/// The broker setting with which a recovery suspends retention and compaction.
+pub const CLEANUP_PAUSED: &str = "ottla.cleanup.paused";
+
 /// The definition of a setting (Kafka's `ConfigDef.ConfigKey`).
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Setting {

@@ -10,6 +10,7 @@ use ottla_client::{
     MetadataState, SLOW_FOLLOWER_MS,
 };
 use ottla_core::diagnostics::{Examples, quote};
+use ottla_types::settings::CLEANUP_PAUSED;
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -47,19 +48,33 @@ fn problem(summary: impl Into<String>, detail: impl Into<String>, next: impl Int
     Problem { summary: summary.into(), detail: detail.into(), next: next.into() }
 }
 
+/// The result of one check.
+struct Findings {
+    problems: Vec<Problem>,
+    /// Tasks that remain for the administrator, although all partitions are served.
+    notices: Vec<Problem>,
+}
+
+impl From<Problem> for Findings {
+    fn from(only: Problem) -> Self {
+        Self { problems: vec![only], notices: Vec::new() }
+    }
+}
+
 pub(crate) async fn run(args: HealthArgs) -> anyhow::Result<()> {
     let mut printed = None;
     loop {
-        let problems = check(&args).await.unwrap_or_else(|error| {
-            vec![problem(
+        let Findings { problems, notices } = check(&args).await.unwrap_or_else(|error| {
+            problem(
                 "the cluster does not respond",
                 error.to_string(),
                 "check --bootstrap, and the processes and logs of the brokers; after lost disks, see docs/recovery.md",
-            )]
+            ).into()
         });
-        let summaries = Some(problems.iter().map(|problem| problem.summary.clone()).collect::<Vec<_>>());
+        let summaries =
+            Some(problems.iter().chain(&notices).map(|problem| problem.summary.clone()).collect::<Vec<_>>());
         if printed != summaries {
-            print(&problems, &args)?;
+            print(&problems, &notices, &args)?;
             printed = summaries;
         }
         if !args.watch {
@@ -70,19 +85,25 @@ pub(crate) async fn run(args: HealthArgs) -> anyhow::Result<()> {
     }
 }
 
-fn print(problems: &[Problem], args: &HealthArgs) -> std::io::Result<()> {
+fn print(problems: &[Problem], notices: &[Problem], args: &HealthArgs) -> std::io::Result<()> {
     let time = time::format(time::now_ms());
     if args.output.is_json() {
-        let list: Vec<_> = problems
-            .iter()
-            .map(|one| json!({"summary": one.summary, "detail": one.detail, "next": one.next}))
-            .collect();
+        let list = |items: &[Problem]| -> Vec<_> {
+            items
+                .iter()
+                .map(|one| json!({"summary": one.summary, "detail": one.detail, "next": one.next}))
+                .collect()
+        };
+        let (healthy, problems, notices) = (problems.is_empty(), list(problems), list(notices));
         return output::line(
-            &json!({"time": time, "healthy": list.is_empty(), "problems": list}).to_string(),
+            &json!({"time": time, "healthy": healthy, "problems": problems, "notices": notices}).to_string(),
         );
     }
     if args.watch {
         output::line(&format!("--- {time}"))?;
+    }
+    for Problem { summary, detail, next } in notices {
+        eprintln!("note: {summary}: {detail}\n  next: {next}");
     }
     if problems.is_empty() {
         return output::line("healthy");
@@ -92,14 +113,14 @@ fn print(problems: &[Problem], args: &HealthArgs) -> std::io::Result<()> {
     })
 }
 
-async fn check(args: &HealthArgs) -> Result<Vec<Problem>, ClientError> {
+async fn check(args: &HealthArgs) -> Result<Findings, ClientError> {
     let admin = Admin::new(args.connect.connect_with(TIMEOUT, DelayListener(None)).await?);
     if let MetadataState::NoQuorum(reason) | MetadataState::Unconfirmed(reason) =
         admin.check_metadata().await?
     {
         let next =
             "start the missing brokers or repair the network between them, then `ottla cluster quorum`";
-        return Ok(vec![problem("the cluster has no active controller", reason, next)]);
+        return Ok(problem("the cluster has no active controller", reason, next).into());
     }
     let status = admin.cluster_status().await?;
     let mut problems: Vec<Problem> =
@@ -121,7 +142,19 @@ async fn check(args: &HealthArgs) -> Result<Vec<Problem>, ClientError> {
     problems.extend(status.brokers.iter().filter_map(|broker| slow_follower(broker, &reports)));
     problems.extend(reports.values().flat_map(|report| groups(report, args.max_lag)));
     problems.extend(reports.values().flat_map(|report| &report.late_transactions).map(late_transaction));
-    Ok(problems)
+    Ok(Findings { problems, notices: notices(&reports) })
+}
+
+fn notices(reports: &BTreeMap<i32, BrokerReport>) -> Vec<Problem> {
+    let paused = reports.values().any(|report| report.is_cleanup_paused).then(|| {
+        let next = format!("check the topics' settings, then `ottla config delete brokers {CLEANUP_PAUSED}`");
+        problem("retention and compaction are paused", "the logs grow without limit", next)
+    });
+    let strays = reports.iter().filter(|(_, report)| !report.stray_logs.is_empty()).map(|(id, report)| {
+        let next = "they may hold the only copy of some records; see docs/recovery.md#stray-logs";
+        problem(format!("broker {id} has stray logs"), &report.stray_logs, next)
+    });
+    paused.into_iter().chain(strays).collect()
 }
 
 /// The reports of the unfenced brokers. Those that may be in the middle of a change are asked again.

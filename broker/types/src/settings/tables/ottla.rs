@@ -2,8 +2,8 @@
 
 use super::{ANY, at_least, between, row};
 use crate::settings::Importance::Medium;
-use crate::settings::UpdateMode::ReadOnly;
-use crate::settings::{Kind, Setting, Valid};
+use crate::settings::UpdateMode::{ClusterWide, ReadOnly};
+use crate::settings::{CLEANUP_PAUSED, Kind, Setting, Valid};
 
 pub const ROWS: &[Setting] = &[
     row("ottla.audit.log.file", Kind::String, "", ANY, Medium, ReadOnly)
@@ -21,6 +21,9 @@ pub const ROWS: &[Setting] = &[
     .applied("Format of the audit log file: text or json."),
     row("ottla.audit.log.lines.per.second", Kind::Long, "100", between(0, 1_000_000), Medium, ReadOnly)
         .applied("Maximum authorization decisions logged per second for one client; 0 means no limit."),
+    row(CLEANUP_PAUSED, Kind::Boolean, "false", ANY, Medium, ClusterWide).applied(
+        "Whether retention and compaction are suspended, except in internal topics; a recovery sets this.",
+    ),
     row("ottla.cluster.id", Kind::String, "", ANY, Medium, ReadOnly)
         .applied("Cluster id to format new log directories with; generated if empty."),
     row("ottla.founding.brokers", Kind::Long, "0", between(0, 1000), Medium, ReadOnly).applied(

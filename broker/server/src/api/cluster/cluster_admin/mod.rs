@@ -8,8 +8,11 @@ mod status;
 
 use crate::api::Context;
 use crate::network::Response;
+use crate::process::blocking;
+use crate::replicas::topic_settings::is_cleanup_paused;
 use bytes::Bytes;
 use ottla_core::controller::{self, MAX_PERMIT_MS, PermitReply, Reply, Request};
+use ottla_core::diagnostics::Examples;
 use ottla_core::permit;
 use ottla_protocol::cluster_admin::{
     self as wire, AdminRequest, AdminResponse, BrokerReport, PermitDecision, PermitRequest, Reason,
@@ -85,6 +88,10 @@ async fn describe_broker(context: &Context) -> BrokerReport {
     crate::observability::diagnostics::availability::add(&mut report, broker, |topic| {
         context.may_describe_topic(topic)
     });
+    report.is_cleanup_paused = is_cleanup_paused(&context.image(), &broker.config);
+    let strays = blocking::run_if(true, || broker.dirs.stray_logs());
+    let visible = strays.iter().filter(|(partition, _)| context.may_describe_topic(&partition.topic));
+    report.stray_logs = visible.map(|(_, path)| path.display().to_string()).collect::<Examples>().to_string();
     report
 }
 
