@@ -8,7 +8,7 @@ import pytest
 from conftest import SPEC
 from harness import volumes
 from harness.cluster import Cluster
-from harness.release import Release
+from harness.release import ROOT, Release
 from harness.security import SCRAM, add_user, scram_client, send, trusted
 from harness.waiting import eventually
 
@@ -168,3 +168,28 @@ def test_a_metadata_backup_that_is_older_than_the_logs_is_restored(other_cluster
     accept(cluster, stalled(cluster, "RecoveryPlanned"), brokers=1)
     assert "alice" in cluster.ottla("user", "list")
     assert_serves(cluster, [*RECORDS, "after-the-backup"], "after-the-restore")
+    plan = cluster.get()["spec"]["recovery"]["acceptPlan"]
+    assert f"resumeCleanup to {plan}" in cluster.condition("CleanupPaused")[2]
+    cluster.change(recovery={"resumeCleanup": plan})
+    eventually(lambda: all(condition["type"] != "CleanupPaused" for condition in cluster.status()["conditions"]))
+    assert "ottla.cleanup.paused" not in cluster.ottla("config", "get", "brokers")
+
+
+def test_a_job_keeps_the_intact_prefix_of_a_last_replica(other_cluster, image, tmp_path):
+    cluster = filled(other_cluster, replicas=1)
+    cluster.ottla("produce", "kept", "--partition=0", "intact")
+    cluster.change(hibernate=True)
+    eventually(lambda: not cluster.pods())
+    (segment,) = (volumes.directory(cluster, 0) / "kept-0").glob("*.log")
+    segment.write_bytes(segment.read_bytes().replace(b"intact", b"broken"))
+    example = (ROOT / "examples" / "repair-log.yaml").read_text()
+    job = example.replace("ottla:0.1.0", image).replace("demo", cluster.name).replace("orders-0", "kept-0")
+    for manifest, outcome in ((job, "Nothing was changed"), (job.replace("# - --execute", "- --execute"), "Done")):
+        (tmp_path / "job.yaml").write_text(manifest)
+        cluster.namespace.run("apply", "-f", str(tmp_path / "job.yaml"))
+        cluster.namespace.run("wait", "job/repair-log", "--for=condition=Complete", "--timeout=100s")
+        assert outcome in cluster.namespace.run("logs", "job/repair-log")
+        cluster.namespace.run("delete", "job/repair-log", "--cascade=foreground")
+    cluster.change(hibernate=False)
+    cluster.wait_settled(1)
+    assert_serves(cluster, RECORDS, "after-the-repair")

@@ -3377,6 +3377,14 @@ spec:
                     nullable: true
                     pattern: ^/[-A-Za-z0-9_./:+]+$
                     type: string
+                  resumeCleanup:
+                    description: >-
+                      The value of `acceptPlan`. This resumes retention and compaction, which that
+                      recovery has paused because it may have restored older settings. Any other value
+                      has no effect.
+                    nullable: true
+                    pattern: ^plan-[0-9a-f]{16}$
+                    type: string
                 required:
                 - incident
                 type: object

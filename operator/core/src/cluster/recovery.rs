@@ -22,6 +22,11 @@ pub struct Recovery {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 500), regex(pattern = "^/[-A-Za-z0-9_./:+]+$"))]
     pub metadata_backup: Option<String>,
+    /// The value of `acceptPlan`. This resumes retention and compaction, which that recovery has paused because
+    /// it may have restored older settings. Any other value has no effect.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(regex(pattern = "^plan-[0-9a-f]{16}$"))]
+    pub resume_cleanup: Option<String>,
 }
 
 /// An incident from which the brokers may not recover by themselves.

@@ -3,6 +3,7 @@
 use super::{Plan, Step};
 use crate::config::Properties;
 use crate::observed::Observed;
+use ottla_types::settings::CLEANUP_PAUSED;
 
 pub(super) fn plan(observed: &Observed<'_>, plan: &mut Plan) {
     let Ok(view) = &observed.brokers else { return };
@@ -12,12 +13,12 @@ pub(super) fn plan(observed: &Observed<'_>, plan: &mut Plan) {
     let differs = |(key, value): &(&String, &String)| view.dynamic.get(*key) != Some(*value);
     let set: Properties =
         wanted.iter().filter(differs).map(|(key, value)| (key.clone(), value.clone())).collect();
-    // Settings that an administrator applied directly are never deleted.
-    let delete: Vec<String> = recorded
-        .iter()
-        .filter(|key| !wanted.contains_key(*key) && view.dynamic.contains_key(*key))
-        .cloned()
-        .collect();
+    let request = observed.cluster.spec.recovery.as_ref();
+    let resumes = request.is_some_and(|it| it.accept_plan.is_some() && it.resume_cleanup == it.accept_plan);
+    // Other settings that an administrator applied directly are never deleted.
+    let is_managed = |key: &String| recorded.contains(key) || (resumes && key == CLEANUP_PAUSED);
+    let delete: Vec<String> =
+        view.dynamic.keys().filter(|key| is_managed(key) && !wanted.contains_key(*key)).cloned().collect();
     let keys: Vec<String> = wanted.keys().cloned().collect();
     if !set.is_empty() || !delete.is_empty() || keys != recorded {
         plan.steps.push(Step::AlterSettings { set, delete, keys });

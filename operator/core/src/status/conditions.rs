@@ -5,6 +5,7 @@ use crate::cluster::ClusterStatus;
 use crate::conditions;
 use crate::observed::{BrokersView, Observed};
 use crate::plan::{OperationKind, Plan};
+use ottla_types::settings::CLEANUP_PAUSED;
 
 /// Whether a condition is true, its reason, and its message.
 type Verdict = (bool, &'static str, String);
@@ -34,6 +35,7 @@ pub(super) fn update(
         ("ConfigurationApplied", Some(unless_stalled(applied(plan)))),
         ("Stalled", stall.as_ref().map(|stall| (true, stall.reason.as_str(), stall.message.clone()))),
         ("Quiesced", quiesced(observed)),
+        ("CleanupPaused", cleanup_paused(observed)),
     ] {
         match verdict {
             Some((is_true, reason, message)) => {
@@ -168,4 +170,16 @@ fn quiesced(observed: &Observed<'_>) -> Option<Verdict> {
         return Some((true, "Hibernating", "all brokers are stopped and their volumes are kept".to_owned()));
     }
     spec.paused.then(|| (true, "Paused", "the operator changes nothing while spec.paused is set".to_owned()))
+}
+
+fn cleanup_paused(observed: &Observed<'_>) -> Option<Verdict> {
+    let dynamic = &observed.brokers.as_ref().ok()?.dynamic;
+    dynamic.get(CLEANUP_PAUSED).filter(|value| value.trim().eq_ignore_ascii_case("true"))?;
+    let remedy = match observed.cluster.spec.recovery.as_ref().and_then(|it| it.accept_plan.as_ref()) {
+        Some(plan) => format!("set spec.recovery.resumeCleanup to {plan}"),
+        None => format!("delete the cluster-wide setting {CLEANUP_PAUSED}"),
+    };
+    let message =
+        format!("retention and compaction are paused; check the topics' settings, and then {remedy}");
+    Some((true, "CleanupPaused", message))
 }

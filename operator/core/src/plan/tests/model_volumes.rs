@@ -73,7 +73,7 @@ impl Volumes {
         let Some(RecoveryStatus { incident, plan, .. }) = self.recovery().cloned() else { return };
         let accept_plan = plan.map(|plan| plan.id);
         self.accepted.extend(accept_plan.clone());
-        self.cluster.spec.recovery = Some(Recovery { incident, accept_plan, metadata_backup: None });
+        self.cluster.spec.recovery = Some(Recovery { incident, accept_plan, ..Recovery::default() });
     }
 
     pub fn observe(&self) -> Observed<'_> {

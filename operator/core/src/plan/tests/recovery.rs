@@ -260,3 +260,19 @@ proptest! {
         assert_whole(&model);
     }
 }
+
+#[test]
+fn cleanup_is_resumed_only_for_the_accepted_plan() {
+    let key = ottla_types::settings::CLEANUP_PAUSED.to_owned();
+    let mut model = planned();
+    advance(&mut model);
+    let accepted = model.cluster.spec.recovery.as_ref().unwrap().accept_plan.clone();
+    for (request, resumes) in [(None, false), (Some("plan-earlier".to_owned()), false), (accepted, true)] {
+        model.cluster.spec.recovery.as_mut().unwrap().resume_cleanup = request;
+        let mut observed = model.observe();
+        observed.brokers.as_mut().unwrap().dynamic.insert(key.clone(), "true".to_owned());
+        let deletes =
+            |step: &Step| matches!(step, Step::AlterSettings { delete, .. } if delete.contains(&key));
+        assert_eq!(next(&observed).steps.iter().any(deletes), resumes);
+    }
+}
