@@ -232,3 +232,23 @@ def test_a_subscribed_consumer_moves_to_the_successor_and_finds_the_offset_of_a_
             return None
 
         assert eventually(answer, 60)[0].offset == 20
+
+
+def test_until_its_session_expires_a_replaced_coordinator_answers_with_an_old_offset():
+    with RelayedCluster(settings={**SETTINGS, "broker.session.timeout.ms": 600_000}) as cluster:
+        first, second, number = roles(cluster)
+        create(cluster, [first, second])
+        group = key_at(cluster, number, GROUP_KEY)
+        with cluster.brokers[number].wire() as old, cluster.brokers[first].wire() as wire:
+            assert errors_in(old.call(*offset_commit(group, 1))) == set()
+            cluster.isolated.add(number)
+            assert code(wire.call("UnregisterBroker", BrokerId=number)) == "NONE"
+            with cluster.brokers[second].wire() as other:
+                eventually(lambda: any(not errors_in(it.call(*offset_commit(group, 2))) for it in (wire, other)))
+            (answer,) = old.call("OffsetFetch", {"Groups": [{"GroupId": group, "Topics": None}]}, 9)["Groups"]
+        assert answer["Topics"][0]["Partitions"][0]["CommittedOffset"] == 1
+
+
+def offset_commit(group, offset):
+    topics = [{"Name": "t", "Partitions": [{"PartitionIndex": 0, "CommittedOffset": offset}]}]
+    return "OffsetCommit", {"GroupId": group, "Topics": topics}, 9

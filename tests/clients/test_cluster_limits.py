@@ -1,0 +1,47 @@
+"""Known limits of docs/guarantees.md that need a wrong clock or a changed file."""
+
+import pytest
+from confluent_kafka import Consumer, KafkaError, TopicPartition
+from test_cluster_durability import create, kill, on_leader, write
+from test_storage_faults import flip, with_records
+from world import clock
+
+from harness.cluster import Cluster
+from harness.waiting import eventually
+from harness.wire import list_offset
+
+pytestmark = pytest.mark.ottla_only("the clock and the files of a broker")
+
+EIGHT_DAYS_SECONDS = 8 * 24 * 3600
+
+
+def test_a_follower_whose_clock_runs_ahead_expires_records_and_can_still_lead(tmp_path):
+    def start_offset():
+        return on_leader(cluster, lambda wire: list_offset(wire, "t", -2))["Offset"]
+
+    cluster = Cluster(3, {"log.retention.check.interval.ms": 50})
+    follower, wrong = cluster.brokers[2], clock.Clock(clock.build(tmp_path), tmp_path / "clock")
+    follower.environment |= wrong.environment()
+    with cluster:
+        create(cluster, [1, 2, 3])
+        write(cluster, 5)
+        wrong.set(EIGHT_DAYS_SECONDS)
+        eventually(lambda: int(follower.segments("t")[0].stem) == 5, 30)
+        wrong.set(0)
+        assert cluster.is_whole("t") and start_offset() == 0
+        kill(cluster, 1)
+        assert (start_offset(), cluster.leader("t")) == (5, 2)
+
+
+def test_a_changed_byte_reaches_only_consumers_that_check_no_checksum(start_broker):
+    def first_message(checks):
+        consumer = Consumer({"bootstrap.servers": broker.bootstrap, "group.id": "g", "check.crcs": checks})
+        consumer.assign([TopicPartition("t", 0, 0)])
+        message = consumer.poll(30)
+        consumer.close()
+        return message
+
+    broker = with_records(start_broker({"ottla.scrub.enable": "false"}), count=1)
+    flip(broker.segments("t")[0])
+    assert b"y" in first_message(checks=False).value()
+    assert first_message(checks=True).error().code() == KafkaError._BAD_MSG
