@@ -76,6 +76,7 @@ class Member(threading.Thread):
 
 @pytest.mark.parametrize("protocol", PROTOCOLS)
 @pytest.mark.timeout(280)
+@pytest.mark.long
 def test_partitions_have_one_owner_and_commits_never_decrease(start_broker, protocol):
     broker = start_broker({"group.initial.rebalance.delay.ms": 0})
     with broker.wire() as wire:

@@ -57,6 +57,7 @@ def test_two_pods_deleted_at_once_stop_one_after_the_other(brokers, make_load):
         load.more()
 
 
+@pytest.mark.long
 def test_an_eviction_waits_while_another_broker_is_unavailable(brokers, make_load):
     with make_load(brokers) as load:
         before = brokers.uids()
@@ -95,6 +96,7 @@ def test_a_broker_rejoins_after_its_node_is_drained_and_uncordoned(brokers, make
 
 
 @pytest.mark.nodes
+@pytest.mark.long
 def test_a_node_fails_and_recovers(brokers, make_load, nodes):
     dead, alive = node_of(brokers, 1), node_of(brokers, 0)
     with make_load(brokers, node=alive) as load:
@@ -107,6 +109,7 @@ def test_a_node_fails_and_recovers(brokers, make_load, nodes):
         load.more()
 
 
+@pytest.mark.long
 def test_a_lost_volume_is_replicated_again(brokers, make_load):
     broker = f"{brokers.name}-2"
     claim = f"data-{broker}"
@@ -123,6 +126,7 @@ def test_a_lost_volume_is_replicated_again(brokers, make_load):
 
 
 @pytest.mark.exits("after a forced deletion, a broker can start while its predecessor still holds the volume's lock")
+@pytest.mark.long
 def test_all_brokers_killed_at_once_recover_with_every_record(brokers, make_load):
     """Forced deletion bypasses the restart permits and changes every pod IP."""
     with make_load(brokers) as load:

@@ -16,6 +16,7 @@ ORDERS = {"partitions": 2, "deletionPolicy": "Delete", "config": {"retention.ms"
 VALUES = {**BASE, "cluster": {"enabled": True, "spec": {"replicas": 1, "storage": {"size": "20Gi"}}}, "topics": {"orders": ORDERS}}
 
 
+@pytest.mark.long
 def test_upgrades_with_fewer_values_keep_everything_until_the_release_is_uninstalled(other_namespace, image):
     release, mine = Release(other_namespace, image, name="mine"), Cluster(other_namespace, "mine")
     release.install(**VALUES)

@@ -15,6 +15,7 @@ def claims(cluster):
     return sorted(item["metadata"]["name"] for item in cluster.namespace.get("pvc", selector=f"ottla.dev/cluster={cluster.name}"))
 
 
+@pytest.mark.long
 def test_hibernation_keeps_every_record(other_cluster, cluster):
     other = other_cluster.create(**other_cluster.spec)
     other.wait_settled(3)
@@ -31,6 +32,7 @@ def test_hibernation_keeps_every_record(other_cluster, cluster):
     eventually(lambda: not other.pods(), 30, what="all brokers stop without waiting for each other")
 
 
+@pytest.mark.long
 def test_a_deleted_cluster_keeps_its_volumes_and_a_new_one_of_that_name_has_the_records(other_cluster, cluster):
     other = other_cluster.create(**{**other_cluster.spec, "replicas": 1})
     other.wait_settled(1)
@@ -53,6 +55,7 @@ def test_a_deleted_cluster_deletes_its_volumes_with_the_delete_policy(other_clus
     eventually(lambda: not claims(other), 120)
 
 
+@pytest.mark.long
 def test_an_unwatched_namespace_can_be_deleted(release, cluster, name):
     """No finalizer may block the deletion of a namespace that no operator watches."""
     namespace = Namespace(name)
@@ -82,6 +85,7 @@ def test_a_namespace_watched_from_another_namespace_can_be_deleted(cluster, name
         home.wipe()
 
 
+@pytest.mark.long
 def test_the_operators_own_namespace_can_be_deleted(cluster, name, image):
     """Before it exits, the operator removes the Topic finalizers and permits all brokers to stop."""
     namespace = Namespace(name)

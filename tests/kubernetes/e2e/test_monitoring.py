@@ -147,6 +147,7 @@ def trouble(cluster, name):
         cluster.ottla("topic", "delete", name, "--yes")
 
 
+@pytest.mark.long
 def test_alerts_are_evaluated_and_every_dashboard_query_returns_data(prometheus, cluster, name):
     all_rules = rules(prometheus)
     assert len(all_rules) == Path(CHART / "files" / "rules.yaml").read_text().count("- alert:")

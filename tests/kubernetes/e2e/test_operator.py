@@ -90,6 +90,7 @@ def test_a_roll_continues_after_the_operator_is_killed(release, cluster, load):
     load.more()
 
 
+@pytest.mark.long
 def test_a_standby_operator_takes_over_the_lease(release, cluster, topic):
     release.scale_operator(2)
     try:

@@ -7,6 +7,7 @@ from harness.waiting import eventually
 pytestmark = pytest.mark.operator
 
 
+@pytest.mark.long
 def test_pods_and_services_take_additions_that_leave_the_broker_alone(other_cluster, image):
     mine = other_cluster.create(**other_cluster.spec, replicas=1, podTemplate={"env": [{"name": "OTTLA_NODE_ID", "value": "7"}]})
     mine.wait_stalled("InvalidSpec", "spec.podTemplate.env[0]")
@@ -28,6 +29,7 @@ def test_pods_and_services_take_additions_that_leave_the_broker_alone(other_clus
     assert ".svc.cluster.local:9092" in mine.ottla("cluster", "info", "--bootstrap", "[::1]:9092")
 
 
+@pytest.mark.long
 def test_every_program_handles_sigterm_during_startup(release, image, name):
     """Each waits for a peer that never answers. A program that ignored SIGTERM would stay for the grace period."""
     commands = {
@@ -46,6 +48,7 @@ def test_every_program_handles_sigterm_during_startup(release, image, name):
 
 
 @pytest.mark.exclusive
+@pytest.mark.long
 def test_the_documented_names_work_beside_other_kinds_called_cluster(cluster, tmp_path):
     def definition(group):
         version = {"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": {"type": "object"}}}

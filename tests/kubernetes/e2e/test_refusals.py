@@ -66,6 +66,7 @@ def test_a_name_that_no_service_can_have_is_refused(release, impossible):
 
 
 @pytest.mark.exits("the broker refuses an unknown setting")
+@pytest.mark.long
 def test_each_obstacle_to_a_first_pod_is_reported_in_turn(other_cluster):
     new = other_cluster
     with new.namespace.having(manifest("v1", "ResourceQuota", "team", spec={"hard": {"limits.cpu": "4"}})):
@@ -85,6 +86,7 @@ def test_each_obstacle_to_a_first_pod_is_reported_in_turn(other_cluster):
     new.wait_settled(1)
 
 
+@pytest.mark.long
 def test_a_hibernation_that_admission_refuses_keeps_the_brokers_in_service(cluster):
     before = cluster.uids()
     with frozen(cluster):
@@ -101,6 +103,7 @@ def test_a_hibernation_that_admission_refuses_keeps_the_brokers_in_service(clust
     assert cluster.uids() == before
 
 
+@pytest.mark.long
 def test_a_cluster_without_room_to_grow_stays_ready_and_progressing(other_cluster):
     """Kubernetes limits the rate of Events per object, which the StatefulSet of the shared cluster is close to."""
     cluster = other_cluster.create(**other_cluster.spec)

@@ -34,6 +34,7 @@ def test_a_pod_template_change_causes_a_rolling_restart(cluster, load):
     load.more()
 
 
+@pytest.mark.long
 def test_kubectl_rollout_restart_causes_a_rolling_restart(cluster, load):
     before = cluster.uids()
     cluster.namespace.run("rollout", "restart", f"statefulset/{cluster.name}")
@@ -42,6 +43,7 @@ def test_kubectl_rollout_restart_causes_a_rolling_restart(cluster, load):
     load.more()
 
 
+@pytest.mark.long
 def test_a_roll_halts_at_a_broken_broker_and_resumes_when_the_spec_is_fixed(cluster, load, image):
     before = cluster.uids()
     good = cluster.status()["image"]
@@ -77,6 +79,7 @@ def test_a_new_image_is_rolled_out_broker_by_broker(cluster, load, image):
     load.more()
 
 
+@pytest.mark.long
 def test_the_operator_is_not_needed_for_restarts(cluster, release, load):
     release.scale_operator(0)
     try:

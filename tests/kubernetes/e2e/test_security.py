@@ -99,6 +99,7 @@ def test_no_client_certificate_can_act_as_a_broker(secure, tmp_path):
         send(settings, "orders")
 
 
+@pytest.mark.long
 def test_both_cas_are_replaced_without_a_restart_or_a_failed_request(secure, make_load):
     before, old = restarts(secure), trusted(secure)
     replaced = {"generation": 1, "overlapSeconds": 5}

@@ -7,6 +7,7 @@ from harness.waiting import eventually
 pytestmark = pytest.mark.operator
 
 
+@pytest.mark.long
 def test_a_refused_expansion_blocks_nothing_and_can_be_reverted(other_cluster):
     other = other_cluster.create(**other_cluster.spec, replicas=2)
     other.wait_settled(2)
