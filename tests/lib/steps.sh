@@ -70,7 +70,7 @@ step_clients() { run_clients --ignore-glob='test_cluster*.py'; }
 step_cluster() { run_clients $(cd tests/clients && echo test_cluster*.py); }
 
 # The data of released builds opens whole, and the public surface has lost nothing.
-step_compatibility() { run_pytest compatibility stored surface; }
+step_compatibility() { run_pytest compatibility -n "${OTTLA_TEST_JOBS:-3}" --dist loadfile stored surface; }
 
 # Real brokers under real faults for a short time, the same faults each time; set OTTLA_CHAOS_SECONDS and
 # OTTLA_CHAOS_SEED for others. The checker is tested first, by histories made by hand.
