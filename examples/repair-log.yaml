@@ -19,7 +19,7 @@ spec:
             - recover
             - --data-dir=/var/lib/ottla
             - --keep-intact-prefix=orders-0
-            # - --execute
+            # Add --execute here after reading the plan.
           securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
           volumeMounts: [{name: data, mountPath: /var/lib/ottla}]
       volumes: [{name: data, persistentVolumeClaim: {claimName: data-demo-0}}]

@@ -184,7 +184,8 @@ def test_a_job_keeps_the_intact_prefix_of_a_last_replica(other_cluster, image, t
     segment.write_bytes(segment.read_bytes().replace(b"intact", b"broken"))
     example = (ROOT / "examples" / "repair-log.yaml").read_text()
     job = example.replace("ottla:0.1.0", image).replace("demo", cluster.name).replace("orders-0", "kept-0")
-    for manifest, outcome in ((job, "Nothing was changed"), (job.replace("# - --execute", "- --execute"), "Done")):
+    executing = job.replace("# Add --execute", "- --execute #")
+    for manifest, outcome in ((job, "Nothing was changed"), (executing, "Done")):
         (tmp_path / "job.yaml").write_text(manifest)
         cluster.namespace.run("apply", "-f", str(tmp_path / "job.yaml"))
         cluster.namespace.run("wait", "job/repair-log", "--for=condition=Complete", "--timeout=100s")
