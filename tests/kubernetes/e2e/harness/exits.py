@@ -78,13 +78,14 @@ class ExitWatch:
 
     def _run(self) -> None:
         while True:
-            with contextlib.suppress(OSError, http.client.HTTPException), self._watch as lines:
-                for line in lines:
-                    self._note(json.loads(line)["object"])
-            # A new watch begins with the current state of every pod, which includes its last exit.
-            time.sleep(1)
             with contextlib.suppress(OSError, http.client.HTTPException, api.Refused):
-                self._watch = self._open()
+                # A new watch begins with the current state of every pod, which includes its last exit.
+                if self._watch.closed:
+                    self._watch = self._open()
+                with self._watch as lines:
+                    for line in lines:
+                        self._note(json.loads(line)["object"])
+            time.sleep(1)
 
     def _note(self, pod: dict[str, Any]) -> None:
         if pod["kind"] != "Pod" or pod["metadata"]["namespace"] not in self._namespaces:
