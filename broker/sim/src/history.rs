@@ -33,6 +33,8 @@ pub struct History {
     pub decommissioned: Vec<BrokerId>,
     /// The leader and the follower of the latest open proposal to expand an ISR.
     pub isr_expansion: Option<(BrokerId, BrokerId)>,
+    /// The broker whose volume was reverted in place, until the cluster is healthy again.
+    pub reverted: Option<BrokerId>,
     pub transactions: Transactions,
     pub decisions: Decisions,
     pub replacements: Replacements,

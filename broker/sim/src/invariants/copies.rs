@@ -37,7 +37,8 @@ pub fn enough_at_ack(history: &History, id: TopicIdPartition, leader: &Leader, e
     );
 }
 
-/// Every running member of the ISR or the ELR has all records that any leader has committed.
+/// Every running member of the ISR or the ELR has all records that any leader has committed. A volume that was
+/// reverted in place cannot be recognized, and may be in the ELR if it is marked for a comparison of logs.
 pub fn electable_replicas_are_complete(history: &History, id: TopicIdPartition) {
     let (Some(partition), Some(past)) = (history.image.partition(id), history.partitions.get(&id)) else {
         return;
@@ -45,7 +46,8 @@ pub fn electable_replicas_are_complete(history: &History, id: TopicIdPartition) 
     if Some(partition.partition_epoch) < past.commit_partition_epoch || past.must_survive.is_some() {
         return;
     }
-    for &member in partition.isr.iter().chain(&partition.elr) {
+    let compared = history.reverted.filter(|broker| partition.last_known_elr.contains(broker));
+    for &member in partition.isr.iter().chain(partition.elr.iter().filter(|it| Some(**it) != compared)) {
         let Some(log) = history.log(member, id) else { continue };
         let (end, committed) = (log.lock().log_end_offset(), past.committed_end());
         assert!(

@@ -39,6 +39,7 @@ impl World {
             Disaster::RemoveSegment => self.damage(broker, true).map(|()| Path::MissingSegmentHealed),
         }?;
         self.advance_until(Self::check_health);
+        self.history.lock().reverted = None;
         self.history.lock().coverage.count(path);
         Some(())
     }
@@ -66,7 +67,8 @@ impl World {
         if is_frozen {
             disk.sync_volume(crate::scenario::LOG_DIRS[0].as_ref()).ok()?;
         }
-        let snapshot = if is_frozen && random_bool(0.5) { disk.snapshot_in_place() } else { disk.snapshot() };
+        let is_in_place = is_frozen && random_bool(0.5);
+        let snapshot = if is_in_place { disk.snapshot_in_place() } else { disk.snapshot() };
         self.advance(age_ms);
         self.advance_until(Self::check_health);
         self.kill(broker, 50);
@@ -74,6 +76,7 @@ impl World {
             self.kill_all();
         }
         self.hosts.get_mut(&broker)?.volume.disk = snapshot;
+        self.history.lock().reverted = is_in_place.then_some(broker);
         Some(())
     }
 
