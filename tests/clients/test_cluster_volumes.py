@@ -51,6 +51,10 @@ def roll_back(broker):
     shutil.copytree(broker.folder / "snapshot", broker.data_dirs[0])
 
 
+def overwrite(broker, ignore=None):
+    shutil.copytree(broker.folder / "snapshot", broker.data_dirs[0], ignore=ignore, dirs_exist_ok=True)
+
+
 def elect(cluster, kind, leader):
     def is_elected():
         with cluster.anyone() as wire:
@@ -83,12 +87,28 @@ def test_a_volume_that_was_rolled_back_without_a_reboot_does_not_lead(cluster, e
     assert end_offset(cluster) == 20
 
 
+def test_two_volumes_that_were_overwritten_with_copies_wait_for_the_third():
+    with Cluster(3, {**SETTINGS, "ottla.unclean.recovery.timeout.ms": 600_000}) as cluster:
+        create(cluster, [1, 2, 3])
+        write(cluster, 2)
+        for number in (1, 2):
+            take_snapshot(cluster.brokers[number])
+        write(cluster, 2)
+        kill_all(cluster)
+        for number in (1, 2):
+            overwrite(cluster.brokers[number])
+        start(cluster, 1, 2)
+        cluster.wait_unlisted(3)
+        start(cluster, 3)
+        assert end_offset(cluster) == 4
+
+
 def roll_back_in_place(broker):
     """Keeps the files that have not changed, as rsync does."""
-    identity, kept = broker.data_dirs[0] / "meta.properties", broker.folder / "meta.properties"
-    identity.rename(kept)
-    roll_back(broker)
-    kept.rename(identity)
+    for path in broker.data_dirs[0].iterdir():
+        if path.is_dir():
+            shutil.rmtree(path)
+    overwrite(broker, ignore=shutil.ignore_patterns("meta.properties"))
 
 
 @pytest.mark.parametrize("is_other_late", [False, True])

@@ -6,8 +6,8 @@
 //! [`ControllerConfig::unclean_recovery_timeout_ms`] after a majority of the last ISR has reported, because
 //! any two majorities share a replica: what a majority of the disks holds is kept.
 //!
-//! Eligible replicas whose processes were killed are compared too, because one of their volumes may have been
-//! reverted. Two of their logs suffice, and one after the same timeout.
+//! Eligible replicas whose processes were killed are compared too, because their volumes may have been reverted.
+//! That takes `min.insync.replicas` of their logs and at least two, or any number after the same timeout.
 //!
 //! [`ControllerConfig::unclean_recovery_timeout_ms`]: super::Rules::unclean_recovery_timeout_ms
 
@@ -20,8 +20,6 @@ use ottla_types::{BrokerId, LeaderEpoch, Offset, TopicIdPartition};
 
 /// How many of a log's newest leader epochs are reported.
 const EPOCHS_REPORTED: usize = 4;
-/// This many logs include a complete one if a single volume was reverted.
-const ELIGIBLE_LOGS_COMPARED: usize = 2;
 
 /// The end of a replica's log while its partition has no leader.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -100,7 +98,11 @@ impl Controller {
                 continue;
             }
             let since_ms = waiting.get(&key).copied().unwrap_or(now_ms);
-            let wanted = if is_clean { ELIGIBLE_LOGS_COMPARED } else { partition.replicas.len() };
+            let wanted = if is_clean {
+                policy.min_insync_replicas.max(2).min(partition.elr.len())
+            } else {
+                partition.replicas.len()
+            };
             if reports.len() < wanted
                 && now_ms < since_ms.saturating_add(self.config.unclean_recovery_timeout_ms)
             {

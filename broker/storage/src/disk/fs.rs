@@ -118,10 +118,9 @@ impl Disk for FsDisk {
 
     fn identity(&self, path: &Path) -> io::Result<String> {
         let file = fs::metadata(path)?;
-        // Inode numbers are reused, so a restored file may have that of the original.
-        let created = file.created().ok().and_then(|at| at.duration_since(std::time::UNIX_EPOCH).ok());
         let mount = mount_number(file.dev()).unwrap_or(0);
-        Ok(format!("{}:{mount}:{}:{}", file.dev(), file.ino(), created.unwrap_or_default().as_nanos()))
+        // A restored file may have the inode of the original, but no tool can restore the time of its last change.
+        Ok(format!("{}:{mount}:{}:{}.{}", file.dev(), file.ino(), file.ctime(), file.ctime_nsec()))
     }
 
     fn space_bytes(&self, path: &Path) -> io::Result<(u64, u64)> {

@@ -63,7 +63,7 @@ pub trait Disk: Send + Sync + Debug {
     /// synced only if [`DiskFile::check_writeback`] succeeds afterwards.
     fn sync_volume(&self, dir: &Path) -> io::Result<bool>;
 
-    /// A text that stays the same during one boot as long as the file keeps its page cache. A copy of the file
+    /// A text that stays the same during one boot as long as an unchanged file keeps its page cache. A copy
     /// has another, and so has the file itself after its file system was mounted again, where that is visible.
     fn identity(&self, _path: &Path) -> io::Result<String> {
         Ok(String::new())

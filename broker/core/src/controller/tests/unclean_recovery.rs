@@ -127,7 +127,7 @@ fn after_kills(minimum: &str, ids: &[i32]) -> (Controller, TopicIdPartition) {
 
 #[test]
 fn of_two_killed_replicas_the_longer_one_is_elected_cleanly_and_at_once() {
-    for minimum in ["1", "2", "3"] {
+    for minimum in ["1", "2"] {
         for order in [[1, 2], [2, 1]] {
             let (mut controller, key) = after_kills(minimum, &order);
             let leaders =
@@ -148,4 +148,12 @@ fn a_killed_replica_leads_alone_after_the_timeout_and_before_one_that_lost_power
     );
     assert_eq!(state(&controller, key), (1, vec![1], vec![3]));
     assert_eq!(partition(&controller, key).unclean_epoch, partition(&controller, key).leader_epoch);
+}
+
+#[test]
+fn with_a_minimum_of_three_two_reverted_volumes_do_not_outvote_the_third() {
+    let (mut controller, key) = after_kills("3", &[1, 2, 3]);
+    let leaders =
+        [(1, 10), (2, 10), (3, 20)].map(|(id, end)| report(&mut controller, 0, key, id, (&[(0, 0)], end)));
+    assert_eq!(leaders, [-1, -1, 3]);
 }
