@@ -201,6 +201,24 @@ def test_logs_on_several_brokers_are_gathered_without_their_metadata(cluster, tm
     assert_healed(cluster, ["a", "missed by broker 1"])
 
 
+def test_a_log_that_moved_after_the_recovered_snapshot_is_elected_at_its_new_broker(cluster, tmp_path):
+    one, two, three = cluster.brokers.values()
+    create(cluster, "moved", [2])
+    write(two, "moved", "before")
+    snapshot(two, tmp_path / "old")
+    with one.wire() as wire:
+        topics = [{"Name": "moved", "Partitions": [{"PartitionIndex": 0, "Replicas": [1]}]}]
+        wire.call("AlterPartitionReassignments", Topics=topics)
+    eventually(lambda: cluster.leader("moved") == 1)
+    write(one, "moved", "after")
+    kill(one, two, three)
+    restore(two, tmp_path / "old")
+    recover(two, "--execute")
+    launch_first(two)
+    start(one, three)
+    expect(one, "moved", ["before", "after"])
+
+
 def test_an_adopted_log_is_set_aside_again_if_other_replicas_serve_the_partition(cluster):
     broker = cluster.brokers[3]
     broker.stop()

@@ -7,15 +7,18 @@
 use super::draft::Draft;
 use super::{ApiError, Controller, ControllerResult, Reply, is_valid_topic_name, sweep};
 use crate::metadata::record::{self, PartitionChange, brokers, directory_bytes, topic_id_bytes};
-use crate::metadata::{ConfigResource, LOST_DIRECTORY, PartitionImage};
+use crate::metadata::{ConfigResource, Image, LOST_DIRECTORY, PartitionImage};
 use crate::recovery::Generation;
 use ottla_types::{
     BrokerId, DirectoryId, ErrorCode, INTERNAL_TOPICS, LeaderEpoch, ProducerId, TopicId, TopicIdPartition,
     TopicPartition, Uuid, is_internal_topic,
 };
+use std::collections::BTreeSet;
 
 /// Bounds the partitions that one report creates plus the steps by which it raises leader epochs.
 const MAX_CHANGES: i32 = 200_000;
+/// Recovered metadata does not show the brokers that had no replica.
+const MIN_ASSUMED_BROKERS: usize = 3;
 
 /// Some of the logs of a starting broker.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -45,8 +48,8 @@ pub struct ReportedLog {
 pub struct Adoption {
     /// Repaired logs whose partition is served from another log. The broker must set them aside.
     pub refused: Vec<TopicPartition>,
-    /// The broker is the first known replica of a partition, and would lead it without a comparison of logs.
-    pub has_new_partitions: bool,
+    /// A partition may have logs on brokers that the metadata does not name, and no election would wait for those.
+    pub may_miss_logs: bool,
 }
 
 struct Adopter {
@@ -77,6 +80,7 @@ impl Controller {
             let next_producer_id = report.next_producer_id.0;
             adopter.draft.push(record::ProducerIds { broker_id: -1, broker_epoch: -1, next_producer_id });
         }
+        adopter.result.may_miss_logs = may_miss_logs(&adopter.draft.image);
         self.finish(adopter.draft, Reply::ReportLogs(Ok(adopter.result)))
     }
 
@@ -116,6 +120,13 @@ impl Controller {
         });
         configured.unwrap_or(1)
     }
+}
+
+/// A partition that is not on every broker may have been moved since the metadata was written.
+fn may_miss_logs(image: &Image) -> bool {
+    let waiting = || image.leaderless().iter().filter_map(|key| image.partition(*key));
+    let brokers: BTreeSet<_> = waiting().flat_map(|it| &it.replicas).chain(image.brokers().keys()).collect();
+    waiting().any(|partition| partition.replicas.len() < brokers.len().max(MIN_ASSUMED_BROKERS))
 }
 
 impl ReportedLog {
@@ -194,7 +205,6 @@ impl Adopter {
         let mut new = old.clone();
         let is_placeholder = old.partition_epoch.0 == 0 && old.directories == [LOST_DIRECTORY];
         if is_placeholder {
-            self.result.has_new_partitions = true;
             new.replicas = vec![self.broker];
         }
         match new.replicas.iter().position(|id| *id == self.broker) {

@@ -33,7 +33,7 @@ pub struct LoadedLogs {
     registered_in: Option<Generation>,
     /// The stored metadata may not account for the logs.
     pub are_ahead: bool,
-    /// How long other brokers get to report their copies of a new partition.
+    /// How long other brokers get to report copies that the metadata does not know.
     pub comparison_delay: Duration,
 }
 
@@ -100,7 +100,7 @@ impl Metadata {
         );
         let storage_error =
             |error: ottla_storage::DiskError| ApiError::new(ErrorCode::KafkaStorageError, error.to_string());
-        let mut has_new_partitions = false;
+        let mut may_miss_logs = false;
         for logs in loaded.logs.chunks(LOGS_PER_REQUEST) {
             let next_producer_id = loaded.next_producer_id;
             let adoption = self
@@ -111,7 +111,7 @@ impl Metadata {
                     logs: logs.to_vec(),
                 })
                 .await?;
-            has_new_partitions |= adoption.has_new_partitions;
+            may_miss_logs |= adoption.may_miss_logs;
             for log in logs.iter().filter(|log| adoption.refused.contains(&log.partition)) {
                 tracing::error!(partition = %log.partition, "the partition is served from another log; keeping the repaired one as a stray log");
                 loaded
@@ -122,7 +122,7 @@ impl Metadata {
         }
         let dir = &loaded.metadata_dir;
         Notes::update(&**dir.disk(), dir.path(), |notes| notes.repaired.clear()).map_err(storage_error)?;
-        if has_new_partitions && follows_recovery {
+        if may_miss_logs && follows_recovery {
             tokio::time::sleep(loaded.comparison_delay).await;
         }
         Ok(())

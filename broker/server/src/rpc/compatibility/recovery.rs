@@ -9,7 +9,7 @@ use ottla_types::{LeaderEpoch, ProducerId, TopicPartition, Uuid};
 
 pub(super) fn samples() -> Vec<Sample> {
     let partition = TopicPartition::new("t", 4);
-    let adoption = Adoption { refused: vec![partition.clone()], has_new_partitions: true };
+    let adoption = Adoption { refused: vec![partition.clone()], may_miss_logs: true };
     let log = ReportedLog {
         partition,
         topic_id: Some(TOPIC_ID),
