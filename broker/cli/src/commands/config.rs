@@ -180,8 +180,11 @@ async fn alter(
 }
 
 fn keys(args: &KeysArgs) -> anyhow::Result<()> {
-    let mut rows: Vec<&'static Setting> =
-        if args.topic { settings::topic::all().collect() } else { settings::broker::all().collect() };
+    let mut rows: Vec<&'static Setting> = if args.topic {
+        settings::topic::all().collect()
+    } else {
+        settings::broker::all().chain(settings::ottla::dynamic()).collect()
+    };
     rows.retain(|setting| args.filter.as_ref().is_none_or(|text| setting.key.contains(text.as_str())));
     rows.sort_by_key(|setting| setting.key);
     if args.output.is_json() {

@@ -11,12 +11,14 @@ pub fn all() -> impl Iterator<Item = &'static Setting> {
     TABLES.iter().flat_map(|rows| rows.iter())
 }
 
+/// Also finds those of Ottla's additions that the admin API can change.
 #[must_use]
 pub fn lookup(key: &str) -> Option<&'static Setting> {
-    TABLES.iter().find_map(|rows| {
+    let of_kafka = TABLES.iter().find_map(|rows| {
         let found = rows.binary_search_by(|row| row.key.cmp(key)).ok()?;
         rows.get(found)
-    })
+    });
+    of_kafka.or_else(|| super::ottla::dynamic().find(|setting| setting.key == key))
 }
 
 /// The start of a key that applies to one listener, as in `listener.name.external.ssl.client.auth`.

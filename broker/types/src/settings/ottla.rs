@@ -11,3 +11,8 @@ pub fn all() -> impl Iterator<Item = &'static Setting> {
 pub fn lookup(key: &str) -> Option<&'static Setting> {
     all().find(|setting| setting.key == key)
 }
+
+/// The settings that can be changed while the broker runs.
+pub fn dynamic() -> impl Iterator<Item = &'static Setting> {
+    all().filter(|setting| setting.update != super::UpdateMode::ReadOnly)
+}

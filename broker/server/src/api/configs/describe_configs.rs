@@ -140,6 +140,7 @@ impl ConfigDescriber<'_> {
         let broker = &self.context.broker;
         let image = self.context.image();
         settings::broker::all()
+            .chain(settings::ottla::dynamic())
             .map(|setting| {
                 let values = image.broker_setting(setting.key, broker.id(), &broker.config.static_settings);
                 self.result(setting, &values, setting.update == UpdateMode::ReadOnly)
