@@ -6,7 +6,7 @@ import shutil
 import pytest
 
 from harness.disks import simulate_reboot
-from harness.recovery import recover
+from harness.recovery import ottla, recover
 from harness.transactions import COMMIT, Client
 from harness.wire import create_topic
 
@@ -79,3 +79,26 @@ def test_each_power_loss_gives_a_new_producer_id_and_a_restart_does_not(start_br
         expected += [before, after]
         assert commit_each(broker.restart(), after) == expected
         assert producer_id() > known
+
+
+def test_a_transaction_that_a_power_loss_took_from_its_coordinator_can_be_aborted(start_broker):
+    broker = start_broker({"transaction.state.log.num.partitions": 1})
+    with broker.wire() as wire:
+        create_topic(wire, "t")
+    commit_each(broker, "a")
+    broker.stop()
+    (segment,) = broker.segments("__transaction_state")
+    synced_bytes = segment.stat().st_size
+    with Client(broker.restart().bootstrap) as client:
+        client.producer("x").write("t", "forgotten")
+    broker.kill()
+    simulate_reboot(broker)
+    os.truncate(segment, synced_bytes)
+    with Client(broker.restart().bootstrap) as client:
+        client.producer("x")
+        assert not client.is_stable("t", 0)
+    with broker.wire() as wire:
+        (topic,) = wire.call("DescribeProducers", Topics=[{"Name": "t", "PartitionIndexes": [0]}])["Topics"]
+    start = topic["Partitions"][0]["ActiveProducers"][0]["CurrentTxnStartOffset"]
+    ottla("transaction", "abort", "--topic", "t", "--partition", 0, "--start-offset", start, "-b", broker.bootstrap)
+    assert commit_each(broker, "b") == ["a", "b"]
