@@ -1,13 +1,15 @@
 """Transactional producers in a cluster that was recovered from logs of different moments."""
 
+import json
 import os
 import shutil
+import subprocess
 
 import pytest
 
 from harness.disks import simulate_reboot
 from harness.recovery import ottla, recover
-from harness.transactions import COMMIT, Client
+from harness.transactions import ABORT, COMMIT, TV1, TV2, Client
 from harness.wire import create_topic
 
 pytestmark = [pytest.mark.ottla_only("ottla recover"), pytest.mark.own_security("the CLI connects in plaintext")]
@@ -81,24 +83,61 @@ def test_each_power_loss_gives_a_new_producer_id_and_a_restart_does_not(start_br
         assert producer_id() > known
 
 
-def test_a_transaction_that_a_power_loss_took_from_its_coordinator_can_be_aborted(start_broker):
-    broker = start_broker({"transaction.state.log.num.partitions": 1})
+def lose_power_in_transaction(broker, client, protocol, forgets=True):
+    """Returns a producer that has committed "a" to t, and has written "open" there in its next transaction."""
     with broker.wire() as wire:
         create_topic(wire, "t")
-    commit_each(broker, "a")
+        create_topic(wire, "u")
+    producer = client.producer("x", protocol)
+    producer.write("t", "a")
+    producer.finish(COMMIT)
+    client.producer("another id, whose record follows the completion")
     broker.stop()
     (segment,) = broker.segments("__transaction_state")
     synced_bytes = segment.stat().st_size
-    with Client(broker.restart().bootstrap) as client:
-        client.producer("x").write("t", "forgotten")
+    broker.restart()
+    producer.write("t", "open")
     broker.kill()
     simulate_reboot(broker)
-    os.truncate(segment, synced_bytes)
-    with Client(broker.restart().bootstrap) as client:
-        client.producer("x")
-        assert not client.is_stable("t", 0)
-    with broker.wire() as wire:
-        (topic,) = wire.call("DescribeProducers", Topics=[{"Name": "t", "PartitionIndexes": [0]}])["Topics"]
-    start = topic["Partitions"][0]["ActiveProducers"][0]["CurrentTxnStartOffset"]
-    ottla("transaction", "abort", "--topic", "t", "--partition", 0, "--start-offset", start, "-b", broker.bootstrap)
-    assert commit_each(broker, "b") == ["a", "b"]
+    if forgets:
+        os.truncate(segment, synced_bytes)
+    broker.restart()
+    return producer
+
+
+def problems(broker):
+    command = [os.environ["OTTLA_BIN"], "cluster", "health", "-o", "json", "-b", broker.bootstrap]
+    return json.loads(subprocess.run(command, capture_output=True, timeout=60, check=False).stdout)["problems"]
+
+
+@pytest.mark.parametrize("protocol", [TV1, TV2], ids=["KIP-98", "KIP-890"])
+def test_a_forgotten_transaction_never_commits_and_health_tells_how_to_abort_it(start_broker, protocol):
+    broker = start_broker({"transaction.state.log.num.partitions": 1})
+    with Client(broker.bootstrap) as client:
+        producer = lose_power_in_transaction(broker, client, protocol)
+        if protocol.is_tv2:
+            assert producer.produce("u", "open") == "TRANSACTION_ABORTABLE"
+            assert producer.end(COMMIT) == "INVALID_TXN_STATE"
+            producer.finish(ABORT)
+        else:
+            assert producer.add(("u", 0)) == {("u", 0): "INVALID_PRODUCER_ID_MAPPING"}
+            assert producer.end(COMMIT) == "PRODUCER_FENCED"
+            assert producer.init() == "NONE"
+        producer.write("t", "b")
+        producer.finish(COMMIT)
+        assert client.read("t") == ["a"]
+        (problem,) = problems(broker)
+        assert problem["summary"] == "partition t-0 has a hanging transaction"
+        ottla(*problem["next"].strip("`").split()[1:], "-b", broker.bootstrap)
+        assert (client.read("t"), problems(broker)) == (["a", "b"], [])
+
+
+@pytest.mark.parametrize("protocol", [TV1, TV2], ids=["KIP-98", "KIP-890"])
+def test_a_transaction_that_survives_a_power_loss_can_commit(start_broker, protocol):
+    broker = start_broker({"transaction.state.log.num.partitions": 1})
+    with Client(broker.bootstrap) as client:
+        producer = lose_power_in_transaction(broker, client, protocol, forgets=False)
+        producer.wait_for("Ongoing")
+        assert problems(broker) == []
+        producer.finish(COMMIT)
+        assert client.read("t") == ["a", "open"]

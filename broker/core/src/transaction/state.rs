@@ -62,7 +62,7 @@ pub struct Transaction {
     /// The identity that the same producer had before the latest bump, and may still use to repeat the request
     /// that caused it. It is `NONE` once a transaction has begun or another producer has claimed the id.
     pub previous_producer: ProducerIdAndEpoch,
-    /// The id that replaces one with exhausted epochs when the prepared transaction completes, or `NONE`.
+    /// The id that replaces an exhausted or unsafe one when the prepared transaction completes, or `NONE`.
     pub next_producer_id: ProducerId,
     pub timeout_ms: i32,
     pub state: State,

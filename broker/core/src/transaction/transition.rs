@@ -41,6 +41,7 @@ pub(super) fn decide(
     unclean_epoch: LeaderEpoch,
     now: TimestampMs,
 ) -> Decision {
+    let predates_loss = current.is_some_and(|it| it.unclean_epoch < unclean_epoch);
     let decided = match (current, &request.operation) {
         (None, Operation::Init { timeout_ms }) => {
             Ok(initialize(None, request, *timeout_ms, unclean_epoch, now))
@@ -51,7 +52,14 @@ pub(super) fn decide(
             reinitialize(current, request, *timeout_ms, unclean_epoch, now)
         }
         (Some(current), Operation::Add { partitions, version }) => {
-            check_owner(current, request.producer).map(|()| add(current, partitions, *version, now))
+            check_owner(current, request.producer).and_then(|()| {
+                match (predates_loss, version.bumps_epoch()) {
+                    (false, _) => Ok(add(current, partitions, *version, now)),
+                    // A commit would include records of a forgotten transaction. Both errors lead to a new producer id.
+                    (true, true) => Err(ErrorCode::TransactionAbortable),
+                    (true, false) => Err(ErrorCode::InvalidProducerIdMapping),
+                }
+            })
         }
         (Some(current), Operation::Verify { partitions }) => {
             check_owner(current, request.producer).map(|()| {
@@ -61,7 +69,13 @@ pub(super) fn decide(
             })
         }
         (Some(current), Operation::End { is_commit, version }) if version.bumps_epoch() => {
-            end_with_bump(current, request, *is_commit, now)
+            end_with_bump(current, request, *is_commit, unclean_epoch, now)
+        }
+        // This may be the commit of a forgotten transaction, which looks like a repetition of the last known one.
+        (Some(current), Operation::End { is_commit: true, .. })
+            if predates_loss && current.state != State::Ongoing =>
+        {
+            Err(ErrorCode::ProducerFenced)
         }
         (Some(current), Operation::End { is_commit, .. }) => {
             check_owner(current, request.producer).and_then(|()| end_without_bump(current, *is_commit, now))
@@ -182,6 +196,7 @@ fn end_with_bump(
     current: &Transaction,
     request: &Request,
     is_commit: bool,
+    unclean_epoch: LeaderEpoch,
     now: TimestampMs,
 ) -> Result<Decision, ErrorCode> {
     if missed_bump(current, request.producer) {
@@ -193,9 +208,9 @@ fn end_with_bump(
         return Err(ErrorCode::InvalidTxnState);
     }
     let mut next = prepare_with_bump(current, is_commit, request.producer, now);
-    if next.producer.epoch == FENCING_EPOCH {
+    if next.producer.epoch == FENCING_EPOCH || current.unclean_epoch < unclean_epoch {
         let Some(id) = request.new_producer_id else { return Ok(Decision::needs_producer_id()) };
-        next.next_producer_id = id;
+        (next.next_producer_id, next.unclean_epoch) = (id, unclean_epoch);
     }
     Ok(Decision::accept(next))
 }

@@ -33,6 +33,9 @@ pub struct BrokerReport {
     pub awaited_members: Vec<AwaitedMember>,
     /// The late transactions of the partitions that it leads, up to a limit.
     pub late_transactions: Vec<LateTransaction>,
+    /// The partitions that it leads whose oldest open transaction has been idle the longest, up to a limit. Only
+    /// those are listed whose transactions the client may compare with their coordinators.
+    pub unstable_partitions: Vec<(String, i32)>,
     /// Each cause for which it does not serve partitions that it leads, with the names of some of them.
     pub unserved_partitions: Vec<(String, String)>,
     /// The offset of the metadata that it has published; `None` from older versions.

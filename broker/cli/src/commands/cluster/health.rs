@@ -7,12 +7,13 @@ use anyhow::ensure;
 use clap::Args;
 use ottla_client::{
     Admin, BrokerReport, BrokerStatus, ClientError, ClusterStatus, DelayListener, LateTransaction,
-    MetadataState, SLOW_FOLLOWER_MS,
+    MetadataState, OpenTransaction, SLOW_FOLLOWER_MS,
 };
 use ottla_core::diagnostics::{Examples, quote};
+use ottla_types::TopicPartition;
 use ottla_types::settings::CLEANUP_PAUSED;
 use serde_json::json;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 
@@ -142,6 +143,12 @@ async fn check(args: &HealthArgs) -> Result<Findings, ClientError> {
     problems.extend(status.brokers.iter().filter_map(|broker| slow_follower(broker, &reports)));
     problems.extend(reports.values().flat_map(|report| groups(report, args.max_lag)));
     problems.extend(reports.values().flat_map(|report| &report.late_transactions).map(late_transaction));
+    // The comparison needs every coordinator, so it would only wait for what is already reported.
+    if status.partitions.offline == 0
+        && reports.len() == status.brokers.iter().filter(|it| !it.fenced).count()
+    {
+        problems.extend(hanging_transactions(&admin, &reports).await);
+    }
     Ok(Findings { problems, notices: notices(&reports) })
 }
 
@@ -311,4 +318,41 @@ fn late_transaction(late: &LateTransaction) -> Problem {
             shell_word(topic, "TOPIC")
         ),
     )
+}
+
+/// Reports a transaction that no coordinator will end, without waiting until it is late.
+async fn hanging_transactions(admin: &Admin, reports: &BTreeMap<i32, BrokerReport>) -> Vec<Problem> {
+    let unstable = reports.values().flat_map(|report| &report.unstable_partitions);
+    let unstable: BTreeSet<_> =
+        unstable.map(|(topic, index)| TopicPartition::new(topic.as_str(), *index)).collect();
+    if unstable.is_empty() {
+        return Vec::new();
+    }
+    let check = async {
+        let mut open = admin.describe_producers(&unstable).await?;
+        open.retain(|state| state.transaction_start_offset.is_some());
+        admin.check_open_transactions(&open).await
+    };
+    match check.await {
+        Ok(checked) => checked.iter().filter_map(hanging_transaction).collect(),
+        Err(error) => vec![problem(
+            "open transactions cannot be checked",
+            error.to_string(),
+            "`ottla transaction find-hanging`",
+        )],
+    }
+}
+
+fn hanging_transaction(checked: &OpenTransaction) -> Option<Problem> {
+    let OpenTransaction::Hanging(state) = checked else { return None };
+    let (at, offset) = (&state.partition, state.transaction_start_offset?);
+    let topic = shell_word(&at.topic, "TOPIC");
+    Some(problem(
+        format!("partition {at} has a hanging transaction"),
+        format!("no coordinator knows it, and it blocks read_committed at offset {offset}"),
+        format!(
+            "`ottla transaction abort --topic {topic} --partition {} --start-offset {offset}`",
+            at.partition
+        ),
+    ))
 }

@@ -5,8 +5,11 @@ use crate::process::blocking;
 use crate::replicas::Partition;
 use ottla_core::diagnostics::Examples;
 use ottla_protocol::cluster_admin::BrokerReport;
-use ottla_types::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC, TopicIdPartition};
+use ottla_types::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC, TimestampMs, TopicIdPartition};
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
+
+const MAX_UNSTABLE_PARTITIONS: usize = 100;
 
 /// Completes `report`. Every cause is reported, but examples are taken only from visible topics.
 pub fn add(report: &mut BrokerReport, broker: &Services, is_visible: impl Fn(&str) -> bool) {
@@ -28,6 +31,25 @@ pub fn add(report: &mut BrokerReport, broker: &Services, is_visible: impl Fn(&st
     report.metadata_offset = Some(image.offset());
     report.unserved_partitions =
         causes.into_iter().map(|(cause, names)| (cause.to_owned(), names.to_string())).collect();
+}
+
+/// The led partitions with an open transaction, the longest idle first. A hanging one stays idle.
+pub fn unstable_partitions(
+    broker: &Services,
+    now: TimestampMs,
+    is_readable: impl Fn(&str) -> bool,
+) -> Vec<(String, i32)> {
+    let image = broker.metadata.image();
+    let unstable = image.partitions_of(broker.id()).filter_map(|id| {
+        let replica = broker.replicas.get(id)?;
+        let state = replica.lock();
+        state.leader().ok()?;
+        let idle_ms = state.log().ok()?.oldest_transaction(now)?.idle_ms;
+        is_readable(&replica.topic).then(|| (Reverse(idle_ms), (replica.topic.to_string(), id.partition)))
+    });
+    let mut unstable: Vec<_> = blocking::run_if(true, || unstable.collect());
+    unstable.sort_unstable();
+    unstable.into_iter().take(MAX_UNSTABLE_PARTITIONS).map(|(_, partition)| partition).collect()
 }
 
 fn check(broker: &Services, id: TopicIdPartition, has_lease: bool) -> Result<(), &'static str> {

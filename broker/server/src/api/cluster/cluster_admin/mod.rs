@@ -8,6 +8,7 @@ mod status;
 
 use crate::api::Context;
 use crate::network::Response;
+use crate::observability::diagnostics::availability;
 use crate::process::blocking;
 use crate::replicas::topic_settings::is_cleanup_paused;
 use bytes::Bytes;
@@ -85,9 +86,14 @@ async fn describe_broker(context: &Context) -> BrokerReport {
     report.groups.retain(|group| is_visible(&group.group));
     report.awaited_members.retain(|member| is_visible(&member.group));
     report.late_transactions.retain(|late| context.may_describe_topic(&late.topic));
-    crate::observability::diagnostics::availability::add(&mut report, broker, |topic| {
-        context.may_describe_topic(topic)
-    });
+    availability::add(&mut report, broker, |topic| context.may_describe_topic(topic));
+    if context.may(Operation::Describe, Resource::transactional_id("*"))
+        && context.may_describe_topic(ottla_types::TRANSACTIONS_TOPIC)
+    {
+        let is_readable = |topic: &str| context.may(Operation::Read, Resource::topic(topic));
+        report.unstable_partitions =
+            availability::unstable_partitions(broker, broker.clock.wall_ms(), is_readable);
+    }
     report.is_cleanup_paused = is_cleanup_paused(&context.image(), &broker.config);
     let strays = blocking::run_if(true, || broker.dirs.stray_logs());
     let visible = strays.iter().filter(|(partition, _)| context.may_describe_topic(&partition.topic));
