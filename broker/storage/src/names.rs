@@ -105,6 +105,11 @@ pub fn parse_marked_dir(name: &str, suffix: &str) -> Option<TopicPartition> {
         .filter(|_| id.len() == 32 && id.bytes().all(|byte| byte.is_ascii_hexdigit()))
 }
 
+/// Parses the name of a directory with a log, or the end of one, that was set aside.
+pub(crate) fn parse_set_aside_dir(name: &str) -> Option<TopicPartition> {
+    parse_marked_dir(name, STRAY_DIR).or_else(|| parse_marked_dir(name, CUT_DIR))
+}
+
 /// True if a log can have written a file of this name into its directory.
 pub(crate) fn is_log_file(name: &str) -> bool {
     let stem =

@@ -49,6 +49,7 @@ pub struct Adoption {
     /// Repaired logs whose partition is served from another log. The broker must set them aside.
     pub refused: Vec<TopicPartition>,
     /// A partition may have logs on brokers that the metadata does not name, and no election would wait for those.
+    #[serde(rename = "has_new_partitions", alias = "may_miss_logs")]
     pub may_miss_logs: bool,
 }
 
@@ -80,7 +81,7 @@ impl Controller {
             let next_producer_id = report.next_producer_id.0;
             adopter.draft.push(record::ProducerIds { broker_id: -1, broker_epoch: -1, next_producer_id });
         }
-        adopter.result.may_miss_logs = may_miss_logs(&adopter.draft.image);
+        adopter.result.may_miss_logs = report.follows_recovery && may_miss_logs(&adopter.draft.image);
         self.finish(adopter.draft, Reply::ReportLogs(Ok(adopter.result)))
     }
 

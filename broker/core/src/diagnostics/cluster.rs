@@ -183,7 +183,11 @@ fn election(before: &PartitionImage, after: &PartitionImage) -> Option<Change> {
     // A replica that completes a reassignment joins the ISR and is elected in the same record.
     let has_caught_up = !before.leader.is_none() && !after.recovering;
     let is_clean = before.isr.contains(&leader) || before.elr.contains(&leader) || has_caught_up;
-    Some(if is_clean { Change::Election } else { Change::UncleanElection })
+    Some(if is_clean && after.unclean_epoch == before.unclean_epoch {
+        Change::Election
+    } else {
+        Change::UncleanElection
+    })
 }
 
 fn availability_change(before: PartitionHealth, after: PartitionHealth) -> Option<Change> {

@@ -149,7 +149,7 @@ impl LogDirs {
         let marked = |suffix| names::parse_marked_dir(name, suffix);
         if marked(names::DELETE_DIR).is_some() {
             self.removals.lock().push((path, now));
-        } else if marked(names::STRAY_DIR).or_else(|| marked(names::CUT_DIR)).is_some() {
+        } else if names::parse_set_aside_dir(name).is_some() {
             tracing::warn!(path = %path.display(), "a stray log takes up space; remove it if it is not needed");
         } else if let Some(partition) = marked(names::FUTURE_DIR) {
             self.interrupted.lock().push((partition, dir.log_dir.path().to_owned()));

@@ -134,8 +134,7 @@ impl LogDirs {
         let mut strays = Vec::new();
         for root in self.online().map(|dir| dir.log_dir.path()) {
             for entry in self.disk.list(root).unwrap_or_default() {
-                let marked = |suffix| names::parse_marked_dir(&entry.name, suffix);
-                let partition = marked(names::STRAY_DIR).or_else(|| marked(names::CUT_DIR));
+                let partition = names::parse_set_aside_dir(&entry.name);
                 strays.extend(partition.map(|partition| (partition, root.join(&entry.name))));
             }
         }

@@ -230,8 +230,8 @@ fn fenced(broker: &BrokerStatus) -> Problem {
 
 fn directories(id: i32, report: &BrokerReport) -> impl Iterator<Item = Problem> {
     let full = report.full_directories.iter().map(move |path| {
-        let next =
-            format!("free space, lower retention or expand the volume; `ottla cluster dirs --broker {id}`");
+        let shrink = if report.is_cleanup_paused { "resume retention" } else { "lower retention" };
+        let next = format!("free space, {shrink} or expand the volume; `ottla cluster dirs --broker {id}`");
         problem(format!("log directory {path} of broker {id} is full"), "it accepts no records", next)
     });
     full.chain(report.offline_directories.iter().map(move |(path, cause)| {
