@@ -157,6 +157,15 @@ impl Instance {
         }
     }
 
+    /// Whether a transaction log has had an unclean election, after which its producers need new ids.
+    fn may_be_forgotten(&self) -> bool {
+        let image = &self.session.history.lock().image;
+        let partition = |index| {
+            image.partition_by_name(&ottla_types::TopicPartition::new(ottla_types::TRANSACTIONS_TOPIC, index))
+        };
+        (0..).map_while(partition).any(|partition| partition.unclean_epoch.0 > 0)
+    }
+
     /// Succeeds if a client retries after `error`. An error that no correct client may receive fails the run.
     pub fn check_retriable(&mut self, error: ErrorCode) -> Result<(), ErrorCode> {
         use ErrorCode::*;
@@ -167,6 +176,7 @@ impl Instance {
             | TransactionAbortable
             | InvalidTxnState
             | OperationNotAttempted => Err(error),
+            InvalidProducerIdMapping if self.may_be_forgotten() => Err(error),
             _ if error.is_retriable() || error == ConcurrentTransactions => Ok(()),
             _ => panic!("{:?} with {:?} received {error}", self.id, self.producer),
         }
