@@ -74,7 +74,7 @@ impl CertificateInfo {
             names: alternative_names(&certificate).iter().filter_map(host_name).collect(),
             validity: validity(&certificate),
             is_authority: certificate.is_ca(),
-            fingerprint: hex(ring::digest::digest(&ring::digest::SHA256, der).as_ref()),
+            fingerprint: hex(aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, der).as_ref()),
         })
     }
 

@@ -210,7 +210,7 @@ fn provider(
     suites: Option<String>,
     versions: &[&SupportedProtocolVersion],
 ) -> Result<CryptoProvider, TlsError> {
-    let mut provider = rustls::crypto::ring::default_provider();
+    let mut provider = rustls::crypto::aws_lc_rs::default_provider();
     provider.cipher_suites.retain(|suite| versions.contains(&suite.version()));
     let Some(suites) = suites else { return Ok(provider) };
     let supported = std::mem::take(&mut provider.cipher_suites);

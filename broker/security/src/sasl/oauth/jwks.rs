@@ -3,9 +3,9 @@
 //! The key determines which algorithms a token may use. `none` and the HMAC algorithms fit no key.
 
 use super::JwtError;
+use aws_lc_rs::signature::{self, RsaPublicKeyComponents, UnparsedPublicKey, VerificationAlgorithm};
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
-use ring::signature::{self, RsaPublicKeyComponents, UnparsedPublicKey, VerificationAlgorithm};
 use serde::Deserialize;
 
 /// The public keys of an identity provider.
@@ -75,7 +75,7 @@ impl Key {
     fn parse(jwk: &serde_json::Value) -> Option<Self> {
         let text = |name| jwk.get(name).and_then(serde_json::Value::as_str);
         let bytes = |name| decode(text(name)?);
-        // Some providers encode a sign byte, which ring rejects.
+        // Some providers encode a sign byte, which AWS-LC rejects.
         let integer = |name| Some(bytes(name)?.into_iter().skip_while(|byte| *byte == 0).collect());
         let uncompressed_point = || Some([vec![4], bytes("x")?, bytes("y")?].concat());
         let material = match (text("kty")?, text("crv")) {

@@ -2,8 +2,8 @@
 
 use crate::sasl::Password;
 use crate::sasl::password::{base36, random_text};
+use aws_lc_rs::{digest, hmac, pbkdf2};
 use ottla_types::scram::{DEFAULT_ITERATIONS, ScramCredential, ScramMechanism};
-use ring::{digest, hmac, pbkdf2};
 use std::num::NonZeroU32;
 use subtle::ConstantTimeEq;
 
