@@ -155,7 +155,7 @@ def test_java_and_kafka_python_with_client_certificates(secured, pki, name, tmp_
 def test_wrong_clients_are_refused_and_audited(secured, pki):
     for own, reason in [
         (None, "no certificates"),
-        (pki.other.issue("/O=Example/CN=Alice"), "UnknownIssuer"),
+        (pki.other.issue("/O=Example/CN=Alice"), "which is not in the trust store"),
         (pki.ca.issue("/O=Example/CN=Alice", days=-1), "expired"),
         (pki.ca.issue("/O=Other/CN=Mallory"), "no rule in ssl.principal.mapping.rules matches CN=Mallory,O=Other"),
     ]:
@@ -200,7 +200,7 @@ def test_the_cli_verifies_the_broker(secured, pki, tmp_path):
         (secured.at["MISNAMED"], tmp_path / "unnamed", None),
         (by_name["VERSION1"], good, None),
         (by_name["KEYTOOL"], tmp_path / "own", None),
-        (secured.at["VERSION1"], good, "NotValidForName"),
+        (secured.at["VERSION1"], good, "not valid for name"),
         (secured.at["MISNAMED"], good, "not valid for name"),
         (secured.at["EXPIRED"], good, "expired"),
         (secured.at["SSL"], pki.other.write_properties(tmp_path / "other"), "ssl.truststore.location"),

@@ -93,7 +93,7 @@ fn a_trusted_leaf_cannot_issue_certificates() {
     let forged = forged.signed_by(&key, &rcgen::Issuer::new(parameters, &key)).unwrap();
     let forged = IssuedCertificate { certificate_pem: forged.pem(), key_pem: key.serialize_pem() };
     assert!(
-        verify(&settings(&trusted, &forged), "admin", now()).unwrap_err().reason.contains("UnknownIssuer")
+        verify(&settings(&trusted, &forged), "admin", now()).unwrap_err().reason.contains("it is not a CA")
     );
 }
 
@@ -142,6 +142,14 @@ fn the_first_matching_rule_maps_a_subject() {
         (r"RULE:^CN=((\\, *|\w)+)(,.*|$)/$1/,DEFAULT", r"CN=Tkac\, Adam,OU=x", Some(r"Tkac\, Adam")),
         (r"RULE:^CN=(?<n>.*)$/${n}-$10-$2-\$1/", "CN=a", Some("a-a0-$2-$1")),
         ("", "CN=a", None),
+        (r"RULE:^CN=(\p{Alnum}+)\h\Q(a.b)\E\Z/$1/", "CN=a1 (a.b)", Some("a1")),
+        (r"RULE:^CN=\Qa.b\E$/x/", "CN=a-b", None),
+        (r"RULE:^CN=([\p{Lower}-]+)$/$1/", "CN=ädmin", None),
+        (r"RULE:^CN=(\p{L}+)$/$1/U", "CN=ädmin", Some("ÄDMIN")),
+        ("RULE:^CN=(.*)$/$1/U,DEFAULT", "CN=adm\u{131}n", None),
+        ("RULE:^CN=(.*)$/$1/L", "CN=\u{212a}afka", None),
+        ("RULE:(?i)^CN=system$/admin/", "CN=\u{17f}ystem", None),
+        ("RULE:^CN=([a-z]*).*$/$1/", "CN=1", None),
     ] {
         assert_eq!(PrincipalMapper::parse(rules).unwrap().user_name(subject).as_deref(), expected, "{rules}");
     }

@@ -8,7 +8,7 @@ use std::io;
 use tokio::io::BufReader;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::ServerName;
-use tokio_rustls::rustls::{self, AlertDescription, CertificateError};
+use tokio_rustls::rustls::{self, AlertDescription};
 
 /// The buffer for ciphertext. Without it, rustls would make a system call for every 4 KiB.
 const TLS_READ_BYTES: usize = 64 << 10;
@@ -61,14 +61,11 @@ fn handshake_error(address: &str, error: &io::Error) -> ClientError {
             let reason = Some(format!("{error} during the TLS handshake; {PLAINTEXT}"));
             return ClientError::Closed { address, reason };
         }
-        Some(rustls::Error::InvalidCertificate(
-            CertificateError::UnknownIssuer | CertificateError::BadSignature,
-        )) => "check that ssl.truststore.location has the CA of the broker's certificate",
         Some(
             rustls::Error::InvalidMessage(_)
             | rustls::Error::AlertReceived(AlertDescription::UnexpectedMessage),
         ) => PLAINTEXT,
-        Some(_) => return ClientError::Tls { address, reason: error.to_string() },
+        Some(cause) => return ClientError::Tls { address, reason: ottla_security::tls::explain(cause) },
     };
     ClientError::Tls { address, reason: format!("{error}; {hint}") }
 }

@@ -18,7 +18,7 @@ const KEYWORDS: [(&str, &str); 9] = [
 ];
 
 /// Lists the parts of `name` in the reverse of their encoded order.
-pub(super) fn rfc2253(name: &X509Name<'_>) -> String {
+pub(crate) fn rfc2253(name: &X509Name<'_>) -> String {
     let mut parts: Vec<String> =
         name.iter().map(|part| part.iter().map(attribute).collect::<Vec<_>>().join("+")).collect();
     parts.reverse();

@@ -4,6 +4,7 @@ mod authority;
 mod distinguished_name;
 
 pub use authority::{CertificateAuthority, IssuedCertificate, LeafRequest, Usage};
+pub(crate) use distinguished_name::rfc2253;
 
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
@@ -69,8 +70,8 @@ impl CertificateInfo {
     pub fn from_der(der: &[u8]) -> Result<Self, CertificateError> {
         let certificate = parse(der)?;
         Ok(Self {
-            subject: distinguished_name::rfc2253(certificate.subject()),
-            issuer: distinguished_name::rfc2253(certificate.issuer()),
+            subject: rfc2253(certificate.subject()),
+            issuer: rfc2253(certificate.issuer()),
             names: alternative_names(&certificate).iter().filter_map(host_name).collect(),
             validity: validity(&certificate),
             is_authority: certificate.is_ca(),
@@ -117,7 +118,7 @@ pub(crate) fn alternative_names<'a>(certificate: &'a X509Certificate<'a>) -> &'a
     certificate.subject_alternative_name().ok().flatten().map_or(&[], |names| &names.value.general_names)
 }
 
-fn host_name(name: &GeneralName<'_>) -> Option<String> {
+pub(crate) fn host_name(name: &GeneralName<'_>) -> Option<String> {
     match *name {
         GeneralName::DNSName(name) => Some(name.to_owned()),
         GeneralName::IPAddress(octets) => <[u8; 4]>::try_from(octets)

@@ -4,9 +4,16 @@
 //! [`TlsSettings::parse`] reads the settings, [`TlsSettings::read`] the files that they name, and
 //! [`Stores::decode`] the keys and certificates in those.
 
+mod ber;
 mod client;
+mod java_pattern;
+mod jks;
+mod name_constraints;
+mod path;
 mod pem;
+mod pkcs12;
 mod principal;
+mod refusal;
 mod server;
 mod settings;
 mod stores;
@@ -14,6 +21,7 @@ mod verifier;
 
 pub use client::ClientTls;
 pub use principal::PrincipalMapper;
+pub use refusal::explain;
 pub use server::{ClientAuth, server_config};
 pub use settings::{StoreContents, TlsSettings};
 pub use stores::Stores;

@@ -2,9 +2,10 @@
 //!
 //! The parser of rustls needs line breaks, which a properties file drops from its values, and skips encrypted keys.
 
+use super::pkcs12;
 use base64::prelude::{BASE64_STANDARD, Engine};
-use p12_keystore::Pkcs12Archive;
 use rustls::pki_types::CertificateDer;
+use x509_parser::prelude::{FromDer, X509Certificate};
 
 const BEGIN: &str = "-----BEGIN ";
 const CONVERSION: &str = "convert it with `openssl pkcs8 -topk8 -v2 aes256`";
@@ -38,8 +39,16 @@ impl Pem {
     }
 
     pub(super) fn into_certificates(self) -> Vec<CertificateDer<'static>> {
-        let certificates = self.0.into_iter().filter(|section| section.label == "CERTIFICATE");
-        certificates.map(|section| section.der.into()).collect()
+        let certificate = |Section { label, mut der }| match &*label {
+            "CERTIFICATE" | "X509 CERTIFICATE" => Some(der.into()),
+            // OpenSSL appends its trust settings, which Java ignores too.
+            "TRUSTED CERTIFICATE" => {
+                der.truncate(der.len() - X509Certificate::from_der(&der).map_or(0, |(rest, _)| rest.len()));
+                Some(der.into())
+            }
+            _ => None,
+        };
+        self.0.into_iter().filter_map(certificate).collect()
     }
 
     /// The only private key, decrypted if necessary.
@@ -51,7 +60,7 @@ impl Pem {
             (Some(key), None) if key.label == "ENCRYPTED PRIVATE KEY" => {
                 let password =
                     password.ok_or("the private key is encrypted, but ssl.key.password is not set")?;
-                decrypt(&key.der, password).ok_or_else(|| {
+                pkcs12::decrypt_key(&key.der, password).ok_or_else(|| {
                     format!(
                         "ssl.key.password does not decrypt the private key; if it is correct, {CONVERSION}"
                     )
@@ -59,29 +68,5 @@ impl Pem {
             }
             (Some(key), None) => Ok(key.der.clone()),
         }
-    }
-}
-
-/// Decrypts a PKCS#8 key by wrapping it in a PKCS12 store (RFC 7292). The PKCS12 library supports both AES and
-/// the 3DES scheme that Java has long required, while the PKCS#8 library lacks the latter.
-fn decrypt(encrypted_key: &[u8], password: &str) -> Option<Vec<u8>> {
-    const VERSION_3: &[u8] = b"\x02\x01\x03";
-    const DATA_OID: &[u8] = b"\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x07\x01";
-    const SHROUDED_KEY_OID: &[u8] = b"\x06\x0b\x2a\x86\x48\x86\xf7\x0d\x01\x0c\x0a\x01\x02";
-    let sequence = |fields: &[&[u8]]| der(0x30, &fields.concat());
-    let explicit = |content: &[u8]| der(0xa0, content);
-    let octets = |content: &[u8]| der(0x04, content);
-    let list_of_one = |item: &[u8]| sequence(&[DATA_OID, &explicit(&octets(&sequence(&[item])))]);
-    let bag = sequence(&[SHROUDED_KEY_OID, &explicit(encrypted_key)]);
-    let store = sequence(&[VERSION_3, &list_of_one(&list_of_one(&bag))]);
-    Some(Pkcs12Archive::from_pkcs12(&store, password).ok()?.keys.first()?.key.as_der().to_vec())
-}
-
-fn der(tag: u8, content: &[u8]) -> Vec<u8> {
-    let length = content.len().to_be_bytes();
-    let length = &length[content.len().leading_zeros() as usize / 8..];
-    match content.len() {
-        short @ ..0x80 => [&[tag, short as u8], content].concat(),
-        _ => [&[tag, 0x80 | length.len() as u8], length, content].concat(),
     }
 }

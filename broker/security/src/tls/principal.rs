@@ -1,9 +1,11 @@
 //! Maps the subject of a client certificate to a user name (`ssl.principal.mapping.rules`, KIP-371).
 
-use super::TlsError;
+use super::{TlsError, java_pattern};
 use regex::Regex;
 
 const KEY: &str = "ssl.principal.mapping.rules";
+/// The Kelvin sign and the long s. Unlike in Java, they match `k` and `s` in a pattern that ignores case.
+const ASCII_WITHOUT_CASE: [char; 2] = ['\u{212a}', '\u{17f}'];
 
 /// A list of rules, of which the first that matches the whole subject applies.
 #[derive(Debug, Clone)]
@@ -28,15 +30,22 @@ impl PrincipalMapper {
         Ok(Self(rules))
     }
 
-    /// The user name for an RFC 2253 `subject`, or `None` if no rule matches.
+    /// The user name for an RFC 2253 `subject`. `None` if no rule matches, or if the name could be another's.
     #[must_use]
     pub fn user_name(&self, subject: &str) -> Option<String> {
-        self.0.iter().find_map(|rule| match rule {
-            Rule::Default => Some(subject.to_owned()),
-            Rule::Replace { whole, pattern, replacement, change_case } => {
-                whole.is_match(subject).then(|| change_case(&pattern.replace_all(subject, replacement)))
+        let matches = |rule: &&Rule| !matches!(rule, Rule::Replace { whole, .. } if !whole.is_match(subject));
+        let name = match self.0.iter().find(matches)? {
+            Rule::Default => subject.to_owned(),
+            Rule::Replace { pattern, replacement, change_case, .. } => {
+                let name = pattern.replace_all(subject, replacement);
+                let becomes_ascii = |it: char| !it.is_ascii() && change_case(&it.to_string()).is_ascii();
+                if name.contains(becomes_ascii) || subject.contains(ASCII_WITHOUT_CASE) {
+                    return None;
+                }
+                change_case(&name)
             }
-        })
+        };
+        Some(name).filter(|name| !name.is_empty())
     }
 }
 
@@ -66,7 +75,7 @@ fn parse_rule(text: &str) -> Result<(Rule, &str), String> {
             format!("the pattern {pattern:?} is not supported: {cause}")
         })
     };
-    let translated = translate_pattern(pattern);
+    let translated = java_pattern::translate(pattern);
     let (pattern, whole) = (compile(&translated)?, compile(&format!(r"\A(?:{translated})\z"))?);
     let replacement = translate_replacement(replacement, pattern.captures_len() - 1);
     Ok((Rule::Replace { whole, pattern, replacement, change_case }, rest))
@@ -82,27 +91,6 @@ fn split_at_slash(text: &str) -> Option<(&str, &str)> {
             _ => {}
         }
     }
-}
-
-/// Java's predefined classes match only ASCII, while those of `regex` match all of Unicode.
-fn translate_pattern(java: &str) -> String {
-    let mut translated = String::new();
-    let mut characters = java.chars();
-    while let Some(character) = characters.next() {
-        let Some(escaped) = (character == '\\').then(|| characters.next()).flatten() else {
-            translated.push(character);
-            continue;
-        };
-        let negation = if escaped.is_ascii_uppercase() { "^" } else { "" };
-        translated += &match escaped.to_ascii_lowercase() {
-            'd' => format!("[[:{negation}digit:]]"),
-            's' => format!("[[:{negation}space:]]"),
-            'w' => format!("[[:{negation}word:]]"),
-            '<' | '>' => escaped.to_string(),
-            _ => format!("\\{escaped}"),
-        };
-    }
-    translated
 }
 
 /// Converts Java's replacement syntax. As in Kafka, a reference to a group that does not exist is literal.

@@ -2,7 +2,7 @@
 
 use super::settings::{KEYSTORE, TRUSTSTORE};
 use super::verifier::Verifier;
-use super::{Stores, TlsError, TlsSettings};
+use super::{Stores, TlsError, TlsSettings, explain};
 use rustls::ServerConfig;
 use rustls::client::danger::ServerCertVerifier;
 use rustls::pki_types::{ServerName, UnixTime};
@@ -71,11 +71,11 @@ impl Stores {
         let name = ServerName::try_from(host).map_err(|error| rejected(&*server, &error))?;
         verifier
             .verify_server_cert(&chain[0], &chain[1..], &name, &[], now)
-            .map_err(|error| rejected(&*server, &error))?;
+            .map_err(|error| rejected(&*server, &explain(&error)))?;
         if client_auth != ClientAuth::None {
             verifier
                 .verify_client_cert(&chain[0], &chain[1..], now)
-                .map_err(|error| rejected("client", &error))?;
+                .map_err(|error| rejected("client", &explain(&error)))?;
         }
         Ok(())
     }

@@ -15,8 +15,8 @@ const INLINE_KEY: &str = "ssl.keystore.key";
 const INLINE_CHAIN: &str = "ssl.keystore.certificate.chain";
 const INLINE_TRUSTED: &str = "ssl.truststore.certificates";
 
-/// The largest store that is read. A bundle of all public CAs has a twentieth of this size.
-const STORE_BYTES_MAX: u64 = 4 << 20;
+/// The largest store that is read. A bundle of all public CAs has 200 KiB.
+const STORE_BYTES_MAX: u64 = 16 << 20;
 
 #[derive(Clone)]
 enum Source {
@@ -147,6 +147,10 @@ fn store(
     let (key, source) = match (location, inline) {
         (Some(_), Some((key, _))) => {
             return Err(TlsError::new(location_key, format!("cannot be combined with {key}")));
+        }
+        // The error for a missing file would print the key.
+        (Some(path), None) if super::pem::is_pem(path.as_bytes()) => {
+            return Err(TlsError::new(location_key, "must be a path, not the content of a PEM file"));
         }
         (Some(path), None) => (location_key, Source::Path(path.into())),
         (None, Some((key, pem))) => (key, Source::Inline(pem)),

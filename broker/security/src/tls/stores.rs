@@ -4,18 +4,32 @@
 //! since Java 9, so the setting is often wrong.
 
 use super::pem::{self, Pem};
+use super::refusal::{SUPPORTED_KEYS, name_of};
 use super::settings::{KEYSTORE, Store, TRUSTSTORE};
-use super::{StoreContents, TlsError, TlsSettings};
+use super::{StoreContents, TlsError, TlsSettings, jks, path, pkcs12};
 use crate::certificates::{self, CertificateError, CertificateInfo};
-use p12_keystore::{KeyStore, KeyStoreEntry, Pkcs12ImportPolicy};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
 use std::sync::Arc;
 
-const JKS_MAGIC: [u8; 4] = [0xfe, 0xed, 0xfe, 0xed];
 const JCEKS_MAGIC: [u8; 4] = [0xce; 4];
 
 type Certificates = Vec<CertificateDer<'static>>;
+
+/// The content of a JKS or PKCS12 store.
+#[derive(Default)]
+pub(super) struct Entries {
+    /// The first key that could be decrypted.
+    pub key: Option<KeyEntry>,
+    pub has_locked_key: bool,
+    pub trusted: Certificates,
+}
+
+pub(super) struct KeyEntry {
+    /// In PKCS#8 format.
+    pub key: Vec<u8>,
+    pub chain: Certificates,
+}
 
 /// The decoded contents of a key store and a trust store.
 #[derive(Clone)]
@@ -49,6 +63,12 @@ impl Stores {
         describe(self.trusted.iter().flatten())
     }
 
+    /// A sentence for each certificate of the trust store with which nothing can be verified.
+    pub fn unusable_trusted(&self) -> impl Iterator<Item = String> {
+        let checked = self.trusted.iter().flatten().filter_map(|der| certificates::parse(der).ok());
+        checked.filter_map(|certificate| Some(path::check_key(&certificate).err()?.to_string()))
+    }
+
     pub(super) fn require_identity(&self) -> Result<&Arc<CertifiedKey>, TlsError> {
         self.identity
             .as_ref()
@@ -74,17 +94,19 @@ fn identity(settings: &TlsSettings, store: &Store, bytes: &[u8]) -> Result<Arc<C
         let pem = Pem::parse(bytes)?;
         (pem.private_key(settings.key_password.as_deref())?, pem.into_certificates())
     } else {
-        let store = pkcs12(bytes, &store.password, Pkcs12ImportPolicy::Strict)?;
-        let (_, entry) =
-            store.private_key_chain().ok_or("the store has no private key with a certificate")?;
-        let chain = entry.certs().iter().map(|certificate| certificate.as_der().to_vec().into());
-        (entry.key().as_der().to_vec(), chain.collect())
+        let entries = entries(bytes, &store.password, settings.key_password.as_deref())?;
+        let KeyEntry { key, chain } = entries.key.ok_or(if entries.has_locked_key {
+            "the private key has a password of its own, and ssl.key.password is missing or wrong"
+        } else {
+            "the store has no private key with a certificate"
+        })?;
+        (key, chain)
     };
+    let chain = checked(chain)?;
     let key = PrivateKeyDer::try_from(key)
         .ok()
         .and_then(|key| settings.provider.key_provider.load_private_key(key).ok())
-        .ok_or("the private key must be RSA with 2048 to 4096 bits, ECDSA P-256 or P-384, or Ed25519")?;
-    let chain = checked(chain)?;
+        .ok_or_else(|| format!("the private key of {} must be {SUPPORTED_KEYS}", name_of(&chain[0])))?;
     // The check of rustls itself would reject X.509 version 1.
     let leaf = certificates::parse(&chain[0]).map_err(|error| error.to_string())?;
     if key.public_key().is_none_or(|public| *public != *leaf.public_key().raw) {
@@ -97,18 +119,7 @@ fn trusted(store: &Store, bytes: &[u8]) -> Result<Certificates, String> {
     if pem::is_pem(bytes) {
         return checked(Pem::parse(bytes)?.into_certificates());
     }
-    let certificates = |policy| -> Result<Certificates, String> {
-        let store = pkcs12(bytes, &store.password, policy)?;
-        let certificates = store.entries().filter_map(|(_, entry)| match entry {
-            KeyStoreEntry::Certificate(certificate) => Some(certificate),
-            KeyStoreEntry::PrivateKeyChain(entry) => entry.certs().first(),
-            KeyStoreEntry::Secret(_) => None,
-        });
-        Ok(certificates.map(|certificate| certificate.as_der().to_vec().into()).collect())
-    };
-    // Java trusts the marked certificates and the leaf of each key. OpenSSL before 3.2 marks none.
-    let marked = certificates(Pkcs12ImportPolicy::Strict)?;
-    checked(if marked.is_empty() { certificates(Pkcs12ImportPolicy::Raw)? } else { marked })
+    checked(entries(bytes, &store.password, None)?.trusted)
 }
 
 fn checked(certificates: Certificates) -> Result<Certificates, String> {
@@ -118,14 +129,12 @@ fn checked(certificates: Certificates) -> Result<Certificates, String> {
     if certificates.is_empty() { Err("the store has no certificate".to_owned()) } else { Ok(certificates) }
 }
 
-fn pkcs12(bytes: &[u8], password: &str, policy: Pkcs12ImportPolicy) -> Result<KeyStore, String> {
-    if bytes.starts_with(&JKS_MAGIC) || bytes.starts_with(&JCEKS_MAGIC) {
-        return Err("the JKS format is not supported; convert the store with `keytool -importkeystore \
-                    -srckeystore STORE.jks -destkeystore STORE.p12 -deststoretype PKCS12`"
-            .to_owned());
+fn entries(bytes: &[u8], password: &str, key_password: Option<&str>) -> Result<Entries, String> {
+    match bytes.first_chunk() {
+        Some(&JCEKS_MAGIC) => Err("the JCEKS format is not supported; convert the store with `keytool \
+             -importkeystore -srckeystore STORE -destkeystore STORE.p12 -deststoretype PKCS12`"
+            .to_owned()),
+        Some(&jks::MAGIC) => jks::read(bytes, password, key_password),
+        _ => pkcs12::read(bytes, password, key_password),
     }
-    KeyStore::from_pkcs12(bytes, password, policy).map_err(|error| match error {
-        p12_keystore::error::Error::MacError(_) => "the password of the PKCS12 store is wrong".to_owned(),
-        error => format!("the content is neither PEM nor a readable PKCS12 store ({error})"),
-    })
 }

@@ -1,36 +1,35 @@
 //! Verifies the peer's certificate.
 //!
-//! Chains are verified by webpki, which follows the rules for the public web. Java accepts three more cases,
-//! and common instructions for Kafka produce all of them:
-//! - The peer's own certificate is in the trust store, as with a self-signed one.
-//! - The certificate has X.509 version 1, as `openssl x509 -req` writes it. A trusted CA must have signed it
-//!   directly, and it cannot act as a CA itself.
-//! - The certificate has no DNS names, so its common name is compared with the host name.
+//! Chains are verified by webpki, which follows the rules for the public web. Those that it refuses are passed to
+//! [`super::path`], which accepts what Java does and explains the rest. Common instructions for Kafka need two
+//! more of Java's rules:
+//! - The peer's own certificate may be in the trust store, as with a self-signed one.
+//! - If the certificate has no DNS names, its common name is compared with the host name.
 
+use super::path::{self, Role, Search};
+use super::refusal::Refusal;
 use super::{ClientAuth, TlsSettings};
 use crate::certificates::{self, alternative_names};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls13_signature_with_raw_key};
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::pki_types::{CertificateDer, IpAddr, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use rustls::{
     CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme,
 };
-use std::sync::Arc;
-use std::time::{Duration, SystemTime};
-use x509_parser::oid_registry::{OID_PKCS1_SHA1WITHRSA, OID_SHA1_WITH_RSA};
-use x509_parser::prelude::{GeneralName, X509Certificate, X509Version};
+use webpki::{EndEntityCert, KeyUsage, VerifiedPath};
+use x509_parser::prelude::{GeneralName, X509Certificate};
+
+/// Java refuses a handshake message above 32 KiB, and the list's length field overflows at 64 KiB.
+const HINT_BYTES: usize = 30 << 10;
 
 #[derive(Debug)]
 pub(super) struct Verifier {
-    trusted: Vec<CertificateDer<'static>>,
-    roots: Arc<RootCertStore>,
-    /// The subjects of `trusted`, by which a client selects its certificate.
+    /// Each trusted certificate, after its encoded subject.
+    trusted: Vec<(Vec<u8>, CertificateDer<'static>)>,
+    roots: RootCertStore,
+    /// The subjects of `trusted`, by which a client selects its certificate. Without any, it may send any.
     subjects: Vec<DistinguishedName>,
-    /// `None` if none of `trusted` is a CA.
-    clients: Option<Arc<dyn ClientCertVerifier>>,
     algorithms: WebPkiSupportedAlgorithms,
     requires_client_certificate: bool,
     verifies_host_name: bool,
@@ -42,17 +41,19 @@ impl Verifier {
         let mut roots = RootCertStore::empty();
         // webpki lets any root issue certificates, so the holder of a trusted leaf could impersonate anyone.
         let authorities =
-            trusted.iter().filter(|der| parse(der).is_ok_and(|certificate| is_authority(&certificate)));
+            trusted.iter().filter(|der| parse(der).is_ok_and(|certificate| path::is_authority(&certificate)));
         roots.add_parsable_certificates(authorities.cloned());
-        let roots = Arc::new(roots);
-        let clients = WebPkiClientVerifier::builder_with_provider(roots.clone(), settings.provider.clone());
-        let subjects =
-            trusted.iter().filter_map(|der| Some(parse(der).ok()?.subject().as_raw().to_vec().into()));
+        let subject = |der: &CertificateDer<'_>| Some(parse(der).ok()?.subject().as_raw().to_vec());
+        let trusted: Vec<_> = trusted.into_iter().filter_map(|der| Some((subject(&der)?, der))).collect();
+        let hints_fit = trusted.iter().map(|(subject, _)| 2 + subject.len()).sum::<usize>() <= HINT_BYTES;
         Self {
-            subjects: subjects.collect(),
+            subjects: trusted
+                .iter()
+                .filter(|_| hints_fit)
+                .map(|(subject, _)| subject.clone().into())
+                .collect(),
             trusted,
             roots,
-            clients: clients.build().ok(),
             algorithms: settings.provider.signature_verification_algorithms,
             requires_client_certificate: true,
             verifies_host_name: settings.verifies_host_name,
@@ -64,24 +65,26 @@ impl Verifier {
         Self { requires_client_certificate: client_auth == ClientAuth::Required, ..self }
     }
 
-    /// Whether `leaf` is trusted without a chain. If so, it must be valid at `now`.
-    fn trusts_directly(&self, leaf: &CertificateDer<'_>, now: UnixTime) -> Result<bool, Error> {
-        let certificate = parse(leaf)?;
-        if !self.trusted.iter().any(|trusted| trusted == leaf) {
-            if certificate.version() != X509Version::V1 {
-                return Ok(false);
-            }
-            let mut authorities = self.trusted.iter().filter_map(|der| parse(der).ok());
-            if !authorities.any(|authority| has_signed_version_1(&authority, &certificate)) {
-                return Err(CertificateError::UnknownIssuer.into());
-            }
+    fn verify_chain(
+        &self,
+        leaf: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        role: Role,
+        now: UnixTime,
+    ) -> Result<(), Error> {
+        if self.trusted.iter().any(|(_, trusted)| trusted == leaf) {
+            return Ok(path::check_validity(&parse(leaf)?, now)?);
         }
-        let validity = certificates::validity(&certificate);
-        match SystemTime::UNIX_EPOCH + Duration::from_secs(now.as_secs()) {
-            now if now < validity.not_before => Err(CertificateError::NotValidYet.into()),
-            now if now > validity.not_after => Err(CertificateError::Expired.into()),
-            _ => Ok(true),
+        let usage = if role == Role::Server { KeyUsage::server_auth() } else { KeyUsage::client_auth() };
+        let (algorithms, roots) = (self.algorithms.all, &self.roots.roots);
+        let is_valid_on_the_web = EndEntityCert::try_from(leaf).is_ok_and(|leaf| {
+            leaf.verify_for_usage(algorithms, roots, intermediates, now, usage, None, Some(&check_key_usages))
+                .is_ok()
+        });
+        if !is_valid_on_the_web {
+            Search { trusted: &self.trusted, intermediates, algorithms, role, now }.verify(&parse(leaf)?)?;
         }
+        Ok(())
     }
 
     fn verify_tls12(
@@ -91,17 +94,13 @@ impl Verifier {
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
         let certificate = parse(leaf)?;
-        if certificate.version() != X509Version::V1 {
-            return rustls::crypto::verify_tls12_signature(message, leaf, signed, &self.algorithms);
-        }
-        let key = certificate.public_key().raw.into();
-        let key = webpki::RawPublicKeyEntity::try_from(&key).map_err(|_| CertificateError::BadEncoding)?;
-        let schemes = self.algorithms.mapping.iter().filter(|(scheme, _)| *scheme == signed.scheme);
-        let mut algorithms = schemes.flat_map(|(_, algorithms)| *algorithms);
-        if algorithms.any(|algorithm| key.verify_signature(*algorithm, message, signed.signature()).is_ok()) {
+        let scheme = self.algorithms.mapping.iter().find(|(scheme, _)| *scheme == signed.scheme);
+        if scheme.is_some_and(|(_, algorithms)| {
+            path::has_signed(&certificate, algorithms, message, signed.signature())
+        }) {
             Ok(HandshakeSignatureValid::assertion())
         } else {
-            Err(CertificateError::BadSignature.into())
+            Err(bad_signature(&certificate))
         }
     }
 
@@ -118,6 +117,7 @@ impl Verifier {
             signed,
             &self.algorithms,
         )
+        .map_err(|_| bad_signature(&certificate))
     }
 }
 
@@ -125,40 +125,46 @@ fn parse<'a>(der: &'a CertificateDer<'_>) -> Result<X509Certificate<'a>, Error> 
     certificates::parse(der).map_err(|_| CertificateError::BadEncoding.into())
 }
 
-/// As in Java, a self-signed certificate of version 1 counts as a CA, because it cannot declare that it is one.
-fn is_authority(certificate: &X509Certificate<'_>) -> bool {
-    let is_self_signed = certificate.subject().as_raw() == certificate.issuer().as_raw();
-    certificate.is_ca() || (certificate.version() == X509Version::V1 && is_self_signed)
+/// webpki leaves out RFC 5280, section 6.1.4 (n).
+fn check_key_usages(path: &VerifiedPath<'_>) -> Result<(), webpki::Error> {
+    let may_sign = |der: &CertificateDer<'_>| parse(der).is_ok_and(|it| path::may_sign_certificates(&it));
+    let are_allowed = path.intermediate_certificates().all(|issuer| may_sign(&issuer.der()));
+    if are_allowed { Ok(()) } else { Err(webpki::Error::EndEntityUsedAsCa) }
 }
 
-/// Name constraints and SHA-1 are refused here, because this path does not evaluate the former and the
-/// latter can be forged.
-fn has_signed_version_1(authority: &X509Certificate<'_>, leaf: &X509Certificate<'_>) -> bool {
-    authority.subject().as_raw() == leaf.issuer().as_raw()
-        && is_authority(authority)
-        && matches!(authority.name_constraints(), Ok(None))
-        && leaf.extensions().is_empty()
-        && ![OID_PKCS1_SHA1WITHRSA, OID_SHA1_WITH_RSA].contains(&leaf.signature_algorithm.algorithm)
-        && leaf.verify_signature(Some(authority.public_key())).is_ok()
+fn bad_signature(leaf: &X509Certificate<'_>) -> Error {
+    let other_key = || Refusal::of(leaf, "does not belong to the key that signed the handshake");
+    path::check_key(leaf).err().unwrap_or_else(other_key).into()
 }
 
 fn verify_name(leaf: &CertificateDer<'_>, expected: &ServerName<'_>) -> Result<(), Error> {
     let certificate = parse(leaf)?;
-    let has_dns_names =
-        alternative_names(&certificate).iter().any(|name| matches!(name, GeneralName::DNSName(_)));
-    match expected {
-        ServerName::DnsName(host) if !has_dns_names => {
-            let common_name =
-                certificate.subject().iter_common_name().last().and_then(|name| name.as_str().ok());
-            if common_name.is_some_and(|pattern| matches_host(pattern, host.as_ref())) {
-                Ok(())
-            } else {
-                Err(CertificateError::NotValidForName.into())
-            }
-        }
-        _ if certificate.version() == X509Version::V1 => Err(CertificateError::NotValidForName.into()),
-        _ => verify_server_name(&ParsedCertificate::try_from(leaf)?, expected),
+    let mut names = alternative_names(&certificate).to_vec();
+    if !names.iter().any(|name| matches!(name, GeneralName::DNSName(_))) {
+        let common_name = certificate.subject().iter_common_name().last().and_then(|name| name.as_str().ok());
+        names.extend(common_name.map(GeneralName::DNSName));
     }
+    let matches = names.iter().any(|name| match (name, expected) {
+        (GeneralName::DNSName(pattern), ServerName::DnsName(host)) => {
+            matches_host(pattern, host.as_ref().trim_end_matches('.'))
+        }
+        (GeneralName::IPAddress(octets), ServerName::IpAddress(IpAddr::V4(address))) => {
+            *octets == address.as_ref()
+        }
+        (GeneralName::IPAddress(octets), ServerName::IpAddress(IpAddr::V6(address))) => {
+            *octets == address.as_ref()
+        }
+        _ => false,
+    });
+    if matches {
+        return Ok(());
+    }
+    let listed: Vec<_> = names.iter().filter_map(certificates::host_name).take(10).collect();
+    Err(Refusal::of(
+        &certificate,
+        format!("is not valid for name {:?}, but for {listed:?}", expected.to_str()),
+    )
+    .into())
 }
 
 fn matches_host(pattern: &str, host: &str) -> bool {
@@ -177,16 +183,7 @@ impl ServerCertVerifier for Verifier {
         _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        if !self.trusts_directly(leaf, now)? {
-            let leaf = ParsedCertificate::try_from(leaf)?;
-            verify_server_cert_signed_by_trust_anchor(
-                &leaf,
-                &self.roots,
-                intermediates,
-                now,
-                self.algorithms.all,
-            )?;
-        }
+        self.verify_chain(leaf, intermediates, Role::Server, now)?;
         if self.verifies_host_name {
             let alternative =
                 self.name_for_addresses.as_ref().filter(|_| matches!(name, ServerName::IpAddress(_)));
@@ -234,14 +231,7 @@ impl ClientCertVerifier for Verifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        if self.trusts_directly(leaf, now)? {
-            return Ok(ClientCertVerified::assertion());
-        }
-        self.clients.as_ref().ok_or(CertificateError::UnknownIssuer)?.verify_client_cert(
-            leaf,
-            intermediates,
-            now,
-        )
+        self.verify_chain(leaf, intermediates, Role::Client, now).map(|()| ClientCertVerified::assertion())
     }
 
     fn verify_tls12_signature(

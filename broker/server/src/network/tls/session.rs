@@ -14,7 +14,9 @@ use std::sync::Arc;
 use bytes::{Buf, BytesMut};
 use ottla_runtime::TcpStream;
 use rustls::server::{ServerConnectionData, UnbufferedServerConnection};
-use rustls::unbuffered::{ConnectionState, EncodeError, EncodeTlsData, EncryptError, WriteTraffic};
+use rustls::unbuffered::{
+    AppDataRecord, ConnectionState, EncodeError, EncodeTlsData, EncryptError, WriteTraffic,
+};
 use rustls::{CommonState, ServerConfig};
 use tokio::io::ReadBuf;
 
@@ -130,7 +132,8 @@ impl Session {
             match status.state {
                 Ok(State::ReadTraffic(mut traffic)) => {
                     while let Some(record) = traffic.next_record() {
-                        let payload = record.map_err(io::Error::other)?.payload;
+                        let AppDataRecord { discard, payload } = record.map_err(io::Error::other)?;
+                        processed += discard;
                         let (wanted, rest) = payload.split_at(payload.len().min(plaintext.remaining()));
                         plaintext.put_slice(wanted);
                         self.unread.extend_from_slice(rest);
@@ -182,10 +185,9 @@ impl Session {
         if self.has_failed {
             return Err(ErrorKind::BrokenPipe.into());
         }
-        // All complete records are processed already, so this call only yields the right to write.
-        let Ok(State::WriteTraffic(mut traffic)) =
-            self.connection.process_tls_records(&mut self.incomplete).state
-        else {
+        // All complete records are processed already, so this call discards none and only yields the right to write.
+        let status = self.connection.process_tls_records(&mut self.incomplete);
+        let (0, Ok(State::WriteTraffic(mut traffic))) = (status.discard, status.state) else {
             return Err(ErrorKind::BrokenPipe.into());
         };
         ENCRYPTED.with_borrow_mut(|records| {
