@@ -1,9 +1,9 @@
-//! The value of `sasl.jaas.config`: `<login module> <flag> <option>=<value> ...;` (KIP-85).
+//! The value of `sasl.jaas.config`: `<login module> <flag> <option>=<value> ...;` (KIP-85), and JAAS files.
+//!
+//! Comments, quotes and escapes are those of Java's `StreamTokenizer`.
 
 use super::{Mechanism, Password};
 use std::collections::BTreeMap;
-use std::iter::Peekable;
-use std::str::Chars;
 
 const CONTROL_FLAGS: [&str; 4] = ["required", "requisite", "sufficient", "optional"];
 
@@ -25,13 +25,40 @@ pub enum JaasError {
     UnclosedQuote,
     #[error("expected a single login module, but text follows the semicolon")]
     TrailingText,
+    #[error("expected sections of the form `Name {{ login modules }};`, each with another name")]
+    Section,
 }
 
 impl JaasConfig {
     pub fn parse(text: &str) -> Result<Self, JaasError> {
-        let mut tokens = Tokens(text.chars().peekable());
-        let (Some(Token::Text(login_module)), Some(Token::Text(flag))) = (tokens.next()?, tokens.next()?)
-        else {
+        let mut tokens = Tokens(text);
+        let config = Self::read(tokens.next()?, &mut tokens)?;
+        if tokens.next()?.is_none() { Ok(config) } else { Err(JaasError::TrailingText) }
+    }
+
+    /// Returns the login modules of each section of a file.
+    pub fn parse_file(text: &str) -> Result<BTreeMap<String, Vec<Self>>, JaasError> {
+        let (mut tokens, mut sections) = (Tokens(text.trim_start_matches('\u{feff}')), BTreeMap::new());
+        while let Some(first) = tokens.next()? {
+            let (Token::Text(name), Some(Token::Symbol('{'))) = (first, tokens.next()?) else {
+                return Err(JaasError::Section);
+            };
+            let mut modules = Vec::new();
+            loop {
+                match tokens.next()? {
+                    Some(Token::Symbol('}')) => break,
+                    first => modules.push(Self::read(first, &mut tokens)?),
+                }
+            }
+            if tokens.next()? != Some(Token::Symbol(';')) || sections.insert(name, modules).is_some() {
+                return Err(JaasError::Section);
+            }
+        }
+        Ok(sections)
+    }
+
+    fn read(first: Option<Token>, tokens: &mut Tokens<'_>) -> Result<Self, JaasError> {
+        let (Some(Token::Text(login_module)), Some(Token::Text(flag))) = (first, tokens.next()?) else {
             return Err(JaasError::LoginModule);
         };
         if !CONTROL_FLAGS.iter().any(|known| known.eq_ignore_ascii_case(&flag)) {
@@ -39,15 +66,29 @@ impl JaasConfig {
         }
         let mut options = BTreeMap::new();
         loop {
-            match (tokens.next()?, tokens.next()?, tokens.next()?) {
-                (Some(Token::Text(name)), Some(Token::Equals), Some(Token::Text(value))) => {
-                    options.insert(name, Password::new(value));
+            match tokens.next()? {
+                Some(Token::Symbol(';')) => return Ok(Self { login_module, options }),
+                Some(Token::Text(name)) if tokens.next()? == Some(Token::Symbol('=')) => {
+                    options.insert(name, Password::new(tokens.value()?));
                 }
-                (Some(Token::Semicolon), None, _) => return Ok(Self { login_module, options }),
-                (Some(Token::Semicolon), ..) => return Err(JaasError::TrailingText),
                 _ => return Err(JaasError::Option),
             }
         }
+    }
+
+    /// Adds the options of a later login module. As in Kafka, the first value of each counts.
+    #[must_use]
+    pub fn merge(mut self, later: Self) -> Self {
+        self.options = later.options.into_iter().chain(self.options).collect();
+        self
+    }
+
+    pub fn option_names(&self) -> impl Iterator<Item = &str> {
+        self.options.keys().map(String::as_str)
+    }
+
+    pub fn values_mut(&mut self) -> impl Iterator<Item = &mut Password> {
+        self.options.values_mut()
     }
 
     /// True if the login module is Kafka's own for `mechanism`.
@@ -77,43 +118,91 @@ pub fn format(mechanism: Mechanism, user: &str, password: &Password) -> String {
     format!("{} required username=\"{user}\" password=\"{password}\";", mechanism.login_module())
 }
 
+#[derive(PartialEq, Eq)]
 enum Token {
     Text(String),
-    Equals,
-    Semicolon,
+    Symbol(char),
 }
 
-struct Tokens<'a>(Peekable<Chars<'a>>);
+/// The text that is not read yet.
+struct Tokens<'a>(&'a str);
 
 impl Tokens<'_> {
     fn next(&mut self) -> Result<Option<Token>, JaasError> {
-        let Some(first) = self.0.find(|c| !c.is_whitespace()) else { return Ok(None) };
-        Ok(Some(match first {
-            '=' => Token::Equals,
-            ';' => Token::Semicolon,
-            '"' | '\'' => Token::Text(self.quoted(first)?),
-            _ => {
-                let rest =
-                    std::iter::from_fn(|| self.0.next_if(|c| !c.is_whitespace() && !"=;\"'".contains(*c)));
-                Token::Text(std::iter::once(first).chain(rest).collect())
+        self.skip_comments("/");
+        Ok(match self.0.chars().next() {
+            Some(first) if first.is_alphanumeric() || "_$\"'".contains(first) => {
+                Some(Token::Text(self.text("=;\"'{}#")?))
             }
-        }))
+            _ => self.take(|_| true).map(Token::Symbol),
+        })
     }
 
-    fn quoted(&mut self, quote: char) -> Result<String, JaasError> {
+    /// Unlike in Java, a value without quotes may be a number or a path.
+    fn value(&mut self) -> Result<String, JaasError> {
+        self.skip_comments("//");
+        self.text("=;\"'")
+    }
+
+    fn skip_comments(&mut self, line_comment: &str) {
+        loop {
+            self.0 = self.0.trim_start_matches(|it| it <= ' ');
+            let end = match self.0.strip_prefix("/*") {
+                Some(comment) => comment.split_once("*/"),
+                None if self.0.starts_with(line_comment) => self.0.split_once(['\n', '\r']),
+                None => return,
+            };
+            self.0 = end.map_or("", |(_, rest)| rest);
+        }
+    }
+
+    fn take(&mut self, accepts: impl Fn(char) -> bool) -> Option<char> {
+        let first = self.0.chars().next().filter(|first| accepts(*first))?;
+        self.0 = &self.0[first.len_utf8()..];
+        Some(first)
+    }
+
+    fn text(&mut self, delimiters: &str) -> Result<String, JaasError> {
+        if let Some(quote) = self.take(|it| it == '"' || it == '\'') {
+            return self.quoted(quote).ok_or(JaasError::UnclosedQuote);
+        }
+        let mut word = String::new();
+        while !self.0.starts_with("//")
+            && !self.0.starts_with("/*")
+            && let Some(next) = self.take(|it| it > ' ' && !delimiters.contains(it))
+        {
+            word.push(next);
+        }
+        if word.is_empty() { Err(JaasError::Option) } else { Ok(word) }
+    }
+
+    fn quoted(&mut self, quote: char) -> Option<String> {
         let mut text = String::new();
         loop {
-            text.push(match self.0.next().ok_or(JaasError::UnclosedQuote)? {
-                '\\' => match self.0.next().ok_or(JaasError::UnclosedQuote)? {
-                    'n' => '\n',
-                    'r' => '\r',
-                    't' => '\t',
-                    other => other,
-                },
-                end if end == quote => return Ok(text),
+            text.push(match self.take(|_| true)? {
+                '\\' => self.escaped()?,
+                end if [quote, '\n', '\r'].contains(&end) => return Some(text),
                 other => other,
             });
         }
+    }
+
+    fn escaped(&mut self) -> Option<char> {
+        Some(match self.take(|_| true)? {
+            'a' => '\x07',
+            'b' => '\x08',
+            'f' => '\x0c',
+            'n' => '\n',
+            'r' => '\r',
+            't' => '\t',
+            'v' => '\x0b',
+            first @ '0'..='7' => {
+                let digits = std::iter::from_fn(|| self.take(|it| it.is_digit(8))?.to_digit(8));
+                let further = digits.take(if first <= '3' { 2 } else { 1 });
+                char::from_u32(further.fold(first.to_digit(8)?, |code, digit| code * 8 + digit))?
+            }
+            other => other,
+        })
     }
 }
 
@@ -134,11 +223,40 @@ mod tests {
     }
 
     #[test]
+    fn comments_and_escapes_are_those_of_java() {
+        for (options, password) in [
+            ("user_a=x //user_b=y user_c=z\n", "x"),
+            ("user_a=x// user_b=y\r", "x"),
+            ("/ user_b=y user_c=z\n user_a=x/* user_b='y' \n */", "x"),
+            ("user_a /**/ = /* ' */ \"// /*\"", "// /*"),
+            (r"user_a='\101\477\0\a\b\f\v\q'", "A'7\0\x07\x08\x0c\x0bq"),
+            ("user_a=\"x\n", "x"),
+            ("user_a=/x/{y}", "/x/{y}"),
+        ] {
+            let config = JaasConfig::parse(&format!("M required {options}; // end")).unwrap();
+            assert!(config.users().eq([("a", &Password::new(password))]), "{options}");
+        }
+    }
+
+    #[test]
+    fn a_file_has_sections_of_several_modules() {
+        let text = "\u{feff}a.KafkaServer{M required a=1;\r\n N optional a=2 b=3;};\n// Old { M required; };\nClient {};";
+        let sections = JaasConfig::parse_file(text).unwrap();
+        assert!(sections.keys().eq(["Client", "a.KafkaServer"]));
+        let merged = sections["a.KafkaServer"].iter().cloned().reduce(JaasConfig::merge).unwrap();
+        assert_eq!([merged.option("a"), merged.option("b")], [Some("1"), Some("3")]);
+        for text in ["A {}", "A {}; A {};", "A { M required };", "A { M required;", "M required;"] {
+            assert!(JaasConfig::parse_file(text).is_err(), "{text}");
+        }
+    }
+
+    #[test]
     fn malformed_values_are_rejected() {
         for (text, error) in [
             ("", JaasError::LoginModule),
             ("Module a=b;", JaasError::LoginModule),
             ("Module required a=b", JaasError::Option),
+            ("Module required #user_a=b user_c=d;", JaasError::Option),
             ("Module required a;", JaasError::Option),
             ("Module required a=\"b;", JaasError::UnclosedQuote),
             ("Module required; Other required;", JaasError::TrailingText),

@@ -2,7 +2,6 @@
 
 use super::server::{Credentials, Failure, FailureReason, Step};
 use super::{Password, scram};
-use ottla_types::scram::ScramMechanism;
 
 pub(super) fn message(user: &str, password: &Password) -> Vec<u8> {
     format!("\0{user}\0{}", password.expose()).into_bytes()
@@ -22,17 +21,21 @@ pub(super) fn verify(message: &str, credentials: &dyn Credentials) -> Result<Ste
     if configured == Some(&password) {
         return Ok(Step::authenticated(&user, Vec::new()));
     }
-    let stored = [ScramMechanism::Sha512, ScramMechanism::Sha256]
-        .into_iter()
-        .find_map(|mechanism| Some((mechanism, credentials.scram_credential(&user, mechanism)?.clone())));
-    let is_known = configured.is_some() || stored.is_some();
-    // The password of an unknown user is hashed too, so that the response takes as long.
-    let (mechanism, credential) = stored.unwrap_or_else(|| {
-        (ScramMechanism::Sha512, scram::decoy(ScramMechanism::Sha512, &user, credentials.decoy_seed()))
-    });
-    Ok(Step::Expensive(Box::new(move || match scram::matches(mechanism, &credential, &password) {
-        true => Step::authenticated(&user, Vec::new()),
-        false if is_known => Step::Failed(FailureReason::WrongPassword.of(&user)),
-        false => Step::Failed(FailureReason::UnknownUser.of(&user)),
+    // A decoy is hashed in place of each missing credential, so that the response takes as long.
+    let candidate = |&mechanism| match credentials.scram_credential(&user, mechanism) {
+        Some(stored) => (mechanism, stored.clone(), true),
+        None => (mechanism, scram::decoy(mechanism, &user, credentials.decoy_seed()), false),
+    };
+    let candidates: Vec<_> = credentials.mechanisms_for_plain().iter().map(candidate).collect();
+    let stored = candidates.iter().filter(|(.., is_stored)| *is_stored).count();
+    let is_known = configured.is_some() || stored > 0;
+    let count_matches = move || {
+        candidates.iter().filter(|(mechanism, it, _)| scram::matches(*mechanism, it, &password)).count()
+    };
+    Ok(Step::Expensive(Box::new(move || match count_matches() {
+        0 if is_known => Step::Failed(FailureReason::WrongPassword.of(&user)),
+        0 => Step::Failed(FailureReason::UnknownUser.of(&user)),
+        matches if matches < stored => Step::Failed(FailureReason::DifferentPasswords.of(&user)),
+        _ => Step::authenticated(&user, Vec::new()),
     })))
 }

@@ -13,11 +13,16 @@ pub trait Credentials {
 
     fn scram_credential(&self, user: &str, mechanism: ScramMechanism) -> Option<&ScramCredential>;
 
+    /// The SCRAM credentials that PLAIN accepts. A password must match all of them that its user has.
+    fn mechanisms_for_plain(&self) -> &[ScramMechanism] {
+        &ScramMechanism::ALL
+    }
+
     /// Seeds the salts of unknown users. The value must be the same on all brokers and across restarts, as real
     /// salts are, and unknown to unauthenticated clients.
     fn decoy_seed(&self) -> &[u8];
 
-    /// `None` if the listener does not offer OAUTHBEARER.
+    /// `None` until the listener has a key set.
     fn jwt_validator(&self) -> Option<JwtValidator>;
 }
 
@@ -68,6 +73,16 @@ pub enum FailureReason {
     UnknownUser,
     #[error("wrong password")]
     WrongPassword,
+    #[error("the user's SCRAM credentials have different passwords; PLAIN needs the same for all")]
+    DifferentPasswords,
+    #[error("the credential was changed or withdrawn during the login")]
+    CredentialChanged,
+    #[error("the name is reserved for Ottla")]
+    ReservedName,
+    #[error("the signing keys have not been fetched yet")]
+    NoKeySet,
+    #[error("the broker's metadata is not current, and the user is not in ottla.sasl.inter.broker.users")]
+    StaleMetadata,
     #[error("the authorization id differs from the user name")]
     AuthorizationId,
     #[error("the nonce or channel binding belongs to another exchange")]
@@ -81,6 +96,12 @@ pub enum FailureReason {
 }
 
 impl FailureReason {
+    /// True if the same credential may succeed in another attempt, or on another broker.
+    #[must_use]
+    pub fn is_transient(&self) -> bool {
+        matches!(self, Self::CredentialChanged | Self::NoKeySet | Self::StaleMetadata)
+    }
+
     /// Attributes the failure to the name that the client claimed.
     #[must_use]
     pub fn of(self, user: &str) -> Failure {
@@ -127,6 +148,25 @@ impl ServerExchange {
         matches!(self.0, State::Start(Mechanism::OAuthBearer)).then(|| oauth::signing_key_id(token))?
     }
 
+    /// The name with which a client of PLAIN or SCRAM logs in, given its next token.
+    #[must_use]
+    pub fn claimed_user(&self, token: &[u8]) -> Option<String> {
+        match &self.0 {
+            State::Start(Mechanism::Plain) => {
+                Some(str::from_utf8(token).ok()?.split_once('\0')?.1.split_once('\0')?.0.to_owned())
+            }
+            State::Start(Mechanism::Scram(_)) => scram::claimed_user(str::from_utf8(token).ok()?),
+            State::ScramFinal(awaiting) => Some(awaiting.user.clone()),
+            State::Start(Mechanism::OAuthBearer) | State::OAuthRejected(_) => None,
+        }
+    }
+
+    /// The failure of an exchange that only awaits the client's acknowledgement, which some clients never send.
+    #[must_use]
+    pub fn rejection(&self) -> Option<&Failure> {
+        if let State::OAuthRejected(failure) = &self.0 { Some(failure) } else { None }
+    }
+
     #[must_use]
     pub fn step(self, token: &[u8], credentials: &dyn Credentials, now_ms: TimestampMs) -> Step {
         let step = match (self.0, str::from_utf8(token)) {
@@ -136,7 +176,7 @@ impl ServerExchange {
             (State::Start(Mechanism::Scram(mechanism)), Ok(message)) => {
                 scram::challenge(mechanism, message, credentials, &super::password::random_text())
             }
-            (State::ScramFinal(awaiting), Ok(message)) => awaiting.verify(message),
+            (State::ScramFinal(awaiting), Ok(message)) => awaiting.verify(message, credentials),
             (State::Start(Mechanism::OAuthBearer), Ok(message)) => {
                 oauth::verify(message, credentials, now_ms)
             }

@@ -8,6 +8,9 @@ use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use serde::Deserialize;
 
+/// Bounds the signature checks for a token that names no key.
+const MAX_CANDIDATES: usize = 32;
+
 /// The public keys of an identity provider.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct KeySet(Vec<Key>);
@@ -16,13 +19,12 @@ pub struct KeySet(Vec<Key>);
 pub enum JwksError {
     #[error("the document is not a JSON Web Key Set")]
     Malformed,
-    #[error("the key set has no RSA, P-256, P-384 or Ed25519 signing key")]
-    NoUsableKey,
 }
 
 #[derive(Debug, PartialEq, Eq)]
 struct Key {
-    id: Option<String>,
+    /// Its `kid` and thumbprints.
+    ids: Vec<String>,
     /// The only algorithm that the key may be used with, if the provider names one.
     algorithm: Option<String>,
     material: Material,
@@ -33,6 +35,7 @@ enum Material {
     Rsa { modulus: Vec<u8>, exponent: Vec<u8> },
     P256(Vec<u8>),
     P384(Vec<u8>),
+    P521(Vec<u8>),
     Ed25519(Vec<u8>),
 }
 
@@ -42,19 +45,24 @@ struct Document {
 }
 
 impl KeySet {
-    /// Keys of other types and encryption keys are skipped, as RFC 7517 requires.
+    /// Keys of other types and encryption keys are skipped, as RFC 7517 requires. The set may be empty, because a
+    /// provider can withdraw its last key.
     pub fn parse(json: &[u8]) -> Result<Self, JwksError> {
         let document: Document = serde_json::from_slice(json).map_err(|_| JwksError::Malformed)?;
-        let keys: Vec<Key> = document.keys.iter().filter_map(Key::parse).collect();
-        if keys.is_empty() { Err(JwksError::NoUsableKey) } else { Ok(Self(keys)) }
+        Ok(Self(document.keys.iter().filter_map(Key::parse).collect()))
+    }
+
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
     }
 
     #[must_use]
     pub fn contains(&self, key_id: &str) -> bool {
-        self.0.iter().any(|key| key.id.as_deref() == Some(key_id))
+        self.0.iter().any(|key| key.has_id(key_id))
     }
 
-    /// Verifies a signature with the key that has `key_id`, or else with the first that fits `algorithm`.
+    /// Verifies a signature with the key that has `key_id`, or else with any that fits `algorithm`.
     pub(super) fn verify(
         &self,
         key_id: Option<&str>,
@@ -62,32 +70,41 @@ impl KeySet {
         message: &[u8],
         signature: &[u8],
     ) -> Result<(), JwtError> {
-        let mut named =
-            self.0.iter().filter(|key| key_id.is_none() || key.id.as_deref() == key_id).peekable();
+        let mut named = self.0.iter().filter(|key| key_id.is_none_or(|id| key.has_id(id))).peekable();
         named.peek().ok_or(JwtError::UnknownKey)?;
-        let is_valid =
-            named.find_map(|key| key.verify(algorithm, message, signature)).ok_or(JwtError::Algorithm)?;
-        if is_valid { Ok(()) } else { Err(JwtError::Signature) }
+        let mut results = named.filter_map(|key| key.verify(algorithm, message, signature)).peekable();
+        results.peek().ok_or(JwtError::Algorithm)?;
+        if results.take(MAX_CANDIDATES).any(|is_valid| is_valid) { Ok(()) } else { Err(JwtError::Signature) }
     }
 }
 
 impl Key {
+    fn has_id(&self, id: &str) -> bool {
+        self.ids.iter().any(|own| own == id)
+    }
+
     fn parse(jwk: &serde_json::Value) -> Option<Self> {
         let text = |name| jwk.get(name).and_then(serde_json::Value::as_str);
-        let bytes = |name| decode(text(name)?);
-        // Some providers encode a sign byte, which AWS-LC rejects.
-        let integer = |name| Some(bytes(name)?.into_iter().skip_while(|byte| *byte == 0).collect());
-        let uncompressed_point = || Some([vec![4], bytes("x")?, bytes("y")?].concat());
+        // Some providers use standard base64, add a sign byte, or leave out leading zeros.
+        let bytes = |name| decode(&text(name)?.replace('+', "-").replace('/', "_"));
+        let integer = |name| Some(bytes(name)?.into_iter().skip_while(|byte| *byte == 0).collect::<Vec<_>>());
+        let padded =
+            |number: Vec<u8>, size: usize| Some([vec![0; size.checked_sub(number.len())?], number].concat());
+        let point =
+            |size| Some([vec![4], padded(integer("x")?, size)?, padded(integer("y")?, size)?].concat());
         let material = match (text("kty")?, text("crv")) {
             ("RSA", _) => Material::Rsa { modulus: integer("n")?, exponent: integer("e")? },
-            ("EC", Some("P-256")) => Material::P256(uncompressed_point()?),
-            ("EC", Some("P-384")) => Material::P384(uncompressed_point()?),
+            ("EC", Some("P-256")) => Material::P256(point(32)?),
+            ("EC", Some("P-384")) => Material::P384(point(48)?),
+            ("EC", Some("P-521")) => Material::P521(point(66)?),
             ("OKP", Some("Ed25519")) => Material::Ed25519(bytes("x")?),
             _ => return None,
         };
-        let key =
-            Self { id: text("kid").map(str::to_owned), algorithm: text("alg").map(str::to_owned), material };
-        text("use").is_none_or(|purpose| purpose == "sig").then_some(key)
+        let ids = ["kid", "x5t", "x5t#S256"].into_iter().filter_map(text).map(str::to_owned).collect();
+        let operations = jwk.get("key_ops").and_then(serde_json::Value::as_array);
+        let verifies = text("use").is_none_or(|purpose| purpose == "sig")
+            && operations.is_none_or(|all| all.iter().any(|operation| operation == "verify"));
+        verifies.then(|| Self { ids, algorithm: text("alg").map(str::to_owned), material })
     }
 
     /// Returns whether the signature is valid, or `None` if the key cannot be used with `algorithm`.
@@ -102,6 +119,7 @@ impl Key {
             }
             (Material::P256(point), "ES256") => (&signature::ECDSA_P256_SHA256_FIXED, point),
             (Material::P384(point), "ES384") => (&signature::ECDSA_P384_SHA384_FIXED, point),
+            (Material::P521(point), "ES512") => (&signature::ECDSA_P521_SHA512_FIXED, point),
             (Material::Ed25519(point), "EdDSA") => (&signature::ED25519, point),
             _ => return None,
         };

@@ -63,6 +63,9 @@ pub enum JwtError {
 struct Header {
     alg: String,
     kid: Option<String>,
+    x5t: Option<String>,
+    #[serde(rename = "x5t#S256")]
+    x5t_s256: Option<String>,
     /// Lists extensions that a recipient must understand; none is implemented.
     crit: Option<IgnoredAny>,
 }
@@ -73,7 +76,8 @@ fn header(token: &str) -> Option<Header> {
 }
 
 pub(super) fn key_id(token: &str) -> Option<String> {
-    header(token)?.kid
+    let header = header(token)?;
+    header.kid.or(header.x5t_s256).or(header.x5t)
 }
 
 impl JwtValidator {
@@ -82,7 +86,10 @@ impl JwtValidator {
         let (signed, signature) = token.rsplit_once('.').ok_or(JwtError::Malformed)?;
         let (_, payload) = signed.split_once('.').ok_or(JwtError::Malformed)?;
         let signature = decode(signature).ok_or(JwtError::Malformed)?;
-        self.keys.verify(header.kid.as_deref(), &header.alg, signed.as_bytes(), &signature)?;
+        // Many key sets have no thumbprints, so an unknown one does not rule out their keys.
+        let thumbprint =
+            [header.x5t_s256, header.x5t].into_iter().flatten().find(|it| self.keys.contains(it));
+        self.keys.verify(header.kid.or(thumbprint).as_deref(), &header.alg, signed.as_bytes(), &signature)?;
         let claims = decode(payload).and_then(|json| serde_json::from_slice(&json).ok());
         self.rules.check(&claims.ok_or(JwtError::Malformed)?, now_ms)
     }
@@ -116,7 +123,7 @@ impl ClaimRules {
         if claims.get(&self.scope_claim).is_some_and(|scope| !scope.is_null() && strings(scope).is_none()) {
             return Err(invalid(&self.scope_claim));
         }
-        let subject = text(&self.subject_claim).map(str::trim).filter(|subject| !subject.is_empty());
+        let subject = text(&self.subject_claim).filter(|subject| !subject.trim().is_empty());
         Ok(Claims { subject: subject.ok_or_else(|| invalid(&self.subject_claim))?.to_owned(), expires_at_ms })
     }
 }

@@ -59,7 +59,7 @@ pub(super) fn verify(
     now_ms: TimestampMs,
 ) -> Result<Step, Failure> {
     let response = InitialResponse::parse(message).ok_or(FailureReason::Malformed)?;
-    let validator = credentials.jwt_validator().ok_or(FailureReason::Token(JwtError::UnknownKey))?;
+    let validator = credentials.jwt_validator().ok_or(FailureReason::NoKeySet)?;
     let (token, authorization_id) = (response.token.to_owned(), response.authorization_id.map(str::to_owned));
     Ok(Step::Expensive(Box::new(move || match validator.validate(&token, now_ms) {
         Ok(claims) if authorization_id.is_some_and(|id| id != claims.subject) => {

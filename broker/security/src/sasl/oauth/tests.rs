@@ -121,9 +121,37 @@ fn only_signing_keys_are_used_and_only_with_their_algorithm() {
         jwk[name] = json!(value);
         jwk
     };
-    let unusable = json!([with("use", "enc"), with("crv", "P-521"), {"kty": "oct", "k": "AAAA"}, 7]);
-    assert_eq!(key_set(unusable), Err(JwksError::NoUsableKey));
+    let unusable = json!([with("use", "enc"), with("crv", "secp256k1"), {"kty": "oct", "k": "AAAA"}, 7]);
+    assert_eq!(key_set(unusable), Ok(KeySet::default()));
     assert_eq!(KeySet::parse(b"<html>"), Err(JwksError::Malformed));
     let pinned = key_set(json!([with("alg", "ES384")])).unwrap();
     assert_eq!(pinned.verify(Some("k1"), "ES256", b"", b""), Err(JwtError::Algorithm));
+}
+
+#[test]
+fn a_subject_is_never_trimmed() {
+    let issuer = Issuer::new();
+    for subject in ["admin\u{a0}", " admin", "admin\n"] {
+        let token = issuer.token(|_, claims| claims["sub"] = json!(subject));
+        assert_eq!(issuer.validator().validate(&token, NOW_MS).unwrap().subject, subject);
+    }
+}
+
+#[test]
+fn a_key_is_found_by_its_thumbprint_or_without_any_name() {
+    let issuer = Issuer::new();
+    let check = |header: Value, operation: &str| {
+        let (mut first, mut second) = (Issuer::new().jwk(), issuer.jwk());
+        (first["x5t"], second["x5t"], second["key_ops"]) = (json!("a"), json!("b"), json!([operation]));
+        second["x"] = json!(
+            base64::prelude::BASE64_STANDARD.encode([&[0], &issuer.0.public_key().as_ref()[1..33]].concat())
+        );
+        let validator =
+            JwtValidator { keys: Arc::new(key_set(json!([first, second])).unwrap()), ..issuer.validator() };
+        validator.validate(&issuer.token(|own, _| *own = header), NOW_MS).is_ok()
+    };
+    assert!(check(json!({"alg": "ES256", "x5t": "b"}), "verify"));
+    assert!(check(json!({"alg": "ES256"}), "verify"));
+    assert!(!check(json!({"alg": "ES256", "x5t": "a"}), "verify"));
+    assert!(!check(json!({"alg": "ES256", "x5t": "b"}), "encrypt"));
 }

@@ -12,4 +12,4 @@ mod tests;
 pub(super) use client::{AwaitingChallenge, AwaitingSignature};
 pub use keys::{SaltedPassword, credential};
 pub(super) use keys::{decoy, matches};
-pub(super) use server::{AwaitingProof, challenge};
+pub(super) use server::{AwaitingProof, challenge, claimed_user};

@@ -9,7 +9,7 @@ use ottla_types::scram::{ScramCredential, ScramMechanism};
 #[derive(Debug)]
 pub(in crate::sasl) struct AwaitingProof {
     mechanism: ScramMechanism,
-    user: String,
+    pub user: String,
     /// A decoy if the user is unknown, so that the exchange fails only at its end.
     credential: ScramCredential,
     is_known: bool,
@@ -19,6 +19,10 @@ pub(in crate::sasl) struct AwaitingProof {
     nonce: String,
     /// The first message of each side, with which the signed text begins.
     first_messages: String,
+}
+
+pub(in crate::sasl) fn claimed_user(first_message: &str) -> Option<String> {
+    Some(ClientFirst::parse(first_message)?.user)
 }
 
 /// Answers the client's first message.
@@ -55,12 +59,19 @@ pub(in crate::sasl) fn challenge(
 }
 
 impl AwaitingProof {
-    pub(in crate::sasl) fn verify(self, message: &str) -> Result<Step, Failure> {
+    pub(in crate::sasl) fn verify(
+        self,
+        message: &str,
+        credentials: &dyn Credentials,
+    ) -> Result<Step, Failure> {
         let last = ClientFinal::parse(message).ok_or_else(|| FailureReason::Malformed.of(&self.user))?;
         if !self.is_continued_by(&last) {
             return Err(FailureReason::Replayed.of(&self.user));
         }
         let Self { mechanism, credential, user, .. } = &self;
+        if credentials.scram_credential(user, *mechanism) != self.is_known.then_some(credential) {
+            return Err(FailureReason::CredentialChanged.of(user));
+        }
         let auth_message = format!("{},{}", self.first_messages, last.without_proof);
         let client_key = keys::mask(*mechanism, credential, &auth_message, &last.proof);
         if !client_key.is_some_and(|key| keys::is_client_key(*mechanism, credential, &key)) {
