@@ -2,7 +2,7 @@
 #
 #   docker build -t ottla .
 #   docker build -t ottla --build-arg BUILD_IMAGE=my-rust .      any image with a Rust toolchain and a C compiler
-#   docker run --rm -p 9092:9092 ottla broker --listen 0.0.0.0:9092 --set advertised.listeners=PLAINTEXT://localhost:9092
+#   docker run --rm -p 9092:9092 -e KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:9092 ottla
 #
 # The final image contains no files from the build image.
 ARG BUILD_IMAGE=rust:1.95-bookworm
@@ -28,4 +28,4 @@ ENV PATH=/
 USER 65532:65532
 EXPOSE 9092 9644
 ENTRYPOINT ["/ottla"]
-CMD ["broker", "--listen", "0.0.0.0:9092", "--http", ":9644", "--data-dir", "/var/lib/ottla"]
+CMD ["broker", "--default", "listeners=PLAINTEXT://0.0.0.0:9092", "--default", "ottla.http.listener=:9644", "--default", "log.dir=/var/lib/ottla"]

@@ -355,7 +355,7 @@ def test_an_unusable_configuration_stops_the_start(pki, tmp_path):
     pem = f"ssl.keystore.location={pki.server.keystore}"
     for settings, error in [
         ([], "needs a certificate"),
-        (["ssl.keystore.location=store.jks"], "keytool -importkeystore"),
+        (["ssl.keystore.location=store.jks"], "the JKS store is malformed"),
         (["ssl.keystore.location=store.p12", "ssl.keystore.password=hunter2"], "password of the PKCS12 store is wrong"),
         (["ssl.keystore.key=hunter2", "ssl.keystore.certificate.chain=x"], "ssl.keystore.key=[hidden]"),
         ([pem, "ssl.client.auth=required"], "ssl.truststore.location"),

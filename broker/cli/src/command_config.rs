@@ -4,7 +4,7 @@ use anyhow::{Context, anyhow, bail};
 use ottla_client::{ClientOptions, ClientTls, Login, Mechanism, Password, TlsSettings};
 use ottla_security::sasl::jaas::JaasConfig;
 use ottla_security::sasl::oauth;
-use ottla_server::config::parse_properties;
+use ottla_server::config::{JaasFile, Providers, Sources, parse_properties};
 use ottla_types::security::SecurityProtocol;
 use ottla_types::settings::broker;
 use std::collections::BTreeMap;
@@ -19,13 +19,19 @@ pub(crate) fn load(path: &Path) -> anyhow::Result<ClientOptions> {
 }
 
 fn options(text: &str) -> anyhow::Result<ClientOptions> {
-    let properties: Properties =
+    let mut properties: Properties =
         parse_properties(text)?.into_iter().map(|property| (property.key, property.value)).collect();
+    let providers = Providers::new(&properties, &Sources::of_process(None, Vec::new()).variables);
+    let providers = providers.map_err(|(key, reason)| anyhow!("{key}: {reason}"))?;
+    let is_used = |key: &str| ["security.", "ssl.", "sasl."].iter().any(|start| key.starts_with(start));
+    for (key, value) in properties.iter_mut().filter(|(key, _)| is_used(key)) {
+        *value = providers.resolve(value, false).map_err(|reason| anyhow!("{key}: {reason}"))?;
+    }
     let protocol = properties.get("security.protocol").map_or("PLAINTEXT", String::as_str);
     let protocol = SecurityProtocol::from_name(protocol)
         .ok_or_else(|| anyhow!("security.protocol must be PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL"))?;
     let tls = protocol.uses_tls().then(|| tls(&properties)).transpose()?;
-    let sasl = protocol.uses_sasl().then(|| login(&properties)).transpose()?;
+    let sasl = protocol.uses_sasl().then(|| login(&properties, &providers)).transpose()?;
     Ok(ClientOptions { tls, sasl, ..ClientOptions::default() })
 }
 
@@ -37,7 +43,7 @@ fn tls(properties: &Properties) -> anyhow::Result<ClientTls> {
     Ok(ClientTls::load(&TlsSettings::parse(&|key| properties.get(key).cloned())?)?)
 }
 
-fn login(properties: &Properties) -> anyhow::Result<Login> {
+fn login(properties: &Properties, providers: &Providers) -> anyhow::Result<Login> {
     let required =
         |key| properties.get(key).map(|value| value.trim()).with_context(|| format!("{key} must be set"));
     let mechanism: Mechanism = required("sasl.mechanism")?.to_ascii_uppercase().parse()?;
@@ -47,7 +53,14 @@ fn login(properties: &Properties) -> anyhow::Result<Login> {
         let token = std::fs::read_to_string(path).with_context(|| format!("cannot read {path}"))?;
         return Ok(Login { mechanism, user: String::new(), password: Password::new(token.trim()) });
     }
-    let jaas = JaasConfig::parse(required("sasl.jaas.config")?).context("sasl.jaas.config is invalid")?;
+    let jaas = match required("sasl.jaas.config") {
+        Ok(text) => JaasConfig::parse(text).context("sasl.jaas.config is invalid")?,
+        Err(missing) => {
+            let file = JaasFile::find(None, providers).map_err(anyhow::Error::msg)?.ok_or(missing)?;
+            let modules = file.section(&["KafkaClient"]).map_err(anyhow::Error::msg)?;
+            modules.into_iter().reduce(JaasConfig::merge).unwrap_or_default()
+        }
+    };
     if jaas.option("tokenauth").is_some_and(|value| value.eq_ignore_ascii_case("true")) {
         bail!("delegation tokens are not supported");
     }

@@ -32,9 +32,9 @@ pub use deprecated::notice_silence;
 pub use error::{ApiError, ClientError};
 pub use options::{ClientOptions, DelayListener};
 pub use ottla_protocol::cluster_admin::{
-    AwaitedMember, BrokerReport, BrokerStatus, ClusterStatus, GroupReport, HeldPermit, LateTransaction,
-    MetadataState, PartitionCounts, PermitDecision, PermitRequest, Reason, ReasonKind, Reasons,
-    SLOW_FOLLOWER_MS, SingleReplicaPolicy,
+    AwaitedMember, BrokerReport, BrokerStatus, ClusterStatus, Disconnected, GroupReport, HeldPermit,
+    LateTransaction, MetadataState, PartitionCounts, PermitDecision, PermitRequest, Reason, ReasonKind,
+    Reasons, SLOW_FOLLOWER_MS, SingleReplicaPolicy,
 };
 // These former names are re-exports, because `use` cannot import variants through a type alias.
 #[doc(hidden)]

@@ -27,6 +27,13 @@ impl Principal {
         &ANONYMOUS
     }
 
+    /// True for the principals that no client may log in as: those of Ottla's own components, and the anonymous
+    /// one, which is a super user wherever brokers connect in plaintext.
+    #[must_use]
+    pub fn is_reserved(&self) -> bool {
+        self.name().starts_with("ottla:") || self == Self::anonymous()
+    }
+
     /// The part after the first colon.
     #[must_use]
     pub fn name(&self) -> &str {

@@ -183,7 +183,7 @@ fn keys(args: &KeysArgs) -> anyhow::Result<()> {
     let mut rows: Vec<&'static Setting> = if args.topic {
         settings::topic::all().collect()
     } else {
-        settings::broker::all().chain(settings::ottla::dynamic()).collect()
+        settings::broker::all().chain(settings::ottla::all()).collect()
     };
     rows.retain(|setting| args.filter.as_ref().is_none_or(|text| setting.key.contains(text.as_str())));
     rows.sort_by_key(|setting| setting.key);

@@ -10,8 +10,8 @@ use crate::error::{ApiError, ClientError};
 use kafka_protocol::messages::{BrokerId, UnregisterBrokerRequest};
 use ottla_protocol::ApiKey;
 use ottla_protocol::cluster_admin::{
-    self, AdminRequest, AdminResponse, BrokerReport, ClusterStatus, MetadataState, PermitDecision,
-    PermitRequest,
+    self, AdminRequest, AdminResponse, BrokerReport, ClusterStatus, Disconnected, MetadataState,
+    PermitDecision, PermitRequest,
 };
 use ottla_types::ErrorCode;
 use std::time::{Duration, Instant};
@@ -54,6 +54,16 @@ impl Admin {
             .await?
         {
             AdminResponse::Broker(report) => Ok(report),
+            other => Err(unexpected(&what, &other)),
+        }
+    }
+
+    /// Closes the connections that `principal`, such as `User:alice`, has to one broker.
+    pub async fn disconnect(&self, broker: i32, principal: &str) -> Result<Disconnected, ClientError> {
+        let (what, timeout) = (format!("disconnecting {principal}"), self.client().options().request_timeout);
+        let request = AdminRequest::Disconnect { principal: principal.to_owned() };
+        match exchange(&self.client().broker(broker).await?, &what, &request, timeout).await? {
+            AdminResponse::Disconnected(result) => Ok(result),
             other => Err(unexpected(&what, &other)),
         }
     }

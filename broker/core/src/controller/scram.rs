@@ -5,6 +5,7 @@ use super::{Controller, ControllerResult, Reply};
 use crate::metadata::record::{RemoveUserScramCredential, UserScramCredential};
 use crate::metadata::{Image, MetadataRecord, feature};
 use ottla_types::scram::{ITERATIONS, ScramCredential, ScramMechanism};
+use ottla_types::security::Principal;
 use ottla_types::{ErrorCode, limits};
 use std::collections::BTreeMap;
 
@@ -73,6 +74,8 @@ fn check_credential(image: &Image, user: &str, credential: &ScramCredential) -> 
         Err(unacceptable("Too many iterations"))
     } else if credential.salt.is_empty() || credential.stored_key.is_empty() {
         Err(unacceptable("The salt and the salted password must not be empty"))
+    } else if Principal::user(user).is_reserved() && !users.contains_key(user) {
+        Err(unacceptable("ANONYMOUS and the names that begin with ottla: are reserved"))
     } else if user.len().max(credential.salt.len()) > limits::SCRAM_FIELD_BYTES {
         Err(unacceptable(format!(
             "The user name and the salt are limited to {} bytes",

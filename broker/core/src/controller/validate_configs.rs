@@ -1,17 +1,12 @@
 //! Validates dynamic settings of topics, brokers, groups and client metrics subscriptions.
 
 use super::error::ApiError;
-use crate::metadata::{ConfigResourceKind, MIN_INSYNC_REPLICAS};
+use crate::metadata::{ConfigResourceKind, Image, MIN_INSYNC_REPLICAS};
 use ottla_types::ErrorCode;
 use ottla_types::settings::{self, Kind, Setting, UpdateMode};
 
 /// Settings that a client metrics subscription can have.
 const CLIENT_METRICS_SETTINGS: [&str; 3] = ["interval.ms", "match", "metrics"];
-
-/// The beginnings of the keys that are dynamic in Kafka, but that Ottla reads only at startup. Accepting them
-/// would feign protection, and would store secrets in the metadata log.
-const STATIC_SECURITY_SETTINGS: [&str; 4] =
-    ["ssl.", "sasl.", "listener.security.protocol.map", "principal.builder.class"];
 
 pub(super) fn invalid(message: impl Into<String>) -> ApiError {
     ApiError::new(ErrorCode::InvalidConfig, message)
@@ -56,16 +51,15 @@ fn check_value(setting: &Setting, value: &str) -> Result<(), ApiError> {
 }
 
 fn check_broker(name: &str, key: &str, value: &str) -> Result<(), ApiError> {
-    let unprefixed = settings::broker::lookup_prefixed(key).map_or(key, |(_, setting)| setting.key);
-    if STATIC_SECURITY_SETTINGS.iter().any(|start| unprefixed.starts_with(start)) {
+    if settings::broker::needs_restart(key) {
         let message = format!(
             "Cannot update these configs dynamically: {key}. Set it in the broker's configuration; key stores and \
              trust stores are reloaded automatically when their files change."
         );
         return Err(ApiError::new(ErrorCode::InvalidRequest, message));
     }
-    if key.starts_with(settings::broker::LISTENER_PREFIX) {
-        return Ok(());
+    if let Some((_, setting)) = settings::broker::lookup_prefixed(key) {
+        return check_value(setting, value);
     }
     let setting =
         settings::broker::lookup(key).ok_or_else(|| invalid(format!("Unknown broker config name: {key}")))?;
@@ -82,6 +76,16 @@ fn check_broker(name: &str, key: &str, value: &str) -> Result<(), ApiError> {
         return Err(ApiError::new(ErrorCode::InvalidRequest, format!("{why}: {key}")));
     }
     check_value(setting, value)
+}
+
+/// Checks that a listener prefix names, in lower case, a listener of some broker.
+pub(super) fn check_listener(image: &Image, key: &str) -> Result<(), ApiError> {
+    let Some((name, _)) = settings::broker::lookup_prefixed(key) else { return Ok(()) };
+    let mut endpoints = image.brokers().values().flat_map(|broker| &broker.endpoints);
+    if endpoints.any(|endpoint| endpoint.listener.to_ascii_lowercase() == name) {
+        return Ok(());
+    }
+    Err(invalid(format!("The prefix of {key} must name a listener, in lower case")))
 }
 
 /// True if values can be appended to and subtracted from the setting.

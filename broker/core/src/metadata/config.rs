@@ -46,6 +46,9 @@ impl Image {
     pub fn broker_setting(&self, key: &str, broker: BrokerId, file: &StaticSettings) -> Vec<ConfigSynonym> {
         let mut synonyms =
             self.broker_level_values(&[topic::Synonym { key: "", factor: 1 }], Some(key), broker, file);
+        // The metadata may hold dynamic values from builds that accepted them without applying them.
+        synonyms
+            .retain(|it| it.source == ConfigSource::StaticBroker || !settings::broker::needs_restart(key));
         let default = settings::broker::lookup(key).and_then(|setting| setting.default);
         synonyms.extend(default.map(|value| synonym(key, value, ConfigSource::Default)));
         synonyms

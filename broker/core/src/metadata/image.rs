@@ -41,6 +41,7 @@ pub struct Image {
     pub(super) features: OrdMap<Arc<str>, i32>,
     pub(super) next_producer_id: i64,
     pub(super) scram_users: OrdMap<Arc<str>, Arc<ScramUser>>,
+    pub(super) has_had_scram_users: bool,
     pub(super) permits: OrdMap<BrokerId, Permit>,
     pub(super) last_permit_epoch: i64,
     pub(super) last_broker_epoch: i64,

@@ -40,4 +40,5 @@ pub use image::{BrokerImage, Image, LOST_DIRECTORY, PartitionImage, Permit, Topi
 pub use membership::{Membership, NodeId};
 pub use record::MetadataRecord;
 pub use resource::{ConfigResource, ConfigResourceKind};
+pub use scram::ScramUser;
 pub use stray::{LocalLog, LogDisposition};

@@ -68,6 +68,12 @@ impl Image {
         &self.scram_users
     }
 
+    /// True if a credential was ever stored, even if all have been deleted since.
+    #[must_use]
+    pub const fn has_had_scram_users(&self) -> bool {
+        self.has_had_scram_users
+    }
+
     #[must_use]
     pub fn scram_credential(&self, user: &str, mechanism: ScramMechanism) -> Option<&ScramCredential> {
         self.scram_users.get(user)?.get(&mechanism)
@@ -79,6 +85,7 @@ impl Image {
         let mechanism = parse_mechanism(mechanism)?;
         let credentials = Arc::make_mut(self.scram_users.entry(user.into()).or_default());
         credentials.insert(mechanism, ScramCredential { salt, stored_key, server_key, iterations });
+        self.has_had_scram_users = true;
         Ok(())
     }
 
@@ -93,18 +100,43 @@ impl Image {
                 self.scram_users.remove(record.user.as_str());
             }
         }
+        self.has_had_scram_users = true;
         Ok(())
     }
 
     pub(super) fn scram_records(&self) -> impl Iterator<Item = MetadataRecord> {
-        self.scram_users.iter().flat_map(|(user, credentials)| {
+        // The deletion of a user that cannot exist preserves `has_had_scram_users`, and is valid in every format.
+        let deletion =
+            RemoveUserScramCredential { user: String::new(), mechanism: ScramMechanism::Sha512.id().into() };
+        let trace = (self.has_had_scram_users && self.scram_users.is_empty()).then(|| deletion.into());
+        let stored = self.scram_users.iter().flat_map(|(user, credentials)| {
             credentials.iter().map(|(mechanism, credential)| {
                 UserScramCredential::new(user, *mechanism, credential.clone()).into()
             })
-        })
+        });
+        stored.chain(trace)
     }
 }
 
 fn parse_mechanism(id: i32) -> Result<ScramMechanism, ReplayError> {
     ScramMechanism::from_id(id).ok_or(ReplayError::UnknownScramMechanism(id))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_snapshot_remembers_that_the_last_user_was_deleted() {
+        let remembers =
+            |image: &Image| Image::from_snapshot(image.to_snapshot()).unwrap().has_had_scram_users();
+        let (mut image, mechanism) = (Image::default(), ScramMechanism::Sha256);
+        assert!(!remembers(&image));
+        image
+            .set_scram_credential(&UserScramCredential::new("a", mechanism, ScramCredential::default()))
+            .unwrap();
+        let deletion = RemoveUserScramCredential { user: "a".to_owned(), mechanism: mechanism.id().into() };
+        image.remove_scram_credential(&deletion).unwrap();
+        assert!(image.scram_users().is_empty() && remembers(&image));
+    }
 }

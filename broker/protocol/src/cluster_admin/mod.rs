@@ -36,6 +36,8 @@ pub enum AdminRequest {
     DescribeBroker {},
     /// Returns the current metadata, including credentials.
     BackUpMetadata {},
+    /// Closes the receiving broker's connections of a principal, except the one that carries this request.
+    Disconnect { principal: String },
     /// Requests or renews a restart permit.
     AskPermit(PermitRequest),
     /// Starts a full cluster shutdown. Every unfenced broker gets a forced permit for `duration_ms` (at most
@@ -92,12 +94,22 @@ pub enum AdminResponse {
     /// The contents of a backup file. This body is not JSON, but a zero byte followed by the contents.
     #[serde(skip)]
     Backup(Bytes),
+    Disconnected(Disconnected),
     Done {},
     /// The request failed with this Kafka error code. After a timeout, it may still have taken effect.
     Failed {
         code: i16,
         message: String,
     },
+}
+
+/// The result of closing a principal's connections on one broker.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Disconnected {
+    pub connections: usize,
+    /// False if the broker may not know of a revocation yet, because it could not confirm its metadata or fetch
+    /// a key set.
+    pub has_current_credentials: bool,
 }
 
 impl AdminResponse {

@@ -26,7 +26,7 @@ pub(super) struct Entries {
 }
 
 pub(super) struct KeyEntry {
-    /// In PKCS#8 format.
+    /// The key in PKCS#8 format.
     pub key: Vec<u8>,
     pub chain: Certificates,
 }

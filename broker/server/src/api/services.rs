@@ -2,12 +2,14 @@
 
 use super::Admission;
 use super::transactions::producer_ids::ProducerIds;
+use crate::authentication::Authenticator;
 use crate::authorization::Authorization;
 use crate::config::BrokerConfig;
 use crate::groups::{GroupCoordinator, GroupMetrics};
 use crate::membership::registration::Registration;
 use crate::membership::shutdown_clearance::ShutdownClearance;
 use crate::metadata::Metadata;
+use crate::network::Connections;
 use crate::observability::diagnostics::Diagnostics;
 use crate::observability::diagnostics::quorum::QuorumMonitor;
 use crate::observability::logging::Levels;
@@ -44,6 +46,8 @@ pub struct Services {
     pub diagnostics: Arc<Diagnostics>,
     pub quorum_monitor: Arc<QuorumMonitor>,
     pub levels: Levels,
+    pub authenticator: Arc<Authenticator>,
+    pub connections: Connections,
     pub authorization: Arc<Authorization>,
     pub fetch_sessions: Mutex<fetch_session::Cache>,
     pub usage: Arc<ClientUsage>,

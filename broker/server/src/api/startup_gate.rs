@@ -5,7 +5,8 @@
 
 use super::inter_broker::InterBrokerApi;
 use crate::authentication::{Authenticator, Screened};
-use crate::network::{Acceptance, BoxFuture, ConnectionInfo, Handler, Request, Response};
+use crate::config::BrokerConfig;
+use crate::network::{Acceptance, BoxFuture, ConnectionInfo, Handler, RepeatLimit, Request, Response};
 use crate::observability::http::Health;
 use ottla_protocol::ApiKey;
 use std::net::IpAddr;
@@ -21,6 +22,8 @@ pub const STARTUP_WAIT: Duration = Duration::from_secs(2);
 pub struct StartupGate {
     authenticator: Arc<Authenticator>,
     inter_broker: Arc<InterBrokerApi>,
+    /// The names of the listeners in `controller.listener.names`.
+    controller_listeners: Vec<String>,
     started: SetOnce<Started>,
 }
 
@@ -30,8 +33,13 @@ struct Started {
 }
 
 impl StartupGate {
-    pub fn new(authenticator: Arc<Authenticator>, inter_broker: Arc<InterBrokerApi>) -> Arc<Self> {
-        Arc::new(Self { authenticator, inter_broker, started: SetOnce::new() })
+    pub fn new(
+        config: &BrokerConfig,
+        authenticator: Arc<Authenticator>,
+        inter_broker: Arc<InterBrokerApi>,
+    ) -> Arc<Self> {
+        let controller_listeners = config.controller_listeners().map(str::to_owned).collect();
+        Arc::new(Self { authenticator, inter_broker, controller_listeners, started: SetOnce::new() })
     }
 
     /// Starts serving clients, including those that are waiting.
@@ -48,6 +56,11 @@ impl Handler for StartupGate {
             Screened::Passed(request) => request,
             Screened::Answered(response) => return response,
         };
+        if request.header.api_key != ApiKey::ApiVersions
+            && self.controller_listeners.iter().any(|name| name == request.listener())
+        {
+            return Box::pin(std::future::ready(refuse_on_controller_listener(&request)));
+        }
         match (request.header.api_key, self.started.get()) {
             (ApiKey::PeerHandshake | ApiKey::PeerQuorum | ApiKey::PeerForward | ApiKey::PeerWakeFetch, _) => {
                 Box::pin(self.inter_broker.clone().handle(request))
@@ -58,8 +71,10 @@ impl Handler for StartupGate {
             (ApiKey::Produce | ApiKey::PeerProgress, None) => Box::pin(std::future::ready(Response::Close)),
             (_, None) => Box::pin(async move {
                 match tokio::time::timeout(STARTUP_WAIT, self.started.wait()).await {
-                    Ok(started) => started.clients.clone().handle(request).await,
-                    Err(_) => Response::Close,
+                    Ok(started) if !self.authenticator.revoke_if_outdated(&request.connection) => {
+                        started.clients.clone().handle(request).await
+                    }
+                    _ => Response::Close,
                 }
             }),
         }
@@ -69,12 +84,29 @@ impl Handler for StartupGate {
         self.started.get().map_or(Acceptance::Serve, |started| started.clients.accept(listener, address))
     }
 
+    fn login_ended(&self, connection: &ConnectionInfo, cause: &str) {
+        self.authenticator.login_ended(connection, cause);
+    }
+
+    fn certificate_refused(&self, connection: &ConnectionInfo, reason: &str) {
+        self.authenticator.certificate_refused(connection, reason);
+    }
+
     fn connection_closed(&self, connection: &ConnectionInfo) {
         self.inter_broker.connection_closed(connection.id);
         if let Some(started) = self.started.get() {
             started.clients.connection_closed(connection);
         }
     }
+}
+
+fn refuse_on_controller_listener(request: &Request) -> Response {
+    static LIMIT: RepeatLimit = RepeatLimit::new();
+    let (peer, listener, api) = (request.peer(), request.listener(), request.header.api_key.name());
+    if let Some(suppressed) = LIMIT.pass(peer.ip()) {
+        tracing::warn!(%peer, listener, api, suppressed, "connection closed: a listener in controller.listener.names serves no requests");
+    }
+    Response::Close
 }
 
 impl Health for StartupGate {

@@ -8,17 +8,17 @@ use ottla_types::scram::ScramMechanism;
 use ottla_types::security::AUDIT_TARGET;
 use std::collections::BTreeMap;
 
-/// Does nothing if the cluster has any SCRAM user, so later changes of these users are not undone. The metadata
+/// Does nothing if the cluster has ever had a SCRAM user, so later changes are not undone. The metadata
 /// must be current. A failure is only logged, because the next start tries again.
 pub async fn create(users: &BTreeMap<String, Password>, metadata: &Metadata) {
-    if users.is_empty() || !metadata.image().scram_users().is_empty() {
+    if users.is_empty() || metadata.image().has_had_scram_users() {
         return;
     }
     for mechanism in ScramMechanism::ALL {
         match store(users.clone(), mechanism, metadata).await {
             Ok(()) => {
                 let users = users.keys().map(String::as_str).collect::<Vec<_>>().join(",");
-                tracing::info!(target: AUDIT_TARGET, users, "created the {mechanism} credentials of the bootstrap users");
+                tracing::info!(target: AUDIT_TARGET, action = "create bootstrap users", users, "created the {mechanism} credentials of the bootstrap users");
             }
             Err(error) => {
                 tracing::error!(%error, "cannot create the users of ottla.scram.bootstrap.users.file")

@@ -4,7 +4,8 @@
 
 use super::Authenticator;
 use super::listener::{ListenerCredentials, SaslListener};
-use super::outcomes::{Attempt, AttemptResult};
+use super::login_state::LoginState;
+use super::outcomes::{Attempt, AttemptResult, USER_BYTES};
 use crate::api::startup_gate::STARTUP_WAIT;
 use crate::network::{Request, Response, Retained};
 use bytes::Bytes;
@@ -16,6 +17,7 @@ use ottla_security::sasl::{
     Authenticated, Failure, FailureReason, Framing, Mechanism, ServerExchange, Session, Step,
 };
 use ottla_types::ErrorCode;
+use ottla_types::security::Principal;
 use parking_lot::MutexGuard;
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,16 +32,21 @@ pub(super) struct SaslRequest {
     request: Request,
     /// The mechanism of the earlier authentication, if this is a re-authentication.
     established: Option<Mechanism>,
-    /// The metadata had not caught up when the request arrived on the inter-broker listener.
-    is_provisional: bool,
     _retained: Retained,
+}
+
+/// The credentials against which one token is verified.
+struct Verification<'a> {
+    credentials: ListenerCredentials<'a>,
+    /// The broker is still starting.
+    is_provisional: bool,
+    may_be_stale: bool,
 }
 
 impl SaslRequest {
     pub fn new(authenticator: Arc<Authenticator>, listener: Arc<SaslListener>, request: Request) -> Self {
         Self {
             established: request.connection.session().and_then(|session| session.lock().established()),
-            is_provisional: listener.serves_brokers && !authenticator.is_current.initialized(),
             _retained: Retained::of(&request),
             authenticator,
             listener,
@@ -64,6 +71,7 @@ impl SaslRequest {
         let framing =
             if self.request.header.api_version == 0 { Framing::Bare } else { Framing::SaslAuthenticate };
         self.session().expect_token(mechanism, framing, ServerExchange::new(mechanism));
+        self.login().mechanism = Some(mechanism);
         self.reply(&response)
     }
 
@@ -78,11 +86,14 @@ impl SaslRequest {
             (_, Some(RequestBody::SaslAuthenticate(body))) => body.auth_bytes,
             _ => return self.refuse_malformed(),
         };
-        let caught_up = tokio::time::timeout(STARTUP_WAIT, self.authenticator.is_current.wait());
-        if !self.is_provisional && caught_up.await.is_err() {
-            return Response::Close;
-        }
-        let mut step = self.step(exchange, &token).await;
+        let user = exchange.claimed_user(&token);
+        self.login().user = user.as_ref().map(|user| user[..user.floor_char_boundary(USER_BYTES)].to_owned());
+        let verification =
+            match self.prepare(mechanism, user.as_deref(), exchange.signing_key_id(&token)).await {
+                Ok(verification) => verification,
+                Err(reason) => return self.fail(mechanism, &reason.into(), true).await,
+            };
+        let mut step = exchange.step(&token, &verification.credentials, self.authenticator.clock.wall_ms());
         loop {
             step = match step {
                 Step::Expensive(check) => match self.run_off_thread(check).await {
@@ -90,18 +101,81 @@ impl SaslRequest {
                     None => return Response::Close,
                 },
                 Step::Challenge(token, next) => {
+                    if let Some(failure) = next.rejection() {
+                        self.record_failure(Some(mechanism), None, &failure.reason.to_string());
+                    }
                     self.session().expect_token(mechanism, framing, next);
                     return self.send_token(framing, token, None);
                 }
-                Step::Authenticated(done) if self.request.connection.authenticate_as(&done.principal) => {
-                    return self.open(mechanism, framing, done);
+                Step::Authenticated(done) => match self.admit(mechanism, &done.principal, &verification) {
+                    Ok(()) => return self.open(mechanism, framing, done, verification.is_provisional),
+                    Err(reason) => Step::Failed(reason.of(done.principal.name())),
+                },
+                Step::Failed(failure) => {
+                    let closes = framing == Framing::Bare
+                        || verification.is_provisional
+                        || failure.reason.is_transient();
+                    return self.fail(mechanism, &failure, closes).await;
                 }
-                Step::Authenticated(done) => {
-                    Step::Failed(FailureReason::PrincipalChanged.of(done.principal.name()))
-                }
-                Step::Failed(failure) => return self.fail(mechanism, framing, &failure).await,
             };
         }
+    }
+
+    /// Waits until the credentials are current enough for this login.
+    async fn prepare(
+        &self,
+        mechanism: Mechanism,
+        user: Option<&str>,
+        key_id: Option<String>,
+    ) -> Result<Verification<'_>, FailureReason> {
+        let Self { authenticator, listener, .. } = self;
+        if !user.is_some_and(|user| listener.admits_early(user, mechanism)) {
+            let caught_up = tokio::time::timeout(STARTUP_WAIT, authenticator.is_current.wait());
+            caught_up.await.map_err(|_| FailureReason::StaleMetadata)?;
+        }
+        if let Some((jwks, key_id)) = listener.jwks.as_ref().zip(key_id) {
+            jwks.fetch_if_unknown(key_id).await;
+        }
+        // These are read before the image, which can only be newer than they imply.
+        let (is_provisional, may_be_stale) =
+            (!authenticator.is_current.initialized(), authenticator.may_be_stale());
+        let distrusts_image = is_provisional || (may_be_stale && authenticator.requires_current_metadata);
+        let image = match user.filter(|user| distrusts_image && !listener.is_broker(user)) {
+            None => authenticator.image(),
+            Some(user) if listener.is_configured(user, mechanism) => None,
+            Some(_) => return Err(FailureReason::StaleMetadata),
+        };
+        Ok(Verification {
+            credentials: ListenerCredentials::new(listener, image),
+            is_provisional,
+            may_be_stale,
+        })
+    }
+
+    /// Gives the connection its principal before the last check, so that a revocation either fails that check or
+    /// finds the connection.
+    fn admit(
+        &self,
+        mechanism: Mechanism,
+        principal: &Principal,
+        verification: &Verification<'_>,
+    ) -> Result<(), FailureReason> {
+        let user = principal.name();
+        let is_broker = mechanism != Mechanism::OAuthBearer && self.listener.is_broker(user);
+        if principal.is_reserved() && !is_broker {
+            return Err(FailureReason::ReservedName);
+        }
+        if !self.request.connection.authenticate_as(principal) {
+            return Err(FailureReason::PrincipalChanged);
+        }
+        let current = ListenerCredentials::new(&self.listener, self.authenticator.image());
+        if !verification.credentials.agree_with(&current, user, mechanism) {
+            return Err(FailureReason::CredentialChanged);
+        }
+        let stored = verification.credentials.stored(user, mechanism);
+        let unconfirmed = (verification.may_be_stale && (stored.exist() || is_broker)).then_some(stored);
+        *self.login() = LoginState { unconfirmed, ..LoginState::default() };
+        Ok(())
     }
 
     pub async fn refuse_unexpected(self) -> Response {
@@ -117,7 +191,11 @@ impl SaslRequest {
 
     pub fn refuse_expired(self) -> Response {
         let user = self.request.connection.principal().name();
-        self.attempt(self.established).failed(AttemptResult::Expired, Some(user), "the session has expired");
+        self.attempt(self.established).failed_with(
+            AttemptResult::Expired,
+            Some(user),
+            "the session has expired",
+        );
         Response::Close
     }
 
@@ -130,17 +208,6 @@ impl SaslRequest {
         Response::Close
     }
 
-    async fn step(&self, exchange: ServerExchange, token: &[u8]) -> Step {
-        if let Some(jwks) = &self.listener.jwks
-            && let Some(key_id) = exchange.signing_key_id(token)
-        {
-            jwks.fetch_if_unknown(key_id).await;
-        }
-        let image = self.authenticator.metadata.get().map(|metadata| metadata.image());
-        let credentials = ListenerCredentials { listener: &self.listener, image };
-        exchange.step(token, &credentials, self.authenticator.clock.wall_ms())
-    }
-
     /// Returns `None` if the runtime is shutting down.
     async fn run_off_thread(&self, check: Box<dyn FnOnce() -> Step + Send>) -> Option<Step> {
         let permit = self.authenticator.expensive_checks.clone().acquire_owned().await.ok()?;
@@ -149,13 +216,19 @@ impl SaslRequest {
     }
 
     /// The session lasts until the credential expires, or for `connections.max.reauth.ms` if that is shorter.
-    fn open(&self, mechanism: Mechanism, framing: Framing, done: Authenticated) -> Response {
+    fn open(
+        &self,
+        mechanism: Mechanism,
+        framing: Framing,
+        done: Authenticated,
+        is_provisional: bool,
+    ) -> Response {
         let now = self.authenticator.clock.now();
         let remaining = |end_ms: i64| Duration::from_millis((end_ms - now.wall_ms).try_into().unwrap_or(0));
         let limits = [
             self.listener.config.mechanisms[&mechanism],
             done.expires_at_ms.map(remaining),
-            self.is_provisional.then_some(PROVISIONAL_LIFETIME),
+            is_provisional.then_some(PROVISIONAL_LIFETIME),
         ];
         let lifetime_ms = limits.into_iter().flatten().min().map(|lifetime| lifetime.as_millis() as u64);
         self.session().open(mechanism, lifetime_ms.map(|lifetime_ms| now.now_ms.saturating_add(lifetime_ms)));
@@ -168,10 +241,10 @@ impl SaslRequest {
         self.send_token(framing, done.token, lifetime_ms)
     }
 
-    async fn fail(&self, mechanism: Mechanism, framing: Framing, failure: &Failure) -> Response {
+    /// Clients give up after an error, but try again or elsewhere if the broker only `closes` the connection.
+    async fn fail(&self, mechanism: Mechanism, failure: &Failure, closes: bool) -> Response {
         self.record_failure(Some(mechanism), failure.user.as_deref(), &failure.reason.to_string());
-        // Clients give up after an error, but retry a closed connection, as they should if the metadata is stale.
-        if framing == Framing::Bare || self.is_provisional {
+        if closes {
             return self.delayed(Response::Close).await;
         }
         let response = SaslAuthenticateResponse::default()
@@ -216,17 +289,15 @@ impl SaslRequest {
             .lock()
     }
 
+    fn login(&self) -> MutexGuard<'_, LoginState> {
+        self.request.connection.login().expect("a connection with a session has a login state").lock()
+    }
+
     fn attempt(&self, mechanism: Option<Mechanism>) -> Attempt<'_> {
-        let audit = &self.authenticator.authorization.audit;
-        Attempt { audit, listener: &self.listener, connection: &self.request.connection, mechanism }
+        self.authenticator.attempt(&self.request.connection, mechanism)
     }
 
     fn record_failure(&self, mechanism: Option<Mechanism>, user: Option<&str>, reason: &str) {
-        let outcome = if self.established.is_some() {
-            AttemptResult::ReauthenticationFailed
-        } else {
-            AttemptResult::Failed
-        };
-        self.attempt(mechanism).failed(outcome, user, reason);
+        self.attempt(mechanism).failed(user, reason);
     }
 }

@@ -3,20 +3,21 @@
 //! A failed fetch leaves the previous keys in use. An unreachable provider does not stop the broker from
 //! starting, because the other mechanisms and listeners work without it.
 
-use crate::config::{JwksEndpoint, OAuthConfig};
+use crate::config::{JwksEndpoint, OAuthConfig, read_text};
 use crate::network::RepeatLimit;
 use crate::process::clock::Clock;
-use arc_swap::ArcSwap;
+use arc_swap::ArcSwapOption;
 use bytes::Bytes;
 use http_body_util::{BodyExt, Empty, Limited};
-use hyper::Uri;
+use hyper::Request;
+use hyper::header::{ACCEPT, AUTHORIZATION, HeaderValue, USER_AGENT};
 use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::{Connect, HttpConnector};
 use hyper_util::rt::TokioExecutor;
 use ottla_security::sasl::oauth::{JwtValidator, KeySet, UnknownKeys};
 use ottla_security::tls::ClientTls;
 use std::error::Error;
-use std::io::{self, Read};
+use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -34,7 +35,8 @@ pub(super) struct Jwks {
     listener: String,
     config: OAuthConfig,
     clock: Clock,
-    keys: ArcSwap<KeySet>,
+    /// `None` until the first fetch has succeeded.
+    keys: ArcSwapOption<KeySet>,
     /// Held during a fetch, so that clients with the same new key wait for one request.
     fetching: Mutex<UnknownKeys>,
     failures: AtomicU64,
@@ -43,13 +45,11 @@ pub(super) struct Jwks {
 impl Jwks {
     pub fn new(listener: &str, config: OAuthConfig, clock: Clock) -> io::Result<Arc<Self>> {
         let keys = match &config.endpoint {
-            JwksEndpoint::File(path) => read_file(path),
-            JwksEndpoint::Https(_, tls) => {
-                ClientTls::load(tls).map(|_| KeySet::default()).map_err(Into::into)
-            }
-            JwksEndpoint::Loopback(_) => Ok(KeySet::default()),
+            JwksEndpoint::File(path) => read_key_set(path).map(Some),
+            JwksEndpoint::Https(_, tls) => ClientTls::load(tls).map(|_| None).map_err(Into::into),
+            JwksEndpoint::Loopback(_) => Ok(None),
         };
-        let keys = keys.map_err(|error| {
+        let keys = config.token_file.as_deref().map(read_token).transpose().and(keys).map_err(|error| {
             io::Error::other(format!("sasl.oauthbearer.jwks.endpoint.url of listener {listener}: {error}"))
         })?;
         if config.rules.issuer.is_none() {
@@ -62,14 +62,18 @@ impl Jwks {
             listener: listener.to_owned(),
             config,
             clock,
-            keys: ArcSwap::from_pointee(keys),
+            keys: ArcSwapOption::from_pointee(keys),
             fetching: Mutex::default(),
             failures: AtomicU64::new(0),
         }))
     }
 
-    pub fn validator(&self) -> JwtValidator {
-        JwtValidator { rules: self.config.rules.clone(), keys: self.keys.load_full() }
+    pub fn validator(&self) -> Option<JwtValidator> {
+        Some(JwtValidator { rules: self.config.rules.clone(), keys: self.keys.load_full()? })
+    }
+
+    fn has_key(&self, key_id: &str) -> bool {
+        self.keys.load().as_ref().is_some_and(|keys| keys.contains(key_id))
     }
 
     pub fn failures(&self) -> u64 {
@@ -82,9 +86,7 @@ impl Jwks {
         let interval = if is_file { refresh_interval.min(FILE_INTERVAL) } else { refresh_interval };
         let mut backoff = first_backoff;
         loop {
-            let fetching = self.fetching.lock().await;
-            let succeeded = self.refresh().await;
-            drop(fetching);
+            let succeeded = self.refresh_now().await;
             tokio::time::sleep(if succeeded { interval } else { backoff }).await;
             backoff = if succeeded { first_backoff } else { backoff.saturating_mul(2).min(max_backoff) };
         }
@@ -92,21 +94,32 @@ impl Jwks {
 
     /// Fetches the keys if the provider may have begun to sign with a new one.
     pub async fn fetch_if_unknown(&self, key_id: String) {
-        if self.keys.load().contains(&key_id) {
+        if self.has_key(&key_id) {
             return;
         }
         let mut fetching = self.fetching.lock().await;
-        if !self.keys.load().contains(&key_id) && fetching.should_fetch(&key_id, self.clock.now_ms()) {
+        if !self.has_key(&key_id) && fetching.should_fetch(&key_id, self.clock.now_ms()) {
             self.refresh().await;
         }
     }
 
+    pub async fn refresh_now(&self) -> bool {
+        let _fetching = self.fetching.lock().await;
+        self.refresh().await
+    }
+
     async fn refresh(&self) -> bool {
         static LIMIT: RepeatLimit = RepeatLimit::new();
-        let fetched = tokio::time::timeout(FETCH_TIMEOUT, fetch(self.config.endpoint.clone())).await;
+        let fetched = tokio::time::timeout(FETCH_TIMEOUT, fetch(self.config.clone())).await;
         let error = match fetched.unwrap_or_else(|elapsed| Err(elapsed.into())) {
             Ok(keys) => {
-                self.keys.store(Arc::new(keys));
+                if keys.is_empty() && LIMIT.pass((&self.listener, "empty")).is_some() {
+                    tracing::warn!(
+                        listener = self.listener,
+                        "the JWKS has no usable signing key, so every token is refused"
+                    );
+                }
+                self.keys.store(Some(Arc::new(keys)));
                 return true;
             }
             Err(error) => error,
@@ -125,16 +138,24 @@ impl Jwks {
     }
 }
 
-async fn fetch(endpoint: JwksEndpoint) -> Result<KeySet, FetchError> {
-    match endpoint {
-        JwksEndpoint::File(path) => ottla_runtime::spawn_blocking(move || read_file(&path)).await?,
-        JwksEndpoint::Loopback(uri) => get(HttpConnector::new(), uri).await,
+async fn fetch(config: OAuthConfig) -> Result<KeySet, FetchError> {
+    let mut request = Request::builder()
+        .header(USER_AGENT, concat!("ottla/", env!("CARGO_PKG_VERSION")))
+        .header(ACCEPT, "application/json, application/jwk-set+json, */*");
+    // The token is read each time, because the kubelet replaces it before it expires.
+    if let Some(path) = config.token_file {
+        request =
+            request.header(AUTHORIZATION, ottla_runtime::spawn_blocking(move || read_token(&path)).await??);
+    }
+    match config.endpoint {
+        JwksEndpoint::File(path) => ottla_runtime::spawn_blocking(move || read_key_set(&path)).await?,
+        JwksEndpoint::Loopback(uri) => get(HttpConnector::new(), request.uri(uri)).await,
         JwksEndpoint::Https(uri, tls) => {
             // The trust store is read each time, so that it can change without a restart.
             let tls = ottla_runtime::spawn_blocking(move || ClientTls::load(&tls)).await??;
             let connector =
                 hyper_rustls::HttpsConnectorBuilder::new().with_tls_config((*tls.config()).clone());
-            get(connector.https_only().enable_http1().build(), uri).await
+            get(connector.https_only().enable_http1().build(), request.uri(uri)).await
         }
     }
 }
@@ -142,17 +163,23 @@ async fn fetch(endpoint: JwksEndpoint) -> Result<KeySet, FetchError> {
 /// Redirects are not followed, so that the endpoint cannot send the broker to other hosts.
 async fn get(
     connector: impl Connect + Clone + Send + Sync + 'static,
-    uri: Uri,
+    request: hyper::http::request::Builder,
 ) -> Result<KeySet, FetchError> {
-    let response = Client::builder(TokioExecutor::new()).build::<_, Empty<Bytes>>(connector).get(uri).await?;
+    let response = Client::builder(TokioExecutor::new())
+        .build::<_, Empty<Bytes>>(connector)
+        .request(request.body(Empty::new())?)
+        .await?;
     if !response.status().is_success() {
         return Err(format!("the endpoint responded with {}", response.status()).into());
     }
     Ok(KeySet::parse(&Limited::new(response.into_body(), DOCUMENT_BYTES).collect().await?.to_bytes())?)
 }
 
-fn read_file(path: &Path) -> Result<KeySet, FetchError> {
-    let mut document = Vec::new();
-    std::fs::File::open(path)?.take(DOCUMENT_BYTES as u64).read_to_end(&mut document)?;
-    Ok(KeySet::parse(&document)?)
+fn read_key_set(path: &Path) -> Result<KeySet, FetchError> {
+    Ok(KeySet::parse(read_text(path)?.as_bytes())?)
+}
+
+fn read_token(path: &Path) -> Result<HeaderValue, FetchError> {
+    let header = HeaderValue::try_from(format!("Bearer {}", read_text(path)?.trim()));
+    Ok(header.map_err(|_| format!("{} must hold a token on one line", path.display()))?)
 }

@@ -1,6 +1,7 @@
 //! The credentials against which one listener verifies clients.
 
 use super::jwks::Jwks;
+use super::login_state::StoredCredentials;
 use super::outcomes::AttemptCounters;
 use crate::config::{BrokerConfig, SaslListenerConfig};
 use crate::process::clock::Clock;
@@ -15,7 +16,9 @@ pub(super) struct SaslListener {
     pub name: String,
     pub config: Arc<SaslListenerConfig>,
     /// True for the inter-broker listener of a cluster, which must authenticate while the broker starts.
-    pub serves_brokers: bool,
+    serves_brokers: bool,
+    /// The users that other brokers log in as; empty unless the listener serves brokers.
+    broker_users: Vec<String>,
     pub jwks: Option<Arc<Jwks>>,
     pub outcomes: AttemptCounters,
     /// This broker's own login, with which brokers authenticate before any credential is stored.
@@ -32,15 +35,32 @@ impl SaslListener {
             Mechanism::Scram(mechanism) => Some(scram::credential(mechanism, &login.password)),
             _ => None,
         });
+        let serves_brokers = broker.net.inter_broker_listener.as_deref() == Some(name);
+        let broker_users = own_login.iter().map(|login| &login.user).chain(&broker.sasl.inter_broker_users);
         Ok(Self {
+            serves_brokers,
             name: name.to_owned(),
-            serves_brokers: broker.net.inter_broker_listener.as_deref() == Some(name),
+            broker_users: broker_users.filter(|_| serves_brokers).cloned().collect(),
             jwks: config.oauth.clone().map(|oauth| Jwks::new(name, oauth, clock)).transpose()?,
             outcomes: AttemptCounters::new(config.mechanisms.keys().copied()),
             config,
             own_login,
             own_credential,
         })
+    }
+
+    pub fn is_broker(&self, user: &str) -> bool {
+        self.broker_users.iter().any(|known| known == user)
+    }
+
+    /// Whether the login may be another broker's, which cannot wait for the metadata that depends on it.
+    pub fn admits_early(&self, user: &str, mechanism: Mechanism) -> bool {
+        self.is_broker(user) || (self.serves_brokers && self.is_configured(user, mechanism))
+    }
+
+    /// Whether the user has a password that does not depend on the metadata.
+    pub fn is_configured(&self, user: &str, mechanism: Mechanism) -> bool {
+        mechanism == Mechanism::Plain && self.config.plain_users.contains_key(user)
     }
 
     fn own_login(&self, user: &str, mechanism: Mechanism) -> Option<&Login> {
@@ -50,8 +70,29 @@ impl SaslListener {
 
 /// A listener's credentials together with those in one metadata image.
 pub(super) struct ListenerCredentials<'a> {
-    pub listener: &'a SaslListener,
-    pub image: Option<Arc<Image>>,
+    listener: &'a SaslListener,
+    image: Option<Arc<Image>>,
+    validator: Option<JwtValidator>,
+}
+
+impl<'a> ListenerCredentials<'a> {
+    pub fn new(listener: &'a SaslListener, image: Option<Arc<Image>>) -> Self {
+        Self { listener, image, validator: listener.jwks.as_deref().and_then(Jwks::validator) }
+    }
+
+    /// The stored credentials on which a login may have depended.
+    pub fn stored(&self, user: &str, mechanism: Mechanism) -> StoredCredentials {
+        StoredCredentials::of(user, self.image.as_deref().filter(|_| mechanism != Mechanism::OAuthBearer))
+    }
+
+    /// Whether a login that these credentials accepted would also pass with the `later` ones.
+    pub fn agree_with(&self, later: &Self, user: &str, mechanism: Mechanism) -> bool {
+        let [keys, later_keys] =
+            [self, later].map(|it| it.validator.as_ref().map(|validator| &validator.keys));
+        let stored = self.stored(user, mechanism);
+        (mechanism != Mechanism::OAuthBearer || keys == later_keys)
+            && (!stored.exist() || stored == later.stored(user, mechanism))
+    }
 }
 
 impl Credentials for ListenerCredentials<'_> {
@@ -67,11 +108,15 @@ impl Credentials for ListenerCredentials<'_> {
         stored.or(own.and(self.listener.own_credential.as_ref()))
     }
 
+    fn mechanisms_for_plain(&self) -> &[ScramMechanism] {
+        &self.listener.config.mechanisms_for_plain
+    }
+
     fn decoy_seed(&self) -> &[u8] {
         self.image.as_ref().map_or("", |image| image.cluster_id()).as_bytes()
     }
 
     fn jwt_validator(&self) -> Option<JwtValidator> {
-        self.listener.jwks.as_deref().map(Jwks::validator)
+        self.validator.clone()
     }
 }

@@ -6,24 +6,32 @@
 //! - On a SASL listener, nothing but ApiVersions is handled before the client has authenticated.
 //! - Password hashes and signature checks run on the blocking pool, on at most half of the CPUs.
 //! - Clients are verified only once the metadata is current. Other brokers cannot wait for that, because the
-//!   metadata depends on them, so a session that begins earlier has to be renewed soon.
+//!   metadata depends on them, so only their users can log in earlier.
+//! - A login succeeds only if its credential is still in force at its end.
 
 pub mod bootstrap_users;
 mod exchange;
 mod jwks;
 mod listener;
+mod login_state;
 mod outcomes;
+
+pub use login_state::LoginState;
 
 use crate::authorization::Authorization;
 use crate::config::BrokerConfig;
+use crate::membership::registration::Registration;
 use crate::metadata::Metadata;
-use crate::network::{BoxFuture, Request, Response};
+use crate::network::{BoxFuture, ConnectionInfo, Request, Response};
 use crate::observability::metrics::Metrics;
 use crate::process::clock::Clock;
 use exchange::SaslRequest;
 use listener::SaslListener;
+use login_state::StoredCredentials;
+use ottla_core::metadata::Image;
 use ottla_protocol::{ApiKey, api};
-use ottla_security::sasl::{RequestKind, Verdict};
+use ottla_security::sasl::{Mechanism, RequestKind, Verdict};
+use outcomes::{Attempt, AttemptResult};
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, OnceLock};
@@ -36,6 +44,8 @@ pub struct Authenticator {
     listeners: BTreeMap<String, Arc<SaslListener>>,
     clock: Clock,
     failure_delay: Duration,
+    requires_current_metadata: bool,
+    registration: Arc<Registration>,
     /// Owns the audit log.
     authorization: Arc<Authorization>,
     /// Unset until the metadata node has started.
@@ -43,6 +53,12 @@ pub struct Authenticator {
     /// Set once the metadata has caught up with the controller.
     is_current: SetOnce<()>,
     expensive_checks: Arc<Semaphore>,
+}
+
+impl std::fmt::Debug for Authenticator {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.debug_set().entries(self.listeners.keys()).finish()
+    }
 }
 
 /// The result of [`Authenticator::screen`].
@@ -60,6 +76,7 @@ impl Authenticator {
         clock: Clock,
         metrics: &Metrics,
         authorization: &Arc<Authorization>,
+        registration: &Arc<Registration>,
         tasks: &mut JoinSet<()>,
     ) -> io::Result<Arc<Self>> {
         let mut listeners = BTreeMap::new();
@@ -79,6 +96,8 @@ impl Authenticator {
             listeners,
             clock,
             failure_delay: config.sasl.failure_delay,
+            requires_current_metadata: config.sasl.requires_current_metadata,
+            registration: registration.clone(),
             authorization: authorization.clone(),
             metadata: OnceLock::new(),
             is_current: SetOnce::new(),
@@ -96,6 +115,59 @@ impl Authenticator {
         assert!(self.is_current.set(()).is_ok(), "the authenticator is opened once");
     }
 
+    fn image(&self) -> Option<Arc<Image>> {
+        self.metadata.get().map(|metadata| metadata.image())
+    }
+
+    /// True while the broker starts, and while it is cut off from the controller.
+    fn may_be_stale(&self) -> bool {
+        !self.is_current.initialized()
+            || self.image().is_none_or(|image| self.registration.lease.check(&image).is_err())
+    }
+
+    /// Fetches the key sets of all listeners, so that a key that was just withdrawn admits no one again.
+    /// Returns whether every fetch succeeded.
+    pub async fn refresh_signing_keys(&self) -> bool {
+        let all = self.listeners.values().filter_map(|listener| listener.jwks.clone());
+        let fetches: JoinSet<_> = all.map(|jwks| async move { jwks.refresh_now().await }).collect();
+        !fetches.join_all().await.contains(&false)
+    }
+
+    /// Returns true, and audits that, if the session rests on stale credentials that have since been replaced.
+    pub fn revoke_if_outdated(&self, connection: &ConnectionInfo) -> bool {
+        let current = || StoredCredentials::of(connection.principal().name(), self.image().as_deref());
+        let is_outdated = connection
+            .login()
+            .is_some_and(|login| login.lock().unconfirmed.as_ref().is_some_and(|used| *used != current()));
+        if is_outdated {
+            let mechanism = connection.session().and_then(|session| session.lock().established());
+            let reason = "the credential has changed since a login against stale metadata";
+            self.attempt(connection, mechanism).failed_with(AttemptResult::Expired, None, reason);
+        }
+        is_outdated
+    }
+
+    /// Audits a login that was still under way when its connection ended.
+    pub fn login_ended(&self, connection: &ConnectionInfo, cause: &str) {
+        if let mechanism @ Some(_) = connection.login().and_then(|login| login.lock().mechanism) {
+            self.attempt(connection, mechanism)
+                .failed(None, &format!("the login was not completed: {cause}"));
+        }
+    }
+
+    pub fn certificate_refused(&self, connection: &ConnectionInfo, reason: &str) {
+        outcomes::certificate_refused(&self.authorization.audit, connection, reason);
+    }
+
+    fn attempt<'a>(&'a self, connection: &'a ConnectionInfo, mechanism: Option<Mechanism>) -> Attempt<'a> {
+        Attempt {
+            audit: &self.authorization.audit,
+            listener: &self.listeners[&*connection.listener],
+            connection,
+            mechanism,
+        }
+    }
+
     /// Advances the connection's session. This is synchronous, so that no later request can overtake it.
     pub fn screen(self: &Arc<Self>, request: Request) -> Screened {
         let Some(session) = request.connection.session() else { return Screened::Passed(request) };
@@ -105,6 +177,9 @@ impl Authenticator {
             SaslRequest::new(self.clone(), listener, request)
         };
         Screened::Answered(match verdict {
+            Verdict::Pass if self.revoke_if_outdated(&request.connection) => {
+                Box::pin(std::future::ready(Response::Close))
+            }
             Verdict::Pass => return Screened::Passed(request),
             Verdict::Handshake => Box::pin(sasl(request).handshake()),
             Verdict::Evaluate { mechanism, framing, exchange } => {

@@ -9,12 +9,14 @@ use crate::network::{ConnectionInfo, RepeatLimit};
 use crate::observability::metrics::Exposition;
 use ottla_security::sasl::Mechanism;
 use ottla_types::security::AUDIT_TARGET;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 /// Longer user names are cut short in the log, because an unauthenticated client chooses them.
-const USER_BYTES: usize = 200;
+pub(super) const USER_BYTES: usize = 200;
+const REASON_BYTES: usize = 1000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum AttemptResult {
@@ -79,9 +81,22 @@ impl Attempt<'_> {
         }
     }
 
-    pub fn failed(&self, outcome: AttemptResult, user: Option<&str>, reason: &str) {
+    /// Records the connection's first failure. `user` defaults to the name that the client has claimed.
+    pub fn failed(&self, user: Option<&str>, reason: &str) {
+        let is_renewal = self.established_user().is_some();
+        let outcome = if is_renewal { AttemptResult::ReauthenticationFailed } else { AttemptResult::Failed };
+        self.failed_with(outcome, user, reason);
+    }
+
+    pub fn failed_with(&self, outcome: AttemptResult, user: Option<&str>, reason: &str) {
+        let established = self.established_user();
+        let Some(mut login) = self.connection.login().map(Mutex::lock) else { return };
+        if std::mem::replace(&mut login.has_failed, true) {
+            return;
+        }
+        let user = user.or(login.user.as_deref()).or(established);
         self.count(outcome);
-        let Some(suppressed) = self.audit.pass(self.connection, tracing::Level::INFO) else { return };
+        let Some(suppressed) = self.audit.pass_login(self.connection) else { return };
         tracing::info!(
             target: AUDIT_TARGET,
             user = user.map(|user| &user[..user.floor_char_boundary(USER_BYTES)]),
@@ -94,11 +109,28 @@ impl Attempt<'_> {
         );
     }
 
+    fn established_user(&self) -> Option<&str> {
+        self.connection.session()?.lock().established().map(|_| self.connection.principal().name())
+    }
+
     fn count(&self, outcome: AttemptResult) {
         if let Some(counter) = self.listener.outcomes.0.get(&(self.mechanism, outcome)) {
             counter.fetch_add(1, Relaxed);
         }
     }
+}
+
+pub(super) fn certificate_refused(audit: &AuditLog, connection: &ConnectionInfo, reason: &str) {
+    let Some(suppressed) = audit.pass_login(connection) else { return };
+    tracing::info!(
+        target: AUDIT_TARGET,
+        host = %connection.peer.ip(),
+        listener = &*connection.listener,
+        mechanism = "SSL",
+        reason = &reason[..reason.floor_char_boundary(REASON_BYTES)],
+        suppressed,
+        "authentication failed: TLS handshake failed"
+    );
 }
 
 fn label(mechanism: Option<Mechanism>) -> &'static str {

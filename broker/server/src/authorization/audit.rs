@@ -19,6 +19,8 @@ use tracing::Level;
 /// Clients are hashed to this many rate limits, so that one client's flood rarely hides another client.
 const RATE_LIMITS: usize = 16;
 const NAME_BYTES: usize = 512;
+/// A decision counts as one more line for this many bytes that its client chose.
+const BYTES_PER_LINE: usize = 256;
 const DETAIL_BYTES: usize = 16 << 10;
 
 /// The reason for a check, which determines its log level as in Kafka's `kafka.authorizer.logger`.
@@ -38,9 +40,17 @@ pub struct AuditLog {
     /// False on an open broker, where every change would be attributed to `User:ANONYMOUS`.
     records_anonymous_changes: bool,
     lines_per_second: u32,
-    windows: [[Mutex<Window>; RATE_LIMITS]; 2],
+    windows: [[Mutex<Window>; RATE_LIMITS]; 3],
     hasher: RandomState,
     suppressed: IntCounter,
+}
+
+/// Each kind of line has its own rate limits, so that it cannot crowd out another.
+#[derive(Debug, Clone, Copy)]
+enum Kind {
+    Verbose,
+    Denial,
+    Login,
 }
 
 /// Counts the lines of one second.
@@ -53,7 +63,7 @@ struct Window {
 
 impl Window {
     /// Returns the number of lines suppressed since the last one, or `None` to suppress this line.
-    fn pass(&mut self, now: Instant, limit: u32) -> Option<u64> {
+    fn pass(&mut self, now: Instant, limit: u32, weight: u32) -> Option<u64> {
         if self.started.is_none_or(|started| now.duration_since(started) >= Duration::from_secs(1)) {
             (self.started, self.lines) = (Some(now), 0);
         }
@@ -61,13 +71,18 @@ impl Window {
             self.suppressed += 1;
             return None;
         }
-        self.lines += 1;
+        self.lines += weight;
         Some(std::mem::take(&mut self.suppressed))
     }
 }
 
 fn shorten(text: &str, max_bytes: usize) -> &str {
     &text[..text.floor_char_boundary(max_bytes)]
+}
+
+fn weight(caller: Caller<'_>, action: Action<'_>) -> u32 {
+    let escaped_bytes = |text| shorten(text, NAME_BYTES).escape_default().count();
+    1 + ((escaped_bytes(caller.client_id) + escaped_bytes(action.resource.name)) / BYTES_PER_LINE) as u32
 }
 
 /// Writes a line that identifies the caller. `tracing` needs the level as a constant.
@@ -114,7 +129,8 @@ impl AuditLog {
         macro_rules! decision {
             ($level:expr) => {
                 if tracing::enabled!(target: AUDIT_TARGET, $level)
-                    && let Some(suppressed) = self.pass(caller.connection, $level)
+                    && let kind = if $level == Level::INFO { Kind::Denial } else { Kind::Verbose }
+                    && let Some(suppressed) = self.pass(caller.connection, kind, weight(caller, action))
                 {
                     audit!(
                         $level,
@@ -151,17 +167,20 @@ impl AuditLog {
         audit!(Level::INFO, caller, action, items, detail, "change requested, outcome unknown");
     }
 
-    /// Returns the number of the client's lines that were suppressed since its last one, or `None` to suppress
-    /// this line.
-    pub fn pass(&self, connection: &ConnectionInfo, level: Level) -> Option<u64> {
+    /// Returns the number of the client's failed logins that were suppressed since its last line, or `None` to
+    /// suppress this one.
+    pub fn pass_login(&self, connection: &ConnectionInfo) -> Option<u64> {
+        self.pass(connection, Kind::Login, 1)
+    }
+
+    fn pass(&self, connection: &ConnectionInfo, kind: Kind, weight: u32) -> Option<u64> {
         if self.lines_per_second == 0 {
             return Some(0);
         }
         let client = self.hasher.hash_one((connection.principal(), connection.peer.ip()));
-        // Denials have their own limits, so that allowed requests cannot crowd them out.
-        let windows = &self.windows[usize::from(level == Level::INFO)];
+        let windows = &self.windows[kind as usize];
         let passed =
-            windows[client as usize % RATE_LIMITS].lock().pass(Instant::now(), self.lines_per_second);
+            windows[client as usize % RATE_LIMITS].lock().pass(Instant::now(), self.lines_per_second, weight);
         if passed.is_none() {
             self.suppressed.inc();
         }
@@ -176,8 +195,8 @@ mod tests {
     #[test]
     fn the_first_line_of_the_next_second_reports_the_suppressed_ones() {
         let (mut window, start) = (Window::default(), Instant::now());
-        assert_eq!([(); 5].map(|()| window.pass(start, 2)), [Some(0), Some(0), None, None, None]);
+        assert_eq!([(); 5].map(|()| window.pass(start, 2, 1)), [Some(0), Some(0), None, None, None]);
         let later = start + Duration::from_secs(1);
-        assert_eq!([(); 3].map(|()| window.pass(later, 2)), [Some(3), Some(0), None]);
+        assert_eq!([(); 3].map(|()| window.pass(later, 2, 1)), [Some(3), Some(0), None]);
     }
 }

@@ -2,6 +2,7 @@
 
 use crate::api::Admission;
 use crate::api::services::Services;
+use crate::authentication::Authenticator;
 use crate::authorization::Authorization;
 use crate::cleaner::Cleaner;
 use crate::config::BrokerConfig;
@@ -9,6 +10,7 @@ use crate::groups::lag::LagMeter;
 use crate::groups::{GroupCoordinator, GroupMetrics};
 use crate::membership::registration::Registration;
 use crate::metadata::Metadata;
+use crate::network::Connections;
 use crate::observability::diagnostics::Diagnostics;
 use crate::observability::diagnostics::quorum::QuorumMonitor;
 use crate::observability::health::BrokerHealth;
@@ -61,6 +63,8 @@ impl Base {
         levels: Levels,
         events: Arc<Mutex<ClusterEvents>>,
         authorization: Arc<Authorization>,
+        authenticator: Arc<Authenticator>,
+        connections: Connections,
     ) -> Arc<Services> {
         let Self { config, metrics, peers, registration, replicas, dirs, metadata, .. } = self;
         let clock = self.clock;
@@ -117,6 +121,8 @@ impl Base {
             markers,
             transactions,
             levels,
+            authenticator,
+            connections,
             authorization,
             fetch_sessions: Mutex::new(Cache::new(limits, rand::random())),
             usage: ClientUsage::new(config.clone(), clock, metadata.clone(), metrics),

@@ -124,8 +124,9 @@ impl Broker {
             authorization.clone(),
         );
         let mut tasks = JoinSet::new();
-        let authenticator = Authenticator::start(&config, clock, &metrics, &authorization, &mut tasks)?;
-        let gate = StartupGate::new(authenticator.clone(), inter_broker.clone());
+        let authenticator =
+            Authenticator::start(&config, clock, &metrics, &authorization, &registration, &mut tasks)?;
+        let gate = StartupGate::new(&config, authenticator.clone(), inter_broker.clone());
         let net = NetConfig { tls: tls.listeners(), ..config.net.clone() };
         let server = Server::start(net, listeners, gate.clone(), metrics.clone())?;
         server.report_to(&metrics);
@@ -163,7 +164,8 @@ impl Broker {
         tasks.spawn(discovery::probe_seeds(config.quorum.clone(), peers.clone(), metadata.clone()));
 
         let base = Base { config, clock, metrics, peers, registration, replicas, dirs, metadata };
-        let services = base.services(levels, node.events.clone(), authorization);
+        let services =
+            base.services(levels, node.events.clone(), authorization, authenticator, server.connections());
         let health = base.health(services.diagnostics.clone());
         let background = base.start_background(&services, inbox, tasks);
         let lifecycle =
@@ -243,6 +245,12 @@ impl Broker {
 }
 
 fn warn_of_ignored_settings(config: &BrokerConfig) {
+    for (key, overridden, winner) in config.settings.overridden() {
+        tracing::warn!("{key} is set ({overridden}), but another value takes precedence ({winner})");
+    }
+    for (key, reason) in config.idle_security_settings() {
+        tracing::warn!("{key} is set ({}) and has no effect, because {reason}", config.settings.origin(key));
+    }
     for ignored in config.settings.without_effect() {
         let note = if ignored.planned { "has no effect yet" } else { "has no effect" };
         tracing::warn!("{} is set ({}) and {note}", ignored.key, ignored.origin);

@@ -101,7 +101,6 @@ pub struct BrokerConfig {
     /// The value that this broker reports to the controller. The effective one is in the metadata.
     pub static_min_insync_replicas: usize,
     pub replica_lag_time_max_ms: u64,
-    pub producer_id_expiration_ms: i64,
     /// The unparsed values and their origins, for components that read a setting once at startup.
     pub settings: RawSettings,
     /// The explicitly configured values (Kafka's `STATIC_BROKER_CONFIG` source).
@@ -133,7 +132,7 @@ impl BrokerConfig {
         require_classic_protocol(&settings)?;
         refuse_quota_callback(&settings)?;
         let worker_threads = settings.get(broker_key!("ottla.worker.threads"));
-        Ok(Self {
+        let config = Self {
             node_id,
             rack: non_empty(settings.explicit_value("broker.rack")),
             rack_file: non_empty(settings.explicit_value("ottla.rack.file")).map(PathBuf::from),
@@ -169,7 +168,6 @@ impl BrokerConfig {
             broker_session_timeout: settings.get(broker_key!("broker.session.timeout.ms")),
             static_min_insync_replicas: settings.get(broker_key!("min.insync.replicas")),
             replica_lag_time_max_ms: settings.get(broker_key!("replica.lag.time.max.ms")),
-            producer_id_expiration_ms: settings.get(broker_key!("producer.id.expiration.ms")),
             listeners,
             listener_protocols,
             advertised_listeners,
@@ -178,7 +176,8 @@ impl BrokerConfig {
                 .map(|(key, value, _)| (key.to_owned(), value.to_owned()))
                 .collect(),
             settings,
-        })
+        };
+        config.check_protections().map(|()| config)
     }
 
     /// The directories of `log.dirs` and `metadata.log.dir`, each once.

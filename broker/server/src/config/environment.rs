@@ -1,13 +1,14 @@
 //! Maps the names of environment variables to setting keys.
 
-use super::keys;
+use super::providers::is_provider_key;
+use super::{keys, protections};
 
 /// The meaning of an environment variable's name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum EnvironmentName {
     /// The variable sets this key.
     Setting(String),
-    /// The variable has the `OTTLA_` prefix, but maps to this undefined key.
+    /// The variable maps to this undefined key, and has the `OTTLA_` prefix or is a misspelt protection.
     Unknown(String),
     Unrelated,
 }
@@ -38,16 +39,19 @@ pub fn setting_of_variable(variable: &str) -> EnvironmentName {
         let ottla_key = format!("ottla.{key}");
         return if keys::lookup(&ottla_key).is_some() {
             EnvironmentName::Setting(ottla_key)
-        } else if keys::lookup(&key).is_some() {
+        } else if keys::lookup(&key).is_some() || is_provider_key(&key) {
             EnvironmentName::Setting(key)
         } else {
             EnvironmentName::Unknown(key)
         };
     }
-    if let Some(name) = variable.strip_prefix("KAFKA_") {
+    if let Some(name) = variable.strip_prefix("KAFKA_CFG_").or_else(|| variable.strip_prefix("KAFKA_")) {
         let key = kafka_key(name);
-        if keys::lookup(&key).is_some() {
+        if keys::lookup(&key).is_some() || is_provider_key(&key) {
             return EnvironmentName::Setting(key);
+        }
+        if key.starts_with("listener.name.") || keys::suggest(&key).is_some_and(protections::is_restriction) {
+            return EnvironmentName::Unknown(key);
         }
     }
     EnvironmentName::Unrelated

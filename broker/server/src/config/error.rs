@@ -3,6 +3,8 @@
 use std::fmt;
 use std::path::PathBuf;
 
+pub(super) const HIDDEN: &str = "[hidden]";
+
 /// The source of a setting's value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Origin {
@@ -51,6 +53,10 @@ pub enum ConfigProblem {
         /// The most similar defined key, if one is close.
         suggestion: Option<String>,
     },
+    #[error(
+        "unknown setting, not shown because it may be a secret; end each line of a longer value with a backslash"
+    )]
+    NotAName,
     #[error("{key}={value}: {reason}")]
     BadValue { key: String, value: String, reason: String },
     #[error("{flag:?} is not of the form key=value")]
@@ -70,6 +76,21 @@ impl ConfigProblem {
     }
 
     pub(crate) fn bad_value(key: &str, value: &str, reason: impl Into<String>) -> Self {
-        Self::BadValue { key: key.to_owned(), value: value.to_owned(), reason: reason.into() }
+        let (key, reason) = (key.to_owned(), reason.into());
+        if !may_hold_secret(value) {
+            return Self::BadValue { key, value: value.to_owned(), reason };
+        }
+        let quotes_value = may_hold_secret(&reason) || reason.contains('"');
+        let reason =
+            if quotes_value { "is invalid, and seems to contain a secret".to_owned() } else { reason };
+        Self::BadValue { key, value: HIDDEN.to_owned(), reason }
     }
+}
+
+/// A secret reaches a harmless setting if it is pasted in place of a path, follows a stray backslash, or is part
+/// of a URL.
+fn may_hold_secret(text: &str) -> bool {
+    let has_credentials = text.split_once("://").is_some_and(|(_, rest)| rest.contains(['@', '?']));
+    has_credentials
+        || ["PRIVATE KEY", "password=", "secret=", "LoginModule "].iter().any(|sign| text.contains(sign))
 }

@@ -112,16 +112,6 @@ fn is_wildcard(host: &str) -> bool {
     host.parse::<std::net::IpAddr>().is_ok_and(|ip| ip.is_unspecified())
 }
 
-/// Looks a listener up in `listener.security.protocol.map`. A listener named after a protocol defaults to
-/// that protocol.
-pub(crate) fn protocol_of<'a>(name: &'a str, map: &'a str) -> Option<&'a str> {
-    map.split(',')
-        .filter_map(|entry| entry.trim().split_once(':'))
-        .find(|(listener, _)| listener.eq_ignore_ascii_case(name))
-        .map(|(_, protocol)| protocol)
-        .or_else(|| ["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"].contains(&name).then_some(name))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -166,14 +156,5 @@ mod tests {
         assert_eq!(parse_advertised("A://h:9", &listeners).unwrap()[0].port, 9);
         assert_eq!(advertise_by_default(&listeners[1]).host, "h");
         assert!(!advertise_by_default(&listeners[0]).host.is_empty());
-    }
-
-    #[test]
-    fn the_protocol_map_names_a_listeners_protocol() {
-        let map = "CONTROLLER:PLAINTEXT, External:SSL";
-        assert_eq!(protocol_of("CONTROLLER", map), Some("PLAINTEXT"));
-        assert_eq!(protocol_of("EXTERNAL", map), Some("SSL"));
-        assert_eq!(protocol_of("SASL_SSL", map), Some("SASL_SSL"));
-        assert_eq!(protocol_of("OTHER", map), None);
     }
 }

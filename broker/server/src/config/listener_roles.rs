@@ -20,13 +20,29 @@ pub(super) fn listener_protocols(
     listeners: &[Endpoint],
 ) -> Result<BTreeMap<String, SecurityProtocol>, ConfigError> {
     const MAP: &str = "listener.security.protocol.map";
+    // A listener with the name of a protocol would fall back to that if its entry were skipped.
+    let mut seen = BTreeMap::new();
+    for entry in settings.list(MAP) {
+        let parts = entry
+            .split_once(':')
+            .and_then(|(name, protocol)| Some((name, SecurityProtocol::from_name(protocol.trim())?)));
+        let is_name = |name: &str| listener::parse_endpoint(&format!("{}://:0", name.trim())).is_ok();
+        let Some((name, protocol)) = parts.filter(|(name, _)| is_name(name)) else {
+            return Err(settings.problem(
+                MAP,
+                format!("{entry:?} is not NAME:PROTOCOL, or the latter is not a security protocol"),
+            ));
+        };
+        if *seen.entry(name.trim().to_ascii_uppercase()).or_insert(protocol) != protocol {
+            return Err(settings.problem(MAP, format!("{name} has two protocols")));
+        }
+    }
     let mut protocols = BTreeMap::new();
     for Endpoint { name, .. } in listeners {
-        let protocol = listener::protocol_of(name, settings.text(MAP)).ok_or_else(|| {
-            settings.problem("listeners", format!("listener {name} has no protocol in {MAP}"))
-        })?;
-        let protocol = SecurityProtocol::from_name(protocol.trim())
-            .ok_or_else(|| settings.problem(MAP, format!("{protocol} is not a security protocol")))?;
+        let protocol =
+            seen.get(name).copied().or_else(|| SecurityProtocol::from_name(name)).ok_or_else(|| {
+                settings.problem("listeners", format!("listener {name} has no protocol in {MAP}"))
+            })?;
         protocols.insert(name.clone(), protocol);
     }
     // A file that several nodes share may configure listeners that only some of them have.

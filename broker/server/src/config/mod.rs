@@ -12,6 +12,7 @@ mod authorization;
 mod broker;
 mod environment;
 mod error;
+mod jaas_file;
 mod keys;
 mod listener;
 mod listener_roles;
@@ -19,6 +20,7 @@ mod listener_settings;
 mod memory;
 mod oauth;
 mod properties;
+mod protections;
 mod providers;
 mod sasl;
 #[cfg(test)]
@@ -26,16 +28,20 @@ mod sasl_tests;
 mod settings;
 #[cfg(test)]
 mod tests;
+mod text_file;
 mod tls;
 
 pub use authorization::AuditConfig;
 pub use broker::{BrokerConfig, LogFormat, log_dirs};
 pub use error::{ConfigError, ConfigProblem, Origin};
+pub use jaas_file::JaasFile;
 pub use listener::{Endpoint, parse_endpoint};
 pub use listener_settings::ListenerSettings;
 pub use memory::{MemoryBudget, memory_limit_bytes};
 pub use oauth::{JwksEndpoint, OAuthConfig};
 pub use properties::parse_properties;
+pub use providers::Providers;
 pub use sasl::{SaslConfig, SaslListenerConfig};
 pub use settings::{RawSettings, Sources, UnusedSetting};
+pub use text_file::read_text;
 pub use tls::{InterBrokerTlsMode, ListenerTlsConfig, TlsConfig};

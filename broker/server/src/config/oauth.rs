@@ -22,6 +22,8 @@ const URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
 pub struct OAuthConfig {
     pub rules: Arc<ClaimRules>,
     pub endpoint: JwksEndpoint,
+    /// Holds the bearer token that the endpoint requires, if it does.
+    pub token_file: Option<PathBuf>,
     pub refresh_interval: Duration,
     /// The pause after a failed fetch, which doubles up to `max_backoff`.
     pub backoff: Duration,
@@ -45,6 +47,14 @@ impl OAuthConfig {
         jaas: &JaasConfig,
     ) -> Result<Self, ConfigError> {
         let endpoint = endpoint(settings, jaas)?;
+        if jaas
+            .option_names()
+            .any(|name| name.starts_with("oauth.") || name.starts_with("unsecuredValidator"))
+        {
+            let reason =
+                "the options oauth.* and unsecuredValidator* would not be enforced; use sasl.oauthbearer.*";
+            return Err(settings.problem(JAAS, reason));
+        }
         let issuer: String = settings.get(broker_key!("sasl.oauthbearer.expected.issuer"));
         let rules = ClaimRules {
             audiences: settings.get(broker_key!("sasl.oauthbearer.expected.audience")),
@@ -64,6 +74,7 @@ impl OAuthConfig {
         Ok(Self {
             rules: Arc::new(rules),
             endpoint,
+            token_file: jaas.option("jwks.bearer.token.location").map(PathBuf::from),
             refresh_interval: pause(broker_key!("sasl.oauthbearer.jwks.endpoint.refresh.ms")),
             backoff: pause(broker_key!("sasl.oauthbearer.jwks.endpoint.retry.backoff.ms")),
             max_backoff: pause(broker_key!("sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms")),

@@ -32,6 +32,7 @@ pub struct PropertyError {
 /// Fails on a malformed Unicode escape or a value without a key.
 pub fn parse_properties(text: &str) -> Result<Vec<Property>, PropertyError> {
     let mut properties = Vec::new();
+    let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n").replace('\r', "\n");
     let mut lines = text.lines().enumerate();
     while let Some((number, line)) = lines.next() {
         let first = trim_start(line);
@@ -82,7 +83,7 @@ fn split(line: &str) -> Result<(String, String), &'static str> {
     while let Some(c) = chars.next() {
         value.push(unescape(c, &mut chars)?);
     }
-    value.truncate(value.trim_end().len());
+    value.truncate(value.trim_ascii_end().len());
     Ok((key, value))
 }
 

@@ -1,83 +1,191 @@
-//! Resolves `${name:VARIABLE}` placeholders in the configuration file (KIP-421, KIP-887).
+//! Resolves `${provider:path:key}` placeholders (KIP-297, KIP-421, KIP-887, KIP-993).
 //!
-//! As in Kafka, `config.providers` lists the names, and `config.providers.<name>.class` selects the provider.
-//! Only the provider for environment variables exists.
+//! As in Kafka, `config.providers` lists the names, and `config.providers.<name>.class` selects each provider.
+//! Unlike in Kafka, a placeholder that cannot be resolved is an error, so its text never becomes a password.
 
-use super::error::ConfigProblem;
-use super::properties::Property;
+use super::{parse_properties, read_text};
+use regex::Regex;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 
 const PROVIDERS: &str = "config.providers";
-const ENVIRONMENT_PROVIDER: &str = "org.apache.kafka.common.config.provider.EnvVarConfigProvider";
+const PACKAGE: &str = "org.apache.kafka.common.config.provider.";
 
-/// Removes the providers' own settings and fills in the placeholders. An error is returned with its line.
-pub(super) fn resolve(
-    mut properties: Vec<Property>,
-    variables: &[(String, String)],
-) -> Result<Vec<Property>, (usize, ConfigProblem)> {
-    let Some(list) = take(&mut properties, PROVIDERS) else { return Ok(properties) };
-    for name in list.value.split(',').map(str::trim).filter(|name| !name.is_empty()) {
-        let class = format!("{PROVIDERS}.{name}.class");
-        if take(&mut properties, &class).is_none_or(|class| class.value != ENVIRONMENT_PROVIDER) {
-            let reason = format!("{class} must be {ENVIRONMENT_PROVIDER}, which is the only provider");
-            return Err((list.line, ConfigProblem::bad_value(PROVIDERS, &list.value, reason)));
+/// The providers of one configuration, and the environment of its process.
+#[derive(Clone, Default)]
+pub struct Providers {
+    by_name: BTreeMap<String, Provider>,
+    variables: Vec<(String, String)>,
+}
+
+impl std::fmt::Debug for Providers {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.by_name.fmt(formatter)
+    }
+}
+
+#[derive(Debug, Clone)]
+enum Provider {
+    Environment { allowed: Option<Regex> },
+    File { allowed: Vec<PathBuf> },
+    Directory { allowed: Vec<PathBuf> },
+}
+
+/// True for the class and the parameters of a provider, which are in no table of settings.
+pub(super) fn is_provider_key(key: &str) -> bool {
+    key.starts_with("config.providers.")
+}
+
+impl Providers {
+    /// Reads the keys that begin with `config.providers`. The error has a key and what is wrong with it.
+    pub fn new(
+        settings: &BTreeMap<String, String>,
+        variables: &[(String, String)],
+    ) -> Result<Self, (String, String)> {
+        // An environment variable cannot preserve the case of a name.
+        let own = settings.iter().filter(|(key, _)| is_provider_key(key));
+        let mut unused: BTreeMap<_, _> =
+            own.map(|(key, value)| (key.to_ascii_lowercase(), (key, value))).collect();
+        let mut by_name = BTreeMap::new();
+        for name in list(settings.get(PROVIDERS)) {
+            let take = |suffix: &str| {
+                Some(unused.remove(&format!("{PROVIDERS}.{name}.{suffix}").to_ascii_lowercase())?.1)
+            };
+            let provider = Provider::new(take)
+                .map_err(|reason| (PROVIDERS.to_owned(), format!("{PROVIDERS}.{name}.{reason}")))?;
+            by_name.insert(name.to_owned(), provider);
         }
-        for property in &mut properties {
-            property.value = substitute(&property.value, name, variables).map_err(|variable| {
-                let placeholder = format!("${{{name}:{variable}}}");
-                (
-                    property.line,
-                    ConfigProblem::bad_value(&property.key, &placeholder, "the variable is not set"),
-                )
-            })?;
+        match unused.into_values().next() {
+            Some((key, _)) => Err((key.clone(), format!("is not a setting of a provider in {PROVIDERS}"))),
+            None => Ok(Self { by_name, variables: variables.to_vec() }),
         }
     }
-    Ok(properties)
+
+    pub(super) fn variable(&self, name: &str) -> Option<&str> {
+        self.variables.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_str())
+    }
+
+    /// Fills in the placeholders. A secret must not have those of shells and Kubernetes either.
+    pub fn resolve(&self, text: &str, is_secret: bool) -> Result<String, String> {
+        const LEFT_OVER: &str = "has a placeholder that no provider in config.providers resolves";
+        if is_secret && has_kubernetes_reference(text) {
+            return Err(LEFT_OVER.to_owned());
+        }
+        let is_unclosed = |rest: &str| {
+            !rest.contains('}') && self.by_name.keys().any(|name| rest.starts_with(&format!("{name}:")))
+        };
+        if text.split("${").skip(1).any(is_unclosed) {
+            return Err("has a placeholder without its closing brace".to_owned());
+        }
+        substitute(text, |inner| {
+            let Some((name, rest)) = inner.split_once(':') else {
+                return if is_secret { Err(LEFT_OVER.to_owned()) } else { Ok(None) };
+            };
+            let (path, key) = rest.split_once(':').unwrap_or(("", rest));
+            let value = self.get(self.by_name.get(name).ok_or(LEFT_OVER)?, Path::new(path), key);
+            let value = value.map_err(|reason| format!("${{{inner}}}: {reason}"))?;
+            let is_whole_placeholder = value.starts_with("${") && value.ends_with('}');
+            let is_nested = self.by_name.keys().any(|name| value.contains(&format!("${{{name}:")));
+            if is_whole_placeholder || is_nested || has_kubernetes_reference(&value) {
+                return Err(format!("${{{inner}}}: the value is itself a placeholder"));
+            }
+            Ok(Some(value))
+        })
+    }
+
+    fn get(&self, provider: &Provider, path: &Path, key: &str) -> Result<String, String> {
+        let value = match provider {
+            Provider::Environment { .. } if path != "" => {
+                return Err("a variable has no path or default".to_owned());
+            }
+            Provider::Environment { allowed: Some(pattern) } if !pattern.is_match(key) => {
+                return Err("the variable does not match allowlist.pattern".to_owned());
+            }
+            Provider::Environment { .. } => {
+                let value = self.variable(key).ok_or("the variable is not set")?;
+                Some(value)
+                    .filter(|it| !it.contains(char::REPLACEMENT_CHARACTER))
+                    .ok_or("the value is not UTF-8")?
+                    .to_owned()
+            }
+            _ if path == "" => return Err("expected a path and a key, separated by a colon".to_owned()),
+            Provider::File { allowed } => {
+                let properties =
+                    parse_properties(&read_within(path, allowed)?).map_err(|error| error.to_string())?;
+                properties
+                    .into_iter()
+                    .rfind(|property| property.key == key)
+                    .ok_or("the file has no such key")?
+                    .value
+            }
+            Provider::Directory { .. } if key.contains('/') => {
+                return Err("the key must be a file name".to_owned());
+            }
+            Provider::Directory { allowed } => read_within(&path.join(key), allowed)?,
+        };
+        // `echo` and editors end a secret with a line break.
+        Ok(value.trim_end_matches(['\r', '\n']).to_owned())
+    }
 }
 
-/// Removes all occurrences of a key and returns the last.
-fn take(properties: &mut Vec<Property>, key: &str) -> Option<Property> {
-    properties.extract_if(.., |property| property.key == key).last()
+impl Provider {
+    fn new<'a>(mut take: impl FnMut(&str) -> Option<&'a String>) -> Result<Self, String> {
+        let paths = |value| list(value).map(PathBuf::from).collect();
+        match take("class").and_then(|class| class.strip_prefix(PACKAGE)) {
+            Some("EnvVarConfigProvider") => {
+                let allowed =
+                    take("param.allowlist.pattern").map(|pattern| Regex::new(&format!(r"\A(?:{pattern})\z")));
+                Ok(Self::Environment {
+                    allowed: allowed
+                        .transpose()
+                        .map_err(|_| "param.allowlist.pattern is not a supported pattern")?,
+                })
+            }
+            Some("FileConfigProvider") => Ok(Self::File { allowed: paths(take("param.allowed.paths")) }),
+            Some("DirectoryConfigProvider") => {
+                Ok(Self::Directory { allowed: paths(take("param.allowed.paths")) })
+            }
+            _ => Err(format!(
+                "class must be {PACKAGE}EnvVarConfigProvider, FileConfigProvider or DirectoryConfigProvider"
+            )),
+        }
+    }
 }
 
-/// Fails with the name of a variable that is not set.
-fn substitute(value: &str, provider: &str, variables: &[(String, String)]) -> Result<String, String> {
-    let opening = format!("${{{provider}:");
-    let (mut resolved, mut rest) = (String::new(), value);
-    while let Some((before, after)) = rest.split_once(&opening)
-        && let Some((variable, after)) = after.split_once('}')
+fn list(value: Option<&String>) -> impl Iterator<Item = &str> {
+    value.into_iter().flat_map(|value| value.split(',')).map(str::trim).filter(|item| !item.is_empty())
+}
+
+fn read_within(path: &Path, allowed: &[PathBuf]) -> Result<String, String> {
+    let is_allowed = |real: PathBuf| {
+        allowed.iter().any(|root| root.canonicalize().is_ok_and(|root| real.starts_with(root)))
+    };
+    if allowed.is_empty() || path.canonicalize().is_ok_and(is_allowed) {
+        read_text(path)
+    } else {
+        Err("there is no such file within allowed.paths".to_owned())
+    }
+}
+
+/// Replaces each `${...}` for whose content `value_of` has a value. Values are not searched again.
+pub(super) fn substitute(
+    text: &str,
+    value_of: impl Fn(&str) -> Result<Option<String>, String>,
+) -> Result<String, String> {
+    let (mut resolved, mut rest) = (String::new(), text);
+    while let Some((before, after)) = rest.split_once("${")
+        && let Some((inner, after)) = after.split_once('}')
     {
-        let (_, value) = variables.iter().find(|(name, _)| name == variable).ok_or(variable)?;
-        resolved.extend([before, value]);
+        resolved.extend([before, &value_of(inner)?.unwrap_or_else(|| format!("${{{inner}}}"))]);
         rest = after;
     }
     Ok(resolved + rest)
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::config::properties::parse_properties;
-
-    fn values(class: &str, lines: &str) -> Result<Vec<String>, String> {
-        let text = format!("config.providers=env\nconfig.providers.env.class={class}\n{lines}");
-        let variables = [("IP".to_owned(), "10.0.0.1".to_owned())];
-        match resolve(parse_properties(&text).unwrap(), &variables) {
-            Ok(properties) => Ok(properties.into_iter().map(|property| property.value).collect()),
-            Err((line, problem)) => Err(format!("{line}: {problem}")),
-        }
-    }
-
-    #[test]
-    fn placeholders_of_the_listed_providers_are_replaced() {
-        let resolved =
-            values(ENVIRONMENT_PROVIDER, "a=A://${env:IP}:1,B://${env:IP}:2\nb=${other:IP} ${env:IP");
-        assert_eq!(resolved.unwrap(), ["A://10.0.0.1:1,B://10.0.0.1:2", "${other:IP} ${env:IP"]);
-    }
-
-    #[test]
-    fn a_missing_variable_or_an_unknown_provider_stops_the_start() {
-        let error = values(ENVIRONMENT_PROVIDER, "a=secret ${env:NONE}").unwrap_err();
-        assert_eq!(error, "3: a=${env:NONE}: the variable is not set");
-        assert!(values("com.example.Vault", "").unwrap_err().contains("the only provider"));
-    }
+/// Kubernetes leaves `$(NAME)` in a container's variables and arguments if `NAME` is not defined before them.
+fn has_kubernetes_reference(text: &str) -> bool {
+    let is_name = |name: &str| {
+        name.len() > 1 && name.bytes().all(|byte| matches!(byte, b'A'..=b'Z' | b'0'..=b'9' | b'_'))
+    };
+    text.split("$(").skip(1).any(|rest| rest.split_once(')').is_some_and(|(name, _)| is_name(name)))
 }

@@ -7,7 +7,8 @@ use std::time::Duration;
 use ottla_security::sasl::jaas::JaasConfig;
 use ottla_security::sasl::{Login, Mechanism, Password};
 use ottla_types::broker_key;
-use ottla_types::security::SecurityProtocol;
+use ottla_types::scram::ScramMechanism;
+use ottla_types::security::{Principal, SecurityProtocol};
 use ottla_types::settings::broker::lookup_prefixed;
 
 use super::error::ConfigError;
@@ -15,6 +16,7 @@ use super::listener_settings::{ListenerSettings, is_same_name};
 use super::oauth::OAuthConfig;
 use super::properties::parse_properties;
 use super::settings::RawSettings;
+use super::{JaasFile, read_text};
 use crate::network::SaslLimits;
 
 pub(super) const JAAS: &str = "sasl.jaas.config";
@@ -38,8 +40,12 @@ pub struct SaslConfig {
     pub listeners: BTreeMap<String, Arc<SaslListenerConfig>>,
     /// The login for the inter-broker listener, which that listener also accepts.
     pub inter_broker_login: Option<Login>,
-    /// The users that are created if the cluster has no SCRAM user.
+    /// The users that are created if the cluster has never had a SCRAM user.
     pub bootstrap_users: BTreeMap<String, Password>,
+    /// The users that other brokers may log in as, besides that of `inter_broker_login`.
+    pub inter_broker_users: Vec<String>,
+    /// A broker that is cut off from the controller refuses the users of the metadata.
+    pub requires_current_metadata: bool,
     pub failure_delay: Duration,
 }
 
@@ -48,6 +54,8 @@ pub struct SaslListenerConfig {
     /// The enabled mechanisms, each with its `connections.max.reauth.ms` if that is set. Never empty.
     pub mechanisms: BTreeMap<Mechanism, Option<Duration>>,
     pub plain_users: BTreeMap<String, Password>,
+    /// The stored credentials that PLAIN accepts.
+    pub mechanisms_for_plain: Vec<ScramMechanism>,
     /// Present if OAUTHBEARER is enabled.
     pub oauth: Option<OAuthConfig>,
     pub limits: SaslLimits,
@@ -68,14 +76,19 @@ impl SaslConfig {
         check_mechanism_prefixes(settings, protocols)?;
         let mut listeners = BTreeMap::new();
         for (name, _) in protocols.iter().filter(|(_, protocol)| protocol.uses_sasl()) {
-            listeners.insert(name.clone(), Arc::new(listener(settings, name)?));
+            listeners.insert(name.clone(), listener(settings, name)?);
+        }
+        if settings.get(broker_key!("ottla.sasl.plain.scram.users")) {
+            share_users_with_plain(&mut listeners);
         }
         let login = listeners
             .get(inter_broker_listener)
-            .map(|listener| inter_broker_login(&settings.for_listener(inter_broker_listener), listener));
+            .map(|listener| inter_broker_login(settings, inter_broker_listener, listener));
         Ok(Self {
             inter_broker_login: if has_peers { login.transpose()? } else { login.and_then(Result::ok) },
-            listeners,
+            listeners: listeners.into_iter().map(|(name, listener)| (name, Arc::new(listener))).collect(),
+            inter_broker_users: settings.get(broker_key!("ottla.sasl.inter.broker.users")),
+            requires_current_metadata: settings.get(broker_key!("ottla.sasl.require.current.metadata")),
             bootstrap_users: bootstrap_users(settings)?,
             failure_delay: settings.get(broker_key!("connection.failed.authentication.delay.ms")),
         })
@@ -83,6 +96,21 @@ impl SaslConfig {
 
     pub(super) fn limits(&self) -> BTreeMap<String, SaslLimits> {
         self.listeners.iter().map(|(name, listener)| (name.clone(), listener.limits)).collect()
+    }
+}
+
+/// Administrators change only the credentials of the mechanisms in use, so others may have an old password.
+fn share_users_with_plain(listeners: &mut BTreeMap<String, SaslListenerConfig>) {
+    let enabled = |listeners: &[&SaslListenerConfig]| {
+        let is_enabled = |it: &ScramMechanism| {
+            listeners.iter().any(|one| one.mechanisms.contains_key(&Mechanism::Scram(*it)))
+        };
+        Some(ScramMechanism::ALL.into_iter().filter(is_enabled).collect::<Vec<_>>())
+            .filter(|all| !all.is_empty())
+    };
+    let of_broker = enabled(&listeners.values().collect::<Vec<_>>()).unwrap_or(ScramMechanism::ALL.to_vec());
+    for listener in listeners.values_mut() {
+        listener.mechanisms_for_plain = enabled(&[listener]).unwrap_or_else(|| of_broker.clone());
     }
 }
 
@@ -115,13 +143,18 @@ fn listener(all: &RawSettings, name: &str) -> Result<SaslListenerConfig, ConfigE
         max_frame_bytes: settings.get(broker_key!("sasl.server.max.receive.size")),
         timeout: all.get(broker_key!("ottla.sasl.authentication.timeout.ms")),
     };
-    let mut config =
-        SaslListenerConfig { mechanisms: BTreeMap::new(), plain_users: BTreeMap::new(), oauth: None, limits };
+    let mut config = SaslListenerConfig {
+        mechanisms: BTreeMap::new(),
+        plain_users: BTreeMap::new(),
+        mechanisms_for_plain: Vec::new(),
+        oauth: None,
+        limits,
+    };
     for enabled in settings.get::<Vec<String>>(broker_key!("sasl.enabled.mechanisms")) {
         let mechanism = parse_mechanism(&settings, MECHANISMS, &enabled)?;
         let settings = settings.for_mechanism(mechanism.name());
         refuse_plugins(&settings)?;
-        let jaas = jaas(&settings, mechanism)?;
+        let jaas = jaas(all, name, mechanism)?;
         let lifetime: Duration = settings.get(broker_key!("connections.max.reauth.ms"));
         config.mechanisms.insert(mechanism, Some(lifetime).filter(|lifetime| !lifetime.is_zero()));
         match mechanism {
@@ -156,21 +189,37 @@ fn refuse_plugins(settings: &ListenerSettings<'_>) -> Result<(), ConfigError> {
     Ok(())
 }
 
-/// A value without the mechanism's prefix applies only to the mechanisms of its login module.
-fn jaas(settings: &ListenerSettings<'_>, mechanism: Mechanism) -> Result<JaasConfig, ConfigError> {
-    let Some(text) = settings.explicit_value(JAAS) else { return Ok(JaasConfig::default()) };
-    let jaas = JaasConfig::parse(text).map_err(|error| settings.problem(JAAS, error.to_string()))?;
-    if !Mechanism::ALL.into_iter().any(|known| jaas.is_for(known)) {
-        let module = mechanism.login_module();
-        return Err(settings.problem(JAAS, format!("the login module is not supported; use {module}")));
+/// As in Kafka, `sasl.jaas.config` takes precedence over the JAAS file. A login module applies only to its own
+/// mechanisms.
+fn jaas(all: &RawSettings, listener: &str, mechanism: Mechanism) -> Result<JaasConfig, ConfigError> {
+    const FILE: &str = "ottla.sasl.jaas.file";
+    let settings = all.for_listener(listener).for_mechanism(mechanism.name());
+    let select = |modules: Vec<JaasConfig>| {
+        if !modules.iter().all(|module| Mechanism::ALL.into_iter().any(|known| module.is_for(known))) {
+            return Err(format!("the login module is not supported; use {}", mechanism.login_module()));
+        }
+        Ok(modules.into_iter().filter(|module| module.is_for(mechanism)).reduce(JaasConfig::merge))
+    };
+    let inline = settings
+        .explicit_value(JAAS)
+        .map(|text| select(vec![JaasConfig::parse(text).map_err(|error| error.to_string())?]));
+    if let Some(inline) = inline.transpose().map_err(|reason| settings.problem(JAAS, reason))?.flatten() {
+        return Ok(inline);
     }
-    Ok(if jaas.is_for(mechanism) { jaas } else { JaasConfig::default() })
+    let of_file = || {
+        let configured = all.explicit_value(FILE).filter(|path| !path.is_empty());
+        let Some(file) = JaasFile::find(configured, &all.providers)? else { return Ok(None) };
+        select(file.section(&[&format!("{}.KafkaServer", listener.to_ascii_lowercase()), "KafkaServer"])?)
+    };
+    Ok(of_file().map_err(|reason: String| all.problem(FILE, reason))?.unwrap_or_default())
 }
 
 fn inter_broker_login(
-    settings: &ListenerSettings<'_>,
+    all: &RawSettings,
+    listener_name: &str,
     listener: &SaslListenerConfig,
 ) -> Result<Login, ConfigError> {
+    let settings = &all.for_listener(listener_name);
     let name: String = settings.get(broker_key!("sasl.mechanism.inter.broker.protocol"));
     let mechanism = parse_mechanism(settings, INTER_BROKER_MECHANISM, &name)?;
     let problem = |reason: &str| Err(settings.problem(INTER_BROKER_MECHANISM, reason));
@@ -180,7 +229,7 @@ fn inter_broker_login(
     if !listener.mechanisms.contains_key(&mechanism) {
         return problem("must be among the sasl.enabled.mechanisms of the inter-broker listener");
     }
-    match Login::from_jaas(mechanism, &jaas(&settings.for_mechanism(mechanism.name()), mechanism)?) {
+    match Login::from_jaas(mechanism, &jaas(all, listener_name, mechanism)?) {
         Some(login) if !login.user.is_empty() && !login.password.expose().is_empty() => Ok(login),
         _ => problem(&format!(
             "needs a username and a password in listener.name.<inter-broker listener>.{}.{JAAS}",
@@ -193,13 +242,17 @@ fn bootstrap_users(settings: &RawSettings) -> Result<BTreeMap<String, Password>,
     let problem = |reason: String| settings.problem(BOOTSTRAP_USERS, reason);
     let text = match settings.text(BOOTSTRAP_USERS) {
         "" => return Ok(BTreeMap::new()),
-        path => std::fs::read_to_string(path)
-            .map_err(|error| problem(format!("cannot read the file: {error}")))?,
+        path => read_text(path.as_ref()).map_err(problem)?,
     };
     let users =
         parse_properties(&text).map_err(|error| problem(format!("line {}: {}", error.line, error.reason)))?;
-    match users.iter().find(|user| user.key.is_empty() || user.value.is_empty()) {
-        Some(user) => Err(problem(format!("line {} is not of the form user=password", user.line))),
-        None => Ok(users.into_iter().map(|user| (user.key, Password::new(user.value))).collect()),
-    }
+    let users = users.into_iter().map(|user| {
+        let refused = |reason: &str| problem(format!("line {} {reason}", user.line));
+        match settings.providers.resolve(&user.value, true).map_err(|reason| refused(&reason))? {
+            password if password.is_empty() => Err(refused("is not of the form user=password")),
+            _ if Principal::user(&user.key).is_reserved() => Err(refused("has a reserved name")),
+            password => Ok((user.key, Password::new(password))),
+        }
+    });
+    users.collect()
 }

@@ -4,13 +4,15 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
+use ottla_types::settings::broker::LISTENER_PREFIX;
 use ottla_types::settings::{BrokerKey, Effect, Setting, Value};
 
 use super::environment::{EnvironmentName, setting_of_variable};
-use super::error::{ConfigError, ConfigProblem, Origin};
+use super::error::{ConfigError, ConfigProblem, HIDDEN, Origin};
 use super::keys;
 use super::listener_settings::{self, ListenerSettings, is_same_name};
 use super::properties::parse_properties;
+use super::providers::{Providers, is_provider_key};
 
 /// The inputs from which the configuration is loaded.
 #[derive(Debug, Clone, Default)]
@@ -20,15 +22,16 @@ pub struct Sources {
     pub variables: Vec<(String, String)>,
     /// `key=value` flags. The last occurrence of a key wins.
     pub flags: Vec<String>,
+    /// `key=value` flags that every other source overrides.
+    pub defaults: Vec<String>,
 }
 
 impl Sources {
     /// Combines `file` and `flags` with the environment of this process.
     pub fn of_process(file: Option<PathBuf>, flags: Vec<String>) -> Self {
-        let text = |value: std::ffi::OsString| value.into_string().ok();
-        let variables =
-            std::env::vars_os().filter_map(|(name, value)| Some((text(name)?, text(value)?))).collect();
-        Self { file, variables, flags }
+        let text = |value: std::ffi::OsString| value.to_string_lossy().into_owned();
+        let variables = std::env::vars_os().map(|(name, value)| (text(name), text(value))).collect();
+        Self { file, variables, flags, defaults: Vec::new() }
     }
 }
 
@@ -41,9 +44,14 @@ impl fmt::Display for UnusedSetting {
 }
 
 /// The explicitly configured values, each valid for its setting.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct RawSettings {
     explicit: BTreeMap<String, (String, Origin)>,
+    /// The text of each value that had placeholders. Errors show it, because what replaced them may be secret.
+    templates: BTreeMap<String, String>,
+    /// The keys and origins of the values that lost to a different one from another source.
+    overridden: Vec<(String, Origin)>,
+    pub(super) providers: Providers,
 }
 
 /// A configured setting that Ottla accepts but does not apply.
@@ -56,31 +64,69 @@ pub struct UnusedSetting {
 }
 
 impl RawSettings {
-    /// Loads flags, then variables, then the file, and fails on the first invalid entry.
+    /// Merges the sources, resolves the placeholders, and fails on the first invalid entry.
     pub fn load(sources: &Sources) -> Result<Self, ConfigError> {
-        let mut settings = Self::default();
-        for flag in &sources.flags {
-            let Some((key, value)) = flag.split_once('=') else {
-                return Err(ConfigProblem::NotKeyValue { flag: flag.clone() }.at(&Origin::Flag));
-            };
-            settings.set(key.trim(), value.trim(), Origin::Flag, true)?;
-        }
+        let mut settings = Self::of_flags(&sources.flags)?;
         settings.load_variables(&sources.variables)?;
         if let Some(path) = &sources.file {
-            settings.load_file(path, &sources.variables)?;
+            settings.load_file(path)?;
+        }
+        for (key, value) in Self::of_flags(&sources.defaults)?.explicit {
+            if settings.configured_key(&key).is_none() {
+                settings.explicit.insert(key, value);
+            }
+        }
+        settings.resolve_placeholders(&sources.variables)?;
+        Ok(settings)
+    }
+
+    fn of_flags(flags: &[String]) -> Result<Self, ConfigError> {
+        let mut settings = Self::default();
+        for flag in flags {
+            let Some((key, value)) = flag.split_once('=') else {
+                return Err(
+                    ConfigProblem::NotKeyValue { flag: leading_name(flag).to_owned() }.at(&Origin::Flag)
+                );
+            };
+            settings.set(key.trim(), value.trim_ascii(), Origin::Flag, true)?;
         }
         Ok(settings)
+    }
+
+    fn resolve_placeholders(&mut self, variables: &[(String, String)]) -> Result<(), ConfigError> {
+        let values = self.explicit().map(|(key, value, _)| (key.to_owned(), value.to_owned())).collect();
+        self.providers = Providers::new(&values, variables)
+            .map_err(|(key, reason)| ConfigProblem::bad_value(&key, HIDDEN, reason).at(self.origin(&key)))?;
+        self.explicit.retain(|key, _| !is_provider_key(key));
+        for (key, template) in values {
+            let Some(setting) = keys::lookup(&key) else { continue };
+            let resolved = self.providers.resolve(&template, setting.is_sensitive());
+            let value = resolved.map_err(|reason| self.problem(&key, reason))?;
+            if let Some(reason) = setting.violation(&value) {
+                return Err(self.problem(&key, reason));
+            }
+            if value != template {
+                self.explicit
+                    .entry(key.clone())
+                    .and_modify(|(known, _)| *known = value.trim_ascii().to_owned());
+                self.templates.insert(key, template);
+            }
+        }
+        Ok(())
     }
 
     fn load_variables(&mut self, variables: &[(String, String)]) -> Result<(), ConfigError> {
         let (mut ottla, mut kafka): (Vec<_>, Vec<_>) =
             variables.iter().partition(|(name, _)| name.starts_with("OTTLA_"));
         ottla.sort();
-        kafka.sort();
+        kafka.sort_by_key(|(name, _)| (name.starts_with("KAFKA_CFG_"), name));
         for (name, value) in ottla.into_iter().chain(kafka) {
             let origin = Origin::Environment { variable: name.clone() };
             match setting_of_variable(name) {
-                EnvironmentName::Setting(key) => self.set(&key, value.trim(), origin, false)?,
+                EnvironmentName::Setting(key) if value.contains(char::REPLACEMENT_CHARACTER) => {
+                    return Err(ConfigProblem::bad_value(&key, HIDDEN, "is not UTF-8").at(&origin));
+                }
+                EnvironmentName::Setting(key) => self.set(&key, value.trim_ascii(), origin, false)?,
                 EnvironmentName::Unknown(key) => return Err(unknown(&key).at(&origin)),
                 EnvironmentName::Unrelated => {}
             }
@@ -88,14 +134,12 @@ impl RawSettings {
         Ok(())
     }
 
-    fn load_file(&mut self, path: &Path, variables: &[(String, String)]) -> Result<(), ConfigError> {
+    fn load_file(&mut self, path: &Path) -> Result<(), ConfigError> {
         let at = |line| Origin::File { path: path.to_owned(), line };
         let text = std::fs::read_to_string(path)
             .map_err(|error| ConfigProblem::Unreadable { reason: error.to_string() }.at(&at(1)))?;
         let properties = parse_properties(&text)
             .map_err(|error| ConfigProblem::Syntax { reason: error.reason.to_owned() }.at(&at(error.line)))?;
-        let properties = super::providers::resolve(properties, variables)
-            .map_err(|(line, problem)| problem.at(&at(line)))?;
         // As in Java, the last occurrence of a key wins. Earlier ones are still validated.
         let mut file = Self::default();
         for property in properties {
@@ -108,10 +152,12 @@ impl RawSettings {
     }
 
     fn set(&mut self, key: &str, value: &str, origin: Origin, replace: bool) -> Result<(), ConfigError> {
-        let setting = keys::lookup(key).ok_or_else(|| unknown(key).at(&origin))?;
-        if let Some(reason) = setting.violation(value) {
-            let shown = if setting.is_sensitive() { "[hidden]" } else { value };
-            return Err(ConfigProblem::bad_value(key, shown, reason).at(&origin));
+        if !is_provider_key(key) {
+            let setting = keys::lookup(key).ok_or_else(|| unknown(key).at(&origin))?;
+            if let Some(reason) = setting.violation(value).filter(|_| !value.contains("${")) {
+                let shown = if setting.is_sensitive() { HIDDEN } else { value };
+                return Err(ConfigProblem::bad_value(key, shown, reason).at(&origin));
+            }
         }
         self.insert(key.to_owned(), (value.to_owned(), origin), replace);
         Ok(())
@@ -121,13 +167,20 @@ impl RawSettings {
         if replace {
             self.explicit.retain(|known, _| !is_same_name(known, &key));
         }
-        if self.configured_key(&key).is_none() {
-            self.explicit.insert(key, value);
+        match self.configured_key(&key) {
+            None => drop(self.explicit.insert(key, value)),
+            Some(known) if self.explicit[known].0 == value.0 => {}
+            Some(known) => self.overridden.push((known.to_owned(), value.1)),
         }
     }
 
+    /// Each key whose sources disagree, with the origins of a value that lost and of the one that applies.
+    pub fn overridden(&self) -> impl Iterator<Item = (&str, &Origin, &Origin)> {
+        self.overridden.iter().map(|(key, origin)| (key.as_str(), origin, self.origin(key)))
+    }
+
     /// The spelling in which `key` was configured, if it was.
-    pub(super) fn configured_key(&self, key: &str) -> Option<&str> {
+    pub(crate) fn configured_key(&self, key: &str) -> Option<&str> {
         self.explicit.keys().map(String::as_str).find(|known| is_same_name(known, key))
     }
 
@@ -187,11 +240,26 @@ impl RawSettings {
     /// An error for the value of `key`, located where that value was set.
     pub(crate) fn problem(&self, key: &str, reason: impl Into<String>) -> ConfigError {
         let is_sensitive = keys::lookup(key).is_some_and(Setting::is_sensitive);
-        ConfigProblem::bad_value(key, if is_sensitive { "[hidden]" } else { self.text(key) }, reason)
-            .at(self.origin(key))
+        let (value, mut reason) = (self.text(key), reason.into());
+        let shown = if is_sensitive { HIDDEN } else { self.templates.get(key).map_or(value, String::as_str) };
+        if !is_sensitive && !value.is_empty() {
+            reason = reason.replace(value, shown);
+        }
+        ConfigProblem::bad_value(key, shown, reason).at(self.origin(key))
     }
 }
 
+/// Only what looks like the name of a setting is quoted. Anything else may be a line of a secret.
 fn unknown(key: &str) -> ConfigProblem {
-    ConfigProblem::UnknownKey { key: key.to_owned(), suggestion: keys::suggest(key).map(str::to_owned) }
+    let suggestion = keys::suggest(key).map(str::to_owned);
+    let is_name = key.contains('.') && !key.contains(char::is_uppercase) && leading_name(key) == key;
+    if is_name || suggestion.is_some() || (key.starts_with(LISTENER_PREFIX) && leading_name(key) == key) {
+        ConfigProblem::UnknownKey { key: leading_name(key).to_owned(), suggestion }
+    } else {
+        ConfigProblem::NotAName
+    }
+}
+
+fn leading_name(text: &str) -> &str {
+    text.split(|it: char| !it.is_ascii_alphanumeric() && !"._-".contains(it)).next().unwrap_or_default()
 }

@@ -17,6 +17,7 @@ fn fixture(file: &str, variables: &[(&str, &str)], flags: &[&str]) -> Fixture {
         file: temporary.as_ref().map(|file| file.path().to_owned()),
         variables: variables.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect(),
         flags: flags.iter().map(|flag| (*flag).to_owned()).collect(),
+        defaults: Vec::new(),
     };
     Fixture { sources, _file: temporary }
 }

@@ -140,7 +140,7 @@ impl Connection {
         self.slots.clear();
         self.shared.handler.connection_closed(&self.info);
         self.shared.observer.connection_closed(&self.info.listener, end.reason());
-        end.log(&self.info);
+        end.log(&self.info, &*self.shared.handler);
         let socket = self.stream.into_socket();
         if let Some(final_bytes) = end.final_bytes() {
             // Closing with unread input sends a reset, which could discard the last responses. The future is

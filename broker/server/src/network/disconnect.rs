@@ -9,7 +9,7 @@ use ottla_runtime::TcpStream;
 use super::log_limit::RepeatLimit;
 use super::observer::CloseReason;
 use super::reader::BadLength;
-use super::request::ConnectionInfo;
+use super::request::{ConnectionInfo, Handler};
 use super::tls::{HandshakeError, UNEXPECTED_MESSAGE_ALERT};
 use super::writer::WriteError;
 
@@ -64,10 +64,13 @@ impl Disconnect {
         }
     }
 
-    pub(super) fn log(&self, info: &ConnectionInfo) {
+    pub(super) fn log(&self, info: &ConnectionInfo, handler: &dyn Handler) {
         static LIMIT: RepeatLimit = RepeatLimit::new();
         if let (Self::Handshake(error), CloseReason::TlsHandshake) = (self, self.reason()) {
-            return error.audit(info);
+            return error.audit(info, handler);
+        }
+        if info.session().is_some_and(|session| !session.lock().is_open()) {
+            handler.login_ended(info, &self.to_string());
         }
         let (peer, listener) = (info.peer, &*info.listener);
         match self.reason() {

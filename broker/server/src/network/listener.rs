@@ -15,7 +15,7 @@ use super::connection::{Connection, Shared};
 use super::frame_pool::FramePool;
 use super::log_limit::LogLimit;
 use super::observer::{CloseReason, Observer};
-use super::registry::{Registry, Signal, sweep_interval};
+use super::registry::{Connections, Registry, Signal, sweep_interval};
 use super::request::{ConnectionInfo, Handler};
 use super::reserve::Reserve;
 use super::slot::PIPELINED_BYTES;
@@ -151,6 +151,10 @@ impl Server {
         Ok(Self { shared, acceptors, sweeper })
     }
 
+    pub fn connections(&self) -> Connections {
+        Connections(Arc::downgrade(&self.shared.registry))
+    }
+
     pub fn open_connections(&self) -> usize {
         self.shared.registry.open_connections()
     }
@@ -283,6 +287,7 @@ fn admit(
         return;
     };
     let info = Arc::new(ConnectionInfo::new(registration.id, peer, Arc::clone(listener)));
+    registration.entry.info.get_or_init(|| Arc::downgrade(&info));
     if reserve.slots > 0 && shared.is_over_connection_limit() {
         reserve.admit(&info, &registration.entry);
     }

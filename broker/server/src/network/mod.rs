@@ -38,6 +38,7 @@ pub use listener::{BindError, BoundListener, Server};
 pub(crate) use log_limit::{LogLimit, RepeatLimit};
 pub use observer::{CloseReason, NoObserver, Observer, RequestDone};
 pub(crate) use reader::OWN_BUFFER_BYTES;
+pub use registry::Connections;
 pub use request::{BoxFuture, ConnectionInfo, Handler, Part, Request, Response, Retained};
 pub use sasl::SaslLimits;
 pub use throttle::{Acceptance, Throttle};

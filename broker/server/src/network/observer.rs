@@ -49,11 +49,13 @@ pub enum CloseReason {
     /// The TLS handshake failed, or the client's certificate maps to no principal.
     TlsHandshake,
     Shutdown,
+    /// An administrator has ended the connections of the principal.
+    Administrator,
 }
 
 impl CloseReason {
     /// Every reason, in the order of their discriminants.
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 13] = [
         Self::Peer,
         Self::Idle,
         Self::SlowSender,
@@ -66,6 +68,7 @@ impl CloseReason {
         Self::Memory,
         Self::TlsHandshake,
         Self::Shutdown,
+        Self::Administrator,
     ];
 
     /// The label used in metrics and logs.
@@ -83,6 +86,7 @@ impl CloseReason {
             Self::Memory => "memory_limit",
             Self::TlsHandshake => "tls_handshake",
             Self::Shutdown => "shutdown",
+            Self::Administrator => "administrator",
         }
     }
 }

@@ -6,17 +6,17 @@
 use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::net::IpAddr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, AtomicU64, AtomicUsize, Ordering::Relaxed, Ordering::SeqCst};
+use std::sync::{Arc, OnceLock, Weak};
 use std::task::Waker;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use super::NetConfig;
 use super::budget::{Budget, Share};
 use super::observer::CloseReason;
+use super::{ConnectionInfo, NetConfig};
 
 const NO_SIGNAL: u8 = 0;
 const DRAIN: u8 = 1;
@@ -48,6 +48,7 @@ pub(crate) enum Signal {
 /// The state that a connection shares with the sweeper.
 #[derive(Debug)]
 pub(crate) struct Entry {
+    pub(crate) info: OnceLock<Weak<ConnectionInfo>>,
     signal: AtomicU8,
     reason: AtomicU8,
     waker: Mutex<Option<Waker>>,
@@ -78,6 +79,22 @@ struct Entries {
     by_id: HashMap<u64, Arc<Entry>>,
     by_ip: HashMap<IpAddr, Address>,
     next_id: u64,
+}
+
+/// A handle with which handlers can close other connections of their server.
+#[derive(Debug)]
+pub struct Connections(pub(super) Weak<Registry>);
+
+impl Connections {
+    /// Closes the selected connections without answering their pending requests, and returns their number.
+    pub fn close(&self, is_selected: impl Fn(&ConnectionInfo) -> bool) -> usize {
+        let Some(registry) = self.0.upgrade() else { return 0 };
+        let mut entries: Vec<_> = registry.entries.lock().by_id.values().cloned().collect();
+        entries
+            .retain(|entry| entry.info.get().and_then(Weak::upgrade).is_some_and(|info| is_selected(&info)));
+        entries.iter().for_each(|entry| entry.send(Signal::Close(CloseReason::Administrator)));
+        entries.len()
+    }
 }
 
 struct Address {
@@ -251,6 +268,7 @@ impl Registry {
 impl Entry {
     fn new() -> Self {
         Self {
+            info: OnceLock::new(),
             signal: AtomicU8::new(NO_SIGNAL),
             reason: AtomicU8::new(CloseReason::Shutdown as u8),
             waker: Mutex::new(None),

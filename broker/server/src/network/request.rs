@@ -33,6 +33,12 @@ pub trait Handler: Send + Sync + 'static {
         Acceptance::Serve
     }
 
+    /// Called when a connection of a SASL listener ends without an open session.
+    fn login_ended(&self, _connection: &ConnectionInfo, _cause: &str) {}
+
+    /// Called when a client's certificate is missing or refused.
+    fn certificate_refused(&self, _connection: &ConnectionInfo, _reason: &str) {}
+
     /// Called once per connection, after its pending futures have been dropped.
     fn connection_closed(&self, _connection: &ConnectionInfo) {}
 }

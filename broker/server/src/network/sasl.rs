@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use std::time::Duration;
 
 use super::request::ConnectionInfo;
+use crate::authentication::LoginState;
 
 /// The limits that apply until a client has authenticated for the first time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,6 +24,7 @@ pub struct SaslLimits {
 #[derive(Debug)]
 pub(super) struct SaslState {
     session: Mutex<Session>,
+    login: Mutex<LoginState>,
     pub(super) max_frame_bytes: usize,
     /// In the registry's coarse time.
     pub(super) deadline_ms: u64,
@@ -34,10 +36,19 @@ impl ConnectionInfo {
         self.sasl.get().map(|state| &state.session)
     }
 
+    /// `None` unless the listener uses SASL.
+    pub(crate) fn login(&self) -> Option<&Mutex<LoginState>> {
+        self.sasl.get().map(|state| &state.login)
+    }
+
     pub(super) fn require_sasl(&self, limits: SaslLimits, now_ms: u64) {
         let deadline_ms = now_ms.saturating_add(limits.timeout.as_millis() as u64);
-        let state =
-            SaslState { session: Mutex::default(), max_frame_bytes: limits.max_frame_bytes, deadline_ms };
+        let state = SaslState {
+            session: Mutex::default(),
+            login: Mutex::default(),
+            max_frame_bytes: limits.max_frame_bytes,
+            deadline_ms,
+        };
         self.sasl.get_or_init(|| Box::new(state));
     }
 

@@ -5,13 +5,12 @@ use crate::network::Acceptance;
 use ottla_core::metadata::Image;
 use ottla_core::quota::Rate;
 use ottla_types::quota::QuotaKey;
+use ottla_types::settings::broker::CONNECTION_RATE;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
-const RATE_SETTING: &str = "max.connection.creation.rate";
-
-/// The rates that [`RATE_SETTING`] limits, by the key of the setting with or without a listener prefix.
+/// The rates that [`CONNECTION_RATE`] limits, by the key of the setting with or without a listener prefix.
 pub(super) type ListenerRates = BTreeMap<String, Rate>;
 
 impl ClientUsage {
@@ -22,8 +21,8 @@ impl ClientUsage {
         if !is_exempt && let Some(delay) = self.address_delay(&image, address) {
             return Acceptance::CloseAfter(delay);
         }
-        let own_key = format!("listener.name.{}.{RATE_SETTING}", listener.to_ascii_lowercase());
-        let broker_ms = if is_exempt { 0 } else { self.listener_delay_ms(&image, RATE_SETTING) };
+        let own_key = format!("listener.name.{}.{CONNECTION_RATE}", listener.to_ascii_lowercase());
+        let broker_ms = if is_exempt { 0 } else { self.listener_delay_ms(&image, CONNECTION_RATE) };
         match broker_ms.max(self.listener_delay_ms(&image, &own_key)) {
             0 => Acceptance::Serve,
             delay_ms => {
@@ -50,6 +49,9 @@ impl ClientUsage {
 
     fn listener_delay_ms(&self, image: &Image, key: &str) -> u64 {
         let value = image.broker_value(key, self.config.node_id, &self.config.static_settings);
+        // An environment variable spells the name of a listener differently.
+        let value = value
+            .or_else(|| self.config.static_settings.get(self.config.settings.configured_key(key)?).cloned());
         let limit = value.and_then(|value| value.trim().parse::<u32>().ok());
         // The default of the setting is the largest integer, which means unlimited.
         let Some(per_second) = limit.filter(|limit| *limit < i32::MAX.unsigned_abs()) else { return 0 };

@@ -68,7 +68,11 @@ impl TopicSettings {
             // The broker-level synonyms accept negative values, which disable the timer.
             flush_ms: u64::try_from(settings.get::<i64>(topic_key!("flush.ms"))).unwrap_or(u64::MAX),
             timestamp_type,
-            producer_expiration_ms: config.producer_id_expiration_ms,
+            producer_expiration_ms: image.broker_config(
+                broker_key!("producer.id.expiration.ms"),
+                broker,
+                &config.static_settings,
+            ),
         };
         let rules = ProduceRules {
             max_message_bytes: settings.get(topic_key!("max.message.bytes")),

@@ -92,6 +92,7 @@ impl Listener {
         let (reloader, Loaded { server, client }) = Reloader::start(loader, config.settings.read()?, now)?;
         warn_of_weak_settings(broker, name, mode);
         let server = TlsListener::new(server, config.principals, broker.tls.handshakes)
+            .serving_brokers(peers_connect_to.is_some())
             .accepting_plaintext(mode != InterBrokerTlsMode::Require);
         let listener = Self {
             name: name.to_owned(),

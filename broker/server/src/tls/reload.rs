@@ -40,6 +40,9 @@ impl Loader {
             stores.verify_for_inter_broker(settings, *client_auth, host, now)?;
             ClientTls::new(settings, &stores)
         });
+        for reason in stores.unusable_trusted().take(10) {
+            tracing::warn!(reason, "a certificate of the trust store cannot be used");
+        }
         let in_use = InUse { contents: contents.clone(), chain: stores.chain(), trusted: stores.trusted() };
         Ok((in_use, Loaded { server, client: client.transpose()? }))
     }

@@ -36,3 +36,18 @@ pub fn lookup_prefixed(key: &str) -> Option<(&str, &'static Setting)> {
 pub fn validate(key: &str, value: &str) -> Result<(), InvalidSetting> {
     lookup(key).ok_or_else(|| InvalidSetting::UnknownKey { key: key.to_owned() })?.validate(value)
 }
+
+/// The beginnings of the keys that are dynamic in Kafka, but that Ottla reads only at startup.
+const READ_AT_STARTUP: [&str; 6] =
+    ["config.providers", "listener", "max.connections", "principal.builder.class", "sasl.", "ssl."];
+
+/// The only setting that can be changed for one listener while the broker runs.
+pub const CONNECTION_RATE: &str = "max.connection.creation.rate";
+
+/// True if a dynamic value of `key` would feign a protection, whatever its update mode in Kafka.
+#[must_use]
+pub fn needs_restart(key: &str) -> bool {
+    READ_AT_STARTUP.iter().any(|start| key.starts_with(start))
+        && lookup_prefixed(key)
+            .is_none_or(|(_, setting)| ![CONNECTION_RATE, "num.network.threads"].contains(&setting.key))
+}

@@ -1,4 +1,4 @@
-//! Broker settings that Kafka does not have. All are static and start with `ottla.`.
+//! Broker settings that Kafka does not have. All start with `ottla.`.
 
 use super::{Setting, tables};
 

@@ -29,6 +29,9 @@ pub(crate) struct BrokerArgs {
     /// Override a broker setting. Can be repeated.
     #[arg(long = "set", value_name = "KEY=VALUE")]
     settings: Vec<String>,
+    /// Set a value that the file, the environment and the other flags override. Can be repeated.
+    #[arg(long = "default", value_name = "KEY=VALUE")]
+    defaults: Vec<String>,
     /// Comma-separated list of data directories (log.dirs).
     #[arg(long, value_name = "DIR")]
     data_dir: Option<String>,
@@ -51,7 +54,10 @@ pub(crate) struct BrokerArgs {
 
 impl BrokerArgs {
     fn sources(self) -> Sources {
-        let mut sources = Sources::of_process(self.config.clone(), flags(self));
+        let mut sources = Sources {
+            defaults: self.defaults.clone(),
+            ..Sources::of_process(self.config.clone(), flags(self))
+        };
         // This variable configures the client commands and is not a broker setting.
         sources.variables.retain(|(name, _)| name != "OTTLA_BOOTSTRAP");
         sources

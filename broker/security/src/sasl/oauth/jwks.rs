@@ -23,7 +23,7 @@ pub enum JwksError {
 
 #[derive(Debug, PartialEq, Eq)]
 struct Key {
-    /// Its `kid` and thumbprints.
+    /// The `kid` and the thumbprints.
     ids: Vec<String>,
     /// The only algorithm that the key may be used with, if the provider names one.
     algorithm: Option<String>,

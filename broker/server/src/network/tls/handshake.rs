@@ -12,7 +12,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use ottla_runtime::TcpStream;
 use ottla_security::certificates::{CertificateError, CertificateInfo};
-use ottla_security::tls::PrincipalMapper;
+use ottla_security::tls::{PrincipalMapper, explain};
 use ottla_types::security::{AUDIT_TARGET, Principal};
 use rustls::ServerConfig;
 use tokio::io::ReadBuf;
@@ -22,7 +22,7 @@ use tokio::time::{sleep, timeout};
 use super::{HANDSHAKE_RECORD, Session};
 use crate::network::registry::{MemoryUsage, Registration, Signal};
 use crate::network::transport::Transport;
-use crate::network::{CloseReason, ConnectionInfo, RepeatLimit};
+use crate::network::{CloseReason, ConnectionInfo, Handler, RepeatLimit};
 
 /// The time that a handshake may keep its slot while all slots are taken.
 const CONTENDED_TIMEOUT: Duration = Duration::from_secs(1);
@@ -42,6 +42,7 @@ pub struct TlsListener {
     /// `None` if SASL determines the principal.
     principals: Option<PrincipalMapper>,
     accepts_plaintext: bool,
+    serves_brokers: bool,
     timeout: Duration,
     slots: Semaphore,
 }
@@ -65,8 +66,10 @@ pub(crate) enum HandshakeError {
     Io(#[from] io::Error),
     #[error(transparent)]
     Certificate(#[from] CertificateError),
-    #[error("no rule in ssl.principal.mapping.rules matches {0}")]
+    #[error("no rule in ssl.principal.mapping.rules matches {0}, or it yields an empty or ambiguous name")]
     NoPrincipal(String),
+    #[error("the name {0} is reserved for Ottla")]
+    Reserved(Principal),
 }
 
 impl TlsListener {
@@ -75,6 +78,7 @@ impl TlsListener {
             config: ArcSwap::from_pointee(config),
             principals,
             accepts_plaintext: false,
+            serves_brokers: false,
             timeout: limits.timeout,
             slots: Semaphore::new(limits.concurrent),
         }
@@ -84,6 +88,12 @@ impl TlsListener {
     #[must_use]
     pub fn accepting_plaintext(self, accepts_plaintext: bool) -> Self {
         Self { accepts_plaintext, ..self }
+    }
+
+    /// Lets certificates map to the reserved principals.
+    #[must_use]
+    pub fn serving_brokers(self, serves_brokers: bool) -> Self {
+        Self { serves_brokers, ..self }
     }
 
     /// Uses `config` for new connections. Established ones are not affected.
@@ -157,7 +167,11 @@ impl TlsListener {
         };
         let subject = CertificateInfo::from_der(certificate)?.subject;
         let name = principals.user_name(&subject).ok_or(HandshakeError::NoPrincipal(subject))?;
-        info.authenticate_as(&Principal::user(&name));
+        let principal = Principal::user(&name);
+        if principal.is_reserved() && !self.serves_brokers {
+            return Err(HandshakeError::Reserved(principal));
+        }
+        info.authenticate_as(&principal);
         tracing::debug!(
             target: AUDIT_TARGET,
             principal = info.principal().as_str(), host = %info.peer.ip(), listener = &*info.listener, mechanism = "SSL",
@@ -204,9 +218,25 @@ impl HandshakeError {
         if let Self::Ended(reason) = self { *reason } else { CloseReason::TlsHandshake }
     }
 
-    /// Writes the failure to the audit log, once a minute for each host and kind of failure.
-    pub(crate) fn audit(&self, info: &ConnectionInfo) {
+    /// The reason, if the handshake failed because of the client's certificate.
+    fn refusal(&self) -> Option<String> {
+        use rustls::Error::{InvalidCertificate, NoCertificatesPresented};
+        match self {
+            Self::Certificate(_) | Self::NoPrincipal(_) | Self::Reserved(_) => Some(self.to_string()),
+            Self::Io(error) => match error.get_ref()?.downcast_ref()? {
+                error @ (InvalidCertificate(_) | NoCertificatesPresented) => Some(explain(error)),
+                _ => None,
+            },
+            _ => None,
+        }
+    }
+
+    /// Writes the failure to the audit log. One that is no failed login appears once a minute for each host.
+    pub(crate) fn audit(&self, info: &ConnectionInfo, handler: &dyn Handler) {
         static LIMIT: RepeatLimit = RepeatLimit::new();
+        if let Some(reason) = self.refusal() {
+            return handler.certificate_refused(info, &reason);
+        }
         let (host, listener, reason) = (info.peer.ip(), &*info.listener, self.to_string());
         // Digits are left out, because some messages include the current time.
         let kind = reason.replace(|character: char| character.is_ascii_digit(), "");

@@ -127,6 +127,7 @@ async fn set_level(state: &HttpState, body: Incoming) -> HttpResponse {
         Ok(()) => {
             let levels = state.levels.current();
             tracing::info!("log levels are now {levels}");
+            tracing::info!(target: ottla_types::security::AUDIT_TARGET, listener = "HTTP", action = "set log level", detail = levels, "change applied");
             text(StatusCode::OK, levels + "\n")
         }
         Err(error) => text(StatusCode::BAD_REQUEST, format!("{error}\n")),

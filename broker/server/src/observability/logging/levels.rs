@@ -9,27 +9,33 @@ use ottla_observability::log_targets;
 use ottla_types::security::AUDIT_TARGET;
 use parking_lot::Mutex;
 use tracing::level_filters::LevelFilter;
-use tracing_subscriber::filter::Targets;
+use tracing_subscriber::filter::{FilterFn, Targets};
 use tracing_subscriber::{Registry, reload};
 
+pub(super) type Filter = FilterFn<Predicate>;
+type Predicate = Box<dyn Fn(&tracing::Metadata<'_>) -> bool + Send + Sync>;
+
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "{text:?} is not a log level; use off, error, warn, info, debug or trace, and target=level for one target"
-)]
-pub struct InvalidLevel {
-    /// The level or directive that failed to parse.
-    pub text: String,
+pub enum InvalidLevel {
+    #[error(
+        "{text:?} is not a log level; use off, error, warn, info, debug or trace, and target=level for one target"
+    )]
+    Malformed { text: String },
+    #[error("{AUDIT_TARGET} cannot be lowered below info at runtime, because ottla.audit.log.file is set")]
+    HidesAuditFile,
 }
 
 /// A shared handle to the log filter of the process.
 #[derive(Clone)]
 pub struct Levels {
     state: Arc<Mutex<Directives>>,
-    handle: reload::Handle<Targets, Registry>,
+    handle: reload::Handle<Filter, Registry>,
+    /// The audit log has a file, which does not follow the base level.
+    pub(super) has_audit_file: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Directives {
+pub(super) struct Directives {
     base: LevelFilter,
     targets: BTreeMap<String, LevelFilter>,
 }
@@ -41,10 +47,10 @@ impl fmt::Debug for Levels {
 }
 
 impl Levels {
-    pub(crate) fn new(directives: &str) -> Result<(Self, reload::Layer<Targets, Registry>), InvalidLevel> {
+    pub(crate) fn new(directives: &str) -> Result<(Self, reload::Layer<Filter, Registry>), InvalidLevel> {
         let state: Directives = directives.parse()?;
         let (layer, handle) = reload::Layer::new(state.filter());
-        Ok((Self { state: Arc::new(Mutex::new(state)), handle }, layer))
+        Ok((Self { state: Arc::new(Mutex::new(state)), handle, has_audit_file: false }, layer))
     }
 
     /// The current levels, in the syntax that [`Self::set`] accepts.
@@ -54,11 +60,7 @@ impl Levels {
 
     /// Replaces all levels. Malformed directives leave them unchanged.
     pub fn set(&self, directives: &str) -> Result<(), InvalidLevel> {
-        let new: Directives = directives.parse()?;
-        let mut state = self.state.lock();
-        *state = new;
-        self.apply(&state);
-        Ok(())
+        self.apply(&mut self.state.lock(), directives.parse()?)
     }
 
     /// Sets the level of one target (a module path), or removes its override if `level` is `None`. The target
@@ -66,7 +68,8 @@ impl Levels {
     pub fn set_target(&self, target: &str, level: Option<&str>) -> Result<(), InvalidLevel> {
         let level = level.map(parse_level).transpose()?;
         let target = if target == "kafka.authorizer.logger" { AUDIT_TARGET } else { target };
-        let mut state = self.state.lock();
+        let mut current = self.state.lock();
+        let mut state = current.clone();
         match (target, level) {
             ("root", level) => state.base = level.unwrap_or(LevelFilter::INFO),
             (target, Some(level)) => {
@@ -76,8 +79,7 @@ impl Levels {
                 state.targets.remove(target);
             }
         }
-        self.apply(&state);
-        Ok(())
+        self.apply(&mut current, state)
     }
 
     /// The level of each target, with the base level under `root`.
@@ -87,19 +89,36 @@ impl Levels {
         targets.chain([("root".to_owned(), state.base.to_string())]).collect()
     }
 
-    fn apply(&self, state: &Directives) {
+    fn apply(&self, current: &mut Directives, mut state: Directives) -> Result<(), InvalidLevel> {
+        if self.has_audit_file {
+            let level = *state.targets.entry(AUDIT_TARGET.to_owned()).or_insert(LevelFilter::INFO);
+            if level < LevelFilter::INFO && Some(&level) != current.targets.get(AUDIT_TARGET) {
+                return Err(InvalidLevel::HidesAuditFile);
+            }
+        }
         if let Err(error) = self.handle.modify(|filter| *filter = state.filter()) {
             tracing::error!("failed to change log levels: {error}");
         }
+        *current = state;
+        Ok(())
     }
 }
 
 impl Directives {
-    fn filter(&self) -> Targets {
+    pub(super) fn with_successors(&self) -> Targets {
         let successors = log_targets::aliases()
             .filter_map(|(former, successor)| Some((successor, *self.targets.get(former)?)));
         // A later directive replaces an earlier one for the same target.
         Targets::new().with_default(self.base).with_targets(successors).with_targets(self.targets.clone())
+    }
+
+    fn filter(&self) -> Filter {
+        let targets = self.with_successors();
+        let highest = self.targets.values().copied().fold(self.base.max(LevelFilter::INFO), Ord::max);
+        let predicate: Predicate = Box::new(move |line| {
+            targets.would_enable(line.target(), line.level()) || super::audit_lines::is_mandatory(line)
+        });
+        FilterFn::new(predicate).with_max_level_hint(highest)
     }
 }
 
@@ -113,7 +132,7 @@ impl FromStr for Directives {
                 Some((target, level)) if !target.trim().is_empty() => {
                     state.targets.insert(target.trim().to_owned(), parse_level(level)?);
                 }
-                Some(_) => return Err(InvalidLevel { text: directive.to_owned() }),
+                Some(_) => return Err(InvalidLevel::Malformed { text: directive.to_owned() }),
                 None => state.base = parse_level(directive)?,
             }
         }
@@ -137,6 +156,6 @@ fn parse_level(text: &str) -> Result<LevelFilter, InvalidLevel> {
         "info" => Ok(LevelFilter::INFO),
         "debug" => Ok(LevelFilter::DEBUG),
         "trace" => Ok(LevelFilter::TRACE),
-        _ => Err(InvalidLevel { text: text.trim().to_owned() }),
+        _ => Err(InvalidLevel::Malformed { text: text.trim().to_owned() }),
     }
 }

@@ -3,6 +3,7 @@
 //! The filter is a base level plus per-target overrides (`info,ottla_server::network=debug`), and can be
 //! changed at runtime. A disabled event costs one comparison.
 
+mod audit_lines;
 mod banner;
 mod levels;
 mod rotating_file;
@@ -15,7 +16,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use ottla_types::security::AUDIT_TARGET;
-use tracing_subscriber::fmt::writer::MakeWriterExt;
+use tracing_subscriber::fmt::writer::{BoxMakeWriter, MakeWriterExt};
 use tracing_subscriber::layer::{Layered, SubscriberExt};
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, Registry, fmt, reload};
@@ -23,7 +24,7 @@ use tracing_subscriber::{Layer, Registry, fmt, reload};
 use crate::config::{AuditConfig, LogFormat};
 use rotating_file::RotatingFile;
 
-type Filtered = Layered<reload::Layer<tracing_subscriber::filter::Targets, Registry>, Registry>;
+type Filtered = Layered<reload::Layer<levels::Filter, Registry>, Registry>;
 type Output = Box<dyn Layer<Filtered> + Send + Sync>;
 
 #[derive(Debug, thiserror::Error)]
@@ -42,15 +43,30 @@ pub fn init(format: LogFormat, level: &str) -> Result<Levels, LoggingError> {
 }
 
 /// Like [`init`], but writes the audit log to its own file if one is configured. That file does not follow
-/// the base level, so that a quieter broker log does not disable it.
+/// the base level, so that a quieter broker log does not disable it. Changes are also written to
+/// `NAME.changes`, from which no flood of denials can displace them.
 pub fn init_with_audit(format: LogFormat, level: &str, audit: &AuditConfig) -> Result<Levels, LoggingError> {
     let Some(path) = &audit.file else { return init(format, level) };
-    let file = RotatingFile::open(path, audit.file_bytes)
-        .map_err(|source| LoggingError::AuditFile { path: path.clone(), source })?;
-    let file = Arc::new(file).with_filter(|event| event.target() == AUDIT_TARGET);
+    let open = |path: PathBuf| match RotatingFile::open(&path, audit.file_bytes) {
+        Ok(file) => Ok(Arc::new(file)),
+        Err(source) => Err(LoggingError::AuditFile { path, source }),
+    };
+    let file = open(path.clone())?.with_filter(|event| event.target() == AUDIT_TARGET);
+    // A device or a pipe, such as /dev/stdout, has no directory for a second file.
+    let has_directory =
+        path.is_file() && !path.starts_with("/proc") && path.parent() != Some("/dev".as_ref());
+    let file = if has_directory {
+        BoxMakeWriter::new(
+            file.and(open(path.with_added_extension("changes"))?.with_filter(audit_lines::is_change)),
+        )
+    } else {
+        BoxMakeWriter::new(file)
+    };
     let stderr = std::io::stderr.with_filter(|event| event.target() != AUDIT_TARGET);
     let outputs = output(format, has_colours(), stderr).and_then(output(audit.file_format, false, file));
-    install(&format!("{AUDIT_TARGET}=info,{level}"), outputs.boxed())
+    let mut levels = install(&format!("{AUDIT_TARGET}=info,{level}"), outputs.boxed())?;
+    levels.has_audit_file = true;
+    Ok(levels)
 }
 
 fn install(level: &str, output: Output) -> Result<Levels, LoggingError> {

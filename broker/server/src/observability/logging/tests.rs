@@ -63,9 +63,8 @@ fn levels_change_while_logs_are_written() {
 #[test]
 fn each_former_target_sets_the_level_of_its_successors() {
     for (former, successor) in ottla_observability::log_targets::aliases() {
-        let (_, filter) = Levels::new(&format!("off,{former}=debug")).unwrap();
-        let is_enabled =
-            |level| filter.handle().with_current(|it| it.would_enable(successor, &level)).unwrap();
+        let directives: super::levels::Directives = format!("off,{former}=debug").parse().unwrap();
+        let is_enabled = |level| directives.with_successors().would_enable(successor, &level);
         assert!(is_enabled(tracing::Level::DEBUG) && !is_enabled(tracing::Level::TRACE), "{former}");
     }
 }

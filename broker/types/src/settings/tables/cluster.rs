@@ -24,11 +24,11 @@ pub const ROWS: &[Setting] = &[
     row("broker.session.timeout.ms", Kind::Int, "9000", ANY, Medium, ReadOnly)
         .applied("Time without a heartbeat after which the controller fences a broker."),
     row("config.providers", Kind::List, "", ANY, Low, ClusterWide)
-        .ignored("Takes effect only in the configuration file, where it enables ${env:NAME} placeholders."),
+        .applied("Providers that fill placeholders from variables, files and directories at startup."),
     row("controlled.shutdown.enable", Kind::Boolean, "true", ANY, Medium, ReadOnly)
         .applied("Whether a broker transfers its leaderships before it shuts down."),
     row("controller.listener.names", Kind::List, NONE, ANY, High, ReadOnly)
-        .ignored("Listeners of Kafka's controllers; Ottla's quorum needs no separate listener."),
+        .applied("Listeners that are bound but serve no client; the quorum uses the inter-broker listener."),
     row("controller.quorum.append.linger.ms", Kind::Int, "25", at_least(0), Medium, ReadOnly)
         .ignored("Time the metadata quorum waits to batch records into one write."),
     row("controller.quorum.auto.join.enable", Kind::Boolean, "false", ANY, Low, ReadOnly)

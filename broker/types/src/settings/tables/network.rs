@@ -7,7 +7,7 @@ use crate::settings::{Kind, Setting, Valid};
 
 const RELOAD: &str = "Permits a certificate with other names; Ottla always reloads it, with a warning.";
 const JAVA_TLS: &str = "Selects a part of Java's TLS implementation; only Java's own values are accepted.";
-const STORE_TYPE: &str = "PEM, PKCS12 or JKS; the actual format is detected, and must be PEM or PKCS12.";
+const STORE_TYPE: &str = "PEM, PKCS12 or JKS; the actual format is detected.";
 
 pub const ROWS: &[Setting] = &[
     row("advertised.listeners", Kind::List, NONE, ANY, High, ReadOnly)
@@ -130,16 +130,16 @@ pub const ROWS: &[Setting] = &[
         .applied("Whether the host names of other brokers are verified: https, or empty."),
     row("ssl.engine.factory.class", Kind::Class, NONE, ANY, Low, PerBroker).ignored(JAVA_TLS),
     row("ssl.key.password", Kind::Password, NONE, ANY, Medium, PerBroker)
-        .applied("Password of an encrypted PEM private key."),
+        .applied("Password of an encrypted private key."),
     row("ssl.keymanager.algorithm", Kind::String, "SunX509", ANY, Medium, PerBroker).ignored(JAVA_TLS),
     row("ssl.keystore.certificate.chain", Kind::Password, NONE, ANY, Medium, PerBroker)
         .applied("Certificate chain in PEM format, leaf first."),
     row("ssl.keystore.key", Kind::Password, NONE, ANY, Medium, PerBroker)
         .applied("Private key in PEM format."),
     row("ssl.keystore.location", Kind::String, NONE, ANY, Medium, PerBroker)
-        .applied("PEM file, PKCS12 file, or directory with tls.crt and tls.key; reloaded when it changes."),
+        .applied("PEM, PKCS12 or JKS file, or directory with tls.crt and tls.key; reloaded when it changes."),
     row("ssl.keystore.password", Kind::Password, NONE, ANY, Medium, PerBroker)
-        .applied("Password of a PKCS12 key store."),
+        .applied("Password of a PKCS12 or JKS key store."),
     row("ssl.keystore.type", Kind::String, "JKS", ANY, Medium, PerBroker).applied(STORE_TYPE),
     row("ssl.principal.mapping.rules", Kind::String, "DEFAULT", ANY, Low, ReadOnly)
         .applied("Rules that map the subject of a client's certificate to a user name."),
@@ -152,9 +152,9 @@ pub const ROWS: &[Setting] = &[
     row("ssl.truststore.certificates", Kind::Password, NONE, ANY, Medium, PerBroker)
         .applied("Trusted certificates in PEM format."),
     row("ssl.truststore.location", Kind::String, NONE, ANY, Medium, PerBroker)
-        .applied("PEM file, PKCS12 file, or directory with ca.crt; reloaded when it changes."),
+        .applied("PEM, PKCS12 or JKS file, or directory with ca.crt; reloaded when it changes."),
     row("ssl.truststore.password", Kind::Password, NONE, ANY, Medium, PerBroker)
-        .applied("Password of a PKCS12 trust store."),
+        .applied("Password of a PKCS12 or JKS trust store."),
     row("ssl.truststore.type", Kind::String, "JKS", ANY, Medium, PerBroker).applied(STORE_TYPE),
     row("telemetry.max.bytes", Kind::Int, "1048576", at_least(1), Low, ReadOnly)
         .ignored("Maximum size of metrics a client may push."),

@@ -20,7 +20,7 @@ pub const ROWS: &[Setting] = &[
     )
     .applied("Format of the audit log file: text or json."),
     row("ottla.audit.log.lines.per.second", Kind::Long, "100", between(0, 1_000_000), Medium, ReadOnly)
-        .applied("Maximum authorization decisions logged per second for one client; 0 means no limit."),
+        .applied("Maximum decisions, and failed logins, logged per second for one client; 0 means no limit."),
     row(CLEANUP_PAUSED, Kind::Boolean, "false", ANY, Medium, ClusterWide).applied(
         "Whether retention and compaction are suspended, except in internal topics; a recovery sets this.",
     ),
@@ -90,8 +90,17 @@ pub const ROWS: &[Setting] = &[
         ReadOnly,
     )
     .applied("Time within which a new connection must complete SASL authentication."),
+    row("ottla.sasl.inter.broker.users", Kind::List, "", ANY, Medium, ReadOnly)
+        .applied("Users besides its own that a starting broker accepts as the logins of other brokers."),
+    row("ottla.sasl.jaas.file", Kind::String, "", ANY, Medium, ReadOnly).applied(
+        "JAAS file with a KafkaServer section; by default java.security.auth.login.config in KAFKA_OPTS.",
+    ),
+    row("ottla.sasl.plain.scram.users", Kind::Boolean, "true", ANY, Medium, ReadOnly)
+        .applied("Whether PLAIN also accepts the SCRAM users."),
+    row("ottla.sasl.require.current.metadata", Kind::Boolean, "false", ANY, Medium, ReadOnly)
+        .applied("Whether a broker that is cut off from the controller refuses the logins of SCRAM users."),
     row("ottla.scram.bootstrap.users.file", Kind::String, "", ANY, Medium, ReadOnly)
-        .applied("File of user=password lines, stored as SCRAM users at startup if the cluster has none."),
+        .applied("File of user=password lines, stored as SCRAM users if the cluster has never had any."),
     row("ottla.scrub.bytes.per.second", Kind::Long, "8388608", at_least(1024), Medium, ReadOnly)
         .applied("Maximum rate at which the scrub reads the logs of this broker."),
     row("ottla.scrub.enable", Kind::Boolean, "true", ANY, Medium, ReadOnly)

@@ -4,6 +4,7 @@
 //! a change needs Alter. Responses name only the topics and groups that the client may describe.
 
 mod backup;
+mod disconnect;
 mod status;
 
 use crate::api::Context;
@@ -63,6 +64,7 @@ fn authorize(context: &Context, request: AdminRequest) -> Result<AdminRequest, (
         AdminRequest::AskPermit(_)
         | AdminRequest::PermitAll { .. }
         | AdminRequest::ReleasePermit { .. }
+        | AdminRequest::Disconnect { .. }
         | AdminRequest::Cordon { .. }
         | AdminRequest::Unregister { .. } => &[Operation::Alter],
     };
@@ -108,6 +110,7 @@ async fn execute(context: &Context, request: AdminRequest) -> AdminResponse {
         }
         AdminRequest::DescribeBroker {} => return AdminResponse::Broker(describe_broker(context).await),
         AdminRequest::BackUpMetadata {} => return backup::take(context).await,
+        AdminRequest::Disconnect { principal } => return disconnect::close(context, &principal).await,
         AdminRequest::DescribeCluster {} => Request::DescribeSessions,
         AdminRequest::AskPermit(ref request) => Request::AskPermit(acquire_command(request)),
         AdminRequest::PermitAll { duration_ms, ref reason } => {

@@ -30,6 +30,10 @@ const RECORD_ERRORS_FROM: i16 = 8;
 
 pub async fn handle(context: &Context, mut request: ProduceRequest) -> Response {
     let acks = request.acks;
+    // As in Kafka, the id means nothing without a transactional batch, and then needs no permission.
+    if request.transactional_id.is_some() && transaction::producers(&request).next().is_none() {
+        request.transactional_id = None;
+    }
     if let Err(error) = check_request(context, &request) {
         return if acks == 0 {
             Response::Close

@@ -30,7 +30,8 @@ pub(super) fn check_request(request: &ProduceRequest) -> Result<(), (ErrorCode, 
     }
 }
 
-fn producers(request: &ProduceRequest) -> impl Iterator<Item = ProducerIdAndEpoch> {
+/// The producer of each transactional batch.
+pub(super) fn producers(request: &ProduceRequest) -> impl Iterator<Item = ProducerIdAndEpoch> {
     let partitions = request.topics.iter().flat_map(|topic| &topic.partitions);
     partitions
         .filter_map(|partition| BatchHeader::parse(partition.records.as_ref()?).ok())

@@ -1,5 +1,7 @@
 //! `ottla user` manages the SCRAM credentials with which users log in.
 
+mod disconnect;
+
 use crate::args::{ConnectArgs, OutputArgs};
 use crate::output::{self, Table};
 use anyhow::{Context, bail, ensure};
@@ -15,6 +17,7 @@ Examples:
   ottla user create alice --password-file alice.txt
   printenv PASSWORD | ottla user set-password alice --password-file -
   ottla user list
+  ottla user delete alice && ottla user disconnect alice
 
 Passwords are never given as arguments, which other users of the machine can see.";
 
@@ -37,6 +40,8 @@ enum UserCommand {
     /// Delete the credentials of users. Their ACLs, quotas and open connections remain.
     #[command(visible_alias = "rm")]
     Delete(DeleteArgs),
+    /// Close the connections of a user on all brokers. Revoke the credential first, or the user logs in again.
+    Disconnect(disconnect::DisconnectArgs),
 }
 
 #[derive(Debug, Args)]
@@ -82,6 +87,7 @@ pub(crate) async fn run(args: UserArgs) -> anyhow::Result<()> {
         UserCommand::SetPassword(args) => set_password(args).await,
         UserCommand::List(args) => list(args).await,
         UserCommand::Delete(args) => delete(args).await,
+        UserCommand::Disconnect(args) => disconnect::run(args).await,
     }
 }
 

@@ -1,0 +1,140 @@
+//! Refuses a configuration that asks for a protection which would not be in force.
+
+use super::listener_settings::{has_ignored_prefix, is_same_name};
+use super::{BrokerConfig, ConfigError};
+use ottla_types::security::SecurityProtocol;
+use ottla_types::settings::Effect;
+use ottla_types::settings::broker::lookup_prefixed;
+
+/// The settings without which a broker admits more than its administrator intends.
+const RESTRICTIONS: [&str; 16] = [
+    "allow.everyone.if.no.acl.found",
+    "authorizer.class.name",
+    "connections.max.reauth.ms",
+    "controller.listener.names",
+    "inter.broker.listener.name",
+    "listener.security.protocol.map",
+    "listeners",
+    "sasl.enabled.mechanisms",
+    "sasl.oauthbearer.expected.audience",
+    "sasl.oauthbearer.expected.issuer",
+    "security.inter.broker.protocol",
+    "ssl.cipher.suites",
+    "ssl.client.auth",
+    "ssl.enabled.protocols",
+    "ssl.principal.mapping.rules",
+    "super.users",
+];
+
+/// Java classes that enforce a policy of their own.
+const PLUGINS: [&str; 4] = [
+    "alter.config.policy.class.name",
+    "create.topic.policy.class.name",
+    "principal.builder.class",
+    "security.providers",
+];
+
+pub(super) fn is_restriction(key: &str) -> bool {
+    RESTRICTIONS.contains(&key)
+}
+
+/// Splits a key into its listener and mechanism, if it has them, and the name of the setting.
+fn split(key: &str) -> (Option<&str>, &str) {
+    lookup_prefixed(key).map_or((None, key), |(scope, setting)| (Some(scope), setting.key))
+}
+
+impl BrokerConfig {
+    /// The listeners that are named in `controller.listener.names`.
+    pub fn controller_listeners(&self) -> impl Iterator<Item = &str> {
+        let names = self.listeners.iter().map(|listener| listener.name.as_str());
+        names.filter(|name| self.advertised_listeners.iter().all(|advertised| advertised.name != *name))
+    }
+
+    /// The TLS and SASL settings that no listener uses, each with the reason.
+    pub fn idle_security_settings(&self) -> impl Iterator<Item = (&str, &'static str)> {
+        self.settings.explicit().filter_map(|(key, ..)| Some((key, self.why_idle(key)?)))
+    }
+
+    pub(super) fn check_protections(&self) -> Result<(), ConfigError> {
+        for (key, value, _) in self.settings.explicit().filter(|(_, value, _)| !value.is_empty()) {
+            if let Some(reason) = self.refusal(key, value) {
+                return Err(self.settings.problem(key, reason));
+            }
+        }
+        Ok(())
+    }
+
+    fn refusal(&self, key: &str, value: &str) -> Option<&'static str> {
+        let (scope, name) = split(key);
+        let setting = super::keys::lookup(key)?;
+        let has_mechanism =
+            scope.is_some_and(|scope| self.listener_of(scope).is_some_and(|it| it.len() < scope.len()));
+        let limits_connections =
+            ["max.connections", "connection"].iter().any(|start| name.starts_with(start));
+        match name {
+            _ if has_ignored_prefix(key) && (is_restriction(name) || limits_connections) => {
+                Some("applies only to the whole broker; remove the prefix")
+            }
+            "sasl.enabled.mechanisms" | "sasl.server.max.receive.size" | "max.connection.creation.rate"
+                if has_mechanism =>
+            {
+                Some("applies to the whole listener; remove the mechanism from the prefix")
+            }
+            _ if PLUGINS.contains(&name) && setting.default != Some(value) => {
+                Some("Ottla cannot load Java classes; remove the setting")
+            }
+            "ssl.client.auth" if value == "none" => None,
+            "ssl.client.auth" | "sasl.enabled.mechanisms" | "sasl.jaas.config" | "ottla.sasl.jaas.file" => {
+                self.why_idle(key)
+            }
+            "allow.everyone.if.no.acl.found"
+                if value.eq_ignore_ascii_case("false") && self.authorizer.is_none() =>
+            {
+                Some("every request would be allowed, because authorizer.class.name is not set")
+            }
+            "controller.listener.names" if self.is_quorum_weaker_than_asked() => Some(
+                "the metadata quorum uses the inter-broker listener, which lacks the security of this one",
+            ),
+            _ => None,
+        }
+    }
+
+    /// The longest name of a listener with which `scope` begins.
+    fn listener_of(&self, scope: &str) -> Option<&str> {
+        let begins_scope = |name: &&str| {
+            let parts = scope.split_at_checked(name.len());
+            parts.is_some_and(|(start, rest)| {
+                is_same_name(start, name) && (rest.is_empty() || rest.starts_with('.'))
+            })
+        };
+        self.listener_protocols.keys().map(String::as_str).filter(begins_scope).max_by_key(|name| name.len())
+    }
+
+    fn why_idle(&self, key: &str) -> Option<&'static str> {
+        let (scope, name) = split(key);
+        super::keys::lookup(key).filter(|setting| setting.effect == Effect::Applied)?;
+        let protocols = match scope {
+            Some(scope) => vec![self.protocol_of(self.listener_of(scope)?)],
+            None => self.listener_protocols.values().copied().collect(),
+        };
+        let is_sasl =
+            ["sasl.", "ottla.sasl.", "connections.max.reauth.ms"].iter().any(|start| name.starts_with(start));
+        if name.starts_with("ssl.") && !protocols.iter().any(|protocol| protocol.uses_tls()) {
+            Some("no listener that it applies to uses TLS; see listeners and listener.security.protocol.map")
+        } else if is_sasl && !protocols.iter().any(|protocol| protocol.uses_sasl()) {
+            Some("no listener that it applies to uses SASL; see listeners and listener.security.protocol.map")
+        } else {
+            None
+        }
+    }
+
+    fn is_quorum_weaker_than_asked(&self) -> bool {
+        let used = self.protocol_of(&self.inter_broker_listener);
+        let is_stronger = |asked: SecurityProtocol| {
+            (asked.uses_tls() && !used.uses_tls())
+                || (asked.uses_sasl() && used == SecurityProtocol::Plaintext)
+        };
+        self.quorum.names_other_than(self.node_id)
+            && self.controller_listeners().any(|name| is_stronger(self.protocol_of(name)))
+    }
+}
