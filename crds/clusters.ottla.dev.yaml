@@ -166,8 +166,9 @@ spec:
                             caSecretName:
                               description: >-
                                 Secret whose `ca.crt` verifies the server of `jwksUrl`. The image contains no
-                                CAs.
+                                CAs, so either this or `useServiceAccount` is required.
                               maxLength: 253
+                              nullable: true
                               pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                               type: string
                             issuer:
@@ -180,6 +181,12 @@ spec:
                               maxLength: 2000
                               pattern: ^https://[^@\s]+$
                               type: string
+                            useServiceAccount:
+                              description: >-
+                                Fetch `jwksUrl` with the token of the brokers' ServiceAccount, and trust the CA
+                                of Kubernetes. This lets clients log in with the tokens of their own
+                                ServiceAccounts.
+                              type: boolean
                             userNameClaim:
                               description: Claim that holds the user name. The default is `sub`.
                               maxLength: 200
@@ -188,7 +195,6 @@ spec:
                               type: string
                           required:
                           - audience
-                          - caSecretName
                           - issuer
                           - jwksUrl
                           type: object

@@ -92,6 +92,7 @@ pub fn resolve(spec: &ClusterSpec, inputs: ConfigInputs<'_>) -> ClusterConfig {
 #[must_use]
 pub fn is_dynamic(key: &str) -> bool {
     broker::lookup(key).is_some_and(|setting| setting.update == UpdateMode::ClusterWide)
+        && !broker::needs_restart(key)
 }
 
 /// The default replication settings for a cluster of `replicas` brokers.

@@ -269,7 +269,13 @@ pub struct OAuth {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 200))]
     pub user_name_claim: Option<String>,
-    /// Secret whose `ca.crt` verifies the server of `jwksUrl`. The image contains no CAs.
+    /// Secret whose `ca.crt` verifies the server of `jwksUrl`. The image contains no CAs, so either this or
+    /// `useServiceAccount` is required.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253), regex(pattern = super::DNS_SUBDOMAIN))]
-    pub ca_secret_name: String,
+    pub ca_secret_name: Option<String>,
+    /// Fetch `jwksUrl` with the token of the brokers' ServiceAccount, and trust the CA of Kubernetes. This lets
+    /// clients log in with the tokens of their own ServiceAccounts.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub use_service_account: bool,
 }

@@ -9,6 +9,7 @@ use kube::ResourceExt;
 
 const AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 const OAUTH_LOGIN_MODULE: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule";
+const SERVICE_ACCOUNT_PATH: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 const ENVIRONMENT_PROVIDER: &str = "org.apache.kafka.common.config.provider.EnvVarConfigProvider";
 
 /// A Secret that is mounted as a directory, so that the kubelet updates its files.
@@ -57,7 +58,7 @@ pub fn secret_mounts(cluster: &Cluster, mode: TlsMode) -> Vec<SecretMount> {
         [
             SecretMount::keystore(cluster, listener),
             SecretMount::ca(authentication.ca_secret_name.as_ref()),
-            SecretMount::ca(authentication.oauth.as_ref().map(|oauth| &oauth.ca_secret_name)),
+            SecretMount::ca(authentication.oauth.as_ref().and_then(|oauth| oauth.ca_secret_name.as_ref())),
         ]
     });
     let mut mounts: Vec<SecretMount> =
@@ -174,11 +175,13 @@ fn oauth_settings(oauth: &OAuth) -> Settings {
         ("sasl.oauthbearer.expected.audience", oauth.audience.clone()),
     ];
     settings.extend(oauth.user_name_claim.clone().map(|claim| ("sasl.oauthbearer.sub.claim.name", claim)));
-    let ca = SecretMount::ca(Some(&oauth.ca_secret_name));
-    settings.extend(ca.map(|mount| {
-        let option = format!("ssl.truststore.location=\"{}\"", mount.file(CA_CERTIFICATE));
-        ("oauthbearer.sasl.jaas.config", format!("{OAUTH_LOGIN_MODULE} required {option};"))
-    }));
+    let options = match SecretMount::ca(oauth.ca_secret_name.as_ref()) {
+        Some(mount) => format!("ssl.truststore.location=\"{}\"", mount.file(CA_CERTIFICATE)),
+        None => format!(
+            "ssl.truststore.location=\"{SERVICE_ACCOUNT_PATH}\" jwks.bearer.token.location=\"{SERVICE_ACCOUNT_PATH}/token\""
+        ),
+    };
+    settings.push(("oauthbearer.sasl.jaas.config", format!("{OAUTH_LOGIN_MODULE} required {options};")));
     settings
 }
 

@@ -82,7 +82,7 @@ pub(super) fn template(cluster: &Cluster, shape: &StatefulSetShape) -> PodTempla
         }),
         spec: Some(PodSpec {
             service_account_name: Some(names::service_account(&name)),
-            automount_service_account_token: Some(false),
+            automount_service_account_token: Some(needs_service_account_token(&cluster.spec)),
             enable_service_links: Some(false),
             termination_grace_period_seconds: Some(extra.termination_grace_period_seconds),
             security_context: Some(pod_security(extra)),
@@ -98,6 +98,11 @@ pub(super) fn template(cluster: &Cluster, shape: &StatefulSetShape) -> PodTempla
             ..PodSpec::default()
         }),
     }
+}
+
+fn needs_service_account_token(spec: &ClusterSpec) -> bool {
+    let mut oauth = spec.client_listeners().iter().flat_map(|listener| &listener.authentication.oauth);
+    oauth.any(|oauth| oauth.use_service_account)
 }
 
 fn non_empty<T>(value: T, is_empty: impl Fn(&T) -> bool) -> Option<T> {

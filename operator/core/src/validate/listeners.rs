@@ -57,6 +57,13 @@ fn authentication(listener: &Listener) -> Option<String> {
         AuthenticationType::Plain | AuthenticationType::OAuth if is_exposed => {
             "without tls: true, clients would send their credentials unencrypted from outside Kubernetes"
         }
+        _ if authentication
+            .oauth
+            .as_ref()
+            .is_some_and(|it| it.use_service_account == it.ca_secret_name.is_some()) =>
+        {
+            "authentication.oauth requires either caSecretName or useServiceAccount"
+        }
         _ => return None,
     };
     Some(reason.to_owned())
