@@ -90,6 +90,8 @@ impl Quorum {
         let node = config.node;
         let (mut log, mut history) = recovered.into_log(node)?;
         history.committed = config.applied_before.min(log.last());
+        // Those entries may hold the credentials with which the leader will connect.
+        log.hard_state.commit = log.hard_state.commit.max(history.committed);
         let stored_term = log.hard_state.term;
         log.snapshot_after_bytes = config.snapshot_after_bytes;
         let applied = log.snapshot_index();
