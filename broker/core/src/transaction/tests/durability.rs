@@ -146,18 +146,19 @@ fn a_shard_answers_nothing_before_it_is_loaded() {
 }
 
 #[test]
-fn the_first_initialization_after_a_recovery_replaces_the_producer_id() {
-    let mut driver = Driver::at_epoch(5);
-    driver.epoch = crate::recovery::Generation(1).first_leader_epoch();
-    let mut after_failover = |producer, operation| {
-        driver.fail_over(driver.log.len());
-        driver.replicate();
-        driver.write_markers();
-        driver.call(producer, operation).unwrap();
-        driver.state().producer
-    };
-    assert_eq!(after_failover(producer(0, 5), abort(V2)), producer(0, 6));
-    let replaced = after_failover(NEW, INIT);
-    assert!(replaced.id.0 > 0 && replaced.epoch.0 == 0, "{replaced:?}");
-    assert_eq!(after_failover(NEW, INIT), producer(replaced.id.0, 1));
+fn the_first_initialization_or_abort_after_a_recovery_replaces_the_producer_id() {
+    for (sender, first) in [(NEW, INIT), (producer(0, 5), abort(V2))] {
+        let mut driver = Driver::at_epoch(5);
+        driver.epoch = crate::recovery::Generation(1).first_leader_epoch();
+        let mut after_failover = |producer, operation| {
+            driver.fail_over(driver.log.len());
+            driver.replicate();
+            driver.write_markers();
+            driver.call(producer, operation).unwrap();
+            driver.state().producer
+        };
+        let replaced = after_failover(sender, first);
+        assert!(replaced.id.0 > 0 && replaced.epoch.0 == 0, "{replaced:?}");
+        assert_eq!(after_failover(NEW, INIT), producer(replaced.id.0, 1));
+    }
 }
