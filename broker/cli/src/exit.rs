@@ -13,7 +13,10 @@ pub(crate) fn code_of(done: anyhow::Result<()>) -> ExitCode {
     if is_broken_pipe(&error) {
         return ExitCode::SUCCESS;
     }
-    eprintln!("error: {error:#}");
+    // Many errors already quote their cause.
+    let append =
+        |text: String, cause: String| if text.contains(&cause) { text } else { format!("{text}: {cause}") };
+    eprintln!("error: {}", error.chain().map(ToString::to_string).reduce(append).unwrap_or_default());
     let unreachable = matches!(
         error.downcast_ref::<ClientError>(),
         Some(ClientError::Connect { .. } | ClientError::Advertised { .. } | ClientError::NoBroker { .. })

@@ -189,8 +189,10 @@ fn keys(args: &KeysArgs) -> anyhow::Result<()> {
     rows.sort_by_key(|setting| setting.key);
     if args.output.is_json() {
         let list = rows.iter().map(|setting| {
+            let is_dynamic =
+                setting.update != UpdateMode::ReadOnly && !settings::broker::needs_restart(setting.key);
             json!({"key": setting.key, "type": format!("{:?}", setting.kind).to_lowercase(),
-                "default": setting.default, "dynamic": setting.update != UpdateMode::ReadOnly,
+                "default": setting.default, "dynamic": is_dynamic,
                 "effect": setting.effect.name(), "documentation": setting.doc})
         });
         return Ok(output::json(&list.collect())?);

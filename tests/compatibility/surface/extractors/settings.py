@@ -37,7 +37,7 @@ def _listed(scope: str, flags: list[str], error: Callable[[str], str]) -> Iterat
 
 
 def _own(root: Path) -> Iterator[str]:
-    """No command lists the `ottla.*` settings, so the broker is asked about each that the sources name."""
+    """Released builds list no `ottla.*` setting, so the broker is asked about each that the sources name."""
     source = "".join(file.read_text() for file in (root / "broker/types/src/settings").rglob("*.rs"))
     for key in set(re.findall(r'"(ottla(?:\.[a-z0-9]+)+)"', source)):
         error = _start_error(key)
