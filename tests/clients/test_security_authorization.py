@@ -180,6 +180,7 @@ def cases(known_id):
              [on_transaction(DESCRIBE)], is_repeatable=False),
         Case("DescribeTransactions", {"TransactionalIds": ["x"]}, TRANSACTIONAL_ID_DENIED, [on_transaction(DESCRIBE)]),
         *transaction("Produce", transactional_records, 3, 11, 13),
+        *topic("Produce", {**records, "TransactionalId": ""}, WRITE, 9),
         *topic("Produce", transactional_records, WRITE, 11, 13),
         *transaction("AddPartitionsToTxn", add_as_client, 0, 3),
         *topic("AddPartitionsToTxn", add_as_client, WRITE, 0, 3),

@@ -138,5 +138,6 @@ def test_a_removed_key_is_revoked(secured, directory, key):
 
 
 def test_keys_from_an_untrusted_endpoint_are_not_used(secured, key):
-    assert not is_accepted(secured, key.token(), "DISTRUSTING")
+    with pytest.raises(Closed):
+        log_in(secured, key.token(), "DISTRUSTING")
     assert "cannot fetch the JWKS" in secured.log_path.read_text()

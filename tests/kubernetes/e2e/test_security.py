@@ -212,6 +212,30 @@ def test_clients_log_in_with_plain_a_token_or_a_certificate_of_another_ca(other_
         assert send({**base("tls"), "security.protocol": "SSL", "ssl.certificate.location": certificate, "ssl.key.location": key}, "orders")
 
 
+@pytest.mark.long
+def test_a_service_account_logs_in_with_its_token(other_cluster):
+    cluster, namespace = other_cluster, other_cluster.namespace
+    issuer = json.loads(kubectl("get", "--raw", "/.well-known/openid-configuration"))["issuer"]
+    oauth = {"jwksUrl": "https://kubernetes.default.svc/openid/v1/jwks", "issuer": issuer, "audience": "kafka"}
+    listeners = lambda **more: [{**OUTSIDE, "authentication": {"type": "oauth", "oauth": oauth | more}}]
+    cluster.create(**cluster.spec, replicas=1, listeners=listeners(), authorization={"superUsers": ["User:root"]})
+    cluster.wait_stalled("InvalidSpec", "either caSecretName or useServiceAccount")
+    cluster.change(listeners=listeners(useServiceAccount=True))
+    cluster.wait_settled(1)
+    cluster.ottla("topic", "create", "orders", "--partitions", "3")
+    principal = f"User:system:serviceaccount:{namespace.name}:default"
+    cluster.ottla("acl", "add", "--principal", principal, "--topic", "orders", "--operation", "write")
+
+    def bearer(audience):
+        token = namespace.run("create", "token", "default", "--audience", audience).strip()
+        return {"bootstrap.servers": listener(cluster, "outside")["bootstrap"], "ssl.ca.pem": trusted(cluster),
+                "security.protocol": "SASL_SSL", "sasl.mechanism": "OAUTHBEARER", "oauth_cb": lambda _: (token, time.time() + 600)}
+
+    eventually(lambda: succeeds(bearer("kafka")))
+    with pytest.raises(KafkaException, match="AUTHENTICATION"):
+        send(bearer("other"), "orders")
+
+
 def definition(plural, kind, group):
     """A CRD that accepts any object."""
     schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}

@@ -84,6 +84,7 @@ impl Jwks {
         let OAuthConfig { refresh_interval, backoff: first_backoff, max_backoff, .. } = self.config;
         let is_file = matches!(self.config.endpoint, JwksEndpoint::File(_));
         let interval = if is_file { refresh_interval.min(FILE_INTERVAL) } else { refresh_interval };
+        let first_backoff = first_backoff.min(max_backoff);
         let mut backoff = first_backoff;
         loop {
             let succeeded = self.refresh_now().await;
