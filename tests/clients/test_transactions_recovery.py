@@ -139,5 +139,6 @@ def test_a_transaction_that_survives_a_power_loss_can_commit(start_broker, proto
         producer = lose_power_in_transaction(broker, client, protocol, forgets=False)
         producer.wait_for("Ongoing")
         assert problems(broker) == []
+        producer.write("t", "more")
         producer.finish(COMMIT)
-        assert client.read("t") == ["a", "open"]
+        assert client.read("t") == ["a", "open", "more"]

@@ -53,7 +53,7 @@ pub(super) fn decide(
         }
         (Some(current), Operation::Add { partitions, version }) => {
             check_owner(current, request.producer).and_then(|()| {
-                match (predates_loss, version.bumps_epoch()) {
+                match (predates_loss && !has_added(current, partitions), version.bumps_epoch()) {
                     (false, _) => Ok(add(current, partitions, *version, now)),
                     // A commit would include records of a forgotten transaction. Both errors lead to a new producer id.
                     (true, true) => Err(ErrorCode::TransactionAbortable),
@@ -155,6 +155,10 @@ fn reinitialize(
     Ok(initialize(kept.map(bumped), request, timeout_ms, unclean_epoch, now))
 }
 
+fn has_added(current: &Transaction, partitions: &[TopicPartition]) -> bool {
+    current.state == State::Ongoing && partitions.iter().all(|partition| current.contains(partition))
+}
+
 fn add(
     current: &Transaction,
     partitions: &[TopicPartition],
@@ -162,7 +166,7 @@ fn add(
     now: TimestampMs,
 ) -> Decision {
     let is_ongoing = current.state == State::Ongoing;
-    if is_ongoing && partitions.iter().all(|partition| current.contains(partition)) {
+    if has_added(current, partitions) {
         return Decision::unchanged(Ok(Reply::Producer(current.producer)));
     }
     let mut partitions = [&current.partitions, partitions].concat();
