@@ -62,8 +62,9 @@ def commands(files: dict[str | None, list[Path]], scratch: str) -> Iterator[Comm
     for path in files.get("c", []):
         yield ["cc", "-fsyntax-only", "-Wall", "-Wextra", "-Werror", path]
     for crate in SEPARATE_CRATES:
-        if any(path.is_relative_to(crate) for path in files.get("rust", [])):
-            yield ["cargo", "clippy", "--locked", "--manifest-path", crate / "Cargo.toml", "--", "-D", "warnings"]
+        if rust := [path for path in files.get("rust", []) if path.is_relative_to(crate)]:
+            new = [f"--bin={path.stem}" for path in rust if path.parent.name == "fuzz_targets"]
+            yield ["cargo", "clippy", "--locked", "--manifest-path", crate / "Cargo.toml", *new, "--", "-D", "warnings"]
 
 
 def main() -> int:

@@ -47,7 +47,9 @@ def test_a_running_broker_accepts_former_targets(set_level):
     with Ottla({**JSON_LOG, "ottla.log.level": "off"}) as broker:
         set_level(broker, "ottla_server::net::connection")
         broker.wire().close()
-        assert eventually(lambda: logged_targets(broker.log_path), 30) == {"ottla_server::network::disconnect"}
+        # The change of the level is itself audited.
+        selected = eventually(lambda: logged_targets(broker.log_path) - {"ottla::audit"}, 30)
+        assert selected == {"ottla_server::network::disconnect"}
 
 
 def test_the_operator_accepts_former_targets(tmp_path):
