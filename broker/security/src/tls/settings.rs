@@ -215,6 +215,8 @@ fn provider(
     versions: &[&SupportedProtocolVersion],
 ) -> Result<CryptoProvider, TlsError> {
     let mut provider = rustls::crypto::aws_lc_rs::default_provider();
+    // Without AVX-512, only ring has AES-GCM with vector instructions.
+    provider.cipher_suites = rustls::crypto::ring::DEFAULT_CIPHER_SUITES.to_vec();
     provider.cipher_suites.retain(|suite| versions.contains(&suite.version()));
     let Some(suites) = suites else { return Ok(provider) };
     let supported = std::mem::take(&mut provider.cipher_suites);
