@@ -1,5 +1,10 @@
 """Credentials that are withdrawn, and names that a client must not get."""
 
+import os
+import select
+import signal
+import ssl
+
 import pytest
 
 from harness import acls, oauth, sasl
@@ -110,3 +115,29 @@ def test_similar_names_are_different_principals(gate, ca, signer):
             assert create_topic(wire, "orders")["ErrorCode"] == (0 if subject == "kim" else acls.TOPIC_DENIED)
     assert serves(gate.addresses["SSL"], ca.context(ca.issue("/O=Lower/CN=KIM")))
     assert not serves(gate.addresses["SSL"], ca.context(ca.issue("/O=Lower/CN=\N{KELVIN SIGN}IM")))
+
+
+@pytest.mark.parametrize("stays_trusted", [False, True])
+def test_disconnecting_applies_a_new_trust_store_even_to_a_handshake_under_way(ca, tmp_path, stays_trusted):
+    trusted, context = tmp_path / "trusted.pem", ca.context(ca.issue("alice"))
+    trusted.write_text(ca.pem)
+    settings = ca.broker_settings(ca.issue("broker"), "required") | {"ssl.truststore.location": trusted}
+    settings |= {"ottla.tls.reload.interval.ms": 600_000, "ottla.tls.handshake.timeout.ms": 600_000}
+    with Gate(settings, {"SSL": "SSL"}) as broker, Wire(broker.addresses["SSL"]) as wire:
+        wire.socket = context.wrap_socket(wire.socket, server_hostname="localhost", do_handshake_on_connect=False)
+        wire.socket.setblocking(False)
+        # While the broker is stopped, the client gets no further than its first message.
+        broker.signal(signal.SIGSTOP)
+        os.waitid(os.P_PID, broker.pid, os.WSTOPPED)
+        with pytest.raises(ssl.SSLWantReadError):
+            wire.socket.do_handshake()
+        broker.signal(signal.SIGCONT)
+        select.select([wire.socket], [], [])
+
+        trusted.write_text("")
+        assert broker.ottla("user", "disconnect", "CN=alice").returncode == 1
+        trusted.write_text(Authority(tmp_path, "other").pem + ca.pem * stays_trusted)
+        assert broker.ottla("user", "disconnect", "CN=alice").returncode == 0
+        assert serves(broker.addresses["SSL"], context) == stays_trusted
+        wire.socket.settimeout(30)
+        assert is_open(wire) == stays_trusted

@@ -101,3 +101,12 @@ def test_an_ec_key_from_keytool_is_used(tmp_path, curve):
     certificate = openssl("pkcs12", "-in", store, "-nokeys", "-passin", f"pass:{STORE}")
     with using(store, key_password="", client_auth="none") as broker:
         assert serves(broker.addresses["SSL"], ssl.create_default_context(cadata=certificate))
+
+
+def test_a_store_that_cannot_work_is_refused_with_its_cause(ca, tmp_path):
+    own = ca.issue("broker")
+    assert "RC4" in using(own.pkcs12(STORE, "-legacy", "-keypbe", "PBE-SHA1-RC4-128")).refusal()
+    (tmp_path / "reversed").write_text(ca.pem + own.keystore.read_text())
+    assert "'CN=test-ca', which comes first" in using(tmp_path / "reversed").refusal()
+    for_rsa = using(ca.directory / "PEM").set("file", "ssl.cipher.suites", "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256")
+    assert "no suite for the type" in for_rsa.refusal()

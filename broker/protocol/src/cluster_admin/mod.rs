@@ -107,8 +107,8 @@ pub enum AdminResponse {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Disconnected {
     pub connections: usize,
-    /// False if the broker may not know of a revocation yet, because it could not confirm its metadata or fetch
-    /// a key set.
+    /// False if the broker may not know of a revocation yet, because it could not confirm its metadata or read
+    /// a key set or a trust store.
     pub has_current_credentials: bool,
 }
 

@@ -22,7 +22,7 @@ mod verifier;
 pub use client::ClientTls;
 pub use principal::PrincipalMapper;
 pub use refusal::explain;
-pub use server::{ClientAuth, server_config};
+pub use server::{ClientAuth, ClientVerifier, client_verifier, server_config};
 pub use settings::{StoreContents, TlsSettings};
 pub use stores::Stores;
 

@@ -20,6 +20,11 @@ pub(super) fn read(bytes: &[u8], password: &str, key_password: Option<&str>) -> 
     let (mut archive, has_locked_key) = match Pkcs12Archive::from_pkcs12(&store, password) {
         Ok(archive) => (archive, false),
         Err(Error::MacError(_)) => return Err("the password of the PKCS12 store is wrong".to_owned()),
+        Err(Error::UnsupportedEncryptionScheme) => {
+            return Err("the PKCS12 store uses an unsupported algorithm, such as RC4 or RC2-128; \
+                        convert it with keytool -importkeystore"
+                .to_owned());
+        }
         Err(error) => {
             read_parts(&store, password, key_password).ok_or_else(|| format!("{UNREADABLE} ({error})"))?
         }

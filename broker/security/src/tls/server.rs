@@ -28,24 +28,42 @@ pub fn server_config(
     client_auth: ClientAuth,
 ) -> Result<ServerConfig, TlsError> {
     let identity = Arc::new(SingleCertAndKey::from(stores.require_identity()?.clone()));
+    let algorithm = stores.require_identity()?.key.algorithm();
     let builder = ServerConfig::builder_with_provider(settings.provider.clone())
         .with_protocol_versions(&settings.versions)
         .map_err(|error| TlsError::new("ssl.enabled.protocols", error))?;
-    let mut config = if client_auth == ClientAuth::None {
-        builder.with_no_client_auth().with_cert_resolver(identity)
-    } else {
-        // The system's CAs are no fallback here: they would admit the holder of any public certificate.
-        let trusted = stores.trusted.clone();
-        let trusted = trusted.ok_or_else(|| TlsError::new(TRUSTSTORE, "is needed for ssl.client.auth"))?;
-        let verifier = Verifier::new(trusted, settings).with_client_auth(client_auth);
-        let mut config = builder.with_client_cert_verifier(Arc::new(verifier)).with_cert_resolver(identity);
+    let mut config = if let Some(verifier) = client_verifier(settings, stores, client_auth)? {
+        let mut config = builder.with_client_cert_verifier(verifier).with_cert_resolver(identity);
         // A resumed session is not asked for its certificate again, and would outlive its expiry.
         config.session_storage = Arc::new(NoServerSessionStorage {});
         config.send_tls13_tickets = 0;
         config
+    } else {
+        builder.with_no_client_auth().with_cert_resolver(identity)
     };
+    let can_sign = |suite: &rustls::SupportedCipherSuite| suite.usable_for_signature_algorithm(algorithm);
+    if !settings.provider.cipher_suites.iter().any(can_sign) {
+        return Err(TlsError::new("ssl.cipher.suites", "has no suite for the type of the listener's key"));
+    }
     config.ignore_client_order = true;
     Ok(config)
+}
+
+/// Verifies the chains of clients; `None` if the listener asks for none.
+pub type ClientVerifier = Option<Arc<dyn ClientCertVerifier>>;
+
+pub fn client_verifier(
+    settings: &TlsSettings,
+    stores: &Stores,
+    client_auth: ClientAuth,
+) -> Result<ClientVerifier, TlsError> {
+    if client_auth == ClientAuth::None {
+        return Ok(None);
+    }
+    // The system's CAs are no fallback here: they would admit the holder of any public certificate.
+    let trusted = stores.trusted.clone();
+    let trusted = trusted.ok_or_else(|| TlsError::new(TRUSTSTORE, "is needed for ssl.client.auth"))?;
+    Ok(Some(Arc::new(Verifier::new(trusted, settings).with_client_auth(client_auth))))
 }
 
 impl Stores {

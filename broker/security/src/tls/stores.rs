@@ -110,7 +110,11 @@ fn identity(settings: &TlsSettings, store: &Store, bytes: &[u8]) -> Result<Arc<C
     // The check of rustls itself would reject X.509 version 1.
     let leaf = certificates::parse(&chain[0]).map_err(|error| error.to_string())?;
     if key.public_key().is_none_or(|public| *public != *leaf.public_key().raw) {
-        return Err(CertificateError::KeyMismatch.to_string());
+        return Err(format!(
+            "{} {}, which comes first in the chain",
+            CertificateError::KeyMismatch,
+            name_of(&chain[0])
+        ));
     }
     Ok(Arc::new(CertifiedKey::new(chain, key)))
 }

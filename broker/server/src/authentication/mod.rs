@@ -25,6 +25,7 @@ use crate::metadata::Metadata;
 use crate::network::{BoxFuture, ConnectionInfo, Request, Response};
 use crate::observability::metrics::Metrics;
 use crate::process::clock::Clock;
+use crate::tls::Tls;
 use exchange::SaslRequest;
 use listener::SaslListener;
 use login_state::StoredCredentials;
@@ -42,6 +43,7 @@ use tokio::task::JoinSet;
 /// Authenticates the connections of all SASL listeners.
 pub struct Authenticator {
     listeners: BTreeMap<String, Arc<SaslListener>>,
+    tls: Arc<Tls>,
     clock: Clock,
     failure_delay: Duration,
     requires_current_metadata: bool,
@@ -73,6 +75,7 @@ impl Authenticator {
     /// Spawns the tasks that refresh signing keys. Fails if a local key set or trust store is unusable.
     pub fn start(
         config: &BrokerConfig,
+        tls: Arc<Tls>,
         clock: Clock,
         metrics: &Metrics,
         authorization: &Arc<Authorization>,
@@ -94,6 +97,7 @@ impl Authenticator {
         let cpus = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
         Ok(Arc::new(Self {
             listeners,
+            tls,
             clock,
             failure_delay: config.sasl.failure_delay,
             requires_current_metadata: config.sasl.requires_current_metadata,
@@ -125,12 +129,13 @@ impl Authenticator {
             || self.image().is_none_or(|image| self.registration.lease.check(&image).is_err())
     }
 
-    /// Fetches the key sets of all listeners, so that a key that was just withdrawn admits no one again.
-    /// Returns whether every fetch succeeded.
-    pub async fn refresh_signing_keys(&self) -> bool {
+    /// Reads all key sets and trust stores, so that a key or a CA that was just withdrawn admits no one again.
+    /// Returns whether all could be used.
+    pub async fn refresh_trusted_keys(&self) -> bool {
         let all = self.listeners.values().filter_map(|listener| listener.jwks.clone());
         let fetches: JoinSet<_> = all.map(|jwks| async move { jwks.refresh_now().await }).collect();
-        !fetches.join_all().await.contains(&false)
+        let (has_stores, has_key_sets) = tokio::join!(self.tls.refresh(), fetches.join_all());
+        has_stores && !has_key_sets.contains(&false)
     }
 
     /// Returns true, and audits that, if the session rests on stale credentials that have since been replaced.

@@ -20,11 +20,17 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+/// The pause between the two polls of a reload on request.
+const SETTLE_TIME: Duration = Duration::from_millis(100);
+const REFRESH_TIMEOUT: Duration = Duration::from_secs(5);
+
 /// The TLS state of a broker; empty if no listener uses TLS.
 pub struct Tls {
     listeners: Vec<Listener>,
     clock: Clock,
     reload_interval: Duration,
+    /// Lets one poll run at a time.
+    polling: Arc<tokio::sync::Mutex<()>>,
 }
 
 struct Listener {
@@ -44,7 +50,12 @@ impl Tls {
                 .map_err(|error| config.settings.for_listener(name).problem(error.key, error.reason))
         };
         let listeners = config.tls.listeners.keys().map(load).collect::<Result<_, _>>()?;
-        Ok(Arc::new(Self { listeners, clock, reload_interval: config.tls.reload_interval }))
+        Ok(Arc::new(Self {
+            listeners,
+            clock,
+            reload_interval: config.tls.reload_interval,
+            polling: Arc::default(),
+        }))
     }
 
     pub fn listeners(&self) -> BTreeMap<String, Arc<TlsListener>> {
@@ -70,10 +81,28 @@ impl Tls {
         }
         loop {
             tokio::time::sleep(self.reload_interval).await;
-            let tls = self.clone();
-            let poll = move || tls.listeners.iter().for_each(|listener| listener.poll(tls.clock.wall()));
-            let _ = ottla_runtime::spawn_blocking(poll).await;
+            self.clone().poll().await;
         }
+    }
+
+    /// Reloads changed stores at once, and returns whether clients are now verified with what the files hold.
+    pub async fn refresh(self: &Arc<Self>) -> bool {
+        let twice = async {
+            self.clone().poll().await;
+            tokio::time::sleep(SETTLE_TIME).await;
+            self.clone().poll().await
+        };
+        self.listeners.is_empty() || tokio::time::timeout(REFRESH_TIMEOUT, twice).await.unwrap_or(false)
+    }
+
+    async fn poll(self: Arc<Self>) -> bool {
+        let turn = self.polling.clone().lock_owned().await;
+        let poll = move || {
+            let _turn = turn;
+            self.listeners.iter().for_each(|listener| listener.poll(self.clock.wall()));
+            self.listeners.iter().all(|listener| listener.reloader.lock().has_current_trust())
+        };
+        ottla_runtime::spawn_blocking(poll).await.unwrap_or(false)
     }
 }
 
@@ -89,7 +118,8 @@ impl Listener {
         let peers_connect_to = advertised.filter(|_| is_inter_broker && !broker.quorum.is_empty());
         let loader =
             Loader { config: config.clone(), inter_broker_host: peers_connect_to.map(|at| at.host.clone()) };
-        let (reloader, Loaded { server, client }) = Reloader::start(loader, config.settings.read()?, now)?;
+        let (reloader, Loaded { server, client, .. }) =
+            Reloader::start(loader, config.settings.read()?, now)?;
         warn_of_weak_settings(broker, name, mode);
         let server = TlsListener::new(server, config.principals, broker.tls.handshakes)
             .serving_brokers(peers_connect_to.is_some())
@@ -115,8 +145,8 @@ impl Listener {
         let (after, failure) = (reloader.certificate().clone(), reloader.failure().cloned());
         drop(reloader);
         let listener = self.name.as_str();
-        if let Some(Loaded { server, client }) = loaded {
-            self.server.replace_config(server);
+        if let Some(Loaded { server, verifier, client }) = loaded {
+            self.server.replace_config(server, verifier);
             if let Some((current, new)) = self.client.as_ref().zip(client) {
                 current.replace_with(&new);
             }

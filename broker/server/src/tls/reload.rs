@@ -7,7 +7,9 @@
 
 use crate::config::ListenerTlsConfig;
 use ottla_security::certificates::CertificateInfo;
-use ottla_security::tls::{ClientTls, StoreContents, Stores, TlsError, server_config};
+use ottla_security::tls::{
+    ClientAuth, ClientTls, ClientVerifier, StoreContents, Stores, TlsError, client_verifier, server_config,
+};
 use rustls::ServerConfig;
 use std::time::SystemTime;
 
@@ -20,6 +22,7 @@ pub(super) struct Loader {
 
 pub(super) struct Loaded {
     pub(super) server: ServerConfig,
+    pub(super) verifier: ClientVerifier,
     /// Set for the inter-broker listener of a cluster.
     pub(super) client: Option<ClientTls>,
 }
@@ -44,7 +47,8 @@ impl Loader {
             tracing::warn!(reason, "a certificate of the trust store cannot be used");
         }
         let in_use = InUse { contents: contents.clone(), chain: stores.chain(), trusted: stores.trusted() };
-        Ok((in_use, Loaded { server, client: client.transpose()? }))
+        let verifier = client_verifier(settings, &stores, *client_auth)?;
+        Ok((in_use, Loaded { server, verifier, client: client.transpose()? }))
     }
 }
 
@@ -116,6 +120,12 @@ impl Reloader {
     /// The reason why the files differ from what is in use.
     pub(super) fn failure(&self) -> Option<&TlsError> {
         self.failure.as_ref()
+    }
+
+    /// False if clients are verified with another trust store than the last poll has seen.
+    pub(super) fn has_current_trust(&self) -> bool {
+        self.loader.config.client_auth == ClientAuth::None
+            || self.last_seen.as_ref().is_ok_and(|seen| seen.truststore == self.in_use.contents.truststore)
     }
 
     pub(super) fn reloads(&self) -> u64 {

@@ -32,7 +32,7 @@ pub(super) async fn run(args: DisconnectArgs) -> anyhow::Result<()> {
         }
         match result {
             Ok(done) if done.has_current_credentials => continue,
-            Ok(_) => eprintln!("broker {broker}: its metadata or its signing keys may be stale"),
+            Ok(_) => eprintln!("broker {broker}: its metadata, signing keys or trust store may be stale"),
             Err(error) => eprintln!("broker {broker}: {error}"),
         }
         unsure.push(broker);

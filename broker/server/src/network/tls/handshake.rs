@@ -12,9 +12,10 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use ottla_runtime::TcpStream;
 use ottla_security::certificates::{CertificateError, CertificateInfo};
-use ottla_security::tls::{PrincipalMapper, explain};
+use ottla_security::tls::{ClientVerifier, PrincipalMapper, explain};
 use ottla_types::security::{AUDIT_TARGET, Principal};
 use rustls::ServerConfig;
+use rustls::pki_types::UnixTime;
 use tokio::io::ReadBuf;
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
@@ -39,6 +40,8 @@ pub struct HandshakeLimits {
 #[derive(Debug)]
 pub struct TlsListener {
     config: ArcSwap<ServerConfig>,
+    /// The verifier of the latest reload, for the handshakes that began before it.
+    reloaded_verifier: ArcSwap<ClientVerifier>,
     /// `None` if SASL determines the principal.
     principals: Option<PrincipalMapper>,
     accepts_plaintext: bool,
@@ -76,6 +79,7 @@ impl TlsListener {
     pub fn new(config: ServerConfig, principals: Option<PrincipalMapper>, limits: HandshakeLimits) -> Self {
         Self {
             config: ArcSwap::from_pointee(config),
+            reloaded_verifier: ArcSwap::default(),
             principals,
             accepts_plaintext: false,
             serves_brokers: false,
@@ -97,8 +101,9 @@ impl TlsListener {
     }
 
     /// Uses `config` for new connections. Established ones are not affected.
-    pub fn replace_config(&self, config: ServerConfig) {
+    pub fn replace_config(&self, config: ServerConfig, verifier: ClientVerifier) {
         self.config.store(Arc::new(config));
+        self.reloaded_verifier.store(Arc::new(verifier));
     }
 
     /// Secures `transport`, unless the registry closes or drains the connection first.
@@ -121,9 +126,12 @@ impl TlsListener {
             if self.accepts_plaintext && !begins_with_handshake(transport.socket()).await? {
                 return Ok(());
             }
+            let before = self.reloaded_verifier.load_full();
             let session = timeout(self.timeout, self.handshake(transport.socket(), registration));
             let session = transport.encrypt_with(session.await.map_err(|_| HandshakeError::TimedOut)??);
-            self.authenticate(session, info)
+            // The principal is set first, so that a revocation either fails the check or finds the connection.
+            self.authenticate(session, info)?;
+            self.verify_if_reloaded(session, &before)
         };
         tokio::select! {
             biased;
@@ -158,6 +166,21 @@ impl TlsListener {
             let _ = session.flush(socket);
         }
         exchanged.map(|()| session)
+    }
+
+    fn verify_if_reloaded(
+        &self,
+        session: &Session,
+        before: &Arc<ClientVerifier>,
+    ) -> Result<(), HandshakeError> {
+        let current = self.reloaded_verifier.load_full();
+        if !Arc::ptr_eq(before, &current)
+            && let Some(verifier) = &*current
+            && let Some([leaf, issuers @ ..]) = session.state().peer_certificates()
+        {
+            verifier.verify_client_cert(leaf, issuers, UnixTime::now()).map_err(io::Error::other)?;
+        }
+        Ok(())
     }
 
     fn authenticate(&self, session: &Session, info: &ConnectionInfo) -> Result<(), HandshakeError> {

@@ -13,7 +13,7 @@ pub(super) async fn close(context: &Context, principal: &str) -> AdminResponse {
     };
     let broker = &context.broker;
     let (metadata, has_keys) =
-        tokio::join!(broker.quorum_monitor.check(), broker.authenticator.refresh_signing_keys());
+        tokio::join!(broker.quorum_monitor.check(), broker.authenticator.refresh_trusted_keys());
     let connections = broker
         .connections
         .close(|other| other.id != context.connection.id && *other.principal() == principal);
