@@ -8,6 +8,7 @@ import pytest
 
 from harness import acls, oauth, sasl
 from harness.logins import SCRAM, Gate, is_open, session
+from harness.tools import run
 from harness.waiting import eventually
 from harness.wire import Wire, alter_config, create_topic
 
@@ -79,3 +80,32 @@ def test_a_flood_displaces_no_change():
                 assert create_topic(wire, "denied")["ErrorCode"] == acls.TOPIC_DENIED
         eventually(lambda: not broker.audit("change applied", ".1"))
         assert ["evidence" in str(line) for line in broker.audit("", ".changes")] == [True]
+
+
+def test_a_token_without_a_handshake_is_a_failed_login():
+    with Gate() as broker, Wire(broker.addresses["SASL"]) as wire:
+        wire.send_raw(b"\0\0\0\x0d\0alice\0secret")
+        assert "secret" not in str(eventually(lambda: broker.audit("authentication failed")))
+
+
+@pytest.mark.root
+def test_the_files_recover_from_deletion_and_a_full_disk(tmp_path):
+    run(["mount", "-t", "tmpfs", "-o", "size=64k", "tmpfs", tmp_path])
+    try:
+        with Gate({"ottla.audit.log.file": tmp_path / "audit"}) as broker, broker.wire() as wire:
+            broker.audit_path = tmp_path / "audit"
+            broker.audit_path.rename(tmp_path / "moved")
+            (tmp_path / "audit.changes").unlink()
+            create_topic(wire, "first")
+            with pytest.raises(OSError, match="No space"):
+                (tmp_path / "ballast").write_bytes(bytes(1 << 16))
+            for number in range(30):
+                create_topic(wire, f"while-full-{number}")
+            (tmp_path / "ballast").unlink()
+            create_topic(wire, "last")
+            for suffix in ("", ".changes"):
+                first, *_, last = broker.audit("change applied", suffix)
+                assert ("first" in first["detail"], "last" in last["detail"]) == (True, True)
+            assert any("change applied" in line and "while-full-29" in line for line in broker.output().splitlines())
+    finally:
+        run(["umount", tmp_path])

@@ -84,8 +84,8 @@ impl Handler for StartupGate {
         self.started.get().map_or(Acceptance::Serve, |started| started.clients.accept(listener, address))
     }
 
-    fn login_ended(&self, connection: &ConnectionInfo, cause: &str) {
-        self.authenticator.login_ended(connection, cause);
+    fn login_ended(&self, connection: &ConnectionInfo, cause: &str, is_malformed: bool) {
+        self.authenticator.login_ended(connection, cause, is_malformed);
     }
 
     fn certificate_refused(&self, connection: &ConnectionInfo, reason: &str) {

@@ -62,7 +62,12 @@ impl SaslRequest {
         let names = offered.iter().map(|mechanism| StrBytes::from_static_str(mechanism.name()));
         let response = SaslHandshakeResponse::default().with_mechanisms(names.collect());
         let Some(&mechanism) = offered.iter().find(|ours| ours.name() == body.mechanism.as_str()) else {
-            let reason = format!("the mechanism {} is not offered", quote(&body.mechanism));
+            let cause = if self.established.is_some() {
+                "differs from that of the first login"
+            } else {
+                "is not offered"
+            };
+            let reason = format!("the mechanism {} {cause}", quote(&body.mechanism));
             self.record_failure(self.established, None, &reason);
             return self
                 .delayed(self.reply(&response.with_error_code(ErrorCode::UnsupportedSaslMechanism.code())))

@@ -152,9 +152,10 @@ impl Authenticator {
         is_outdated
     }
 
-    /// Audits a login that was still under way when its connection ended.
-    pub fn login_ended(&self, connection: &ConnectionInfo, cause: &str) {
-        if let mechanism @ Some(_) = connection.login().and_then(|login| login.lock().mechanism) {
+    /// Audits a login that was still under way when its connection ended, or that began with a malformed request.
+    pub fn login_ended(&self, connection: &ConnectionInfo, cause: &str, is_malformed: bool) {
+        let mechanism = connection.login().and_then(|login| login.lock().mechanism);
+        if mechanism.is_some() || is_malformed {
             self.attempt(connection, mechanism)
                 .failed(None, &format!("the login was not completed: {cause}"));
         }

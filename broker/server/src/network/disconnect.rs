@@ -70,7 +70,7 @@ impl Disconnect {
             return error.audit(info, handler);
         }
         if info.session().is_some_and(|session| !session.lock().is_open()) {
-            handler.login_ended(info, &self.to_string());
+            handler.login_ended(info, &self.to_string(), matches!(self, Self::Length(_) | Self::Header(_)));
         }
         let (peer, listener) = (info.peer, &*info.listener);
         match self.reason() {

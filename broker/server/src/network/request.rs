@@ -34,7 +34,7 @@ pub trait Handler: Send + Sync + 'static {
     }
 
     /// Called when a connection of a SASL listener ends without an open session.
-    fn login_ended(&self, _connection: &ConnectionInfo, _cause: &str) {}
+    fn login_ended(&self, _connection: &ConnectionInfo, _cause: &str, _is_malformed: bool) {}
 
     /// Called when a client's certificate is missing or refused.
     fn certificate_refused(&self, _connection: &ConnectionInfo, _reason: &str) {}

@@ -52,15 +52,11 @@ pub fn init_with_audit(format: LogFormat, level: &str, audit: &AuditConfig) -> R
         Err(source) => Err(LoggingError::AuditFile { path, source }),
     };
     let file = open(path.clone())?.with_filter(|event| event.target() == AUDIT_TARGET);
-    // A device or a pipe, such as /dev/stdout, has no directory for a second file.
-    let has_directory =
-        path.is_file() && !path.starts_with("/proc") && path.parent() != Some("/dev".as_ref());
-    let file = if has_directory {
-        BoxMakeWriter::new(
-            file.and(open(path.with_added_extension("changes"))?.with_filter(audit_lines::is_change)),
-        )
-    } else {
+    let file = if rotating_file::is_stream(path) {
         BoxMakeWriter::new(file)
+    } else {
+        let changes = open(path.with_added_extension("changes"))?.with_filter(audit_lines::is_change);
+        BoxMakeWriter::new(file.and(changes))
     };
     let stderr = std::io::stderr.with_filter(|event| event.target() != AUDIT_TARGET);
     let outputs = output(format, has_colours(), stderr).and_then(output(audit.file_format, false, file));

@@ -3,7 +3,7 @@
 use parking_lot::Mutex;
 use std::fs::{self, File};
 use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 /// Appends to a file, and renames it to `NAME.1` when it is full. That replaces the previous `NAME.1`.
@@ -11,41 +11,41 @@ use std::path::{Path, PathBuf};
 pub(super) struct RotatingFile {
     path: PathBuf,
     max_bytes: u64,
-    current: Mutex<Current>,
+    current: Mutex<File>,
 }
 
-#[derive(Debug)]
-struct Current {
-    file: File,
-    bytes: u64,
-}
-
-impl Current {
-    fn open(path: &Path) -> io::Result<Self> {
-        let file = File::options().create(true).append(true).mode(0o600).open(path)?;
-        Ok(Self { bytes: file.metadata()?.len(), file })
-    }
+fn open(path: &Path) -> io::Result<File> {
+    File::options().create(true).append(true).mode(0o600).open(path)
 }
 
 impl RotatingFile {
     pub(super) fn open(path: &Path, max_bytes: u64) -> io::Result<Self> {
-        Ok(Self { path: path.to_owned(), max_bytes, current: Mutex::new(Current::open(path)?) })
+        Ok(Self { path: path.to_owned(), max_bytes, current: Mutex::new(open(path)?) })
     }
 
     fn append(&self, line: &[u8]) -> io::Result<()> {
-        let mut current = self.current.lock();
-        if current.bytes > 0 && current.bytes + line.len() as u64 > self.max_bytes {
-            let mut previous = self.path.clone().into_os_string();
-            previous.push(".1");
-            // Another program may have moved the file away already.
-            fs::rename(&self.path, previous)
-                .or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })?;
-            *current = Current::open(&self.path)?;
+        let mut file = self.current.lock();
+        let mut opened = file.metadata()?;
+        // Another program may have moved or deleted the file.
+        if !fs::metadata(&self.path)
+            .is_ok_and(|named| (named.dev(), named.ino()) == (opened.dev(), opened.ino()))
+        {
+            *file = open(&self.path)?;
+            opened = file.metadata()?;
         }
-        current.file.write_all(line)?;
-        current.bytes += line.len() as u64;
-        Ok(())
+        let mut bytes = opened.len();
+        if bytes > 0 && bytes + line.len() as u64 > self.max_bytes && !is_stream(&self.path) {
+            fs::rename(&self.path, self.path.with_added_extension("1"))?;
+            (*file, bytes) = (open(&self.path)?, 0);
+        }
+        // The part of a line that fits on a full disk would spoil the next one.
+        file.write_all(line).inspect_err(|_| _ = file.set_len(bytes))
     }
+}
+
+/// True for a device or a pipe, such as /dev/stdout, beside which no other file belongs.
+pub(super) fn is_stream(path: &Path) -> bool {
+    !path.is_file() || path.starts_with("/proc") || path.parent() == Some("/dev".as_ref())
 }
 
 /// `tracing` writes each line with one call, so a rotation never splits a line.
