@@ -391,6 +391,10 @@ def test_alter_configs_accepts_only_what_a_running_broker_applies(keys, table):
         ("listener.name.open.ssl.client.auth", "required"),
         ("listener.name.open.max.connections", 5),
         ("listener.name.open.authorizer.class.name", *acls.AUTHORIZER.values()),
+        ("listeners.name.open.ssl.client.auth", "required"),
+        ("listener.open.sasl.enabled.mechanisms", "PLAIN"),
+        ("ssl.client.authentication", "required"),
+        ("authorizer.class", *acls.AUTHORIZER.values()),
         ("authoriser.class.name", *acls.AUTHORIZER.values()),
     ],
 )

@@ -50,7 +50,7 @@ pub fn setting_of_variable(variable: &str) -> EnvironmentName {
         if keys::lookup(&key).is_some() || is_provider_key(&key) {
             return EnvironmentName::Setting(key);
         }
-        if key.starts_with("listener.name.") || keys::suggest(&key).is_some_and(protections::is_restriction) {
+        if key.starts_with("listener.name.") || protections::resembles_restriction(&key) {
             return EnvironmentName::Unknown(key);
         }
     }

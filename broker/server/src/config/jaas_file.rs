@@ -38,9 +38,8 @@ impl<'a> JaasFile<'a> {
         for value in modules.iter_mut().flat_map(JaasConfig::values_mut) {
             let expanded =
                 substitute(value.expose(), |name| Ok(system_property(name, providers).map(str::to_owned)))?;
-            *value = Password::new(
-                providers.resolve(&expanded, true).map_err(|reason| format!("{path}: {reason}"))?,
-            );
+            let refused = |reason| format!("{path}: an option, after -D properties were filled in: {reason}");
+            *value = Password::new(providers.resolve(&expanded, true).map_err(refused)?);
         }
         Ok(modules)
     }

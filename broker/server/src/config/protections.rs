@@ -34,7 +34,19 @@ const PLUGINS: [&str; 4] = [
     "security.providers",
 ];
 
-pub(super) fn is_restriction(key: &str) -> bool {
+/// True for an unknown key that misspells a restriction or its listener prefix, or that abbreviates it.
+pub(super) fn resembles_restriction(key: &str) -> bool {
+    const STEMS: [&str; 6] =
+        ["allow.everyone", "authoris", "authoriz", "ssl.client.auth", "super.user", "tls.client.auth"];
+    let after_prefix =
+        key.match_indices('.').map(|(at, _)| &key[at + 1..]).filter(|_| key.starts_with("list"));
+    after_prefix.chain([key]).any(|name| {
+        STEMS.iter().any(|stem| name.starts_with(stem))
+            || super::keys::suggest(name).is_some_and(is_restriction)
+    })
+}
+
+fn is_restriction(key: &str) -> bool {
     RESTRICTIONS.contains(&key)
 }
 
