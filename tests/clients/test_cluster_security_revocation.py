@@ -14,6 +14,8 @@ from harness.waiting import eventually
 
 pytestmark = pytest.mark.ottla_only("Kafka admits the users that a broker last knew")
 
+POLICY_VIOLATION = 44
+
 
 def test_a_starting_broker_admits_only_brokers(tmp_path):
     with secured_cluster(tmp_path, SCRAM, False, {"ottla.sasl.inter.broker.users": "successor"}) as cluster:
@@ -77,6 +79,8 @@ def test_the_login_of_the_brokers_is_replaced_as_documented(tmp_path):
         "super.users": "User:broker;User:successor;User:admin",
     }
     with secured_cluster(tmp_path, SCRAM, False, settings) as cluster:
+        with cluster.anyone() as wire:
+            assert sasl.alter_users(wire, [sasl.upsertion("broker", "another")]) == {"broker": POLICY_VIOLATION}
         for user in ("broker", "successor"):
             with cluster.anyone() as wire:
                 sasl.set_password(wire, user, f"{user}-cluster-secret")
@@ -94,3 +98,10 @@ def test_the_login_of_the_brokers_is_replaced_as_documented(tmp_path):
         assert not any(
             logs_in(it.bootstrap, SCRAM, "broker", "broker-cluster-secret") for it in cluster.brokers.values()
         )
+
+
+def test_the_first_users_cannot_contradict_the_login_of_the_brokers(tmp_path):
+    cluster = secured_cluster(tmp_path, SCRAM, False)
+    (tmp_path / "users").write_text("broker=another")
+    with pytest.raises(brokers.StartFailed, match="with another password"), cluster:
+        pass

@@ -147,7 +147,7 @@ def test_a_refusal_names_the_certificate_and_the_cause(tmp_path, kind):
 
 
 @pytest.mark.parametrize("links", [[CA, LEAF], [CA, CA], [CA, CA, Link("")]])
-def test_a_ca_with_the_name_of_a_trusted_one_vouches_for_nobody(tmp_path, links):
+def test_a_ca_with_the_name_of_a_trusted_one_is_not_trusted(tmp_path, links):
     with trusting(tmp_path, issue(tmp_path, "link", links)[0]) as broker:
         assert_refused(broker, issue(tmp_path, "link", links)[1], "was not signed by the key of 'CN=link-0")
 

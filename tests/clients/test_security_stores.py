@@ -53,7 +53,7 @@ def as_ber(der):
 
 @pytest.fixture(scope="module")
 def ca(tmp_path_factory):
-    """Its directory has a store of each format, which serves as key store and as trust store."""
+    """The CA's directory has a store of each format, which serves as key store and as trust store."""
     ca = Authority(tmp_path_factory.mktemp("stores"))
     folder, own = ca.directory, ca.issue("broker")
     (folder / "Convert.java").write_text(CONVERT)

@@ -1,4 +1,4 @@
-//! What a broker remembers of a connection's latest login, besides the state of its session.
+//! The details of a connection's latest login, besides the state of its session.
 
 use ottla_core::metadata::{Image, ScramUser};
 use ottla_security::sasl::Mechanism;

@@ -84,12 +84,20 @@ impl SaslConfig {
         let login = listeners
             .get(inter_broker_listener)
             .map(|listener| inter_broker_login(settings, inter_broker_listener, listener));
+        let bootstrap_users = bootstrap_users(settings)?;
+        if let Some(Ok(Login { mechanism: Mechanism::Scram(_), user, password })) = &login
+            && has_peers
+            && bootstrap_users.get(user).is_some_and(|stored| stored.expose() != password.expose())
+        {
+            return Err(settings
+                .problem(BOOTSTRAP_USERS, format!("the brokers log in as {user} with another password")));
+        }
         Ok(Self {
             inter_broker_login: if has_peers { login.transpose()? } else { login.and_then(Result::ok) },
             listeners: listeners.into_iter().map(|(name, listener)| (name, Arc::new(listener))).collect(),
             inter_broker_users: settings.get(broker_key!("ottla.sasl.inter.broker.users")),
             requires_current_metadata: settings.get(broker_key!("ottla.sasl.require.current.metadata")),
-            bootstrap_users: bootstrap_users(settings)?,
+            bootstrap_users,
             failure_delay: settings.get(broker_key!("connection.failed.authentication.delay.ms")),
         })
     }

@@ -61,11 +61,8 @@ pub fn credential(mechanism: ScramMechanism, password: &Password) -> ScramCreden
 }
 
 /// True if `credential` was derived from `password`.
-pub(in crate::sasl) fn matches(
-    mechanism: ScramMechanism,
-    credential: &ScramCredential,
-    password: &Password,
-) -> bool {
+#[must_use]
+pub fn matches(mechanism: ScramMechanism, credential: &ScramCredential, password: &Password) -> bool {
     let salted =
         SaltedPassword::with_salt(mechanism, password, credential.salt.clone(), credential.iterations);
     is_client_key(mechanism, credential, &salted.client_key())

@@ -7,8 +7,9 @@ use kafka_protocol::messages::alter_user_scram_credentials_response::AlterUserSc
 use kafka_protocol::messages::{AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse};
 use ottla_core::controller::{ApiError, Reply, Request, ScramAlteration};
 use ottla_protocol::StrBytes;
-use ottla_security::sasl::scram::SaltedPassword;
-use ottla_types::scram::{ScramCredential, ScramMechanism};
+use ottla_security::sasl::scram::{self, SaltedPassword};
+use ottla_security::sasl::{Login, Mechanism};
+use ottla_types::scram::{ITERATIONS, ScramCredential, ScramMechanism};
 use ottla_types::{ErrorCode, limits};
 use std::collections::BTreeSet;
 
@@ -38,6 +39,7 @@ async fn alter(context: &Context, request: &AlterUserScramCredentialsRequest) ->
         let message = format!("A request can alter at most {limit} credentials");
         return Err(ApiError::new(ErrorCode::PolicyViolation, message));
     }
+    protect_broker_login(context, request).await?;
     let deletions = request.deletions.iter().map(|deletion| ScramAlteration {
         user: deletion.name.to_string(),
         mechanism: deletion.mechanism,
@@ -52,6 +54,30 @@ async fn alter(context: &Context, request: &AlterUserScramCredentialsRequest) ->
         Reply::AlterScramCredentials(results) => Ok(results),
         _ => Err(ErrorCode::UnknownServerError.into()),
     }
+}
+
+/// Another password for the brokers' own user would end the quorum, without which it cannot be changed back.
+async fn protect_broker_login(
+    context: &Context,
+    request: &AlterUserScramCredentialsRequest,
+) -> Result<(), ApiError> {
+    let config = &context.broker.config;
+    // The controller refuses a repeated user and other numbers of iterations.
+    if let Some(Login { mechanism: Mechanism::Scram(_), user, password }) =
+        config.sasl.inter_broker_login.clone()
+        && !config.quorum.is_empty()
+        && let Some(upsertion) = request.upsertions.iter().find(|it| *it.name == *user)
+        && let Some(mechanism) = ScramMechanism::from_id(upsertion.mechanism.into())
+        && let Some(new) = credential(upsertion).filter(|it| ITERATIONS.contains(&it.iterations))
+        && !ottla_runtime::spawn_blocking(move || scram::matches(mechanism, &new, &password))
+            .await
+            .unwrap_or(false)
+    {
+        let message =
+            format!("The brokers log in as {user} with another password; move them to a new user first");
+        return Err(ApiError::new(ErrorCode::PolicyViolation, message));
+    }
+    Ok(())
 }
 
 /// Derives the stored keys here, so that the salted password is not forwarded. The controller rejects the
