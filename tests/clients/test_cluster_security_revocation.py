@@ -62,14 +62,13 @@ def test_a_revocation_reaches_a_broker_that_was_cut_off(is_strict):
         assert user("delete", "alice").returncode == 0
         partly = user("disconnect", "alice")
         assert (partly.returncode, "broker 3" in partly.stderr) == (1, True), partly
-        assert not any(map(is_open, wires[:2]))
+        assert not any(map(is_open, wires))
         assert logs_in(addresses[2], SCRAM, "alice", password) != is_strict
         meanwhile = [] if is_strict else [stack.enter_context(session(addresses[2], SCRAM, "alice", password))]
 
         cluster.isolated.clear()
         eventually(lambda: cluster.sees(1) == {1, 2, 3} and not any(map(is_open, meanwhile)), 60)
         eventually(lambda: user("disconnect", "alice").returncode == 0, 60)
-        assert not is_open(wires[2])
         assert not logs_in(addresses[2], SCRAM, "alice", password)
 
 

@@ -141,3 +141,9 @@ def test_disconnecting_applies_a_new_trust_store_even_to_a_handshake_under_way(c
         assert serves(broker.addresses["SSL"], context) == stays_trusted
         wire.socket.settimeout(30)
         assert is_open(wire) == stays_trusted
+
+
+def test_a_password_change_keeps_the_iterations_and_names_what_it_leaves(gate):
+    gate.ottla("user", "set-password", "alice", "--iterations", 8192)
+    assert "stays valid for SCRAM-SHA-256" in gate.ottla("user", "set-password", "alice", "--mechanism", SCRAM).stderr
+    assert gate.ottla("user", "list").stdout.count("8192") == 2

@@ -7,7 +7,7 @@ use super::{Admin, check_error};
 use crate::client::Backoff;
 use crate::connection::Connection;
 use crate::error::{ApiError, ClientError};
-use kafka_protocol::messages::{BrokerId, UnregisterBrokerRequest};
+use kafka_protocol::messages::{BrokerId, DescribeClusterRequest, UnregisterBrokerRequest};
 use ottla_protocol::ApiKey;
 use ottla_protocol::cluster_admin::{
     self, AdminRequest, AdminResponse, BrokerReport, ClusterStatus, Disconnected, MetadataState,
@@ -62,7 +62,7 @@ impl Admin {
     pub async fn disconnect(&self, broker: i32, principal: &str) -> Result<Disconnected, ClientError> {
         let (what, timeout) = (format!("disconnecting {principal}"), self.client().options().request_timeout);
         let request = AdminRequest::Disconnect { principal: principal.to_owned() };
-        match exchange(&self.client().broker(broker).await?, &what, &request, timeout).await? {
+        match exchange(&self.registered_broker(broker).await?, &what, &request, timeout).await? {
             AdminResponse::Disconnected(result) => Ok(result),
             other => Err(unexpected(&what, &other)),
         }
@@ -115,6 +115,19 @@ impl Admin {
         let response = self.send_to_controller(request, |response| response.error_code).await?;
         check_error(response.error_code, response.error_message.as_ref())
             .map_err(|error| ClientError::refused(format!("unregistering broker {broker}"), error))
+    }
+
+    /// Connects to a broker even if it is fenced.
+    async fn registered_broker(&self, id: i32) -> Result<Connection, ClientError> {
+        let request = DescribeClusterRequest::default().with_include_fenced_brokers(true);
+        let brokers = self.client().any().await?.send(request).await?.brokers;
+        match brokers.iter().find(|broker| broker.broker_id == id && broker.is_fenced) {
+            Some(fenced) => {
+                Connection::open(&crate::client::address(&fenced.host, fenced.port), self.client().options())
+                    .await
+            }
+            None => self.client().broker(id).await,
+        }
     }
 
     async fn execute(&self, what: &str, request: &AdminRequest) -> Result<(), ClientError> {

@@ -57,6 +57,10 @@ pub(crate) struct Leader {
     pub(crate) epoch: i32,
 }
 
+pub(crate) fn address(host: &str, port: i32) -> String {
+    if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
+}
+
 impl Client {
     /// Connects to the first reachable address in `bootstrap`, a comma-separated list of `host:port`.
     pub async fn connect(bootstrap: &str, options: ClientOptions) -> Result<Self, ClientError> {
@@ -193,9 +197,6 @@ impl Client {
 
     async fn update_cache(&self, response: &MetadataResponse) {
         let mut state = self.inner.state.lock().await;
-        let address = |host: &str, port: i32| {
-            if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
-        };
         let brokers: BTreeMap<i32, String> = response
             .brokers
             .iter()

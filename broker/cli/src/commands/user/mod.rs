@@ -54,9 +54,9 @@ struct PasswordArgs {
     /// SCRAM-SHA-256 or SCRAM-SHA-512. By default, both for a new user and the present ones otherwise.
     #[arg(long, value_parser = scram_mechanism)]
     mechanism: Option<ScramMechanism>,
-    /// Iterations of the password hash, from 4096 to 16384.
-    #[arg(long, default_value_t = DEFAULT_ITERATIONS, value_parser = iterations)]
-    iterations: u32,
+    /// Iterations of the password hash, from 4096 to 16384. By default, the present number or 4096.
+    #[arg(long, value_parser = iterations)]
+    iterations: Option<u32>,
     #[command(flatten)]
     connect: ConnectArgs,
 }
@@ -97,6 +97,9 @@ async fn create(args: PasswordArgs) -> anyhow::Result<()> {
     ensure!(!exists, "user {user} already exists; use `ottla user set-password` to change the password");
     store_password(&admin, &args, ScramMechanism::ALL.to_vec()).await?;
     eprintln!("created user {user}");
+    if user.starts_with("User:") {
+        eprintln!("warning: the prefix is part of the name, so the principal is User:{user}");
+    }
     Ok(())
 }
 
@@ -115,9 +118,15 @@ async fn store_password(
     default: Vec<ScramMechanism>,
 ) -> anyhow::Result<()> {
     let password = args.password_file.as_deref().map_or_else(|| Ok(Password::generate()), read_password)?;
+    let present: Vec<_> = admin.describe_scram_users(&[&args.user]).await?.into_values().flatten().collect();
     for mechanism in args.mechanism.map_or(default, |only| vec![only]) {
         let change = ScramChange::set(&args.user, mechanism, password.clone());
-        apply(admin, ScramChange { iterations: args.iterations, ..change }).await?;
+        let before = present.iter().find(|info| info.mechanism == mechanism).map(|info| info.iterations);
+        let iterations = args.iterations.or(before).unwrap_or(DEFAULT_ITERATIONS);
+        apply(admin, ScramChange { iterations, ..change }).await?;
+    }
+    for other in present.iter().filter(|info| args.mechanism.is_some_and(|only| only != info.mechanism)) {
+        eprintln!("warning: the old password stays valid for {}", other.mechanism);
     }
     if args.password_file.is_none() {
         output::line(password.expose())?;
