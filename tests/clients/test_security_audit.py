@@ -8,7 +8,7 @@ import pytest
 
 from harness import acls, oauth, sasl
 from harness.logins import SCRAM, Gate, is_open, session
-from harness.tools import run
+from harness.tools import KafkaTools, run
 from harness.waiting import eventually
 from harness.wire import Wire, alter_config, create_topic
 
@@ -109,3 +109,13 @@ def test_the_files_recover_from_deletion_and_a_full_disk(tmp_path):
             assert any("change applied" in line and "while-full-29" in line for line in broker.output().splitlines())
     finally:
         run(["umount", tmp_path])
+
+
+def test_kafkas_tool_raises_the_level_and_a_backup_is_recorded(tmp_path):
+    with Gate(GUARDED) as broker:
+        KafkaTools(broker.bootstrap)(
+            "configs", "--alter", "--broker-logger", 1, "--add-config", "kafka.authorizer.logger=DEBUG"
+        )
+        assert broker.ottla("cluster", "backup", tmp_path / "backup").returncode == 0
+        assert broker.audit("authorization allowed")
+        assert broker.audit("change applied")[-1]["action"] == "back up metadata"

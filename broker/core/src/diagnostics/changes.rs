@@ -69,9 +69,13 @@ impl Changes {
                 });
                 Self::new("replace configs", details)
             }
-            Request::Reassign { moves, .. } => {
-                Self::new("reassign", moves.iter().map(|(partition, to)| format!("{partition} to {to:?}")))
-            }
+            Request::Reassign { moves, .. } => Self::new(
+                "reassign",
+                moves.iter().map(|(partition, to)| match to {
+                    Some(to) => format!("{partition} to {:?}", to.iter().map(|id| id.0).collect::<Vec<_>>()),
+                    None => format!("{partition} cancelled"),
+                }),
+            ),
             Request::AskPermit(permit) if permit.dry_run => Self::default(),
             Request::ElectLeaders { .. }
             | Request::UpdateFeatures { .. }

@@ -19,6 +19,9 @@ pub(super) fn read(bytes: &[u8], password: &str, key_password: Option<&str>) -> 
     // The library verifies the MAC before it reads any part.
     let (mut archive, has_locked_key) = match Pkcs12Archive::from_pkcs12(&store, password) {
         Ok(archive) => (archive, false),
+        Err(Error::MacError(_)) if password.is_empty() => {
+            return Err("the password of the PKCS12 store is missing; if it has none, give it one".to_owned());
+        }
         Err(Error::MacError(_)) => return Err("the password of the PKCS12 store is wrong".to_owned()),
         Err(Error::UnsupportedEncryptionScheme) => {
             return Err("the PKCS12 store uses an unsupported algorithm, such as RC4 or RC2-128; \

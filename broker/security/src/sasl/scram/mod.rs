@@ -10,6 +10,6 @@ mod server;
 mod tests;
 
 pub(super) use client::{AwaitingChallenge, AwaitingSignature};
-pub use keys::{SaltedPassword, credential, matches};
 pub(super) use keys::decoy;
+pub use keys::{SaltedPassword, credential, matches};
 pub(super) use server::{AwaitingProof, challenge, claimed_user};

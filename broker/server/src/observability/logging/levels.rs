@@ -12,6 +12,9 @@ use tracing::level_filters::LevelFilter;
 use tracing_subscriber::filter::{FilterFn, Targets};
 use tracing_subscriber::{Registry, reload};
 
+/// Kafka's name for the audit log. `kafka-configs` changes only the loggers that a broker lists.
+const AUTHORIZER_LOGGER: &str = "kafka.authorizer.logger";
+
 pub(super) type Filter = FilterFn<Predicate>;
 type Predicate = Box<dyn Fn(&tracing::Metadata<'_>) -> bool + Send + Sync>;
 
@@ -67,7 +70,7 @@ impl Levels {
     /// `root` denotes the base level, and Kafka's `kafka.authorizer.logger` the audit log.
     pub fn set_target(&self, target: &str, level: Option<&str>) -> Result<(), InvalidLevel> {
         let level = level.map(parse_level).transpose()?;
-        let target = if target == "kafka.authorizer.logger" { AUDIT_TARGET } else { target };
+        let target = if target == AUTHORIZER_LOGGER { AUDIT_TARGET } else { target };
         let mut current = self.state.lock();
         let mut state = current.clone();
         match (target, level) {
@@ -86,7 +89,11 @@ impl Levels {
     pub fn targets(&self) -> BTreeMap<String, String> {
         let state = self.state.lock();
         let targets = state.targets.iter().map(|(target, level)| (target.clone(), level.to_string()));
-        targets.chain([("root".to_owned(), state.base.to_string())]).collect()
+        let named = [
+            ("root", &state.base),
+            (AUTHORIZER_LOGGER, state.targets.get(AUDIT_TARGET).unwrap_or(&state.base)),
+        ];
+        targets.chain(named.map(|(name, level)| (name.to_owned(), level.to_string()))).collect()
     }
 
     fn apply(&self, current: &mut Directives, mut state: Directives) -> Result<(), InvalidLevel> {

@@ -32,5 +32,6 @@ pub async fn take(context: &Context) -> AdminResponse {
     }
     let image = metadata.image();
     tracing::info!(principal = %context.connection.principal(), offset = image.offset(), "sending a metadata backup");
+    context.audit_change("back up metadata", &format!("offset {}", image.offset()));
     blocking::run_if(true, || AdminResponse::Backup(ottla_core::recovery::encode_backup(&image).into()))
 }
