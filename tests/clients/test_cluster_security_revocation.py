@@ -102,5 +102,6 @@ def test_the_login_of_the_brokers_is_replaced_as_documented(tmp_path):
 def test_the_first_users_cannot_contradict_the_login_of_the_brokers(tmp_path):
     cluster = secured_cluster(tmp_path, SCRAM, False)
     (tmp_path / "users").write_text("broker=another")
-    with pytest.raises(brokers.StartFailed, match="with another password"), cluster:
+    with pytest.raises(brokers.StartFailed, match="with another password"), cluster.brokers[1]:
         pass
+    cluster.destroy()
