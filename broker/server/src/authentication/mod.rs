@@ -77,7 +77,6 @@ impl Authenticator {
         config: &BrokerConfig,
         tls: Arc<Tls>,
         clock: Clock,
-        metrics: &Metrics,
         authorization: &Arc<Authorization>,
         registration: &Arc<Registration>,
         tasks: &mut JoinSet<()>,
@@ -89,10 +88,6 @@ impl Authenticator {
                 tasks.spawn(jwks.clone().refresh_periodically());
             }
             listeners.insert(name.clone(), Arc::new(listener));
-        }
-        if !listeners.is_empty() {
-            let scraped: Vec<_> = listeners.values().cloned().collect();
-            metrics.add_source(move |out| outcomes::write_metrics(&scraped, out));
         }
         let cpus = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
         Ok(Arc::new(Self {
@@ -107,6 +102,13 @@ impl Authenticator {
             is_current: SetOnce::new(),
             expensive_checks: Arc::new(Semaphore::new(cpus.div_ceil(2))),
         }))
+    }
+
+    pub fn report_to(&self, metrics: &Metrics) {
+        if !self.listeners.is_empty() {
+            let scraped: Vec<_> = self.listeners.values().cloned().collect();
+            metrics.add_source(move |out| outcomes::write_metrics(&scraped, out));
+        }
     }
 
     /// Makes the stored SCRAM credentials available, though they may still be stale.

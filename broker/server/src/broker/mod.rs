@@ -124,18 +124,12 @@ impl Broker {
             authorization.clone(),
         );
         let mut tasks = JoinSet::new();
-        let authenticator = Authenticator::start(
-            &config,
-            tls.clone(),
-            clock,
-            &metrics,
-            &authorization,
-            &registration,
-            &mut tasks,
-        )?;
+        let authenticator =
+            Authenticator::start(&config, tls.clone(), clock, &authorization, &registration, &mut tasks)?;
         let gate = StartupGate::new(&config, authenticator.clone(), inter_broker.clone());
         let net = NetConfig { tls: tls.listeners(), ..config.net.clone() };
         let server = Server::start(net, listeners, gate.clone(), metrics.clone())?;
+        authenticator.report_to(&metrics);
         server.report_to(&metrics);
         tls.report_to(&metrics);
         let state = HttpState { metrics: metrics.clone(), health: gate.clone(), levels: levels.clone() };
