@@ -101,9 +101,16 @@ impl Instance {
         if outcome == Marker::Commit {
             self.session.history.lock().transactions.request_commit(number);
         }
+        let before = self.producer;
         self.end_txn(outcome).await?;
+        // If the response replaces the producer id, the decision has the next epoch of the old one.
+        let decided = if self.producer.id == before.id {
+            self.producer
+        } else {
+            ProducerIdAndEpoch::new(before.id.0, before.epoch.0 + 1)
+        };
         let mut history = self.session.history.lock();
-        history.decisions.is_replicated(self.producer, outcome, "the EndTxn response");
+        history.decisions.is_replicated(decided, outcome, "the EndTxn response");
         history.transactions.resolve(number, outcome);
         Ok(outcome)
     }
