@@ -364,7 +364,12 @@ impl Quorum {
             self.identify_term();
         }
         if self.is_stalled {
-            self.raft.raft.msgs.clear();
+            for dropped in std::mem::take(&mut self.raft.raft.msgs) {
+                // Raft sends a follower nothing else until it knows the fate of a snapshot.
+                if dropped.get_msg_type() == MessageType::MsgSnapshot {
+                    self.raft.report_snapshot(dropped.to, SnapshotStatus::Failure);
+                }
+            }
         }
         self.history.committed = self.history.committed.max(self.raft.raft.raft_log.committed);
         self.last_role = role;

@@ -94,6 +94,35 @@ fn a_node_that_waits_for_space_queues_nothing() {
 }
 
 #[test]
+fn a_snapshot_that_a_leader_drops_while_it_waits_for_space_is_sent_again() {
+    let mut network = three(1);
+    network.crash(node(2));
+    for _ in 0..100 {
+        network.propose(&"x".repeat(64 << 10));
+        network.tick();
+    }
+    let leader = quorum(&mut network, 0);
+    leader.unreachable(node(2));
+    leader.propose("last".into()).unwrap();
+    let Some(Effect::Persist(write)) = leader.drain().unwrap().pop() else { panic!("the entry is stored") };
+    let response = Message {
+        msg_type: MessageType::MsgHeartbeatResponse,
+        from: node(2).0,
+        to: node(0).0,
+        term: leader.leadership().term,
+        ..Message::default()
+    };
+    let response = message::to_bytes(response, None);
+    leader.stall();
+    leader.step(&response).unwrap();
+    leader.persisted(write.number);
+    leader.step(&response).unwrap();
+    let kind = |bytes: &bytes::Bytes| message::from_bytes(bytes.clone()).unwrap().0.get_msg_type();
+    let is_snapshot = |effect: &Effect| matches!(effect, Effect::Send { bytes, .. } if kind(bytes) == MessageType::MsgSnapshot);
+    assert!(leader.drain().unwrap().iter().any(is_snapshot));
+}
+
+#[test]
 fn a_member_is_active_for_one_election_timeout_after_each_response() {
     for phase in 0..30 {
         let mut network = three(1);
