@@ -27,8 +27,8 @@ pub enum RecordId {
     Transactional { producer_id: ProducerId, transaction: TransactionNumber, index: u32 },
     /// The control record that ends a producer's transaction.
     Marker { producer: ProducerIdAndEpoch, outcome: Marker, coordinator_epoch: i32 },
-    /// A record of the transaction coordinator.
-    TransactionState { producer: ProducerIdAndEpoch, status: Status },
+    /// A record of the transaction coordinator, with the hash of its transactional id.
+    TransactionState { key: u64, producer: ProducerIdAndEpoch, status: Status },
     /// A record of the group coordinator, identified by the hash of its key and value.
     Internal(u64),
 }
@@ -192,7 +192,7 @@ fn identify(header: &BatchHeader, record: &ottla_records::Record) -> RecordId {
             RecordId::Produced { producer: value.get_u32(), sequence: value.get_u32() }
         }
         // The group coordinator writes no key with version 0.
-        (Some([0, 0, ..]), Some(value)) => transaction_state(value),
+        (Some(key @ [0, 0, ..]), Some(value)) => transaction_state(hash(key), value),
         content => RecordId::Internal(hash(content)),
     }
 }
@@ -202,7 +202,7 @@ fn hash(content: impl Hash) -> u64 {
 }
 
 /// Decodes the leading fields of Kafka's `TransactionLogValue`, independently of the broker's decoder.
-fn transaction_state(mut value: Bytes) -> RecordId {
+fn transaction_state(key: u64, mut value: Bytes) -> RecordId {
     let _version = value.get_i16();
     let producer = ProducerIdAndEpoch::new(value.get_i64(), value.get_i16());
     let _timeout_ms = value.get_i32();
@@ -213,5 +213,5 @@ fn transaction_state(mut value: Bytes) -> RecordId {
         0 | 4 | 5 => Status::Idle,
         status => panic!("transaction status {status} must not be stored"),
     };
-    RecordId::TransactionState { producer, status }
+    RecordId::TransactionState { key, producer, status }
 }

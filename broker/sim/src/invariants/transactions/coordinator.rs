@@ -2,7 +2,7 @@
 
 use crate::records::Status;
 use ottla_records::control::Marker;
-use ottla_types::{BrokerId, ProducerId, ProducerIdAndEpoch};
+use ottla_types::{BrokerId, ProducerIdAndEpoch};
 use std::collections::BTreeMap;
 
 /// The committed content of `__transaction_state`.
@@ -10,15 +10,20 @@ use std::collections::BTreeMap;
 pub struct Decisions {
     /// The outcomes that were prepared with each producer epoch.
     prepared: BTreeMap<ProducerIdAndEpoch, Vec<Marker>>,
-    latest: BTreeMap<ProducerId, (ProducerIdAndEpoch, Status)>,
+    /// By transactional id, because the record that completes a transaction can have a new producer id.
+    latest: BTreeMap<u64, (ProducerIdAndEpoch, Status)>,
     /// The broker that has most recently committed a decision, which makes it a target for faults.
     pub last_coordinator: Option<BrokerId>,
 }
 
 impl Decisions {
-    pub fn observe(&mut self, coordinator: BrokerId, producer: ProducerIdAndEpoch, status: Status) {
-        if let Some((earlier, before)) = self.latest.insert(producer.id, (producer, status)) {
-            assert!(earlier <= producer, "the coordinator went back from {earlier:?} to {producer:?}");
+    pub fn observe(&mut self, coordinator: BrokerId, key: u64, producer: ProducerIdAndEpoch, status: Status) {
+        if let Some((earlier, before)) = self.latest.insert(key, (producer, status)) {
+            if earlier.id == producer.id {
+                assert!(earlier <= producer, "the coordinator went back from {earlier:?} to {producer:?}");
+            } else {
+                assert!(before != Status::Ongoing, "{producer:?} replaced {earlier:?} within a transaction");
+            }
             assert!(
                 !matches!(before, Status::Prepare(_)) || status == Status::Idle,
                 "{producer:?} went from {before:?} to {status:?}"

@@ -29,8 +29,8 @@ pub fn observe_committed(history: &mut History, leader: BrokerId, id: TopicIdPar
                 ended.into_iter().for_each(|record| partition.compaction.observe_visible(record));
             }
         }
-        RecordId::TransactionState { producer, status } => {
-            history.decisions.observe(leader, producer, status)
+        RecordId::TransactionState { key, producer, status } => {
+            history.decisions.observe(leader, key, producer, status)
         }
         RecordId::Produced { .. } | RecordId::Transactional { .. } | RecordId::Internal(_) => {}
     }
