@@ -15,7 +15,7 @@ pub use listeners::{
     Authentication, AuthenticationType, BootstrapOverride, BrokerOverride, GatewayRef, Listener,
     ListenerType, OAuth, TrafficPolicy,
 };
-pub use pods::{NetworkPolicySpec, PodTemplate};
+pub use pods::{DisruptionBudget, NetworkPolicySpec, PodTemplate};
 pub use recovery::{Recovery, RecoveryAction, RecoveryPhase, RecoveryPlan, RecoveryStatus, VolumeReport};
 pub use security::{Authorization, CaSpec, IssuerRef, Tls};
 pub use services::{IpFamily, IpFamilyPolicy, ServiceTemplate, Services};
@@ -170,6 +170,10 @@ pub struct ClusterSpec {
     /// Controls the NetworkPolicy of the broker pods.
     #[serde(default)]
     pub network_policy: NetworkPolicySpec,
+
+    /// Controls the PodDisruptionBudget of the broker pods.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disruption_budget: Option<DisruptionBudget>,
 
     /// Recovers the cluster after volumes were lost or restored. The condition `Stalled` names the values to
     /// set. They apply to one incident only, and may stay in the spec afterwards.

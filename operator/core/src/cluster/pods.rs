@@ -127,3 +127,12 @@ impl Default for NetworkPolicySpec {
 const fn enabled() -> bool {
     true
 }
+
+/// Controls the PodDisruptionBudget of the broker pods.
+#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct DisruptionBudget {
+    /// Additional labels.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub labels: BTreeMap<String, String>,
+}
