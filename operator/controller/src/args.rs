@@ -37,6 +37,9 @@ pub struct Args {
     /// Broker image of new Clusters that do not set `spec.image`.
     #[arg(long, env = "OTTLA_OPERATOR_BROKER_IMAGE")]
     pub broker_image: Option<String>,
+    /// Comma-separated pull secrets of that image. They must exist in the namespace of each Cluster.
+    #[arg(long, env = "OTTLA_OPERATOR_BROKER_PULL_SECRETS", value_delimiter = ',')]
+    pub broker_pull_secrets: Vec<String>,
     /// Listen address of the metrics and health endpoints, or `none` to disable them.
     #[arg(long, env = "OTTLA_OPERATOR_HTTP", default_value = ":8080")]
     pub http: String,

@@ -25,6 +25,7 @@ pub struct Context {
     pub events: Events,
     /// The broker image of new Clusters that do not set `spec.image`.
     pub default_image: String,
+    pub pull_secrets: ottla_operator_core::objects::PullSecrets,
     /// The operator has permission to read Nodes and PersistentVolumes.
     pub read_nodes: bool,
     /// The requeue interval of a healthy, unchanged resource.

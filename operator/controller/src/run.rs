@@ -68,6 +68,10 @@ pub async fn run(args: Args, stop: Stop) -> anyhow::Result<()> {
         leadership: leadership.clone(),
         metrics: Metrics::new()?,
         events: Events::new(client.clone(), identity.clone()),
+        pull_secrets: ottla_operator_core::objects::PullSecrets::new(
+            &default_image,
+            &args.broker_pull_secrets,
+        ),
         default_image,
         read_nodes: args.read_nodes,
         resync: Duration::from_secs(args.resync_seconds),

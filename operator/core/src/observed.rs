@@ -4,7 +4,7 @@ use crate::certificates::CertificatesView;
 use crate::cluster::{Cluster, ListenerType, VolumeReport};
 use crate::config::Properties;
 use crate::listeners::InterBroker;
-use crate::objects::{ClaimTemplate, RecoveryTask};
+use crate::objects::{ClaimMetadata, ClaimTemplate, RecoveryTask};
 use k8s_openapi::jiff::Timestamp;
 use std::collections::BTreeMap;
 
@@ -130,6 +130,7 @@ pub struct ClaimView {
     pub node_lost_seconds: Option<i64>,
     /// The claim is garbage-collected when the Cluster is deleted.
     pub is_owned: bool,
+    pub metadata: ClaimMetadata,
     pub is_terminating: bool,
 }
 

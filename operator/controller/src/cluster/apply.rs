@@ -164,6 +164,9 @@ async fn apply_step(
         Step::RetryPodCreation => objects::retry_pod_creation(context, cluster).await,
         Step::RemoveFinalizer { pod } => volumes::remove_finalizer(context, &context.api(cluster), pod).await,
         Step::ForceDeletePod { pod, uid } => volumes::force_delete_pod(context, cluster, pod, uid).await,
+        Step::SetClaimMetadata { claim, metadata } => {
+            volumes::set_metadata(context, cluster, claim, metadata).await
+        }
         Step::SetClaimOwner { name, owned } => volumes::set_owner(context, cluster, name, *owned).await,
         Step::ResizeClaim { name, size } => volumes::resize(context, cluster, name, size).await,
         Step::DeleteClaim { claim, reason } => volumes::delete(context, cluster, claim, reason).await,

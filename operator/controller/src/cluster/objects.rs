@@ -7,6 +7,7 @@ use crate::context::{Context, Object, ReconcileError, ignore_not_found, key};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use k8s_openapi::api::networking::v1::NetworkPolicy;
+use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use kube::api::{DeleteParams, Patch, PatchParams, PostParams, Preconditions};
@@ -49,7 +50,9 @@ pub(super) async fn apply_supporting(
     let spec = &cluster.spec;
     let listeners = json!([spec.listeners, plan.external, plan.certificate, plan.ca_bundle, plan.holds_pods]);
     let hash = objects::stable_hash(
-        json!([config, spec.services, spec.network_policy, listeners]).to_string().as_bytes(),
+        json!([config, spec.services, spec.network_policy, spec.disruption_budget, listeners])
+            .to_string()
+            .as_bytes(),
     );
     // A cluster may be unready because one of these objects was deleted.
     let is_ready =
@@ -69,7 +72,12 @@ pub(super) async fn apply_supporting(
     let headless = apply_if_managed(context, cluster, headless, outcome).await?;
     outcome.lacks_bootstrap =
         apply_if_managed(context, cluster, bootstrap, outcome).await? == Applied::Unavailable;
-    apply_if_managed(context, cluster, objects::disruption_budget(cluster), outcome).await?;
+    let budget = objects::disruption_budget(cluster);
+    if spec.disruption_budget.as_ref().is_none_or(|budget| budget.enabled) {
+        apply_if_managed(context, cluster, budget, outcome).await?;
+    } else {
+        record(outcome, remove::<PodDisruptionBudget>(context, cluster, &budget.name_any()).await)?;
+    }
     if cluster.spec.network_policy.enabled {
         apply_if_managed(context, cluster, objects::network_policy(cluster), outcome).await?;
     } else {
@@ -212,7 +220,11 @@ pub(super) async fn stateful_set(
     observation: &Observation,
     shape: &StatefulSetShape,
 ) -> Result<(), ReconcileError> {
-    apply(context, objects::stateful_set(cluster, shape), observation.set_uid.clone()).await
+    let mut set = objects::stateful_set(cluster, shape);
+    if let Some(pod) = set.spec.as_mut().and_then(|spec| spec.template.spec.as_mut()) {
+        context.pull_secrets.add_to(cluster, pod);
+    }
+    apply(context, set, observation.set_uid.clone()).await
 }
 
 /// Changes only the number of replicas, which works even while Kubernetes refuses the new pod template.

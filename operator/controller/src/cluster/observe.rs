@@ -12,7 +12,7 @@ use kube::api::ListParams;
 use ottla_operator_core::cluster::{Cluster, TlsMode, UpdateStrategy, VolumeReport};
 use ottla_operator_core::listeners::InterBroker;
 use ottla_operator_core::names;
-use ottla_operator_core::objects::{self, ClaimTemplate};
+use ottla_operator_core::objects::{self, ClaimMetadata, ClaimTemplate};
 use ottla_operator_core::observed::{BrokersView, ClaimView, PodView, ServiceView, StatefulSetView};
 use ottla_operator_core::status::{Refusal, RefusalReason};
 use std::collections::BTreeMap;
@@ -195,7 +195,13 @@ fn set_view(set: &StatefulSet) -> StatefulSetView {
         hash: annotation(names::RESTART_HASH).unwrap_or_default(),
         restarted_at: annotation(names::RESTARTED_AT),
         is_settled: generation.is_some() && generation == set.metadata.generation,
-        claim: claim.and_then(|claim| Some(ClaimTemplate { size: size(claim)?, class: class(claim) })),
+        claim: claim.and_then(|claim| {
+            Some(ClaimTemplate {
+                size: size(claim)?,
+                class: class(claim),
+                metadata: ClaimMetadata::observed(&claim.metadata),
+            })
+        }),
         inter_broker: InterBroker::from_annotation(annotation(names::INTER_BROKER).as_deref()),
         recovery: annotation(names::RECOVERY_TASK).and_then(|task| task.parse().ok()),
         is_terminating: set.metadata.deletion_timestamp.is_some(),
@@ -226,6 +232,7 @@ fn claim_view(claim: &PersistentVolumeClaim, cluster: &Cluster, set: Option<&Sta
             spec.volume_name.is_some() || spec.selector.is_some() || spec.data_source_ref.is_some()
         }),
         node_lost_seconds: None,
+        metadata: ClaimMetadata::observed(&claim.metadata),
         is_owned: objects::is_owned(&claim.metadata, cluster),
         is_terminating: claim.metadata.deletion_timestamp.is_some(),
     }

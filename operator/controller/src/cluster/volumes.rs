@@ -7,7 +7,7 @@ use kube::ResourceExt;
 use kube::api::{Api, DeleteParams, Patch, PatchParams, Preconditions};
 use ottla_operator_core::cluster::Cluster;
 use ottla_operator_core::names::VOLUME_FINALIZER;
-use ottla_operator_core::objects::owner;
+use ottla_operator_core::objects::{ClaimMetadata, owner};
 use ottla_operator_core::observed::ClaimView;
 use serde_json::json;
 
@@ -24,6 +24,17 @@ pub(super) async fn set_owner(
     let owners: Vec<_> = others.chain(owned.then_some(&ours)).collect();
     let patch = json!({"metadata": {"ownerReferences": owners, "resourceVersion": claim.resource_version()}});
     context.merge(&api, name, patch).await
+}
+
+pub(super) async fn set_metadata(
+    context: &Context,
+    cluster: &Cluster,
+    claim: &ClaimView,
+    metadata: &ClaimMetadata,
+) -> Result<(), ReconcileError> {
+    context
+        .merge(&context.api::<PersistentVolumeClaim>(cluster), &claim.name, metadata.patch(&claim.metadata))
+        .await
 }
 
 pub(super) async fn resize(

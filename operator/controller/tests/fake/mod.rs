@@ -45,6 +45,7 @@ pub fn fixture() -> Fixture {
         metrics: Metrics::new().unwrap(),
         events: Events::new(client.clone(), "me".to_owned()),
         default_image: "ottla:1".to_owned(),
+        pull_secrets: Default::default(),
         read_nodes: false,
         resync: Duration::from_secs(60),
         cache: Mutex::default(),

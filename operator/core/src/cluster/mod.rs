@@ -15,7 +15,7 @@ pub use listeners::{
     Authentication, AuthenticationType, BootstrapOverride, BrokerOverride, GatewayRef, Listener,
     ListenerType, OAuth, TrafficPolicy,
 };
-pub use pods::{DisruptionBudget, NetworkPolicySpec, PodTemplate};
+pub use pods::{DisruptionBudget, EvictionPolicy, NetworkPolicySpec, PodTemplate};
 pub use recovery::{Recovery, RecoveryAction, RecoveryPhase, RecoveryPlan, RecoveryStatus, VolumeReport};
 pub use security::{Authorization, CaSpec, IssuerRef, Tls};
 pub use services::{IpFamily, IpFamilyPolicy, ServiceTemplate, Services};

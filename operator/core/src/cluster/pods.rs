@@ -8,6 +8,7 @@ use k8s_openapi::api::core::v1::{
     TopologySpreadConstraint, Volume, VolumeMount,
 };
 use kube::KubeSchema;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -45,7 +46,7 @@ pub struct PodTemplate {
     /// Priority class of the pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub priority_class_name: Option<String>,
-    /// Secrets with credentials for pulling the images.
+    /// Secrets with credentials for pulling the images, in addition to those of the operator's default image.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub image_pull_secrets: Vec<LocalObjectReference>,
     /// Seconds that a terminating broker has to obtain a restart permit, transfer leadership and flush its
@@ -128,11 +129,53 @@ const fn enabled() -> bool {
     true
 }
 
-/// Controls the PodDisruptionBudget of the broker pods.
-#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
+/// Controls the PodDisruptionBudget of the broker pods. A change restarts no broker.
+#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct DisruptionBudget {
-    /// Additional labels.
+    /// Whether to create the budget. Turn it off to use your own, because Kubernetes cannot evict a pod that
+    /// has two.
+    #[serde(default = "enabled")]
+    pub enabled: bool,
+    /// Number of brokers that may be evicted at a time. With 0, a node drain waits until you delete the pod.
+    /// Brokers stop one at a time, so a second evicted broker could be killed while it waits for its turn.
+    #[serde(default = "default_max_unavailable")]
+    #[schemars(range(min = 0, max = 1))]
+    pub max_unavailable: i32,
+    /// When an unready broker may be evicted. `IfHealthyBudget` requires the budget to be met. `AlwaysAllow`
+    /// lets drains continue during an outage, but also evicts brokers that are catching up.
+    #[serde(default)]
+    pub unhealthy_pod_eviction_policy: EvictionPolicy,
+    /// Additional labels of the budget.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(extend("maxProperties" = 100))]
     pub labels: BTreeMap<String, String>,
+    /// Annotations of the budget.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(extend("maxProperties" = 100))]
+    pub annotations: BTreeMap<String, String>,
+}
+
+impl Default for DisruptionBudget {
+    fn default() -> Self {
+        Self {
+            enabled: true,
+            max_unavailable: default_max_unavailable(),
+            unhealthy_pod_eviction_policy: EvictionPolicy::default(),
+            labels: BTreeMap::new(),
+            annotations: BTreeMap::new(),
+        }
+    }
+}
+
+const fn default_max_unavailable() -> i32 {
+    1
+}
+
+/// The values of `PodDisruptionBudget.spec.unhealthyPodEvictionPolicy`.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum EvictionPolicy {
+    #[default]
+    IfHealthyBudget,
+    AlwaysAllow,
 }

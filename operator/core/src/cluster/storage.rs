@@ -3,6 +3,7 @@
 use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// Data volume of each broker.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
@@ -42,6 +43,14 @@ pub struct Storage {
     /// Retention policy for PersistentVolumeClaims that are no longer used.
     #[serde(default)]
     pub retention: Retention,
+    /// Additional labels of new and existing claims. A change restarts no broker.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(extend("maxProperties" = 100))]
+    pub labels: BTreeMap<String, String>,
+    /// Annotations of new and existing claims. A change restarts no broker.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(extend("maxProperties" = 100))]
+    pub annotations: BTreeMap<String, String>,
 }
 
 impl Default for Storage {
@@ -53,6 +62,8 @@ impl Default for Storage {
             lost_node_timeout_seconds: None,
             ephemeral: false,
             retention: Retention::default(),
+            labels: BTreeMap::new(),
+            annotations: BTreeMap::new(),
         }
     }
 }

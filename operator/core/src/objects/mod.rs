@@ -5,20 +5,24 @@
 //! that builds pods differently restarts no broker.
 
 mod certificates;
+mod claim_metadata;
 mod external;
 mod network;
 mod ownership;
 mod pod;
+mod pull_secrets;
 mod recovery;
 mod stateful_set;
 #[cfg(test)]
 mod tests;
 
 pub use certificates::{Certificate, ca_bundle, listener_certificate, secret};
+pub use claim_metadata::ClaimMetadata;
 pub use external::{ExternalObjects, TlsRoute, listener_type};
 pub use network::{disruption_budget, network_policy, services};
 pub use ownership::{is_managed, is_owned};
 pub use pod::restart_hash;
+pub use pull_secrets::PullSecrets;
 pub use recovery::RecoveryTask;
 pub use stateful_set::{ClaimTemplate, StatefulSetShape, stateful_set};
 

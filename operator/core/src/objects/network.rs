@@ -86,18 +86,21 @@ pub fn services(cluster: &Cluster) -> [Service; 2] {
     [headless, bootstrap]
 }
 
-/// Allows one unavailable broker. A broker is ready only while all its replicas are in sync, so an eviction
-/// waits until the previous broker has caught up.
+/// Allows at most one unavailable broker. A broker is ready only while all its replicas are in sync, so an
+/// eviction waits until the previous broker has caught up.
 #[must_use]
 pub fn disruption_budget(cluster: &Cluster) -> PodDisruptionBudget {
     let name = cluster.name_any();
+    let budget = cluster.spec.disruption_budget.clone().unwrap_or_default();
+    let mut metadata = meta(cluster, names::stateful_set(&name));
+    metadata.labels.get_or_insert_default().extend(budget.labels);
+    metadata.annotations = Some(budget.annotations).filter(|all| !all.is_empty());
     PodDisruptionBudget {
-        metadata: meta(cluster, names::stateful_set(&name)),
+        metadata,
         spec: Some(PodDisruptionBudgetSpec {
-            max_unavailable: Some(IntOrString::Int(1)),
+            max_unavailable: Some(IntOrString::Int(budget.max_unavailable)),
             selector: Some(selector(&name)),
-            // An unready broker can be evicted as long as all others are ready.
-            unhealthy_pod_eviction_policy: Some("IfHealthyBudget".to_owned()),
+            unhealthy_pod_eviction_policy: Some(format!("{:?}", budget.unhealthy_pod_eviction_policy)),
             ..PodDisruptionBudgetSpec::default()
         }),
         status: None,

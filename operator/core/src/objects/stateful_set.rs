@@ -1,6 +1,6 @@
 //! Builds the StatefulSet. The update strategy is `OnDelete`, because the operator restarts brokers itself.
 
-use super::{RecoveryTask, meta, pod};
+use super::{ClaimMetadata, RecoveryTask, meta, pod};
 use crate::cluster::{Cluster, Storage};
 use crate::listeners::InterBroker;
 use crate::names;
@@ -35,13 +35,18 @@ pub struct ClaimTemplate {
     pub size: String,
     /// The storage class, or `None` for the default class.
     pub class: Option<String>,
+    pub metadata: ClaimMetadata,
 }
 
 impl ClaimTemplate {
     /// The template that `storage` asks for.
     #[must_use]
     pub fn of(storage: &Storage) -> Self {
-        Self { size: storage.size.clone(), class: storage.class.clone() }
+        Self {
+            size: storage.size.clone(),
+            class: storage.class.clone(),
+            metadata: ClaimMetadata::wanted(storage),
+        }
     }
 }
 
@@ -80,8 +85,7 @@ fn claims(cluster: &Cluster, template: &ClaimTemplate) -> Option<Vec<PersistentV
     let claim = || PersistentVolumeClaim {
         metadata: ObjectMeta {
             name: Some(names::DATA_VOLUME.to_owned()),
-            labels: Some(names::selector(&cluster.name_any())),
-            ..ObjectMeta::default()
+            ..template.metadata.template(names::selector(&cluster.name_any()))
         },
         spec: Some(PersistentVolumeClaimSpec {
             access_modes: Some(vec!["ReadWriteOnce".to_owned()]),

@@ -1,11 +1,11 @@
-//! Changes to claims that need no restart: ownership, expansion, and the deletion of claims without records.
+//! Changes to claims that need no restart: ownership, metadata, expansion, and deleting those without records.
 //!
 //! The spec is always compared with the claims as they are, so a change that Kubernetes refused can be
 //! reverted.
 
 use super::{Operation, OperationKind, Plan, Step};
 use crate::cluster::{RetentionPolicy, Storage, UpdateStrategy};
-use crate::objects::ClaimTemplate;
+use crate::objects::{ClaimMetadata, ClaimTemplate};
 use crate::observed::{ClaimView, Observed};
 use crate::quantity::{is_equal, is_larger};
 use k8s_openapi::jiff::SignedDuration;
@@ -25,6 +25,7 @@ pub(super) fn is_template_current(observed: &Observed<'_>) -> bool {
     observed.set.as_ref().is_some_and(|set| set.is_active())
         && is_equal(&template.size, &storage.size)
         && template.class == storage.class
+        && template.metadata == ClaimMetadata::wanted(storage)
 }
 
 /// The claims of remaining brokers whose size or class differs from the spec.
@@ -59,6 +60,11 @@ pub(super) fn plan(observed: &Observed<'_>, plan: &mut Plan) {
     let owned = spec.storage.retention.when_deleted == RetentionPolicy::Delete;
     for claim in observed.claims.values().filter(|claim| !claim.is_terminating && claim.is_owned != owned) {
         plan.steps.push(Step::SetClaimOwner { name: claim.name.clone(), owned });
+    }
+    let metadata = ClaimMetadata::wanted(&spec.storage);
+    for claim in observed.claims.values().filter(|claim| !claim.is_terminating && claim.metadata != metadata)
+    {
+        plan.steps.push(Step::SetClaimMetadata { claim: claim.clone(), metadata: metadata.clone() });
     }
     if spec.hibernate {
         return;

@@ -86,6 +86,8 @@ pub enum Step {
     ReleasePermit { broker: i32, epoch: i64 },
     /// Adds or removes the owner reference through which a claim is deleted with its Cluster.
     SetClaimOwner { name: String, owned: bool },
+    /// Replaces the labels and annotations that a claim has from the spec.
+    SetClaimMetadata { claim: ClaimView, metadata: objects::ClaimMetadata },
     /// Changes the size that a claim requests.
     ResizeClaim { name: String, size: String },
     /// Deletes a claim that holds no record that is needed.

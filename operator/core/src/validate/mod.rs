@@ -1,6 +1,7 @@
 //! Validation that the CRD schema cannot express. All errors of a resource are reported together.
 
 mod listeners;
+mod metadata;
 mod pod_template;
 
 use crate::cluster::{Cluster, ClusterSpec};
@@ -33,6 +34,7 @@ pub fn cluster(cluster: &Cluster) -> Vec<FieldError> {
         if key.starts_with("ottla.") { Ok(()) } else { broker::validate(key, value) }
     }));
     invalid.extend(listeners::check(spec));
+    invalid.extend(metadata::check(spec));
     invalid.extend(pod_template::check(cluster));
     invalid
 }

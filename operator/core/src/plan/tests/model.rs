@@ -297,6 +297,10 @@ impl Model {
                     .filter(|claim| claim.name == *name)
                     .for_each(|claim| claim.is_owned = *owned);
             }
+            Step::SetClaimMetadata { claim, metadata } => {
+                self.claims.values_mut().find(|one| one.name == claim.name).unwrap().metadata =
+                    metadata.clone();
+            }
             Step::ResizeClaim { .. } if self.refuses_expansion => {}
             Step::ResizeClaim { name, size } => {
                 let claim = self.claims.values_mut().find(|claim| claim.name == *name).unwrap();
@@ -435,6 +439,7 @@ impl Model {
                     size: Some(template.size.clone()),
                     capacity: Some(template.size),
                     class: template.class,
+                    metadata: template.metadata,
                     is_bound: true,
                     ..Default::default()
                 };
