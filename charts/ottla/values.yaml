@@ -9,7 +9,8 @@ image:
   # Defaults to the chart's appVersion.
   tag: ""
   pullPolicy: IfNotPresent
-  # Names of Secrets in the release's namespace: [{name: regcred}]
+  # Secrets for the chart's pods, and for brokers that run an image of this repository: [{name: regcred}]
+  # They must exist in the release's namespace and in that of each such Cluster.
   pullSecrets: []
 
 operator:
@@ -29,6 +30,7 @@ operator:
     limits: {memory: 128Mi}
   # Additional environment variables of the operator container.
   env: []
+  # For the operator, the Jobs and the test. Brokers get theirs from the Cluster's spec.podTemplate.
   podAnnotations: {}
   podLabels: {}
   # Merged into the security context of the chart's pods. They run as the image's user, 65532, or as the one OpenShift assigns.
@@ -37,6 +39,19 @@ operator:
   tolerations: []
   affinity: {}
   priorityClassName: ""
+
+jobs:
+  # Merged over those of the operator for the pods of the Jobs and the test, for example to opt out of a sidecar.
+  podAnnotations: {}
+  podLabels: {}
+
+rollbackGuard:
+  # Refuse an unsafe `helm rollback` through an admission webhook; see docs/upgrades.md. With auto, it is installed
+  # if Helm installs other cluster-scoped objects too: crds.install, operator.clusterWide or operator.readNodes.
+  enabled: auto
+  # Fail refuses every rollback while the operator is unreachable, and Ignore admits it. By default, it is Fail
+  # from the second upgrade of a release that started without the guard.
+  failurePolicy: ""
 
 serviceAccount:
   create: true
@@ -107,7 +122,7 @@ monitoring:
     annotations: {}
 
 networkPolicy:
-  # Allow ingress to the operator only on its metrics port.
+  # Allow ingress to the operator only on the ports of its metrics and of the rollback guard.
   enabled: false
 
 tests:

@@ -98,6 +98,41 @@ capabilities: {drop: [ALL]}
 {{- mergeOverwrite $restricted (.Values.operator.podSecurityContext | default dict) | toYaml -}}
 {{- end -}}
 
+{{- /* Not empty if Helm itself installs the release. Rendered manifests have no revisions to roll back to. */ -}}
+{{- define "ottla.hasHistory" -}}
+{{- if or (eq (toString (.Values.rollbackGuard).enabled) "true") (lookup "v1" "Secret" .Release.Namespace "") -}}true{{- end -}}
+{{- end -}}
+
+{{- /* Not empty if the release has the rollback guard, which takes cluster-wide rights to install. */ -}}
+{{- define "ottla.hasGuard" -}}
+{{- $enabled := toString (.Values.rollbackGuard).enabled -}}
+{{- $hasClusterRole := and .Values.rbac.create (or .Values.operator.clusterWide .Values.operator.readNodes) -}}
+{{- if and (ne $enabled "false") (or (eq $enabled "true") .Values.crds.install $hasClusterRole) -}}
+{{- include "ottla.hasHistory" . -}}
+{{- end -}}
+{{- end -}}
+
+{{- define "ottla.guard" -}}{{ include "ottla.fullname" . }}-rollback-guard{{- end -}}
+
+{{- /* The metadata of a pod that runs to completion. Its own `labels` and `annotations` take precedence. */ -}}
+{{- define "ottla.jobMetadata" -}}
+{{- $values := .root.Values -}}
+labels: {{- merge (dict) .labels (($values.jobs).podLabels | default dict) ($values.operator.podLabels | default dict) | toYaml | nindent 2 }}
+{{- with merge (dict) (.annotations | default dict) (($values.jobs).podAnnotations | default dict) ($values.operator.podAnnotations | default dict) }}
+annotations: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end -}}
+
+{{- /* The fields that such a pod needs in order to start wherever the operator does. */ -}}
+{{- define "ottla.jobPlacement" -}}
+{{- $fields := pick .Values.operator "nodeSelector" "tolerations" "priorityClassName" -}}
+{{- range $field, $value := set $fields "imagePullSecrets" .Values.image.pullSecrets }}
+{{- if $value }}
+{{ $field }}: {{ toJson $value }}
+{{- end }}
+{{- end }}
+{{- end -}}
+
 {{- /* The spec of a hook Job that runs `ottla-operator VERB` on the resources in the ConfigMap `name`. */ -}}
 {{- define "ottla.resourcesJob" -}}
 {{- $values := .root.Values -}}
@@ -105,28 +140,19 @@ backoffLimit: 0
 activeDeadlineSeconds: 120
 ttlSecondsAfterFinished: 3600
 template:
-  metadata:
-    labels: {{- toYaml .labels | nindent 6 }}
+  metadata: {{- include "ottla.jobMetadata" . | nindent 4 }}
   spec:
     restartPolicy: Never
     serviceAccountName: {{ .name }}
     automountServiceAccountToken: true
     enableServiceLinks: false
     securityContext: {{- include "ottla.podSecurity" .root | nindent 6 }}
-    {{- with $values.image.pullSecrets }}
-    imagePullSecrets: {{- toYaml . | nindent 6 }}
-    {{- end }}
-    {{- with $values.operator.nodeSelector }}
-    nodeSelector: {{- toYaml . | nindent 6 }}
-    {{- end }}
-    {{- with $values.operator.tolerations }}
-    tolerations: {{- toYaml . | nindent 6 }}
-    {{- end }}
+    {{- include "ottla.jobPlacement" .root | trim | nindent 4 }}
     containers:
       - name: {{ .verb }}
         image: {{ .image }}
         imagePullPolicy: {{ $values.image.pullPolicy }}
-        command: [/ottla-operator, {{ .verb }}, --namespace, {{ .root.Release.Namespace }}, --configmap, {{ .name }}]
+        command: [/ottla-operator, {{ .verb }}, --namespace, {{ .root.Release.Namespace }}, --configmap, {{ .name }}{{ if .isRollback }}, --rollback{{ end }}]
         env:
           - name: JOB_NAME
             valueFrom: {fieldRef: {fieldPath: "metadata.labels['batch.kubernetes.io/job-name']"}}

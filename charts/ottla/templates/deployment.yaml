@@ -1,3 +1,4 @@
+{{- $hasGuard := include "ottla.hasGuard" . -}}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -38,6 +39,9 @@ spec:
       {{- with .Values.operator.affinity }}
       affinity: {{- toYaml . | nindent 8 }}
       {{- end }}
+      {{- if $hasGuard }}
+      volumes: [{name: guard, secret: {secretName: {{ include "ottla.guard" . }}, optional: true}}]
+      {{- end }}
       containers:
         - name: operator
           image: {{ include "ottla.image" . }}
@@ -54,11 +58,22 @@ spec:
             - {name: OTTLA_OPERATOR_READ_NODES, value: {{ .Values.operator.readNodes | quote }}}
             - {name: OTTLA_OPERATOR_LOG_FORMAT, value: {{ .Values.operator.logFormat | quote }}}
             - {name: OTTLA_OPERATOR_LOG_LEVEL, value: {{ .Values.operator.logLevel | quote }}}
+            {{- with .Values.image.pullSecrets }}
+            - {name: OTTLA_OPERATOR_BROKER_PULL_SECRETS, value: "{{ range $index, $secret := . }}{{ if $index }},{{ end }}{{ $secret.name }}{{ end }}"}
+            {{- end }}
+            {{- if $hasGuard }}
+            - {name: OTTLA_OPERATOR_ROLLBACK_GUARD_CERTIFICATES, value: /etc/ottla-guard}
+            {{- end }}
             {{- with .Values.operator.env }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
           ports:
             - {name: http, containerPort: 8080}
+            {{- if $hasGuard }}
+            {{- /* Firewalls between the control plane and the nodes admit the kubelet's port number. */}}
+            - {name: https-guard, containerPort: 10250}
+          volumeMounts: [{name: guard, mountPath: /etc/ottla-guard, readOnly: true}]
+            {{- end }}
           livenessProbe:
             httpGet: {path: /livez, port: http}
             periodSeconds: 20
@@ -79,3 +94,6 @@ spec:
   selector: {{- include "ottla.selector" . | nindent 4 }}
   ports:
     - {name: http, port: 8080, targetPort: http}
+    {{- if $hasGuard }}
+    - {name: https-guard, port: 443, targetPort: https-guard}
+    {{- end }}

@@ -11,4 +11,7 @@ spec:
   policyTypes: [Ingress]
   ingress:
     - ports: [{port: http, protocol: TCP}]
+    {{- if include "ottla.hasGuard" . }}
+    - ports: [{port: https-guard, protocol: TCP}]
+    {{- end }}
 {{- end }}

@@ -23,6 +23,10 @@
 {{- range $resourceName, $values := $all }}
 {{- $spec := merge (omit $values "remove") (dict "clusterRef" (dict "name" (include "ottla.cluster" $))) }}
 {{- $resource := dict "apiVersion" "ottla.dev/v1" "kind" $kind "metadata" (dict "name" $resourceName "labels" $resourceLabels) "spec" $spec }}
+{{- /* An administrator that was restricted must not regain its default ACLs through a forgotten value. */}}
+{{- if and $spec.acls (not (hasKey (get ($.Values.users | default dict) $resourceName | default dict) "acls")) }}
+{{- $_ := set $resource.metadata "annotations" (dict "ottla.dev/default-acls" "true") }}
+{{- end }}
 {{- include "ottla.validate" (dict "resource" $resource "definition" $definition "configKeys" $configKeys) }}
 {{- $_ := set $data (printf "%s%s-%s.json" (ternary "" "remove-" (empty $values.remove)) (lower $kind) $resourceName) (toPrettyJson $resource) }}
 {{- end }}
@@ -87,6 +91,7 @@ subjects:
     name: {{ $name }}
     namespace: {{ .Release.Namespace }}
 {{- if $data }}
+{{- $hasHistory := include "ottla.hasHistory" . }}
 ---
 apiVersion: batch/v1
 kind: Job
@@ -97,10 +102,25 @@ metadata:
     ottla.dev/release: {{ .Release.Name | quote }}
     ottla.dev/hook: apply
   annotations:
-    helm.sh/hook: post-install,post-upgrade,post-rollback
+    helm.sh/hook: post-install,post-upgrade{{ if not $hasHistory }},post-rollback{{ end }}
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
     helm.sh/hook-output-log-policy: hook-failed
 spec: {{- include "ottla.resourcesJob" (dict "root" . "name" $name "labels" $labels "image" $image "verb" "apply") | nindent 2 }}
+{{- if $hasHistory }}
+---
+{{- /* This Job always succeeds, and stays for an hour because its log names what it did not roll back. */}}
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ $job }}-rollback
+  namespace: {{ .Release.Namespace }}
+  labels: {{- toYaml $labels | nindent 4 }}
+  annotations:
+    helm.sh/hook: post-rollback
+    helm.sh/hook-delete-policy: before-hook-creation
+    helm.sh/hook-output-log-policy: hook-succeeded,hook-failed
+spec: {{- include "ottla.resourcesJob" (dict "root" . "name" $name "labels" $labels "image" $image "verb" "apply" "isRollback" true) | nindent 2 }}
+{{- end }}
 {{- end }}
 ---
 {{- /* This Job runs before the operator is deleted. It does nothing unless Helm itself created it. */}}

@@ -1,7 +1,7 @@
 //! Command-line arguments and their environment variables.
 
 use crate::recovery::PodTask;
-use crate::release::Hook;
+use crate::release::{ApplyHook, Hook};
 use clap::{Parser, Subcommand, ValueEnum};
 
 /// The Kubernetes operator for Ottla Clusters and Topics.
@@ -18,7 +18,7 @@ pub struct Cli {
 #[derive(Debug, Clone, Subcommand)]
 pub enum Command {
     /// Apply the Cluster and the Topics of a Helm release's values.
-    Apply(Hook),
+    Apply(ApplyHook),
     /// Delete the Cluster and the Topics of a release that Helm is uninstalling.
     Remove(Hook),
     /// Inspect or recover the volume of a broker pod.
@@ -43,6 +43,12 @@ pub struct Args {
     /// Listen address of the metrics and health endpoints, or `none` to disable them.
     #[arg(long, env = "OTTLA_OPERATOR_HTTP", default_value = ":8080")]
     pub http: String,
+    /// Directory with `tls.crt`, `tls.key` and `token`. Enables the webhook that reviews Helm rollbacks.
+    #[arg(long, env = "OTTLA_OPERATOR_ROLLBACK_GUARD_CERTIFICATES")]
+    pub rollback_guard_certificates: Option<std::path::PathBuf>,
+    /// Listen address of that webhook.
+    #[arg(long, env = "OTTLA_OPERATOR_ROLLBACK_GUARD_ADDRESS", default_value = ":10250")]
+    pub rollback_guard_address: String,
     /// Format of the log on stderr.
     #[arg(long, env = "OTTLA_OPERATOR_LOG_FORMAT", value_enum, default_value_t = LogFormat::Text)]
     pub log_format: LogFormat,

@@ -9,6 +9,7 @@ use crate::events::Events;
 use crate::http;
 use crate::lease::{Candidate, Leadership};
 use crate::metrics::Metrics;
+use crate::release::guard::{self, Guard};
 use crate::results::{drive, retry};
 use crate::topics::{self, TopicContext};
 use crate::users::{self, UserContext};
@@ -81,6 +82,12 @@ pub async fn run(args: Args, stop: Stop) -> anyhow::Result<()> {
     if let Some(address) = args.http() {
         let listener = bind(address).await.with_context(|| format!("cannot listen on {address}"))?;
         tokio::spawn(http::serve(listener, context.clone()));
+    }
+    if let Some(certificates) = args.rollback_guard_certificates.clone() {
+        let address = &args.rollback_guard_address;
+        let listener = bind(address).await.with_context(|| format!("cannot listen on {address}"))?;
+        let guard = Guard { client: client.clone(), namespaces: args.namespaces(), certificates };
+        tokio::spawn(guard::serve(listener, guard));
     }
     let mut candidate = args.leader_elect.then(|| {
         let leases = Api::namespaced(client, &args.lease_namespace);

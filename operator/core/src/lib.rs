@@ -15,6 +15,7 @@ pub mod objects;
 pub mod observed;
 pub mod plan;
 pub mod quantity;
+pub mod release;
 pub mod schema;
 pub mod status;
 pub mod topic;

@@ -5,18 +5,14 @@ kind: Pod
 metadata:
   name: {{ include "ottla.fullname" . }}-test
   namespace: {{ .Release.Namespace }}
-  labels: {{- include "ottla.chartLabels" . | nindent 4 }}
-  annotations:
-    helm.sh/hook: test
-    helm.sh/hook-delete-policy: before-hook-creation
+  {{- $hook := dict "helm.sh/hook" "test" "helm.sh/hook-delete-policy" "before-hook-creation" }}
+  {{- include "ottla.jobMetadata" (dict "root" . "labels" (include "ottla.chartLabels" . | fromYaml) "annotations" $hook) | nindent 2 }}
 spec:
   restartPolicy: Never
   automountServiceAccountToken: false
   enableServiceLinks: false
   securityContext: {{- include "ottla.podSecurity" . | nindent 4 }}
-  {{- with .Values.image.pullSecrets }}
-  imagePullSecrets: {{- toYaml . | nindent 4 }}
-  {{- end }}
+  {{- include "ottla.jobPlacement" . | trim | nindent 2 }}
   containers:
     - name: records
       image: {{ include "ottla.image" . }}

@@ -5,18 +5,30 @@
 //! `docs/decisions/0014-chart-resources.md`.
 
 mod apply;
+mod change;
+pub(crate) mod guard;
+mod rollback;
 mod uninstall;
 
-pub use apply::apply;
+pub use apply::{ApplyHook, apply};
 pub use uninstall::uninstall;
 
+use crate::context::ReconcileError;
+use backon::{ConstantBuilder, Retryable};
 use k8s_openapi::api::core::v1::ConfigMap;
-use kube::{Resource, ResourceExt};
+use kube::core::ApiResource;
+use kube::{Api, Client, Resource, ResourceExt};
+use ottla_operator_core::cluster::Cluster;
+use ottla_operator_core::topic::Topic;
+use ottla_operator_core::user::User;
+use std::time::Duration;
 
 /// The label whose value is the name of the release.
 const RELEASE_LABEL: &str = "ottla.dev/release";
+/// New CRDs and RoleBindings take a moment to become effective.
+const BACKOFF: ConstantBuilder = ConstantBuilder::new().with_delay(Duration::from_secs(1)).with_max_times(9);
 
-/// The arguments of both hook Jobs.
+/// The arguments of all hook Jobs.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Hook {
     /// Namespace of the ConfigMap and of the resources.
@@ -28,6 +40,28 @@ pub struct Hook {
     /// The Job that runs this command.
     #[arg(long, env = "JOB_NAME")]
     pub job: Option<String>,
+}
+
+impl Hook {
+    async fn values(&self, client: &Client) -> Result<ConfigMap, ReconcileError> {
+        Ok(Api::namespaced(client.clone(), &self.namespace).get(&self.configmap).await?)
+    }
+}
+
+fn kinds() -> [ApiResource; 3] {
+    [ApiResource::erase::<Cluster>(&()), ApiResource::erase::<Topic>(&()), ApiResource::erase::<User>(&())]
+}
+
+async fn with_retries<F: Future<Output = anyhow::Result<()>>>(
+    attempt: impl FnMut() -> F,
+) -> anyhow::Result<()> {
+    attempt.retry(BACKOFF).when(is_transient).await
+}
+
+fn is_transient(error: &anyhow::Error) -> bool {
+    error
+        .downcast_ref()
+        .is_some_and(|error: &ReconcileError| !error.is_refusal() || error.reason() == "forbidden")
 }
 
 fn release_name(values: &ConfigMap) -> &str {

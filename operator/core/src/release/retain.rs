@@ -1,0 +1,84 @@
+//! The fields that keep their value when the values omit them, because the default could lose records,
+//! remove capacity or widen access.
+
+use super::items;
+use serde_json::Value;
+
+const FIELDS: [&[&str]; 8] = [
+    &["replicas"],
+    &["image"],
+    &["storage", "size"],
+    &["storage", "class"],
+    &["storage", "ephemeral"],
+    &["partitions"],
+    &["topicName"],
+    &["secretName"],
+];
+/// A listener without these fields admits every client.
+pub(super) const LISTENER_FIELDS: [&str; 2] = ["networkPolicyPeers", "loadBalancerSourceRanges"];
+/// The chart sets this annotation on its administrator unless the values list the ACLs.
+const DEFAULT_ACLS: &str = "ottla.dev/default-acls";
+
+/// Completes a resource of the values from the `existing` one.
+pub fn retain_omitted(resource: &mut Value, existing: &Value) {
+    let (has_default_acls, existing) =
+        (resource["metadata"]["annotations"][DEFAULT_ACLS] == "true", &existing["spec"]);
+    let spec = &mut resource["spec"];
+    records(spec, existing);
+    for listener in spec.get_mut("listeners").and_then(Value::as_array_mut).into_iter().flatten() {
+        let with_same =
+            |key: &str| items(&existing["listeners"]).iter().find(|old| old[key] == listener[key]);
+        if let Some(old) = with_same("name").or_else(|| with_same("port")) {
+            restrictions(listener, old);
+        }
+    }
+    // Without the field, every team would lose its access.
+    if spec["teams"].is_null() && !existing["teams"].is_null() {
+        spec["teams"] = existing["teams"].clone();
+    }
+    if has_default_acls {
+        spec["acls"] = items(&existing["acls"]).into();
+    }
+}
+
+/// Retains the fields that protect records and capacity, which are all that chart 0.3 retains.
+pub(super) fn records(spec: &mut Value, existing: &Value) {
+    for key in omitted_retention(spec, existing) {
+        spec["config"][key] = existing["config"][key].clone();
+    }
+    for path in FIELDS {
+        let pointer = format!("/{}", path.join("/"));
+        if let (None, Some(value)) = (spec.pointer(&pointer), existing.pointer(&pointer)) {
+            *path.iter().fold(&mut *spec, |parent, key| &mut parent[key]) = value.clone();
+        }
+    }
+}
+
+/// The retention and cleanup settings of `existing` that `spec` lacks.
+pub(super) fn omitted_retention<'a>(spec: &Value, existing: &'a Value) -> Vec<&'a str> {
+    // `log.retention.ms` would override a new `log.retention.hours`, so these count as one setting.
+    fn setting(key: &str) -> &str {
+        [".ms", ".minutes", ".hours"].iter().find_map(|unit| key.strip_suffix(unit)).unwrap_or(key)
+    }
+    fn keys(spec: &Value) -> impl Iterator<Item = &str> {
+        spec["config"].as_object().into_iter().flatten().map(|(key, _)| key.as_str())
+    }
+    let retention =
+        keys(existing).filter(|key| key.contains("retention.") || key.ends_with("cleanup.policy"));
+    retention.filter(|key| !keys(spec).any(|named| setting(named) == setting(key))).collect()
+}
+
+fn restrictions(listener: &mut Value, existing: &Value) {
+    if listener["authentication"]["type"].is_null() {
+        for (key, value) in existing["authentication"].as_object().into_iter().flatten() {
+            if listener["authentication"][key].is_null() {
+                listener["authentication"][key] = value.clone();
+            }
+        }
+    }
+    for field in LISTENER_FIELDS {
+        if listener[field].is_null() && !existing[field].is_null() {
+            listener[field] = existing[field].clone();
+        }
+    }
+}

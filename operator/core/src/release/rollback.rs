@@ -1,0 +1,161 @@
+//! Predicts the request that a chart's Job sends for one resource during a rollback, and judges its result.
+
+use super::{MANAGER, access, items, retain, text};
+use crate::quantity::is_larger;
+use serde_json::{Value, json};
+
+const METADATA_VERSION: &str = "ottla.metadata.version";
+
+/// The versions of the chart whose Jobs behave differently.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Chart {
+    /// Up to 0.2, the Job applies the values verbatim.
+    V0_2,
+    /// The Job of 0.3 retains the omitted fields that protect records.
+    V0_3,
+    Current,
+}
+
+/// The treatment of one resource of the revision's values.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Restore {
+    /// The resource to apply, if any.
+    pub resource: Option<Value>,
+    /// Tells the user about each part that is not rolled back.
+    pub notes: Vec<String>,
+}
+
+impl Chart {
+    /// Reads the label `helm.sh/chart`, such as `ottla-0.3.0`.
+    #[must_use]
+    pub fn from_label(label: &str) -> Self {
+        let version = label.split('-').find(|part| part.contains('.')).unwrap_or_default();
+        match version.get(..4) {
+            Some("0.1." | "0.2.") => Self::V0_2,
+            Some("0.3.") => Self::V0_3,
+            _ => Self::Current,
+        }
+    }
+
+    /// Plans the rollback of `existing` to `resource`, for which the revision may have `remove: true`.
+    ///
+    /// # Errors
+    /// With the reason, if the rollback would delete a resource or bring back a deleted Cluster or User.
+    pub fn restore(
+        self,
+        mut resource: Value,
+        is_removal: bool,
+        existing: Option<&Value>,
+    ) -> Result<Restore, String> {
+        let mut notes = Vec::new();
+        match (existing, self) {
+            (Some(_), Self::Current) if is_removal => notes.push("a rollback does not delete it".to_owned()),
+            (Some(_), _) if is_removal => return Err("the revision would delete it".to_owned()),
+            (None, _) if !is_removal && resource["kind"] != "Topic" => {
+                return Err("it was deleted, and creating it again could widen access".to_owned());
+            }
+            (None, _) | (_, Self::V0_2) => {}
+            (Some(existing), Self::V0_3) => retain::records(&mut resource["spec"], &existing["spec"]),
+            (Some(existing), Self::Current) => {
+                notes = omissions(&resource["spec"], &existing["spec"]);
+                spell_out_defaults(&mut resource["spec"], existing);
+                retain::retain_omitted(&mut resource, existing);
+                notes.extend(keep_growth(&mut resource["spec"], existing));
+            }
+        }
+        Ok(Restore { resource: (!is_removal).then_some(resource), notes })
+    }
+
+    /// The reasons why `existing` must not get `spec` under the operator of this chart.
+    #[must_use]
+    pub fn objections(self, kind: &str, existing: &Value, spec: &Value) -> Vec<String> {
+        let current = &existing["spec"];
+        let widened = access::widened(kind, current, spec).into_iter();
+        let mut all: Vec<String> =
+            widened.map(|field| format!("the revision's spec.{field} could widen access")).collect();
+        all.extend(self.unreadable_level(spec, &existing["status"]));
+        let omitted = retain::omitted_retention(spec, current).into_iter();
+        all.extend(omitted.map(|key| format!("removing {key} could delete records")));
+        let is_fixed = self == Self::V0_2;
+        if shrinks_volumes(spec, existing) && (is_fixed || !is_storage_blocked(existing)) {
+            all.push("spec.storage.size cannot shrink".to_owned());
+        }
+        if is_fixed && spec["storage"]["class"] != current["storage"]["class"] {
+            all.push("spec.storage.class cannot change".to_owned());
+        }
+        all
+    }
+
+    /// An image that the status does not list is taken to be as old as the chart.
+    fn unreadable_level(self, spec: &Value, status: &Value) -> Option<String> {
+        let (features, image) = (&status["features"], spec.get("image").unwrap_or(&status["defaultImage"]));
+        let level = items(&features["levels"]).iter().find(|one| one["name"] == METADATA_VERSION)?["level"]
+            .as_i64()?;
+        let readable = match (items(&features["images"]).iter().find(|one| one["image"] == *image), self) {
+            (Some(known), _) => known["metadataVersion"].as_i64()?,
+            (None, Self::V0_2) => 2,
+            (None, Self::V0_3) => 3,
+            // This operator checks an unknown image before it restarts a broker.
+            (None, Self::Current) => return None,
+        };
+        (level > readable)
+            .then(|| format!("{METADATA_VERSION} is {level}, and the image {image} reads at most {readable}"))
+    }
+}
+
+/// Notes on the retained fields that a user would expect a rollback to reset.
+fn omissions(spec: &Value, current: &Value) -> Vec<String> {
+    let omitted =
+        ["image", "teams"].into_iter().filter(|field| spec[field].is_null() && !current[field].is_null());
+    omitted.map(|field| format!("spec.{field} stays, because the revision does not set it")).collect()
+}
+
+/// The API server refuses the removal of these fields. One that the values never set is not being removed.
+fn spell_out_defaults(spec: &mut Value, existing: &Value) {
+    let managers = items(&existing["metadata"]["managedFields"]);
+    let Some(ours) = managers.iter().find(|entry| entry["manager"] == MANAGER) else { return };
+    for (field, default) in
+        [("listeners", access::default_listeners()), ("authorization", json!({"enabled": false}))]
+    {
+        if spec[field].is_null() && ours["fieldsV1"]["f:spec"][format!("f:{field}")].is_object() {
+            spec[field] = default;
+        }
+    }
+    // Retaining a listener's restrictions would report a rollback that did not happen.
+    for listener in spec.get_mut("listeners").and_then(Value::as_array_mut).into_iter().flatten() {
+        let mut current = items(&existing["spec"]["listeners"]).iter();
+        let Some(current) = current.find(|one| one["name"] == listener["name"]) else { continue };
+        let lists = retain::LISTENER_FIELDS.map(|field| (field, json!([])));
+        for (field, default) in lists.into_iter().chain([("authentication", json!({"type": "none"}))]) {
+            if listener[field].is_null() && !current[field].is_null() {
+                listener[field] = default;
+            }
+        }
+    }
+}
+
+fn keep_growth(spec: &mut Value, existing: &Value) -> Vec<String> {
+    let (current, mut notes) = (&existing["spec"], Vec::new());
+    if spec["partitions"].as_i64() < current["partitions"].as_i64() {
+        spec["partitions"] = current["partitions"].clone();
+        notes.push(format!(
+            "spec.partitions stays {}, because partitions cannot be removed",
+            spec["partitions"]
+        ));
+    }
+    if shrinks_volumes(spec, existing) && !is_storage_blocked(existing) {
+        let size = text(&current["storage"]["size"]);
+        spec["storage"]["size"] = size.into();
+        notes.push(format!("spec.storage.size stays {size}, because volumes cannot shrink"));
+    }
+    notes
+}
+
+fn shrinks_volumes(spec: &Value, existing: &Value) -> bool {
+    is_larger(text(&existing["spec"]["storage"]["size"]), text(&spec["storage"]["size"]))
+}
+
+/// Volumes that refused to grow still have their earlier size.
+fn is_storage_blocked(cluster: &Value) -> bool {
+    items(&cluster["status"]["conditions"]).iter().any(|condition| condition["reason"] == "StorageBlocked")
+}
