@@ -39,6 +39,26 @@ class Release:
         """Upgrades the release. Omitted values revert to the chart's defaults."""
         return self._run("upgrade", values, *args)
 
+    def _rollback(self, revision):
+        command = [os.environ.get("HELM", "helm"), "rollback", self.name, str(revision), "-n", self.namespace.name]
+        return subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=180)
+
+    def rollback(self, revision):
+        """Rolls back, and returns Helm's output with its warnings."""
+        done = self._rollback(revision)
+        assert done.returncode == 0, done.stdout
+        return done.stdout
+
+    def refused_rollback(self, revision):
+        """Asserts that a rollback fails without changing the release or its resources, and returns the reasons."""
+        def state():
+            objects = self.namespace.get("deployments,clusters.ottla.dev,topics.ottla.dev,users.ottla.dev")
+            return helm("history", self.name, "-n", self.namespace.name), [item["spec"] for item in objects]
+        before, done = state(), self._rollback(revision)
+        print(done.stdout)
+        assert done.returncode != 0 and state() == before
+        return done.stdout
+
     def template(self, **values):
         """The rendered manifests, hooks included."""
         return self._run("template", values, "--kube-version=1.30.0", "--skip-tests")

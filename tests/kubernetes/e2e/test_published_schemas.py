@@ -1,0 +1,46 @@
+"""The API server validates objects for other projects against their published CRDs, including the CEL rules.
+
+Server-side apply, which the operator uses too, refuses unknown fields."""
+
+import pytest
+import yaml
+
+from harness import published
+from harness.kubectl import Refused
+from harness.waiting import eventually
+
+pytestmark = [pytest.mark.operator, pytest.mark.long, pytest.mark.exclusive]
+
+
+def test_the_prometheus_operator_accepts_the_monitors_and_rules(release):
+    monitoring = {name: {"enabled": True, "labels": {"a": "b"}} for name in ("podMonitor", "serviceMonitor", "rules")}
+    names = [f"{plural}.monitoring.coreos.com" for plural in ("podmonitors", "servicemonitors", "prometheusrules")]
+    with published.definitions(*names):
+        for operator in ({"clusterWide": True}, {"watchNamespaces": ["a", "b"]}):
+            rendered = yaml.safe_load_all(release.template(monitoring=monitoring, operator=operator))
+            objects = [item for item in rendered if item and item["apiVersion"].startswith("monitoring.")]
+            assert len(objects) == 3
+            release.namespace.apply(objects, "--server-side", "--dry-run=server")
+        objects[0]["spec"]["typo"] = 1
+        with pytest.raises(Refused, match="typo"):
+            release.namespace.apply(objects[0], "--server-side", "--dry-run=server")
+
+
+def test_cert_manager_accepts_the_certificate(other_cluster):
+    listener = {"name": "tls", "port": 9093, "alternativeNames": ["kafka.example.com", "192.0.2.1"]}
+    issuer = {"name": "corporate", "kind": "ClusterIssuer", "group": "cert-manager.io"}
+    with published.definitions("certificates.cert-manager.io"):
+        other_cluster.create(**other_cluster.spec, replicas=1, listeners=[listener], tls={"issuerRef": issuer})
+        (certificate,) = eventually(lambda: other_cluster.namespace.get("certificates.cert-manager.io"))
+        assert (certificate["spec"]["issuerRef"], certificate["spec"]["ipAddresses"]) == (issuer, ["192.0.2.1"])
+
+
+def test_the_gateway_api_accepts_the_routes(other_cluster):
+    listener = {
+        "name": "edge", "port": 9094, "type": "TLSRoute", "advertisedHost": "kafka-{id}.example.com",
+        "bootstrap": {"host": "kafka.example.com"},
+        "parentRefs": [{"name": "edge", "namespace": "gateways", "sectionName": "kafka"}],
+    }
+    with published.definitions("tlsroutes.gateway.networking.k8s.io"):
+        other_cluster.create(**other_cluster.spec, replicas=1, listeners=[listener])
+        eventually(lambda: len(other_cluster.namespace.get("tlsroutes.gateway.networking.k8s.io")) == 2)

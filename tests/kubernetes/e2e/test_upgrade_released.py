@@ -1,0 +1,87 @@
+"""Upgrades from the released charts and images, and rollbacks to them, under load."""
+
+import os
+import subprocess
+
+import pytest
+
+from conftest import SPEC
+from harness.cluster import Cluster, Topic
+from harness.kubectl import Namespace, kubectl
+from harness.release import CHART, ROOT, Release
+from harness.waiting import eventually
+
+# The first run builds each release.
+pytestmark = [pytest.mark.operator, pytest.mark.long, pytest.mark.nodes, pytest.mark.timeout(3600)]
+
+LISTENERS = [
+    {"name": "plaintext", "port": 9092, "tls": False},
+    {"name": "tls", "port": 9093, "authentication": {"type": "scram"}},
+]
+
+
+def values(partitions=3, **spec):
+    return {"cluster": {"enabled": True, "spec": {**SPEC, **spec}}, "topics": {"orders": {"partitions": partitions}}}
+
+
+def images(pods):
+    return {pod["spec"]["containers"][0]["image"] for pod in pods}
+
+
+@pytest.fixture(params=["ed53f8b", "4633718"])
+def released(request, name, tmp_path):
+    """The namespace and the image of a release whose first revision is a released chart."""
+    image, namespace = f"ottla-released:{request.param}", Namespace(name)
+    subprocess.run([ROOT / "tests/kubernetes/released", request.param, image], check=True)
+    subprocess.run([os.environ["OTTLA_TEST_KUBE"], "load", image], check=True)
+    subprocess.run(["docker", "image", "rm", image], check=True)
+    archive = subprocess.check_output(["git", "archive", f"{request.param}:charts/ottla"], cwd=ROOT)
+    subprocess.run(["tar", "-x", "-C", tmp_path], input=archive, check=True)
+    namespace.create()
+    Release(namespace, image, name="mine", chart=tmp_path).install(**values(image=image))
+    yield namespace, image
+    kubectl("apply", "--server-side", "--force-conflicts", "-f", str(ROOT / "crds"))
+    namespace.wipe()
+
+
+def test_an_upgrade_can_be_rolled_back_until_that_is_refused(released, image, make_load):
+    namespace, old_image = released
+    release, cluster = Release(namespace, image, name="mine", chart=CHART), Cluster(namespace, "mine")
+
+    def settle(operator, brokers):
+        eventually(lambda: images(release.operator_pods()) == {operator}, what="the operator's image")
+        eventually(lambda: images(cluster.pods().values()) == {brokers}, 240, pause=1, what="the brokers' image")
+        # Only an operator that reconciles can acknowledge a new generation.
+        cluster.change(rollout={"maxMoves": cluster.get()["spec"]["rollout"]["maxMoves"] + 1})
+        cluster.wait_settled(3, 240)
+        Topic(cluster, "orders").wait_ready()
+        load.more()
+
+    def upgrade(**changes):
+        release.upgrade("--wait", "--take-ownership", **values(**changes))
+
+    cluster.wait_settled(3)
+    with make_load(cluster, rate=100) as load:
+        before = cluster.uids()
+        upgrade()
+        settle(image, old_image)
+        assert cluster.uids() == before, "a new operator restarts no broker"
+        upgrade(image=image)
+        settle(image, image)
+
+        cluster.change(disruptionBudget={"maxUnavailable": 0})
+        assert "does not support spec.disruptionBudget" in release.refused_rollback(1)
+        cluster.change(disruptionBudget=None)
+        release.rollback(1)
+        settle(old_image, old_image)
+
+        upgrade(image=image, features={"upgrade": "Automatic"})
+        settle(image, image)
+        eventually(lambda: cluster.condition("RollbackPossible")[0] == "False", what="the levels are raised")
+        for revision in (1, 4):
+            assert "but the cluster is at" in release.refused_rollback(revision)
+
+        upgrade(partitions=4, listeners=LISTENERS, paused=True)
+        refusal = release.refused_rollback(1)
+        assert "partitions can only grow" in refusal and "spec.listeners" in refusal
+        load.more()
