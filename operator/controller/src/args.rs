@@ -27,6 +27,9 @@ pub enum Command {
     /// Wait until a recovery allows the pod's broker to start.
     #[command(hide = true)]
     AwaitRecovery(PodTask),
+    /// Report the feature levels of this image as the termination message.
+    #[command(hide = true)]
+    FeatureLevels,
 }
 
 #[derive(Debug, Clone, clap::Args)]

@@ -189,6 +189,12 @@ pub fn pod(cluster: &str, broker: i32) -> String {
     format!("{cluster}-{broker}")
 }
 
+/// The pod that checks a changed image before the brokers get it.
+#[must_use]
+pub fn image_check(cluster: &str) -> String {
+    format!("{cluster}-image-check")
+}
+
 #[must_use]
 pub fn claim(cluster: &str, broker: i32) -> String {
     format!("{DATA_VOLUME}-{cluster}-{broker}")

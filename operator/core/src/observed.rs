@@ -1,7 +1,7 @@
 //! The observed state of a cluster, in Kubernetes and at its brokers. A plan depends on nothing else.
 
 use crate::certificates::CertificatesView;
-use crate::cluster::{Cluster, ListenerType, VolumeReport};
+use crate::cluster::{Cluster, FeatureLevel, ListenerType, VolumeReport};
 use crate::config::Properties;
 use crate::listeners::InterBroker;
 use crate::objects::{ClaimMetadata, ClaimTemplate, RecoveryTask};
@@ -25,8 +25,23 @@ pub struct Observed<'a> {
     pub services: BTreeMap<String, ServiceView>,
     /// The certificates, or `None` if the cluster needs none or a Secret is unusable.
     pub certificates: Option<CertificatesView>,
+    /// The pod that checks a changed image, if it exists.
+    pub image_check: Option<ImageCheckView>,
     /// The time of the observation.
     pub now: Timestamp,
+}
+
+/// The observed state of the pod that checks a changed image.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct ImageCheckView {
+    pub uid: String,
+    /// The restart hash of the pod template that is being checked.
+    pub hash: String,
+    pub created_at: Timestamp,
+    /// The highest level of each feature that the image supports, once the pod has reported them.
+    pub levels: Option<BTreeMap<String, i32>>,
+    /// The reason why the pod cannot run.
+    pub problem: Option<String>,
 }
 
 /// The observed state of a Service of an external listener.
@@ -148,6 +163,8 @@ pub struct BrokersView {
     pub under_min_isr: i32,
     /// The cluster-wide dynamic broker settings.
     pub dynamic: Properties,
+    /// The feature levels. The supported ones are those of whichever broker responded.
+    pub features: Vec<FeatureLevel>,
 }
 
 /// The state of a registered broker.

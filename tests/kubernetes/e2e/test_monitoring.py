@@ -138,11 +138,11 @@ def trouble(cluster, name):
     """A roll that waits for a broker whose image does not exist, and a producer whose records are refused."""
     good = cluster.status()["image"]
     cluster.ottla("topic", "create", name, "--replication-factor", "3", "-c", "max.message.bytes=100")
-    cluster.change(image="does-not-exist:0")
+    cluster.change(image="does-not-exist:0", features={"checkImage": False})
     try:
         yield
     finally:
-        cluster.change(image=good)
+        cluster.change(image=good, features=None)
         cluster.wait_settled(3)
         cluster.ottla("topic", "delete", name, "--yes")
 

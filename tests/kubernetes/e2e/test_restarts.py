@@ -47,7 +47,7 @@ def test_kubectl_rollout_restart_causes_a_rolling_restart(cluster, load):
 def test_a_roll_halts_at_a_broken_broker_and_resumes_when_the_spec_is_fixed(cluster, load, image):
     before = cluster.uids()
     good = cluster.status()["image"]
-    cluster.change(image="does-not-exist:0")
+    cluster.change(image="does-not-exist:0", features={"checkImage": False})
     try:
         eventually(lambda: len(replaced(before, cluster.uids())) == 1, 60, what="one broker got the image")
         def reported():
@@ -58,7 +58,7 @@ def test_a_roll_halts_at_a_broken_broker_and_resumes_when_the_spec_is_fixed(clus
         load.more()
         assert len(replaced(before, cluster.uids())) == 1, "no other broker may restart"
     finally:
-        cluster.change(image=good)
+        cluster.change(image=good, features=None)
     cluster.wait_settled(3)
     load.more()
 

@@ -36,6 +36,7 @@ async fn run_command(command: Command) -> anyhow::Result<()> {
         Command::Apply(hook) => release::apply(client().await?, &hook).await,
         Command::Remove(hook) => release::uninstall(client().await?, &hook).await,
         Command::RecoverVolume(task) => tokio::task::spawn_blocking(move || task.recover_volume()).await?,
+        Command::FeatureLevels => ottla_operator::cluster::report_feature_levels(),
         Command::AwaitRecovery(task) => {
             task.await_recovery().await;
             Ok(())

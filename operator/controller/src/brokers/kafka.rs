@@ -9,6 +9,7 @@ use ottla_client::{
     Admin, AlterOp, ApiError, BrokerStatus, ClientError, ConfigResource, PartitionGrowth, PermitDecision,
     PermitRequest, Reassignment, ResourceKind, TopicDescription,
 };
+use ottla_operator_core::cluster::FeatureLevel;
 use ottla_operator_core::config::Properties;
 use ottla_operator_core::observed::{BrokerView, BrokersView, PartitionView, PermitScope};
 use ottla_operator_core::plan::Move;
@@ -50,6 +51,7 @@ impl KafkaBrokers {
             partitions: partitions(&topics, &moving),
             under_min_isr: count(status.partitions.under_min_isr),
             dynamic,
+            ..BrokersView::default()
         };
         Ok(ClusterMetadata { view, ids })
     }
@@ -119,6 +121,22 @@ fn ops(change: ConfigChange) -> Vec<(String, AlterOp)> {
 impl Brokers for KafkaBrokers {
     fn describe(&self) -> AdminFuture<'_, ClusterMetadata> {
         async move { self.fetch_metadata().await.map_err(text) }.boxed()
+    }
+
+    fn features(&self) -> AdminFuture<'_, Vec<FeatureLevel>> {
+        let level = |it: ottla_client::Feature| FeatureLevel {
+            name: it.name,
+            level: it.finalized.into(),
+            supported: (*it.supported.end()).into(),
+            raising_to: None,
+        };
+        async move { Ok(self.admin.describe_features().await.map_err(text)?.into_iter().map(level).collect()) }.boxed()
+    }
+
+    fn raise_features(&self, levels: Vec<(String, i32)>) -> AdminFuture<'_, ()> {
+        let levels: Vec<_> =
+            levels.into_iter().map(|(name, to)| (name, to.try_into().unwrap_or(i16::MAX))).collect();
+        async move { self.admin.update_features(&levels, false).await.map_err(text) }.boxed()
     }
 
     fn replica_bytes(&self, broker: i32) -> AdminFuture<'_, i64> {

@@ -11,6 +11,7 @@ pub use credentials::{CredentialCache, Credentials};
 
 use futures::future::BoxFuture;
 use ottla_client::{PermitDecision, PermitRequest};
+use ottla_operator_core::cluster::FeatureLevel;
 use ottla_operator_core::config::Properties;
 use ottla_operator_core::observed::BrokersView;
 use ottla_operator_core::plan::Move;
@@ -70,6 +71,10 @@ pub type AdminFuture<'a, T> = BoxFuture<'a, Result<T, String>>;
 pub trait Brokers: Send + Sync {
     /// Describes all brokers, partitions, reassignments and cluster-wide dynamic settings.
     fn describe(&self) -> AdminFuture<'_, ClusterMetadata>;
+    /// Returns the cluster's feature levels, with those that any one broker supports.
+    fn features(&self) -> AdminFuture<'_, Vec<FeatureLevel>>;
+    /// Raises these features to these levels, unless a registered broker lacks one of them.
+    fn raise_features(&self, levels: Vec<(String, i32)>) -> AdminFuture<'_, ()>;
     /// Returns the total size in bytes of the replicas on a broker.
     fn replica_bytes(&self, broker: i32) -> AdminFuture<'_, i64>;
     /// Returns the `advertised.listeners` with which a broker was started.

@@ -4,7 +4,7 @@
 //! state and the restart permit, never on another step of the same plan.
 
 use super::observe::Observation;
-use super::{objects, restart, services, volumes, write_status};
+use super::{image_check, objects, restart, services, volumes, write_status};
 use crate::brokers::{Brokers, ConfigChange};
 use crate::context::{Context, ReconcileError};
 use k8s_openapi::api::core::v1::{Node, Pod};
@@ -104,6 +104,10 @@ fn record_step(
             let advice = "revert spec.storage.size, or set spec.storage.updateStrategy to Replace";
             RefusalReason::StorageBlocked.with(format!("{error}; {advice}"))
         }
+        (Step::CheckImage(_), Err(error)) if error.is_refusal() => {
+            let advice = "admit this pod, or set spec.features.checkImage to false";
+            RefusalReason::ImageUnchecked.with(format!("{error}; {advice}"))
+        }
         (_, result) => return record(outcome, result).map(drop),
     };
     // The claims of all brokers are refused for the same cause.
@@ -191,6 +195,12 @@ async fn apply_step(
             let change = ConfigChange { set: set.clone(), delete: delete.clone() };
             alter_settings(context, cluster, admin()?, change, keys).await
         }
+        Step::RaiseFeatures { levels, status } => {
+            update_status(context, cluster, |stored| stored.features = Some(status.clone())).await?;
+            raise_features(context, cluster, admin()?, levels).await
+        }
+        Step::CheckImage(pod) => image_check::create(context, pod).await,
+        Step::DeleteImageCheck { uid } => image_check::delete(context, cluster, uid).await,
         Step::Cordon { broker, cordoned } => {
             context.write("cordon", admin()?.cordon(*broker, *cordoned)).await?;
             let reason = if *cordoned { "Cordoned" } else { "Uncordoned" };
@@ -253,6 +263,18 @@ async fn alter_settings(
         context.events.normal(cluster, "SettingsChanged", &note).await;
     }
     update_status(context, cluster, |status| status.dynamic_config_keys = keys.to_vec()).await
+}
+
+async fn raise_features(
+    context: &Context,
+    cluster: &Cluster,
+    admin: &Arc<dyn Brokers>,
+    levels: &[(String, i32)],
+) -> Result<(), ReconcileError> {
+    context.write("features", admin.raise_features(levels.to_vec())).await?;
+    let each: Vec<String> = levels.iter().map(|(name, level)| format!("{name} to {level}")).collect();
+    context.events.normal(cluster, "FeaturesRaised", &format!("raised {}", each.join(" and "))).await;
+    Ok(())
 }
 
 async fn label_rack(

@@ -3,6 +3,7 @@
 mod apply;
 mod certificates;
 mod diagnose;
+mod image_check;
 mod lost_node;
 mod objects;
 mod observe;
@@ -11,6 +12,7 @@ mod services;
 mod termination;
 mod volumes;
 
+pub use image_check::report_feature_levels;
 pub use termination::{cleanup_deleted, shutdown_cleanup};
 pub(crate) use termination::{is_namespace_terminating, terminating_namespaces};
 
@@ -196,6 +198,7 @@ impl Observation {
             brokers: self.brokers.clone(),
             services: self.services.clone(),
             certificates: self.secrets.as_ref().map(|secrets| secrets.view.clone()),
+            image_check: self.image_check.clone(),
             now: Timestamp::now(),
         }
     }

@@ -2,7 +2,7 @@
 
 use super::certificates::{self, Secrets};
 use super::objects::name_conflict;
-use super::{diagnose, lost_node, services};
+use super::{diagnose, image_check, lost_node, services};
 use crate::brokers::{Brokers, Target};
 use crate::context::{Context, ReconcileError, key};
 use k8s_openapi::api::apps::v1::StatefulSet;
@@ -13,7 +13,9 @@ use ottla_operator_core::cluster::{Cluster, TlsMode, UpdateStrategy, VolumeRepor
 use ottla_operator_core::listeners::InterBroker;
 use ottla_operator_core::names;
 use ottla_operator_core::objects::{self, ClaimMetadata, ClaimTemplate};
-use ottla_operator_core::observed::{BrokersView, ClaimView, PodView, ServiceView, StatefulSetView};
+use ottla_operator_core::observed::{
+    BrokersView, ClaimView, ImageCheckView, PodView, ServiceView, StatefulSetView,
+};
 use ottla_operator_core::status::{Refusal, RefusalReason};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -38,6 +40,7 @@ pub(super) struct Observation {
     pub services: BTreeMap<String, ServiceView>,
     /// The Secrets, if the cluster needs certificates and they are usable.
     pub secrets: Option<Secrets>,
+    pub image_check: Option<ImageCheckView>,
 }
 
 pub(super) async fn observe(context: &Context, cluster: &Cluster) -> Result<Observation, ReconcileError> {
@@ -74,7 +77,9 @@ pub(super) async fn observe(context: &Context, cluster: &Cluster) -> Result<Obse
         admin: None,
         services: services::observe(context, cluster).await?,
         secrets: None,
+        image_check: None,
     };
+    image_check::observe(context, cluster, &mut observation).await?;
     read_secrets(context, cluster, &mut observation).await?;
     query_brokers(context, cluster, &mut observation).await;
     // These only add detail, so missing permissions for them must not stop the reconciliation.
@@ -164,6 +169,7 @@ async fn describe(
     let may_replace = cluster.spec.storage.update_strategy == UpdateStrategy::Replace;
     let first_measured = if may_replace { 0 } else { cluster.spec.replicas };
     let mut view = admin.describe().await?.view;
+    view.features = admin.features().await?;
     let brokers = view.brokers.iter_mut();
     for (&id, broker) in
         brokers.filter(|(id, broker)| broker.is_active && pods.get(id).is_some_and(|pod| pod.is_ready))

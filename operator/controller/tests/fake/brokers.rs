@@ -7,6 +7,7 @@ use ottla_operator::brokers::{
     AdminFuture, Brokers, ClusterMetadata, ConfigChange, Connector, Credentials, NewPartitions, NewTopic,
     Refusals, Target,
 };
+use ottla_operator_core::cluster::FeatureLevel;
 use ottla_operator_core::config::Properties;
 use ottla_operator_core::observed::PartitionView;
 use ottla_operator_core::plan::Move;
@@ -92,6 +93,14 @@ impl Brokers for FakeAdmin {
         let metadata = self.metadata.clone();
         async move { if metadata.view.cluster_id.is_empty() { Err("no answer".to_owned()) } else { Ok(metadata) } }
             .boxed()
+    }
+
+    fn features(&self) -> AdminFuture<'_, Vec<FeatureLevel>> {
+        async { Ok(self.metadata.view.features.clone()) }.boxed()
+    }
+
+    fn raise_features(&self, levels: Vec<(String, i32)>) -> AdminFuture<'_, ()> {
+        self.this.done(format!("raise {levels:?}"), ())
     }
 
     fn replica_bytes(&self, _: i32) -> AdminFuture<'_, i64> {

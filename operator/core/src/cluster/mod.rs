@@ -1,6 +1,7 @@
 //! The `Cluster` custom resource. Doc comments on its types become the descriptions in the CRD.
 #![allow(clippy::duplicated_attributes, reason = "each printer column has a type")]
 
+mod features;
 mod listeners;
 mod pods;
 mod recovery;
@@ -11,6 +12,7 @@ mod storage;
 #[cfg(test)]
 mod tests;
 
+pub use features::{FeatureLevel, FeatureUpgrade, Features, FeaturesStatus, ImageLevels};
 pub use listeners::{
     Authentication, AuthenticationType, BootstrapOverride, BrokerOverride, GatewayRef, Listener,
     ListenerType, OAuth, TrafficPolicy,
@@ -151,6 +153,10 @@ pub struct ClusterSpec {
     /// Controls rolling restarts and partition reassignments.
     #[serde(default)]
     pub rollout: Rollout,
+
+    /// Raises the feature levels after an upgrade. A new cluster starts at the highest levels of its image.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub features: Option<Features>,
 
     /// Customization of the broker pods. A change causes a rolling restart.
     #[serde(default)]

@@ -1,6 +1,6 @@
 //! The status subresource of a Cluster.
 
-use super::{AuthenticationType, RecoveryStatus};
+use super::{AuthenticationType, FeaturesStatus, RecoveryStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::KubeSchema;
 use schemars::JsonSchema;
@@ -31,6 +31,9 @@ pub struct ClusterStatus {
     /// Tag of the broker image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
+    /// The feature levels, and the images to which the cluster can return.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub features: Option<FeaturesStatus>,
     /// Kafka cluster id, which is set once the metadata quorum has formed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_id: Option<String>,
@@ -70,8 +73,8 @@ pub struct ClusterStatus {
     /// Dynamic settings that the operator manages. Each is reset when it is removed from `spec.config`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dynamic_config_keys: Vec<String>,
-    /// Ready, Healthy, Progressing and ConfigurationApplied. Stalled and Quiesced are present only while they
-    /// are true.
+    /// Ready, Healthy, Progressing and ConfigurationApplied. Stalled, Quiesced and FeaturesHeldBack are
+    /// present only while they are true, and RollbackPossible only after a change of the image.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
@@ -213,7 +216,7 @@ pub struct PartitionCounts {
 #[serde(rename_all = "camelCase")]
 pub struct StepStatus {
     /// Create, Roll, ScaleUp, ScaleDown, Spread, Hibernate, Wake, StorageResize, VolumeReplacement,
-    /// ListenerSetup, CertificateRenewal or Recovery.
+    /// ListenerSetup, CertificateRenewal, ImageCheck, FeatureUpgrade or Recovery.
     pub kind: String,
     /// Id of the broker that the operation currently affects.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -23,6 +23,7 @@ fn observed(cluster: &Cluster) -> Observed<'_> {
         brokers: Err(String::new()),
         services: Default::default(),
         certificates: None,
+        image_check: None,
         now: Default::default(),
     }
 }

@@ -7,6 +7,7 @@
 mod certificates;
 mod claim_metadata;
 mod external;
+mod image_check;
 mod network;
 mod ownership;
 mod pod;
@@ -19,6 +20,7 @@ mod tests;
 pub use certificates::{Certificate, ca_bundle, listener_certificate, secret};
 pub use claim_metadata::ClaimMetadata;
 pub use external::{ExternalObjects, TlsRoute, listener_type};
+pub use image_check::{checked_levels, image_check};
 pub use network::{disruption_budget, network_policy, services};
 pub use ownership::{is_managed, is_owned};
 pub use pod::restart_hash;

@@ -6,7 +6,9 @@
 
 mod certificates;
 mod claims;
+mod features;
 mod founding;
+mod image_check;
 mod listeners;
 mod moves;
 mod operation;
@@ -23,13 +25,14 @@ pub(crate) use moves::placement_brokers;
 pub use operation::{Operation, OperationKind, WaitReason};
 
 use crate::certificates::CaKind;
-use crate::cluster::{RecoveryStatus, SingleReplica, TlsMode};
+use crate::cluster::{FeaturesStatus, RecoveryStatus, SingleReplica, TlsMode};
 use crate::config::{self, ClusterConfig, ConfigInputs, Properties};
 use crate::listeners::Listeners;
 use crate::objects::{self, Certificate, ExternalObjects, StatefulSetShape};
 use crate::observed::{ClaimView, Observed, PermitScope};
 use crate::status::Refusal;
 use crate::validate::{self, FieldError};
+use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use std::collections::BTreeSet;
 
@@ -44,6 +47,10 @@ pub struct Plan {
     pub recovery: Option<RecoveryStatus>,
     /// The decision or repair for which the recovery from that incident waits.
     pub recovery_blocked: Option<Refusal>,
+    /// The other parts of the spec that cannot be realized until an administrator intervenes.
+    pub refusals: Vec<Refusal>,
+    /// The feature levels to report in the status.
+    pub features: Option<FeaturesStatus>,
     /// The StatefulSet to apply, or `None` if the Cluster is paused, invalid or being deleted.
     pub shape: Option<StatefulSetShape>,
     /// The StatefulSet is deleted without its pods and created again, because its claim template is
@@ -56,8 +63,10 @@ pub struct Plan {
     pub certificate: Option<Certificate>,
     /// The CAs that clients need to trust, if the cluster has certificates.
     pub ca_bundle: Option<String>,
-    /// An address or a certificate is missing, so the configuration and the StatefulSet stay as they are.
+    /// New pods could not serve clients, so the configuration and the StatefulSet stay as they are.
     pub holds_pods: bool,
+    /// The image of `shape` has not passed its check. This implies `holds_pods`.
+    pub holds_image: bool,
     /// The non-disruptive steps, in order of execution.
     pub steps: Vec<Step>,
     pub disruption: Option<Disruption>,
@@ -104,6 +113,16 @@ pub enum Step {
         /// The new value of `status.dynamicConfigKeys`.
         keys: Vec<String>,
     },
+    /// Raises these features to these levels, all or none.
+    RaiseFeatures {
+        levels: Vec<(String, i32)>,
+        /// The value of `status.features`, which is stored first.
+        status: FeaturesStatus,
+    },
+    /// Creates the pod that asks a changed image for its feature levels.
+    CheckImage(Box<Pod>),
+    /// Deletes the pod of an image check.
+    DeleteImageCheck { uid: String },
     /// Cordons or uncordons a broker. A cordoned broker is assigned no new replicas.
     Cordon { broker: i32, cordoned: bool },
     /// Permits all brokers to stop at once, for hibernation.
@@ -180,6 +199,7 @@ pub fn next(observed: &Observed<'_>) -> Plan {
     let has_shared_readers = observed.pods.values().any(|pod| pod.inter_broker.mode == TlsMode::Disabled);
     plan.config.add_listeners(cluster, &plan.listeners, has_shared_readers);
     let image = image(observed);
+    plan.features = features::status(observed, &image);
     let hash = objects::restart_hash(&cluster.spec, &image, &plan.config);
     plan.restarts = roll::restarts(observed, &hash, &plan.listeners);
     let is_terminating = cluster.metadata.deletion_timestamp.is_some();
@@ -196,6 +216,7 @@ pub fn next(observed: &Observed<'_>) -> Plan {
             inter_broker: plan.listeners.inter_broker,
             recovery: None,
         });
+        image_check::plan(observed, &mut plan);
         listeners::plan(observed, &mut plan);
         recovery::plan(observed, size.replicas, &mut plan);
         founding::plan(observed, &size, &mut plan);
@@ -207,6 +228,7 @@ pub fn next(observed: &Observed<'_>) -> Plan {
         size::await_brokers(observed, &size, &mut plan);
         listeners::await_tls_mode(observed, &mut plan);
         claims::plan(observed, &mut plan);
+        features::plan(observed, &mut plan);
         certificates::await_reload(observed, &mut plan);
     }
     // Finalizers and permits keep brokers out of service, so even a paused operator returns its own.

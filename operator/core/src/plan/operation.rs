@@ -27,6 +27,8 @@ pub enum OperationKind {
     ListenerSetup,
     CertificateRenewal,
     Recovery,
+    ImageCheck,
+    FeatureUpgrade,
 }
 
 /// The reason why an operation is waiting.
@@ -127,6 +129,8 @@ impl OperationKind {
             Self::ListenerSetup => "ListenerSetup",
             Self::CertificateRenewal => "CertificateRenewal",
             Self::Recovery => "Recovery",
+            Self::ImageCheck => "ImageCheck",
+            Self::FeatureUpgrade => "FeatureUpgrade",
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The conditions of a Cluster. `docs/guide.md` lists every reason.
 
-use super::{PlanOutcome, Refusal, RefusalReason};
+use super::{PlanOutcome, Refusal, RefusalReason, features};
 use crate::cluster::ClusterStatus;
 use crate::conditions;
 use crate::observed::{BrokersView, Observed};
@@ -8,7 +8,7 @@ use crate::plan::{OperationKind, Plan};
 use ottla_types::settings::CLEANUP_PAUSED;
 
 /// Whether a condition is true, its reason, and its message.
-type Verdict = (bool, &'static str, String);
+pub(super) type Verdict = (bool, &'static str, String);
 
 /// Derives the conditions from the other fields of `status`, which still has the previous conditions.
 pub(super) fn update(
@@ -36,6 +36,8 @@ pub(super) fn update(
         ("Stalled", stall.as_ref().map(|stall| (true, stall.reason.as_str(), stall.message.clone()))),
         ("Quiesced", quiesced(observed)),
         ("CleanupPaused", cleanup_paused(observed)),
+        ("FeaturesHeldBack", plan.features.as_ref().and_then(features::held_back)),
+        ("RollbackPossible", plan.features.as_ref().and_then(|it| features::rollback(it, observed))),
     ] {
         match verdict {
             Some((is_true, reason, message)) => {
@@ -59,6 +61,7 @@ fn stall(plan: &Plan, outcome: &PlanOutcome) -> Option<Refusal> {
     let storage = plan.storage_blocked.iter().map(|message| RefusalReason::StorageBlocked.with(message));
     let all =
         invalid.chain(outcome.refusals.iter().cloned()).chain(storage).chain(plan.recovery_blocked.clone());
+    let all = all.chain(plan.refusals.iter().cloned());
     all.reduce(|first, next| first.reason.with(format!("{}; {}", first.message, next.message)))
 }
 

@@ -1,6 +1,7 @@
 //! Computes the status of a Cluster from the observed state, the plan, and the outcome of applying it.
 
 mod conditions;
+mod features;
 
 use crate::certificates::{self, CaKind};
 use crate::cluster::{BrokerPodStatus, ClusterStatus, PartitionCounts, StepStatus, TlsMode, TlsStatus};
@@ -58,6 +59,12 @@ pub enum RefusalReason {
     RecoveryPlanned,
     /// The inspected volumes allow no recovery.
     RecoveryBlocked,
+    /// The brokers' image does not support a level of `spec.features.minLevels`.
+    FeatureUnsupported,
+    /// The image of the spec does not support the cluster's feature levels.
+    ImageIncompatible,
+    /// The image of the spec cannot be run to find out its feature levels.
+    ImageUnchecked,
 }
 
 impl RefusalReason {
@@ -76,6 +83,9 @@ impl RefusalReason {
             Self::NoQuorum => "NoQuorum",
             Self::RecoveryPlanned => "RecoveryPlanned",
             Self::RecoveryBlocked => "RecoveryBlocked",
+            Self::FeatureUnsupported => "FeatureUnsupported",
+            Self::ImageIncompatible => "ImageIncompatible",
+            Self::ImageUnchecked => "ImageUnchecked",
         }
     }
 
@@ -96,7 +106,8 @@ pub fn compute(observed: &Observed<'_>, plan: &Plan, outcome: &PlanOutcome, now:
         before.listeners
     };
     let view = observed.brokers.as_ref().ok();
-    let image = plan.shape.as_ref().map(|shape| shape.image.clone()).or_else(|| before.image.clone());
+    let accepted = plan.shape.as_ref().filter(|_| !plan.holds_image);
+    let image = accepted.map(|shape| shape.image.clone()).or_else(|| before.image.clone());
     let ready = observed.pods.values().filter(|pod| pod.is_ready).count();
     let operation = plan.operation.as_ref().map(|operation| with_outcome(operation, outcome));
     let mut status = ClusterStatus {
@@ -107,6 +118,7 @@ pub fn compute(observed: &Observed<'_>, plan: &Plan, outcome: &PlanOutcome, now:
         version: image.as_deref().and_then(tag),
         image,
         default_image: before.default_image.or_else(|| Some(observed.default_image.to_owned())),
+        features: plan.features.clone(),
         cluster_id: view.map(|view| view.cluster_id.clone()).or(before.cluster_id),
         bootstrap: listeners.first().and_then(|listener| listener.bootstrap.clone()),
         listeners,

@@ -1,4 +1,6 @@
+mod features;
 mod model;
+mod model_features;
 mod model_security;
 mod model_volumes;
 mod recovery;
@@ -23,6 +25,33 @@ fn settled(json: serde_json::Value) -> Model {
     model.with_partitions(12, model.cluster.spec.replicas.min(3));
     model.settle();
     model
+}
+
+/// Reconciles `turns` times, and stores each status as the controller does.
+fn run_with_status(model: &mut Model, turns: usize) {
+    for _ in 0..turns {
+        let (observed, outcome) = (model.observe(), crate::status::PlanOutcome::default());
+        let plan = next(&observed);
+        *model.status() = crate::status::compute(&observed, &plan, &outcome, observed.now);
+        model.apply(&plan, usize::MAX);
+        model.tick();
+    }
+}
+
+/// A stored condition as `status/reason: message`, or `absent`.
+fn condition(model: &Model, kind: &str) -> String {
+    let found = crate::conditions::find(&model.cluster.status.as_ref().unwrap().conditions, kind);
+    found.map_or("absent".to_owned(), |it| format!("{}/{}: {}", it.status, it.reason, it.message))
+}
+
+#[track_caller]
+fn assert_condition(model: &Model, kind: &str, parts: &[&str]) {
+    let found = condition(model, kind);
+    assert!(parts.iter().all(|part| found.contains(part)), "{kind} is {found}");
+}
+
+fn uids(model: &Model) -> Vec<String> {
+    model.pods().into_iter().map(|id| model.pod(id).uid.clone()).collect()
 }
 
 fn wait_of(model: &Model) -> Option<WaitReason> {
@@ -93,6 +122,7 @@ fn a_broker_that_fails_to_start_halts_the_roll_until_the_spec_is_fixed() {
 fn a_paused_rollout_reports_its_wait_reason() {
     let mut model = settled(json!({"rollout": {"paused": true}}));
     model.cluster.spec.image = Some("ottla:2".to_owned());
+    model.run(1);
     let plan = next(&model.observe());
     model.apply(&plan, usize::MAX);
     assert_eq!((plan.disruption, wait_of(&model)), (None, Some(WaitReason::Paused)));
@@ -103,6 +133,7 @@ fn unreachable_brokers_are_not_restarted() {
     let mut model = settled(json!({}));
     model.is_unreachable = true;
     model.cluster.spec.image = Some("ottla:2".to_owned());
+    model.run(1);
     let plan = next(&model.observe());
     model.apply(&plan, usize::MAX);
     let plan = next(&model.observe());
@@ -261,6 +292,7 @@ fn nothing_happens_to_a_paused_an_invalid_or_a_deleted_cluster() {
 enum Event {
     Scale(i32),
     Image(u8),
+    AutomaticFeatures,
     Setting(u8),
     Storage(u8, UpdateStrategy),
     Hibernate(bool),
@@ -271,6 +303,8 @@ enum Event {
         writes: usize,
     },
     Tick,
+    /// Several reconciliations, so that longer operations also reach their later steps.
+    Run(usize),
 }
 
 fn event() -> impl Strategy<Value = Event> {
@@ -285,6 +319,8 @@ fn event() -> impl Strategy<Value = Event> {
         1 => any::<bool>().prop_map(Event::Unreachable),
         6 => prop_oneof![Just(usize::MAX), 0usize..4].prop_map(|writes| Event::Reconcile { writes }),
         6 => Just(Event::Tick),
+        1 => (1usize..25).prop_map(Event::Run),
+        1 => Just(Event::AutomaticFeatures),
     ]
 }
 
@@ -314,9 +350,16 @@ proptest! {
                     model.apply(&plan, writes);
                 }
                 Event::Tick => model.tick(),
+                Event::Run(ticks) => model.run(ticks),
+                Event::AutomaticFeatures => {
+                    model.cluster.spec.features = spec(json!({"features": {"upgrade": "Automatic"}})).features;
+                }
             }
         }
         model.is_unreachable = false;
+        if model.features.level == 4 && model.cluster.spec.image.as_deref() == Some("ottla:1") {
+            model.cluster.spec.image = Some("ottla:2".to_owned());
+        }
         model.cluster.spec.hibernate = false;
         model.settle();
         let wanted: Vec<i32> = (0..model.cluster.spec.replicas).collect();

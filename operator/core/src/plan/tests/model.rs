@@ -1,6 +1,7 @@
 //! A model of Kubernetes and the brokers on which tests apply plans. Pods are recreated, replicas catch up,
 //! and permits follow the controller's rule. Every transition asserts the safety invariants.
 
+use super::model_features::{Features, supported};
 use super::model_security::Security;
 use super::{Disruption, Plan, Step};
 use crate::cluster::{BrokerPodStatus, Cluster, ClusterSpec, ClusterStatus, RetentionPolicy};
@@ -28,6 +29,7 @@ pub(super) struct Model {
     /// The storage class refuses to expand volumes.
     pub refuses_expansion: bool,
     pub security: Security,
+    pub features: Features,
     uids: u64,
 }
 
@@ -68,6 +70,7 @@ impl Model {
             is_unreachable: false,
             refuses_expansion: false,
             security: Security::new(),
+            features: Features::default(),
             uids: 0,
         }
     }
@@ -115,6 +118,7 @@ impl Model {
             certificates: self
                 .security
                 .view(&self.cluster, self.pods.iter().map(|(id, pod)| (*id, &pod.view))),
+            image_check: self.features.check.clone(),
             now: self.security.now,
         }
     }
@@ -146,6 +150,7 @@ impl Model {
             };
             (id, view)
         });
+        let responding = self.pods.values().rfind(|pod| pod.view.is_running);
         BrokersView {
             cluster_id: "c".to_owned(),
             controller: self.registered.keys().copied().find(|id| self.is_up(*id)).unwrap_or(-1),
@@ -153,6 +158,7 @@ impl Model {
             partitions: self.partitions.clone(),
             under_min_isr: 0,
             dynamic: self.dynamic.clone(),
+            features: responding.iter().map(|pod| self.features.view(&pod.view.image)).collect(),
         }
     }
 
@@ -170,6 +176,7 @@ impl Model {
             }
             self.step(step);
         }
+        self.status().features.clone_from(&plan.features);
         if plan.holds_pods {
             return true;
         }
@@ -251,6 +258,18 @@ impl Model {
                 self.dynamic.retain(|key, _| !delete.contains(key));
                 self.status().dynamic_config_keys.clone_from(keys);
             }
+            Step::RaiseFeatures { levels, status } => {
+                self.features.level = levels[0].1;
+                let mut images = self
+                    .pods
+                    .values()
+                    .map(|pod| &pod.view.image)
+                    .chain(self.set.iter().map(|set| &set.image));
+                assert!(images.all(|image| supported(image) >= self.features.level), "raised too early");
+                self.status().features = Some(status.clone());
+            }
+            Step::CheckImage(pod) => self.features.check(pod, self.security.now),
+            Step::DeleteImageCheck { .. } => self.features.check = None,
             Step::Cordon { broker, cordoned } => {
                 self.registered.entry(*broker).or_default().is_cordoned = *cordoned;
             }
@@ -478,6 +497,7 @@ impl Model {
             1 => {
                 pod.starts_in = 0;
                 pod.view.is_running = true;
+                self.features.start_broker(&pod.view.image);
                 let broker = self.registered.entry(id).or_default();
                 broker.epoch += 1;
                 broker.unused_permit = None;

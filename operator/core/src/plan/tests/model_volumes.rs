@@ -92,6 +92,7 @@ impl Volumes {
             brokers: if self.has_quorum() { Ok(view) } else { Err("no controller".to_owned()) },
             services: BTreeMap::new(),
             certificates: None,
+            image_check: None,
             now: self.now,
         }
     }

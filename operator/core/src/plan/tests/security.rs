@@ -28,10 +28,6 @@ fn phase(model: &Model, kind: CaKind) -> CaPhase {
     model.security.secrets.authority(kind).unwrap().status(kind.spec(&model.cluster)).phase
 }
 
-fn uids(model: &Model) -> Vec<String> {
-    model.pods().into_iter().map(|id| model.pod(id).uid.clone()).collect()
-}
-
 fn modes(model: &Model) -> Vec<TlsMode> {
     model.pods().into_iter().map(|id| model.pod(id).inter_broker.mode).collect()
 }

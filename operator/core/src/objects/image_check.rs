@@ -1,0 +1,100 @@
+//! The pod that asks an image for its feature levels. It mounts nothing, and no Service selects it.
+//!
+//! One container reports the levels as a JSON object in its termination message. Two releases predate that
+//! command, and a second container tells them apart.
+
+use super::{StatefulSetShape, meta, pod};
+use crate::cluster::Cluster;
+use crate::names;
+use k8s_openapi::api::core::v1::{Affinity, Container, Pod, PodSpec, ResourceRequirements};
+use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
+use kube::ResourceExt;
+use ottla_core::metadata::feature::{METADATA_VERSION, TRANSACTION_VERSION};
+use std::collections::BTreeMap;
+
+const LEVELS_CONTAINER: &str = "levels";
+const ACLS_CONTAINER: &str = "acls";
+/// The exit code of a program that does not know its arguments.
+const USAGE_ERROR: i32 = 2;
+
+/// Builds the pod from the brokers' template, so that the same policies and pull secrets apply. With a `node`
+/// it bypasses the scheduler, because the brokers' anti-affinity may match its labels on every node.
+#[must_use]
+pub fn image_check(cluster: &Cluster, shape: &StatefulSetShape, node: Option<String>) -> Pod {
+    let template = pod::template(cluster, shape);
+    let (of_brokers, spec) = (template.metadata.unwrap_or_default(), template.spec.unwrap_or_default());
+    let mut metadata = meta(cluster, names::image_check(&cluster.name_any()));
+    (metadata.labels, metadata.annotations) = (of_brokers.labels, of_brokers.annotations);
+    let labels = metadata.labels.get_or_insert_default();
+    labels.insert("app.kubernetes.io/component".to_owned(), "image-check".to_owned());
+    let amounts = |cpu: &str| {
+        Some([("cpu", cpu), ("memory", "64Mi")].map(|(key, it)| (key.into(), Quantity(it.into()))).into())
+    };
+    let broker = spec.containers.first().cloned().unwrap_or_default();
+    let container = |name: &str, command: &[&str]| Container {
+        name: name.to_owned(),
+        image: broker.image.clone(),
+        image_pull_policy: broker.image_pull_policy.clone(),
+        command: Some(command.iter().copied().map(str::to_owned).collect()),
+        resources: Some(ResourceRequirements {
+            requests: amounts("10m"),
+            limits: amounts("200m"),
+            claims: None,
+        }),
+        security_context: broker.security_context.clone(),
+        termination_message_policy: broker.termination_message_policy.clone(),
+        ..Container::default()
+    };
+    let spec = PodSpec {
+        containers: vec![
+            container(LEVELS_CONTAINER, &[names::OPERATOR_BINARY, "feature-levels"]),
+            container(ACLS_CONTAINER, &[names::BINARY, "acl", "--help"]),
+        ],
+        init_containers: None,
+        volumes: None,
+        automount_service_account_token: Some(false),
+        restart_policy: Some("Never".to_owned()),
+        termination_grace_period_seconds: Some(0),
+        node_name: node,
+        affinity: spec
+            .affinity
+            .map(|all| Affinity { node_affinity: all.node_affinity, ..Affinity::default() }),
+        topology_spread_constraints: None,
+        ..spec
+    };
+    Pod { metadata, spec: Some(spec), status: None }
+}
+
+/// The highest level of each feature that the pod's image supports, once its containers have reported.
+#[must_use]
+pub fn checked_levels(pod: &Pod) -> Option<BTreeMap<String, i32>> {
+    let containers = pod.status.as_ref()?.container_statuses.as_ref()?;
+    let exit = |name| containers.iter().find(|it| it.name == name)?.state.as_ref()?.terminated.as_ref();
+    let report = exit(LEVELS_CONTAINER)?;
+    let (metadata, transactions) = match (report.exit_code, exit(ACLS_CONTAINER)?.exit_code) {
+        (0, 0) => return serde_json::from_str(report.message.as_ref()?).ok(),
+        (USAGE_ERROR, 0) => (3, 2),
+        (USAGE_ERROR, USAGE_ERROR) => (2, 0),
+        _ => return None,
+    };
+    Some([(METADATA_VERSION.to_owned(), metadata), (TRANSACTION_VERSION.to_owned(), transactions)].into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn images_without_the_command_are_recognized_and_other_failures_prove_nothing() {
+        let level = |codes: [i32; 2], message: &str| {
+            let exit = |name, code| json!({"name": name, "state": {"terminated": {"exitCode": code, "message": message}}});
+            let containers = [exit("levels", codes[0]), exit("acls", codes[1])];
+            let pod = serde_json::from_value(json!({"status": {"containerStatuses": containers}})).unwrap();
+            checked_levels(&pod).map(|levels| levels[METADATA_VERSION])
+        };
+        assert_eq!(level([0, 0], r#"{"ottla.metadata.version": 7}"#), Some(7));
+        assert_eq!([level([2, 0], "usage"), level([2, 2], "usage")], [Some(3), Some(2)]);
+        assert_eq!([level([0, 0], "hello"), level([128, 128], ""), level([2, 137], "")], [None; 3]);
+    }
+}

@@ -1,0 +1,95 @@
+//! Plans raising the feature levels, and tracks which images can run at them.
+//!
+//! A raised metadata version cannot be lowered, so levels are raised only while every broker is in sync on
+//! the image of the spec.
+
+use super::{Operation, OperationKind, Plan, Step, WaitReason};
+use crate::cluster::{FeatureLevel, FeatureUpgrade, FeaturesStatus, ImageLevels};
+use crate::observed::{Observed, StatefulSetView};
+use crate::status::RefusalReason;
+
+/// The number of images in `status.features.images`.
+const KEPT_IMAGES: usize = 5;
+
+/// The StatefulSet, if all its brokers run its current template. Any one then speaks for the others.
+fn uniform_set<'a>(observed: &'a Observed<'_>) -> Option<&'a StatefulSetView> {
+    let set = observed.set.as_ref()?;
+    observed.pods.values().all(|pod| pod.hash.as_ref() == Some(&set.hash)).then_some(set)
+}
+
+/// The new value of `status.features`, for a spec that asks for `image`.
+pub(super) fn status(observed: &Observed<'_>, image: &str) -> Option<FeaturesStatus> {
+    let recorded = observed.cluster.status.as_ref().and_then(|status| status.features.clone());
+    let Some(view) = observed.brokers.as_ref().ok().filter(|view| !view.features.is_empty()) else {
+        return recorded;
+    };
+    let mut status = recorded.unwrap_or_default();
+    let before = std::mem::replace(&mut status.levels, view.features.clone());
+    let uniform = uniform_set(observed);
+    if let Some(set) = uniform {
+        let highest = view.features.iter().map(|feature| (feature.name.clone(), feature.supported));
+        status.images.retain(|known| known.image != set.image);
+        status.images.insert(0, ImageLevels::new(&set.image, highest.collect()));
+        status.images.truncate(KEPT_IMAGES);
+    } else {
+        // During a rollout, the responding broker may support more than the others.
+        for feature in &mut status.levels {
+            let known = before.iter().find(|known| known.name == feature.name);
+            let common = known.map_or(0, |known| known.supported.min(feature.supported));
+            feature.supported = common.max(feature.level);
+        }
+    }
+    let current = observed.set.as_ref().map_or(image, |set| &set.image);
+    let earlier = status.images.iter().filter(|known| known.image != current);
+    let usable = earlier.filter(|known| known.incompatibility(&status.levels).is_none());
+    status.rollback_to = usable.map(|known| known.image.clone()).collect();
+    Some(status)
+}
+
+pub(super) fn plan(observed: &Observed<'_>, plan: &mut Plan) {
+    let spec = &observed.cluster.spec;
+    let (Some(request), Ok(view), Some(shape)) = (&spec.features, &observed.brokers, &plan.shape) else {
+        return;
+    };
+    // An admission webhook may rewrite the image of the StatefulSet, but leaves its hash.
+    let Some(set) = uniform_set(observed).filter(|set| set.image == shape.image || set.hash == shape.hash)
+    else {
+        return;
+    };
+    let unsupported = request.min_levels.iter().find_map(|(name, &wanted)| {
+        let problem = match view.features.iter().find(|feature| feature.name == *name) {
+            Some(feature) if feature.supported >= wanted => return None,
+            Some(feature) => format!("supports only level {}", feature.supported),
+            None => "has no such feature".to_owned(),
+        };
+        let remedy = "upgrade spec.image, or choose from status.features.levels";
+        Some(format!("spec.features.minLevels[{name}]: {} {problem}; {remedy}", set.image))
+    });
+    if let Some(message) = unsupported {
+        plan.refusals.push(RefusalReason::FeatureUnsupported.with(message));
+        return;
+    }
+    let raise = |feature: &FeatureLevel| {
+        let wanted = match request.upgrade {
+            FeatureUpgrade::Automatic => feature.supported,
+            FeatureUpgrade::Manual => *request.min_levels.get(&feature.name)?,
+        };
+        (wanted > feature.level).then(|| (feature.name.clone(), wanted))
+    };
+    let levels: Vec<_> = view.features.iter().filter_map(raise).collect();
+    if levels.is_empty() || spec.hibernate {
+        return;
+    }
+    match (0..set.replicas).chain(view.brokers.keys().copied()).find(|id| !observed.is_available(*id)) {
+        None => {
+            let status = plan.features.get_or_insert_default();
+            status.raise(&levels);
+            plan.steps.push(Step::RaiseFeatures { levels, status: status.clone() });
+        }
+        Some(broker) => {
+            let message = format!("the feature levels are raised once broker {broker} is ready");
+            let wait = Some(WaitReason::BrokerNotBack);
+            plan.report(Operation::new(OperationKind::FeatureUpgrade, Some(broker), wait, message, 0));
+        }
+    }
+}
