@@ -3,7 +3,7 @@
 use crate::certificates::CertificatesView;
 use crate::cluster::{Cluster, FeatureLevel, ListenerType, VolumeReport};
 use crate::config::Properties;
-use crate::listeners::InterBroker;
+use crate::listeners::{InterBroker, RouteState};
 use crate::objects::{ClaimMetadata, ClaimTemplate, RecoveryTask};
 use k8s_openapi::jiff::Timestamp;
 use std::collections::BTreeMap;
@@ -53,6 +53,8 @@ pub struct ServiceView {
     pub node_port: Option<i32>,
     /// The DNS name or IP address of its load balancer.
     pub load_balancer: Option<String>,
+    /// The state of the Ingress or TLSRoute that leads to it.
+    pub route: RouteState,
 }
 
 /// The observed state of the StatefulSet.

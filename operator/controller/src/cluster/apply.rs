@@ -179,7 +179,8 @@ async fn apply_step(
         }
         Step::LabelRack { pod, node } => label_rack(context, cluster, pod, node).await,
         Step::DeleteService { name, uid } => services::delete(context, cluster, name, uid).await,
-        Step::AdvanceCa(kind) => secrets()?.advance_ca(context, cluster, *kind).await,
+        Step::AdvanceCa(kind) => secrets()?.advance_ca(context, cluster, *kind, observation.now).await,
+        Step::SetCaOwner(kind) => secrets()?.set_owner(context, cluster, *kind).await,
         Step::IssueBrokerCertificate { hosts } => secrets()?.issue_for_brokers(context, cluster, hosts).await,
         Step::RefreshVolumes { pod, hash } => {
             let patch = json!({"metadata": {"annotations": {names::CERTIFICATES_HASH: hash}}});
@@ -199,7 +200,7 @@ async fn apply_step(
             update_status(context, cluster, |stored| stored.features = Some(status.clone())).await?;
             raise_features(context, cluster, admin()?, levels).await
         }
-        Step::CheckImage(pod) => image_check::create(context, pod).await,
+        Step::CheckImage(pod) => image_check::create(context, cluster, Pod::clone(pod)).await,
         Step::DeleteImageCheck { uid } => image_check::delete(context, cluster, uid).await,
         Step::Cordon { broker, cordoned } => {
             context.write("cordon", admin()?.cordon(*broker, *cordoned)).await?;

@@ -4,13 +4,13 @@ use super::objects::name_conflict;
 use crate::brokers::Credentials;
 use crate::context::{Context, ReconcileError};
 use futures::future::join_all;
-use k8s_openapi::api::core::v1::Secret;
+use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use kube::api::PostParams;
 use ottla_operator_core::certificates::{
-    Authority, CaChange, CaKind, CertificateError, CertificatesView, SecretView,
+    Authority, CaChange, CaKind, CertificateError, CertificatesView, SecretView, Signer,
 };
 use ottla_operator_core::cluster::{Cluster, TlsMode};
 use ottla_operator_core::observed::PodView;
@@ -50,6 +50,10 @@ pub(super) async fn observe(
             return Ok(Err(name_conflict("Secret", secret_name)));
         }
         if let Some(kind) = CaKind::ALL.into_iter().find(|kind| kind.secret_name(&name) == *secret_name) {
+            let owner = secret.owner_references().iter().find(|owner| owner.controller == Some(true));
+            if owner != objects::ca_owner(cluster).as_ref() {
+                secrets.view.misowned.insert(kind);
+            }
             match (Authority::from_secret(&secret), kind) {
                 (Ok(authority), CaKind::Cluster) => secrets.view.cluster_ca = Some(authority),
                 (Ok(authority), CaKind::Clients) => secrets.view.clients_ca = Some(authority),
@@ -62,6 +66,12 @@ pub(super) async fn observe(
         }
         secrets.owned.insert(secret_name.clone(), secret.metadata);
     }
+    for kind in CaKind::ALL {
+        let Some(name) = &kind.spec(cluster).secret_name else { continue };
+        secrets.view.provided.extend(api.get_opt(name).await?.map(|it| (kind, Signer::from_secret(&it))));
+    }
+    let published = context.api::<ConfigMap>(cluster).get_opt(&names::ca_bundle(&name)).await?;
+    secrets.view.published = published.and_then(|it| it.data).unwrap_or_default();
     Ok(Ok(secrets))
 }
 
@@ -95,16 +105,14 @@ impl Secrets {
         context: &Context,
         cluster: &Cluster,
         kind: CaKind,
+        now: Timestamp,
     ) -> Result<(), ReconcileError> {
-        let (authority, change) =
-            Authority::advance(self.view.authority(kind), cluster, kind, Timestamp::now())
-                .map_err(failure)?;
+        let (authority, change) = self.view.advance(cluster, kind, now).map_err(failure)?;
         self.write(context, authority.to_secret(cluster, kind)).await?;
         let (reason, note) = match change {
-            CaChange::Created => ("CaCreated", "created a CA"),
-            CaChange::NewTrusted => {
-                ("CaRotationStarted", "created a new CA, which is trusted but does not sign yet")
-            }
+            CaChange::Created => ("CaCreated", "stored the first CA"),
+            CaChange::NewTrusted => ("CaRotationStarted", "a new CA is trusted but does not sign yet"),
+            CaChange::NewWithdrawn => ("CaRotationCancelled", "the new CA is no longer trusted"),
             CaChange::NewSigns => {
                 ("CaSwitched", "the new CA signs certificates, and the old one is still trusted")
             }
@@ -113,6 +121,16 @@ impl Secrets {
         let note = format!("Secret {}: {note}", kind.secret_name(&cluster.name_any()));
         context.events.normal(cluster, reason, &note).await;
         Ok(())
+    }
+
+    pub(super) async fn set_owner(
+        &self,
+        context: &Context,
+        cluster: &Cluster,
+        kind: CaKind,
+    ) -> Result<(), ReconcileError> {
+        let authority = self.view.authority(kind).ok_or_else(|| failure(CertificateError::Missing))?;
+        self.write(context, authority.to_secret(cluster, kind)).await
     }
 
     pub(super) async fn issue_for_brokers(

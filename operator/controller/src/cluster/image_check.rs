@@ -58,8 +58,9 @@ fn view(pod: &Pod) -> ImageCheckView {
     }
 }
 
-pub(super) async fn create(context: &Context, pod: &Pod) -> Result<(), ReconcileError> {
-    match context.write("Pod", context.api::<Pod>(pod).create(&PostParams::default(), pod)).await {
+pub(super) async fn create(context: &Context, cluster: &Cluster, mut pod: Pod) -> Result<(), ReconcileError> {
+    context.pull_secrets.add_to(cluster, pod.spec.get_or_insert_default());
+    match context.write("Pod", context.api::<Pod>(cluster).create(&PostParams::default(), &pod)).await {
         // The observation reports a pod of another application with this name.
         Err(error) if error.is_conflict() => Ok(()),
         result => result.map(drop),

@@ -199,7 +199,7 @@ impl Observation {
             services: self.services.clone(),
             certificates: self.secrets.as_ref().map(|secrets| secrets.view.clone()),
             image_check: self.image_check.clone(),
-            now: Timestamp::now(),
+            now: self.now,
         }
     }
 }

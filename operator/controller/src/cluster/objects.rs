@@ -154,7 +154,7 @@ async fn apply_if_managed<K: Object>(
 }
 
 /// Unlike `Api::get_opt`, this also returns `None` if the kind's CRD is not installed.
-async fn find<K: Object>(
+pub(super) async fn find<K: Object>(
     context: &Context,
     cluster: &Cluster,
     name: &str,

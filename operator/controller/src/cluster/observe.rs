@@ -7,6 +7,7 @@ use crate::brokers::{Brokers, Target};
 use crate::context::{Context, ReconcileError, key};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{ContainerStatus, PersistentVolumeClaim, Pod, PodSpec};
+use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use kube::api::ListParams;
 use ottla_operator_core::cluster::{Cluster, TlsMode, UpdateStrategy, VolumeReport};
@@ -41,6 +42,8 @@ pub(super) struct Observation {
     /// The Secrets, if the cluster needs certificates and they are usable.
     pub secrets: Option<Secrets>,
     pub image_check: Option<ImageCheckView>,
+    /// The time at which the observation ended.
+    pub now: Timestamp,
 }
 
 pub(super) async fn observe(context: &Context, cluster: &Cluster) -> Result<Observation, ReconcileError> {
@@ -78,12 +81,14 @@ pub(super) async fn observe(context: &Context, cluster: &Cluster) -> Result<Obse
         services: services::observe(context, cluster).await?,
         secrets: None,
         image_check: None,
+        now: Timestamp::now(),
     };
     image_check::observe(context, cluster, &mut observation).await?;
     read_secrets(context, cluster, &mut observation).await?;
     query_brokers(context, cluster, &mut observation).await;
     // These only add detail, so missing permissions for them must not stop the reconciliation.
     for result in [
+        services::read_routes(context, cluster, &mut observation.services).await,
         diagnose::read_events(context, cluster, &mut observation).await,
         lost_node::detect(context, cluster, &pods, &claims, &mut observation).await,
     ] {
@@ -94,7 +99,7 @@ pub(super) async fn observe(context: &Context, cluster: &Cluster) -> Result<Obse
             other => other?,
         }
     }
-    Ok(observation)
+    Ok(Observation { now: Timestamp::now(), ..observation })
 }
 
 /// Keeps the objects with exactly the name of a broker's. A backup or a debugging copy may have the same

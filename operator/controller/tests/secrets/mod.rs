@@ -44,3 +44,20 @@ async fn a_foreign_or_damaged_secret_is_reported_and_never_overwritten() {
         assert!(!fixture.log.take().iter().any(|line| line.contains(SECRETS) || line.contains(SET)));
     }
 }
+
+#[tokio::test]
+async fn the_cas_are_deleted_with_the_cluster_only_if_the_volumes_are() {
+    let fixture = fixture();
+    let mut keys = Vec::new();
+    for (policy, is_owned) in [("Delete", true), ("Retain", false), ("Delete", true)] {
+        let cluster =
+            resource(&fixture, json!({"tls": {}, "storage": {"retention": {"whenDeleted": policy}}}));
+        reconcile(&fixture, &cluster).await;
+        let cas = ["cluster", "clients"]
+            .map(|it| fixture.kubernetes.get(&format!("{SECRETS}/prod-{it}-ca")).unwrap());
+        assert!(cas.iter().all(|ca| ca["metadata"]["ownerReferences"].is_array() == is_owned), "{policy}");
+        keys.push(cas.map(|ca| ca["data"].clone()));
+    }
+    keys.dedup();
+    assert_eq!(keys.len(), 1);
+}

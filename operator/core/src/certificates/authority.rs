@@ -2,8 +2,8 @@
 //!
 //! The whole state is in one Secret, so each step is one atomic write.
 
-use super::{CA_CERTIFICATE, CERTIFICATE, PRIVATE_KEY, not_after, text};
-use crate::cluster::{CaPhase, CaSpec, CaStatus, Cluster};
+use super::{CA_CERTIFICATE, CERTIFICATE, PRIVATE_KEY, Signer, not_after, text};
+use crate::cluster::{CaPhase, CaSpec, CaStatus, Cluster, Tls};
 use crate::{names, objects};
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -13,17 +13,20 @@ use ottla_security::certificates::{
     CertificateAuthority, CertificateError, CertificateInfo, IssuedCertificate, LeafRequest, Usage, Validity,
 };
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 const NEXT_CERTIFICATE: &str = "next.crt";
 const NEXT_KEY: &str = "next.key";
 const PREVIOUS_CERTIFICATE: &str = "previous.crt";
+const ISSUERS: &str = "issuers.crt";
+/// The issuers of the next or the previous CA.
+const OTHER_ISSUERS: &str = "other-issuers.crt";
 const GENERATION: &str = "generation";
 const CHANGED_AT: &str = "changed-at";
 
 /// The two CAs of a cluster.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum CaKind {
     Cluster,
     Clients,
@@ -41,17 +44,24 @@ impl CaKind {
     }
 
     #[must_use]
-    pub fn spec(self, cluster: &Cluster) -> CaSpec {
-        let tls = cluster.spec.tls.as_ref();
-        tls.map(|tls| if self == Self::Cluster { tls.cluster_ca } else { tls.clients_ca }).unwrap_or_default()
+    pub fn spec(self, cluster: &Cluster) -> &CaSpec {
+        static DEFAULT: LazyLock<Tls> = LazyLock::new(Tls::default);
+        let tls = cluster.spec.tls.as_ref().unwrap_or(&DEFAULT);
+        if self == Self::Cluster { &tls.cluster_ca } else { &tls.clients_ca }
+    }
+
+    /// The path of [`Self::spec`], for messages.
+    pub(crate) fn field(self) -> &'static str {
+        if self == Self::Cluster { "spec.tls.clusterCa" } else { "spec.tls.clientsCa" }
     }
 }
 
-/// The transition that [`Authority::advance`] has made.
+/// The transition that [`super::CertificatesView::advance`] has made.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CaChange {
     Created,
     NewTrusted,
+    NewWithdrawn,
     NewSigns,
     OldRetired,
 }
@@ -59,7 +69,7 @@ pub enum CaChange {
 /// A CA, together with its successor or predecessor while it is being replaced.
 #[derive(Debug, Clone)]
 pub struct Authority {
-    signer: Arc<CertificateAuthority>,
+    signer: Signer,
     rotation: Rotation,
     /// The `generation` of the spec when the newest CA was created.
     generation: i64,
@@ -69,27 +79,29 @@ pub struct Authority {
 #[derive(Debug, Clone)]
 enum Rotation {
     None,
-    Next(Arc<CertificateAuthority>),
-    Previous { pem: String, not_after: Timestamp },
+    Next(Signer),
+    Previous { pem: String, issuers: String, not_after: Timestamp },
 }
 
 impl Authority {
     /// Reads a Secret that [`Self::to_secret`] has built.
     pub fn from_secret(secret: &Secret) -> Result<Self, CertificateError> {
-        let load = |certificate, key| {
+        let issuers = |key| text(secret, key).unwrap_or_default().to_owned();
+        let load = |certificate, key, above| {
             let bytes = |key| text(secret, key).unwrap_or_default().as_bytes();
-            CertificateAuthority::from_pem(bytes(certificate), bytes(key)).map(Arc::new)
+            CertificateAuthority::from_pem(bytes(certificate), bytes(key))
+                .map(|ca| Signer::new(ca, issuers(above)))
         };
         let rotation = match (text(secret, NEXT_CERTIFICATE), text(secret, PREVIOUS_CERTIFICATE)) {
-            (Some(_), _) => Rotation::Next(load(NEXT_CERTIFICATE, NEXT_KEY)?),
+            (Some(_), _) => Rotation::Next(load(NEXT_CERTIFICATE, NEXT_KEY, OTHER_ISSUERS)?),
             (None, Some(pem)) => {
                 let not_after = not_after(&CertificateInfo::from_pem(pem.as_bytes())?);
-                Rotation::Previous { pem: pem.to_owned(), not_after }
+                Rotation::Previous { pem: pem.to_owned(), issuers: issuers(OTHER_ISSUERS), not_after }
             }
             (None, None) => Rotation::None,
         };
         Ok(Self {
-            signer: load(CERTIFICATE, PRIVATE_KEY)?,
+            signer: load(CERTIFICATE, PRIVATE_KEY, ISSUERS)?,
             rotation,
             generation: text(secret, GENERATION).and_then(|text| text.parse().ok()).unwrap_or(0),
             changed_at: text(secret, CHANGED_AT).and_then(|text| text.parse().ok()).unwrap_or_default(),
@@ -102,6 +114,8 @@ impl Authority {
             (CERTIFICATE, self.signer.certificate_pem().to_owned()),
             (PRIVATE_KEY, self.signer.key_pem()),
             (CA_CERTIFICATE, self.bundle()),
+            (ISSUERS, self.signer.issuers.clone()),
+            (OTHER_ISSUERS, self.other_issuers().to_owned()),
             (GENERATION, self.generation.to_string()),
             (CHANGED_AT, self.changed_at.to_string()),
         ]);
@@ -115,21 +129,40 @@ impl Authority {
             }
             Rotation::Previous { pem, .. } => values.extend([(PREVIOUS_CERTIFICATE, pem.clone())]),
         }
-        objects::secret(cluster, kind.secret_name(&cluster.name_any()), values)
+        values.retain(|_, value| !value.is_empty());
+        let mut secret = objects::secret(cluster, kind.secret_name(&cluster.name_any()), values);
+        secret.metadata.owner_references = objects::ca_owner(cluster).map(|owner| vec![owner]);
+        secret
     }
 
-    /// Creates the CA, or takes the next step of its replacement.
-    pub fn advance(
+    /// Like [`Self::advance_to`], without a provided CA.
+    #[cfg(test)]
+    pub(crate) fn advance(
         current: Option<&Self>,
+        cluster: &Cluster,
+        kind: CaKind,
+        now: Timestamp,
+    ) -> Result<(Self, CaChange), CertificateError> {
+        Self::advance_to(current, None, cluster, kind, now)
+    }
+
+    /// Creates the CA, or takes the next step of its replacement. A new CA is `provided`, or else generated.
+    pub(super) fn advance_to(
+        current: Option<&Self>,
+        provided: Option<&Signer>,
         cluster: &Cluster,
         kind: CaKind,
         now: Timestamp,
     ) -> Result<(Self, CaChange), CertificateError> {
         let spec = kind.spec(cluster);
         let generate = || {
+            if let Some(provided) = provided {
+                return Ok(provided.clone());
+            }
             // Some TLS libraries confuse trusted CAs that have the same subject.
             let name = format!("{} {}", kind.secret_name(&cluster.name_any()), now.as_second());
-            CertificateAuthority::generate(&name, validity(now, spec.validity_seconds)).map(Arc::new)
+            CertificateAuthority::generate(&name, validity(now, spec.validity_seconds))
+                .map(|ca| Signer::new(ca, String::new()))
         };
         let Some(Self { signer, rotation, generation, .. }) = current.cloned() else {
             let created = Self {
@@ -142,9 +175,21 @@ impl Authority {
         };
         let (signer, rotation, generation, change) = match rotation {
             Rotation::None => (signer, Rotation::Next(generate()?), spec.generation, CaChange::NewTrusted),
+            // A CA that has signed nothing yet can be withdrawn or exchanged at once.
+            Rotation::Next(_) if provided == Some(&signer) => {
+                (signer, Rotation::None, generation, CaChange::NewWithdrawn)
+            }
+            Rotation::Next(next) if provided.is_some_and(|provided| *provided != next) => {
+                (signer, Rotation::Next(generate()?), generation, CaChange::NewTrusted)
+            }
             Rotation::Next(next) => {
                 let (pem, not_after) = (signer.certificate_pem().to_owned(), not_after(signer.info()));
-                (next, Rotation::Previous { pem, not_after }, generation, CaChange::NewSigns)
+                (
+                    next,
+                    Rotation::Previous { pem, issuers: signer.issuers, not_after },
+                    generation,
+                    CaChange::NewSigns,
+                )
             }
             Rotation::Previous { .. } => (signer, Rotation::None, generation, CaChange::OldRetired),
         };
@@ -153,16 +198,25 @@ impl Authority {
 
     /// True if the next step may be taken. `is_loaded` tells whether every broker uses the current state.
     #[must_use]
-    pub fn can_advance(&self, spec: CaSpec, is_loaded: bool, now: Timestamp) -> bool {
+    pub(super) fn can_advance(
+        &self,
+        spec: &CaSpec,
+        provided: Option<&Signer>,
+        is_loaded: bool,
+        now: Timestamp,
+    ) -> bool {
         let is_due = now >= self.next_step_at(spec);
-        match self.rotation {
+        let differs = |ca: &Signer| provided.is_some_and(|provided| provided != ca);
+        match &self.rotation {
+            Rotation::Next(next) if differs(next) => true,
+            Rotation::None if spec.secret_name.is_some() => differs(&self.signer),
             Rotation::None => is_due || spec.generation > self.generation,
             // An expired CA protects nothing, and waiting for the brokers would prolong their outage.
             _ => is_due && is_loaded || now >= self.oldest_not_after(),
         }
     }
 
-    fn next_step_at(&self, spec: CaSpec) -> Timestamp {
+    fn next_step_at(&self, spec: &CaSpec) -> Timestamp {
         let (changed_at, end) = (self.changed_at.as_second(), self.oldest_not_after().as_second());
         let second = if matches!(self.rotation, Rotation::None) {
             let Validity { not_before, not_after } = self.signer.info().validity;
@@ -183,7 +237,7 @@ impl Authority {
     }
 
     #[must_use]
-    pub fn status(&self, spec: CaSpec) -> CaStatus {
+    pub fn status(&self, spec: &CaSpec) -> CaStatus {
         CaStatus {
             generation: self.generation,
             phase: match self.rotation {
@@ -207,7 +261,22 @@ impl Authority {
         }
     }
 
-    pub(crate) fn signer(&self) -> &CertificateAuthority {
+    /// The CAs above those of [`Self::bundle`]. Clients need them, because OpenSSL accepts only a chain that
+    /// ends at a root. Brokers must not trust them, because they also sign for others.
+    #[must_use]
+    pub fn issuers(&self) -> String {
+        let (own, other) = (&self.signer.issuers, self.other_issuers());
+        if own == other { own.clone() } else { format!("{own}{other}") }
+    }
+
+    fn other_issuers(&self) -> &str {
+        match &self.rotation {
+            Rotation::None => "",
+            Rotation::Next(Signer { issuers, .. }) | Rotation::Previous { issuers, .. } => issuers,
+        }
+    }
+
+    pub(crate) fn signer(&self) -> &Signer {
         &self.signer
     }
 

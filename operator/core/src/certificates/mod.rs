@@ -5,9 +5,13 @@
 //! as a broker. [`crate::plan`] decides when a certificate or a CA is replaced.
 
 mod authority;
+mod provided;
+mod signer;
+mod verify;
 
 pub use authority::{Authority, CaChange, CaKind};
 pub use ottla_security::certificates::{CertificateError, IssuedCertificate};
+pub use signer::Signer;
 
 use crate::cluster::Cluster;
 use crate::{names, objects};
@@ -31,6 +35,12 @@ pub const CLIENTS_CA_CERTIFICATE: &str = "clients-ca.crt";
 pub struct CertificatesView {
     pub cluster_ca: Option<Authority>,
     pub clients_ca: Option<Authority>,
+    /// The contents of the existing Secrets in which the user provides a CA.
+    pub provided: BTreeMap<CaKind, Result<Signer, CertificateError>>,
+    /// The CAs whose Secret does not have the owner that [`objects::ca_owner`] asks for.
+    pub misowned: BTreeSet<CaKind>,
+    /// The data of the ConfigMap with the CAs that clients trust.
+    pub published: BTreeMap<String, String>,
     /// The existing Secrets that broker pods mount, by name.
     pub mounted: BTreeMap<String, SecretView>,
     /// By broker id, the fingerprint of the certificate that the broker presented to a client of the newest
@@ -45,6 +55,33 @@ impl CertificatesView {
             CaKind::Cluster => self.cluster_ca.as_ref(),
             CaKind::Clients => self.clients_ca.as_ref(),
         }
+    }
+
+    /// True if the CA may be created, or take the next step of its replacement. `is_loaded` tells whether
+    /// every broker uses the current state.
+    pub(crate) fn can_advance(
+        &self,
+        cluster: &Cluster,
+        kind: CaKind,
+        is_loaded: bool,
+        now: Timestamp,
+    ) -> bool {
+        let provided = self.usable(cluster, kind, now);
+        match self.authority(kind) {
+            Some(ca) => ca.can_advance(kind.spec(cluster), provided.ok().flatten(), is_loaded, now),
+            None => provided.is_ok(),
+        }
+    }
+
+    /// Creates the CA, or takes the next step of its replacement. `now` is the time of the plan.
+    pub fn advance(
+        &self,
+        cluster: &Cluster,
+        kind: CaKind,
+        now: Timestamp,
+    ) -> Result<(Authority, CaChange), CertificateError> {
+        let provided = self.usable(cluster, kind, now).ok().flatten();
+        Authority::advance_to(self.authority(kind), provided, cluster, kind, now)
     }
 
     /// The brokers' Secret, if it holds a certificate and a key.
@@ -69,7 +106,7 @@ impl CertificatesView {
         let hosts: Vec<String> = hosts.iter().cloned().collect();
         let request =
             authority::request(names::BROKER_IDENTITY, &hosts, Usage::ServerAndClient, now, lifetime);
-        let issued = cluster_ca.signer().issue(&request)?;
+        let issued = cluster_ca.signer().issue_with_chain(&request)?;
         let values = [
             (CERTIFICATE, issued.certificate_pem),
             (PRIVATE_KEY, issued.key_pem),
@@ -80,11 +117,13 @@ impl CertificatesView {
     }
 }
 
-/// The public contents of a mounted Secret. Missing values are empty.
+/// The contents of a mounted Secret. Missing values are empty.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct SecretView {
     /// The first certificate of `certificate_pem`, if it is well-formed and the Secret has a private key.
     pub certificate: Option<CertificateInfo>,
+    /// The values of `tls.crt` and `tls.key`, which debug output omits.
+    pub identity: Option<IssuedCertificate>,
     pub certificate_pem: String,
     pub ca_pem: String,
     pub clients_ca_pem: String,
@@ -98,6 +137,10 @@ impl SecretView {
         let chain = text(secret, CERTIFICATE).filter(|_| text(secret, PRIVATE_KEY).is_some());
         Self {
             certificate: chain.and_then(|pem| CertificateInfo::from_pem(pem.as_bytes()).ok()),
+            identity: chain.zip(text(secret, PRIVATE_KEY)).map(|(chain, key)| IssuedCertificate {
+                certificate_pem: chain.to_owned(),
+                key_pem: key.to_owned(),
+            }),
             certificate_pem: public(CERTIFICATE).to_owned(),
             ca_pem: public(CA_CERTIFICATE).to_owned(),
             clients_ca_pem: public(CLIENTS_CA_CERTIFICATE).to_owned(),

@@ -80,6 +80,18 @@ pub struct Listener {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 100))]
     pub network_policy_peers: Vec<NetworkPolicyPeer>,
+    /// Checks that do not apply to this listener: `CertificateNames` if its clients do not verify host names,
+    /// and `RouteStatus` if its proxy writes no status.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 2))]
+    pub skip_checks: Vec<ListenerCheck>,
+}
+
+/// A check of a listener that can be turned off.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ListenerCheck {
+    CertificateNames,
+    RouteStatus,
 }
 
 impl Listener {
@@ -262,7 +274,7 @@ pub struct OAuth {
     /// Required value of the claim `iss`.
     #[schemars(length(min = 1, max = 2000))]
     pub issuer: String,
-    /// Required value of the claim `aud`.
+    /// Required value of the claim `aud`. Commas separate alternatives.
     #[schemars(length(min = 1, max = 2000))]
     pub audience: String,
     /// Claim that holds the user name. The default is `sub`.

@@ -15,7 +15,7 @@ mod tests;
 pub use features::{FeatureLevel, FeatureUpgrade, Features, FeaturesStatus, ImageLevels};
 pub use listeners::{
     Authentication, AuthenticationType, BootstrapOverride, BrokerOverride, GatewayRef, Listener,
-    ListenerType, OAuth, TrafficPolicy,
+    ListenerCheck, ListenerType, OAuth, TrafficPolicy,
 };
 pub use pods::{DisruptionBudget, EvictionPolicy, NetworkPolicySpec, PodTemplate};
 pub use recovery::{Recovery, RecoveryAction, RecoveryPhase, RecoveryPlan, RecoveryStatus, VolumeReport};

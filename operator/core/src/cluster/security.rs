@@ -40,10 +40,15 @@ const fn default_certificate_validity() -> i64 {
     365 * DAY_SECONDS
 }
 
-/// A certificate authority that the operator manages.
-#[derive(KubeSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
+/// A certificate authority with which the operator signs.
+#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct CaSpec {
+    /// Secret with your own CA in `tls.crt` and `tls.key`, and the CAs above it in `ca.crt`. The operator
+    /// only reads it, and replaces the CA in use when its certificate changes. By default, it generates a CA.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 253), regex(pattern = super::DNS_SUBDOMAIN))]
+    pub secret_name: Option<String>,
     /// Increase this number to replace the CA and its key now.
     #[serde(default)]
     #[schemars(range(min = 0))]
@@ -61,7 +66,12 @@ pub struct CaSpec {
 
 impl Default for CaSpec {
     fn default() -> Self {
-        Self { generation: 0, validity_seconds: default_ca_validity(), overlap_seconds: default_overlap() }
+        Self {
+            secret_name: None,
+            generation: 0,
+            validity_seconds: default_ca_validity(),
+            overlap_seconds: default_overlap(),
+        }
     }
 }
 

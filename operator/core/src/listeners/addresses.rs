@@ -8,7 +8,7 @@ use kube::ResourceExt;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The port at which ingress controllers and Gateways usually accept TLS.
-const ROUTED_PORT: i32 = 443;
+pub(crate) const ROUTED_PORT: i32 = 443;
 /// The number of nodes in the bootstrap address of a NodePort listener.
 const BOOTSTRAP_NODES: usize = 3;
 
@@ -104,6 +104,15 @@ impl ListenerAddresses {
             authentication: self.listener.authentication.kind,
             brokers: brokers.collect(),
         }
+    }
+
+    /// Each known host and port that clients connect to, with its broker. The bootstrap addresses are first.
+    pub(crate) fn endpoints<'a>(&'a self, observed: &'a Observed<'_>) -> Vec<(Option<i32>, &'a str, i32)> {
+        let port = self.bootstrap.as_ref().map_or(0, |address| address.port);
+        let brokers = self.brokers.iter().filter_map(|(&broker, address)| {
+            Some((Some(broker), address.host(node_ip(observed, broker))?, address.port))
+        });
+        self.bootstrap_hosts(observed).into_iter().map(|host| (None, host, port)).chain(brokers).collect()
     }
 
     fn bootstrap_hosts<'a>(&'a self, observed: &'a Observed<'_>) -> BTreeSet<&'a str> {

@@ -5,12 +5,15 @@
 
 mod addresses;
 mod inter_broker;
+mod routes;
 mod settings;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use addresses::ROUTED_PORT;
 pub use addresses::{Address, Host, ListenerAddresses};
 pub use inter_broker::InterBroker;
+pub use routes::RouteState;
 pub use settings::{SecretMount, secret_mounts};
 
 use crate::cluster::{Cluster, Listener, TlsMode};

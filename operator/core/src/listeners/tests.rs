@@ -37,6 +37,7 @@ fn with_services(cluster: &Cluster, kind: ListenerType) -> Observed<'_> {
             kind: Some(kind),
             node_port: Some(30_000 + index),
             load_balancer: Some(format!("lb{index}.example")),
+            route: RouteState::Accepted,
         };
         observed.services.insert(names::listener_service("prod", "out", broker), service);
     }

@@ -27,10 +27,10 @@ const PASSTHROUGH: [&str; 3] = [
 /// The fields of the Gateway API's TLSRoute that the operator sets.
 #[derive(CustomResource, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[kube(group = "gateway.networking.k8s.io", version = "v1", kind = "TLSRoute", root = "TlsRoute")]
-#[kube(namespaced, schema = "disabled", derive = "PartialEq")]
+#[kube(namespaced, schema = "disabled", derive = "PartialEq", status = "serde_json::Value")]
 #[serde(default, rename_all = "camelCase")]
 pub struct TlsRouteSpec {
-    parent_refs: Vec<GatewayRef>,
+    pub(crate) parent_refs: Vec<GatewayRef>,
     hostnames: Vec<String>,
     rules: Vec<serde_json::Value>,
 }
@@ -188,6 +188,6 @@ impl Target<'_> {
                 serde_json::json!({"backendRefs": [{"name": self.name(), "port": self.listener.port}]}),
             ],
         };
-        TlsRoute { metadata: self.route_metadata(service), spec }
+        TlsRoute { metadata: self.route_metadata(service), spec, status: None }
     }
 }

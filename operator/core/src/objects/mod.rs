@@ -17,7 +17,7 @@ mod stateful_set;
 #[cfg(test)]
 mod tests;
 
-pub use certificates::{Certificate, ca_bundle, listener_certificate, secret};
+pub use certificates::{Certificate, ca_bundle, ca_owner, listener_bundle, listener_certificate, secret};
 pub use claim_metadata::ClaimMetadata;
 pub use external::{ExternalObjects, TlsRoute, listener_type};
 pub use image_check::{checked_levels, image_check};

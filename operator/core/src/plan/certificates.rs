@@ -5,13 +5,14 @@
 //! do.
 
 use super::{Operation, OperationKind, Plan, Step, WaitReason};
-use crate::certificates::{CaKind, CertificatesView};
-use crate::cluster::TlsMode;
+use crate::certificates::{Authority, CaKind, CertificatesView};
+use crate::cluster::{Listener, TlsMode};
 use crate::listeners::{self, ListenerAddresses, SecretMount};
 use crate::observed::Observed;
+use crate::status::RefusalReason;
 use crate::{names, objects};
 use kube::ResourceExt;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Keeps the CAs and the brokers' certificate valid. An invalid spec does not stop this, because the running
 /// brokers depend on it.
@@ -34,19 +35,24 @@ pub(super) fn renew(observed: &Observed<'_>, plan: &mut Plan) {
         |((secret, _), (cluster_ca, clients_ca))| {
             secret.ca_pem == cluster_ca.bundle()
                 && secret.clients_ca_pem == clients_ca.bundle()
+                && secret.has_matching_key()
                 && !cluster_ca.needs_renewal(secret.certificate_pem.as_bytes(), lifetime, now)
         },
     );
     let replicas = observed.set.as_ref().map_or(0, |set| set.replicas);
     let mut brokers = (0..replicas).chain(observed.pods.keys().copied());
     let is_loaded = is_current && brokers.all(|broker| has_loaded(observed, view, broker));
-    let due = CaKind::ALL.into_iter().filter(|kind| {
-        view.authority(*kind).is_none_or(|ca| ca.can_advance(kind.spec(cluster), is_loaded, now))
-    });
+    let due = CaKind::ALL.into_iter().filter(|kind| view.can_advance(cluster, *kind, is_loaded, now));
     let mut steps: Vec<Step> = due.map(Step::AdvanceCa).collect();
-    if steps.is_empty() && (!is_current || present.as_ref() != Some(&hosts)) {
-        steps.push(Step::IssueBrokerCertificate { hosts });
+    if steps.is_empty() {
+        steps.extend(view.misowned.iter().copied().map(Step::SetCaOwner));
+        let has_cas = view.cluster_ca.is_some() && view.clients_ca.is_some();
+        if has_cas && (!is_current || present.as_ref() != Some(&hosts)) {
+            steps.push(Step::IssueBrokerCertificate { hosts });
+        }
     }
+    let problems = CaKind::ALL.into_iter().filter_map(|kind| view.provided_problem(cluster, kind, now));
+    plan.refusals.extend(problems.map(|problem| RefusalReason::InvalidCertificate.with(problem)));
     plan.steps.extend(steps);
     refresh_volumes(observed, view, plan);
 }
@@ -66,7 +72,7 @@ pub(super) fn provide(observed: &Observed<'_>, plan: &mut Plan) -> Option<String
         plan.certificate =
             (!hosts.is_empty()).then(|| objects::listener_certificate(cluster, issuer, &hosts));
     }
-    plan.ca_bundle = Some(client_bundle(observed, view));
+    plan.ca_bundle = Some(client_bundles(observed, view, plan));
     mounts.iter().find_map(|mount| missing(observed, view, plan, mount))
 }
 
@@ -127,14 +133,25 @@ fn missing(
     Some(format!("waiting for a certificate for {host} in Secret {name}"))
 }
 
-/// The CAs of the certificates that the client listeners present.
-fn client_bundle(observed: &Observed<'_>, view: &CertificatesView) -> String {
-    let listeners = observed.cluster.spec.client_listeners().iter();
-    let keystores = listeners.filter_map(|listener| SecretMount::keystore(observed.cluster, listener));
-    let secrets = keystores.filter_map(|mount| view.mounted.get(&mount.secret));
-    let bundles: BTreeSet<&str> =
-        secrets.map(|secret| secret.ca_pem.trim()).filter(|pem| !pem.is_empty()).collect();
-    bundles.into_iter().map(|pem| format!("{pem}\n")).collect()
+/// The CAs of the certificate that each TLS listener presents, by the listener's name.
+fn client_bundles(observed: &Observed<'_>, view: &CertificatesView, plan: &Plan) -> BTreeMap<String, String> {
+    let cluster = observed.cluster;
+    let bundle = |listener: &Listener| {
+        let name = SecretMount::keystore(cluster, listener)?.secret;
+        let is_own = name == names::broker_tls(&cluster.name_any());
+        let is_refused =
+            !is_own && plan.listener_faults.iter().any(|fault| fault.is_in_certificate_of(&listener.name));
+        let Some(secret) = view.mounted.get(&name).filter(|it| it.certificate.is_some() && !is_refused)
+        else {
+            // The brokers may still present their previous certificate, whose CA clients must not lose.
+            let published = objects::listener_bundle(&view.published, &listener.name).unwrap_or_default();
+            return Some((listener.name.clone(), published.to_owned()));
+        };
+        let ca = view.cluster_ca.as_ref().filter(|_| is_own);
+        let (own, issuers) = (secret.ca_pem.trim(), ca.map(Authority::issuers).unwrap_or_default());
+        Some((listener.name.clone(), if own.is_empty() { issuers } else { format!("{own}\n{issuers}") }))
+    };
+    cluster.spec.client_listeners().iter().filter_map(bundle).collect()
 }
 
 /// The kubelet updates a volume when its pod changes, and otherwise only about once a minute.

@@ -3,6 +3,7 @@
 use super::{Operation, OperationKind, Plan, Step, WaitReason, certificates};
 use crate::objects::ExternalObjects;
 use crate::observed::Observed;
+use crate::status::RefusalReason;
 use kube::ResourceExt;
 
 pub(super) fn plan(observed: &Observed<'_>, plan: &mut Plan) {
@@ -23,10 +24,21 @@ pub(super) fn plan(observed: &Observed<'_>, plan: &mut Plan) {
         certificates::provide(observed, plan).map(|message| (WaitReason::CertificatePending, message));
     let address =
         plan.listeners.pending(&cluster.name_any()).map(|message| (WaitReason::AddressPending, message));
-    let Some((wait, message)) = address.or(certificate) else { return };
+    let refused =
+        plan.listener_faults.iter().find(|fault| fault.reason == Some(RefusalReason::InvalidCertificate));
+    let refused = refused.map(|fault| (WaitReason::CertificatePending, fault.message()));
+    let Some((wait, message)) = address.or(certificate).or(refused) else { return };
     plan.holds_pods = true;
     if !cluster.spec.hibernate {
         plan.report(Operation::new(OperationKind::ListenerSetup, None, Some(wait), message, 0));
+    }
+}
+
+/// Routes hold no pod back, because a proxy may refuse a route until its backend runs.
+pub(super) fn await_routes(plan: &mut Plan) {
+    if let Some(pending) = plan.listener_faults.iter().find(|fault| fault.reason.is_none()) {
+        let wait = Some(WaitReason::AddressPending);
+        plan.report(Operation::new(OperationKind::ListenerSetup, pending.broker, wait, pending.message(), 0));
     }
 }
 

@@ -9,6 +9,7 @@ mod claims;
 mod features;
 mod founding;
 mod image_check;
+mod listener_faults;
 mod listeners;
 mod moves;
 mod operation;
@@ -20,6 +21,7 @@ mod size;
 #[cfg(test)]
 mod tests;
 
+pub use listener_faults::ListenerFault;
 pub use moves::Move;
 pub(crate) use moves::placement_brokers;
 pub use operation::{Operation, OperationKind, WaitReason};
@@ -34,7 +36,7 @@ use crate::status::Refusal;
 use crate::validate::{self, FieldError};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The actions of one reconciliation, and the progress to report.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -58,11 +60,13 @@ pub struct Plan {
     pub recreates_set: bool,
     pub config: ClusterConfig,
     pub listeners: Listeners,
+    /// The reasons why clients cannot use the listeners as they are specified.
+    pub listener_faults: Vec<ListenerFault>,
     pub external: ExternalObjects,
     /// The request to cert-manager, if it issues the certificate of the client listeners.
     pub certificate: Option<Certificate>,
-    /// The CAs that clients need to trust, if the cluster has certificates.
-    pub ca_bundle: Option<String>,
+    /// The CAs that the clients of each TLS listener need to trust, if the cluster has certificates.
+    pub ca_bundle: Option<BTreeMap<String, String>>,
     /// New pods could not serve clients, so the configuration and the StatefulSet stay as they are.
     pub holds_pods: bool,
     /// The image of `shape` has not passed its check. This implies `holds_pods`.
@@ -143,6 +147,8 @@ pub enum Step {
     DeleteService { name: String, uid: String },
     /// Creates a CA, or takes the next step of its replacement.
     AdvanceCa(CaKind),
+    /// Adds or removes the owner reference through which a CA is deleted with its Cluster.
+    SetCaOwner(CaKind),
     /// Issues the brokers' certificate for these DNS names and IP addresses.
     IssueBrokerCertificate { hosts: BTreeSet<String> },
     /// Sets the annotation [`crate::names::CERTIFICATES_HASH`] of a pod.
@@ -207,6 +213,7 @@ pub fn next(observed: &Observed<'_>) -> Plan {
     if is_active {
         certificates::renew(observed, &mut plan);
     }
+    plan.listener_faults = listener_faults::find(observed, &plan);
     if is_active && plan.invalid.is_empty() {
         plan.shape = Some(StatefulSetShape {
             replicas: size.replicas,
@@ -228,6 +235,7 @@ pub fn next(observed: &Observed<'_>) -> Plan {
         size::await_brokers(observed, &size, &mut plan);
         listeners::await_tls_mode(observed, &mut plan);
         claims::plan(observed, &mut plan);
+        listeners::await_routes(&mut plan);
         features::plan(observed, &mut plan);
         certificates::await_reload(observed, &mut plan);
     }

@@ -27,7 +27,8 @@ pub(super) fn plan(observed: &Observed<'_>, size: &Size, plan: &mut Plan) {
         .is_some_and(|operation| operation.wait == Some(WaitReason::ReplicationFactor));
     if !size.leaving.is_empty() && !is_refused {
         drain(observed, view, size, plan);
-    } else if size.leaving.is_empty() {
+    } else if size.leaving.is_empty() && plan.listener_faults.iter().all(|fault| fault.broker.is_none()) {
+        // A broker that clients cannot reach must not be given partitions.
         spread(observed, view, plan);
     }
 }

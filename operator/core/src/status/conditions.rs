@@ -23,6 +23,9 @@ pub(super) fn update(
         None => verdict,
     };
     let mut ready = ready(status, observed);
+    if ready.0 {
+        ready = broken_listener(status, observed, plan).unwrap_or(ready);
+    }
     if outcome.lacks_bootstrap
         || !observed.cluster.spec.hibernate && !observed.pods.values().any(|pod| pod.is_running)
     {
@@ -61,7 +64,8 @@ fn stall(plan: &Plan, outcome: &PlanOutcome) -> Option<Refusal> {
     let storage = plan.storage_blocked.iter().map(|message| RefusalReason::StorageBlocked.with(message));
     let all =
         invalid.chain(outcome.refusals.iter().cloned()).chain(storage).chain(plan.recovery_blocked.clone());
-    let all = all.chain(plan.refusals.iter().cloned());
+    let listeners = plan.listener_faults.iter().filter_map(|fault| Some(fault.reason?.with(fault.message())));
+    let all = all.chain(plan.refusals.iter().cloned()).chain(listeners);
     all.reduce(|first, next| first.reason.with(format!("{}; {}", first.message, next.message)))
 }
 
@@ -93,6 +97,22 @@ fn ready(status: &ClusterStatus, observed: &Observed<'_>) -> Verdict {
             (true, "Ready", format!("{ready} brokers serve clients at {bootstrap}"))
         }
     }
+}
+
+/// A fault does not make a ready cluster unready if it lies in a change that has reached no serving broker.
+fn broken_listener(status: &ClusterStatus, observed: &Observed<'_>, plan: &Plan) -> Option<Verdict> {
+    let was_ready = conditions::is_true(&status.conditions, "Ready");
+    let is_current =
+        |id: &i32| observed.pods.contains_key(id) && plan.restarts.iter().all(|(due, _)| due != id);
+    let brokers = &observed.brokers.as_ref().ok()?.brokers;
+    let fault = plan.listener_faults.iter().find(|fault| match fault.broker {
+        Some(id) if !was_ready => observed.pods.contains_key(&id),
+        Some(id) => {
+            is_current(&id) && brokers.get(&id).is_some_and(|it| it.replicas > 0 || fault.reason.is_some())
+        }
+        None => !was_ready || brokers.keys().any(is_current),
+    })?;
+    Some((false, fault.reason.map_or("AddressPending", RefusalReason::as_str), fault.message()))
 }
 
 fn has_enough_brokers(status: &ClusterStatus, observed: &Observed<'_>, view: &BrokersView) -> bool {

@@ -49,8 +49,12 @@ pub enum RefusalReason {
     FailedCreate,
     /// A volume cannot be provisioned, expanded or replaced.
     StorageBlocked,
-    /// A Secret of a CA is unusable.
+    /// Brokers or clients would refuse a CA, a certificate or a trust store.
     InvalidCertificate,
+    /// A Gateway refuses a route.
+    RouteRefused,
+    /// Two brokers or listeners advertise the same address.
+    SharedAddress,
     /// The CustomResourceDefinition of cert-manager or of the Gateway API is not installed.
     MissingApi,
     /// The brokers have had no quorum for a while, and no recovery is requested.
@@ -79,6 +83,8 @@ impl RefusalReason {
             Self::FailedCreate => "FailedCreate",
             Self::StorageBlocked => "StorageBlocked",
             Self::InvalidCertificate => "InvalidCertificate",
+            Self::RouteRefused => "RouteRefused",
+            Self::SharedAddress => "SharedAddress",
             Self::MissingApi => "MissingApi",
             Self::NoQuorum => "NoQuorum",
             Self::RecoveryPlanned => "RecoveryPlanned",

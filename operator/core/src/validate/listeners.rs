@@ -1,15 +1,17 @@
 //! Listeners must be reachable as specified, and no field may be accepted that has no effect.
 
 use super::FieldError;
-use crate::cluster::{AuthenticationType, ClusterSpec, Listener, ListenerType};
+use crate::cluster::{AuthenticationType, ClusterSpec, Listener, ListenerCheck, ListenerType};
+use crate::listeners::ROUTED_PORT;
 use crate::names;
 use ottla_types::security::SecurityProtocol;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 pub(super) fn check(spec: &ClusterSpec) -> Vec<FieldError> {
     let listeners = spec.client_listeners();
     let mut errors = Vec::new();
+    let mut addresses = BTreeMap::new();
     for (index, listener) in listeners.iter().enumerate() {
         let is_taken = listeners.iter().take(index).any(|other| other.port == listener.port);
         let reasons = [
@@ -17,7 +19,8 @@ pub(super) fn check(spec: &ClusterSpec) -> Vec<FieldError> {
             reserved_port(listener),
             authentication(listener),
             unused_field(listener),
-            routing(listener, spec.replicas),
+            routing(listener, spec.replicas)
+                .or_else(|| shared_address(listener, spec.replicas, &mut addresses)),
             invalid_host(listener, spec.replicas),
         ];
         let field = format!("spec.listeners[{}]", listener.name);
@@ -78,6 +81,7 @@ fn unused_field(listener: &Listener) -> Option<String> {
         || !bootstrap.annotations.is_empty()
         || brokers.iter().any(|one| !one.annotations.is_empty());
     let is_managed = *tls && listener.certificate_secret_name.is_none();
+    let skips = |check| listener.skip_checks.contains(&check);
     let fields = [
         ("certificateSecretName", listener.certificate_secret_name.is_some(), *tls),
         ("alternativeNames", !listener.alternative_names.is_empty(), is_managed),
@@ -91,6 +95,8 @@ fn unused_field(listener: &Listener) -> Option<String> {
             authentication.oauth.is_some(),
             authentication.kind == AuthenticationType::OAuth,
         ),
+        ("skipChecks: CertificateNames", skips(ListenerCheck::CertificateNames), *tls && !is_managed),
+        ("skipChecks: RouteStatus", skips(ListenerCheck::RouteStatus), kind.is_routed()),
         ("nodePort", sets_node_port, has_node_ports),
         ("externalTrafficPolicy", listener.external_traffic_policy.is_some(), has_node_ports),
         ("annotations", sets_annotations, *kind != Internal),
@@ -123,6 +129,31 @@ fn routing(listener: &Listener, replicas: i32) -> Option<String> {
     Some(reason.to_owned())
 }
 
+/// Adds the addresses that the spec determines to `taken`. Each must lead to one broker and one listener.
+fn shared_address(
+    listener: &Listener,
+    replicas: i32,
+    taken: &mut BTreeMap<(String, i32), String>,
+) -> Option<String> {
+    let of_broker = |broker| {
+        let default = match listener.kind {
+            ListenerType::NodePort => listener.override_of(broker).and_then(|one| one.node_port),
+            kind => Some(if kind.is_routed() { ROUTED_PORT } else { listener.port }),
+        };
+        let port = listener.configured_port(broker).or(default)?;
+        Some((format!("broker {broker}"), listener.configured_host(broker)?, port))
+    };
+    // Without a route of its own, a bootstrap address may well be that of a broker.
+    let bootstrap = listener.bootstrap.host.clone().filter(|_| listener.kind.is_routed());
+    let port = listener.advertised_port.unwrap_or(ROUTED_PORT);
+    let bootstrap = bootstrap.map(|host| ("bootstrap.host".to_owned(), host, port));
+    (0..replicas).filter_map(of_broker).chain(bootstrap).find_map(|(user, host, port)| {
+        let other = taken.insert((host.clone(), port), format!("{user} of listener {}", listener.name))?;
+        let remedy = "use another host, such as one with {id}, or another advertisedPort";
+        Some(format!("{user} has the address {host}:{port}, as does {other}; {remedy}"))
+    })
+}
+
 fn invalid_host(listener: &Listener, replicas: i32) -> Option<String> {
     let advertised = (0..replicas).filter_map(|broker| listener.configured_host(broker));
     let alternatives = listener.alternative_names.iter().map(|name| name.strip_prefix("*.").unwrap_or(name));
@@ -133,14 +164,14 @@ fn invalid_host(listener: &Listener, replicas: i32) -> Option<String> {
     Some(format!("{host:?} is neither a DNS name in lower case nor an IP address in canonical form"))
 }
 
-fn is_dns_name(host: &str) -> bool {
+pub(super) fn is_dns_name(host: &str) -> bool {
     let is_label = |label: &str| {
         (1..=63).contains(&label.len())
             && label.trim_matches('-') == label
             && label.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-')
     };
     let is_numeric = |label: &str| label.bytes().all(|byte| byte.is_ascii_digit());
-    host.split('.').all(is_label) && !host.rsplit('.').next().is_some_and(is_numeric)
+    host.len() <= 253 && host.split('.').all(is_label) && !host.rsplit('.').next().is_some_and(is_numeric)
 }
 
 #[cfg(test)]
@@ -152,7 +183,8 @@ mod tests {
     fn reasons(fields: &Value) -> String {
         let mut listener = json!({"name": "a", "port": 9093});
         listener.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
-        let spec = json!({"listeners": [{"name": "first", "port": 9099}, listener]});
+        let first = json!({"name": "first", "port": 9099, "advertisedHost": "first{id}"});
+        let spec = json!({"listeners": [first, listener]});
         check(&serde_json::from_value(spec).unwrap()).iter().map(ToString::to_string).collect()
     }
 
@@ -174,6 +206,10 @@ mod tests {
             (json!({"type": "Ingress"}), "a different DNS name"),
             (routed("Ingress", "same.example"), "a different DNS name"),
             (routed("TLSRoute", "b{id}.example"), "requires parentRefs"),
+            (json!({"advertisedHost": "one.example"}), "as does broker 0 of listener a"),
+            (json!({"type": "NodePort", "advertisedHost": "a.example", "advertisedPort": 1}), "as does"),
+            (json!({"advertisedHost": "first{id}", "advertisedPort": 9099}), "of listener first"),
+            (json!({"skipChecks": ["RouteStatus"]}), "RouteStatus has no effect"),
             (json!({"advertisedHost": "a..b"}), "neither a DNS name"),
             (json!({"advertisedHost": "0.0.0.0"}), "neither a DNS name"),
             (json!({"alternativeNames": ["Upper.example"]}), "neither a DNS name"),
@@ -184,6 +220,7 @@ mod tests {
             json!({"port": 9092, "tls": false}),
             json!({"alternativeNames": ["*.example.com", "::1"], "advertisedHost": "10.0.0.{id}"}),
             routed("Ingress", "b{id}.example"),
+            json!({"type": "NodePort", "advertisedHost": "one.example"}),
         ] {
             assert_eq!(reasons(&fields), "", "{fields}");
         }

@@ -1,8 +1,10 @@
 //! Validation that the CRD schema cannot express. All errors of a resource are reported together.
 
+mod authorities;
 mod listeners;
 mod metadata;
 mod pod_template;
+mod text;
 
 use crate::cluster::{Cluster, ClusterSpec};
 use ottla_types::settings::{InvalidSetting, broker, topic};
@@ -35,6 +37,8 @@ pub fn cluster(cluster: &Cluster) -> Vec<FieldError> {
     }));
     invalid.extend(listeners::check(spec));
     invalid.extend(metadata::check(spec));
+    invalid.extend(authorities::check(cluster));
+    invalid.extend(text::check(spec));
     invalid.extend(pod_template::check(cluster));
     invalid
 }

@@ -1,4 +1,6 @@
+mod authorities;
 mod features;
+mod listener_faults;
 mod model;
 mod model_features;
 mod model_security;

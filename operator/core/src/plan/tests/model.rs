@@ -7,7 +7,8 @@ use super::{Disruption, Plan, Step};
 use crate::cluster::{BrokerPodStatus, Cluster, ClusterSpec, ClusterStatus, RetentionPolicy};
 use crate::objects::StatefulSetShape;
 use crate::observed::{
-    BrokerView, BrokersView, ClaimView, Observed, PartitionView, PermitScope, PodView, StatefulSetView,
+    BrokerView, BrokersView, ClaimView, Observed, PartitionView, PermitScope, PodView, ServiceView,
+    StatefulSetView,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,6 +31,7 @@ pub(super) struct Model {
     pub refuses_expansion: bool,
     pub security: Security,
     pub features: Features,
+    pub services: BTreeMap<String, ServiceView>,
     uids: u64,
 }
 
@@ -71,6 +73,7 @@ impl Model {
             refuses_expansion: false,
             security: Security::new(),
             features: Features::default(),
+            services: BTreeMap::new(),
             uids: 0,
         }
     }
@@ -114,7 +117,7 @@ impl Model {
             pods: self.pods.iter().map(|(id, pod)| (*id, pod.view.clone())).collect(),
             claims: self.claims.clone(),
             brokers,
-            services: BTreeMap::new(),
+            services: self.services.clone(),
             certificates: self
                 .security
                 .view(&self.cluster, self.pods.iter().map(|(id, pod)| (*id, &pod.view))),
@@ -175,6 +178,9 @@ impl Model {
                 return false;
             }
             self.step(step);
+        }
+        if let Some(bundles) = &plan.ca_bundle {
+            self.security.secrets.published = crate::objects::ca_bundle(&self.cluster, bundles).data.unwrap();
         }
         self.status().features.clone_from(&plan.features);
         if plan.holds_pods {
@@ -329,7 +335,7 @@ impl Model {
             Step::PermitAll => {
                 self.registered.values_mut().for_each(|broker| broker.set_permit(Some(PermitScope::Cluster)));
             }
-            Step::AdvanceCa(_) | Step::IssueBrokerCertificate { .. } => {
+            Step::AdvanceCa(_) | Step::SetCaOwner(_) | Step::IssueBrokerCertificate { .. } => {
                 self.security.step(&self.cluster, step)
             }
             Step::RefreshVolumes { pod, hash } => {

@@ -39,8 +39,7 @@ impl Security {
     pub fn step(&mut self, cluster: &Cluster, step: &Step) {
         match step {
             Step::AdvanceCa(kind) => {
-                let (next, _) =
-                    Authority::advance(self.secrets.authority(*kind), cluster, *kind, self.now).unwrap();
+                let (next, _) = self.secrets.advance(cluster, *kind, self.now).unwrap();
                 let stored = Authority::from_secret(&next.to_secret(cluster, *kind)).ok();
                 match kind {
                     CaKind::Cluster => self.secrets.cluster_ca = stored,

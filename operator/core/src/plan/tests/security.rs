@@ -180,8 +180,9 @@ fn no_broker_restarts_until_cert_manager_has_issued_the_certificate() {
     tls(&mut model).issuer_ref = serde_json::from_value(json!({"name": "corporate"})).unwrap();
     run(&mut model, usize::MAX, |_, plan| assert!(plan.certificate.is_some()));
     assert_eq!((wait_of(&model), uids(&model)), (Some(WaitReason::CertificatePending), pods));
-    let issued = SecretView { ca_pem: "corporate CA".to_owned(), ..secret(&model) };
-    model.security.secrets.mounted.insert("prod-listener-tls".to_owned(), issued);
+    let issued = secret(&secure());
+    model.security.secrets.mounted.insert("prod-listener-tls".to_owned(), issued.clone());
     model.settle();
-    assert_eq!(next(&model.observe()).ca_bundle.unwrap(), "corporate CA\n");
+    assert_eq!(next(&model.observe()).ca_bundle.unwrap()["tls"], issued.ca_pem);
+    assert_eq!(json!(next(&model.observe()).certificate)["spec"]["commonName"], "prod-bootstrap");
 }
