@@ -248,7 +248,7 @@ def definition(plural, kind, group):
 @pytest.mark.long
 @pytest.mark.exclusive
 def test_brokers_wait_for_load_balancers_and_cert_manager(other_cluster, tmp_path):
-    """The test takes the parts of cert-manager and of a load balancer, whose address is the Service's own."""
+    """The test takes the parts of cert-manager, the proxies and a load balancer, whose address is the Service's own."""
     cluster, namespace, name = other_cluster, other_cluster.namespace, other_cluster.name
     if kubectl("get", "crd", "certificates.cert-manager.io", "tlsroutes.gateway.networking.k8s.io", "--ignore-not-found"):
         pytest.skip("needs a Kubernetes without cert-manager and the Gateway API")
@@ -276,6 +276,15 @@ def test_brokers_wait_for_load_balancers_and_cert_manager(other_cluster, tmp_pat
         eventually(lambda: cluster.status()["step"]["waitingFor"] == "CertificatePending")
         assert not cluster.pods()
         eventually(issue)
+        for verdict in ("False", "True"):
+            for target in ("0", "bootstrap"):
+                address = {"loadBalancer": {"ingress": [{"hostname": "proxy.example.com"}]}}
+                namespace.patch("ingress", f"{name}-ingress-{target}", {"status": address}, "--subresource=status")
+                report = {"parentRef": {"name": "edge"}, "conditions": [{"type": "Accepted", "status": verdict, "reason": "Tested"}]}
+                namespace.patch("tlsroute", f"{name}-tlsroute-{target}", {"status": {"parents": [report]}})
+            if verdict == "False":
+                cluster.wait_stalled("RouteRefused", "Accepted=False, Tested", "allowedRoutes")
+                eventually(lambda: cluster.condition("Ready")[:2] == ("False", "RouteRefused"))
         cluster.wait_settled(1)
         assert trusted(cluster) == authority.certificate.read_text()
         add_user(cluster, "root")
