@@ -129,6 +129,10 @@ impl FakeKubernetes {
         object["status"] = body["status"].clone();
         let version: u64 = object["metadata"]["resourceVersion"].as_str().unwrap().parse().unwrap();
         object["metadata"]["resourceVersion"] = json!((version + 1).to_string());
+        if path.contains("/secrets/") {
+            object["data"] = body["data"].clone();
+            object["metadata"]["ownerReferences"] = body["metadata"]["ownerReferences"].clone();
+        }
         (StatusCode::OK, object.clone())
     }
 
